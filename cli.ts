@@ -4,14 +4,15 @@
  * @module
  */
 import { HelpRequest, UsageError } from "./lib/cli/errors.ts";
-import { listed, nearest, printHelp } from "./lib/cli/options/args.ts";
+import { findClosestMatch, formatList, printHelp } from "./lib/cli/options/args.ts";
 import type { Subcommands } from "./lib/cli/options/command.ts";
 
 /**
  * All subcommands, in the order of the help and the manual.
  *
  * Deno loads every module that a program names in an `import()`, before it starts. That is right for `ollie pub`, which
- * starts most often. The other subcommands would delay it by a millisecond, so `beside` hides their specifiers from static analysis.
+ * starts most often. The other subcommands would delay it by a millisecond, so `resolveModule` hides their specifiers
+ * from static analysis.
  */
 const SUBCOMMANDS: Subcommands = {
   pub: {
@@ -19,79 +20,88 @@ const SUBCOMMANDS: Subcommands = {
     summary: "publish an event",
     load: () => import("./lib/cli/commands/pub/mod.ts"),
   },
-  sub: { summary: "print events", load: () => import(beside("./lib/cli/commands/sub.ts")) },
+  sub: { summary: "print events", load: () => import(resolveModule("./lib/cli/commands/sub.ts")) },
   serve9p: {
     summary: "serve a bus as files, over 9P",
-    load: () => import(beside("./lib/cli/commands/serve9p.ts")),
+    load: () => import(resolveModule("./lib/cli/commands/serve9p.ts")),
   },
   hub: {
     summary: "serve a bus to browsers and services, over WebSocket and HTTP",
-    load: () => import(beside("./lib/cli/commands/hub/mod.ts")),
+    load: () => import(resolveModule("./lib/cli/commands/hub/mod.ts")),
   },
 
   request: {
     heading: "Requests, jobs and delayed events",
     summary: "publish a request, and print the answer",
-    load: () => import(beside("./lib/cli/commands/request.ts")),
+    load: () => import(resolveModule("./lib/cli/commands/request.ts")),
   },
   work: {
     summary: "run a command for each event, as a job",
-    load: () => import(beside("./lib/cli/commands/work/mod.ts")),
+    load: () => import(resolveModule("./lib/cli/commands/work/mod.ts")),
   },
   jobs: {
     summary: "look up jobs and their output; cancel, retry or pause them",
-    load: () => import(beside("./lib/cli/commands/jobs/mod.ts")),
+    load: () => import(resolveModule("./lib/cli/commands/jobs/mod.ts")),
   },
   later: {
     summary: "list and cancel delayed and recurring events",
-    load: () => import(beside("./lib/cli/commands/later.ts")),
+    load: () => import(resolveModule("./lib/cli/commands/later.ts")),
   },
   tick: {
     summary: "publish the delayed events that are due",
-    load: () => import(beside("./lib/cli/commands/tick.ts")),
+    load: () => import(resolveModule("./lib/cli/commands/tick.ts")),
   },
 
   mqtt: {
     heading: "Other protocols and buses",
     summary: "serve a bus to MQTT clients",
-    load: () => import(beside("./lib/cli/commands/mqtt.ts")),
+    load: () => import(resolveModule("./lib/cli/commands/mqtt.ts")),
   },
-  ntfy: { summary: "serve a bus to ntfy clients", load: () => import(beside("./lib/cli/commands/ntfy.ts")) },
-  "9p": { summary: "read and write files of a 9P server", load: () => import(beside("./lib/cli/commands/ninep.ts")) },
-  link: { summary: "copy events from one bus to another", load: () => import(beside("./lib/cli/commands/link.ts")) },
+  ntfy: { summary: "serve a bus to ntfy clients", load: () => import(resolveModule("./lib/cli/commands/ntfy.ts")) },
+  "9p": {
+    summary: "read and write files of a 9P server",
+    load: () => import(resolveModule("./lib/cli/commands/ninep.ts")),
+  },
+  link: {
+    summary: "copy events from one bus to another",
+    load: () => import(resolveModule("./lib/cli/commands/link.ts")),
+  },
 
   events: {
     heading: "Inspect, maintain and set up",
     summary: "print the stored events",
-    load: () => import(beside("./lib/cli/commands/events.ts")),
+    load: () => import(resolveModule("./lib/cli/commands/events.ts")),
   },
   topics: {
     summary: "list the topics of the stored events",
-    load: () => import(beside("./lib/cli/commands/topics.ts")),
+    load: () => import(resolveModule("./lib/cli/commands/topics.ts")),
   },
-  stat: { summary: "describe a bus", load: () => import(beside("./lib/cli/commands/stat.ts")) },
-  clients: { summary: "list the clients of a hub", load: () => import(beside("./lib/cli/commands/clients.ts")) },
-  doctor: { summary: "check a bus for problems", load: () => import(beside("./lib/cli/commands/doctor/mod.ts")) },
+  stat: { summary: "describe a bus", load: () => import(resolveModule("./lib/cli/commands/stat.ts")) },
+  clients: { summary: "list the clients of a hub", load: () => import(resolveModule("./lib/cli/commands/clients.ts")) },
+  doctor: {
+    summary: "check a bus for problems",
+    load: () => import(resolveModule("./lib/cli/commands/doctor/mod.ts")),
+  },
   prune: {
     summary: "remove old events from a directory or a database",
-    load: () => import(beside("./lib/cli/commands/prune.ts")),
+    load: () => import(resolveModule("./lib/cli/commands/prune.ts")),
   },
   token: {
     summary: "add, list and revoke the tokens of a hub",
-    load: () => import(beside("./lib/cli/commands/token.ts")),
+    load: () => import(resolveModule("./lib/cli/commands/token.ts")),
   },
   completions: {
     summary: "print what a shell needs to complete ollie's command lines",
-    load: () => import(beside("./lib/cli/commands/completions/mod.ts")),
+    load: () => import(resolveModule("./lib/cli/commands/completions/mod.ts")),
   },
-  manual: { summary: "print the manual page", load: () => import(beside("./lib/cli/commands/manual/mod.ts")) },
+  manual: { summary: "print the manual page", load: () => import(resolveModule("./lib/cli/commands/manual/mod.ts")) },
 };
 
 /** The only subcommands that start programs: `work` runs commands of the user, and `doctor` runs a shell. */
-const STARTING_PROGRAMS: readonly (string | undefined)[] = ["work", "doctor"];
+const SPAWNING_SUBCOMMANDS: readonly (string | undefined)[] = ["work", "doctor"];
 
 /** Returns the URL of a module, by its path from this one. */
-function beside(path: string): string {
+function resolveModule(path: string): string {
   return new URL(path, import.meta.url).href;
 }
 
@@ -114,17 +124,17 @@ function beside(path: string): string {
 export async function main(args: readonly string[]): Promise<number> {
   const [name, ...rest] = args;
   // This costs `ollie pub` 6 µs, which it would otherwise spend later.
-  if (!STARTING_PROGRAMS.includes(name)) Deno.permissions.revokeSync({ name: "run" });
-  const known = name !== undefined && Object.hasOwn(SUBCOMMANDS, name);
+  if (!SPAWNING_SUBCOMMANDS.includes(name)) Deno.permissions.revokeSync({ name: "run" });
+  const isSubcommand = name !== undefined && Object.hasOwn(SUBCOMMANDS, name);
   try {
-    if (!known) return await general(name, rest);
+    if (!isSubcommand) return await runTopLevel(name, rest);
     const subcommand = await SUBCOMMANDS[name].load();
     // The programs that ollie starts must get the user's own $TZ. `pub` resolves the zone only if it parses a time.
-    if (!STARTING_PROGRAMS.includes(name) && name !== "pub") {
+    if (!SPAWNING_SUBCOMMANDS.includes(name) && name !== "pub") {
       const zone: typeof import("./lib/cli/options/time_zone.ts") = await import(
-        beside("./lib/cli/options/time_zone.ts")
+        resolveModule("./lib/cli/options/time_zone.ts")
       );
-      zone.settleTimeZone();
+      zone.initTimeZone();
     }
     return await subcommand.run(rest, SUBCOMMANDS).catch((error) => {
       if (error instanceof HelpRequest) return printHelp(subcommand.command);
@@ -132,71 +142,73 @@ export async function main(args: readonly string[]): Promise<number> {
     });
   } catch (error) {
     const { reportFailure } = await import("./lib/cli/output/failure.ts");
-    return reportFailure(known ? `ollie ${name}` : "ollie", error);
+    return reportFailure(isSubcommand ? `ollie ${name}` : "ollie", error);
   }
 }
 
 /** Handles a command line without a subcommand, or with an unknown one. */
-async function general(name: string | undefined, rest: readonly string[]): Promise<number> {
+async function runTopLevel(name: string | undefined, rest: readonly string[]): Promise<number> {
   switch (name) {
     case undefined: {
       // The subcommand is missing, so the help is an error message here.
-      const { overview } = await import("./lib/cli/output/help.ts");
+      const { formatOverview } = await import("./lib/cli/output/help.ts");
       const { printError } = await import("./lib/cli/output/failure.ts");
-      printError(overview(SUBCOMMANDS, Deno.stderr));
+      printError(formatOverview(SUBCOMMANDS, Deno.stderr));
       return 2;
     }
     case "-h":
     case "--help":
     case "help": {
-      const [about] = rest;
-      const { backendHelp, overview } = await import("./lib/cli/output/help.ts");
-      if (about === undefined || ["-h", "--help", "help"].includes(about)) {
-        return await answer(overview(SUBCOMMANDS, Deno.stdout));
+      const [helpTopic] = rest;
+      const { formatBackendHelp, formatOverview } = await import("./lib/cli/output/help.ts");
+      if (helpTopic === undefined || ["-h", "--help", "help"].includes(helpTopic)) {
+        return await printAndSucceed(formatOverview(SUBCOMMANDS, Deno.stdout));
       }
-      if (Object.hasOwn(SUBCOMMANDS, about)) return await main([about, "--help"]);
+      if (Object.hasOwn(SUBCOMMANDS, helpTopic)) return await main([helpTopic, "--help"]);
       const { BACKENDS }: typeof import("./lib/backends/registry.ts") = await import(
-        beside("./lib/backends/registry.ts")
+        resolveModule("./lib/backends/registry.ts")
       );
       // A subcommand can have the name of a backend, such as 9p. So `help` also takes the start of an address, such as
       // `tcp:`.
       const backend = BACKENDS.find(({ name, addresses }) =>
-        name === about || (/^\w+:/.test(about) && addresses.some((address) => address.startsWith(about)))
+        name === helpTopic || (/^\w+:/.test(helpTopic) && addresses.some((address) => address.startsWith(helpTopic)))
       );
-      return backend === undefined ? await main([about]) : await answer(backendHelp(backend, Deno.stdout));
+      return backend === undefined
+        ? await main([helpTopic])
+        : await printAndSucceed(formatBackendHelp(backend, Deno.stdout));
     }
     case "-V":
     case "--version": {
       const { VERSION } = await import("./lib/runtime/version.ts");
-      return await answer(`ollie ${VERSION}`);
+      return await printAndSucceed(`ollie ${VERSION}`);
     }
     default: {
       const names = [...Object.keys(SUBCOMMANDS), "help", "--help", "--version"];
       // Other programs spell out `publish` and `subscribe`.
-      const near = nearest(name, names) ?? names.find((short) => name.startsWith(short));
-      const what = name.startsWith("-") ? "option" : "subcommand";
-      const subcommands = `the subcommands are ${listed(Object.keys(SUBCOMMANDS), "and")}`;
-      const hint = near === undefined ? subcommands : `did you mean ${near}?`;
-      throw new UsageError(`unknown ${what} ${JSON.stringify(name)}; ${hint}`);
+      const suggestion = findClosestMatch(name, names) ?? names.find((short) => name.startsWith(short));
+      const argumentKind = name.startsWith("-") ? "option" : "subcommand";
+      const subcommands = `the subcommands are ${formatList(Object.keys(SUBCOMMANDS), "and")}`;
+      const hint = suggestion === undefined ? subcommands : `did you mean ${suggestion}?`;
+      throw new UsageError(`unknown ${argumentKind} ${JSON.stringify(name)}; ${hint}`);
     }
   }
 }
 
 /** Prints a text and returns the exit status. */
-async function answer(text: string): Promise<number> {
-  const { printAnswer } = await import("./lib/cli/output/stdout.ts");
-  await printAnswer(`${text}\n`);
+async function printAndSucceed(text: string): Promise<number> {
+  const { printResult } = await import("./lib/cli/output/stdout.ts");
+  await printResult(`${text}\n`);
   return 0;
 }
 
 if (import.meta.main) {
   // `ollie pub -d` waits for no input, and loading the C library would make it take a millisecond longer.
-  const isBrief = Deno.args[0] === "pub" && Deno.args.includes("-d");
-  if (!isBrief || Deno.pid === 1) {
-    const { endOnSignals, keepIgnoringHangUp } = await import("./lib/cli/signals.ts");
-    keepIgnoringHangUp();
+  const isShortLived = Deno.args[0] === "pub" && Deno.args.includes("-d");
+  if (!isShortLived || Deno.pid === 1) {
+    const { exitOnSignals, keepIgnoringSighup } = await import("./lib/cli/signals.ts");
+    keepIgnoringSighup();
     // A signal ends process 1 only if the process listens for it.
-    if (Deno.pid === 1) endOnSignals();
+    if (Deno.pid === 1) exitOnSignals();
   }
   Deno.exit(await main(Deno.args));
 }

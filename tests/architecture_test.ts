@@ -45,7 +45,9 @@ function readCode(path: string): string {
 /** Finds the modules of the project that a module imports: at its start, for their types alone, or later. */
 function importsOf(path: string): string[] {
   const url = new URL(path, ROOT);
-  const names = readCode(path).matchAll(/(?:\bfrom |^import |\bimport\(|\bbeside\(|\bnew URL\()"(\.[^"]+\.[jt]sx?)"/gm);
+  const names = readCode(path).matchAll(
+    /(?:\bfrom |^import |\bimport\(|\bresolveModule\(|\bnew URL\()"(\.[^"]+\.[jt]sx?)"/gm,
+  );
   return Array.from(names, ([, name]) => new URL(name, url).href.slice(ROOT.href.length));
 }
 
@@ -114,7 +116,7 @@ Deno.test("one module creates the files of a bus and of a cursor", () => {
 Deno.test("a server takes the message of a bus's error only for its log", () => {
   const isServer = /^lib\/(hub\/(session|routes|delivery)|ninep\/(tree|protocol)|mqtt|ntfy|server|http)\//;
   const takesMessage =
-    /messageOf\(error\)|instanceof (Bus|RefusedEvent|UnreadableEvent|Gap|SlowConsumer)Error\b[^:]*error\.message/;
+    /errorMessage\(error\)|instanceof (Bus|RefusedEvent|UnreadableEvent|Gap|SlowConsumer)Error\b[^:]*error\.message/;
   const isAllowed = /\b(log|report|warn)\b/;
   // The errors of these decoders are about the client's own input.
   const decoders = ["lib/hub/routes/cloud_event.ts", "lib/mqtt/protocol/codec.ts", "lib/http/event_message.ts"];

@@ -33,7 +33,10 @@ interface ModuleInfo {
   }[];
 }
 
-/** Returns the modules that a module imports when it starts, and the modules that those import, by their paths in the project. */
+/**
+ * Returns the modules that a module imports when it starts, and the modules that those import, by their paths in the
+ * project.
+ */
 function importsOf(entry: string): ReadonlyMap<string, readonly string[]> {
   const args = ["info", "--json", entry];
   const { stdout } = new Deno.Command(Deno.execPath(), { args, cwd: ROOT }).outputSync();

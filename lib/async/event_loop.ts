@@ -2,19 +2,21 @@
  * A cooperative scheduler: divides the event loop into time slices that all tasks of the process share.
  *
  * Ten thousand clients can each ask for some milliseconds of work at once, and one client for seconds. A server must
- * answer the other clients meanwhile. So a task checks between its steps whether the time slice is over, and then yields. Each slice has a few milliseconds of work, however many clients ask for it.
+ * answer the other clients meanwhile. So a task checks between its steps whether the time slice is over, and then
+ * yields. Each slice has a few milliseconds of work, however many clients ask for it.
  *
- * Waiting tasks resume in FIFO order. They divide each slice, so short tasks finish soon. A new task starts at once while the slice has time left. A step that takes milliseconds and cannot be
- * divided, such as the parsing of a megabyte, waits for {@linkcode yieldForLongStep}.
+ * Waiting tasks resume in FIFO order. They divide each slice, so short tasks finish soon. A new task starts at once
+ * while the slice has time left. A step that takes milliseconds and cannot be divided, such as the parsing of a
+ * megabyte, waits for {@linkcode yieldForLongStep}.
  *
  * @example
  * ```ts
- * import { isTurnOver, yieldToEventLoop } from "./event_loop.ts";
+ * import { isTimeSliceOver, yieldToEventLoop } from "./event_loop.ts";
  *
  * async function sum(numbers: Iterable<number>): Promise<number> {
  *   let sum = 0;
  *   for (const number of numbers) {
- *     if (isTurnOver()) await yieldToEventLoop();
+ *     if (isTimeSliceOver()) await yieldToEventLoop();
  *     sum += number;
  *   }
  *   return sum;
@@ -32,166 +34,170 @@ const platform: { setImmediate?(callback: () => void): unknown } = globalThis as
  * Schedules a macrotask. `setTimeout` would wait a millisecond longer, in which a hub can serve a thousand
  * sockets.
  */
-function immediately(callback: () => void): void {
+function scheduleImmediate(callback: () => void): void {
   if (platform.setImmediate !== undefined) return void platform.setImmediate(callback);
   if (channel === undefined) {
     channel = new MessageChannel();
-    channel.port1.onmessage = () => posted.shift()?.();
+    channel.port1.onmessage = () => postedCallbacks.shift()?.();
   }
-  posted.push(callback);
+  postedCallbacks.push(callback);
   channel.port2.postMessage(null);
 }
 
 let channel: MessageChannel | undefined;
-const posted = new Queue<() => void>();
+const postedCallbacks = new Queue<() => void>();
 
 /**
- * A FIFO queue of macrotasks. In a burst of consecutive macrotasks, Deno polls for I/O only after every 61st. It always polls before a timer, so a timer interrupts each long burst.
+ * A FIFO queue of macrotasks. In a burst of consecutive macrotasks, Deno polls for I/O only after every 61st. It always
+ * polls before a timer, so a timer interrupts each long burst.
  */
 class MacrotaskQueue {
-  readonly #rowMs: number;
+  readonly #maxBurstMs: number;
   /** Callbacks that wait for the timer. */
   readonly #delayed: (() => void)[] = [];
-  #rowBegan = 0;
+  #burstStartedAt = 0;
   /** Number of unfinished callbacks. The burst ends when it reaches 0. */
   #pending = 0;
 
-  /** @param rowMs maximum duration of a burst, in milliseconds */
-  constructor(rowMs: number) {
+  /** @param maxBurstMs maximum duration of a burst, in milliseconds */
+  constructor(maxBurstMs: number) {
     // A hidden tab of a browser would wait a second for each timer.
     // To read the property would load Node's timers, which costs `ollie pub` 15 ms.
-    this.#rowMs = "setImmediate" in platform ? rowMs : Infinity;
+    this.#maxBurstMs = "setImmediate" in platform ? maxBurstMs : Infinity;
   }
 
-  next(callback: () => void): void {
+  enqueue(callback: () => void): void {
     const now = performance.now();
-    if (this.#pending === 0) this.#rowBegan = now;
-    if (this.#delayed.length === 0 && now - this.#rowBegan <= this.#rowMs) return this.#call(callback);
+    if (this.#pending === 0) this.#burstStartedAt = now;
+    if (this.#delayed.length === 0 && now - this.#burstStartedAt <= this.#maxBurstMs) return this.#schedule(callback);
     if (this.#delayed.push(callback) > 1) return;
     setTimeout(() => {
-      this.#rowBegan = performance.now();
-      for (const callback of this.#delayed.splice(0)) this.#call(callback);
+      this.#burstStartedAt = performance.now();
+      for (const callback of this.#delayed.splice(0)) this.#schedule(callback);
     });
   }
 
-  #call(callback: () => void): void {
+  #schedule(callback: () => void): void {
     this.#pending++;
-    immediately(callback);
+    scheduleImmediate(callback);
     // Code that awaits the callback runs before this, and may add another one.
-    immediately(this.#done);
+    scheduleImmediate(this.#onCallbackDone);
   }
 
-  readonly #done = () => void this.#pending--;
+  readonly #onCallbackDone = () => void this.#pending--;
 }
 
 /** Deliveries get long bursts, since each timer delays all clients. */
-const deliveries = new MacrotaskQueue(20);
+const deliveryQueue = new MacrotaskQueue(20);
 
 /** Calls a function in a macrotask, ahead of the waiting tasks. Use it for short steps that deliver live events. */
 export function queueMacrotask(callback: () => void): void {
-  deliveries.next(callback);
+  deliveryQueue.enqueue(callback);
 }
 
 /** Length of a time slice for resumed tasks, in milliseconds. New tasks get as much, or up to twice that. */
-const TURN_MS = 2;
+const TIME_SLICE_MS = 2;
 
-/** Time until {@linkcode isTurnOver} returns `true` after {@linkcode yieldForLongStep}, in milliseconds. */
-const LONG_MS = 10;
+/** Time until {@linkcode isTimeSliceOver} returns `true` after {@linkcode yieldForLongStep}, in milliseconds. */
+const LONG_STEP_MS = 10;
 
 /** Maximum time between two polls for I/O, in milliseconds. */
-const ROW_MS = 6;
+const MAX_BURST_MS = 6;
 
-const macrotasks = new MacrotaskQueue(ROW_MS);
+const macrotasks = new MacrotaskQueue(MAX_BURST_MS);
 
 /** Functions that resume waiting work. The work that has waited longest comes first. */
-const waiting = new Queue<() => void>();
+const waiters = new Queue<() => void>();
 
 /** The same for work that has a long step to do. */
-const waitingLong = new Queue<() => void>();
+const longStepWaiters = new Queue<() => void>();
 
 /** When the next long step may begin while other work waits, on the clock of `performance.now()`. */
-let longAt = 0;
+let nextLongStepAt = 0;
 
 /** When the running task must yield, on the clock of `performance.now()`. */
-let end = 0;
+let deadline = 0;
 
 /** Whether the next time slice is scheduled. */
 let isScheduled = false;
 
 /**
- * Whether the current time slice has expired. If so, wait for {@linkcode yieldToEventLoop}, then do one step without checking again: while much work waits, there is only time for one step. The check takes 0.1 µs, so very short steps are
- * done several at a time.
+ * Whether the current time slice has expired. If so, wait for {@linkcode yieldToEventLoop}, then do one step without
+ * checking again: while much work waits, there is only time for one step. The check takes 0.1 µs, so very short steps
+ * are done several at a time.
  */
-export function isTurnOver(): boolean {
+export function isTimeSliceOver(): boolean {
   const now = performance.now();
-  if (now < end) return false;
+  if (now < deadline) return false;
   if (isScheduled) return true;
-  // This may be a new macrotask, so start a slice. If it is the same one, `isScheduled` will be set when the task checks again.
-  end = now + TURN_MS;
-  schedule();
+  // This may be a new macrotask, so start a slice. If it is the same one, `isScheduled` will be set when the task
+  // checks again.
+  deadline = now + TIME_SLICE_MS;
+  scheduleTimeSlice();
   return false;
 }
 
 /** Yields until a later time slice, behind all waiting tasks. */
 export function yieldToEventLoop(): Promise<void> {
   return new Promise((resolve) => {
-    waiting.push(resolve);
-    if (!isScheduled) schedule();
+    waiters.push(resolve);
+    if (!isScheduled) scheduleTimeSlice();
   });
 }
 
 /**
- * Waits for a time slice long enough for a step of several milliseconds. Such steps wait in a queue of their own, and take half
- * of the time at most while other work waits. So a short request does not wait for the long steps of all other clients.
+ * Waits for a time slice long enough for a step of several milliseconds. Such steps wait in a queue of their own, and
+ * take half of the time at most while other work waits. So a short request does not wait for the long steps of all
+ * other clients.
  */
 export function yieldForLongStep(): Promise<void> {
   return new Promise((resolve) => {
-    waitingLong.push(resolve);
-    if (!isScheduled) schedule();
+    longStepWaiters.push(resolve);
+    if (!isScheduled) scheduleTimeSlice();
   });
 }
 
 /** Whether no work waits. */
 function isIdle(): boolean {
-  return waiting.size === 0 && waitingLong.size === 0;
+  return waiters.size === 0 && longStepWaiters.size === 0;
 }
 
-function schedule(): void {
+function scheduleTimeSlice(): void {
   isScheduled = true;
-  macrotasks.next(resumeSome);
+  macrotasks.enqueue(resumeWaiters);
 }
 
-async function resumeSome(): Promise<void> {
-  const turnEnd = performance.now() + TURN_MS;
-  for (let now; waiting.size > 0 && (now = performance.now()) < turnEnd;) {
-    end = Math.min(turnEnd, now + TURN_MS / waiting.size);
-    waiting.shift()?.();
+async function resumeWaiters(): Promise<void> {
+  const sliceEnd = performance.now() + TIME_SLICE_MS;
+  for (let now; waiters.size > 0 && (now = performance.now()) < sliceEnd;) {
+    deadline = Math.min(sliceEnd, now + TIME_SLICE_MS / waiters.size);
+    waiters.shift()?.();
     // Lets the resumed task's microtask run first.
     await undefined;
   }
-  if (waitingLong.size > 0 && (waiting.size === 0 || performance.now() >= longAt)) {
-    const began = performance.now();
+  if (longStepWaiters.size > 0 && (waiters.size === 0 || performance.now() >= nextLongStepAt)) {
+    const startedAt = performance.now();
     // The step may check the deadline.
-    end = began + LONG_MS;
-    waitingLong.shift()?.();
+    deadline = startedAt + LONG_STEP_MS;
+    longStepWaiters.shift()?.();
     // The work may pass through some async functions before it does the step. But all of that is done before the next
     // macrotask.
-    await new Promise<void>((resolve) => macrotasks.next(resolve));
+    await new Promise<void>((resolve) => macrotasks.enqueue(resolve));
     const now = performance.now();
-    longAt = now + (now - began);
+    nextLongStepAt = now + (now - startedAt);
   }
   isScheduled = false;
   if (isIdle()) return;
-  schedule();
+  scheduleTimeSlice();
   // New work does not wait for all other work.
-  end = performance.now() + TURN_MS;
+  deadline = performance.now() + TIME_SLICE_MS;
 }
 
 /** A task that yields after each step of a few microseconds, so that it can be suspended. */
-export type Work<Result = void> = Generator<undefined, Result>;
+export type SlicedTask<Result = void> = Generator<undefined, Result>;
 
 /** Minimum bytes of a message or payload that takes a millisecond or more to read or write. */
-export const LONG_BYTES = 32 * 1024;
+export const LARGE_MESSAGE_BYTES = 32 * 1024;
 
 /**
  * Waits for a time slice long enough to encode a large event. Thousands of clients may get room for their next event
@@ -200,42 +206,42 @@ export const LONG_BYTES = 32 * 1024;
  * @param bytes length of its payload
  * @returns `undefined` if there is time now
  */
-export function turnToEncode(bytes: number): Promise<void> | undefined {
-  return bytes > LONG_BYTES && isTurnOver() ? yieldForLongStep() : undefined;
+export function yieldBeforeEncoding(bytes: number): Promise<void> | undefined {
+  return bytes > LARGE_MESSAGE_BYTES && isTimeSliceOver() ? yieldForLongStep() : undefined;
 }
 
 /** Number of steps between two deadline checks. */
-const STEPS = 32;
+const STEPS_PER_CLOCK_CHECK = 32;
 
 /** Suspends the task if its time slice has expired. Use it before a step that takes a millisecond. */
-export function* longStep(): Work {
-  if (!isTurnOver()) return;
+export function* endExpiredSlice(): SlicedTask {
+  if (!isTimeSliceOver()) return;
   // Empty steps force the runner's next deadline check.
-  for (let steps = 0; steps < STEPS; steps++) yield;
+  for (let steps = 0; steps < STEPS_PER_CLOCK_CHECK; steps++) yield;
 }
 
 /**
  * Runs a task until the time slice expires.
  *
- * @param work a new or suspended task
+ * @param task a new or suspended task
  * @returns whether the task has finished
  */
-export function workSlice(work: Work): boolean {
+export function runTimeSlice(task: SlicedTask): boolean {
   do {
-    if (someSteps(work)) return true;
-  } while (!isTurnOver());
+    if (runFewSteps(task)) return true;
+  } while (!isTimeSliceOver());
   return false;
 }
 
 /**
  * Runs a few steps of a task without reading the clock. These suffice for most clients.
  *
- * @param work a new or suspended task
+ * @param task a new or suspended task
  * @returns whether the task has finished
  */
-export function someSteps(work: Work): boolean {
-  for (let steps = 0; steps < STEPS; steps++) {
-    if (work.next().done) return true;
+export function runFewSteps(task: SlicedTask): boolean {
+  for (let steps = 0; steps < STEPS_PER_CLOCK_CHECK; steps++) {
+    if (task.next().done) return true;
   }
   return false;
 }
@@ -243,28 +249,28 @@ export function someSteps(work: Work): boolean {
 /**
  * Yields, then runs a task to completion in time slices.
  *
- * @param work a new or suspended task
- * @param isWanted whether to continue
+ * @param task a new or suspended task
+ * @param shouldContinue whether to continue
  */
-export async function finishWork(work: Work, isWanted: () => boolean): Promise<void> {
-  do await yieldToEventLoop(); while (isWanted() && !workSlice(work));
+export async function finishSlicedTask(task: SlicedTask, shouldContinue: () => boolean): Promise<void> {
+  do await yieldToEventLoop(); while (shouldContinue() && !runTimeSlice(task));
 }
 
 /**
  * Runs the sliced tasks of a server, and cancels them when the server closes.
  */
-export class LongWork {
+export class SlicedTaskRunner {
   readonly #unfinished = new Set<Promise<void>>();
   #closed = false;
 
   /**
    * Yields, then runs a task to completion in time slices, unless the server closes.
    *
-   * @param work a new or suspended task
-   * @param isWanted whether to continue
+   * @param task a new or suspended task
+   * @param shouldContinue whether to continue
    */
-  async finish(work: Work, isWanted = () => true): Promise<void> {
-    const finished = finishWork(work, () => !this.#closed && isWanted());
+  async finish(task: SlicedTask, shouldContinue = () => true): Promise<void> {
+    const finished = finishSlicedTask(task, () => !this.#closed && shouldContinue());
     this.#unfinished.add(finished);
     await finished;
     this.#unfinished.delete(finished);
@@ -278,63 +284,64 @@ export class LongWork {
 }
 
 /** Number of subscriptions that return an event in the same time slice. For a 9P server, this takes 10 ms. */
-const TOGETHER = 500;
+const NOTIFY_BATCH_SIZE = 500;
 
 /**
  * Notifies each subscription at once, and assigns it a time slice in which to return the event.
  *
- * Clients of a 9P server can have a hundred thousand subscriptions. If all of them returned an event in one time slice, no
- * other client would be served for a second.
+ * Clients of a 9P server can have a hundred thousand subscriptions. If all of them returned an event in one time slice,
+ * no other client would be served for a second.
  *
  * @param subscriptions those that match the event
- * @param notify records that there is an event. `timeSlice` resolves when the subscription may return it; `undefined` means
- * at once
+ * @param notify records that there is an event. `timeSlice` resolves when the subscription may return it; `undefined`
+ * means at once
  */
-export function notifyInTurns<Subscription>(
+export function notifyInBatches<Subscription>(
   subscriptions: Iterable<Subscription>,
-  notify: (subscription: Subscription, turn: Promise<void> | undefined) => void,
+  notify: (subscription: Subscription, timeSlice: Promise<void> | undefined) => void,
 ): void {
-  let turn: Promise<void> | undefined;
+  let timeSlice: Promise<void> | undefined;
   let count = 0;
   for (const subscription of subscriptions) {
-    if (++count % TOGETHER === 0) turn = yieldToEventLoop();
-    notify(subscription, turn);
+    if (++count % NOTIFY_BATCH_SIZE === 0) timeSlice = yieldToEventLoop();
+    notify(subscription, timeSlice);
   }
 }
 
 /** Length of a slice in milliseconds. */
-const WORK_MS = 4;
+const PRUNE_SLICE_MS = 4;
 
 /**
- * Divides the work of prune into short slices, so that the rest of the process and other processes can run. It measures the busy time, so that the caller can pause in proportion.
+ * Divides the work of prune into short slices, so that the rest of the process and other processes can run. It measures
+ * the busy time, so that the caller can pause in proportion.
  */
 export class TimeSlice {
-  #began = performance.now();
-  #worked = 0;
+  #startedAt = performance.now();
+  #busyMs = 0;
 
   /** Time that this process has worked, in milliseconds, excluding pauses and waits. */
-  get worked(): number {
-    return this.#worked + performance.now() - this.#began;
+  get busyMs(): number {
+    return this.#busyMs + performance.now() - this.#startedAt;
   }
 
   /**
    * Yields if the time slice has expired.
    *
-   * @param restMs length of the pause in milliseconds; 0 only yields to the event loop
+   * @param pauseMs length of the pause in milliseconds; 0 only yields to the event loop
    */
-  turn(restMs = 0): Promise<void> | undefined {
-    if (performance.now() - this.#began < WORK_MS) return undefined;
-    return this.waiting(restMs > 0 ? new Promise((resolve) => setTimeout(resolve, restMs)) : yieldToEventLoop());
+  yieldIfExpired(pauseMs = 0): Promise<void> | undefined {
+    if (performance.now() - this.#startedAt < PRUNE_SLICE_MS) return undefined;
+    return this.awaitUntimed(pauseMs > 0 ? new Promise((resolve) => setTimeout(resolve, pauseMs)) : yieldToEventLoop());
   }
 
   /** Waits for a promise. That time does not count as work. */
-  async waiting<Result>(promise: Promise<Result>): Promise<Result> {
-    this.#worked += performance.now() - this.#began;
-    this.#began = Infinity;
+  async awaitUntimed<Result>(promise: Promise<Result>): Promise<Result> {
+    this.#busyMs += performance.now() - this.#startedAt;
+    this.#startedAt = Infinity;
     try {
       return await promise;
     } finally {
-      this.#began = performance.now();
+      this.#startedAt = performance.now();
     }
   }
 }

@@ -45,7 +45,7 @@ export class Queue<Item> {
   /** Iterates over the items, beginning with the oldest one. */
   *[Symbol.iterator](): Generator<Item> {
     // Only the items before the head are `undefined`.
-    for (let at = this.#head; at < this.#items.length; at++) yield this.#items[at] as Item;
+    for (let index = this.#head; index < this.#items.length; index++) yield this.#items[index] as Item;
   }
 
   /** Removes all items. */

@@ -8,9 +8,9 @@
 /** Serializes tasks, and coalesces pending ones with the same key. */
 export class SingleFlight {
   /** Resolves when all tasks so far have ended. */
-  #ended: Promise<unknown> = Promise.resolve();
+  #lastTask: Promise<unknown> = Promise.resolve();
   /** Tasks that have yet to begin. Callers that come until then share them. */
-  readonly #waiting = new Map<string, Promise<unknown>>();
+  readonly #pendingByKey = new Map<string, Promise<unknown>>();
 
   /**
    * Returns the result of a task that begins after this call.
@@ -18,22 +18,22 @@ export class SingleFlight {
    * @param key names the task; each key belongs to one type of result
    * @param task runs unless another one with this key waits
    */
-  get<Result>(key: string, task: () => Promise<Result>): Promise<Result> {
-    const waiting = this.#waiting.get(key);
+  runShared<Result>(key: string, task: () => Promise<Result>): Promise<Result> {
+    const pending = this.#pendingByKey.get(key);
     // Each key belongs to one type.
-    if (waiting !== undefined) return waiting as Promise<Result>;
-    const result = this.inTurn(() => {
-      this.#waiting.delete(key);
+    if (pending !== undefined) return pending as Promise<Result>;
+    const result = this.runExclusive(() => {
+      this.#pendingByKey.delete(key);
       return task();
     });
-    this.#waiting.set(key, result);
+    this.#pendingByKey.set(key, result);
     return result;
   }
 
   /** Runs a task that no caller shares, after all earlier ones. */
-  inTurn<Result>(task: () => Promise<Result>): Promise<Result> {
-    const done = this.#ended.then(task);
-    this.#ended = done.catch(() => {});
+  runExclusive<Result>(task: () => Promise<Result>): Promise<Result> {
+    const done = this.#lastTask.then(task);
+    this.#lastTask = done.catch(() => {});
     return done;
   }
 }

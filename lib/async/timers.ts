@@ -13,10 +13,10 @@
  * @throws what the promise rejects with, if it does so in time
  */
 export async function waitAtMost(milliseconds: number, promise: Promise<unknown>): Promise<void> {
-  const { promise: late, resolve } = Promise.withResolvers<void>();
+  const { promise: timeout, resolve } = Promise.withResolvers<void>();
   const timer = setTimeout(resolve, milliseconds);
   try {
-    await Promise.race([promise, late]);
+    await Promise.race([promise, timeout]);
   } finally {
     clearTimeout(timer);
   }
@@ -54,27 +54,31 @@ export class Wakeup {
 }
 
 /** Default first and longest wait in milliseconds. */
-export const RETRY_MS = 100;
-export const MAX_RETRY_MS = 5000;
+export const INITIAL_RETRY_DELAY_MS = 100;
+export const MAX_RETRY_DELAY_MS = 5000;
 
 /**
  * Returns the wait before the next attempt. It doubles with each failure. Jitter keeps the clients of one server
  * from reconnecting at the same moment.
  *
  * @param failures number of failures since the last success, before this one
- * @param firstMs the first wait, in milliseconds
+ * @param initialMs the first wait, in milliseconds
  * @param maxMs the longest wait, in milliseconds
  * @returns the wait in milliseconds, of which up to half is random
  *
  * @example
  * ```ts
- * import { retryDelay } from "./timers.ts";
+ * import { computeBackoffMs } from "./timers.ts";
  * import assert from "node:assert/strict";
  *
- * const delay = retryDelay(3);
+ * const delay = computeBackoffMs(3);
  * assert(delay >= 400 && delay <= 800);
  * ```
  */
-export function retryDelay(failures: number, firstMs = RETRY_MS, maxMs = MAX_RETRY_MS): number {
-  return Math.min(maxMs, firstMs * 2 ** failures) * (0.5 + Math.random() / 2);
+export function computeBackoffMs(
+  failures: number,
+  initialMs = INITIAL_RETRY_DELAY_MS,
+  maxMs = MAX_RETRY_DELAY_MS,
+): number {
+  return Math.min(maxMs, initialMs * 2 ** failures) * (0.5 + Math.random() / 2);
 }

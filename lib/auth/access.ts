@@ -5,9 +5,9 @@
  * @module
  */
 import { DIRECT_TOPIC, PRESENCE_TOPIC } from "../event/topic.ts";
-import { topicOf } from "../event/type_and_id.ts";
-import { compileFilters, filterCovers, filterList } from "../filter/filter.ts";
-import { findAnnouncedTopic, isAnnouncement } from "../work/end_events.ts";
+import { typeAndIdToTopic } from "../event/type_and_id.ts";
+import { compileFilters, filterCovers, toFilterList } from "../filter/filter.ts";
+import { findAnnouncedTopic, isAnnouncement } from "../work/announcements.ts";
 
 /** Options of {@linkcode Access}. */
 export interface AccessOptions {
@@ -54,13 +54,13 @@ export interface AccessOptions {
 }
 
 /** Maximum number of filters that an error names. */
-const MAX_NAMED = 5;
+const MAX_LISTED_FILTERS = 5;
 
 /**
  * Returns the only client that may read a topic, as {@linkcode Access.recipient} has it; `undefined` if the topic is
  * not for a single client.
  */
-function recipientOf(topic: string): string | undefined {
+function parseRecipient(topic: string): string | undefined {
   return DIRECT_TOPIC.exec(topic)?.[1];
 }
 
@@ -88,7 +88,7 @@ export class Access {
   /** When the permissions end, in milliseconds since 1970; `undefined` if they do not. */
   readonly expires: number | undefined;
   readonly #mayPublish: (topic: string) => boolean;
-  readonly #subscribe: readonly string[];
+  readonly #subscribeFilters: readonly string[];
   readonly #maySubscribeTo: (topic: string) => boolean;
   readonly #groups: readonly string[];
   readonly #secrets: readonly string[];
@@ -103,11 +103,11 @@ export class Access {
   constructor(options: AccessOptions) {
     const { name, publish = [">"], subscribe = [">"], work = ["*"], link = false, expires, secrets = [] } = options;
     this.name = name;
-    this.recipient = name === undefined ? undefined : recipientOf(topicOf({ type: "direct", id: name }));
+    this.recipient = name === undefined ? undefined : parseRecipient(typeAndIdToTopic({ type: "direct", id: name }));
     this.mayLink = link;
     this.expires = expires;
     this.#mayPublish = compileFilters(publish);
-    this.#subscribe = filterList(subscribe);
+    this.#subscribeFilters = toFilterList(subscribe);
     this.#maySubscribeTo = compileFilters(subscribe);
     this.#groups = work;
     this.#secrets = secrets;
@@ -135,7 +135,7 @@ export class Access {
 
   /** Whether the client has no filter to subscribe to, no work group, and may not link buses. */
   get mayOnlyPublish(): boolean {
-    return this.#subscribe.length === 0 && this.#groups.length === 0 && !this.mayLink;
+    return this.#subscribeFilters.length === 0 && this.#groups.length === 0 && !this.mayLink;
   }
 
   /**
@@ -143,13 +143,14 @@ export class Access {
    * `__presence` itself.
    */
   get mayReadPresence(): boolean {
-    return this.#subscribe.includes(PRESENCE_TOPIC) || this.mayDoEverything;
+    return this.#subscribeFilters.includes(PRESENCE_TOPIC) || this.mayDoEverything;
   }
 
   /** Whether the client may do everything, also report the buses that an event has been on. */
   get mayDoEverything(): boolean {
-    const isAll = [">", "*"].some((all) => this.#subscribe.includes(all)) && this.#mayPublish(PRESENCE_TOPIC);
-    return isAll && this.mayWork("*") && this.mayLink;
+    const coversAllTopics = [">", "*"].some((all) => this.#subscribeFilters.includes(all)) &&
+      this.#mayPublish(PRESENCE_TOPIC);
+    return coversAllTopics && this.mayWork("*") && this.mayLink;
   }
 
   /** Whether the client may subscribe to a filter: one of the allowed filters must cover all of it. */
@@ -157,16 +158,18 @@ export class Access {
     if (filter === PRESENCE_TOPIC) return this.mayReadPresence;
     const [, name = "*"] = DIRECT_TOPIC.exec(filter) ?? [];
     if (name !== "*") return name === this.recipient;
-    return this.#subscribe.some((allowed) => filterCovers(allowed, filter));
+    return this.#subscribeFilters.some((allowed) => filterCovers(allowed, filter));
   }
 
   /** Names the filters that the client may subscribe to, as the end of an error about one that it may not. */
-  insteadOf(filter: string): string {
+  suggestFilters(filter: string): string {
     // Presence and `direct:NAME` need other rights than a filter, so a list of filters would not help.
-    if (filter === PRESENCE_TOPIC || DIRECT_TOPIC.test(filter) || this.#subscribe.length === 0) return "";
-    const named = this.#subscribe.slice(0, MAX_NAMED).map((allowed) => JSON.stringify(allowed)).join(", ");
-    const others = this.#subscribe.length - MAX_NAMED;
-    return `, only to ${named}${others > 0 ? ` and ${others} more` : ""}`;
+    if (filter === PRESENCE_TOPIC || DIRECT_TOPIC.test(filter) || this.#subscribeFilters.length === 0) return "";
+    const listed = this.#subscribeFilters.slice(0, MAX_LISTED_FILTERS).map((allowed) => JSON.stringify(allowed)).join(
+      ", ",
+    );
+    const omittedCount = this.#subscribeFilters.length - MAX_LISTED_FILTERS;
+    return `, only to ${listed}${omittedCount > 0 ? ` and ${omittedCount} more` : ""}`;
   }
 
   /**
@@ -182,7 +185,7 @@ export class Access {
       const announced = payload && findAnnouncedTopic(payload);
       return announced !== undefined && this.mayRead(announced);
     }
-    const name = recipientOf(topic);
+    const name = parseRecipient(topic);
     return name === undefined || name === this.recipient;
   }
 
@@ -198,7 +201,7 @@ export class Access {
 
   /** The readable filters that are not for this client alone. They may also match the `direct:NAME` of others. */
   get common(): readonly string[] {
-    return this.#subscribe;
+    return this.#subscribeFilters;
   }
 
   /** The readable filters that match the events for this client alone. */
@@ -208,7 +211,7 @@ export class Access {
 
   /** Whether the client may read an event: one of its filters matches it, and it may receive it. */
   mayRead(topic: string, payload?: Uint8Array | "lost"): boolean {
-    return (recipientOf(topic) !== undefined || this.#maySubscribeTo(topic)) && this.mayReceive(topic, payload);
+    return (parseRecipient(topic) !== undefined || this.#maySubscribeTo(topic)) && this.mayReceive(topic, payload);
   }
 }
 
@@ -219,7 +222,7 @@ export class Access {
  * @param access the permissions of the client; `undefined` if the hub does not authenticate clients
  * @param id as the client sent it, if it did
  */
-export function ownDeduplicationId(access: Access | undefined, id: string | undefined): string | undefined {
+export function scopeDeduplicationId(access: Access | undefined, id: string | undefined): string | undefined {
   // A topic has no space.
   return id === undefined || access === undefined ? id : `${access.recipient ?? ""} ${id}`;
 }
@@ -237,7 +240,7 @@ export interface TokenVerifier {
    * @returns `undefined` if the token is unknown or has expired
    * @throws {BusError} If the token cannot be checked now.
    */
-  accessOf(token: string): Promise<Access | undefined>;
+  authenticate(token: string): Promise<Access | undefined>;
 }
 
 /**
@@ -246,11 +249,11 @@ export interface TokenVerifier {
  * @param verifiers the verifiers, in order
  * @returns a verifier with the tokens of all
  */
-export function firstOf(verifiers: readonly TokenVerifier[]): TokenVerifier {
+export function chainVerifiers(verifiers: readonly TokenVerifier[]): TokenVerifier {
   return {
-    async accessOf(token) {
+    async authenticate(token) {
       for (const verifier of verifiers) {
-        const access = await verifier.accessOf(token);
+        const access = await verifier.authenticate(token);
         if (access !== undefined) return access;
       }
       return undefined;

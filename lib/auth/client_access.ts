@@ -4,11 +4,11 @@
  *
  * @module
  */
-import { isTurnOver, yieldToEventLoop } from "../async/event_loop.ts";
+import { isTimeSliceOver, yieldToEventLoop } from "../async/event_loop.ts";
 import { HttpError } from "../network/http_error.ts";
 import { MAX_TIMER_MS, type Timer } from "../time/clock.ts";
 import { Access, type TokenVerifier } from "./access.ts";
-import { cookieOf, tokenOf, urlTokenOf } from "./credentials.ts";
+import { readCookieToken, readHeaderToken, readUrlToken } from "./credentials.ts";
 
 /**
  * Receives the new permissions of a client, and closes the subscriptions and connections that they no longer allow.
@@ -27,7 +27,7 @@ interface Login {
 }
 
 /** A long-lived connection of a client, such as a WebSocket. */
-interface Kept {
+interface WatchedSession {
   readonly token: string;
   /** The name of the client. */
   readonly name: string | undefined;
@@ -35,8 +35,8 @@ interface Kept {
   timer: Timer | undefined;
 }
 
-const AS_BEARER = "as Authorization: Bearer TOKEN";
-const ONLY_SIGNED =
+const BEARER_HINT = "as Authorization: Bearer TOKEN";
+const SIGNED_ONLY_REASON =
   "the token is only for signed webhooks; send them to POST /pub/TOPIC of a hub, or use another token";
 
 /** Authenticates requests, and revalidates long-lived sessions when tokens change or expire. */
@@ -44,7 +44,7 @@ export class ClientAccess {
   #verifier: TokenVerifier | undefined;
   readonly #anonymous: Access | undefined;
   readonly #logins = new WeakMap<Request, Login>();
-  readonly #kept = new Set<Kept>();
+  readonly #sessions = new Set<WatchedSession>();
 
   /**
    * @param verifier knows the tokens of the clients; without it, every client may do everything
@@ -64,9 +64,9 @@ export class ClientAccess {
    * webhooks.
    * @throws {BusError} If the token cannot be checked now.
    */
-  async of(request: Request): Promise<Access | undefined> {
-    const access = await this.#find(request, undefined, AS_BEARER);
-    if (access?.mustSign) throw new HttpError(401, ONLY_SIGNED, { "www-authenticate": "Bearer" });
+  async authenticate(request: Request): Promise<Access | undefined> {
+    const access = await this.#resolveAccess(request, undefined, BEARER_HINT);
+    if (access?.mustSign) throw new HttpError(401, SIGNED_ONLY_REASON, { "www-authenticate": "Bearer" });
     return access;
   }
 
@@ -76,34 +76,36 @@ export class ClientAccess {
    * @throws {HttpError} If the client has no valid token, or a token in the URL can do more than publish.
    * @throws {BusError} If the token cannot be checked now.
    */
-  async ofPublisher(request: Request): Promise<Access | undefined> {
+  async authenticatePublisher(request: Request): Promise<Access | undefined> {
     if (this.#verifier === undefined) return undefined;
-    const inUrl = urlTokenOf(request);
-    const access = await this.#find(request, inUrl, `${AS_BEARER}, or for a webhook as ?token=TOKEN`);
-    if (inUrl === undefined || access === undefined || access.mayOnlyPublish) return access;
+    const urlToken = readUrlToken(request);
+    const access = await this.#resolveAccess(request, urlToken, `${BEARER_HINT}, or for a webhook as ?token=TOKEN`);
+    if (urlToken === undefined || access === undefined || access.mayOnlyPublish) return access;
     throw new HttpError(
       403,
-      `cannot accept the token of ${nameOf(access)} in the URL or by Basic authentication: it can do more than ` +
-        `publish; send it ${AS_BEARER}, or create one for URLs with ollie token add FILE NAME --pub FILTER`,
+      `cannot accept the token of ${
+        formatClientName(access)
+      } in the URL or by Basic authentication: it can do more than ` +
+        `publish; send it ${BEARER_HINT}, or create one for URLs with ollie token add FILE NAME --pub FILTER`,
     );
   }
 
-  async #find(request: Request, inUrl: string | undefined, howToSend: string): Promise<Access | undefined> {
+  async #resolveAccess(request: Request, urlToken: string | undefined, hint: string): Promise<Access | undefined> {
     const verifier = this.#verifier;
     if (verifier === undefined) return undefined;
     const login = this.#logins.get(request);
     if (login?.verifier === verifier && (login.access.expires ?? Infinity) > Date.now()) return login.access;
-    const sent = inUrl ?? tokenOf(request);
-    const token = sent ?? cookieOf(request);
-    const access = token === undefined ? undefined : await verifier.accessOf(token);
+    const explicitToken = urlToken ?? readHeaderToken(request);
+    const token = explicitToken ?? readCookieToken(request);
+    const access = token === undefined ? undefined : await verifier.authenticate(token);
     if (token !== undefined && access !== undefined) {
       this.#logins.set(request, { token, access, verifier });
       return access;
     }
     // A browser may send the cookie of a token that was revoked long ago.
-    if (sent === undefined && this.#anonymous !== undefined) return this.#anonymous;
+    if (explicitToken === undefined && this.#anonymous !== undefined) return this.#anonymous;
     const reason = token === undefined
-      ? `this hub requires a token; send it ${howToSend}`
+      ? `this hub requires a token; send it ${hint}`
       : "this hub does not know that token, or it has expired; ask its operator for one";
     throw new HttpError(401, reason, { "www-authenticate": "Bearer" });
   }
@@ -111,73 +113,73 @@ export class ClientAccess {
   /**
    * Watches the permissions of a client for the duration of a session.
    *
-   * @param request one that {@linkcode of} has accepted
+   * @param request one that {@linkcode authenticate} has accepted
    * @param listener is called when the permissions change or end
    * @returns a function to call when the session has ended
    */
-  keep(request: Request, listener: AccessListener): () => void {
+  watchAccess(request: Request, listener: AccessListener): () => void {
     const login = this.#logins.get(request);
     if (login === undefined) return () => {};
     const { token, access, verifier } = login;
-    const kept: Kept = { token, name: access.name, listener, timer: undefined };
-    this.#kept.add(kept);
-    this.#awaitExpiry(kept, access);
+    const session: WatchedSession = { token, name: access.name, listener, timer: undefined };
+    this.#sessions.add(session);
+    this.#scheduleExpiry(session, access);
     // The tokens may have changed since the client sent its request.
-    if (verifier !== this.#verifier) this.#check(kept);
-    return () => this.#forget(kept);
+    if (verifier !== this.#verifier) this.#revalidate(session);
+    return () => this.#unwatch(session);
   }
 
   /** Replaces the tokens. Resolves once all open sessions have been revalidated. */
-  async change(verifier: TokenVerifier): Promise<void> {
+  async replaceVerifier(verifier: TokenVerifier): Promise<void> {
     this.#verifier = verifier;
     const checks: Promise<void>[] = [];
-    for (const kept of this.#kept) {
-      if (isTurnOver()) await yieldToEventLoop();
+    for (const session of this.#sessions) {
+      if (isTimeSliceOver()) await yieldToEventLoop();
       // A check that waits for the keys of an identity provider must not delay the others.
-      checks.push(this.#check(kept));
+      checks.push(this.#revalidate(session));
     }
     await Promise.all(checks);
   }
 
-  async #check(kept: Kept): Promise<void> {
+  async #revalidate(session: WatchedSession): Promise<void> {
     const verifier = this.#verifier;
     let access: Access | undefined;
     try {
-      access = await verifier?.accessOf(kept.token);
+      access = await verifier?.authenticate(session.token);
       // Thousands of checks can end at once, and a client can have thousands of filters.
-      if (isTurnOver()) await yieldToEventLoop();
+      if (isTimeSliceOver()) await yieldToEventLoop();
     } catch {
       // Change nothing: a token that cannot be checked now may still be valid.
       return;
     }
     // If the tokens have changed meanwhile, the answer is out of date, and another check is under way.
-    if (!this.#kept.has(kept) || verifier !== this.#verifier) return;
-    if (access === undefined) return this.#end(kept, "the token is not valid any more");
+    if (!this.#sessions.has(session) || verifier !== this.#verifier) return;
+    if (access === undefined) return this.#revoke(session, "the token is not valid any more");
     // The name decides which `direct:NAME` the client may read, and which jobs and subscriptions belong to it.
-    if (access.name !== kept.name) return this.#end(kept, "the token has another name now");
-    if (access.mustSign) return this.#end(kept, ONLY_SIGNED);
-    this.#awaitExpiry(kept, access);
-    await kept.listener(access);
+    if (access.name !== session.name) return this.#revoke(session, "the token has another name now");
+    if (access.mustSign) return this.#revoke(session, SIGNED_ONLY_REASON);
+    this.#scheduleExpiry(session, access);
+    await session.listener(access);
   }
 
-  #awaitExpiry(kept: Kept, access: Access): void {
+  #scheduleExpiry(session: WatchedSession, access: Access): void {
     const { expires } = access;
-    clearTimeout(kept.timer);
+    clearTimeout(session.timer);
     if (expires === undefined) return;
-    kept.timer = setTimeout(() => {
-      if (expires > Date.now()) this.#awaitExpiry(kept, access);
-      else this.#end(kept, "the token has expired");
+    session.timer = setTimeout(() => {
+      if (expires > Date.now()) this.#scheduleExpiry(session, access);
+      else this.#revoke(session, "the token has expired");
     }, Math.min(expires - Date.now(), MAX_TIMER_MS));
   }
 
-  #end(kept: Kept, reason: string): void {
-    this.#forget(kept);
-    kept.listener(undefined, reason);
+  #revoke(session: WatchedSession, reason: string): void {
+    this.#unwatch(session);
+    session.listener(undefined, reason);
   }
 
-  #forget(kept: Kept): void {
-    clearTimeout(kept.timer);
-    this.#kept.delete(kept);
+  #unwatch(session: WatchedSession): void {
+    clearTimeout(session.timer);
+    this.#sessions.delete(session);
   }
 }
 
@@ -191,7 +193,7 @@ export class ClientAccess {
  */
 export function checkMayPublish(access: Access | undefined, topic: string, isVerified = false): void {
   if (access?.mayPublish(topic, isVerified) === false) {
-    throw new HttpError(403, `${nameOf(access)} may not publish ${JSON.stringify(topic)}`);
+    throw new HttpError(403, `${formatClientName(access)} may not publish ${JSON.stringify(topic)}`);
   }
 }
 
@@ -202,8 +204,11 @@ export function checkMayPublish(access: Access | undefined, topic: string, isVer
  */
 export function checkMaySubscribe(access: Access | undefined, filter: string): void {
   if (access?.maySubscribe(filter) === false) {
-    const others = access.insteadOf(filter);
-    throw new HttpError(403, `${nameOf(access)} may not subscribe to ${JSON.stringify(filter)}${others}`);
+    const allowedFilters = access.suggestFilters(filter);
+    throw new HttpError(
+      403,
+      `${formatClientName(access)} may not subscribe to ${JSON.stringify(filter)}${allowedFilters}`,
+    );
   }
 }
 
@@ -214,7 +219,10 @@ export function checkMaySubscribe(access: Access | undefined, filter: string): v
  */
 export function checkMayReadMetrics(access: Access | undefined): void {
   if (access?.maySubscribe(">") === false) {
-    throw new HttpError(403, `${nameOf(access)} may not read metrics: this needs the permission to subscribe to ">"`);
+    throw new HttpError(
+      403,
+      `${formatClientName(access)} may not read metrics: this needs the permission to subscribe to ">"`,
+    );
   }
 }
 
@@ -227,7 +235,7 @@ export function checkMayReadPresence(access: Access | undefined): void {
   if (access?.mayReadPresence === false) {
     throw new HttpError(
       403,
-      `${nameOf(access)} may not list connections: this needs all permissions, or sub=__presence`,
+      `${formatClientName(access)} may not list connections: this needs all permissions, or sub=__presence`,
     );
   }
 }
@@ -239,11 +247,11 @@ export function checkMayReadPresence(access: Access | undefined): void {
  */
 export function checkMayWork(access: Access | undefined, group: string): void {
   if (access?.mayWork(group) === false) {
-    throw new HttpError(403, `${nameOf(access)} may not work in the group ${JSON.stringify(group)}`);
+    throw new HttpError(403, `${formatClientName(access)} may not work in the group ${JSON.stringify(group)}`);
   }
 }
 
 /** Names a client in an error. */
-export function nameOf({ name }: Access): string {
+export function formatClientName({ name }: Access): string {
   return name ?? "a client without a token";
 }

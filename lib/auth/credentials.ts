@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { unlessThrown } from "../runtime/errors.ts";
+import { tryOrUndefined } from "../runtime/errors.ts";
 
 /** Prefix of a token offered as a subprotocol. A browser cannot send headers with a WebSocket. */
 export const TOKEN_PROTOCOL_PREFIX = "ollie.token.";
@@ -14,10 +14,10 @@ export const TOKEN_PROTOCOL_PREFIX = "ollie.token.";
  *
  * @returns the token; `undefined` if the request has none
  */
-export function tokenOf(request: Request): string | undefined {
+export function readHeaderToken(request: Request): string | undefined {
   const [, bearer] = /^Bearer +(\S+) *$/i.exec(request.headers.get("authorization") ?? "") ?? [];
   if (bearer !== undefined) return bearer;
-  return protocolsOf(request).find((name) => name.startsWith(TOKEN_PROTOCOL_PREFIX))?.slice(
+  return readSubprotocols(request).find((name) => name.startsWith(TOKEN_PROTOCOL_PREFIX))?.slice(
     TOKEN_PROTOCOL_PREFIX.length,
   );
 }
@@ -28,19 +28,19 @@ export function tokenOf(request: Request): string | undefined {
  *
  * @returns `undefined` if the request has none
  */
-export function urlTokenOf({ url, headers }: Request): string | undefined {
+export function readUrlToken({ url, headers }: Request): string | undefined {
   // In a query, a + means a space, which no token has.
   const parameter = url.includes("?") ? new URL(url).searchParams.get("token")?.replaceAll(" ", "+") : undefined;
   // A browser sends by itself the password that its user gave to a proxy.
   if (parameter !== undefined || headers.has("origin")) return parameter;
   const [, encoded] = /^Basic +(\S+) *$/i.exec(headers.get("authorization") ?? "") ?? [];
   if (encoded === undefined) return undefined;
-  const [user, password] = unlessThrown(() => atob(encoded).split(":")) ?? [];
+  const [user, password] = tryOrUndefined(() => atob(encoded).split(":")) ?? [];
   return password || user;
 }
 
 /** Reads the subprotocols that a request for a WebSocket offers. */
-export function protocolsOf(request: Request): string[] {
+export function readSubprotocols(request: Request): string[] {
   const offered = request.headers.get("sec-websocket-protocol") ?? "";
   return offered.split(",").map((name) => name.trim()).filter((name) => name !== "");
 }
@@ -61,26 +61,26 @@ export function protocolsOf(request: Request): string[] {
  * @param request a `POST` with a token in its `Authorization`, or a `DELETE`
  * @param token the valid token; `undefined` to remove the cookie
  */
-export function loginResponse(request: Request, token: string | undefined): Response {
+export function createLoginResponse(request: Request, token: string | undefined): Response {
   // A proxy may speak TLS for the hub. Then only the origin of the page shows that.
   const isSecure = (request.headers.get("origin") ?? request.url).startsWith("https:");
   const attributes = ["HttpOnly", "SameSite=Strict", ...isSecure ? ["Secure"] : [], ...token ? [] : ["Max-Age=0"]];
   return new Response(null, {
     status: 204,
     // Set no path, so that the cookie is for the folder of this URL. A proxy may serve the hub in one.
-    headers: { "set-cookie": [`${cookieName(request)}=${token ?? ""}`, ...attributes].join("; ") },
+    headers: { "set-cookie": [`${getCookieName(request)}=${token ?? ""}`, ...attributes].join("; ") },
   });
 }
 
 /** Reads the token in the cookie of a request, if there is one. */
-export function cookieOf(request: Request): string | undefined {
-  const name = `${cookieName(request)}=`;
+export function readCookieToken(request: Request): string | undefined {
+  const name = `${getCookieName(request)}=`;
   const cookies = (request.headers.get("cookie") ?? "").split(";").map((cookie) => cookie.trim());
   return cookies.find((cookie) => cookie.startsWith(name))?.slice(name.length) || undefined;
 }
 
 /** Returns the name of the cookie. A browser sends it to all ports of a host, so each hub there needs its own. */
-function cookieName(request: Request): string {
+function getCookieName(request: Request): string {
   const { port } = new URL(request.url);
   return port === "" ? "ollie" : `ollie-${port}`;
 }

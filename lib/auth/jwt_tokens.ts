@@ -8,9 +8,9 @@
  * @module
  */
 import { BusError } from "../errors/bus_error.ts";
-import { certificateProblem, isAnsweredWithoutTls } from "../network/certificates.ts";
-import { fetchByRule, proxyProblem } from "../network/proxy.ts";
-import { detailOf, messageOf } from "../runtime/errors.ts";
+import { explainCertificateError, isNonTlsResponse } from "../network/certificates.ts";
+import { explainProxyError, fetchWithProxy } from "../network/proxy.ts";
+import { errorMessage, formatRootCause } from "../runtime/errors.ts";
 import { Access, type TokenVerifier } from "./access.ts";
 import {
   createLocalJWKSet,
@@ -46,7 +46,7 @@ export interface JwtOptions {
 }
 
 /** Maximum number of cached tokens. Checking a token takes much longer than finding it. */
-const MAX_KNOWN = 10_000;
+const MAX_CACHED_TOKENS = 10_000;
 
 /** Maximum bytes of the keys at a URL. */
 const MAX_KEYS_BYTES = 1024 * 1024;
@@ -55,19 +55,23 @@ const MAX_KEYS_BYTES = 1024 * 1024;
  * How long the hub waits after it could not read the keys, in milliseconds. Otherwise it would ask again for each
  * forged token.
  */
-const RETRY_MS = 1000;
+const KEY_FETCH_COOLDOWN_MS = 1000;
 
 /** The form of a signed token. */
-const JWT = /^[\w-]+\.[\w-]+\.[\w-]+$/;
+const JWT_PATTERN = /^[\w-]+\.[\w-]+\.[\w-]+$/;
 
 /** Codes of errors in reading the keys. They say nothing about the token. */
-const NO_KEYS: readonly string[] = [errors.JWKSTimeout.code, errors.JWKSInvalid.code, errors.JOSEError.code];
+const KEY_FETCH_ERROR_CODES: readonly string[] = [
+  errors.JWKSTimeout.code,
+  errors.JWKSInvalid.code,
+  errors.JOSEError.code,
+];
 
 /** Checks JSON Web Tokens. */
 export class JwtTokens implements TokenVerifier {
   readonly #options: JwtOptions;
   readonly #keys: JWTVerifyGetKey;
-  readonly #known = new Map<string, Access>();
+  readonly #cache = new Map<string, Access>();
   /** When the hub may read the keys again after a failure, on the clock of `performance.now()`. */
   #retryAt = -Infinity;
   /** Why the hub could not read the keys, until it has checked a token again. */
@@ -76,7 +80,7 @@ export class JwtTokens implements TokenVerifier {
    * Returns the cached tokens, the oldest first. Every removal uses this one iterator. A `Map` keeps the slots of
    * removed tokens for a while, and a new iterator would have to skip thousands of them for each new token.
    */
-  readonly #oldest = this.#known.keys();
+  readonly #evictionOrder = this.#cache.keys();
 
   /**
    * @param options the keys, and the required claims
@@ -94,14 +98,14 @@ export class JwtTokens implements TokenVerifier {
       : createLocalJWKSet(parseKeys(options.keys.text));
   }
 
-  async accessOf(token: string): Promise<Access | undefined> {
-    if (!JWT.test(token)) return undefined;
-    const known = this.#known.get(token);
-    if (known !== undefined) return (known.expires ?? 0) > Date.now() ? known : undefined;
+  async authenticate(token: string): Promise<Access | undefined> {
+    if (!JWT_PATTERN.test(token)) return undefined;
+    const cached = this.#cache.get(token);
+    if (cached !== undefined) return (cached.expires ?? 0) > Date.now() ? cached : undefined;
     const access = await this.#verify(token);
     if (access === undefined) return undefined;
-    this.#known.set(token, access);
-    if (this.#known.size > MAX_KNOWN) this.#known.delete(this.#oldest.next().value ?? "");
+    this.#cache.set(token, access);
+    if (this.#cache.size > MAX_CACHED_TOKENS) this.#cache.delete(this.#evictionOrder.next().value ?? "");
     return access;
   }
 
@@ -110,11 +114,11 @@ export class JwtTokens implements TokenVerifier {
     try {
       const { payload } = await jwtVerify(token, this.#keys, { audience, issuer, requiredClaims: ["exp", "sub"] });
       this.#failure = undefined;
-      return accessIn(payload, claim);
+      return parseAccessClaims(payload, claim);
     } catch (error) {
-      if (!(error instanceof TokensError || error instanceof errors.JOSEError) || isWithoutKeys(error)) {
-        if (performance.now() >= this.#retryAt) this.#noteFailure(messageOf(error));
-        onRefused?.(`cannot read the keys: ${messageOf(error)}`);
+      if (!(error instanceof TokensError || error instanceof errors.JOSEError) || isKeyFetchError(error)) {
+        if (performance.now() >= this.#retryAt) this.#recordFailure(errorMessage(error));
+        onRefused?.(`cannot read the keys: ${errorMessage(error)}`);
         // Do not send the reason to the client, since the URL of the keys may contain a secret.
         throw new BusError("unavailable", "cannot check the token now: the hub cannot read the keys; retry later", {
           cause: error,
@@ -125,22 +129,23 @@ export class JwtTokens implements TokenVerifier {
     }
   }
 
-  #noteFailure(reason: string): void {
-    this.#retryAt = performance.now() + RETRY_MS;
+  #recordFailure(reason: string): void {
+    this.#retryAt = performance.now() + KEY_FETCH_COOLDOWN_MS;
     if (reason !== this.#failure) this.#options.onKeysFailed?.(reason);
     this.#failure = reason;
   }
 }
 
-function isWithoutKeys(error: Error): boolean {
-  return error instanceof errors.JOSEError && NO_KEYS.includes(error.code);
+function isKeyFetchError(error: Error): boolean {
+  return error instanceof errors.JOSEError && KEY_FETCH_ERROR_CODES.includes(error.code);
 }
 
 /** Fetches keys. The library would read an endless answer for five seconds, and keep more than a gigabyte. */
 async function fetchKeys(url: URL, options: RequestInit, ca: string | undefined): Promise<Response> {
-  const response = await fetchByRule(url, options, ca).catch((error) => {
-    const plain = isAnsweredWithoutTls(error) ? "the server there does not speak TLS; correct the port" : undefined;
-    const reason = certificateProblem(error) ?? proxyProblem(url, error) ?? plain ?? detailOf(error);
+  const response = await fetchWithProxy(url, options, ca).catch((error) => {
+    const nonTlsReason = isNonTlsResponse(error) ? "the server there does not speak TLS; correct the port" : undefined;
+    const reason = explainCertificateError(error) ?? explainProxyError(url, error) ?? nonTlsReason ??
+      formatRootCause(error);
     throw new Error(`cannot connect to ${url.host}: ${reason}`, { cause: error });
   });
   if (response.status !== 200) {
@@ -166,7 +171,7 @@ function parseKeys(text: string): JSONWebKeySet {
     createLocalJWKSet(keys);
     return keys;
   } catch (error) {
-    throw new TokensError(`this is not a JSON Web Key Set: ${messageOf(error)}`);
+    throw new TokensError(`this is not a JSON Web Key Set: ${errorMessage(error)}`);
   }
 }
 
@@ -176,7 +181,7 @@ function parseKeys(text: string): JSONWebKeySet {
  *
  * @throws {TokensError} If there are none, or one cannot be read.
  */
-function accessIn(payload: JWTPayload, claim: string): Access {
+function parseAccessClaims(payload: JWTPayload, claim: string): Access {
   const { sub, exp = 0, [claim]: value } = payload;
   // The name is one word in logs, headers and keys.
   if (typeof sub !== "string" || !/^[^\s\p{Cc}\p{Cs}]+$/u.test(sub)) {

@@ -29,17 +29,17 @@ export interface OriginPolicyOptions {
 export class OriginPolicy {
   readonly #loopback: boolean;
   readonly #addressesOnly: boolean;
-  readonly #allowed: ReadonlySet<string>;
+  readonly #allowedOrigins: ReadonlySet<string>;
   readonly #allowedHosts: ReadonlySet<string>;
 
   /** @param options where the hub listens, and the allowed origins */
   constructor({ loopback, addressesOnly = false, allowed, ownHost }: OriginPolicyOptions) {
     this.#loopback = loopback;
     this.#addressesOnly = addressesOnly;
-    this.#allowed = new Set(allowed);
-    const own = ownHost === undefined ? [] : [`http://${ownHost}`];
+    this.#allowedOrigins = new Set(allowed);
+    const ownOrigins = ownHost === undefined ? [] : [`http://${ownHost}`];
     this.#allowedHosts = new Set(
-      [...allowed, ...own].flatMap((origin) => URL.canParse(origin) ? [new URL(origin).host] : []),
+      [...allowed, ...ownOrigins].flatMap((origin) => URL.canParse(origin) ? [new URL(origin).host] : []),
     );
   }
 
@@ -48,13 +48,13 @@ export class OriginPolicy {
    *
    * @returns the reason to refuse it; `undefined` if the page may use the hub
    */
-  refusal(request: Request): string | undefined {
-    const { protocol, host, hostname, origin: own } = new URL(request.url);
+  findViolation(request: Request): string | undefined {
+    const { protocol, host, hostname, origin: ownOrigin } = new URL(request.url);
     if (this.#loopback && !isLoopback(hostname) && !this.#allowedHosts.has(host)) {
       return `this hub is not ${JSON.stringify(host)}: connect to localhost; behind a tunnel or a proxy, ` +
         `start the hub with --allow-origin https://${host}, and with --tokens FILE to keep strangers out`;
     }
-    if (this.#addressesOnly && !isAddress(hostname) && !isLoopback(hostname) && !this.#allowedHosts.has(host)) {
+    if (this.#addressesOnly && !isIpLiteral(hostname) && !isLoopback(hostname) && !this.#allowedHosts.has(host)) {
       return "this hub accepts clients without a token, so it refuses unknown host names: " +
         `connect to its IP address, or allow ${JSON.stringify(host)} with --allow-origin ${protocol}//${host}`;
     }
@@ -62,7 +62,7 @@ export class OriginPolicy {
     if (origin === "null") {
       return "a page that is opened as a file has no origin, and may not talk to this hub: serve it by HTTP";
     }
-    if (origin !== null && origin !== own && !this.#allowed.has(origin)) {
+    if (origin !== null && origin !== ownOrigin && !this.#allowedOrigins.has(origin)) {
       return `pages from ${JSON.stringify(origin)} may not talk to this hub, unless --allow-origin names it`;
     }
     return undefined;
@@ -91,6 +91,6 @@ export class OriginPolicy {
 }
 
 /** Whether the host of a URL is an IP address. URLs write each address in one way. */
-function isAddress(hostname: string): boolean {
+function isIpLiteral(hostname: string): boolean {
   return hostname.startsWith("[") || /^\d+\.\d+\.\d+\.\d+$/.test(hostname);
 }

@@ -20,7 +20,7 @@ import type { Access } from "./access.ts";
  * @param bus where the event is published
  * @returns `undefined` if there are none
  */
-export function withPublisher(
+export function setPublisherHeader(
   headers: EventHeaders | undefined,
   access: Access | undefined,
   bus: Pick<Bus, "capabilities">,

@@ -5,9 +5,9 @@
  * @module
  */
 import { openLocked, readLocked, writeLocked } from "../files/locked_file.ts";
-import { followOwnLink } from "../files/own_link.ts";
+import { resolveTrustedSymlink } from "../files/trusted_symlink.ts";
 import { PRIVATE_FILE } from "../files/writer.ts";
-import { hashOf, parseTokenLine, parseTokenLines, type TokenLine, TokensError } from "./tokens.ts";
+import { hashToken, parseTokenLine, parseTokenLines, type TokenLine, TokensError } from "./tokens.ts";
 
 /** Random bytes in a token: 192 bits, and 32 characters. */
 const TOKEN_BYTES = 24;
@@ -19,7 +19,7 @@ const HEADER = "# Tokens for ollie hub --tokens. ollie token adds, lists and rev
  * The permissions that a changed file keeps. The hub may run as another user. If it could not read the new file, it
  * would keep accepting revoked tokens.
  */
-const KEPT_MODE = 0o664;
+const PRESERVED_MODE_BITS = 0o664;
 
 /** The permission of all users to read a file. */
 const OTHERS_READ = 0o004;
@@ -45,10 +45,12 @@ export function listTokens(text: string): TokenLine[] {
  */
 export async function addToken(path: string, name: string, words: readonly string[]): Promise<string> {
   const token = crypto.getRandomValues(new Uint8Array(TOKEN_BYTES)).toBase64({ alphabet: "base64url" });
-  const split = [name, ...words].find((word) => !/^\S+$/.test(word));
+  const invalidWord = [name, ...words].find((word) => !/^\S+$/.test(word));
   // The text after a space would become another permission.
-  if (split !== undefined) throw new TokensError(`${JSON.stringify(split)} is not one word; write it without spaces`);
-  const line = [`sha256:${hashOf(token)}`, name, ...words].join(" ");
+  if (invalidWord !== undefined) {
+    throw new TokensError(`${JSON.stringify(invalidWord)} is not one word; write it without spaces`);
+  }
+  const line = [`sha256:${hashToken(token)}`, name, ...words].join(" ");
   const hasSecret = parseTokenLine(line)?.access.mustSign;
   await rewrite(path, (text = HEADER, mode = 0) => {
     listTokens(text);
@@ -64,21 +66,21 @@ export async function addToken(path: string, name: string, words: readonly strin
  * Removes tokens from a file.
  *
  * @param path the file
- * @param which the name of a client, all of whose tokens are removed, or the id of a token
+ * @param nameOrId the name of a client, all of whose tokens are removed, or the id of a token
  * @returns the tokens that were removed
  * @throws {TokensError} If the file has an error.
  * @throws {Deno.errors.NotFound} If there is no file.
  */
-export async function revokeTokens(path: string, which: string): Promise<readonly TokenLine[]> {
+export async function revokeTokens(path: string, nameOrId: string): Promise<readonly TokenLine[]> {
   const revoked: TokenLine[] = [];
   await rewrite(path, (text) => {
     if (text === undefined) throw new Deno.errors.NotFound("no such file or directory");
     const lines = text.split("\n");
     const tokens = parseTokenLines(lines);
-    const hasName = tokens.some((token) => token?.access.name === which);
+    const hasName = tokens.some((token) => token?.access.name === nameOrId);
     return lines.filter((_, index) => {
       const token = tokens[index];
-      if (token === undefined || (hasName ? token.access.name : token.id) !== which) return true;
+      if (token === undefined || (hasName ? token.access.name : token.id) !== nameOrId) return true;
       revoked.push(token);
       return false;
     }).join("\n");
@@ -87,14 +89,19 @@ export async function revokeTokens(path: string, which: string): Promise<readonl
 }
 
 async function rewrite(path: string, change: (text?: string, mode?: number) => string): Promise<void> {
-  const target = followOwnLink(path);
+  const target = resolveTrustedSymlink(path);
   using file = await openLocked(target);
-  const old = file?.statSync();
-  const before = file && readLocked(file);
-  const text = change(before, old?.mode ?? undefined);
-  if (text === before) return;
+  const oldInfo = file?.statSync();
+  const oldText = file && readLocked(file);
+  const text = change(oldText, oldInfo?.mode ?? undefined);
+  if (text === oldText) return;
   const content = text.trim() === "" ? HEADER : text;
-  if (old === undefined) return writeLocked(target, content, PRIVATE_FILE, "create").close();
-  const permissions = { uid: old.uid, gid: old.gid, mode: (old.mode ?? 0) & KEPT_MODE, isRequired: true };
+  if (oldInfo === undefined) return writeLocked(target, content, PRIVATE_FILE, "create").close();
+  const permissions = {
+    uid: oldInfo.uid,
+    gid: oldInfo.gid,
+    mode: (oldInfo.mode ?? 0) & PRESERVED_MODE_BITS,
+    isRequired: true,
+  };
   writeLocked(target, content, permissions, "replace").close();
 }

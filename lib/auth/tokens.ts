@@ -5,12 +5,12 @@
  */
 import { BusError } from "../errors/bus_error.ts";
 import { checkFilter, FilterError } from "../filter/filter.ts";
-import { unlessThrown } from "../runtime/errors.ts";
-import { millisecondsOf } from "../time/clock.ts";
-import { canonicalTime } from "../time/parse.ts";
+import { tryOrUndefined } from "../runtime/errors.ts";
+import { parseEpochMs } from "../time/clock.ts";
+import { normalizeTime } from "../time/parse.ts";
 import { checkGroupName } from "../work/work.ts";
 import { Access, type AccessOptions, type TokenVerifier } from "./access.ts";
-import { STANDARD_PREFIX, standardKeyOf } from "./webhook_signature.ts";
+import { decodeStandardKey, STANDARD_SECRET_PREFIX } from "./webhook_signature.ts";
 
 /**
  * The tokens that a hub knows. It compares their hashes, so the time that this takes reveals nothing about them.
@@ -24,17 +24,17 @@ import { STANDARD_PREFIX, standardKeyOf } from "./webhook_signature.ts";
  * s3cret alice
  * t0ken  bob   sub=session.>
  * `);
- * const bob = await tokens.accessOf("t0ken");
+ * const bob = await tokens.authenticate("t0ken");
  * assert.equal(bob?.maySubscribe("session.*.state"), true);
  * assert.equal(bob?.mayPublish("session.abc123.state"), false);
- * assert.equal(await tokens.accessOf("guess"), undefined);
+ * assert.equal(await tokens.authenticate("guess"), undefined);
  * ```
  */
 export class Tokens implements TokenVerifier {
-  readonly #access: ReadonlyMap<string, Access>;
+  readonly #accessByHash: ReadonlyMap<string, Access>;
 
   private constructor(access: ReadonlyMap<string, Access>) {
-    this.#access = access;
+    this.#accessByHash = access;
   }
 
   /**
@@ -60,7 +60,7 @@ export class Tokens implements TokenVerifier {
 
   /** Number of tokens, including those that have expired. */
   get size(): number {
-    return this.#access.size;
+    return this.#accessByHash.size;
   }
 
   /**
@@ -69,8 +69,8 @@ export class Tokens implements TokenVerifier {
    * @param token the token of a client
    * @returns its permissions; `undefined` if the token is unknown or has expired
    */
-  accessOf(token: string): Promise<Access | undefined> {
-    const access = this.#access.get(hashOf(token));
+  authenticate(token: string): Promise<Access | undefined> {
+    const access = this.#accessByHash.get(hashToken(token));
     return Promise.resolve((access?.expires ?? Infinity) > Date.now() ? access : undefined);
   }
 }
@@ -82,13 +82,13 @@ export class TokensError extends Error {
 }
 
 /** The form of a line, for errors. */
-const TOKEN_LINE = "TOKEN NAME [pub=FILTER]... [sub=FILTER]... [work=GROUP]... [link] [expires=TIME]";
+const LINE_SYNTAX = "TOKEN NAME [pub=FILTER]... [sub=FILTER]... [work=GROUP]... [link] [expires=TIME]";
 
 /** The characters that both a header and a subprotocol can hold: those of an RFC 7230 token. */
-const TOKEN = /^[\w!#$%&'*+.^`|~-]+$/;
+const TOKEN_PATTERN = /^[\w!#$%&'*+.^`|~-]+$/;
 
 /** A hashed token. A plain token has no colon. */
-const HASHED = /^sha256:([0-9a-f]{64})$/;
+const HASHED_TOKEN_PATTERN = /^sha256:([0-9a-f]{64})$/;
 
 /**
  * A parsed line.
@@ -142,27 +142,27 @@ export function parseTokenLines(lines: readonly string[]): (TokenLine | undefine
 export function parseTokenLine(line: string): TokenLine | undefined {
   const [token, name, ...words] = line.split(/\s+/).filter((word) => word !== "");
   if (token === undefined || token.startsWith("#")) return undefined;
-  const [, hashed] = HASHED.exec(token) ?? [];
-  if (hashed === undefined && !TOKEN.test(token)) {
+  const [, hashed] = HASHED_TOKEN_PATTERN.exec(token) ?? [];
+  if (hashed === undefined && !TOKEN_PATTERN.test(token)) {
     throw new TokensError("a token has only letters, digits and -._~!#$%&'*+^`|");
   }
   if (name === undefined || name.includes("=")) {
-    throw new TokensError(`the name after the token is missing; write ${TOKEN_LINE}`);
+    throw new TokensError(`the name after the token is missing; write ${LINE_SYNTAX}`);
   }
   if (/[:*>]/.test(name)) {
     throw new TokensError(`the name ${JSON.stringify(name)} has one of :*>; use another name`);
   }
-  const hash = hashed ?? hashOf(token);
-  return { hash, id: hash.slice(0, 8), access: accessOf(name, words), permissions: permissionsIn(words) };
+  const hash = hashed ?? hashToken(token);
+  return { hash, id: hash.slice(0, 8), access: parseAccess(name, words), permissions: selectPermissions(words) };
 }
 
 /** Reads the words after a name. Without a permission, the client may do everything. */
-function accessOf(name: string, words: readonly string[]): Access {
-  const times = words.filter((word) => word.startsWith("expires="));
-  if (times.length > 1) throw new TokensError("there are two times at which the token expires; remove one");
-  const expires = times.map((word) => parseExpiry(word.slice("expires=".length))).at(0);
-  const secrets = valuesOf("secret", words).map(parseSecret);
-  const permissions = permissionsIn(words);
+function parseAccess(name: string, words: readonly string[]): Access {
+  const expiryWords = words.filter((word) => word.startsWith("expires="));
+  if (expiryWords.length > 1) throw new TokensError("there are two times at which the token expires; remove one");
+  const expires = expiryWords.map((word) => parseExpiry(word.slice("expires=".length))).at(0);
+  const secrets = extractValues("secret", words).map(parseSecret);
+  const permissions = selectPermissions(words);
   const allowed = permissions.length === 0 ? { link: true } : parsePermissions(permissions);
   const access = new Access({ name, expires, secrets, ...allowed });
   if (access.mustSign && !access.mayOnlyPublish) {
@@ -173,27 +173,29 @@ function accessOf(name: string, words: readonly string[]): Access {
   return access;
 }
 
-function permissionsIn(words: readonly string[]): string[] {
+function selectPermissions(words: readonly string[]): string[] {
   return words.filter((word) => !/^(expires|secret)=/.test(word));
 }
 
 /** Decodes the secret of a webhook. No error quotes it. */
 function parseSecret(encoded: string): string {
-  const secret = unlessThrown(() => decodeURIComponent(encoded));
+  const secret = tryOrUndefined(() => decodeURIComponent(encoded));
   if (secret === undefined) throw new TokensError("the secret is not in percent-encoding; write a % as %25");
   if (secret === "") throw new TokensError("the secret is empty; use the one that the sender signs with");
-  if (secret.startsWith(STANDARD_PREFIX) && standardKeyOf(secret) === undefined) {
-    throw new TokensError(`the secret has no key in base64 after ${STANDARD_PREFIX}; copy it from the sender again`);
+  if (secret.startsWith(STANDARD_SECRET_PREFIX) && decodeStandardKey(secret) === undefined) {
+    throw new TokensError(
+      `the secret has no key in base64 after ${STANDARD_SECRET_PREFIX}; copy it from the sender again`,
+    );
   }
   return secret;
 }
 
 function parseExpiry(text: string): number {
-  const time = canonicalTime(text);
+  const time = normalizeTime(text);
   if (time === undefined) {
     throw new TokensError(`${JSON.stringify(text)} is not a time; write one such as 2027-12-24T18:00Z`);
   }
-  return millisecondsOf(time);
+  return parseEpochMs(time);
 }
 
 /**
@@ -204,15 +206,15 @@ function parseExpiry(text: string): number {
 export function parsePermissions(
   words: readonly string[],
 ): Pick<AccessOptions, "publish" | "subscribe" | "work" | "link"> {
-  const filters = (kind: string) => valuesOf(kind, words).map((filter) => checkedFilter(kind, filter));
-  const other = words.find((word) => word !== "link" && !/^(pub|sub|work)=/.test(word));
-  if (other !== undefined) {
+  const parseFilters = (kind: string) => extractValues(kind, words).map((filter) => validateFilter(kind, filter));
+  const unknownWord = words.find((word) => word !== "link" && !/^(pub|sub|work)=/.test(word));
+  if (unknownWord !== undefined) {
     throw new TokensError(
-      `${JSON.stringify(other)} is not a permission; write pub=FILTER, sub=FILTER, work=GROUP or link`,
+      `${JSON.stringify(unknownWord)} is not a permission; write pub=FILTER, sub=FILTER, work=GROUP or link`,
     );
   }
   try {
-    const [publish, subscribe, work] = [filters("pub"), filters("sub"), valuesOf("work", words)];
+    const [publish, subscribe, work] = [parseFilters("pub"), parseFilters("sub"), extractValues("work", words)];
     for (const group of work) if (group !== "*") checkGroupName(group);
     return { publish, subscribe, work, link: words.includes("link") };
   } catch (error) {
@@ -221,11 +223,11 @@ export function parsePermissions(
 }
 
 /** Returns the texts after `KIND=` in the words of a kind. */
-function valuesOf(kind: string, words: readonly string[]): string[] {
+function extractValues(kind: string, words: readonly string[]): string[] {
   return words.filter((word) => word.startsWith(`${kind}=`)).map((word) => word.slice(kind.length + 1));
 }
 
-function checkedFilter(kind: string, filter: string): string {
+function validateFilter(kind: string, filter: string): string {
   if (filter.includes(",")) {
     throw new TokensError(`${JSON.stringify(`${kind}=${filter}`)} has a comma; write ${kind}= once for each filter`);
   }
@@ -239,7 +241,7 @@ function checkedFilter(kind: string, filter: string): string {
  * @param token in the form in which a client sends it
  * @returns its SHA-256 in hexadecimal digits
  */
-export function hashOf(token: string): string {
+export function hashToken(token: string): string {
   // Not `crypto.subtle`: if a client leaves while a handler waits, `Deno.serve` never closes its WebSocket.
   const { createHash } = globalThis.process.getBuiltinModule("node:crypto");
   return createHash("sha256").update(token).digest("hex");

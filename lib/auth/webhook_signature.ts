@@ -6,10 +6,10 @@
  * @module
  */
 import { HttpError } from "../network/http_error.ts";
-import { unlessThrown } from "../runtime/errors.ts";
+import { tryOrUndefined } from "../runtime/errors.ts";
 
 /** Begins a secret of Standard Webhooks. The key follows in base64. */
-export const STANDARD_PREFIX = "whsec_";
+export const STANDARD_SECRET_PREFIX = "whsec_";
 
 /** Maximum difference between a timestamp and the clock, in seconds. It limits the replay of a captured request. */
 const TOLERANCE_SECONDS = 300;
@@ -25,7 +25,7 @@ interface Signatures {
   /** The text that is signed before the body. */
   readonly preamble: string;
   /** Returns the key that a secret stands for; `undefined` if the secret is for the other scheme. */
-  readonly keyOf: (secret: string) => Uint8Array<ArrayBuffer> | undefined;
+  readonly decodeKey: (secret: string) => Uint8Array<ArrayBuffer> | undefined;
 }
 
 /** A way to sign webhooks. */
@@ -49,10 +49,11 @@ const SCHEMES: readonly WebhookScheme[] = [
  * Returns the id that stays the same when a sender retries a delivery, if there is one.
  *
  * @param headers of the request
- * @param verified the scheme of its signature. Only its id counts, so that an added header cannot replace a signed id
+ * @param verifiedScheme the scheme of its signature. Only its id counts, so that an added header cannot replace a
+ * signed id
  */
-export function deliveryIdOf(headers: Headers, verified: WebhookScheme | undefined): string | undefined {
-  const schemes = verified === undefined ? SCHEMES : [verified];
+export function readDeliveryId(headers: Headers, verifiedScheme: WebhookScheme | undefined): string | undefined {
+  const schemes = verifiedScheme === undefined ? SCHEMES : [verifiedScheme];
   return schemes.map(({ idHeader }) => headers.get(idHeader) || undefined).find((id) => id !== undefined);
 }
 
@@ -74,41 +75,49 @@ export async function verifyWebhook(
 ): Promise<WebhookScheme> {
   const schemes = SCHEMES.filter(({ signatureHeader }) => headers.has(signatureHeader));
   if (schemes.length === 0) {
-    throw refusal("it has no signature; sign it with X-Hub-Signature-256, or with webhook-signature");
+    throw createUnauthorizedError("it has no signature; sign it with X-Hub-Signature-256, or with webhook-signature");
   }
   for (const scheme of schemes) {
-    if (!await isSigned(signaturesOf(headers, scheme), body, secrets)) continue;
+    if (!await hasValidSignature(parseSignatures(headers, scheme), body, secrets)) continue;
     if (scheme.timestampHeader !== undefined) checkTimestamp(headers, scheme.timestampHeader, now);
     return scheme;
   }
-  throw refusal(`its ${schemes[0].signatureHeader} is wrong; use the same secret in the sender and in the token`);
+  throw createUnauthorizedError(
+    `its ${schemes[0].signatureHeader} is wrong; use the same secret in the sender and in the token`,
+  );
 }
 
 /** Returns the key in a secret of Standard Webhooks; `undefined` if the secret has another form. */
-export function standardKeyOf(secret: string): Uint8Array<ArrayBuffer> | undefined {
-  const key = secret.startsWith(STANDARD_PREFIX) ? bytesOfBase64(secret.slice(STANDARD_PREFIX.length)) : undefined;
+export function decodeStandardKey(secret: string): Uint8Array<ArrayBuffer> | undefined {
+  const key = secret.startsWith(STANDARD_SECRET_PREFIX)
+    ? tryDecodeBase64(secret.slice(STANDARD_SECRET_PREFIX.length))
+    : undefined;
   return key?.length === 0 ? undefined : key;
 }
 
-function signaturesOf(headers: Headers, { signatureHeader, idHeader, timestampHeader }: WebhookScheme): Signatures {
+function parseSignatures(headers: Headers, { signatureHeader, idHeader, timestampHeader }: WebhookScheme): Signatures {
   const text = headers.get(signatureHeader) ?? "";
   if (timestampHeader === undefined) {
     const [, digits = ""] = /^sha256=([\da-f]{64})$/i.exec(text) ?? [];
-    return { values: [Uint8Array.fromHex(digits)], preamble: "", keyOf: (secret) => utf8.encode(secret) };
+    return { values: [Uint8Array.fromHex(digits)], preamble: "", decodeKey: (secret) => utf8.encode(secret) };
   }
   // A sender that changes its secret signs with the old and the new one. Other versions than `v1` are not HMACs.
   const values = text.split(" ").filter((word) => word.startsWith("v1,")).slice(0, MAX_SIGNATURES)
-    .flatMap((word) => bytesOfBase64(word.slice("v1,".length)) ?? []);
+    .flatMap((word) => tryDecodeBase64(word.slice("v1,".length)) ?? []);
   const preamble = `${headers.get(idHeader) ?? ""}.${headers.get(timestampHeader) ?? ""}.`;
-  return { values, preamble, keyOf: standardKeyOf };
+  return { values, preamble, decodeKey: decodeStandardKey };
 }
 
-async function isSigned(signatures: Signatures, body: Uint8Array, secrets: readonly string[]): Promise<boolean> {
+async function hasValidSignature(
+  signatures: Signatures,
+  body: Uint8Array,
+  secrets: readonly string[],
+): Promise<boolean> {
   const preamble = utf8.encode(signatures.preamble);
   const signed = new Uint8Array(preamble.length + body.length);
   signed.set(preamble);
   signed.set(body, preamble.length);
-  for (const bytes of secrets.flatMap((secret) => signatures.keyOf(secret) ?? [])) {
+  for (const bytes of secrets.flatMap((secret) => signatures.decodeKey(secret) ?? [])) {
     const key = await crypto.subtle.importKey("raw", bytes, { name: "HMAC", hash: "SHA-256" }, false, ["verify"]);
     // `verify` compares in constant time.
     for (const value of signatures.values) if (await crypto.subtle.verify("HMAC", key, value, signed)) return true;
@@ -119,15 +128,15 @@ async function isSigned(signatures: Signatures, body: Uint8Array, secrets: reado
 function checkTimestamp(headers: Headers, name: string, now: number): void {
   const text = headers.get(name) ?? "";
   if (/^\d+$/.test(text) && Math.abs(now / 1000 - Number(text)) <= TOLERANCE_SECONDS) return;
-  throw refusal(
+  throw createUnauthorizedError(
     `its ${name} is not within ${TOLERANCE_SECONDS} seconds of the hub's time; sign it again, or correct the clocks`,
   );
 }
 
-function bytesOfBase64(text: string): Uint8Array<ArrayBuffer> | undefined {
-  return unlessThrown(() => Uint8Array.fromBase64(text));
+function tryDecodeBase64(text: string): Uint8Array<ArrayBuffer> | undefined {
+  return tryOrUndefined(() => Uint8Array.fromBase64(text));
 }
 
-function refusal(reason: string): HttpError {
+function createUnauthorizedError(reason: string): HttpError {
   return new HttpError(401, `cannot accept the webhook: ${reason}`);
 }

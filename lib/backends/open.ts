@@ -3,11 +3,11 @@
  *
  * @module
  */
-import { withoutSecrets } from "../bus/address.ts";
+import { redactSecrets } from "../bus/address.ts";
 import type { Bus } from "../bus/bus.ts";
 import { BusError } from "../errors/bus_error.ts";
-import { caProblem } from "../network/certificates.ts";
-import { BACKENDS, type BusOptions, findBackend, prefixesOf } from "./registry.ts";
+import { findCaProblem } from "../network/certificates.ts";
+import { BACKENDS, type BusOptions, findBackend, listSchemes } from "./registry.ts";
 
 /**
  * Opens the bus at an address.
@@ -47,17 +47,17 @@ import { BACKENDS, type BusOptions, findBackend, prefixesOf } from "./registry.t
 export async function openBus(address: string, options: BusOptions = {}): Promise<Bus> {
   const backend = findBackend(address);
   if (backend.needsDeno && !("Deno" in globalThis)) {
-    const others = BACKENDS.filter(({ needsDeno }) => !needsDeno).flatMap(prefixesOf);
+    const portableSchemes = BACKENDS.filter(({ needsDeno }) => !needsDeno).flatMap(listSchemes);
     throw new BusError(
       "unsupported",
-      `cannot open ${JSON.stringify(withoutSecrets(address))}: such a bus needs Deno; other runtimes have ${
-        others.join(", ")
+      `cannot open ${JSON.stringify(redactSecrets(address))}: such a bus needs Deno; other runtimes have ${
+        portableSchemes.join(", ")
       }`,
     );
   }
-  const problem = options.ca === undefined ? undefined : caProblem(options.ca);
+  const problem = options.ca === undefined ? undefined : findCaProblem(options.ca);
   if (problem !== undefined) {
-    throw new BusError("invalid", `cannot use the option ca for ${withoutSecrets(address)}: ${problem}`);
+    throw new BusError("invalid", `cannot use the option ca for ${redactSecrets(address)}: ${problem}`);
   }
   return await backend.open(address, options);
 }

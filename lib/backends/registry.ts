@@ -7,7 +7,7 @@ import { quoteAddress } from "../bus/address.ts";
 import type { Backend } from "../bus/backend.ts";
 import { BusError } from "../errors/bus_error.ts";
 import { iroh } from "../iroh/backend.ts";
-import { directory, type DirectoryOptions, directoryPath } from "./directory/backend.ts";
+import { directory, type DirectoryOptions, parseDirectoryPath } from "./directory/backend.ts";
 import { hub } from "./hub/backend.ts";
 import { memory } from "./memory/backend.ts";
 import { nats } from "./nats/backend.ts";
@@ -34,10 +34,10 @@ export function findBackend(address: string): Backend<BusOptions> {
   // before it.
   const backend = BACKENDS.findLast(({ pattern }) => pattern.test(address));
   if (backend !== undefined) return backend;
-  const others = BACKENDS.filter((backend) => backend !== directory).flatMap(prefixesOf);
+  const otherSchemes = BACKENDS.filter((backend) => backend !== directory).flatMap(listSchemes);
   throw new BusError(
     "invalid",
-    `${quoteAddress(address)} is not the address of a bus: ollie knows directories and ${others.join(", ")}; ` +
+    `${quoteAddress(address)} is not the address of a bus: ollie knows directories and ${otherSchemes.join(", ")}; ` +
       "for a directory with this name, write dir: before it",
   );
 }
@@ -58,7 +58,7 @@ export interface BusFiles {
  */
 export function locateBus(address: string): BusFiles {
   const backend = findBackend(address);
-  if (backend === directory) return { path: directoryPath(address) };
+  if (backend === directory) return { path: parseDirectoryPath(address) };
   return backend === sqlite ? { database: parseDatabasePath(address) } : {};
 }
 
@@ -68,6 +68,6 @@ export function locateBus(address: string): BusFiles {
  * @param backend such as that of 9P
  * @returns such as `unix:` and `tcp:`
  */
-export function prefixesOf({ addresses }: Pick<Backend, "addresses">): string[] {
+export function listSchemes({ addresses }: Pick<Backend, "addresses">): string[] {
   return addresses.map((address) => address.replace(/[A-Z].*/, ""));
 }

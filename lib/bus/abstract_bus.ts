@@ -5,8 +5,8 @@
  */
 import { BusError } from "../errors/bus_error.ts";
 import type { BusEvent } from "../event/event.ts";
-import { filterList } from "../filter/filter.ts";
-import { canonicalTime } from "../time/parse.ts";
+import { toFilterList } from "../filter/filter.ts";
+import { normalizeTime } from "../time/parse.ts";
 import { NO_WORK_GROUPS } from "../work/errors.ts";
 import { checkGroupName, checkGroupSettings, type Jobs, type WorkOptions } from "../work/work.ts";
 import type {
@@ -62,7 +62,7 @@ const MAX_GROUP_FILTERS = 100;
  */
 export abstract class AbstractBus implements Bus {
   /** The subscriptions whose cursors are open. */
-  readonly #durable = new Set<DurableSubscription>();
+  readonly #durableSubscriptions = new Set<DurableSubscription>();
 
   /** None by default. A bus with optional features overrides it. */
   get capabilities(): Capabilities {
@@ -106,13 +106,16 @@ export abstract class AbstractBus implements Bus {
   }
 
   subscribe(filter: string | readonly string[], options: SubscribeOptions = {}): Subscription {
-    const filters = filterList(filter);
-    const dated = withCanonicalTimes(options);
-    const { cursor } = dated;
-    if (cursor === undefined) return this.subscribeTo(filters, dated);
-    const durable = new DurableSubscription({ ...dated, cursor }, (from) => this.subscribeTo(filters, from, cursor));
-    this.#durable.add(durable);
-    durable.closed.then(() => this.#durable.delete(durable));
+    const filters = toFilterList(filter);
+    const normalized = normalizeTimes(options);
+    const { cursor } = normalized;
+    if (cursor === undefined) return this.subscribeTo(filters, normalized);
+    const durable = new DurableSubscription(
+      { ...normalized, cursor },
+      (from) => this.subscribeTo(filters, from, cursor),
+    );
+    this.#durableSubscriptions.add(durable);
+    durable.closed.then(() => this.#durableSubscriptions.delete(durable));
     return durable;
   }
 
@@ -138,7 +141,7 @@ export abstract class AbstractBus implements Bus {
           "use wildcards, or several groups",
       );
     }
-    return this.workOn(group, filter === undefined ? undefined : filterList(filter), options);
+    return this.workOn(group, filter === undefined ? undefined : toFilterList(filter), options);
   }
 
   /**
@@ -153,7 +156,10 @@ export abstract class AbstractBus implements Bus {
   }
 
   async close(): Promise<void> {
-    await Promise.all([...Array.from(this.#durable, (subscription) => subscription.return()), this.closeBackend()]);
+    await Promise.all([
+      ...Array.from(this.#durableSubscriptions, (subscription) => subscription.return()),
+      this.closeBackend(),
+    ]);
   }
 
   /** Closes the bus. */
@@ -163,16 +169,18 @@ export abstract class AbstractBus implements Bus {
 }
 
 /** Converts the times in the options to the form of `formatTime`. */
-function withCanonicalTimes(options: SubscribeOptions): SubscribeOptions {
+function normalizeTimes(options: SubscribeOptions): SubscribeOptions {
   const { from, until } = options;
-  let dated = options;
-  if (typeof from === "object" && "since" in from) dated = { ...dated, from: { since: timeIn(from.since) } };
-  if (typeof until === "object") dated = { ...dated, until: { before: timeIn(until.before) } };
-  return dated;
+  let normalized = options;
+  if (typeof from === "object" && "since" in from) {
+    normalized = { ...normalized, from: { since: parseTimestamp(from.since) } };
+  }
+  if (typeof until === "object") normalized = { ...normalized, until: { before: parseTimestamp(until.before) } };
+  return normalized;
 }
 
-function timeIn(text: string): string {
-  const time = canonicalTime(text);
+function parseTimestamp(text: string): string {
+  const time = normalizeTime(text);
   if (time !== undefined) return time;
   throw new BusError(
     "invalid",

@@ -19,7 +19,7 @@ export function isPath(address: string): boolean {
  *
  * @param text an address, or a text that may contain some. It may be from a client, and long
  */
-export function withoutSecrets(text: string): string {
+export function redactSecrets(text: string): string {
   return text.replace(/\S+/g, (word) => {
     // A hub's URL is valid without its slashes, too.
     const scheme = /.:\/\/|\b(?:ws|http)s?:\/{0,2}/i.exec(word);
@@ -27,7 +27,7 @@ export function withoutSecrets(text: string): string {
     const start = scheme.index + scheme[0].length;
     // The punctuation of the sentence is not a part of the address.
     const end = word.length - (/["):,;]{1,3}$/.exec(word.slice(start))?.[0].length ?? 0);
-    return word.slice(0, start) + placeOf(word.slice(start, end)) + word.slice(end);
+    return word.slice(0, start) + redactAfterScheme(word.slice(start, end)) + word.slice(end);
   });
 }
 
@@ -38,18 +38,18 @@ export function withoutSecrets(text: string): string {
  */
 export function quoteAddress(address: string): string {
   const [scheme] = /^(?:[a-z+-]*:)?(?:\/\/)?/i.exec(address) ?? [""];
-  return JSON.stringify(scheme + placeOf(address.slice(scheme.length)));
+  return JSON.stringify(scheme + redactAfterScheme(address.slice(scheme.length)));
 }
 
 /** A query that names the database and the stream at a Unix socket of Redis. */
 const PUBLIC_QUERY = /^\/[^?#@]*\?(?:(?:db|key)=[\w.:-]*(?:&|$))+$/;
 
 /** Removes the secrets from the part of an address after its scheme. */
-function placeOf(rest: string): string {
+function redactAfterScheme(rest: string): string {
   if (PUBLIC_QUERY.test(rest)) return rest;
-  const login = rest.lastIndexOf("@");
-  const query = rest.search(/[?#]./s);
-  if (query < 0) return rest.slice(login + 1);
+  const loginEnd = rest.lastIndexOf("@");
+  const queryStart = rest.search(/[?#]./s);
+  if (queryStart < 0) return rest.slice(loginEnd + 1);
   // Either the login has a question mark, or the query has an @. So each part may be a secret.
-  return query < login ? "…" : `${rest.slice(login + 1, query + 1)}…`;
+  return queryStart < loginEnd ? "…" : `${rest.slice(loginEnd + 1, queryStart + 1)}…`;
 }

@@ -95,8 +95,8 @@ export interface Bus extends Publisher {
 
   /**
    * Subscribes to live events by filters that change while the subscription runs. It needs the capability
-   * `select`. A hub uses it to read only what its clients want. If the bus keeps events, a selection has positions. It then
-   * also returns the live events of the bus's later subscriptions, so that it can take over their filters.
+   * `select`. A hub uses it to read only what its clients want. If the bus keeps events, a selection has positions. It
+   * then also returns the live events of the bus's later subscriptions, so that it can take over their filters.
    *
    * @param options of the subscription, which begins now
    * @throws {BusError} If the bus lacks the capability.

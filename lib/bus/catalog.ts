@@ -54,7 +54,7 @@ export interface EventCatalog {
    *
    * @param day a date in UTC, such as `2026-12-07`
    */
-  eventsOf(day: string): AsyncIterable<readonly CatalogEntry[]>;
+  listEvents(day: string): AsyncIterable<readonly CatalogEntry[]>;
 
   /**
    * Finds an event.

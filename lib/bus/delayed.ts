@@ -5,7 +5,7 @@
  */
 import { formatPortableJson } from "../encoding/json.ts";
 import type { EventHead, EventParts } from "../event/event.ts";
-import { increasing, systemClock } from "../time/clock.ts";
+import { createIncreasingClock, systemClock } from "../time/clock.ts";
 
 /** An event that waits. Its `time` is when it is due next. The published event gets another id and time. */
 export interface DelayedEvent extends EventHead {
@@ -16,13 +16,13 @@ export interface DelayedEvent extends EventHead {
 }
 
 /** Formats an event as `ollie later --json` and a hub do. */
-export function jsonOfDelayed({ id, time, topic, cron, timeZone: tz }: DelayedEvent): string {
+export function formatDelayedJson({ id, time, topic, cron, timeZone: tz }: DelayedEvent): string {
   return formatPortableJson({ id, time, topic, cron, tz });
 }
 
 /** Compares events by the time when they are due, and then by id. */
-export function byDueTime(one: DelayedEvent, other: DelayedEvent): number {
-  return (one.time === other.time ? one.id < other.id : one.time < other.time) ? -1 : 1;
+export function compareByDueTime(a: DelayedEvent, b: DelayedEvent): number {
+  return (a.time === b.time ? a.id < b.id : a.time < b.time) ? -1 : 1;
 }
 
 /** The delayed events of a bus that have not been published yet, and its recurring events. */
@@ -66,16 +66,16 @@ export interface DelayedEvents {
 // that are due at the same time are in the order in which programs delayed them.
 
 /** The comma replaces the point of the time, which would end a part of a NATS subject. */
-const ID = /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d),(\d{9}Z)-[0-9a-z]+$/;
+const DELAYED_ID_PATTERN = /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d),(\d{9}Z)-[0-9a-z]+$/;
 
-const clock = increasing(systemClock);
+const clock = createIncreasingClock(systemClock);
 
 /**
  * Returns an id that no other delayed event has.
  *
  * @param due when the event is due, in the form of `formatTime`
  */
-export function newDelayedId(due: string): string {
+export function generateDelayedId(due: string): string {
   const [random] = crypto.getRandomValues(new Uint32Array(1));
   return `${due.replace(".", ",")}-${clock().toString(36)}${random.toString(36).padStart(7, "0")}`;
 }
@@ -86,6 +86,6 @@ export function newDelayedId(due: string): string {
  * @returns `undefined` if the text is not the id of a delayed event
  */
 export function parseDueTime(id: string): string | undefined {
-  const [, second, fraction] = ID.exec(id) ?? [];
+  const [, second, fraction] = DELAYED_ID_PATTERN.exec(id) ?? [];
   return second === undefined ? undefined : `${second}.${fraction}`;
 }

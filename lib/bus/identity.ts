@@ -9,13 +9,13 @@
 export const MAX_HOPS = 64;
 
 /** Length of an identity in bytes. Random collisions are negligible. */
-const BYTES = 16;
+const IDENTITY_BYTES = 16;
 
-const IDENTITY = /^[0-9a-f]{32}$/;
+const IDENTITY_PATTERN = /^[0-9a-f]{32}$/;
 
 /** Returns an identity that no other bus has: 32 hexadecimal digits. */
-export function newIdentity(): string {
-  return hexadecimal(crypto.getRandomValues(new Uint8Array(BYTES)));
+export function generateIdentity(): string {
+  return encodeHex(crypto.getRandomValues(new Uint8Array(IDENTITY_BYTES)));
 }
 
 /**
@@ -23,9 +23,9 @@ export function newIdentity(): string {
  *
  * @param name a name that no other bus has
  */
-export async function identityOf(name: string): Promise<string> {
+export async function deriveIdentity(name: string): Promise<string> {
   const hash = await crypto.subtle.digest("SHA-256", new TextEncoder().encode(name));
-  return hexadecimal(new Uint8Array(hash, 0, BYTES));
+  return encodeHex(new Uint8Array(hash, 0, IDENTITY_BYTES));
 }
 
 /**
@@ -34,7 +34,7 @@ export async function identityOf(name: string): Promise<string> {
  * @param value any value, such as one from another process
  */
 export function isIdentity(value: unknown): value is string {
-  return typeof value === "string" && IDENTITY.test(value);
+  return typeof value === "string" && IDENTITY_PATTERN.test(value);
 }
 
 /**
@@ -54,10 +54,10 @@ export function isVia(value: unknown): value is readonly string[] {
  */
 export function parseVia(text: string): readonly string[] | undefined {
   // Splitting a text of a hundred megabytes would take the memory of the process.
-  const via = text.length < MAX_HOPS * (2 * BYTES + 1) ? text.split(" ") : undefined;
+  const via = text.length < MAX_HOPS * (2 * IDENTITY_BYTES + 1) ? text.split(" ") : undefined;
   return isVia(via) ? via : undefined;
 }
 
-function hexadecimal(bytes: Uint8Array): string {
+function encodeHex(bytes: Uint8Array): string {
   return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
 }

@@ -4,19 +4,19 @@
  * @module
  */
 import type { EventParts } from "../event/event.ts";
-import { checkedPayload } from "../event/payload.ts";
+import { validatePayload } from "../event/payload.ts";
 import { checkTopic } from "../event/topic.ts";
-import { formatTime, increasing, systemClock } from "../time/clock.ts";
+import { createIncreasingClock, formatTime, systemClock } from "../time/clock.ts";
 import { AbstractBus } from "./abstract_bus.ts";
 import type { Published, PublishOptions, SubscribeOptions, Subscription } from "./bus.ts";
 import { type Capabilities, NO_CAPABILITIES } from "./capabilities.ts";
-import { checkCapabilities, checkedPublishOptions } from "./publish/options.ts";
+import { checkCapabilities, normalizePublishOptions } from "./publish/options.ts";
 import type { Log, LogQuery } from "./subscription/log.ts";
 import { LogSubscription } from "./subscription/log_subscription.ts";
 import { type TailListener, Tails } from "./subscription/tail.ts";
 
 /** All buses of a process share it, since several of them may append to one log. */
-const clock = increasing(systemClock);
+const clock = createIncreasingClock(systemClock);
 
 /**
  * A bus on a {@linkcode Log}. It validates events, and implements subscriptions with replay, live events and cursors.
@@ -72,8 +72,8 @@ export abstract class LogBus<Offset> extends AbstractBus {
   /** Validates an event, and appends it to the log. */
   async publish(topic: string, payload: Uint8Array | string, options: PublishOptions = {}): Promise<Published> {
     checkTopic(topic);
-    const bytes = checkedPayload(topic, payload);
-    const checked = checkedPublishOptions(topic, options);
+    const bytes = validatePayload(topic, payload);
+    const checked = normalizePublishOptions(topic, options);
     checkCapabilities(topic, checked, this.capabilities);
     const { headers, via, time: originalTime } = checked;
     const copy = bytes === payload ? new Uint8Array(bytes) : bytes;

@@ -9,7 +9,7 @@ import { BusError } from "../errors/bus_error.ts";
 import type { BusEvent, EventParts } from "../event/event.ts";
 import { MAX_TIMER_MS } from "../time/clock.ts";
 import type { Bus, RequestOptions } from "./bus.ts";
-import { REJECT } from "./subscription/subscription.ts";
+import { REJECT_ON_LOSS } from "./subscription/subscription.ts";
 
 /** Header of a request: the topic where its answer is published. It begins with `reply.`. */
 export const REPLY_TO = "reply-to";
@@ -21,10 +21,10 @@ const REPLY_PREFIX = "reply.";
 export const REPLY_ERROR = "reply-error";
 
 /** Default time to wait for an answer, in milliseconds. */
-const TIMEOUT_MS = 30_000;
+const DEFAULT_TIMEOUT_MS = 30_000;
 
 /** Maximum characters of the reason in {@linkcode REPLY_ERROR}. */
-const MAX_REASON = 1000;
+const MAX_REASON_LENGTH = 1000;
 
 /** A request has failed: there was no answer in time, or the answer is an error. */
 export class RequestError extends BusError {
@@ -59,42 +59,42 @@ export async function request(
   bus: Pick<Bus, "publish" | "subscribe">,
   topic: string,
   payload: Uint8Array | string,
-  { timeoutMs = TIMEOUT_MS, signal, headers }: RequestOptions,
+  { timeoutMs = DEFAULT_TIMEOUT_MS, signal, headers }: RequestOptions,
 ): Promise<BusEvent> {
   signal?.throwIfAborted();
   const replyTo = `${REPLY_PREFIX}${crypto.randomUUID().replaceAll("-", "")}`;
   // An answer that was removed or is too long must not look like none.
-  const answers = bus.subscribe(replyTo, { signal, ...REJECT });
+  const replies = bus.subscribe(replyTo, { signal, ...REJECT_ON_LOSS });
   const { promise: aborted, resolve: abort } = Promise.withResolvers<void>();
   const onAbort = () => abort();
   signal?.addEventListener("abort", onAbort);
-  let answer: BusEvent | undefined;
-  const ask = async () => {
-    await answers.ready;
+  let response: BusEvent | undefined;
+  const sendAndReceive = async () => {
+    await replies.ready;
     await bus.publish(topic, payload, { headers: { ...headers, [REPLY_TO]: replyTo } });
-    answer = (await answers.next()).value;
-    if (answer === undefined) {
+    response = (await replies.next()).value;
+    if (response === undefined) {
       throw new BusError("closed", `no answer to the request ${JSON.stringify(topic)}: the bus is closed`);
     }
   };
   try {
     // The timeout also covers publishing, which blocks while the server is unreachable.
-    await waitAtMost(Math.min(timeoutMs, MAX_TIMER_MS), Promise.race([ask(), aborted]));
+    await waitAtMost(Math.min(timeoutMs, MAX_TIMER_MS), Promise.race([sendAndReceive(), aborted]));
     signal?.throwIfAborted();
   } finally {
     signal?.removeEventListener("abort", onAbort);
     // Node 22 does not support `await using`.
-    await answers.return();
+    await replies.return();
   }
-  if (answer === undefined) {
+  if (response === undefined) {
     throw new RequestError(
       `no answer to the request ${JSON.stringify(topic)} within ${timeoutMs} ms; does a worker handle this topic?`,
       true,
     );
   }
-  const reason = answer.headers?.[REPLY_ERROR];
+  const reason = response.headers?.[REPLY_ERROR];
   if (reason !== undefined) throw new RequestError(`the request ${JSON.stringify(topic)} failed: ${reason}`);
-  return answer;
+  return response;
 }
 
 /**
@@ -129,7 +129,7 @@ export async function reply(
   if (!topic?.startsWith(REPLY_PREFIX)) return false;
   // A header takes no control characters, and no spaces at its ends.
   // deno-lint-ignore no-control-regex
-  const reason = error?.replace(/[\0-\x1f\x7f]+/g, " ").slice(0, MAX_REASON).toWellFormed().trim();
+  const reason = error?.replace(/[\0-\x1f\x7f]+/g, " ").slice(0, MAX_REASON_LENGTH).toWellFormed().trim();
   await bus.publish(topic, payload, reason === undefined ? {} : { headers: { [REPLY_ERROR]: reason } });
   return true;
 }

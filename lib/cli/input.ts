@@ -3,12 +3,12 @@
  *
  * @module
  */
-import { concatenated } from "../encoding/bytes.ts";
-import { reasonOf } from "../runtime/errors.ts";
+import { concatBytes } from "../encoding/bytes.ts";
+import { errorReason } from "../runtime/errors.ts";
 import { CommandError } from "./errors.ts";
 
 const NEWLINE = 10;
-const READ_BYTES = 64 * 1024;
+const READ_BUFFER_BYTES = 64 * 1024;
 
 /**
  * Reads standard input to its end.
@@ -19,19 +19,19 @@ export async function readInput(): Promise<Uint8Array> {
   const chunks: Uint8Array[] = [];
   // The reads may block, since there is nothing else to do. But process 1 must be able to call its signal listeners.
   if (Deno.pid === 1) {
-    for await (const piece of inputPieces()) chunks.push(piece.slice());
-    return concatenated(chunks);
+    for await (const chunk of readInputChunks()) chunks.push(chunk.slice());
+    return concatBytes(chunks);
   }
-  const buffer = new Uint8Array(READ_BYTES);
+  const buffer = new Uint8Array(READ_BUFFER_BYTES);
   try {
     for (;;) {
       const bytes = Deno.stdin.readSync(buffer);
-      if (bytes === null) return concatenated(chunks);
+      if (bytes === null) return concatBytes(chunks);
       // Copy the bytes, since the next read uses the same buffer.
       chunks.push(buffer.slice(0, bytes));
     }
   } catch (error) {
-    throw inputError(error);
+    throw toInputError(error);
   }
 }
 
@@ -40,11 +40,11 @@ export async function readInput(): Promise<Uint8Array> {
  *
  * @throws {CommandError} If it cannot be read.
  */
-export async function* inputPieces(): AsyncGenerator<Uint8Array> {
-  const buffer = new Uint8Array(READ_BYTES);
+export async function* readInputChunks(): AsyncGenerator<Uint8Array> {
+  const buffer = new Uint8Array(READ_BUFFER_BYTES);
   for (;;) {
     const bytes = await Deno.stdin.read(buffer).catch((error) => {
-      throw inputError(error);
+      throw toInputError(error);
     });
     if (bytes === null) return;
     yield buffer.subarray(0, bytes);
@@ -56,27 +56,27 @@ export async function* inputPieces(): AsyncGenerator<Uint8Array> {
  *
  * @throws {CommandError} If it cannot be read.
  */
-export async function* inputLines(): AsyncGenerator<Uint8Array> {
-  for await (const lines of inputLineBatches()) yield* lines;
+export async function* readInputLines(): AsyncGenerator<Uint8Array> {
+  for await (const lines of readInputLineBatches()) yield* lines;
 }
 
 /** Reads the lines of standard input in batches of those that have arrived together. Each is valid until the next. */
-export async function* inputLineBatches(): AsyncGenerator<Uint8Array[]> {
-  let begun: Uint8Array[] = [];
-  for await (const piece of inputPieces()) {
+export async function* readInputLineBatches(): AsyncGenerator<Uint8Array[]> {
+  let partialLine: Uint8Array[] = [];
+  for await (const chunk of readInputChunks()) {
     const lines: Uint8Array[] = [];
     let start = 0;
-    for (let end; (end = piece.indexOf(NEWLINE, start)) >= 0; start = end + 1) {
-      const line = piece.subarray(start, end);
-      lines.push(begun.length === 0 ? line : concatenated([...begun, line]));
-      begun = [];
+    for (let end; (end = chunk.indexOf(NEWLINE, start)) >= 0; start = end + 1) {
+      const line = chunk.subarray(start, end);
+      lines.push(partialLine.length === 0 ? line : concatBytes([...partialLine, line]));
+      partialLine = [];
     }
-    if (start < piece.length) begun.push(piece.slice(start));
+    if (start < chunk.length) partialLine.push(chunk.slice(start));
     yield lines;
   }
-  if (begun.length > 0) yield [concatenated(begun)];
+  if (partialLine.length > 0) yield [concatBytes(partialLine)];
 }
 
-function inputError(error: unknown): CommandError {
-  return new CommandError(`cannot read standard input: ${reasonOf(error)}`, { cause: error });
+function toInputError(error: unknown): CommandError {
+  return new CommandError(`cannot read standard input: ${errorReason(error)}`, { cause: error });
 }

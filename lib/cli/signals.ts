@@ -3,36 +3,36 @@
  *
  * @module
  */
-import { LIBRARY } from "../runtime/libc.ts";
+import { LIBC_PATH } from "../runtime/libc.ts";
 
 /** Exit status after an interrupt, as in shells. */
-export const INTERRUPTED = 130;
+export const EXIT_INTERRUPTED = 130;
 
 /** Signals that end a program without listeners for them, with their numbers. */
-const ENDING = [["SIGHUP", 1], ["SIGINT", 2], ["SIGQUIT", 3], ["SIGTERM", 15]] as const;
+const TERMINATING_SIGNALS = [["SIGHUP", 1], ["SIGINT", 2], ["SIGQUIT", 3], ["SIGTERM", 15]] as const;
 
 /**
  * Time in which the same signal counts once, in milliseconds. At Ctrl-C, the terminal sends SIGINT to all of its
  * programs, and `deno task` and `npx` forward theirs.
  */
-const REPEAT_MS = 250;
+const DEBOUNCE_MS = 250;
 
 /** Number of listeners of a subcommand, by signal. */
-const taken = new Map<Deno.Signal, number>();
+const listenerCounts = new Map<Deno.Signal, number>();
 
 /**
  * Waits for a signal. The next signal has its usual effect, unless it is a forwarded copy of the first one.
  *
  * @param signals the signals to wait for
  */
-export function firstSignal(signals: readonly Deno.Signal[] = ["SIGINT", "SIGTERM"]): Promise<Deno.Signal> {
+export function waitForSignal(signals: readonly Deno.Signal[] = ["SIGINT", "SIGTERM"]): Promise<Deno.Signal> {
   const { promise, resolve } = Promise.withResolvers<Deno.Signal>();
-  const listening = signals.map((signal) => {
+  const listeners = signals.map((signal) => {
     return { signal, listener: onSignal(signal, () => resolve(signal)) };
   });
   promise.then((first) => {
-    for (const { signal, listener } of listening) {
-      if (signal === first) Deno.unrefTimer(setTimeout(() => listener[Symbol.dispose](), REPEAT_MS));
+    for (const { signal, listener } of listeners) {
+      if (signal === first) Deno.unrefTimer(setTimeout(() => listener[Symbol.dispose](), DEBOUNCE_MS));
       else listener[Symbol.dispose]();
     }
   });
@@ -48,7 +48,7 @@ export interface StopSignals extends Disposable {
 }
 
 /** Listens for the signals that end a subcommand in two steps. */
-export function stopSignals(): StopSignals {
+export function listenForStopSignals(): StopSignals {
   const stop = new AbortController();
   const cancel = new AbortController();
   let stoppedAt = 0;
@@ -56,13 +56,13 @@ export function stopSignals(): StopSignals {
     if (!stop.signal.aborted) {
       stoppedAt = performance.now();
       stop.abort(signal);
-    } else if (signal !== stop.signal.reason || performance.now() - stoppedAt > REPEAT_MS) {
+    } else if (signal !== stop.signal.reason || performance.now() - stoppedAt > DEBOUNCE_MS) {
       cancel.abort(signal);
     }
   };
-  const listening = new DisposableStack();
-  for (const signal of ["SIGINT", "SIGTERM"] as const) listening.use(onSignal(signal, () => receive(signal)));
-  return { stopped: stop.signal, cancelled: cancel.signal, [Symbol.dispose]: () => listening.dispose() };
+  const listeners = new DisposableStack();
+  for (const signal of ["SIGINT", "SIGTERM"] as const) listeners.use(onSignal(signal, () => receive(signal)));
+  return { stopped: stop.signal, cancelled: cancel.signal, [Symbol.dispose]: () => listeners.dispose() };
 }
 
 /**
@@ -73,14 +73,14 @@ export function stopSignals(): StopSignals {
  */
 export function onSignal(signal: Deno.Signal, listener: () => void): Disposable {
   Deno.addSignalListener(signal, listener);
-  taken.set(signal, (taken.get(signal) ?? 0) + 1);
+  listenerCounts.set(signal, (listenerCounts.get(signal) ?? 0) + 1);
   let isListening = true;
   return {
     [Symbol.dispose]() {
       if (!isListening) return;
       isListening = false;
       Deno.removeSignalListener(signal, listener);
-      taken.set(signal, (taken.get(signal) ?? 0) - 1);
+      listenerCounts.set(signal, (listenerCounts.get(signal) ?? 0) - 1);
     },
   };
 }
@@ -94,18 +94,18 @@ const SIG_IGN = 1n;
  * Keeps SIGHUP from ending a process that was started to ignore it, as by `nohup`. Call it before any signal has a
  * listener. Deno handles SIGHUP from the first listener on, and `deno run` adds one of its own after half a second.
  */
-export function keepIgnoringHangUp(): void {
+export function keepIgnoringSighup(): void {
   if (Deno.build.os === "windows") return;
-  const action = hangUpAction();
+  const action = getSighupHandler();
   // If the inherited disposition is unknown, infer it from standard error: `nohup` never leaves it on a terminal.
   if (action === SIG_IGN || (action !== SIG_DFL && !Deno.stderr.isTerminal())) onSignal("SIGHUP", () => {});
 }
 
 /** Returns the address of the handler of SIGHUP; `undefined` if this process may not load the C library. */
-function hangUpAction(): bigint | undefined {
+function getSighupHandler(): bigint | undefined {
   if (Deno.permissions.querySync({ name: "ffi" }).state !== "granted") return undefined;
   try {
-    const library = Deno.dlopen(LIBRARY, { sigaction: { parameters: ["i32", "pointer", "buffer"], result: "i32" } });
+    const library = Deno.dlopen(LIBC_PATH, { sigaction: { parameters: ["i32", "pointer", "buffer"], result: "i32" } });
     // A `struct sigaction`, which begins with the handler.
     const action = new BigUint64Array(32);
     library.symbols.sigaction(SIGHUP, null, action);
@@ -121,10 +121,10 @@ function hangUpAction(): bigint | undefined {
  * Lets signals end this process as they end any other. The kernel drops a signal to process 1, the first of a
  * container, if the process does not listen for it. The exit status is 128 and the number of the signal, as in shells.
  */
-export function endOnSignals(): void {
-  for (const [signal, number] of ENDING) {
+export function exitOnSignals(): void {
+  for (const [signal, number] of TERMINATING_SIGNALS) {
     Deno.addSignalListener(signal, () => {
-      if (!taken.get(signal)) Deno.exit(128 + number);
+      if (!listenerCounts.get(signal)) Deno.exit(128 + number);
     });
   }
 }

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import type { PublishOptions } from "../bus/bus.ts";
 import type { Capabilities } from "../bus/capabilities.ts";
-import { trySubscribe } from "../bus/subscription/trial.ts";
+import { trySubscribe } from "../bus/subscription/probe.ts";
 import { RefusedEventError } from "../errors/bus_error.ts";
 import { type Backend, testOn } from "./backend.ts";
 import { take } from "./support/reading.ts";

@@ -5,10 +5,10 @@ import { reply } from "../bus/request.ts";
 import { RefusedEventError } from "../errors/bus_error.ts";
 import { MAX_PAYLOAD_BYTES } from "../event/event.ts";
 import { TopicError } from "../event/topic.ts";
+import { type Backend, testOn } from "./backend.ts";
 import { testCapabilities } from "./capabilities.ts";
 import { within } from "./support/deadline.ts";
 import { payloadsOf, take, textsOf } from "./support/reading.ts";
-import { type Backend, testOn } from "./backend.ts";
 
 /** Calls `publish` with a value that its type forbids, as JavaScript can. */
 const publishAny = (bus: Pick<Bus, "publish">, topic: unknown, payload: unknown): Promise<unknown> =>

@@ -1,11 +1,13 @@
-/** Which subscribers get a gap when events are removed while they are away: on each backend, directly and at a server. */
+/**
+ * Which subscribers get a gap when events are removed while they are away: on each backend, directly and at a server.
+ */
 import assert from "node:assert/strict";
 import type { Bus, SubscribeOptions } from "../bus/bus.ts";
+import { type Access, direct, hub, ninep, type Store, type StoringBackend } from "./backend.ts";
 import { within } from "./support/deadline.ts";
 import { freePort } from "./support/ports.ts";
 import { take } from "./support/reading.ts";
 import { temporaryDirectory } from "./support/temporary.ts";
-import { type Access, direct, hub, ninep, type Store, type StoringBackend } from "./backend.ts";
 
 /** Publishes events. The topic of each is its payload without digits. Returns their ids. */
 async function publish(store: Store, payloads: readonly string[]): Promise<string[]> {
@@ -91,7 +93,9 @@ async function resume(
   return result;
 }
 
-/** What a subscriber finds that acknowledges some of the events `n1 n2 other n3 n4`, by the number of removed events. */
+/**
+ * What a subscriber finds that acknowledges some of the events `n1 n2 other n3 n4`, by the number of removed events.
+ */
 const UNHANDLED: Record<string, readonly string[]> = {
   "n1 n2 n4": ["n3 n5", "n3 n5", "n3 n5", "n3 n5", "GAP n5", "GAP n5"],
   "n4": ["n1 n2 n3 n5", "GAP n2 n3 n5", "GAP n3 n5", "GAP n3 n5", "GAP n5", "GAP n5"],
@@ -123,7 +127,9 @@ async function resumeUnhandled(store: Store, access: Access, handled: string, re
   return await read(Infinity, []);
 }
 
-/** Reads the stored events with a cursor, and leaves the last few unacknowledged. Returns their payloads, and the gaps. */
+/**
+ * Reads the stored events with a cursor, and leaves the last few unacknowledged. Returns their payloads, and the gaps.
+ */
 async function readWith(cursor: string, store: Store, access: Access, inFlight = 0): Promise<string> {
   const found: string[] = [];
   await using bus = store.open();

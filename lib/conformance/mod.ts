@@ -1,6 +1,6 @@
 /**
- * The conformance suite: the tests that Ollie's backends pass, for a backend of your own. `docs/guides/backend.md` shows
- * how to run it.
+ * The conformance suite: the tests that Ollie's backends pass, for a backend of your own. `docs/guides/backend.md`
+ * shows how to run it.
  *
  * @module
  */
@@ -25,8 +25,8 @@ export interface ConformanceOptions {
 }
 
 /**
- * Registers the suite with `Deno.test`. Call it at the top level of a test file. The tests listen on loopback ports, and
- * write temporary files.
+ * Registers the suite with `Deno.test`. Call it at the top level of a test file. The tests listen on loopback ports,
+ * and write temporary files.
  *
  * @param subject a backend with `open` if it has only live events, and with `start` if it stores events
  * @param options of the suite

@@ -4,8 +4,8 @@
  */
 import assert from "node:assert/strict";
 import type { Bus, Published, SubscribeOptions } from "../bus/bus.ts";
-import { REJECT, take, textsOf } from "./support/reading.ts";
 import { type Backend, testOn } from "./backend.ts";
+import { REJECT, take, textsOf } from "./support/reading.ts";
 
 /** The events of a case, in their order: the last part of the topic, and the payload. */
 const HISTORY = ["red 1", "blue 2", "blue 3", "red 4", "red 5"].map((event) => event.split(" "));

@@ -1,10 +1,10 @@
 /** Retained events: which ones a bus returns, and that they outlast the removal of old events. */
 import assert from "node:assert/strict";
-import { subscribeResumably } from "../server/resumable_subscription.ts";
 import type { Bus } from "../bus/bus.ts";
+import { subscribeResumably } from "../server/resumable_subscription.ts";
+import { type Backend, type StoringBackend, testOn } from "./backend.ts";
 import { within } from "./support/deadline.ts";
 import { REJECT, take, textsOf } from "./support/reading.ts";
-import { type Backend, type StoringBackend, testOn } from "./backend.ts";
 
 const RETAIN = { headers: { retain: "true" } };
 

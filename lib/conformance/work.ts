@@ -4,9 +4,9 @@ import type { Bus } from "../bus/bus.ts";
 import { BusError } from "../errors/bus_error.ts";
 import type { JobLease } from "../work/job.ts";
 import { JOB_STATES, type WorkGroups, type WorkOptions } from "../work/work.ts";
+import { type Backend, testOn } from "./backend.ts";
 import { until, within } from "./support/deadline.ts";
 import { takeJob } from "./support/reading.ts";
-import { type Backend, testOn } from "./backend.ts";
 
 const HOUR_MS = 3_600_000;
 

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { unlessThrown } from "../runtime/errors.ts";
+import { tryOrUndefined } from "../runtime/errors.ts";
 
 /** These are ten times as fast as `btoa` and `atob`. Node 22 lacks them, and its types do, too. */
 const native: { toBase64?(this: Uint8Array): string } = Uint8Array.prototype as object;
@@ -15,11 +15,13 @@ const { fromBase64: nativeFromBase64 }: { fromBase64?(text: string): Uint8Array 
  * @param bytes any bytes
  * @returns the text, with its padding
  */
-export function base64(bytes: Uint8Array): string {
+export function encodeBase64(bytes: Uint8Array): string {
   if (native.toBase64 !== undefined) return native.toBase64.call(bytes);
   let characters = "";
   // An engine limits the arguments of one call.
-  for (let at = 0; at < bytes.length; at += 8192) characters += String.fromCharCode(...bytes.subarray(at, at + 8192));
+  for (let offset = 0; offset < bytes.length; offset += 8192) {
+    characters += String.fromCharCode(...bytes.subarray(offset, offset + 8192));
+  }
   return btoa(characters);
 }
 
@@ -29,7 +31,7 @@ export function base64(bytes: Uint8Array): string {
  * @param text base64, with its padding or without
  * @throws {Error} If the text is not base64.
  */
-export function fromBase64(text: string): Uint8Array {
+export function decodeBase64(text: string): Uint8Array {
   if (nativeFromBase64 !== undefined) return nativeFromBase64.call(Uint8Array, text);
   const characters = atob(text);
   const bytes = new Uint8Array(characters.length);
@@ -39,5 +41,5 @@ export function fromBase64(text: string): Uint8Array {
 
 /** Decodes a member of a JSON object. Returns `undefined` if it is not a text in base64. */
 export function parseBase64(member: unknown): Uint8Array | undefined {
-  return typeof member === "string" ? unlessThrown(() => fromBase64(member)) : undefined;
+  return typeof member === "string" ? tryOrUndefined(() => decodeBase64(member)) : undefined;
 }

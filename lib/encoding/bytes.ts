@@ -3,13 +3,13 @@
  *
  * @module
  */
-import { unlessThrown } from "../runtime/errors.ts";
+import { tryOrUndefined } from "../runtime/errors.ts";
 
 const strictUtf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 /** Decodes UTF-8, and keeps a byte order mark. Returns `undefined` if the bytes are not UTF-8. */
-export function strictTextOf(bytes: Uint8Array): string | undefined {
-  return unlessThrown(() => strictUtf8.decode(bytes));
+export function tryDecodeUtf8(bytes: Uint8Array): string | undefined {
+  return tryOrUndefined(() => strictUtf8.decode(bytes));
 }
 
 /**
@@ -18,15 +18,15 @@ export function strictTextOf(bytes: Uint8Array): string | undefined {
  * @param parts the byte strings, in order
  * @returns a new array; if there is only one part, that part itself
  */
-export function concatenated(parts: readonly Uint8Array[]): Uint8Array {
+export function concatBytes(parts: readonly Uint8Array[]): Uint8Array {
   if (parts.length === 1) return parts[0];
-  const whole = new Uint8Array(parts.reduce((sum, part) => sum + part.length, 0));
-  let at = 0;
+  const result = new Uint8Array(parts.reduce((sum, part) => sum + part.length, 0));
+  let offset = 0;
   for (const part of parts) {
-    whole.set(part, at);
-    at += part.length;
+    result.set(part, offset);
+    offset += part.length;
   }
-  return whole;
+  return result;
 }
 
 /**
@@ -37,5 +37,7 @@ export function concatenated(parts: readonly Uint8Array[]): Uint8Array {
  */
 export function writeAllSync(writer: { writeSync(bytes: Uint8Array): number }, content: Uint8Array | string): void {
   const bytes = typeof content === "string" ? new TextEncoder().encode(content) : content;
-  for (let done = 0; done < bytes.length;) done += writer.writeSync(bytes.subarray(done));
+  for (let bytesWritten = 0; bytesWritten < bytes.length;) {
+    bytesWritten += writer.writeSync(bytes.subarray(bytesWritten));
+  }
 }

@@ -5,26 +5,26 @@
  */
 
 /**
- * Returns two 32-bit hashes of a text. Multiplications spread each character, and `mixBits` makes each bit depend on all
- * others, as in MurmurHash3.
+ * Returns two 32-bit hashes of a text. Multiplications spread each character, and `mixBits` makes each bit depend on
+ * all others, as in MurmurHash3.
  *
- * @param id the text
+ * @param text the text
  * @param seed 32 bits
  */
-export function hashesOf(id: string, seed: number): [number, number] {
+export function computeHashPair(text: string, seed: number): [number, number] {
   let a = seed ^ 0x9e3779b9;
   let b = seed ^ 0x243f6a88;
-  for (let i = 0; i < id.length; i++) {
-    const code = id.charCodeAt(i);
+  for (let i = 0; i < text.length; i++) {
+    const code = text.charCodeAt(i);
     a = Math.imul(a ^ code, 0x85ebca6b);
     a ^= a >>> 15;
     b = Math.imul(b ^ code, 0xc2b2ae35);
     b ^= b >>> 13;
   }
-  return [mixed(a ^ id.length), mixed(b ^ a)];
+  return [mixBits(a ^ text.length), mixBits(b ^ a)];
 }
 
-function mixed(hash: number): number {
+function mixBits(hash: number): number {
   hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);
   hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35);
   return (hash ^ (hash >>> 16)) >>> 0;

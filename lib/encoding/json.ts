@@ -14,11 +14,11 @@ export const MAX_VALUE_DEPTH = 500;
  * Maximum characters outside of strings in such a value. A server cannot do anything else while it parses JSON, and a
  * million brackets take it 75 ms.
  */
-const MAX_VALUE_MARKS = 1024 * 1024;
+const MAX_VALUE_SYNTAX_CHARACTERS = 1024 * 1024;
 
 /** The same limits for JSON that holds such a value, for example in an envelope. */
 const MAX_DEPTH = MAX_VALUE_DEPTH + 10;
-const MAX_ALL_MARKS = MAX_VALUE_MARKS + 16 * 1024;
+const MAX_SYNTAX_CHARACTERS = MAX_VALUE_SYNTAX_CHARACTERS + 16 * 1024;
 
 /**
  * Maximum levels of nesting of a value in the JSON that Ollie writes. Rust's serde_json takes 128 levels, and so does
@@ -27,8 +27,8 @@ const MAX_ALL_MARKS = MAX_VALUE_MARKS + 16 * 1024;
 const MAX_PORTABLE_DEPTH = 100;
 
 /** Has a 1 at the code of each character that JSON can have outside of strings. */
-const OUTSIDE = new Uint8Array(128);
-for (const character of "\t\n\r +-.0123456789,:[]{}Eaeflnrstu") OUTSIDE[character.charCodeAt(0)] = 1;
+const SYNTAX_CHARACTERS = new Uint8Array(128);
+for (const character of "\t\n\r +-.0123456789,:[]{}Eaeflnrstu") SYNTAX_CHARACTERS[character.charCodeAt(0)] = 1;
 
 /** `JSON.rawJSON` is newer than TypeScript's types. */
 declare global {
@@ -39,7 +39,8 @@ declare global {
 }
 
 /**
- * Parses JSON so that `JSON.stringify` writes its numbers as they were: 12345678901234567890 does not fit a double. Where the platform lacks `JSON.rawJSON`, numbers are doubles.
+ * Parses JSON so that `JSON.stringify` writes its numbers as they were: 12345678901234567890 does not fit a double.
+ * Where the platform lacks `JSON.rawJSON`, numbers are doubles.
  *
  * This makes an object for each number that JavaScript would change, which takes 0.3 s for 1 MB of them. To write a
  * value again, {@linkcode ExactJson} is faster.
@@ -50,7 +51,7 @@ declare global {
 export function parseJson(text: string): unknown {
   const plain = parsePlainJson(text);
   const { rawJSON } = JSON;
-  if (rawJSON === undefined || keepsNumbers(text)) return plain;
+  if (rawJSON === undefined || canRoundTripNumbers(text)) return plain;
   return JSON.parse(text, (_name, value, context?: { readonly source?: string }) => {
     const { source = "" } = context ?? {};
     return typeof value !== "number" || String(value) === source ? value : rawJSON(source);
@@ -64,17 +65,17 @@ export function parseJson(text: string): unknown {
  * @throws {SyntaxError} If the text is not JSON, or is too complex.
  */
 export function parsePlainJson(text: string): unknown {
-  if (isTooComplex(text, MAX_DEPTH, MAX_ALL_MARKS)) {
+  if (isTooComplex(text, MAX_DEPTH, MAX_SYNTAX_CHARACTERS)) {
     throw new SyntaxError(
-      `it is too complex: ${MAX_DEPTH} levels and ${MAX_ALL_MARKS} characters outside of strings are allowed`,
+      `it is too complex: ${MAX_DEPTH} levels and ${MAX_SYNTAX_CHARACTERS} characters outside of strings are allowed`,
     );
   }
   return JSON.parse(text);
 }
 
 /**
- * A JSON value as text, since JavaScript would write one of its numbers in another way. {@linkcode writeJson} writes
- * it.
+ * A JSON value as text, since JavaScript would write one of its numbers in another way. {@linkcode stringifyJson}
+ * writes it.
  */
 export class JsonText {
   /** The text, without white space. */
@@ -91,7 +92,7 @@ export class JsonText {
  *
  * @param value a JSON value or a {@linkcode JsonText}
  */
-export function writeJson(value: unknown): string {
+export function stringifyJson(value: unknown): string {
   return value instanceof JsonText ? value.text : JSON.stringify(value);
 }
 
@@ -102,7 +103,7 @@ export function writeJson(value: unknown): string {
  * @param value a JSON value or a {@linkcode JsonText}
  */
 export function formatPortableJson(value: unknown): string {
-  return replaceLoneSurrogates(writeJson(value));
+  return replaceLoneSurrogates(stringifyJson(value));
 }
 
 /** An escaped backslash, an escaped surrogate pair, or else half of a pair as the first group. */
@@ -116,7 +117,7 @@ const SURROGATE_ESCAPE = /\\(?:\\|ud[89ab]..\\ud[c-f]..|(ud[89a-f]..))/gi;
  */
 export function replaceLoneSurrogates(json: string): string {
   if (!/\\ud[89a-f]/i.test(json)) return json;
-  return json.replace(SURROGATE_ESCAPE, (escape, half) => half === undefined ? escape : "\\ufffd");
+  return json.replace(SURROGATE_ESCAPE, (escape, loneSurrogate) => loneSurrogate === undefined ? escape : "\\ufffd");
 }
 
 /**
@@ -125,7 +126,7 @@ export function replaceLoneSurrogates(json: string): string {
  * @param json any JSON text
  */
 export function fitsParserLimits(json: string): boolean {
-  return !isTooComplex(json, MAX_PORTABLE_DEPTH) && everyNumber(json, (written) => Number.isFinite(Number(written)));
+  return !isTooComplex(json, MAX_PORTABLE_DEPTH) && everyNumber(json, (literal) => Number.isFinite(Number(literal)));
 }
 
 /**
@@ -143,7 +144,7 @@ export class ExactJson {
   readonly value: unknown;
   readonly #text: string;
   /** The texts of its members; `null` if JavaScript writes all numbers as they are. */
-  #members: ReadonlyMap<string, string> | null | undefined;
+  #rawMembers: ReadonlyMap<string, string> | null | undefined;
 
   /**
    * @param text the JSON of an object
@@ -155,35 +156,40 @@ export class ExactJson {
   }
 
   /**
-   * Returns a part of the value so that {@linkcode writeJson} writes it exactly.
+   * Returns a part of the value so that {@linkcode stringifyJson} writes it exactly.
    *
    * @param part the part, as {@linkcode value} has it
    * @param name the name of the member that leads to it
-   * @param inner the names of further members, if it is not a member of the value itself
+   * @param nestedNames the names of further members, if it is not a member of the value itself
    * @returns the part; a {@linkcode JsonText} if the text has numbers that JavaScript would write in another way, and
    * the part may have them
    */
-  exact(part: unknown, name: string, ...inner: readonly string[]): unknown {
+  getExactMember(part: unknown, name: string, ...nestedNames: readonly string[]): unknown {
     const mayChange = typeof part === "number" || (typeof part === "object" && part !== null);
     if (!mayChange) return part;
     // Search the text once. It can have a hundred thousand parts.
-    if (this.#members === undefined) this.#members = keepsNumbers(this.#text) ? null : textsOfMembers(this.#text);
-    if (this.#members === null) return part;
-    const text = inner.reduce((outer, name) => textsOfMembers(outer).get(name) ?? "", this.#members.get(name) ?? "");
-    return new JsonText(withoutSpace(text));
+    if (this.#rawMembers === undefined) {
+      this.#rawMembers = canRoundTripNumbers(this.#text) ? null : extractRawMembers(this.#text);
+    }
+    if (this.#rawMembers === null) return part;
+    const text = nestedNames.reduce(
+      (outer, name) => extractRawMembers(outer).get(name) ?? "",
+      this.#rawMembers.get(name) ?? "",
+    );
+    return new JsonText(minifyJson(text));
   }
 }
 
 /**
- * Parses JSON so that {@linkcode writeJson} writes it exactly.
+ * Parses JSON so that {@linkcode stringifyJson} writes it exactly.
  *
  * @param text the JSON
  * @returns the value, or a {@linkcode JsonText}
  * @throws {SyntaxError} If the text is not JSON, or is too complex.
  */
-export function exactJson(text: string): unknown {
+export function parseExactJson(text: string): unknown {
   const value = parsePlainJson(text);
-  return keepsNumbers(text) ? value : new JsonText(withoutSpace(text));
+  return canRoundTripNumbers(text) ? value : new JsonText(minifyJson(text));
 }
 
 /**
@@ -192,28 +198,28 @@ export function exactJson(text: string): unknown {
  *
  * @param text any text
  * @param limit levels of arrays and objects
- * @param maxMarks characters outside of strings
+ * @param maxSyntaxCharacters characters outside of strings
  */
-export function isTooComplex(text: string, limit: number, maxMarks = MAX_VALUE_MARKS): boolean {
+export function isTooComplex(text: string, limit: number, maxSyntaxCharacters = MAX_VALUE_SYNTAX_CHARACTERS): boolean {
   if (text.length <= 2 * limit || !/^\s*[[{]/.test(text)) return false;
   // A long list of numbers has few brackets. To count them takes a hundredth of the time that the loop takes.
   const isFlat = hasAtMost(text, "[", limit / 2) && hasAtMost(text, "{", limit / 2);
-  if (isFlat && text.length <= maxMarks) return false;
+  if (isFlat && text.length <= maxSyntaxCharacters) return false;
   let depth = 0;
-  let marks = 0;
-  for (let at = 0; at < text.length; at++) {
-    const code = text.charCodeAt(at);
-    if (code === QUOTE) at = endOfString(text, at);
-    else if (++marks > maxMarks || (isOpening(code) && ++depth > limit)) return true;
+  let syntaxCharacters = 0;
+  for (let index = 0; index < text.length; index++) {
+    const code = text.charCodeAt(index);
+    if (code === QUOTE) index = findStringEnd(text, index);
+    else if (++syntaxCharacters > maxSyntaxCharacters || (isOpeningBracket(code) && ++depth > limit)) return true;
     // `JSON.parse` reads no further than the end of the value, or a character that is not JSON.
-    else if (OUTSIDE[code] !== 1 || (isClosing(code) && --depth === 0)) return false;
+    else if (SYNTAX_CHARACTERS[code] !== 1 || (isClosingBracket(code) && --depth === 0)) return false;
   }
   return false;
 }
 
 function hasAtMost(text: string, character: string, limit: number): boolean {
-  let at = -1;
-  for (let count = 0; count <= limit; count++) if ((at = text.indexOf(character, at + 1)) < 0) return true;
+  let index = -1;
+  for (let count = 0; count <= limit; count++) if ((index = text.indexOf(character, index + 1)) < 0) return true;
   return false;
 }
 
@@ -231,28 +237,28 @@ const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
  * @param text the JSON of an object, which has been parsed
  * @returns the texts by name, without white space around them
  */
-function textsOfMembers(text: string): ReadonlyMap<string, string> {
+function extractRawMembers(text: string): ReadonlyMap<string, string> {
   const texts = new Map<string, string>();
   let key = "";
   /** Where the value of the current member begins; `undefined` before its colon. */
-  let begin: number | undefined;
+  let start: number | undefined;
   let depth = 0;
-  for (let at = 0; at < text.length; at++) {
-    const code = text.charCodeAt(at);
+  for (let index = 0; index < text.length; index++) {
+    const code = text.charCodeAt(index);
     if (code === QUOTE) {
-      const end = endOfString(text, at);
-      if (begin === undefined) key = text.slice(at, end + 1);
-      at = end;
-    } else if (isOpening(code)) {
+      const end = findStringEnd(text, index);
+      if (start === undefined) key = text.slice(index, end + 1);
+      index = end;
+    } else if (isOpeningBracket(code)) {
       depth++;
     } else if (depth > 1) {
-      if (isClosing(code)) depth--;
+      if (isClosingBracket(code)) depth--;
     } else if (code === COLON) {
-      begin = at + 1;
-    } else if (begin !== undefined && (code === COMMA || isClosing(code))) {
+      start = index + 1;
+    } else if (start !== undefined && (code === COMMA || isClosingBracket(code))) {
       // As in JSON.parse, the last of several members with one name counts.
-      texts.set(JSON.parse(key), text.slice(begin, at).trim());
-      begin = undefined;
+      texts.set(JSON.parse(key), text.slice(start, index).trim());
+      start = undefined;
     }
   }
   return texts;
@@ -265,8 +271,8 @@ function textsOfMembers(text: string): ReadonlyMap<string, string> {
  * @param name the member's name
  * @returns the text of the value, without white space around it; `undefined` if there is no such member
  */
-export function textOfMember(text: string, name: string): string | undefined {
-  return textsOfMembers(text).get(name);
+export function extractRawMember(text: string, name: string): string | undefined {
+  return extractRawMembers(text).get(name);
 }
 
 /**
@@ -274,18 +280,18 @@ export function textOfMember(text: string, name: string): string | undefined {
  *
  * @param text the JSON text, which has been parsed
  */
-export function withoutSpace(text: string): string {
+export function minifyJson(text: string): string {
   const bytes = encoder.encode(text);
   let size = 0;
-  for (let at = 0; at < bytes.length; at++) {
-    if (bytes[at] <= SPACE) continue;
-    if (bytes[at] === QUOTE) {
+  for (let index = 0; index < bytes.length; index++) {
+    if (bytes[index] <= SPACE) continue;
+    if (bytes[index] === QUOTE) {
       do {
-        if (bytes[at] === BACKSLASH) bytes[size++] = bytes[at++];
-        bytes[size++] = bytes[at++];
-      } while (bytes[at] !== QUOTE);
+        if (bytes[index] === BACKSLASH) bytes[size++] = bytes[index++];
+        bytes[size++] = bytes[index++];
+      } while (bytes[index] !== QUOTE);
     }
-    bytes[size++] = bytes[at];
+    bytes[size++] = bytes[index];
   }
   return size === bytes.length ? text : decoder.decode(bytes.subarray(0, size));
 }
@@ -307,20 +313,20 @@ const SAFE_DIGITS = 15;
  *
  * @param text the JSON text
  */
-export function keepsNumbers(text: string): boolean {
-  return everyNumber(text, (written) => String(Number(written)) === written);
+export function canRoundTripNumbers(text: string): boolean {
+  return everyNumber(text, (literal) => String(Number(literal)) === literal);
 }
 
 /** Whether each number of a JSON text passes a test. Short integers are not tested. */
-function everyNumber(text: string, passes: (written: string) => boolean): boolean {
-  for (let at = 0; at < text.length; at++) {
-    const code = text.charCodeAt(at);
+function everyNumber(text: string, predicate: (literal: string) => boolean): boolean {
+  for (let index = 0; index < text.length; index++) {
+    const code = text.charCodeAt(index);
     if (code === QUOTE) {
-      at = endOfString(text, at);
+      index = findStringEnd(text, index);
     } else if (code === MINUS || isDigit(code)) {
-      const begin = at;
-      while (isOfNumber(text.charCodeAt(at + 1))) at++;
-      if (!isShortInteger(text, begin, at + 1) && !passes(text.slice(begin, at + 1))) return false;
+      const start = index;
+      while (isNumberCharacter(text.charCodeAt(index + 1))) index++;
+      if (!isShortInteger(text, start, index + 1) && !predicate(text.slice(start, index + 1))) return false;
     }
   }
   return true;
@@ -333,25 +339,25 @@ function everyNumber(text: string, passes: (written: string) => boolean): boolea
  * @param quote the position of the quote that begins the string
  * @returns the position of the quote that ends it
  */
-function endOfString(text: string, quote: number): number {
+function findStringEnd(text: string, quote: number): number {
   // This is fast for long strings without a quote, such as base64.
   const next = text.indexOf('"', quote + 1);
   if (next >= 0 && text.charCodeAt(next - 1) !== BACKSLASH) return next;
-  for (let at = quote + 1; at < text.length; at++) {
-    const code = text.charCodeAt(at);
-    if (code === QUOTE) return at;
-    if (code === BACKSLASH) at++;
+  for (let index = quote + 1; index < text.length; index++) {
+    const code = text.charCodeAt(index);
+    if (code === QUOTE) return index;
+    if (code === BACKSLASH) index++;
   }
   return text.length;
 }
 
 /** Whether a character outside of strings begins an array or an object. */
-function isOpening(code: number): boolean {
+function isOpeningBracket(code: number): boolean {
   return code === 91 || code === 123;
 }
 
 /** Whether a character outside of strings ends an array or an object. */
-export function isClosing(code: number): boolean {
+export function isClosingBracket(code: number): boolean {
   return code === 93 || code === 125;
 }
 
@@ -360,13 +366,13 @@ function isDigit(code: number): boolean {
 }
 
 /** Whether a character can be part of a number: a digit, or one of `+-.Ee`. */
-function isOfNumber(code: number): boolean {
+function isNumberCharacter(code: number): boolean {
   return isDigit(code) || code === MINUS || code === 43 || code === 46 || code === 69 || code === 101;
 }
 
 /** Whether a number is only digits, so few that JavaScript keeps them. Most numbers are. */
-function isShortInteger(text: string, begin: number, end: number): boolean {
-  if (end - begin > SAFE_DIGITS) return false;
-  for (let at = begin; at < end; at++) if (!isDigit(text.charCodeAt(at))) return false;
+function isShortInteger(text: string, start: number, end: number): boolean {
+  if (end - start > SAFE_DIGITS) return false;
+  for (let index = start; index < end; index++) if (!isDigit(text.charCodeAt(index))) return false;
   return true;
 }

@@ -7,7 +7,7 @@
 
 /** Control characters except tab and newline, and characters that set the direction of text. */
 // deno-lint-ignore no-control-regex
-const UNSAFE = /[\0-\x08\x0b-\x1f\x7f-\x9f\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]/g;
+const UNSAFE_CHARACTERS = /[\0-\x08\x0b-\x1f\x7f-\x9f\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]/g;
 
 const lossyUtf8 = new TextDecoder("utf-8", { ignoreBOM: true });
 const utf8 = new TextEncoder();
@@ -19,14 +19,14 @@ const utf8 = new TextEncoder();
  *
  * @example
  * ```ts
- * import { printable } from "./printable.ts";
+ * import { toPrintable } from "./printable.ts";
  * import assert from "node:assert/strict";
  *
- * assert.equal(printable("\x1b[31mred"), "\\x1b[31mred");
+ * assert.equal(toPrintable("\x1b[31mred"), "\\x1b[31mred");
  * ```
  */
-export function printable(text: string): string {
-  return text.replace(UNSAFE, escaped);
+export function toPrintable(text: string): string {
+  return text.replace(UNSAFE_CHARACTERS, escapeCharacter);
 }
 
 /**
@@ -35,31 +35,31 @@ export function printable(text: string): string {
  *
  * @param text any string
  */
-export function inOneLine(text: string): string {
-  return text.replace(/[\t\n\r]/g, escaped);
+export function toSingleLine(text: string): string {
+  return text.replace(/[\t\n\r]/g, escapeCharacter);
 }
 
 /**
- * Does what {@linkcode printable} does, for bytes. Bytes that are not UTF-8 become U+FFFD. Otherwise, a terminal could
- * join them into an unsafe character.
+ * Does what {@linkcode toPrintable} does, for bytes. Bytes that are not UTF-8 become U+FFFD. Otherwise, a terminal
+ * could join them into an unsafe character.
  *
  * @param bytes any bytes
  */
-export function printableBytes(bytes: Uint8Array): Uint8Array {
-  return utf8.encode(printable(lossyUtf8.decode(bytes)));
+export function toPrintableBytes(bytes: Uint8Array): Uint8Array {
+  return utf8.encode(toPrintable(lossyUtf8.decode(bytes)));
 }
 
 /**
- * Returns a streaming form of {@linkcode printableBytes}. A character may be split between chunks.
+ * Returns a streaming form of {@linkcode toPrintableBytes}. A character may be split between chunks.
  *
  * @returns a function that makes a chunk printable. A split character comes with the chunk in which it ends
  */
-export function printablePieces(): (piece: Uint8Array) => Uint8Array {
+export function createChunkEscaper(): (chunk: Uint8Array) => Uint8Array {
   const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
-  return (piece) => utf8.encode(printable(decoder.decode(piece, { stream: true })));
+  return (chunk) => utf8.encode(toPrintable(decoder.decode(chunk, { stream: true })));
 }
 
-function escaped(character: string): string {
+function escapeCharacter(character: string): string {
   const code = character.charCodeAt(0).toString(16);
   return code.length > 2 ? `\\u${code.padStart(4, "0")}` : `\\x${code.padStart(2, "0")}`;
 }

@@ -3,10 +3,11 @@
  *
  * @module
  */
-import { isOutOfFiles } from "../runtime/errors.ts";
+import { isOutOfDescriptors } from "../runtime/errors.ts";
 
 /**
- * The kind of a failure. It is the same through every interface. A message may change between versions; a code does not.
+ * The kind of a failure. It is the same through every interface. A message may change between versions; a code does
+ * not.
  *
  * - `invalid`: an address, topic, filter, id or option is wrong.
  * - `unsupported`: this backend, server or runtime lacks the feature.
@@ -77,7 +78,7 @@ export function toErrorCode(error: unknown, fallback: ErrorCode = "failed"): Err
   for (let cause = error; cause instanceof Error; cause = cause.cause) {
     if ("code" in cause && isErrorCode(cause.code)) return cause.code;
   }
-  return isOutOfFiles(error) ? "overloaded" : fallback;
+  return isOutOfDescriptors(error) ? "overloaded" : fallback;
 }
 
 /** The header of an HTTP response that has the code of its error. */

@@ -3,14 +3,14 @@
  *
  * @module
  */
-import { reasonOf } from "../runtime/errors.ts";
+import { errorReason } from "../runtime/errors.ts";
 import { BusError } from "./bus_error.ts";
 
 /**
  * A text in quotes as the first group, or a location: a URL, an address of 9P, a host with its port, or a path. A path
  * may have spaces, so it takes the rest of its clause.
  */
-const LOCATION = new RegExp(
+const LOCATION_PATTERN = new RegExp(
   [
     /("(?:[^"\\]|\\.)*")/,
     /(?<=^|[\s('=])(?:(?:redis\+)?unix:|dir:|\.{1,2}|[a-z]:(?=\\))?[/\\].*?(?=[:;] |$)/,
@@ -39,10 +39,10 @@ const LOCATION = new RegExp(
  */
 export function formatPublicError(error: unknown): string {
   // The system quotes its paths.
-  const message = error instanceof BusError ? error.message : reasonOf(error);
-  const [first, second] = message.matchAll(LOCATION).filter(([, quoted]) => quoted === undefined);
+  const message = error instanceof BusError ? error.message : errorReason(error);
+  const [first, second] = message.matchAll(LOCATION_PATTERN).filter(([, quoted]) => quoted === undefined);
   if (first === undefined) return message;
   const rest = message.slice(first.index + first[0].length, second?.index);
-  const kept = second === undefined ? rest : rest.slice(0, Math.max(0, rest.search(/[:;] (?!.*[:;] )/s)));
-  return `${message.slice(0, first.index)}the bus${kept}`.replace(/^the bus: /, "");
+  const publicRest = second === undefined ? rest : rest.slice(0, Math.max(0, rest.search(/[:;] (?!.*[:;] )/s)));
+  return `${message.slice(0, first.index)}the bus${publicRest}`.replace(/^the bus: /, "");
 }

@@ -39,13 +39,13 @@ export class OversizedEventError extends UnreadableEventError {
   /**
    * Makes the error of one event.
    *
-   * @param where the bus, for the message
+   * @param busName the bus, for the message
    * @param event the event
    * @param bytes size of its payload
    */
-  constructor(where: string, event: EventHead, bytes: number) {
+  constructor(busName: string, event: EventHead, bytes: number) {
     super(
-      `cannot read the event ${JSON.stringify(event.id)} in ${where}: its payload has ${bytes} bytes, and ` +
+      `cannot read the event ${JSON.stringify(event.id)} in ${busName}: its payload has ${bytes} bytes, and ` +
         `${MAX_PAYLOAD_BYTES} are allowed; where the bus is a directory, ollie sub -f raw prints it`,
       { event },
     );
@@ -71,17 +71,17 @@ export class GapError extends BusError {
   /**
    * Makes the error of one gap.
    *
-   * @param where the bus, with which the message begins
+   * @param busName the bus, with which the message begins
    * @param gap the event before the gap, the last removed one, and the topics
    */
   constructor(
-    where: string,
+    busName: string,
     { after, until, topics }: Pick<GapError, "after" | "until"> & Partial<Pick<GapError, "topics">>,
   ) {
     const since = after === undefined ? "" : ` after ${JSON.stringify(after)} and`;
     // A hub does not name an event that its client may not read.
     const last = until.id === "" ? until.time : JSON.stringify(until.id);
-    super("gap", `${where}: events${since} up to ${last} were removed before they were read`);
+    super("gap", `${busName}: events${since} up to ${last} were removed before they were read`);
     this.after = after;
     this.until = until;
     this.topics = topics;

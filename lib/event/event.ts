@@ -127,6 +127,6 @@ export function isNewer(event: EventKey, last: EventKey): boolean {
 }
 
 /** Returns the id of an event that has none of its own, on a bus that keeps no events. */
-export function unmarkedId(time: string): string {
+export function createFallbackId(time: string): string {
   return `${time}-unmarked`;
 }

@@ -13,10 +13,10 @@ export const MAX_HEADER_CHARACTERS = 8192;
 export const PUBLISHED_BY = "published-by";
 
 /** A name: a token of RFC 9110, section 5.6.2, in lower case. */
-const NAME = /^[a-z0-9!#$%&'*+.^_`|~-]+$/;
+const NAME_PATTERN = /^[a-z0-9!#$%&'*+.^_`|~-]+$/;
 /** A value without control characters, and without white space at its ends. */
 // deno-lint-ignore no-control-regex
-const VALUE = /^(?![ ])[^\0-\x1f\x7f]*(?<![ ])$/;
+const VALUE_PATTERN = /^(?![ ])[^\0-\x1f\x7f]*(?<![ ])$/;
 
 /**
  * Checks the headers of an event that is to be published.
@@ -26,12 +26,12 @@ const VALUE = /^(?![ ])[^\0-\x1f\x7f]*(?<![ ])$/;
  * @returns the same with names in lower case; `undefined` if there are none
  * @throws {RefusedEventError} If a name or a value cannot be sent, or they are too long.
  */
-export function checkedHeaders(topic: string, headers: EventHeaders | undefined): EventHeaders | undefined {
+export function normalizeHeaders(topic: string, headers: EventHeaders | undefined): EventHeaders | undefined {
   if (headers === undefined) return undefined;
-  const checked = Object.fromEntries(Object.entries(headers).map(([name, value]) => [name.toLowerCase(), value]));
-  const reason = reasonAgainst(checked);
+  const normalized = Object.fromEntries(Object.entries(headers).map(([name, value]) => [name.toLowerCase(), value]));
+  const reason = findViolation(normalized);
   if (reason !== undefined) throw new RefusedEventError(`cannot publish ${JSON.stringify(topic)}: ${reason}`);
-  return Object.keys(checked).length === 0 ? undefined : checked;
+  return Object.keys(normalized).length === 0 ? undefined : normalized;
 }
 
 /**
@@ -41,17 +41,19 @@ export function checkedHeaders(topic: string, headers: EventHeaders | undefined)
  */
 export function isHeaders(value: unknown): value is EventHeaders {
   return typeof value === "object" && value !== null && !Array.isArray(value) &&
-    reasonAgainst(value as Readonly<Record<string, unknown>>) === undefined;
+    findViolation(value as Readonly<Record<string, unknown>>) === undefined;
 }
 
-function reasonAgainst(headers: Readonly<Record<string, unknown>>): string | undefined {
+function findViolation(headers: Readonly<Record<string, unknown>>): string | undefined {
   let characters = 0;
   // Not `Object.entries`: a client can send a hundred thousand names, and the list of them would take longer than to
   // parse them.
   for (const name in headers) {
     const value = headers[name];
-    if (!NAME.test(name)) return `${JSON.stringify(name)} is not the name of a header; use letters, digits and dashes`;
-    if (typeof value !== "string" || !VALUE.test(value)) {
+    if (!NAME_PATTERN.test(name)) {
+      return `${JSON.stringify(name)} is not the name of a header; use letters, digits and dashes`;
+    }
+    if (typeof value !== "string" || !VALUE_PATTERN.test(value)) {
       return `the header ${name} needs a text without control characters, and without spaces at its ends`;
     }
     if (!value.isWellFormed()) return `the header ${name} holds half of a surrogate pair; cut text between characters`;

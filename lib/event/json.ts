@@ -3,10 +3,10 @@
  *
  * @module
  */
-import { base64 } from "../encoding/base64.ts";
+import { encodeBase64 } from "../encoding/base64.ts";
 import { fitsParserLimits, replaceLoneSurrogates } from "../encoding/json.ts";
 import type { BusEvent, EventHeaders } from "./event.ts";
-import { payloadOfJson, readPayload } from "./readable_payload.ts";
+import { jsonToPayload, readPayload } from "./readable_payload.ts";
 
 const DEL = 0x7f;
 /**
@@ -27,26 +27,26 @@ const utf8 = new TextEncoder();
  * @param event any event
  * @returns the line, without a newline
  */
-export function jsonOf(event: BusEvent): Uint8Array {
-  return jsonWith(event, payloadMembers(event.payload, isKeptByLine));
+export function encodeEventJson(event: BusEvent): Uint8Array {
+  return encodeEnvelope(event, formatPayloadMembers(event.payload, isLosslessAsJsonLine));
 }
 
 /**
  * Formats an event for a program that needs only the bytes of the payload, not its text:
- * `{"id","time","topic","payload_base64"}`. `"headers"` and `"original_time"` are as in {@linkcode jsonOf}. There is
- * also `"via"` if a link has copied the event.
+ * `{"id","time","topic","payload_base64"}`. `"headers"` and `"original_time"` are as in {@linkcode encodeEventJson}.
+ * There is also `"via"` if a link has copied the event.
  *
  * @param event any event
  * @returns the line, without a newline
  */
-export function base64JsonOf(event: BusEvent): Uint8Array {
-  const payload = base64Member(event.payload);
-  return jsonWith(event, event.via === undefined ? payload : `${payload},"via":${JSON.stringify(event.via)}`);
+export function encodeEventBase64Json(event: BusEvent): Uint8Array {
+  const payload = formatBase64Member(event.payload);
+  return encodeEnvelope(event, event.via === undefined ? payload : `${payload},"via":${JSON.stringify(event.via)}`);
 }
 
-function jsonWith({ id, time, topic, headers, originalTime }: BusEvent, members: string): Uint8Array {
-  const others = `${headersMember(headers)}${originalTimeMember(originalTime)}`;
-  return safeJson(`${JSON.stringify({ id, time, topic }).slice(0, -1)},${members}${others}}`);
+function encodeEnvelope({ id, time, topic, headers, originalTime }: BusEvent, members: string): Uint8Array {
+  const optionalMembers = `${formatHeadersMember(headers)}${formatOriginalTimeMember(originalTime)}`;
+  return encodeTerminalSafeJson(`${JSON.stringify({ id, time, topic }).slice(0, -1)},${members}${optionalMembers}}`);
 }
 
 /**
@@ -55,16 +55,16 @@ function jsonWith({ id, time, topic, headers, originalTime }: BusEvent, members:
  *
  * @param text any JSON text
  */
-export function safeJson(text: string): Uint8Array {
+export function encodeTerminalSafeJson(text: string): Uint8Array {
   const json = replaceLoneSurrogates(text);
   const bytes = utf8.encode(json);
   // DEL is the only one of them in ASCII. Searching the bytes takes half of the time that the expression takes on the
   // text.
   if (bytes.length === json.length && !bytes.includes(DEL)) return bytes;
-  return utf8.encode(json.replace(UNSAFE_IN_JSON, escaped));
+  return utf8.encode(json.replace(UNSAFE_IN_JSON, toUnicodeEscape));
 }
 
-function escaped(character: string): string {
+function toUnicodeEscape(character: string): string {
   return `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`;
 }
 
@@ -74,36 +74,38 @@ function escaped(character: string): string {
  * their limits becomes `null`.
  *
  * @param payload any bytes
- * @param isKept whether the reader returns each byte of a payload that is JSON; it receives the payload as text and as
- * a value `@default for the reader of jsonOf`
+ * @param isLossless whether the reader returns each byte of a payload that is JSON; it receives the payload as text and
+ * as
+ * a value `@default for the reader of encodeEventJson`
  * @returns the members, without braces around them
  */
-export function payloadMembers(payload: Uint8Array, isKept = isKeptByLine): string {
-  const read = readPayload(payload);
-  if (read === undefined || (read.json !== undefined && !fitsParserLimits(read.text))) {
-    return `"payload":null,${base64Member(payload)}`;
+export function formatPayloadMembers(payload: Uint8Array, isLossless = isLosslessAsJsonLine): string {
+  const readable = readPayload(payload);
+  if (readable === undefined || (readable.json !== undefined && !fitsParserLimits(readable.text))) {
+    return `"payload":null,${formatBase64Member(payload)}`;
   }
-  const { text, json } = read;
+  const { text, json } = readable;
   if (json === undefined) return `"payload":${JSON.stringify(text)}`;
   const wellFormed = replaceLoneSurrogates(text);
-  const members = `"payload":${jsonOnOneLine(wellFormed)}`;
-  return wellFormed === text && isKept(text, json.value) ? members : `${members},${base64Member(payload)}`;
+  const members = `"payload":${toSingleLineJson(wellFormed)}`;
+  return wellFormed === text && isLossless(text, json.value) ? members : `${members},${formatBase64Member(payload)}`;
 }
 
 /**
  * Whether `parseEventLine` returns a JSON payload unchanged. It takes a string as plain text, and keeps the characters
  * of other JSON.
  */
-function isKeptByLine(text: string, value: unknown): boolean {
-  return typeof value === "string" ? payloadOfJson(value) === text : !CHANGED_ON_LINE.test(text);
+function isLosslessAsJsonLine(text: string, value: unknown): boolean {
+  return typeof value === "string" ? jsonToPayload(value) === text : !CHANGED_ON_LINE.test(text);
 }
 
 /**
- * Removes the newlines of a JSON text. Parsing and writing it again could change it: 12345678901234567890 does not fit a double.
+ * Removes the newlines of a JSON text. Parsing and writing it again could change it: 12345678901234567890 does not fit
+ * a double.
  *
  * @param json any JSON text
  */
-export function jsonOnOneLine(json: string): string {
+export function toSingleLineJson(json: string): string {
   // In JSON, a newline only occurs between tokens, where a space means the same.
   return json.trim().replace(/[\r\n]+/g, " ");
 }
@@ -113,8 +115,8 @@ export function jsonOnOneLine(json: string): string {
  *
  * @param payload any bytes
  */
-function base64Member(payload: Uint8Array): string {
-  return `"payload_base64":"${base64(payload)}"`;
+function formatBase64Member(payload: Uint8Array): string {
+  return `"payload_base64":"${encodeBase64(payload)}"`;
 }
 
 /**
@@ -123,7 +125,7 @@ function base64Member(payload: Uint8Array): string {
  * @param headers of an event
  * @returns a comma and the member; an empty text if there are none
  */
-export function headersMember(headers: EventHeaders | undefined): string {
+export function formatHeadersMember(headers: EventHeaders | undefined): string {
   return headers === undefined ? "" : `,"headers":${JSON.stringify(headers)}`;
 }
 
@@ -133,6 +135,6 @@ export function headersMember(headers: EventHeaders | undefined): string {
  * @param time of an event
  * @returns a comma and the member; an empty text if there is none
  */
-function originalTimeMember(time: string | undefined): string {
+function formatOriginalTimeMember(time: string | undefined): string {
   return time === undefined ? "" : `,"original_time":${JSON.stringify(time)}`;
 }

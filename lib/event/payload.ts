@@ -17,7 +17,7 @@ const utf8 = new TextEncoder();
  * @throws {TypeError} If it is neither a string nor a `Uint8Array`, as can happen in JavaScript.
  * @throws {RefusedEventError} If it is a string that is not well-formed Unicode.
  */
-export function payloadBytes(topic: string, payload: Uint8Array | string): Uint8Array {
+export function toPayloadBytes(topic: string, payload: Uint8Array | string): Uint8Array {
   if (typeof payload === "string") {
     if (payload.isWellFormed()) return utf8.encode(payload);
     throw new RefusedEventError(
@@ -28,7 +28,7 @@ export function payloadBytes(topic: string, payload: Uint8Array | string): Uint8
   // Not `instanceof`: the bytes may come from another realm, such as a frame of a page.
   if (ArrayBuffer.isView(payload) && payload[Symbol.toStringTag] === "Uint8Array") return payload;
   throw new TypeError(
-    `cannot publish ${JSON.stringify(topic)}: its payload is ${kindOf(payload)}; ` +
+    `cannot publish ${JSON.stringify(topic)}: its payload is ${describeType(payload)}; ` +
       "pass a string or a Uint8Array, such as JSON.stringify(value)",
   );
 }
@@ -37,12 +37,12 @@ export function payloadBytes(topic: string, payload: Uint8Array | string): Uint8
  * Converts a payload to bytes, for a bus with the length limit.
  *
  * @param topic the event's topic, for the error
- * @param payload as {@linkcode payloadBytes} takes it
+ * @param payload as {@linkcode toPayloadBytes} takes it
  * @throws {TypeError} If it is neither a string nor a `Uint8Array`.
  * @throws {RefusedEventError} If it is longer than {@linkcode MAX_PAYLOAD_BYTES}, or not well-formed Unicode.
  */
-export function checkedPayload(topic: string, payload: Uint8Array | string): Uint8Array {
-  const bytes = payloadBytes(topic, payload);
+export function validatePayload(topic: string, payload: Uint8Array | string): Uint8Array {
+  const bytes = toPayloadBytes(topic, payload);
   if (bytes.length <= MAX_PAYLOAD_BYTES) return bytes;
   throw new RefusedEventError(
     `cannot publish ${
@@ -55,17 +55,17 @@ export function checkedPayload(topic: string, payload: Uint8Array | string): Uin
 /**
  * Checks the length of a payload before the event is delivered. Another program may have stored a longer one.
  *
- * @param where the bus, for the error
+ * @param busName the bus, for the error
  * @param event the event
  * @returns the event, or the error to report in its place if its payload is longer than {@linkcode MAX_PAYLOAD_BYTES}
  */
-export function withinLimit(where: string, event: BusEvent): BusEvent | OversizedEventError {
+export function enforcePayloadLimit(busName: string, event: BusEvent): BusEvent | OversizedEventError {
   const { id, time, topic, payload: { length } } = event;
-  return length <= MAX_PAYLOAD_BYTES ? event : new OversizedEventError(where, { id, time, topic }, length);
+  return length <= MAX_PAYLOAD_BYTES ? event : new OversizedEventError(busName, { id, time, topic }, length);
 }
 
 /** Describes a value that is not a payload, such as `an Object`. */
-function kindOf(value: unknown): string {
+function describeType(value: unknown): string {
   const name = Object.prototype.toString.call(value).slice("[object ".length, -1);
   return value === null || value === undefined ? String(value) : `${/^[AEIO]/.test(name) ? "an" : "a"} ${name}`;
 }

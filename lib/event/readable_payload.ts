@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { strictTextOf } from "../encoding/bytes.ts";
+import { tryDecodeUtf8 } from "../encoding/bytes.ts";
 import { isTooComplex, JsonText, MAX_VALUE_DEPTH } from "../encoding/json.ts";
-import { unlessThrown } from "../runtime/errors.ts";
+import { tryOrUndefined } from "../runtime/errors.ts";
 
 /** A payload that is text. */
 export interface ReadablePayload {
@@ -16,7 +16,7 @@ export interface ReadablePayload {
 }
 
 /** The characters that JSON can begin with. This test takes a tenth of the time that a failed `JSON.parse` takes. */
-const BEGINS_JSON = /^[\s{["\-\dtfn]/;
+const JSON_START_PATTERN = /^[\s{["\-\dtfn]/;
 
 /**
  * Reads a payload as text.
@@ -25,9 +25,9 @@ const BEGINS_JSON = /^[\s{["\-\dtfn]/;
  * @returns `undefined` if the payload is not UTF-8, or looks like JSON that is too complex
  */
 export function readPayload(payload: Uint8Array): ReadablePayload | undefined {
-  const text = strictTextOf(payload);
+  const text = tryDecodeUtf8(payload);
   if (text === undefined || isTooComplex(text, MAX_VALUE_DEPTH)) return undefined;
-  return { text, json: BEGINS_JSON.test(text) ? parsed(text) : undefined };
+  return { text, json: JSON_START_PATTERN.test(text) ? tryParseJson(text) : undefined };
 }
 
 /**
@@ -36,14 +36,14 @@ export function readPayload(payload: Uint8Array): ReadablePayload | undefined {
  *
  * @param value a JSON value, or a {@linkcode JsonText}
  */
-export function payloadOfJson(value: unknown): string {
+export function jsonToPayload(value: unknown): string {
   if (value instanceof JsonText) return value.text;
   // Half of a surrogate pair can be written in JSON, but not in UTF-8.
   const isJson = typeof value !== "string" || !value.isWellFormed() ||
-    (BEGINS_JSON.test(value) && (isTooComplex(value, MAX_VALUE_DEPTH) || parsed(value) !== undefined));
+    (JSON_START_PATTERN.test(value) && (isTooComplex(value, MAX_VALUE_DEPTH) || tryParseJson(value) !== undefined));
   return isJson ? JSON.stringify(value) : value;
 }
 
-function parsed(text: string): { readonly value: unknown } | undefined {
-  return unlessThrown(() => ({ value: JSON.parse(text) }));
+function tryParseJson(text: string): { readonly value: unknown } | undefined {
+  return tryOrUndefined(() => ({ value: JSON.parse(text) }));
 }

@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { concatenated } from "../encoding/bytes.ts";
+import { concatBytes } from "../encoding/bytes.ts";
 import type { BusEvent } from "./event.ts";
-import { wordOfTopic } from "./topic.ts";
+import { sanitizeTopic } from "./topic.ts";
 
 const NEWLINE = 10;
 const BACKSLASH = 92;
@@ -30,12 +30,13 @@ const ESCAPES: Readonly<Record<Terminator, readonly (readonly [byte: number, let
  */
 export function formatEventText({ topic, payload }: BusEvent, terminator: Terminator = "line"): Uint8Array {
   const content = payload.at(-1) === NEWLINE ? payload.subarray(0, -1) : payload;
-  return concatenated([utf8.encode(`${wordOfTopic(topic)} `), escapeTerminators(content, terminator)]);
+  return concatBytes([utf8.encode(`${sanitizeTopic(topic)} `), escapeTerminators(content, terminator)]);
 }
 
 /**
  * Writes line breaks as `\n` and `\r`, or NUL characters as `\0`. Otherwise, a payload could pass for a further event,
- * of a topic that its publisher may not use. Backslashes stay, so only JSON distinguishes an escape from the same two bytes.
+ * of a topic that its publisher may not use. Backslashes stay, so only JSON distinguishes an escape from the same two
+ * bytes.
  *
  * @param bytes any bytes
  * @param terminator what ends each event
@@ -49,11 +50,11 @@ function escapeByte(bytes: Uint8Array, byte: number, letter: number): Uint8Array
   if (!bytes.includes(byte)) return bytes;
   // A payload may be 10 MiB of newlines. Loops by index take a tenth of the time of others.
   let count = 0;
-  for (let at = 0; at < bytes.length; at++) if (bytes[at] === byte) count++;
+  for (let index = 0; index < bytes.length; index++) if (bytes[index] === byte) count++;
   const escaped = new Uint8Array(bytes.length + count);
-  for (let at = 0, size = 0; at < bytes.length; at++) {
-    if (bytes[at] === byte) escaped[size++] = BACKSLASH;
-    escaped[size++] = bytes[at] === byte ? letter : bytes[at];
+  for (let index = 0, size = 0; index < bytes.length; index++) {
+    if (bytes[index] === byte) escaped[size++] = BACKSLASH;
+    escaped[size++] = bytes[index] === byte ? letter : bytes[index];
   }
   return escaped;
 }

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { strictTextOf } from "../encoding/bytes.ts";
+import { tryDecodeUtf8 } from "../encoding/bytes.ts";
 
 /** A topic was refused. The message names the topic and the rule that it breaks. */
 export class TopicError extends Error {
@@ -26,15 +26,15 @@ export const RESERVED_PREFIX = "__";
  * needs no encoding. The expressions below avoid `\p{Cc}`, which costs a tenth of a millisecond. That matters to a
  * process that publishes one event.
  */
-const PLAIN = /^[\w:-]+(?:\.[\w:-]+)*$/;
+const SIMPLE_TOPIC_PATTERN = /^[\w:-]+(?:\.[\w:-]+)*$/;
 // deno-lint-ignore no-control-regex
-const CONTROL = /[\0-\x1f\x7f-\x9f]/;
+const CONTROL_CHARACTER = /[\0-\x1f\x7f-\x9f]/;
 // deno-lint-ignore no-control-regex
-const NOT_IN_FILE_NAME = /[/%\0-\x1f\x7f-\x9f]/g;
+const UNSAFE_IN_FILE_NAME = /[/%\0-\x1f\x7f-\x9f]/g;
 // deno-lint-ignore no-control-regex
-const NOT_IN_WORD = /[\s\0-\x1f\x7f-\x9f]/g;
+const SPACE_OR_CONTROL = /[\s\0-\x1f\x7f-\x9f]/g;
 /** Matches a topic with a segment that is a wildcard in a filter. */
-const PATTERN = /(?:^|\.)(?:\*|>|[^.]*:\*)(?:\.|$)/;
+const WILDCARD_SEGMENT = /(?:^|\.)(?:\*|>|[^.]*:\*)(?:\.|$)/;
 
 const utf8 = new TextEncoder();
 
@@ -64,11 +64,11 @@ const utf8 = new TextEncoder();
  */
 export function checkTopic(topic: string): void {
   if (typeof topic !== "string") throw new TypeError(`cannot publish: the topic is a ${typeof topic}; pass a string`);
-  const broken = brokenRule(topic);
-  if (broken !== undefined) throw new TopicError(`the topic ${abbreviated(topic)} ${broken}`);
+  const violation = findViolation(topic);
+  if (violation !== undefined) throw new TopicError(`the topic ${quoteTopic(topic)} ${violation}`);
 }
 
-function brokenRule(topic: string): string | undefined {
+function findViolation(topic: string): string | undefined {
   if (topic === "") return "is empty: it needs at least one segment, such as color";
   if (topic.startsWith(RESERVED_PREFIX)) {
     return `starts with "${RESERVED_PREFIX}", which is reserved for control: it must start with something else`;
@@ -77,17 +77,17 @@ function brokenRule(topic: string): string | undefined {
   if (topic.length > 10 * MAX_TOPIC_BYTES) {
     return `has ${topic.length} characters: it must be at most ${MAX_TOPIC_BYTES} bytes long as a file name`;
   }
-  if (PLAIN.test(topic) && topic.length <= MAX_TOPIC_BYTES) return undefined;
+  if (SIMPLE_TOPIC_PATTERN.test(topic) && topic.length <= MAX_TOPIC_BYTES) return undefined;
   if (topic.split(".").includes("")) {
     return "has an empty segment: it must not start or end with a dot, or have two in a row" +
       (topic.includes(":") ? "; in an id, write a dot as %2E" : "");
   }
-  if (PATTERN.test(topic)) {
+  if (WILDCARD_SEGMENT.test(topic)) {
     return "is a filter, not a topic: no segment may be * or >, or end with :*";
   }
   if (/:[^.]*\s/.test(topic)) return "holds white space: in an id, write a space as %20";
   if (/\s/.test(topic)) return "holds white space: its words can be joined by a dot, a dash or an underscore";
-  if (CONTROL.test(topic)) return "holds a control character: it must be made of printable characters";
+  if (CONTROL_CHARACTER.test(topic)) return "holds a control character: it must be made of printable characters";
   if (!topic.isWellFormed()) return "holds half of a surrogate pair: it must be well-formed Unicode";
   const bytes = utf8.encode(encodeTopic(topic)).length;
   if (bytes > MAX_TOPIC_BYTES) {
@@ -96,7 +96,7 @@ function brokenRule(topic: string): string | undefined {
 }
 
 /** Formats a topic for an error message: in quotes, escaped, and shortened if it is long. */
-function abbreviated(topic: string): string {
+function quoteTopic(topic: string): string {
   return JSON.stringify(topic.length > 60 ? `${topic.slice(0, 57)}...` : topic);
 }
 
@@ -107,7 +107,7 @@ function abbreviated(topic: string): string {
  * @returns the topic, with `%` and two hexadecimal digits for each byte of such characters
  */
 export function encodeTopic(topic: string): string {
-  return PLAIN.test(topic) ? topic : topic.replace(NOT_IN_FILE_NAME, percentEncoded);
+  return SIMPLE_TOPIC_PATTERN.test(topic) ? topic : topic.replace(UNSAFE_IN_FILE_NAME, percentEncode);
 }
 
 /**
@@ -117,10 +117,10 @@ export function encodeTopic(topic: string): string {
  *
  * @param topic any string
  */
-export function wordOfTopic(topic: string): string {
+export function sanitizeTopic(topic: string): string {
   if (topic === "") return "%";
-  const word = topic.replace(NOT_IN_WORD, percentEncoded);
-  return word.startsWith(RESERVED_PREFIX) ? `${percentEncoded(word[0])}${word.slice(1)}` : word;
+  const word = topic.replace(SPACE_OR_CONTROL, percentEncode);
+  return word.startsWith(RESERVED_PREFIX) ? `${percentEncode(word[0])}${word.slice(1)}` : word;
 }
 
 /**
@@ -137,11 +137,11 @@ export function decodeTopic(name: string): string {
     if (hex !== undefined) bytes.push(parseInt(hex, 16));
     else bytes.push(...utf8.encode(part));
   }
-  return strictTextOf(new Uint8Array(bytes)) ?? name;
+  return tryDecodeUtf8(new Uint8Array(bytes)) ?? name;
 }
 
 /** Encodes a character as `%XX`, once for each byte of its UTF-8. */
-export function percentEncoded(character: string): string {
+export function percentEncode(character: string): string {
   return Array.from(utf8.encode(character), (byte) => `%${byte.toString(16).toUpperCase().padStart(2, "0")}`).join("");
 }
 

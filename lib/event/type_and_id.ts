@@ -16,8 +16,8 @@
  *
  * @module
  */
-import { unlessThrown } from "../runtime/errors.ts";
-import { MAX_TOPIC_BYTES, percentEncoded, TopicError } from "./topic.ts";
+import { tryOrUndefined } from "../runtime/errors.ts";
+import { MAX_TOPIC_BYTES, percentEncode, TopicError } from "./topic.ts";
 
 /** The name of an event in an application. */
 export interface TypeAndId {
@@ -29,9 +29,9 @@ export interface TypeAndId {
 
 /** Matches an id that would begin another segment, break a rule of topics, or make a filter. */
 // deno-lint-ignore no-control-regex
-const UNFIT = /[.\s\0-\x1f\x7f-\x9f]|(?:^|:)\*$/;
+const UNSAFE_ID_PATTERN = /[.\s\0-\x1f\x7f-\x9f]|(?:^|:)\*$/;
 // deno-lint-ignore no-control-regex
-const ENCODED = /[.\s\0-\x1f\x7f-\x9f*%]/g;
+const ESCAPED_CHARACTERS = /[.\s\0-\x1f\x7f-\x9f*%]/g;
 
 /** Length beyond which no topic can hold an id. Decoding layer after layer of a longer one could take seconds. */
 const MAX_ID_CHARACTERS = 255;
@@ -43,72 +43,72 @@ const MAX_ENCODED_CHARACTERS = 1000;
  * Returns the topic of a type and an id. It does not check the rules of topics.
  *
  * @param name the type, and the id
- * @throws {TopicError} If the type ends with an id of its own, so that {@linkcode partsOf} would find another one;
- * or if the id has over 1,000 characters.
+ * @throws {TopicError} If the type ends with an id of its own, so that {@linkcode topicToTypeAndId} would find another
+ * one; or if the id has over 1,000 characters.
  *
  * @example
  * ```ts
- * import { topicOf } from "./type_and_id.ts";
+ * import { typeAndIdToTopic } from "./type_and_id.ts";
  * import assert from "node:assert/strict";
  *
- * assert.equal(topicOf({ type: "color", id: "" }), "color");
- * assert.equal(topicOf({ type: "room", id: "Living Room" }), "room:Living%20Room");
+ * assert.equal(typeAndIdToTopic({ type: "color", id: "" }), "color");
+ * assert.equal(typeAndIdToTopic({ type: "room", id: "Living Room" }), "room:Living%20Room");
  * ```
  */
-export function topicOf({ type, id }: TypeAndId): string {
+export function typeAndIdToTopic({ type, id }: TypeAndId): string {
   if (id === "") return type;
-  if (partsOf(type).id !== "") {
+  if (topicToTypeAndId(type).id !== "") {
     throw new TopicError(`the type ${JSON.stringify(type)} ends with an id already, so it cannot have another`);
   }
   if (id.length > MAX_ENCODED_CHARACTERS) {
     throw new TopicError(`the id has ${id.length} characters: a topic must be at most ${MAX_TOPIC_BYTES} bytes long`);
   }
-  return `${type}:${needsEncoding(id) ? id.replace(ENCODED, percentEncoded) : id}`;
+  return `${type}:${needsEncoding(id) ? id.replace(ESCAPED_CHARACTERS, percentEncode) : id}`;
 }
 
 /**
- * Returns the type and the id of a topic: the inverse of {@linkcode topicOf}.
+ * Returns the type and the id of a topic: the inverse of {@linkcode typeAndIdToTopic}.
  *
  * @param topic any string
  */
-export function partsOf(topic: string): TypeAndId {
+export function topicToTypeAndId(topic: string): TypeAndId {
   const colon = topic.indexOf(":", topic.lastIndexOf(".") + 1);
   if (colon <= 0 || colon === topic.length - 1) return { type: topic, id: "" };
-  const written = topic.slice(colon + 1);
-  return { type: topic.slice(0, colon), id: decodedId(written) ?? written };
+  const encodedId = topic.slice(colon + 1);
+  return { type: topic.slice(0, colon), id: decodeId(encodedId) ?? encodedId };
 }
 
 /**
  * Returns the topic of a type and an id that are joined by a colon, as applications write them. The id begins after the
  * first colon. A type that has a colon before a dot needs one more at its end: `session:7.state:`.
  *
- * @param joined `type:id`; `type:` or `type` if the id is empty
+ * @param eventName `type:id`; `type:` or `type` if the id is empty
  *
  * @example
  * ```ts
- * import { topicOfJoined } from "./type_and_id.ts";
+ * import { eventNameToTopic } from "./type_and_id.ts";
  * import assert from "node:assert/strict";
  *
- * assert.equal(topicOfJoined("user:alice@example.com"), "user:alice@example%2Ecom");
- * assert.equal(topicOfJoined("color:"), "color");
+ * assert.equal(eventNameToTopic("user:alice@example.com"), "user:alice@example%2Ecom");
+ * assert.equal(eventNameToTopic("color:"), "color");
  * ```
  */
-export function topicOfJoined(joined: string): string {
-  const colon = joined.indexOf(":");
-  if (colon <= 0) return joined;
-  const type = joined.slice(0, -1);
-  if (joined.endsWith(":") && partsOf(type).id === "") return type;
-  return topicOf({ type: joined.slice(0, colon), id: joined.slice(colon + 1) });
+export function eventNameToTopic(eventName: string): string {
+  const colon = eventName.indexOf(":");
+  if (colon <= 0) return eventName;
+  const type = eventName.slice(0, -1);
+  if (eventName.endsWith(":") && topicToTypeAndId(type).id === "") return type;
+  return typeAndIdToTopic({ type: eventName.slice(0, colon), id: eventName.slice(colon + 1) });
 }
 
 /** An id that looks like the encoding of another id is encoded, too. */
 function needsEncoding(id: string): boolean {
-  return UNFIT.test(id) || decodedId(id) !== undefined;
+  return UNSAFE_ID_PATTERN.test(id) || decodeId(id) !== undefined;
 }
 
-/** Returns the id that {@linkcode topicOf} encodes as a text; `undefined` if there is none. */
-function decodedId(text: string): string | undefined {
+/** Returns the id that {@linkcode typeAndIdToTopic} encodes as a text; `undefined` if there is none. */
+function decodeId(text: string): string | undefined {
   if (!text.includes("%") || text.length > MAX_ID_CHARACTERS) return undefined;
-  const id = unlessThrown(() => decodeURIComponent(text));
-  return id?.replace(ENCODED, percentEncoded) === text && needsEncoding(id) ? id : undefined;
+  const id = tryOrUndefined(() => decodeURIComponent(text));
+  return id?.replace(ESCAPED_CHARACTERS, percentEncode) === text && needsEncoding(id) ? id : undefined;
 }

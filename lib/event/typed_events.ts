@@ -6,7 +6,7 @@
  */
 import { checkFilter, isLiteral } from "../filter/filter.ts";
 import { checkTopic } from "./topic.ts";
-import { partsOf, topicOf, topicOfJoined } from "./type_and_id.ts";
+import { eventNameToTopic, topicToTypeAndId, typeAndIdToTopic } from "./type_and_id.ts";
 
 /** The arguments of `publish` after the type. */
 export type EventArguments = [] | [payload: unknown] | [id: string | number, payload: unknown];
@@ -28,7 +28,7 @@ export type EventMap<Events> = { [Type in keyof Events]: EventArguments };
 export type AnyEvents = Record<string, EventArguments>;
 
 /** The payload among {@linkcode EventArguments}; `null` if there is none. */
-export type PayloadIn<Arguments> = Arguments extends [...unknown[], infer Payload] ? Payload : null;
+export type ExtractPayload<Arguments> = Arguments extends [...unknown[], infer Payload] ? Payload : null;
 
 /** The arguments of `subscribe` after the type: the id, if the type has one, and options. */
 export type SubscribeArguments<Arguments, Options> = Arguments extends [infer Id, unknown] ? [id: Id, options?: Options]
@@ -40,8 +40,8 @@ export type DeclaredName<Events, Type extends keyof Events = keyof Events> = str
   : never;
 
 /** The payload of the declared events that have a name. */
-export type PayloadNamed<Events, Name> = {
-  [Type in keyof Events]: Name extends DeclaredName<Events, Type> ? PayloadIn<Events[Type]> : never;
+export type PayloadByName<Events, Name> = {
+  [Type in keyof Events]: Name extends DeclaredName<Events, Type> ? ExtractPayload<Events[Type]> : never;
 }[keyof Events];
 
 /** The names whose payloads are not declared: filters, or every name for {@linkcode AnyEvents}. */
@@ -64,8 +64,8 @@ export interface OutgoingEvent {
  * @throws {TopicError} If the topic breaks a rule.
  * @throws {TypeError} If the payload is not a JSON value, such as bytes or a `Map`. Values inside it are not checked.
  */
-export function outgoingEvent(name: string, args: readonly unknown[]): OutgoingEvent {
-  const topic = args.length > 1 ? topicWithId(name, args[0]) : topicOfJoined(name);
+export function parsePublishArguments(name: string, args: readonly unknown[]): OutgoingEvent {
+  const topic = args.length > 1 ? buildTopic(name, args[0]) : eventNameToTopic(name);
   checkTopic(topic);
   const payload = args.at(-1) ?? null;
   const kind = {}.toString.call(payload).slice("[object ".length, -1);
@@ -83,8 +83,8 @@ export function outgoingEvent(name: string, args: readonly unknown[]): OutgoingE
  * @param name a type, `type:id`, or a filter with a wildcard
  * @throws {FilterError} If the filter is invalid.
  */
-export function filterOfName(name: string): string {
-  const filter = isLiteral(name) ? topicOfJoined(name) : name;
+export function eventNameToFilter(name: string): string {
+  const filter = isLiteral(name) ? eventNameToTopic(name) : name;
   checkFilter(filter);
   return filter;
 }
@@ -92,27 +92,27 @@ export function filterOfName(name: string): string {
 /**
  * Reads the arguments of `subscribe`.
  *
- * @param name the type; as for {@linkcode filterOfName} if the arguments have no id
+ * @param name the type; as for {@linkcode eventNameToFilter} if the arguments have no id
  * @param args the id, which is never a wildcard, and the options
  * @throws {FilterError} If the filter is invalid.
  */
-export function subscribeRequest<Options extends object>(
+export function parseSubscribeArguments<Options extends object>(
   name: string,
   [first, second]: readonly [(string | number | Options)?, Options?],
 ): { readonly filter: string; readonly options: Options | undefined } {
   if (first === undefined || (typeof first === "object" && first !== null)) {
-    return { filter: filterOfName(name), options: first ?? second };
+    return { filter: eventNameToFilter(name), options: first ?? second };
   }
-  const filter = topicWithId(name, first);
+  const filter = buildTopic(name, first);
   checkFilter(filter);
   return { filter, options: second };
 }
 
-function topicWithId(type: string, id: unknown): string {
+function buildTopic(type: string, id: unknown): string {
   if (typeof id !== "string" && typeof id !== "number") {
     throw new TypeError(`cannot use ${String(id)} as an id of ${JSON.stringify(type)}: pass a string or a number`);
   }
   // Users of Yoga write types such as `user:followers`. On the bus, the id begins after the first colon.
-  const parts = partsOf(type);
-  return topicOf(parts.id === "" ? { type, id: `${id}` } : { type: parts.type, id: `${parts.id}:${id}` });
+  const parts = topicToTypeAndId(type);
+  return typeAndIdToTopic(parts.id === "" ? { type, id: `${id}` } : { type: parts.type, id: `${parts.id}:${id}` });
 }

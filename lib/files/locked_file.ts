@@ -4,35 +4,35 @@
  *
  * @module
  */
-import { unlessMissing } from "./paths.ts";
-import { isSame, openPlain } from "./plain_file.ts";
-import { createLockFile, type Permissions, putFile } from "./writer.ts";
+import { ignoreNotFound } from "./paths.ts";
+import { isSameInode, openRegularFile } from "./regular_file.ts";
+import { createLockFile, type Permissions, writeFileAtomically } from "./writer.ts";
 
 /** Default time to wait for another process to unlock a file, in milliseconds. */
-const LOCK_WAIT_MS = 500;
+const LOCK_TIMEOUT_MS = 500;
 
 /** Maximum time between two tries to lock a file, in milliseconds. */
-const MAX_RETRY_MS = 100;
+const MAX_RETRY_DELAY_MS = 100;
 
 /**
  * Opens and locks a file.
  *
  * @param path the file
- * @param waitMs maximum time to wait for another process, in milliseconds
+ * @param timeoutMs maximum time to wait for another process, in milliseconds
  * @returns the file, which closing unlocks; `undefined` if it is missing
  * @throws {Deno.errors.Busy} If another process has locked it.
  * @throws {NotPlainError} If it is a link or another kind of file.
  */
-export async function openLocked(path: string, waitMs = LOCK_WAIT_MS): Promise<Deno.FsFile | undefined> {
+export async function openLocked(path: string, timeoutMs = LOCK_TIMEOUT_MS): Promise<Deno.FsFile | undefined> {
   for (;;) {
-    const file = unlessMissing(() => openPlain(path, { read: true, write: true }));
+    const file = ignoreNotFound(() => openRegularFile(path, { read: true, write: true }));
     if (file === undefined) return undefined;
-    if (!await lockSoon(file, waitMs)) {
+    if (!await lockWithTimeout(file, timeoutMs)) {
       file.close();
-      throw inUse();
+      throw createBusyError();
     }
-    const there = unlessMissing(() => Deno.lstatSync(path));
-    if (there !== undefined && isSame(file.statSync(), there)) return file;
+    const current = ignoreNotFound(() => Deno.lstatSync(path));
+    if (current !== undefined && isSameInode(file.statSync(), current)) return file;
     // Another process has replaced the file since it was opened.
     file.close();
   }
@@ -43,22 +43,24 @@ export function readLocked(file: Deno.FsFile): string {
   const { size } = file.statSync();
   file.seekSync(0, Deno.SeekMode.Start);
   const bytes = new Uint8Array(size);
-  let done = 0;
-  for (let count; done < bytes.length && (count = file.readSync(bytes.subarray(done))) !== null;) done += count;
-  return new TextDecoder().decode(bytes.subarray(0, done));
+  let bytesRead = 0;
+  for (let count; bytesRead < bytes.length && (count = file.readSync(bytes.subarray(bytesRead))) !== null;) {
+    bytesRead += count;
+  }
+  return new TextDecoder().decode(bytes.subarray(0, bytesRead));
 }
 
 /**
  * Opens and locks a file, which is created if it is missing. Only the users who may write to its directory can open it.
  *
  * @param path the file, in a directory that has been checked
- * @param waitMs maximum time to wait for another process, in milliseconds
+ * @param timeoutMs maximum time to wait for another process, in milliseconds
  * @returns the file, which closing unlocks
  * @throws {Deno.errors.Busy} If another process has locked it.
  */
-export async function openLockFile(path: string, waitMs = LOCK_WAIT_MS): Promise<Deno.FsFile> {
+export async function openLockFile(path: string, timeoutMs = LOCK_TIMEOUT_MS): Promise<Deno.FsFile> {
   for (;;) {
-    const file = await openLocked(path, waitMs);
+    const file = await openLocked(path, timeoutMs);
     if (file !== undefined) return file;
     createLockFile(path);
   }
@@ -70,7 +72,7 @@ export async function openLockFile(path: string, waitMs = LOCK_WAIT_MS): Promise
  * @param path the file
  * @param text the new content
  * @param permissions of the new file
- * @param how `"create"` if there was no file to lock
+ * @param mode `"create"` if there was no file to lock
  * @returns the new file, which is locked and open for writing at its end
  * @throws {Deno.errors.Busy} If another process has created the file meanwhile.
  */
@@ -78,16 +80,16 @@ export function writeLocked(
   path: string,
   text: string,
   permissions: Permissions,
-  how: "create" | "replace",
+  mode: "create" | "replace",
 ): Deno.FsFile {
   try {
-    return putFile(path, text, permissions, how);
+    return writeFileAtomically(path, text, permissions, mode);
   } catch (error) {
-    throw error instanceof Deno.errors.AlreadyExists ? inUse() : error;
+    throw error instanceof Deno.errors.AlreadyExists ? createBusyError() : error;
   }
 }
 
-function inUse(): Error {
+function createBusyError(): Error {
   return new Deno.errors.Busy("another process is using it");
 }
 
@@ -99,11 +101,11 @@ function inUse(): Error {
  *
  * @returns whether it is locked now
  */
-async function lockSoon(file: Deno.FsFile, waitMs: number): Promise<boolean> {
-  const end = performance.now() + waitMs;
+async function lockWithTimeout(file: Deno.FsFile, timeoutMs: number): Promise<boolean> {
+  const deadline = performance.now() + timeoutMs;
   for (let tries = 0; !file.tryLockSync(true); tries++) {
-    if (performance.now() >= end) return false;
-    await new Promise((resolve) => setTimeout(resolve, Math.random() * Math.min(MAX_RETRY_MS, 2 ** tries)));
+    if (performance.now() >= deadline) return false;
+    await new Promise((resolve) => setTimeout(resolve, Math.random() * Math.min(MAX_RETRY_DELAY_MS, 2 ** tries)));
   }
   return true;
 }

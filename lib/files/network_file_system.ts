@@ -5,12 +5,22 @@
  */
 
 /** The types of NFS, SMB, CIFS, SMB2, 9P, Ceph, AFS, Lustre and FUSE in statfs(2). */
-const NETWORK = [0x6969, 0x517b, 0xff534d42, 0xfe534d42, 0x1021997, 0xc36400, 0x5346414f, 0xbd00bd0, 0x65735546];
+const NETWORK_FILE_SYSTEM_TYPES = [
+  0x6969,
+  0x517b,
+  0xff534d42,
+  0xfe534d42,
+  0x1021997,
+  0xc36400,
+  0x5346414f,
+  0xbd00bd0,
+  0x65735546,
+];
 
 /** Whether other machines may change a file or a directory. SQLite cannot share memory with them. */
-export function isOnNetwork(path: string, { dev }: Deno.FileInfo): boolean {
+export function isOnNetworkFileSystem(path: string, { dev }: Deno.FileInfo): boolean {
   // A disk has a major device number. It takes 28 ms to load node:fs.
   if (Deno.build.os !== "linux" || (dev & 0xfff00) !== 0) return false;
   if (Deno.permissions.querySync({ name: "sys", kind: "statfs" }).state !== "granted") return false;
-  return NETWORK.includes(globalThis.process.getBuiltinModule("node:fs").statfsSync(path).type >>> 0);
+  return NETWORK_FILE_SYSTEM_TYPES.includes(globalThis.process.getBuiltinModule("node:fs").statfsSync(path).type >>> 0);
 }

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { unlessThrown } from "../runtime/errors.ts";
+import { tryOrUndefined } from "../runtime/errors.ts";
 
 /**
  * Returns the directory of a file.
@@ -11,19 +11,19 @@ import { unlessThrown } from "../runtime/errors.ts";
  * @param path the path of the file
  * @returns such as `/run/` for `/run/ollie`, and `.` for `ollie`
  */
-export function directoryOf(path: string): string {
+export function getParentDirectory(path: string): string {
   return path.slice(0, path.lastIndexOf("/") + 1) || ".";
 }
 
 /**
  * Calls a function that throws `NotFound` if a file is missing.
  *
- * @param look uses the file
+ * @param action uses the file
  * @returns the result of `action`; `undefined` if the file is missing
  */
-export function unlessMissing<Found>(look: () => Found): Found | undefined {
+export function ignoreNotFound<Result>(action: () => Result): Result | undefined {
   try {
-    return look();
+    return action();
   } catch (error) {
     if (error instanceof Deno.errors.NotFound) return undefined;
     throw error;
@@ -37,11 +37,11 @@ export function unlessMissing<Found>(look: () => Found): Found | undefined {
  * @param path a path that a user has written
  * @see https://man7.org/linux/man-pages/man7/path_resolution.7.html
  */
-export function resolveParents(path: string): string {
+export function resolveParentSegments(path: string): string {
   return path.split(/(?=\/\.\.(?:\/|$))/).reduce((before, rest) => resolvePath(before) + rest);
 }
 
 /** Returns the absolute path of a file without links; the same text if that fails, which its next use reports. */
 export function resolvePath(path: string): string {
-  return unlessThrown(() => Deno.realPathSync(path)) ?? path;
+  return tryOrUndefined(() => Deno.realPathSync(path)) ?? path;
 }

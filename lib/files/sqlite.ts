@@ -7,25 +7,28 @@
  * @module
  */
 import type { DatabaseSync, SQLInputValue, StatementSync } from "node:sqlite";
-import { hasCode, isDiskFull, messageOf } from "../runtime/errors.ts";
+import { errorMessage, hasCode, isDiskFull } from "../runtime/errors.ts";
 
 /**
  * Whether an error from SQLite has one of some messages. Deno does not report the result code of each error.
  *
  * @see https://sqlite.org/rescode.html
  */
-function says(error: unknown, messages: RegExp): boolean {
-  return hasCode(error, "ERR_SQLITE_ERROR") && messages.test(messageOf(error));
+function matchesSqliteError(error: unknown, messages: RegExp): boolean {
+  return hasCode(error, "ERR_SQLITE_ERROR") && messages.test(errorMessage(error));
 }
 
 /** Whether another process holds a lock that is needed. */
 export function isLocked(error: unknown): boolean {
-  return says(error, /database is locked|locking protocol/) || error instanceof Deno.errors.Busy;
+  return matchesSqliteError(error, /database is locked|locking protocol/) || error instanceof Deno.errors.Busy;
 }
 
-/** Whether an error means that the disk is full. SQLite reports a missing inode and a side file that cannot grow in other ways. */
-export function lacksRoom(error: unknown): boolean {
-  return says(error, /disk is full|disk I\/O error|unable to open/) || isDiskFull(error);
+/**
+ * Whether an error means that the disk is full. SQLite reports a missing inode and a side file that cannot grow in
+ * other ways.
+ */
+export function isOutOfSpaceError(error: unknown): boolean {
+  return matchesSqliteError(error, /disk is full|disk I\/O error|unable to open/) || isDiskFull(error);
 }
 
 /** The files or the rows of a database were removed or changed by another program. */
@@ -36,7 +39,7 @@ export class CorruptDatabaseError extends Error {
 /** Whether an error means that the database is corrupt. Rows that contradict each other break a constraint. */
 export function isCorrupt(error: unknown): boolean {
   return error instanceof CorruptDatabaseError ||
-    says(error, /malformed|not a database|unsupported file|constraint failed/);
+    matchesSqliteError(error, /malformed|not a database|unsupported file|constraint failed/);
 }
 
 /** An open database. Each statement is prepared once. No method waits for a lock: see {@linkcode isLocked}. */
@@ -61,14 +64,14 @@ export class Sqlite {
   }
 
   /** Returns the statements that have created the tables, sorted, with commas between them. VACUUM reorders them. */
-  schema(): string {
+  readSchema(): string {
     return this.all<{ sql: string }>(
       "SELECT sql FROM sqlite_schema WHERE sql NOT NULL AND name != 'sqlite_sequence' ORDER BY sql",
     ).map(({ sql }) => sql).join();
   }
 
   /** Returns the value of a pragma that is a number, such as `page_count`. */
-  pragma(name: string): number {
+  readPragma(name: string): number {
     return this.get<Record<string, number>>(`PRAGMA ${name}`)?.[name] ?? 0;
   }
 
@@ -79,25 +82,25 @@ export class Sqlite {
 
   /** Runs a statement that changes rows. */
   run(sql: string, ...values: SQLInputValue[]): void {
-    this.#prepared(sql).run(...values);
+    this.#prepareCached(sql).run(...values);
   }
 
   /** Returns the first row of a query. */
   get<Row>(sql: string, ...values: SQLInputValue[]): Row | undefined {
     // The tables are strict, so the query decides the types.
-    return this.#prepared(sql).get(...values) as Row | undefined;
+    return this.#prepareCached(sql).get(...values) as Row | undefined;
   }
 
   /** Returns all rows of a query. */
   all<Row>(sql: string, ...values: SQLInputValue[]): Row[] {
     // As above.
-    return this.#prepared(sql).all(...values) as Row[];
+    return this.#prepareCached(sql).all(...values) as Row[];
   }
 
   /** Returns all rows of a query as arrays, which take half of the time of objects. Use its text only here. */
   allArrays<Row extends readonly unknown[]>(sql: string, ...values: SQLInputValue[]): Row[] {
     // Deno has this method of Node 22.16, but not its type.
-    (this.#prepared(sql) as StatementSync & { setReturnArrays(on: boolean): void }).setReturnArrays(true);
+    (this.#prepareCached(sql) as StatementSync & { setReturnArrays(on: boolean): void }).setReturnArrays(true);
     return this.all(sql, ...values);
   }
 
@@ -110,7 +113,7 @@ export class Sqlite {
       return result;
     } catch (error) {
       // After some errors, SQLite has rolled back already.
-      this.attempt("ROLLBACK");
+      this.tryExec("ROLLBACK");
       throw error;
     }
   }
@@ -121,18 +124,21 @@ export class Sqlite {
     try {
       return write();
     } finally {
-      this.attempt("PRAGMA synchronous = NORMAL");
+      this.tryExec("PRAGMA synchronous = NORMAL");
     }
   }
 
   /** Holds a read transaction until the result is disposed. Do not write meanwhile. */
   snapshot(): Disposable {
     this.run("BEGIN");
-    return { [Symbol.dispose]: () => this.attempt("ROLLBACK") };
+    return { [Symbol.dispose]: () => this.tryExec("ROLLBACK") };
   }
 
-  /** Runs cleanup statements without throwing, so that they cannot mask an earlier error. Returns whether they succeeded. */
-  attempt(sql: string): boolean {
+  /**
+   * Runs cleanup statements without throwing, so that they cannot mask an earlier error. Returns whether they
+   * succeeded.
+   */
+  tryExec(sql: string): boolean {
     try {
       this.exec(sql);
       return true;
@@ -146,7 +152,7 @@ export class Sqlite {
     this.#connection.close();
   }
 
-  #prepared(sql: string): StatementSync {
+  #prepareCached(sql: string): StatementSync {
     let statement = this.#statements.get(sql);
     if (statement === undefined) this.#statements.set(sql, statement = this.#connection.prepare(sql));
     return statement;

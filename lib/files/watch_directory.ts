@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { unlessMissing } from "./paths.ts";
-import { isSharedDirectory } from "./plain_file.ts";
+import { ignoreNotFound } from "./paths.ts";
+import { isSharedDirectory } from "./regular_file.ts";
 
 /** Maximum bytes of a path on Linux. */
 const MAX_PATH_BYTES = 4095;
@@ -23,12 +23,12 @@ const MAX_PATH_BYTES = 4095;
  * @throws {Error} If the system provides no watch.
  */
 export function watchDirectory(path: string): { readonly watcher: Deno.FsWatcher; readonly path: string } {
-  const info = Deno.build.os === "linux" ? unlessMissing(() => Deno.statSync(path)) : undefined;
-  const watched = info !== undefined && isSharedDirectory(info) ? longestPath(path) : path;
+  const info = Deno.build.os === "linux" ? ignoreNotFound(() => Deno.statSync(path)) : undefined;
+  const watched = info !== undefined && isSharedDirectory(info) ? padToMaxLength(path) : path;
   return { watcher: Deno.watchFs(watched, { recursive: false }), path: watched };
 }
 
-function longestPath(path: string): string {
+function padToMaxLength(path: string): string {
   const absolute = path.startsWith("/") ? path : `${Deno.cwd()}/${path}`;
   return `${"/".repeat(Math.max(0, MAX_PATH_BYTES - new TextEncoder().encode(absolute).length))}${absolute}`;
 }

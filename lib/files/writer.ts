@@ -11,17 +11,17 @@
  */
 import { writeAllSync } from "../encoding/bytes.ts";
 import { hasCode } from "../runtime/errors.ts";
-import { awaitFiles } from "./await_files.ts";
-import { directoryOf, unlessMissing } from "./paths.ts";
-import { openPlain, useDescriptor } from "./plain_file.ts";
+import { retryWhileOutOfDescriptors } from "./descriptor_retry.ts";
+import { getParentDirectory, ignoreNotFound } from "./paths.ts";
+import { openRegularFile, useDescriptor } from "./regular_file.ts";
 
-const SET_GROUP = 0o2000;
-export const STICKY = 0o1000;
+const SETGID_BIT = 0o2000;
+export const STICKY_BIT = 0o1000;
 const GROUP_BITS = 0o070;
 export const GROUP_WRITE = 0o020;
 
 /** The name prefix of a temporary file before its rename. A killed process leaves it behind. */
-export const UNFINISHED = "unfinished-";
+export const TEMPORARY_FILE_PREFIX = "unfinished-";
 
 /** The owner, group and mode of a new file. `null` keeps the owner or the group that the system chooses. */
 export interface Permissions {
@@ -49,19 +49,19 @@ export type FileKind = "file" | "directory" | "writers' file" | "writers' direct
  */
 export function inheritPermissions({ uid, gid, mode }: Deno.FileInfo, kind: FileKind): Permissions {
   const parent = mode ?? 0o755;
-  const writers = parent & 0o022;
+  const writeBits = parent & 0o022;
   // Files that other programs create there, such as SQLite's log, then get the right group.
-  const setGroup = (parent & (SET_GROUP | GROUP_WRITE)) === 0 ? 0 : SET_GROUP;
+  const setgidBit = (parent & (SETGID_BIT | GROUP_WRITE)) === 0 ? 0 : SETGID_BIT;
   switch (kind) {
     case "file":
       // Each user who may enter the directory may read it.
       return { uid, gid, mode: 0o600 | (parent & 0o011) << 2 };
     case "directory":
-      return { uid, gid, mode: 0o700 | parent & (STICKY | 0o077) | setGroup };
+      return { uid, gid, mode: 0o700 | parent & (STICKY_BIT | 0o077) | setgidBit };
     case "writers' file":
-      return { uid, gid, mode: 0o600 | writers << 1 | writers };
+      return { uid, gid, mode: 0o600 | writeBits << 1 | writeBits };
     case "writers' directory":
-      return { uid, gid, mode: 0o700 | writers << 1 | writers | writers >> 1 | setGroup };
+      return { uid, gid, mode: 0o700 | writeBits << 1 | writeBits | writeBits >> 1 | setgidBit };
   }
 }
 
@@ -84,12 +84,12 @@ function applyPermissions(path: string, created: Deno.FileInfo, permissions: Per
   const needsGroup = gid !== null && created.gid !== gid && groupMatters;
   if (!needsOwner && !needsGroup && createdMode === mode) return false;
   return useDescriptor(path, created, (fs, descriptor) => {
-    const hasGroup = !needsGroup || unlessRefused(() => fs.fchownSync(descriptor, created.uid ?? 0, gid));
+    const hasGroup = !needsGroup || tryChangePermissions(() => fs.fchownSync(descriptor, created.uid ?? 0, gid));
     // The bits of the group must not go to another group.
-    const wanted = hasGroup ? mode : mode & ~(GROUP_BITS | SET_GROUP) | createdMode & GROUP_BITS;
-    const changedMode = wanted !== createdMode && unlessRefused(() => fs.fchmodSync(descriptor, wanted));
+    const targetMode = hasGroup ? mode : mode & ~(GROUP_BITS | SETGID_BIT) | createdMode & GROUP_BITS;
+    const changedMode = targetMode !== createdMode && tryChangePermissions(() => fs.fchmodSync(descriptor, targetMode));
     const group = needsGroup && hasGroup ? gid : created.gid ?? 0;
-    const changedOwner = needsOwner && unlessRefused(() => fs.fchownSync(descriptor, uid, group));
+    const changedOwner = needsOwner && tryChangePermissions(() => fs.fchownSync(descriptor, uid, group));
     return (needsGroup && hasGroup) || changedMode || changedOwner;
   }) ?? false;
 }
@@ -100,7 +100,7 @@ function checkOwner(file: Deno.FileInfo, { uid, gid }: Permissions): void {
 }
 
 /** Changes permissions. Returns `false` if this user may not, or the file system has none. */
-function unlessRefused(change: () => void): boolean {
+function tryChangePermissions(change: () => void): boolean {
   try {
     change();
     return true;
@@ -127,13 +127,17 @@ export function createFile(path: string, content: Uint8Array | string, permissio
     return file;
   } catch (error) {
     file.close();
-    discard(path);
+    removeQuietly(path);
     throw error;
   }
 }
 
 /** Creates a file under its final name, and syncs its content. */
-export async function storeFile(path: string, content: Uint8Array | string, permissions: Permissions): Promise<void> {
+export async function createSyncedFile(
+  path: string,
+  content: Uint8Array | string,
+  permissions: Permissions,
+): Promise<void> {
   using file = createFile(path, content, permissions);
   await file.sync();
 }
@@ -141,29 +145,29 @@ export async function storeFile(path: string, content: Uint8Array | string, perm
 /**
  * Creates or replaces a small file atomically and durably. It blocks while it syncs.
  *
- * @param how `"create"` never replaces a file
+ * @param disposition `"create"` never replaces a file
  * @returns the file, which is locked and open for writing at its end
  * @throws {Deno.errors.AlreadyExists} If the file is to be created, and exists.
  */
-export function putFile(
+export function writeFileAtomically(
   path: string,
   content: string,
   permissions: Permissions,
-  how: "create" | "replace",
+  disposition: "create" | "replace",
 ): Deno.FsFile {
-  const temporary = temporaryPath(path);
-  using opened = new DisposableStack();
-  const file = opened.use(createFile(temporary, content, permissions));
+  const temporary = generateTemporaryPath(path);
+  using cleanup = new DisposableStack();
+  const file = cleanup.use(createFile(temporary, content, permissions));
   try {
     file.tryLockSync(true);
     file.syncSync();
-    if (how === "replace") Deno.renameSync(temporary, path);
+    if (disposition === "replace") Deno.renameSync(temporary, path);
     else Deno.linkSync(temporary, path);
   } finally {
-    discard(temporary);
+    removeQuietly(temporary);
   }
   syncParent(path);
-  opened.move();
+  cleanup.move();
   return file;
 }
 
@@ -182,13 +186,15 @@ export function tryLinkFile(existing: string, path: string): boolean {
 }
 
 /** Returns an unused path in the directory of a file. Another user cannot predict it, and so cannot plant a link. */
-export function temporaryPath(path: string): string {
-  const at = path.lastIndexOf("/") + 1;
-  return `${path.slice(0, at)}${UNFINISHED}${path.slice(at, at + 32)}-${crypto.randomUUID()}`;
+export function generateTemporaryPath(path: string): string {
+  const nameStart = path.lastIndexOf("/") + 1;
+  return `${path.slice(0, nameStart)}${TEMPORARY_FILE_PREFIX}${
+    path.slice(nameStart, nameStart + 32)
+  }-${crypto.randomUUID()}`;
 }
 
 /** Removes a file or a directory that is not needed. It ignores a failure, since the caller may have an earlier one. */
-export function discard(path: string): void {
+export function removeQuietly(path: string): void {
   try {
     Deno.removeSync(path, { recursive: true });
   } catch {
@@ -203,39 +209,42 @@ export function discard(path: string): void {
  * this process is killed.
  */
 export function createDirectory(path: string, permissions: Permissions): void {
-  placeDirectory(path, permissions.mode & ~SET_GROUP, () => permissions);
+  createDirectoryAtomically(path, permissions.mode & ~SETGID_BIT, () => permissions);
 }
 
-/** @param choose returns the permissions for the mode that the directory has after the umask */
-function placeDirectory(path: string, mode: number, choose: (mode: number) => Permissions): void {
-  if (isTaken(path)) return;
-  const temporary = temporaryPath(path);
+/** @param choosePermissions returns the permissions for the mode that the directory has after the umask */
+function createDirectoryAtomically(path: string, mode: number, choosePermissions: (mode: number) => Permissions): void {
+  if (pathExists(path)) return;
+  const temporary = generateTemporaryPath(path);
   Deno.mkdirSync(temporary, { mode });
   try {
     const created = Deno.lstatSync(temporary);
-    if (!created.isDirectory || !applyPermissions(temporary, created, choose((created.mode ?? 0) & 0o7777))) {
+    if (
+      !created.isDirectory || !applyPermissions(temporary, created, choosePermissions((created.mode ?? 0) & 0o7777))
+    ) {
       // Unlike a rename, this cannot replace the empty directory that another process has just created.
       Deno.removeSync(temporary);
       Deno.mkdirSync(path, { mode });
-    } else if (!isTaken(path)) {
+    } else if (!pathExists(path)) {
       Deno.renameSync(temporary, path);
     }
   } catch (error) {
-    if (!isTaken(path)) throw error;
+    if (!pathExists(path)) throw error;
   } finally {
-    discard(temporary);
+    removeQuietly(temporary);
   }
   syncParent(path);
 }
 
 /** Creates an empty file for processes to lock, unless the name is taken. It appears with its permissions, too. */
-export function createLockFile(path: string, given?: Permissions): void {
-  if (isTaken(path)) return;
-  const permissions = given ?? inheritPermissions(Deno.statSync(directoryOf(path)), "writers' file");
-  const temporary = temporaryPath(path);
+export function createLockFile(path: string, explicitPermissions?: Permissions): void {
+  if (pathExists(path)) return;
+  const permissions = explicitPermissions ??
+    inheritPermissions(Deno.statSync(getParentDirectory(path)), "writers' file");
+  const temporary = generateTemporaryPath(path);
   createFile(temporary, "", permissions).close();
   const isLinked = tryLinkFile(temporary, path);
-  discard(temporary);
+  removeQuietly(temporary);
   try {
     if (!isLinked) createFile(path, "", permissions).close();
   } catch (error) {
@@ -243,8 +252,8 @@ export function createLockFile(path: string, given?: Permissions): void {
   }
 }
 
-function isTaken(path: string): boolean {
-  return unlessMissing(() => Deno.lstatSync(path)) !== undefined;
+function pathExists(path: string): boolean {
+  return ignoreNotFound(() => Deno.lstatSync(path)) !== undefined;
 }
 
 /**
@@ -253,16 +262,16 @@ function isTaken(path: string): boolean {
  *
  * @throws {Deno.errors.AlreadyExists} If the path contains a dangling symbolic link.
  */
-export function createPath(named: string): void {
-  if (unlessMissing(() => Deno.statSync(named)) !== undefined) return;
-  const path = named.replace(/(?<=.)\/+$/, "");
-  const parent = directoryOf(path);
+export function createDirectories(userPath: string): void {
+  if (ignoreNotFound(() => Deno.statSync(userPath)) !== undefined) return;
+  const path = userPath.replace(/(?<=.)\/+$/, "");
+  const parent = getParentDirectory(path);
   if (isGranted("read", parent) && isGranted("write", parent)) {
-    createPath(parent);
+    createDirectories(parent);
     const { uid, mode } = Deno.statSync(parent);
-    const shared = mode !== null && (mode & SET_GROUP) !== 0 ? mode & GROUP_BITS : 0;
-    const owner = ((mode ?? 0) & STICKY) === 0 ? uid : null;
-    placeDirectory(path, 0o777, (created) => ({ uid: owner, gid: null, mode: created | shared }));
+    const groupBits = mode !== null && (mode & SETGID_BIT) !== 0 ? mode & GROUP_BITS : 0;
+    const owner = ((mode ?? 0) & STICKY_BIT) === 0 ? uid : null;
+    createDirectoryAtomically(path, 0o777, (created) => ({ uid: owner, gid: null, mode: created | groupBits }));
   }
   // Deno lets a program create the parents of a directory that it may write to, but only together with the directory.
   Deno.mkdirSync(path, { recursive: true });
@@ -276,9 +285,9 @@ export function createPath(named: string): void {
 export function createPrivateDirectory(path: string): boolean {
   createDirectory(path, { ...PRIVATE_FILE, mode: 0o700 });
   // `Deno.uid` would need another permission.
-  const probe = temporaryPath(path);
+  const probe = generateTemporaryPath(path);
   using file = createFile(probe, "", PRIVATE_FILE);
-  discard(probe);
+  removeQuietly(probe);
   const { isDirectory, uid, mode } = Deno.lstatSync(path);
   return isDirectory && uid === file.statSync().uid && ((mode ?? 0) & 0o022) === 0;
 }
@@ -291,7 +300,7 @@ export function isGranted(name: "read" | "write", path: string): boolean {
 // Syncs.
 
 /** The last sync of each path, and whether it has yet to begin. */
-const syncs = new Map<string, { readonly done: Promise<void>; isWaiting: boolean }>();
+const lastSyncByPath = new Map<string, { readonly done: Promise<void>; isWaiting: boolean }>();
 
 /**
  * Resolves when the content of a file, or the names in a directory, would survive a power cut. This is a group commit:
@@ -300,19 +309,19 @@ const syncs = new Map<string, { readonly done: Promise<void>; isWaiting: boolean
  * @throws {NotPlainError} If it is a link to a file, a pipe, a socket or a device.
  */
 export function syncPath(path: string): Promise<void> {
-  const last = syncs.get(path);
+  const last = lastSyncByPath.get(path);
   if (last?.isWaiting) return last.done;
   const run = async () => {
     next.isWaiting = false;
     try {
-      using file = await awaitFiles(() => Promise.resolve(openToSync(path)));
+      using file = await retryWhileOutOfDescriptors(() => Promise.resolve(openToSync(path)));
       await file.sync().catch(ignoreUnsupported);
     } finally {
-      if (syncs.get(path) === next) syncs.delete(path);
+      if (lastSyncByPath.get(path) === next) lastSyncByPath.delete(path);
     }
   };
   const next = { done: (last?.done ?? Promise.resolve()).then(run, run), isWaiting: true };
-  syncs.set(path, next);
+  lastSyncByPath.set(path, next);
   return next.done;
 }
 
@@ -323,7 +332,7 @@ export async function syncIfReadable(path: string): Promise<void> {
 
 /** Syncs the name of a file, if this process may read its directory. It blocks, so it is for rare changes. */
 export function syncParent(path: string): void {
-  const directory = directoryOf(path);
+  const directory = getParentDirectory(path);
   if (!isGranted("read", directory)) return;
   try {
     using file = openToSync(directory);
@@ -334,7 +343,7 @@ export function syncParent(path: string): void {
 }
 
 function openToSync(path: string): Deno.FsFile {
-  return Deno.statSync(path).isDirectory ? Deno.openSync(path) : openPlain(path);
+  return Deno.statSync(path).isDirectory ? Deno.openSync(path) : openRegularFile(path);
 }
 
 /** Some network file systems cannot sync a directory. Their servers store each name at once. */

@@ -26,7 +26,7 @@ const MAX_FILTER_CHARACTERS = 1000;
  * Matches nearly every valid filter. To split a filter into segments takes ten times as long, and a client may send
  * 10,000 filters in a message.
  */
-const ORDINARY = /^[^.>]+(?:\.[^.>]+)*(?:\.>)?$/;
+const SIMPLE_FILTER_PATTERN = /^[^.>]+(?:\.[^.>]+)*(?:\.>)?$/;
 
 /**
  * Maximum number of parts of a filter with several wildcards. Dots and colons separate the parts.
@@ -70,7 +70,7 @@ export function checkFilter(filter: string): void {
 /** Checks the grammar only, since a backend may put a prefix before a filter that has passed `checkFilter`. */
 function checkSyntax(filter: string): void {
   // The length comes first: on a text of 6 MB, the expression exceeds the stack.
-  if (filter.length > MAX_FILTER_CHARACTERS || !ORDINARY.test(filter)) segmentsOf(filter);
+  if (filter.length > MAX_FILTER_CHARACTERS || !SIMPLE_FILTER_PATTERN.test(filter)) parseFilter(filter);
 }
 
 /**
@@ -78,14 +78,14 @@ function checkSyntax(filter: string): void {
  *
  * @throws {FilterError} If one of them is invalid.
  */
-export function filterList(filter: string | readonly string[]): readonly string[] {
+export function toFilterList(filter: string | readonly string[]): readonly string[] {
   const filters = typeof filter === "string" ? [filter] : [...filter];
   filters.forEach(checkFilter);
   return filters;
 }
 
 /** Returns the segments of a filter. `*` alone becomes `>`, which means the same. */
-function segmentsOf(filter: string): string[] {
+function parseFilter(filter: string): string[] {
   if (filter.length > MAX_FILTER_CHARACTERS) {
     throw new FilterError(
       `the filter "${
@@ -120,7 +120,7 @@ export function isLiteral(filter: string): boolean {
 }
 
 /** Returns the `name:` of a segment `name:*`. A matching segment starts with it and is longer. */
-function prefixOf(segment: string): string | undefined {
+function parseWildcardPrefix(segment: string): string | undefined {
   return segment.length > 2 && segment.endsWith(":*") ? segment.slice(0, -1) : undefined;
 }
 
@@ -142,19 +142,19 @@ function prefixOf(segment: string): string | undefined {
  * ```
  */
 export function compileFilter(filter: string): (topic: string) => boolean {
-  const pattern = segmentsOf(filter);
+  const pattern = parseFilter(filter);
   if (pattern[0] === ">") return () => true;
-  const open = pattern.at(-1) === ">";
-  const tests = (open ? pattern.slice(0, -1) : pattern).map(segmentTest);
+  const hasTailWildcard = pattern.at(-1) === ">";
+  const tests = (hasTailWildcard ? pattern.slice(0, -1) : pattern).map(compileSegment);
   return (topic) => {
     const segments = topic.split(".");
-    return (open ? segments.length > tests.length : segments.length === tests.length) &&
+    return (hasTailWildcard ? segments.length > tests.length : segments.length === tests.length) &&
       tests.every((test, i) => test(segments[i]));
   };
 }
 
 /** Maximum number of filters for which separate tests are faster than a tree. */
-const FEW_FILTERS = 8;
+const MAX_LINEAR_FILTERS = 8;
 
 /**
  * Compiles several filters into one test for topics.
@@ -164,7 +164,7 @@ const FEW_FILTERS = 8;
  * @throws {FilterError} If one of them is invalid.
  */
 export function compileFilters(filters: readonly string[]): (topic: string) => boolean {
-  if (filters.length <= FEW_FILTERS) {
+  if (filters.length <= MAX_LINEAR_FILTERS) {
     const tests = filters.map(compileFilter);
     return (topic) => tests.some((test) => test(topic));
   }
@@ -173,12 +173,12 @@ export function compileFilters(filters: readonly string[]): (topic: string) => b
   let tree: FilterTree<true> | undefined;
   return (topic) => {
     // Create the tree on the first call. For 10,000 filters, that takes some milliseconds.
-    tree ??= treeOf(list);
+    tree ??= buildTree(list);
     return tree.match(topic).size > 0;
   };
 }
 
-function treeOf(filters: readonly string[]): FilterTree<true> {
+function buildTree(filters: readonly string[]): FilterTree<true> {
   const tree = new FilterTree<true>();
   for (const filter of filters) tree.add(filter, true);
   return tree;
@@ -202,25 +202,25 @@ function treeOf(filters: readonly string[]): FilterTree<true> {
  * ```
  */
 export function filterCovers(wide: string, narrow: string): boolean {
-  const patterns = segmentsOf(wide);
+  const patterns = parseFilter(wide);
   checkSyntax(narrow);
   if (patterns[0] === ">") return true;
   // `*` alone means `>`. Of a filter with hundreds of segments, only the first ones matter.
   const segments = narrow === "*" ? [">"] : narrow.split(".", patterns.length + 1);
-  for (const [at, pattern] of patterns.entries()) {
-    if (at >= segments.length) return false;
+  for (const [index, pattern] of patterns.entries()) {
+    if (index >= segments.length) return false;
     if (pattern === ">") return true;
-    const segment = segments[at];
+    const segment = segments[index];
     if (segment === ">") return false;
     // Test `*` and `name:*` as if they were names. A pattern that matches them matches every segment that they match.
-    if (segment !== pattern && !segmentTest(pattern)(segment)) return false;
+    if (segment !== pattern && !compileSegment(pattern)(segment)) return false;
   }
   return patterns.length === segments.length;
 }
 
-function segmentTest(pattern: string): (segment: string) => boolean {
+function compileSegment(pattern: string): (segment: string) => boolean {
   if (pattern === "*") return () => true;
-  const prefix = prefixOf(pattern);
+  const prefix = parseWildcardPrefix(pattern);
   if (prefix === undefined) return (segment) => segment === pattern;
   return (segment) => hasPrefix(segment, prefix);
 }
@@ -235,15 +235,15 @@ function hasPrefix(segment: string, prefix: string): boolean {
  * optional. Segments without a branch between them share a node. With a node for each segment, 10,000 filters of 44
  * segments took 250 ms and 110 MB.
  */
-class Node<Value> {
+class TrieNode<Value> {
   /** The compressed path: the segments of the node itself, before its branches. */
   before: readonly string[];
   /** Branches by the next segment. */
-  exact: Map<string, Node<Value>> | undefined;
+  exact: Map<string, TrieNode<Value>> | undefined;
   /** Branches by the `name:` with which the next segment must start. */
-  prefixed: Map<string, Node<Value>> | undefined;
+  prefixed: Map<string, TrieNode<Value>> | undefined;
   /** The branch for any next segment. */
-  any: Node<Value> | undefined;
+  any: TrieNode<Value> | undefined;
   /** The values of the filter that ends here. */
   here: Set<Value> | undefined;
   /** The values of the filter that continues with `>` and ends. */
@@ -254,7 +254,7 @@ class Node<Value> {
   }
 }
 
-const NOTHING: readonly string[] = [];
+const NO_SEGMENTS: readonly string[] = [];
 
 /**
  * Values by their filters. {@linkcode FilterTree.match} returns the values whose filters match a topic. The tree is a
@@ -276,9 +276,9 @@ const NOTHING: readonly string[] = [];
  * ```
  */
 export class FilterTree<Value> {
-  readonly #root = new Node<Value>(NOTHING);
+  readonly #root = new TrieNode<Value>(NO_SEGMENTS);
   /** The values of the filter `*`. It matches the same topics as `>`, but a value can have both, and then lose one. */
-  readonly #every = new Set<Value>();
+  readonly #matchAllValues = new Set<Value>();
   #size = 0;
 
   /** Number of pairs of a filter and a value. */
@@ -293,17 +293,17 @@ export class FilterTree<Value> {
    */
   add(filter: string, value: Value): void {
     if (filter === "*") {
-      if (!this.#every.has(value)) this.#size++;
-      this.#every.add(value);
+      if (!this.#matchAllValues.has(value)) this.#size++;
+      this.#matchAllValues.add(value);
       return;
     }
-    const segments = segmentsOf(filter);
-    const open = segments.at(-1) === ">";
-    const path = open ? segments.slice(0, -1) : segments;
-    const node = nodeAt(this.#root, path);
-    const held = open ? node.beyond ??= new Set() : node.here ??= new Set();
-    if (!held.has(value)) this.#size++;
-    held.add(value);
+    const segments = parseFilter(filter);
+    const hasTailWildcard = segments.at(-1) === ">";
+    const path = hasTailWildcard ? segments.slice(0, -1) : segments;
+    const node = findOrCreateNode(this.#root, path);
+    const values = hasTailWildcard ? node.beyond ??= new Set() : node.here ??= new Set();
+    if (!values.has(value)) this.#size++;
+    values.add(value);
   }
 
   /**
@@ -313,9 +313,11 @@ export class FilterTree<Value> {
    * @throws {FilterError} If the filter is invalid.
    */
   delete(filter: string, value: Value): boolean {
-    const held = filter === "*" ? this.#every.delete(value) : remove(this.#root, segmentsOf(filter), 0, value);
-    if (held) this.#size--;
-    return held;
+    const wasRemoved = filter === "*"
+      ? this.#matchAllValues.delete(value)
+      : removeValue(this.#root, parseFilter(filter), 0, value);
+    if (wasRemoved) this.#size--;
+    return wasRemoved;
   }
 
   /**
@@ -325,59 +327,59 @@ export class FilterTree<Value> {
    * @returns each value once, however many of its filters match; the caller may change the set
    */
   match(topic: string): Set<Value> {
-    const found = new Set(this.#every);
-    collect(this.#root, topic.split("."), 0, found);
-    return found;
+    const matches = new Set(this.#matchAllValues);
+    collectMatches(this.#root, topic.split("."), 0, matches);
+    return matches;
   }
 }
 
 /** Returns the node at the end of a path. Creates it if it is missing. */
-function nodeAt<Value>(root: Node<Value>, path: readonly string[]): Node<Value> {
+function findOrCreateNode<Value>(root: TrieNode<Value>, path: readonly string[]): TrieNode<Value> {
   let node = root;
   for (let depth = 0;;) {
-    const shared = countShared(node.before, path, depth);
-    if (shared < node.before.length) split(node, shared);
+    const shared = countCommonPrefix(node.before, path, depth);
+    if (shared < node.before.length) splitNode(node, shared);
     depth += shared;
     if (depth === path.length) return node;
     const segment = path[depth++];
-    const child = childOf(node, segment);
+    const child = findChild(node, segment);
     if (child === undefined) {
-      return addChild(node, segment, new Node(path.length === depth ? NOTHING : path.slice(depth)));
+      return addChild(node, segment, new TrieNode(path.length === depth ? NO_SEGMENTS : path.slice(depth)));
     }
     node = child;
   }
 }
 
 /** Counts the segments at the start of a list that are equal to those of a path from a depth on. */
-function countShared(list: readonly string[], path: readonly string[], depth: number): number {
+function countCommonPrefix(list: readonly string[], path: readonly string[], depth: number): number {
   let shared = 0;
   while (shared < list.length && depth + shared < path.length && list[shared] === path[depth + shared]) shared++;
   return shared;
 }
 
 /** Splits a node into two, so that a branch can begin between them. */
-function split<Value>(node: Node<Value>, at: number): void {
+function splitNode<Value>(node: TrieNode<Value>, index: number): void {
   const { before, exact, prefixed, any, here, beyond } = node;
-  const lower = Object.assign(new Node<Value>(before.slice(at + 1)), { exact, prefixed, any, here, beyond });
+  const lower = Object.assign(new TrieNode<Value>(before.slice(index + 1)), { exact, prefixed, any, here, beyond });
   Object.assign(node, {
-    before: before.slice(0, at),
+    before: before.slice(0, index),
     exact: undefined,
     prefixed: undefined,
     any: undefined,
     here: undefined,
     beyond: undefined,
   });
-  addChild(node, before[at], lower);
+  addChild(node, before[index], lower);
 }
 
-function childOf<Value>(node: Node<Value>, segment: string): Node<Value> | undefined {
+function findChild<Value>(node: TrieNode<Value>, segment: string): TrieNode<Value> | undefined {
   if (segment === "*") return node.any;
-  const prefix = prefixOf(segment);
+  const prefix = parseWildcardPrefix(segment);
   return prefix === undefined ? node.exact?.get(segment) : node.prefixed?.get(prefix);
 }
 
-function addChild<Value>(node: Node<Value>, segment: string, child: Node<Value>): Node<Value> {
-  const prefix = prefixOf(segment);
+function addChild<Value>(node: TrieNode<Value>, segment: string, child: TrieNode<Value>): TrieNode<Value> {
+  const prefix = parseWildcardPrefix(segment);
   if (segment === "*") node.any = child;
   else if (prefix === undefined) (node.exact ??= new Map()).set(segment, child);
   else (node.prefixed ??= new Map()).set(prefix, child);
@@ -385,32 +387,37 @@ function addChild<Value>(node: Node<Value>, segment: string, child: Node<Value>)
 }
 
 /** Whether a segment of a filter, other than `>`, accepts a segment of a topic. */
-function accepts(pattern: string, segment: string): boolean {
+function matchesSegment(pattern: string, segment: string): boolean {
   if (pattern === segment || pattern === "*") return true;
-  const prefix = prefixOf(pattern);
+  const prefix = parseWildcardPrefix(pattern);
   return prefix !== undefined && hasPrefix(segment, prefix);
 }
 
-function collect<Value>(node: Node<Value>, segments: string[], begin: number, found: Set<Value>): void {
-  let depth = begin;
+function collectMatches<Value>(
+  node: TrieNode<Value>,
+  segments: string[],
+  startDepth: number,
+  matches: Set<Value>,
+): void {
+  let depth = startDepth;
   for (const pattern of node.before) {
-    if (depth === segments.length || !accepts(pattern, segments[depth])) return;
+    if (depth === segments.length || !matchesSegment(pattern, segments[depth])) return;
     depth++;
   }
   if (depth === segments.length) {
-    node.here?.forEach((value) => found.add(value));
+    node.here?.forEach((value) => matches.add(value));
     return;
   }
-  node.beyond?.forEach((value) => found.add(value));
+  node.beyond?.forEach((value) => matches.add(value));
   const segment = segments[depth];
   const exact = node.exact?.get(segment);
-  if (exact !== undefined) collect(exact, segments, depth + 1, found);
-  if (node.any !== undefined) collect(node.any, segments, depth + 1, found);
+  if (exact !== undefined) collectMatches(exact, segments, depth + 1, matches);
+  if (node.any !== undefined) collectMatches(node.any, segments, depth + 1, matches);
   if (node.prefixed === undefined) return;
   // A segment can have many colons, and a node can have many names. Search the smaller number.
-  if (node.prefixed.size < colonsIn(segment)) {
+  if (node.prefixed.size < countColons(segment)) {
     for (const [prefix, prefixed] of node.prefixed) {
-      if (hasPrefix(segment, prefix)) collect(prefixed, segments, depth + 1, found);
+      if (hasPrefix(segment, prefix)) collectMatches(prefixed, segments, depth + 1, matches);
     }
     return;
   }
@@ -421,44 +428,44 @@ function collect<Value>(node: Node<Value>, segments: string[], begin: number, fo
     colon = segment.indexOf(":", colon + 1)
   ) {
     const prefixed = node.prefixed.get(segment.slice(0, colon + 1));
-    if (prefixed !== undefined) collect(prefixed, segments, depth + 1, found);
+    if (prefixed !== undefined) collectMatches(prefixed, segments, depth + 1, matches);
   }
 }
 
-function colonsIn(segment: string): number {
+function countColons(segment: string): number {
   let colons = 0;
-  for (let at = segment.indexOf(":"); at >= 0; at = segment.indexOf(":", at + 1)) colons++;
+  for (let index = segment.indexOf(":"); index >= 0; index = segment.indexOf(":", index + 1)) colons++;
   return colons;
 }
 
 /** Removes a value below `node`, and the nodes that are then empty. So the tree never outgrows its filters. */
-function remove<Value>(node: Node<Value>, segments: string[], begin: number, value: Value): boolean {
-  if (countShared(node.before, segments, begin) < node.before.length) return false;
-  const depth = begin + node.before.length;
-  const last = depth === segments.length;
-  if (last || segments[depth] === ">") {
-    const key = last ? "here" : "beyond";
-    const held = node[key]?.delete(value) ?? false;
+function removeValue<Value>(node: TrieNode<Value>, segments: string[], startDepth: number, value: Value): boolean {
+  if (countCommonPrefix(node.before, segments, startDepth) < node.before.length) return false;
+  const depth = startDepth + node.before.length;
+  const isLast = depth === segments.length;
+  if (isLast || segments[depth] === ">") {
+    const key = isLast ? "here" : "beyond";
+    const wasRemoved = node[key]?.delete(value) ?? false;
     if (node[key]?.size === 0) node[key] = undefined;
-    return held;
+    return wasRemoved;
   }
   const segment = segments[depth];
   if (segment === "*") {
-    const held = node.any !== undefined && remove(node.any, segments, depth + 1, value);
+    const wasRemoved = node.any !== undefined && removeValue(node.any, segments, depth + 1, value);
     if (node.any !== undefined && isEmpty(node.any)) node.any = undefined;
-    return held;
+    return wasRemoved;
   }
-  const prefix = prefixOf(segment);
+  const prefix = parseWildcardPrefix(segment);
   const key = prefix === undefined ? "exact" : "prefixed";
   const name = prefix ?? segment;
   const child = node[key]?.get(name);
   if (child === undefined) return false;
-  const held = remove(child, segments, depth + 1, value);
+  const wasRemoved = removeValue(child, segments, depth + 1, value);
   if (isEmpty(child)) node[key]?.delete(name);
   if (node[key]?.size === 0) node[key] = undefined;
-  return held;
+  return wasRemoved;
 }
 
-function isEmpty({ exact, prefixed, any, here, beyond }: Node<unknown>): boolean {
+function isEmpty({ exact, prefixed, any, here, beyond }: TrieNode<unknown>): boolean {
   return (exact ?? prefixed ?? any ?? here ?? beyond) === undefined;
 }

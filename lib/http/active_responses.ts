@@ -11,12 +11,12 @@ import { createDropLog, type DropLog } from "../network/drop_log.ts";
 import {
   type ConnectionKind,
   type ConnectionStatus,
-  listedFilters,
   type PresenceChange,
+  truncateFilterList,
 } from "../server/connection_status.ts";
-import { FilterQuota, MAX_FILTERS, MOST_FILTERS } from "../server/filter_quota.ts";
+import { FILTER_QUOTA_REASON, FilterQuota, MAX_FILTERS } from "../server/filter_quota.ts";
 import { LatencyHistogram } from "../server/latency_histogram.ts";
-import { timeAt, type Timer } from "../time/clock.ts";
+import { formatEpochMs, type Timer } from "../time/clock.ts";
 
 /** A response that stays open. */
 export interface ActiveResponse {
@@ -31,7 +31,7 @@ export interface ActiveResponse {
 }
 
 /** The client that a response is for. */
-export interface Reader {
+export interface ResponseClient {
   /** Its request. */
   readonly request: Request;
   /** Permissions of the client; `undefined` allows everything. */
@@ -49,13 +49,13 @@ export interface Reader {
 }
 
 /** The fields of a client that `GET /connections` reports. */
-type ListedReader = Pick<Reader, "access" | "address" | "kind" | "filters" | "group">;
+type ClientSummary = Pick<ResponseClient, "access" | "address" | "kind" | "filters" | "group">;
 
 /** A client, with its response while one is open. */
-interface Client {
+interface TrackedClient {
   readonly id: string;
   readonly since: string;
-  readonly reader: ListedReader;
+  readonly reader: ClientSummary;
   response: ActiveResponse | undefined;
   /** Number of filters of the response. */
   filters: number;
@@ -66,63 +66,64 @@ interface Client {
 }
 
 /** How long a client that polls counts as connected after its last request, in milliseconds. */
-const AWAY_MS = 10_000;
+const POLL_GRACE_MS = 10_000;
 
 /** Maximum number of clients that are remembered between two requests. */
-const MAX_AWAY = 10_000;
+const MAX_IDLE_CLIENTS = 10_000;
 
 /** All open responses of one hub. */
 export class ActiveResponses {
   /** Counters of the sent events, by how the clients read them. */
-  readonly counters: Readonly<Record<Reader["kind"], ResponseCounters>> = {
+  readonly counters: Readonly<Record<ResponseClient["kind"], ResponseCounters>> = {
     stream: new ResponseCounters(),
     poll: new ResponseCounters(),
     worker: new ResponseCounters(),
   };
-  readonly #open = new Map<ActiveResponse, Client>();
-  readonly #filters = new FilterQuota(
+  readonly #clientsByResponse = new Map<ActiveResponse, TrackedClient>();
+  readonly #filterQuota = new FilterQuota(
     MAX_FILTERS,
     () =>
       Array.from(
-        this.#open,
-        ([response, { filters }]) => ({ filters, dropFilters: () => this.#drop(response, MOST_FILTERS) }),
+        this.#clientsByResponse,
+        ([response, { filters }]) => ({ filters, dropFilters: () => this.#drop(response, FILTER_QUOTA_REASON) }),
       ),
   );
   /** All clients, also those between two requests. */
-  readonly #clients = new Set<Client>();
+  readonly #clients = new Set<TrackedClient>();
   /** Clients between two requests, by client key. */
-  readonly #away = new Map<string, Client[]>();
+  readonly #idleClients = new Map<string, TrackedClient[]>();
   readonly #access: ClientAccess;
-  readonly #admit: () => void;
-  readonly #announce: (change: PresenceChange, connection: ConnectionStatus) => void;
-  readonly #awayMs: number;
+  readonly #checkCapacity: () => void;
+  readonly #onPresenceChange: (change: PresenceChange, connection: ConnectionStatus) => void;
+  readonly #pollGraceMs: number;
   readonly #logDrop: DropLog;
   #lastId = 0;
   #closed = false;
 
   /**
    * @param access reports permission changes
-   * @param admit throws if there are as many connections as the hub accepts
-   * @param announce reports that a client has joined or left
-   * @param options `awayMs` is how long a client that polls counts as connected after its last request, in
+   * @param checkCapacity throws if there are as many connections as the hub accepts
+   * @param onPresenceChange reports that a client has joined or left
+   * @param options `pollGraceMs` is how long a client that polls counts as connected after its last request, in
    * milliseconds. `log` receives why a response was ended
    */
   constructor(
     access: ClientAccess,
-    admit: () => void,
-    announce: (change: PresenceChange, connection: ConnectionStatus) => void,
-    { awayMs = AWAY_MS, log }: { readonly awayMs?: number; readonly log?: (message: string) => void } = {},
+    checkCapacity: () => void,
+    onPresenceChange: (change: PresenceChange, connection: ConnectionStatus) => void,
+    { pollGraceMs = POLL_GRACE_MS, log }: { readonly pollGraceMs?: number; readonly log?: (message: string) => void } =
+      {},
   ) {
     this.#logDrop = createDropLog(log);
     this.#access = access;
-    this.#admit = admit;
-    this.#announce = announce;
-    this.#awayMs = awayMs;
+    this.#checkCapacity = checkCapacity;
+    this.#onPresenceChange = onPresenceChange;
+    this.#pollGraceMs = pollGraceMs;
   }
 
   /** Number of open responses. */
   get size(): number {
-    return this.#open.size;
+    return this.#clientsByResponse.size;
   }
 
   /** Number of clients. One that polls counts between two requests, too. */
@@ -132,11 +133,11 @@ export class ActiveResponses {
 
   /** The clients, as many as {@linkcode clientCount}. */
   get clients(): readonly ConnectionStatus[] {
-    return Array.from(this.#clients, statusOf);
+    return Array.from(this.#clients, toConnectionStatus);
   }
 
   /** The number of clients, and what they were sent, by how they read events. */
-  get stats(): readonly (readonly [kind: Reader["kind"], clients: number, sent: ResponseCounters])[] {
+  get stats(): readonly (readonly [kind: ResponseClient["kind"], clients: number, sent: ResponseCounters])[] {
     const counts = { stream: 0, poll: 0, worker: 0 };
     for (const { reader } of this.#clients) counts[reader.kind]++;
     return (["stream", "poll", "worker"] as const).map((kind) => [kind, counts[kind], this.counters[kind]]);
@@ -149,16 +150,19 @@ export class ActiveResponses {
    * @param reader the client
    * @param open makes the response, if the hub accepts another one
    */
-  add<Active extends ActiveResponse>(reader: Reader, open: () => Active): Active {
-    this.#admit();
-    this.#filters.add(reader.filters.length);
+  add<Active extends ActiveResponse>(reader: ResponseClient, open: () => Active): Active {
+    this.#checkCapacity();
+    this.#filterQuota.add(reader.filters.length);
     const response = open();
-    const client = this.#join(listed(reader), response);
+    const client = this.#registerClient(summarizeClient(reader), response);
     client.filters = reader.filters.length;
-    client.stop = this.#access.keep(reader.request, (changed, reason = "the permissions of the token have changed") => {
-      if (changed === undefined || !reader.mayRead(changed)) this.#drop(response, reason);
-    });
-    this.#open.set(response, client);
+    client.stop = this.#access.watchAccess(
+      reader.request,
+      (changed, reason = "the permissions of the token have changed") => {
+        if (changed === undefined || !reader.mayRead(changed)) this.#drop(response, reason);
+      },
+    );
+    this.#clientsByResponse.set(response, client);
     return response;
   }
 
@@ -169,59 +173,67 @@ export class ActiveResponses {
 
   /** Logs why the server ends an open response. */
   logDrop(response: ActiveResponse, reason: string): void {
-    const { access, address } = this.#open.get(response)?.reader ?? {};
+    const { access, address } = this.#clientsByResponse.get(response)?.reader ?? {};
     this.#logDrop({ name: access?.name, address }, reason);
   }
 
   /** Records that a response has ended. */
   delete(response: ActiveResponse): void {
-    const client = this.#open.get(response);
+    const client = this.#clientsByResponse.get(response);
     if (client === undefined) return;
     client.stop();
-    this.#open.delete(response);
+    this.#clientsByResponse.delete(response);
     // Release the request: it takes up to 64 KB, and thousands of clients may be idle.
     client.stop = () => {};
     client.response = undefined;
     const { size } = this.#clients;
-    if (this.#closed || client.reader.kind === "stream" || size - this.#open.size > MAX_AWAY) {
-      return this.#leave(client);
+    if (this.#closed || client.reader.kind === "stream" || size - this.#clientsByResponse.size > MAX_IDLE_CLIENTS) {
+      return this.#removeClient(client);
     }
-    const key = keyOf(client.reader);
-    const others = this.#away.get(key);
-    if (others === undefined) this.#away.set(key, [client]);
+    const key = toClientKey(client.reader);
+    const others = this.#idleClients.get(key);
+    if (others === undefined) this.#idleClients.set(key, [client]);
     else others.push(client);
     client.away = setTimeout(() => {
       // All clients wait for the same time, so the first in the list is this one.
-      this.#takeAway(key);
-      this.#leave(client);
-    }, this.#awayMs);
+      this.#takeIdleClient(key);
+      this.#removeClient(client);
+    }, this.#pollGraceMs);
   }
 
-  #leave(client: Client): void {
+  #removeClient(client: TrackedClient): void {
     this.#clients.delete(client);
-    if (!this.#closed) this.#announce("left", statusOf(client));
+    if (!this.#closed) this.#onPresenceChange("left", toConnectionStatus(client));
   }
 
   /** Reuses an idle client with the same key, or registers a new one. */
-  #join(reader: ListedReader, response: ActiveResponse): Client {
-    const known = this.#takeAway(keyOf(reader));
-    if (known !== undefined) {
-      clearTimeout(known.away);
-      known.response = response;
-      return known;
+  #registerClient(reader: ClientSummary, response: ActiveResponse): TrackedClient {
+    const idleClient = this.#takeIdleClient(toClientKey(reader));
+    if (idleClient !== undefined) {
+      clearTimeout(idleClient.away);
+      idleClient.response = response;
+      return idleClient;
     }
     const id = `http-${++this.#lastId}`;
-    const client = { id, since: timeAt(Date.now()), reader, response, filters: 0, stop: () => {}, away: undefined };
+    const client = {
+      id,
+      since: formatEpochMs(Date.now()),
+      reader,
+      response,
+      filters: 0,
+      stop: () => {},
+      away: undefined,
+    };
     this.#clients.add(client);
-    this.#announce("joined", statusOf(client));
+    this.#onPresenceChange("joined", toConnectionStatus(client));
     return client;
   }
 
   /** Removes and returns the client that has been idle longest under a key. */
-  #takeAway(key: string): Client | undefined {
-    const clients = this.#away.get(key);
+  #takeIdleClient(key: string): TrackedClient | undefined {
+    const clients = this.#idleClients.get(key);
     const first = clients?.shift();
-    if (clients?.length === 0) this.#away.delete(key);
+    if (clients?.length === 0) this.#idleClients.delete(key);
     return first;
   }
 
@@ -229,56 +241,56 @@ export class ActiveResponses {
    * Waits for an event.
    *
    * @param reader the client
-   * @param milliseconds maximum time to wait
+   * @param timeoutMs maximum time to wait
    * @param find returns the event. Its signal is aborted after the maximum time, when the client disconnects or loses
    * its permission, and when the hub closes
    */
-  async wait<Found extends BusEvent>(
-    reader: Reader,
-    milliseconds: number,
+  async waitForEvent<Found extends BusEvent>(
+    reader: ResponseClient,
+    timeoutMs: number,
     find: (signal: AbortSignal) => Promise<Found | undefined>,
   ): Promise<Found | undefined> {
-    const since = timeAt(Date.now());
-    const waiting = new AbortController();
-    const response = this.add(reader, () => ({ end: () => waiting.abort() }));
-    const timer = setTimeout(() => response.end(), milliseconds);
-    const { signal: gone } = reader.request;
-    gone.addEventListener("abort", response.end);
-    if (gone.aborted) response.end();
+    const since = formatEpochMs(Date.now());
+    const controller = new AbortController();
+    const response = this.add(reader, () => ({ end: () => controller.abort() }));
+    const timer = setTimeout(() => response.end(), timeoutMs);
+    const { signal: disconnectSignal } = reader.request;
+    disconnectSignal.addEventListener("abort", response.end);
+    if (disconnectSignal.aborted) response.end();
     try {
-      const event = await find(waiting.signal);
-      if (event !== undefined) this.counters[reader.kind].count(1, event.payload.length, event.time, since);
+      const event = await find(controller.signal);
+      if (event !== undefined) this.counters[reader.kind].recordDelivery(1, event.payload.length, event.time, since);
       return event;
     } finally {
       clearTimeout(timer);
-      gone.removeEventListener("abort", response.end);
+      disconnectSignal.removeEventListener("abort", response.end);
       this.delete(response);
     }
   }
 
   /** All open responses. */
   get all(): Iterable<ActiveResponse> {
-    return this.#open.keys();
+    return this.#clientsByResponse.keys();
   }
 
   /** Ends all open responses. */
   endAll(): void {
     this.#closed = true;
-    for (const response of this.#open.keys()) response.end();
+    for (const response of this.#clientsByResponse.keys()) response.end();
     for (const { away } of this.#clients) clearTimeout(away);
   }
 }
 
 /** Returns a key that two clients share if their names, their addresses and their subscriptions are equal. */
-function keyOf({ access, address, kind, filters, group }: ListedReader): string {
+function toClientKey({ access, address, kind, filters, group }: ClientSummary): string {
   return JSON.stringify([access?.name, address, kind, filters, group]);
 }
 
-function listed({ access, address, kind, filters, group }: Reader): ListedReader {
-  return { access, address, kind, filters: listedFilters(filters), group };
+function summarizeClient({ access, address, kind, filters, group }: ResponseClient): ClientSummary {
+  return { access, address, kind, filters: truncateFilterList(filters), group };
 }
 
-function statusOf({ id, since, reader, response }: Client): ConnectionStatus {
+function toConnectionStatus({ id, since, reader, response }: TrackedClient): ConnectionStatus {
   const { access, address, kind, filters, group } = reader;
   return {
     id,
@@ -302,7 +314,7 @@ export class ResponseCounters {
   /** Clients whose stream the hub ended because they did not read. */
   slowConsumers = 0;
   /** Delivery latency. */
-  readonly lateness: LatencyHistogram = new LatencyHistogram();
+  readonly latency: LatencyHistogram = new LatencyHistogram();
 
   /**
    * Counts events that a client has been sent together.
@@ -312,9 +324,9 @@ export class ResponseCounters {
    * @param time when the oldest was published, if that is known
    * @param since when the client connected
    */
-  count(events: number, bytes: number, time: string | undefined, since: string): void {
+  recordDelivery(events: number, bytes: number, time: string | undefined, since: string): void {
     this.delivered += events;
     this.deliveredBytes += bytes;
-    if (time !== undefined) this.lateness.record(time, since);
+    if (time !== undefined) this.latency.record(time, since);
   }
 }

@@ -10,7 +10,7 @@ import { formatPublicError } from "../errors/public_error.ts";
 import { TopicError } from "../event/topic.ts";
 import { FilterError } from "../filter/filter.ts";
 import { HttpError } from "../network/http_error.ts";
-import { stackOf } from "../runtime/errors.ts";
+import { errorStack } from "../runtime/errors.ts";
 import { type Context, Hono } from "./hono.ts";
 import type { Peer } from "./transports/transport.ts";
 
@@ -38,14 +38,14 @@ export interface AppOptions {
  * A name or an address, and perhaps a port. It has no character that would give the URL another host or path. A name
  * has 253 characters at most: `URL` can take 30 ms for one of 30,000.
  */
-const HOST = /^(\[[\da-f:.]+\]|[^\s@/?#\\:[\]]{1,253})(:\d{0,5})?$/i;
+const HOST_PATTERN = /^(\[[\da-f:.]+\]|[^\s@/?#\\:[\]]{1,253})(:\d{0,5})?$/i;
 
 /** Makes an app without routes. */
 export function createApp<Socket>(options: AppOptions): App<Socket> {
-  const { originPolicy, onRefused, format = textOf, log } = options;
+  const { originPolicy, onRefused, format = toTextResponse, log } = options;
   const prefix = new URL(options.prefix ?? "", "http://localhost").pathname.replace(/\/$/, "");
   // Hono's own `getPath` decodes some characters, and `param` would then decode them a second time.
-  const getPath = (request: Request) => urlOf(request)?.pathname.slice(prefix.length) || "/";
+  const getPath = (request: Request) => parseRequestUrl(request)?.pathname.slice(prefix.length) || "/";
   const app = new Hono<{ Bindings: Peer<Socket> }>({ getPath });
   app.onError((error) => {
     const failure = toHttpError(error, log);
@@ -55,12 +55,12 @@ export function createApp<Socket>(options: AppOptions): App<Socket> {
   });
   app.use(async (context, next) => {
     const request = context.req.raw;
-    const url = urlOf(request);
+    const url = parseRequestUrl(request);
     if (url === undefined) throw new HttpError(400, "the host of this request is malformed");
     if (!`${url.pathname}/`.startsWith(`${prefix}/`)) {
       throw new HttpError(404, `there is no ${url.pathname} here: each path begins with ${prefix}/`);
     }
-    const refusal = originPolicy.refusal(request);
+    const refusal = originPolicy.findViolation(request);
     if (refusal !== undefined) {
       onRefused?.(refusal);
       throw new HttpError(403, refusal);
@@ -94,7 +94,7 @@ type Method = "GET" | "POST" | "DELETE";
  * @param path as Hono writes it, such as `/work/:group`
  * @param handlers by their methods
  */
-export function route<Socket>(
+export function addRoute<Socket>(
   app: App<Socket>,
   path: string,
   handlers: { readonly [_ in Method]?: (context: AppContext<Socket>) => Response | Promise<Response> },
@@ -108,8 +108,8 @@ export function route<Socket>(
   });
 }
 
-function urlOf({ url, headers }: Request): URL | undefined {
-  return HOST.test(headers.get("host") ?? "localhost") ? URL.parse(url) ?? undefined : undefined;
+function parseRequestUrl({ url, headers }: Request): URL | undefined {
+  return HOST_PATTERN.test(headers.get("host") ?? "localhost") ? URL.parse(url) ?? undefined : undefined;
 }
 
 function toHttpError(error: Error, log: (message: string) => void): HttpError {
@@ -120,19 +120,19 @@ function toHttpError(error: Error, log: (message: string) => void): HttpError {
   if (error instanceof BusError) {
     return new HttpError(ERROR_CODES[error.code].http, formatPublicError(error), {}, { cause: error });
   }
-  log(`internal error: ${stackOf(error)}`);
+  log(`internal error: ${errorStack(error)}`);
   return new HttpError(500, "internal error");
 }
 
-function textOf({ status, message, headers }: HttpError): Response {
-  return sizedResponse(`${message}\n`, {
+function toTextResponse({ status, message, headers }: HttpError): Response {
+  return createSizedResponse(`${message}\n`, {
     status,
     headers: { "content-type": "text/plain; charset=utf-8", ...headers },
   });
 }
 
 /** Minimum bytes of a body that many responses share. The constructor of `Response` would copy it. */
-const LARGE_BYTES = 256 * 1024;
+const MIN_SHARED_BODY_BYTES = 256 * 1024;
 
 const utf8 = new TextEncoder();
 
@@ -142,16 +142,20 @@ const utf8 = new TextEncoder();
  * @param body of the response
  * @param init its status and headers
  */
-export function sizedResponse(
+export function createSizedResponse(
   body: string | Uint8Array,
   init: { readonly status?: number; readonly headers: Readonly<Record<string, string>> },
 ): Response {
   const bytes = typeof body === "string" ? utf8.encode(body) : body;
-  const content = bytes.length < LARGE_BYTES ? new Uint8Array(bytes) : ReadableStream.from([bytes]);
+  const content = bytes.length < MIN_SHARED_BODY_BYTES ? new Uint8Array(bytes) : ReadableStream.from([bytes]);
   return new Response(content, { ...init, headers: { ...init.headers, "content-length": String(bytes.length) } });
 }
 
 /** Returns a response that no cache may store. `type` is its media type. */
-export function uncached(body: string | Uint8Array, type = "text/plain; charset=utf-8", status = 200): Response {
-  return sizedResponse(body, { status, headers: { "content-type": type, "cache-control": "no-store" } });
+export function createUncachedResponse(
+  body: string | Uint8Array,
+  type = "text/plain; charset=utf-8",
+  status = 200,
+): Response {
+  return createSizedResponse(body, { status, headers: { "content-type": type, "cache-control": "no-store" } });
 }

@@ -1,27 +1,27 @@
 /**
  * An event in an HTTP message: its headers, and its payload as the body. Some headers have the same name in both. The
- * others are prefixed with {@linkcode MARK}. So the headers that a client, a proxy or a browser adds do not become
- * headers of the event, and those programs ignore the event's headers.
+ * others are prefixed with {@linkcode HEADER_PREFIX}. So the headers that a client, a proxy or a browser adds do not
+ * become headers of the event, and those programs ignore the event's headers.
  *
  * @module
  */
 import { Buffer } from "node:buffer";
-import { LONG_BYTES, yieldForLongStep } from "../async/event_loop.ts";
-import { strictTextOf } from "../encoding/bytes.ts";
+import { LARGE_MESSAGE_BYTES, yieldForLongStep } from "../async/event_loop.ts";
+import { tryDecodeUtf8 } from "../encoding/bytes.ts";
 import type { EventHeaders } from "../event/event.ts";
 import { readPayload } from "../event/readable_payload.ts";
 import { HttpError } from "../network/http_error.ts";
-import { messageOf } from "../runtime/errors.ts";
-import { IncompleteBytes, type MemoryBudget } from "../runtime/memory_budget.ts";
+import { errorMessage } from "../runtime/errors.ts";
+import { type MemoryBudget, ReassemblyBuffer } from "../runtime/memory_budget.ts";
 
 /** Begins the name of a header that is only for the event: `ollie-header-NAME`. */
-const MARK = "ollie-header-";
+const HEADER_PREFIX = "ollie-header-";
 
 /** The headers that need no prefix. */
-const UNMARKED = /^(?:content-type|traceparent|tracestate|ce-.*)$/;
+const UNPREFIXED_HEADERS = /^(?:content-type|traceparent|tracestate|ce-.*)$/;
 
 /** Content types that `curl -d` and `fetch` add to any body. To set one on an event, a client prefixes the header. */
-const ADDED_BY_CLIENTS = ["application/x-www-form-urlencoded", "text/plain;charset=UTF-8"];
+const CLIENT_DEFAULT_CONTENT_TYPES = ["application/x-www-form-urlencoded", "text/plain;charset=UTF-8"];
 
 /** A header of an HTTP message, with its name in lower case. */
 export type HttpHeader = readonly [name: string, value: string];
@@ -31,14 +31,16 @@ export type HttpHeader = readonly [name: string, value: string];
  *
  * @param headers of the request
  */
-export function eventHeadersOf(headers: Iterable<HttpHeader>): EventHeaders {
-  const found: Record<string, string> = {};
+export function toEventHeaders(headers: Iterable<HttpHeader>): EventHeaders {
+  const eventHeaders: Record<string, string> = {};
   for (const [name, value] of headers) {
-    if (name.startsWith(MARK)) found[name.slice(MARK.length)] = decodeHeader(value);
+    if (name.startsWith(HEADER_PREFIX)) eventHeaders[name.slice(HEADER_PREFIX.length)] = decodeHeader(value);
     // A prefixed header overrides the unprefixed one.
-    else if (UNMARKED.test(name) && !ADDED_BY_CLIENTS.includes(value)) found[name] ??= decodeHeader(value);
+    else if (UNPREFIXED_HEADERS.test(name) && !CLIENT_DEFAULT_CONTENT_TYPES.includes(value)) {
+      eventHeaders[name] ??= decodeHeader(value);
+    }
   }
-  return found;
+  return eventHeaders;
 }
 
 /**
@@ -46,10 +48,10 @@ export function eventHeadersOf(headers: Iterable<HttpHeader>): EventHeaders {
  *
  * @param headers of the event
  */
-export function responseHeadersOf(headers: EventHeaders = {}): Record<string, string> {
+export function toResponseHeaders(headers: EventHeaders = {}): Record<string, string> {
   const fields: Record<string, string> = {};
   for (const [name, value] of Object.entries(headers)) {
-    fields[UNMARKED.test(name) ? name : `${MARK}${name}`] = encodeHeader(value);
+    fields[UNPREFIXED_HEADERS.test(name) ? name : `${HEADER_PREFIX}${name}`] = encodeHeader(value);
   }
   return fields;
 }
@@ -58,12 +60,12 @@ export function responseHeadersOf(headers: EventHeaders = {}): Record<string, st
  * Detects the media type of a payload whose event has no `content-type`.
  *
  * @param payload any bytes
- * @param read the result of `readPayload` for them
+ * @param decoded the result of `readPayload` for them
  * @returns `undefined` if it is not text
  */
-export function contentTypeOf(payload: Uint8Array, read = readPayload(payload)): string | undefined {
-  if (read === undefined) return undefined;
-  return read.json === undefined ? "text/plain; charset=utf-8" : "application/json";
+export function detectContentType(payload: Uint8Array, decoded = readPayload(payload)): string | undefined {
+  if (decoded === undefined) return undefined;
+  return decoded.json === undefined ? "text/plain; charset=utf-8" : "application/json";
 }
 
 /** Encodes the value of a header: each byte of its UTF-8 becomes a character. */
@@ -77,7 +79,7 @@ export function encodeHeader(value: string): string {
  * @returns the value itself if it is not UTF-8
  */
 export function decodeHeader(value: string): string {
-  return strictTextOf(Buffer.from(value, "latin1")) ?? value;
+  return tryDecodeUtf8(Buffer.from(value, "latin1")) ?? value;
 }
 
 /**
@@ -86,7 +88,7 @@ export function decodeHeader(value: string): string {
  * @returns the rest, which is the priority that the client has set; empty if there is none
  * @see https://www.rfc-editor.org/rfc/rfc9218#section-4
  */
-export function withoutHttpPriority(value: string): string {
+export function stripHttpPriority(value: string): string {
   return value.split(",").filter((member) => !/^(?:u=\d|i|i=\?[01])$/.test(member.trim())).join(",").trim();
 }
 
@@ -109,48 +111,48 @@ export interface BodyLimits {
 export async function readBody(
   request: Request,
   limits: BodyLimits,
-  verify?: (sent: Uint8Array) => Promise<void>,
+  verify?: (rawBody: Uint8Array) => Promise<void>,
 ): Promise<Uint8Array> {
   const encoding = request.headers.get("content-encoding")?.toLowerCase() || "identity";
   if (!["identity", "gzip", "x-gzip"].includes(encoding)) {
     const message = `cannot decode a body with Content-Encoding ${JSON.stringify(encoding)}; use gzip, or no encoding`;
     throw new HttpError(415, message, { "accept-encoding": "gzip" });
   }
-  const sent = await readBytes(request, limits);
-  await verify?.(sent);
-  if (encoding === "identity") return sent;
+  const rawBody = await readBytes(request, limits);
+  await verify?.(rawBody);
+  if (encoding === "identity") return rawBody;
   const { gunzipSync } = await import("node:zlib");
   // A few kilobytes can take milliseconds to decode.
   await yieldForLongStep();
   try {
     // The result is a part of a larger buffer.
-    return new Uint8Array(gunzipSync(sent, { maxOutputLength: limits.maxBytes }));
+    return new Uint8Array(gunzipSync(rawBody, { maxOutputLength: limits.maxBytes }));
   } catch (error) {
-    if (error instanceof RangeError) throw tooLarge(limits.maxBytes);
-    throw new HttpError(400, `cannot decode the body as gzip: ${messageOf(error)}`);
+    if (error instanceof RangeError) throw createTooLargeError(limits.maxBytes);
+    throw new HttpError(400, `cannot decode the body as gzip: ${errorMessage(error)}`);
   }
 }
 
-function tooLarge(maxBytes: number): HttpError {
+function createTooLargeError(maxBytes: number): HttpError {
   return new HttpError(413, `the event is too large: this hub accepts ${maxBytes} bytes`);
 }
 
 async function readBytes(request: Request, { maxBytes, memory }: BodyLimits): Promise<Uint8Array> {
-  const tooMuch = () =>
+  const createOverloadError = () =>
     new HttpError(503, "too much is being received at once: send it again later", { "retry-after": "5" });
-  if (Number(request.headers.get("content-length")) > maxBytes) throw tooLarge(maxBytes);
-  const body = new IncompleteBytes(maxBytes, memory);
+  if (Number(request.headers.get("content-length")) > maxBytes) throw createTooLargeError(maxBytes);
+  const body = new ReassemblyBuffer(maxBytes, memory);
   // `for await` would release the reader, which creates two errors with their stacks: 5 % of the time of a POST.
   const reader = request.body?.getReader();
   try {
-    for (let piece; (piece = (await reader?.read())?.value) !== undefined;) {
-      if (body.size + piece.length > maxBytes) throw tooLarge(maxBytes);
-      if (!body.add(piece)) throw tooMuch();
+    for (let chunk; (chunk = (await reader?.read())?.value) !== undefined;) {
+      if (body.size + chunk.length > maxBytes) throw createTooLargeError(maxBytes);
+      if (!body.add(chunk)) throw createOverloadError();
     }
     // The caller may parse it. Thousands of clients can complete a body at the same time, so always wait.
-    if (body.size > LONG_BYTES) await yieldForLongStep();
+    if (body.size > LARGE_MESSAGE_BYTES) await yieldForLongStep();
     // The memory budget may have evicted this body meanwhile. Without this check, the event would be empty.
-    if (body.isDropped) throw tooMuch();
+    if (body.isDropped) throw createOverloadError();
     return body.take();
   } catch (error) {
     await reader?.cancel().catch(() => {});
@@ -165,6 +167,6 @@ async function readBytes(request: Request, { maxBytes, memory }: BodyLimits): Pr
  * Restores each + of a value. In a URL, it means a space, but these values have no spaces. Users who paste a value do
  * not write %2B for its +.
  */
-export function withPlus(text: string): string {
+export function restorePlusSigns(text: string): string {
   return text.replaceAll(" ", "+");
 }

@@ -5,22 +5,22 @@
  *
  * @module
  */
-import { isTurnOver, queueMacrotask, turnToEncode, yieldToEventLoop } from "../async/event_loop.ts";
+import { isTimeSliceOver, queueMacrotask, yieldBeforeEncoding, yieldToEventLoop } from "../async/event_loop.ts";
 import type { Bus, SubscribeOptions, Subscription } from "../bus/bus.ts";
 import type { Position, StartPosition } from "../bus/position/position.ts";
-import { REJECT } from "../bus/subscription/subscription.ts";
-import { concatenated } from "../encoding/bytes.ts";
+import { REJECT_ON_LOSS } from "../bus/subscription/subscription.ts";
+import { concatBytes } from "../encoding/bytes.ts";
 import { type ErrorCode, toErrorCode } from "../errors/error_code.ts";
 import { formatPublicError } from "../errors/public_error.ts";
 import { GapError, UnreadableEventError } from "../event/errors.ts";
 import type { BusEvent, EventKey } from "../event/event.ts";
-import { ageOf } from "../server/connection_status.ts";
-import { UNREADABLE } from "../server/redaction.ts";
-import { timeAt, type Timer } from "../time/clock.ts";
-import type { ActiveResponses, Reader, ResponseCounters } from "./active_responses.ts";
+import { getAgeMs } from "../server/connection_status.ts";
+import { REDACTED_UNREADABLE_REASON } from "../server/redaction.ts";
+import { formatEpochMs, type Timer } from "../time/clock.ts";
+import type { ActiveResponses, ResponseClient, ResponseCounters } from "./active_responses.ts";
 
 /** Options of an {@linkcode EventStream}. */
-export interface EventStreamOptions extends EventTextsOptions {
+export interface EventStreamOptions extends RecordSourceOptions {
   /** An error to send first, if there is one. */
   readonly warning?: string;
   /** Counts what the client is sent. */
@@ -35,10 +35,10 @@ export interface EventStreamOptions extends EventTextsOptions {
  * How often the stream sends something, in milliseconds. Proxies close silent connections, and a write finds a client
  * that has gone.
  */
-const HEARTBEAT_MS = 15_000;
+const HEARTBEAT_INTERVAL_MS = 15_000;
 
 /** Number of heartbeats in a row for which a client may read nothing before its stream ends. */
-const MAX_STALLED = 4;
+const MAX_STALLED_HEARTBEATS = 4;
 
 /**
  * How many bytes of events to send at once, if there are so many. Sending each event by itself takes a third longer.
@@ -59,11 +59,11 @@ export const NO_POSITION = "__none";
  */
 export function openEventStream(
   responses: ActiveResponses,
-  client: Omit<Reader, "filters" | "mayRead">,
+  client: Omit<ResponseClient, "filters" | "mayRead">,
   options: StreamSelection & Pick<EventStreamOptions, "bus" | "format" | "accepts" | "warning">,
 ): EventStream {
   const { filters } = options;
-  const mayRead: Reader["mayRead"] = (changed) => filters.every((filter) => changed.maySubscribe(filter));
+  const mayRead: ResponseClient["mayRead"] = (changed) => filters.every((filter) => changed.maySubscribe(filter));
   const stream: EventStream = responses.add({ ...client, filters, mayRead }, () =>
     new EventStream({
       ...options,
@@ -83,12 +83,12 @@ export class EventStream {
   /** Resolves with the first position, if there is one, when the subscription has begun or failed. */
   ready: Promise<Position | undefined> = Promise.resolve(undefined);
   readonly #options: EventStreamOptions;
-  readonly #texts: EventTexts;
+  readonly #records: RecordSource;
   /** The pending read of the next record, kept across pulls. */
-  #next: Promise<Uint8Array | undefined> | undefined;
+  #pendingRecord: Promise<Uint8Array | undefined> | undefined;
   /** When the stream was opened. */
-  readonly #since = timeAt(Date.now());
-  #heartbeat: Timer | undefined;
+  readonly #openedAt = formatEpochMs(Date.now());
+  #heartbeatTimer: Timer | undefined;
   /** The controller of the body, until that is closed. */
   #controller: ReadableStreamDefaultController<Uint8Array> | undefined;
   /** Whether the subscription is cancelled. The body may stay open for a last chunk. */
@@ -96,7 +96,7 @@ export class EventStream {
   /** The records of the next chunk, during a pull. */
   #batch: Uint8Array[] | undefined;
   /** Number of heartbeats in a row that were skipped because of backpressure. */
-  #stalled = 0;
+  #stalledHeartbeats = 0;
 
   /**
    * Subscribes to the bus.
@@ -107,7 +107,7 @@ export class EventStream {
    */
   constructor(options: EventStreamOptions) {
     this.#options = options;
-    this.#texts = new EventTexts(options);
+    this.#records = new RecordSource(options);
     this.body = new ReadableStream({
       start: (controller) => this.ready = this.#start(controller),
       pull: () => this.#pull(),
@@ -120,7 +120,7 @@ export class EventStream {
 
   /** Age of the last event that was sent, in milliseconds; 0 if the bus holds no further events for the client. */
   get behindMs(): number {
-    return this.#texts.behindMs;
+    return this.#records.behindMs;
   }
 
   /**
@@ -131,9 +131,9 @@ export class EventStream {
   end(reason?: string): void {
     if (this.#ended) return;
     this.#ended = true;
-    clearInterval(this.#heartbeat);
-    this.#texts.end();
-    const isSending = this.#batch !== undefined && (this.#batch.length > 0 || this.#texts.hasEvent);
+    clearInterval(this.#heartbeatTimer);
+    this.#records.end();
+    const isSending = this.#batch !== undefined && (this.#batch.length > 0 || this.#records.hasPendingRecord);
     if (reason !== undefined || !isSending) this.#close(reason);
     this.#options.onEnd();
   }
@@ -147,10 +147,10 @@ export class EventStream {
   async #start(controller: ReadableStreamDefaultController<Uint8Array>): Promise<Position | undefined> {
     this.#controller = controller;
     const { format, warning } = this.#options;
-    this.#heartbeat = setInterval(() => this.#sendHeartbeat(controller), HEARTBEAT_MS);
-    const position = await this.#texts.ready();
+    this.#heartbeatTimer = setInterval(() => this.#sendHeartbeat(controller), HEARTBEAT_INTERVAL_MS);
+    const position = await this.#records.ready();
     const first = [format.begin(position), ...warning === undefined ? [] : [format.error("gap", warning)]];
-    this.#controller?.enqueue(concatenated(first));
+    this.#controller?.enqueue(concatBytes(first));
     return position;
   }
 
@@ -158,12 +158,12 @@ export class EventStream {
   #sendHeartbeat(controller: ReadableStreamDefaultController<Uint8Array>): void {
     const { format, waitMs, counters, onStall } = this.#options;
     if ((controller.desiredSize ?? 0) > 0) {
-      this.#stalled = 0;
+      this.#stalledHeartbeats = 0;
       // A long poll has its own timeout and needs no heartbeat.
       if (waitMs !== undefined) return;
       // The position must not overtake unsent records.
-      controller.enqueue(format.heartbeat(this.#batch?.length ? undefined : this.#texts.moveOn()));
-    } else if (++this.#stalled === MAX_STALLED) {
+      controller.enqueue(format.heartbeat(this.#batch?.length ? undefined : this.#records.advancePosition()));
+    } else if (++this.#stalledHeartbeats === MAX_STALLED_HEARTBEATS) {
       counters.slowConsumers++;
       this.#controller = undefined;
       const reason = "the client did not read for too long";
@@ -177,44 +177,45 @@ export class EventStream {
   async #pull(): Promise<void> {
     const batch: Uint8Array[] = this.#batch = [];
     // Many clients can replay thousands of events at once.
-    if (isTurnOver()) await yieldToEventLoop();
-    const isLast = await this.#fill(batch);
+    if (isTimeSliceOver()) await yieldToEventLoop();
+    const isLast = await this.#fillBatch(batch);
     this.#batch = undefined;
     if (this.#controller === undefined) return;
     if (batch.length > 0) {
-      const chunk = concatenated(batch);
+      const chunk = concatBytes(batch);
       this.#controller.enqueue(chunk);
-      const { events, time } = this.#texts.takeCount();
-      this.#options.counters.count(events, chunk.length, time, this.#since);
+      const { events, time } = this.#records.takeCount();
+      this.#options.counters.recordDelivery(events, chunk.length, time, this.#openedAt);
     }
     if (isLast) this.end();
     if (this.#ended) this.#close();
   }
 
   /** Adds the next record to a batch, and any that are ready. Returns whether the stream ends with them. */
-  async #fill(batch: Uint8Array[]): Promise<boolean> {
-    let deadline = this.#texts.isEnough ? later() : undefined;
+  async #fillBatch(batch: Uint8Array[]): Promise<boolean> {
+    let deadline = this.#records.isPollSatisfied ? waitForMacrotask() : undefined;
     for (let bytes = 0; bytes < CHUNK_BYTES;) {
-      this.#next ??= this.#texts.next();
-      const text = await (deadline === undefined ? this.#next : Promise.race([this.#next, deadline]));
-      if (text === undefined) return true;
-      if (text === "later") {
-        if (!this.#texts.isEnough && !this.#ended) return false;
-        if (!this.#texts.hasEvent) return true;
+      this.#pendingRecord ??= this.#records.next();
+      const record =
+        await (deadline === undefined ? this.#pendingRecord : Promise.race([this.#pendingRecord, deadline]));
+      if (record === undefined) return true;
+      if (record === "later") {
+        if (!this.#records.isPollSatisfied && !this.#ended) return false;
+        if (!this.#records.hasPendingRecord) return true;
         // The stream is about to end, but another event is waiting for a time slice to be encoded.
         deadline = undefined;
         continue;
       }
-      this.#next = undefined;
-      batch.push(text);
-      bytes += text.length;
-      deadline ??= later();
+      this.#pendingRecord = undefined;
+      batch.push(record);
+      bytes += record.length;
+      deadline ??= waitForMacrotask();
     }
     return false;
   }
 }
 
-function later(): Promise<"later"> {
+function waitForMacrotask(): Promise<"later"> {
   return new Promise((resolve) => queueMacrotask(() => resolve("later")));
 }
 
@@ -251,8 +252,8 @@ export interface StreamFormat {
   error(code: ErrorCode, reason: string, event?: EventKey, position?: Position): Uint8Array;
 }
 
-/** Options of {@linkcode EventTexts}. */
-export interface EventTextsOptions extends StreamSelection {
+/** Options of {@linkcode RecordSource}. */
+export interface RecordSourceOptions extends StreamSelection {
   /** The bus to subscribe to. */
   readonly bus: Bus;
   /** Formats the events. */
@@ -269,19 +270,19 @@ export interface EventTextsOptions extends StreamSelection {
  * The events of a subscription as the encoded records of a stream: those that the client may receive, with gaps and
  * unreadable events in their place, until the stream is to end.
  */
-class EventTexts {
+class RecordSource {
   /** Whether the bus has returned an event or an error that the stream has yet to take. */
-  hasEvent = false;
-  readonly #options: EventTextsOptions;
+  hasPendingRecord = false;
+  readonly #options: RecordSourceOptions;
   readonly #subscription: Subscription;
   /** The last position that the client was sent. */
   #position: Position | undefined;
   /** Time of the last event that has been returned. Until there is one, the time when the stream began. */
-  #time = timeAt(Date.now());
+  #lastEventTime = formatEpochMs(Date.now());
   /** Number of events that have been returned. */
-  #returned = 0;
+  #returnedCount = 0;
   /** Value of `#returned` at the last call of {@linkcode takeCount}, and the time of the first event since then. */
-  #counted = 0;
+  #reportedCount = 0;
   #firstTime: string | undefined;
   #ended = false;
   /** Ends the wait for the first event. */
@@ -294,10 +295,10 @@ class EventTexts {
    * @throws {FilterError} If one of the filters is invalid.
    * @throws {BusError} If the stream is to begin with stored events, and the bus keeps none.
    */
-  constructor(options: EventTextsOptions) {
+  constructor(options: RecordSourceOptions) {
     const { bus, filters, from, until } = options;
     this.#options = options;
-    this.#subscription = bus.subscribe(filters, { from, until, resumable: true, ...REJECT });
+    this.#subscription = bus.subscribe(filters, { from, until, resumable: true, ...REJECT_ON_LOSS });
   }
 
   /** Resolves with the first position once the subscription has begun. Then the wait for the first event begins. */
@@ -321,8 +322,8 @@ class EventTexts {
    *
    * @returns the new position; `undefined` if the last one still holds
    */
-  moveOn(): Position | undefined {
-    return this.hasEvent || this.#subscription.position === this.#position ? undefined : this.#takePosition();
+  advancePosition(): Position | undefined {
+    return this.hasPendingRecord || this.#subscription.position === this.#position ? undefined : this.#takePosition();
   }
 
   #takePosition(): Position | undefined {
@@ -331,54 +332,54 @@ class EventTexts {
 
   /** Age of the last returned event, in milliseconds; 0 if the bus holds no further events for the client. */
   get behindMs(): number {
-    return this.#subscription.caughtUp === false ? ageOf(this.#time) : 0;
+    return this.#subscription.caughtUp === false ? getAgeMs(this.#lastEventTime) : 0;
   }
 
   /** Returns how many events have been returned since the last call, and when the first of them was published. */
   takeCount(): { readonly events: number; readonly time: string | undefined } {
-    const counted = { events: this.#returned - this.#counted, time: this.#firstTime };
-    this.#counted = this.#returned;
+    const delivered = { events: this.#returnedCount - this.#reportedCount, time: this.#firstTime };
+    this.#reportedCount = this.#returnedCount;
     this.#firstTime = undefined;
-    return counted;
+    return delivered;
   }
 
   /** Whether a long poll has returned an event. The stream then ends, unless another record is ready. */
-  get isEnough(): boolean {
-    return this.#options.waitMs !== undefined && this.#returned > 0;
+  get isPollSatisfied(): boolean {
+    return this.#options.waitMs !== undefined && this.#returnedCount > 0;
   }
 
   /** Returns the next record; `undefined` at the end. */
   async next(): Promise<Uint8Array | undefined> {
-    this.hasEvent = false;
-    while (!this.#ended && this.#returned < this.#options.limit) {
+    this.hasPendingRecord = false;
+    while (!this.#ended && this.#returnedCount < this.#options.limit) {
       try {
         const { value, done } = await this.#subscription.next();
         if (done) break;
         if (this.#options.mayReceive(value.topic, value.payload) && this.#options.accepts?.(value) !== false) {
           // Thousands of streams may have the same large event to format.
-          this.hasEvent = true;
-          for (let turn; (turn = turnToEncode(value.payload.length)) !== undefined;) await turn;
-          this.#returned++;
-          this.#time = value.time;
+          this.hasPendingRecord = true;
+          for (let timeSlice; (timeSlice = yieldBeforeEncoding(value.payload.length)) !== undefined;) await timeSlice;
+          this.#returnedCount++;
+          this.#lastEventTime = value.time;
           // Exclude linked events from the latency, which would include the link's delay.
           if (value.via === undefined) this.#firstTime ??= value.time;
           // To resume after the id of a retained event would replay all that was published since.
-          const substitute = this.#options.from === "retained" ? NO_POSITION : value.id;
-          return this.#options.format.event(value, this.#takePosition() ?? substitute);
+          const fallbackPosition = this.#options.from === "retained" ? NO_POSITION : value.id;
+          return this.#options.format.event(value, this.#takePosition() ?? fallbackPosition);
         }
       } catch (error) {
-        if (!this.#isSecret(error)) {
-          this.hasEvent = true;
-          return this.#reportOf(error);
+        if (!this.#isHiddenFromClient(error)) {
+          this.hasPendingRecord = true;
+          return this.#formatError(error);
         }
       }
-      if (isTurnOver()) await yieldToEventLoop();
+      if (isTimeSliceOver()) await yieldToEventLoop();
     }
     return undefined;
   }
 
   /** Whether an error is only about events that the client may not receive. */
-  #isSecret(error: unknown): boolean {
+  #isHiddenFromClient(error: unknown): boolean {
     const { mayReceive } = this.#options;
     if (error instanceof GapError) {
       return error.topics !== undefined && !error.topics.some((topic) => mayReceive(topic, "lost"));
@@ -386,14 +387,14 @@ class EventTexts {
     return error instanceof UnreadableEventError && error.event !== undefined && !mayReceive(error.event.topic, "lost");
   }
 
-  #reportOf(error: unknown): Uint8Array {
+  #formatError(error: unknown): Uint8Array {
     const { format, isPrivate } = this.#options;
     if (error instanceof GapError) return format.gap(error, this.#takePosition(), isPrivate);
     if (!(error instanceof UnreadableEventError)) {
       this.end();
       return format.error(toErrorCode(error), formatPublicError(error));
     }
-    const reason = isPrivate && error.event === undefined ? UNREADABLE : formatPublicError(error);
+    const reason = isPrivate && error.event === undefined ? REDACTED_UNREADABLE_REASON : formatPublicError(error);
     return format.error(error.code, reason, error.event, this.#takePosition());
   }
 }

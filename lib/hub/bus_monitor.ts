@@ -8,18 +8,18 @@
 import type { Bus, Published, Publisher, PublishOptions } from "../bus/bus.ts";
 import { BusError } from "../errors/bus_error.ts";
 import { formatPublicError } from "../errors/public_error.ts";
-import { PUBLISH_TIMEOUT_MS } from "../network/answer_timeout.ts";
-import { messageOf } from "../runtime/errors.ts";
+import { PUBLISH_TIMEOUT_MS } from "../network/response_timeout.ts";
+import { errorMessage } from "../runtime/errors.ts";
 import type { Timer } from "../time/clock.ts";
 import type { HubOptions } from "./options.ts";
 
 /** Time between two pings, in milliseconds. */
-const TICK_MS = 1000;
+const TICK_INTERVAL_MS = 1000;
 
 const PING_TIMEOUT_TICKS = 5;
 
 /** An event that the bus has yet to acknowledge. */
-interface InFlight {
+interface PendingPublish {
   readonly topic: string;
   /** The last tick at which its publisher still waits. */
   readonly deadline: number;
@@ -34,9 +34,9 @@ export class BusMonitor {
   /** The error of each check that fails now. */
   readonly #failures = new Map<"ping" | "subscription", unknown>();
   /** In the order of their deadlines. */
-  readonly #inFlight = new Set<InFlight>();
+  readonly #inFlight = new Set<PendingPublish>();
   /** Number of events that have timed out, and that the bus still tries to store. */
-  #overdue = 0;
+  #timedOutCount = 0;
   #ticks = 0;
   /** The tick at which the unanswered ping times out. There is one at a time, so that none pile up in an outage. */
   #pingDeadline: number | undefined;
@@ -64,7 +64,7 @@ export class BusMonitor {
   /** Starts to ping, unless it has started before. */
   start(): void {
     if (this.#timer !== undefined || this.#isClosed) return;
-    const timer = this.#timer = setInterval(() => this.#tick(), TICK_MS);
+    const timer = this.#timer = setInterval(() => this.#tick(), TICK_INTERVAL_MS);
     // In a browser, a timer is a number.
     if (typeof timer === "object") timer.unref();
     this.#ping();
@@ -73,7 +73,7 @@ export class BusMonitor {
   /** Records a failed check. Logs it if the hub was ready. */
   recordFailure(check: "ping" | "subscription", error: unknown): void {
     if (this.#isClosed) return;
-    if (this.#failures.size === 0) this.#log?.(`not ready: ${messageOf(error)}`);
+    if (this.#failures.size === 0) this.#log?.(`not ready: ${errorMessage(error)}`);
     this.#failures.set(check, error);
   }
 
@@ -96,7 +96,7 @@ export class BusMonitor {
     submit?: Publisher["publish"],
   ): Promise<Published> {
     return new Promise((resolve, reject) => {
-      if (this.#overdue > 0 && this.#failures.size > 0) {
+      if (this.#timedOutCount > 0 && this.#failures.size > 0) {
         throw new BusError(
           "unavailable",
           `cannot publish ${
@@ -105,10 +105,10 @@ export class BusMonitor {
         );
       }
       const publishing = submit?.(topic, payload, options) ?? this.#bus.publish(topic, payload, options);
-      const event = { topic, deadline: this.#ticks + Math.ceil(this.#publishTimeoutMs / TICK_MS), reject };
+      const event = { topic, deadline: this.#ticks + Math.ceil(this.#publishTimeoutMs / TICK_INTERVAL_MS), reject };
       this.#inFlight.add(event);
       publishing.then(resolve, reject).then(() => {
-        if (!this.#inFlight.delete(event)) this.#overdue--;
+        if (!this.#inFlight.delete(event)) this.#timedOutCount--;
       });
     });
   }
@@ -128,7 +128,7 @@ export class BusMonitor {
     for (const event of this.#inFlight) {
       if (event.deadline >= this.#ticks) break;
       this.#inFlight.delete(event);
-      this.#overdue++;
+      this.#timedOutCount++;
       event.reject(
         new BusError(
           "unknown-outcome",

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { LongWork } from "../async/event_loop.ts";
+import type { SlicedTaskRunner } from "../async/event_loop.ts";
 import type { Bus } from "../bus/bus.ts";
 import type { DropLog } from "../network/drop_log.ts";
 import type { Quota, WriteBudget } from "../runtime/memory_budget.ts";
@@ -12,7 +12,7 @@ import type { LatencyHistogram } from "../server/latency_histogram.ts";
 import type { BusMonitor } from "./bus_monitor.ts";
 import type { FrameCache } from "./delivery/frames.ts";
 import type { Scheduler } from "./delivery/scheduler.ts";
-import type { UnreadFrames } from "./delivery/send_queue.ts";
+import type { BacklogBudget } from "./delivery/send_queue.ts";
 import type { HubLimits, HubOptions } from "./options.ts";
 import type { HubCounters } from "./stats.ts";
 
@@ -31,21 +31,21 @@ export interface HubContext {
   /** The counters of the hub. */
   readonly counters: HubCounters;
   /** Latency from publication to delivery. */
-  readonly lateness: LatencyHistogram;
+  readonly deliveryLatency: LatencyHistogram;
   /** Flushes the queues. */
   readonly scheduler: Scheduler;
   /** Runs the long tasks of clients in time slices. */
-  readonly work: LongWork;
+  readonly longTasks: SlicedTaskRunner;
   /** Limits the filters of all clients. */
-  readonly filters: FilterQuota;
+  readonly filterQuota: FilterQuota;
   /** Limits the bytes of messages that wait for the hub or the bus. */
-  readonly messages: Pick<Quota<unknown>, "add">;
+  readonly messageQuota: Pick<Quota<unknown>, "add">;
   /** Makes frames that several clients receive. */
-  readonly frames: FrameCache;
+  readonly frameCache: FrameCache;
   /** A promise for each worker that has yet to give back its jobs. The hub waits for them when it closes. */
   readonly leavingWorkers: Set<Promise<unknown>>;
   /** The number of bytes that a socket may hold. */
   readonly writeBudget: WriteBudget;
   /** The frames that are queued for slow clients. */
-  readonly unread: UnreadFrames;
+  readonly backlogBudget: BacklogBudget;
 }

@@ -7,10 +7,10 @@ import { waitAtMost } from "../async/timers.ts";
 import type { TokenVerifier } from "../auth/access.ts";
 import { OriginPolicy } from "../auth/origin_policy.ts";
 import type { Bus } from "../bus/bus.ts";
-import { denoPeer } from "../http/transports/deno.ts";
+import { createDenoPeer } from "../http/transports/deno.ts";
 import { isLoopback } from "../network/address.ts";
 import type { Hub } from "./hub.ts";
-import { DRAIN_MS, type HubHandlerOptions } from "./options.ts";
+import { DRAIN_TIMEOUT_MS, type HubHandlerOptions } from "./options.ts";
 import type { HubServer } from "./routes/server.ts";
 
 /** The controls of a hub that runs. */
@@ -75,7 +75,7 @@ export async function createHubHandler(bus: Bus, options: HubHandlerOptions = {}
   const loopback = tokens === undefined && !anonymous;
   const server = await startServer(bus, new OriginPolicy({ loopback, addressesOnly: anonymous, allowed }), options);
   const handle = async (request: Request, info?: { readonly remoteAddr?: Deno.Addr }) => {
-    const peer = denoPeer(request, info);
+    const peer = createDenoPeer(request, info);
     // `Deno.serve` listens at every address unless the program names one.
     if (!loopback || isLoopback(peer.address ?? "localhost")) return await server.handle(request, peer);
     const reason = "this hub serves only its own machine; its program can pass tokens, or anonymous: true";
@@ -83,7 +83,7 @@ export async function createHubHandler(bus: Bus, options: HubHandlerOptions = {}
     return new Response(`${reason}\n`, { status: 403 });
   };
   let closed: Promise<void> | undefined;
-  const close = () => closed ??= waitAtMost(DRAIN_MS, server.close());
+  const close = () => closed ??= waitAtMost(DRAIN_TIMEOUT_MS, server.close());
   const changeTokens = (tokens: TokenVerifier) => server.changeTokens(tokens);
   return Object.assign(handle, { hub: server.hub, changeTokens, close, [Symbol.asyncDispose]: close });
 }

@@ -2,8 +2,8 @@
  * The hub: delivers the events of a bus to the clients that subscribed to their topics, and publishes what clients
  * send.
  *
- * It is independent of any server. {@linkcode Hub.addConnection} takes any socket, so the hub runs wherever there are sockets: in
- * Deno, Node, Bun and browsers.
+ * It is independent of any server. {@linkcode Hub.addConnection} takes any socket, so the hub runs wherever there are
+ * sockets: in Deno, Node, Bun and browsers.
  *
  * An event takes this path:
  *
@@ -22,8 +22,8 @@
  *
  * @module
  */
-import { LongWork } from "../async/event_loop.ts";
-import { retryDelay, waitAtMost } from "../async/timers.ts";
+import { SlicedTaskRunner } from "../async/event_loop.ts";
+import { computeBackoffMs, waitAtMost } from "../async/timers.ts";
 import type { Access } from "../auth/access.ts";
 import type { Bus, Published, PublishOptions } from "../bus/bus.ts";
 import type { Position } from "../bus/position/position.ts";
@@ -37,23 +37,23 @@ import { LatencyHistogram } from "../server/latency_histogram.ts";
 import { BusMonitor } from "./bus_monitor.ts";
 import type { HubContext } from "./context.ts";
 import { FanOut } from "./delivery/fan_out.ts";
-import { BatchCache, bytesOf, controlFrame, type Frame, FrameCache } from "./delivery/frames.ts";
+import { BatchCache, createControlFrame, type Frame, FrameCache, measureUtf8 } from "./delivery/frames.ts";
 import { Scheduler } from "./delivery/scheduler.ts";
-import { UnreadFrames } from "./delivery/send_queue.ts";
-import { guarded } from "./guarded.ts";
+import { BacklogBudget } from "./delivery/send_queue.ts";
+import { invokeCallback } from "./invoke_callback.ts";
 import type { AddConnectionOptions, HubConnection, HubOptions } from "./options.ts";
-import { BATCH_PROTOCOL, PLAIN_PROTOCOL, UNAUTHORIZED } from "./protocol/subprotocols.ts";
+import { BATCH_PROTOCOL, CLOSE_UNAUTHORIZED, PLAIN_PROTOCOL } from "./protocol/subprotocols.ts";
 import { ClientRequests } from "./session/requests.ts";
 import { ClientSession } from "./session/session.ts";
 import { HubCounters, type HubStats } from "./stats.ts";
 import { type HubSocket, SocketAdapter } from "./transports/socket.ts";
 
 /** Maximum bytes of the messages of all clients that wait for the hub or the bus. */
-const MAX_MESSAGE_BYTES = 256 * 1024 * 1024;
+const MAX_INBOUND_BYTES = 256 * 1024 * 1024;
 
 /** Maximum bytes of the frames that are queued for slow clients; or a few times the longest queue, if that is more. */
-const MAX_UNREAD_BYTES = 256 * 1024 * 1024;
-const UNREAD_QUEUES = 4;
+const MAX_BACKLOG_BYTES = 256 * 1024 * 1024;
+const MIN_BACKLOG_QUEUES = 4;
 
 /**
  * A hub on a bus.
@@ -83,21 +83,21 @@ export class Hub {
   /** Resolves once the hub cannot miss an event published from then on. Rejects if it cannot subscribe to the bus. */
   readonly ready: Promise<void>;
   readonly #options: HubOptions;
-  readonly #shared: HubContext;
+  readonly #context: HubContext;
   readonly #fanOut: FanOut;
-  readonly #batches = new BatchCache();
+  readonly #batchCache = new BatchCache();
   readonly #clients = new Map<HubSocket, ClientRequests>();
   /** Clients that have disconnected before the bus has taken all their events. */
-  readonly #leaving = new Set<ClientRequests>();
+  readonly #drainingClients = new Set<ClientRequests>();
   #isReady = false;
-  #closed = false;
+  #isClosed = false;
   /** Resolves when the hub closes. */
   readonly #closing = Promise.withResolvers<void>();
   /**
    * Resolves when the hub handles messages: once it is ready, or when it closes, since it publishes all events before
    * that.
    */
-  readonly #begun: Promise<void>;
+  readonly #started: Promise<void>;
   #lastId = 0;
 
   /**
@@ -109,39 +109,39 @@ export class Hub {
   constructor(bus: Bus, options: HubOptions = {}) {
     this.#options = options;
     const { maxQueueBytes = 1024 * 1024, maxMessageBytes = 1024 * 1024, maxSubscriptions = 10_000 } = options;
-    const unread = new UnreadFrames(Math.max(MAX_UNREAD_BYTES, UNREAD_QUEUES * maxQueueBytes));
-    this.#shared = {
+    const backlogBudget = new BacklogBudget(Math.max(MAX_BACKLOG_BYTES, MIN_BACKLOG_QUEUES * maxQueueBytes));
+    this.#context = {
       bus,
       monitor: new BusMonitor(bus, options),
       options,
       logDrop: createDropLog(options.log),
       limits: { maxQueueBytes, maxMessageBytes, maxSubscriptions },
       counters: new HubCounters(),
-      lateness: new LatencyHistogram(),
+      deliveryLatency: new LatencyHistogram(),
       scheduler: new Scheduler({
         distribute: () => this.#fanOut.distribute(),
-        stallMs: options.stallTimeoutMs ?? 60_000,
-        behindBytes: maxQueueBytes / 2,
-        unread,
+        stallTimeoutMs: options.stallTimeoutMs ?? 60_000,
+        highWaterBytes: maxQueueBytes / 2,
+        backlogBudget,
       }),
-      work: new LongWork(),
-      filters: new FilterQuota(Math.max(MAX_FILTERS, 100 * maxSubscriptions), () => this.#clients.values()),
-      messages: new Quota({
-        max: MAX_MESSAGE_BYTES,
-        clients: () => [...this.#clients.values(), ...this.#leaving],
-        heldBy: ({ waitingBytes }) => waitingBytes,
+      longTasks: new SlicedTaskRunner(),
+      filterQuota: new FilterQuota(Math.max(MAX_FILTERS, 100 * maxSubscriptions), () => this.#clients.values()),
+      messageQuota: new Quota({
+        max: MAX_INBOUND_BYTES,
+        clients: () => [...this.#clients.values(), ...this.#drainingClients],
+        measureUsage: ({ pendingBytes }) => pendingBytes,
         drop: (client) => client.dropMessages(),
       }),
-      frames: new FrameCache(),
+      frameCache: new FrameCache(),
       leavingWorkers: new Set(),
       writeBudget: new WriteBudget(),
-      unread,
+      backlogBudget,
     };
-    this.#fanOut = new FanOut(this.#shared);
+    this.#fanOut = new FanOut(this.#context);
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     this.ready = promise;
-    this.#begun = Promise.race([promise.catch(() => this.#closing.promise), this.#closing.promise]);
-    this.#follow(resolve, reject);
+    this.#started = Promise.race([promise.catch(() => this.#closing.promise), this.#closing.promise]);
+    this.#runSubscriptionLoop(resolve, reject);
   }
 
   /**
@@ -160,39 +160,43 @@ export class Hub {
     const { access, address, link } = options;
     const protocol = options.protocol ?? ("protocol" in socket ? socket.protocol : undefined);
     const adapter = new SocketAdapter(socket);
-    const session = new ClientSession(this.#shared, {
+    const session = new ClientSession(this.#context, {
       id: ++this.#lastId,
       socket,
       adapter,
       access,
       address,
-      batches: protocol === BATCH_PROTOCOL ? this.#batches : undefined,
+      batches: protocol === BATCH_PROTOCOL ? this.#batchCache : undefined,
       hasSubprotocol: protocol === BATCH_PROTOCOL || protocol === PLAIN_PROTOCOL,
-      onClose: () => this.#forget(session),
+      onClose: () => this.#removeSession(session),
     });
-    const begun = this.#isReady ? undefined : this.#begun;
-    const client = new ClientRequests(session, this.#fanOut, this.#shared, { link, begun });
+    const started = this.#isReady ? undefined : this.#started;
+    const client = new ClientRequests(session, this.#fanOut, this.#context, { link, started });
     this.#clients.set(socket, client);
-    this.#shared.writeBudget.share(this.#clients.size);
-    adapter.listen((data) => this.receive(socket, data), () => this.removeConnection(socket), () => client.busy);
-    guarded(this.#options, () => this.#options.onConnect?.(session));
+    this.#context.writeBudget.divideAmong(this.#clients.size);
+    adapter.listen(
+      (data) => this.receive(socket, data),
+      () => this.removeConnection(socket),
+      () => client.backpressure,
+    );
+    invokeCallback(this.#options, () => this.#options.onConnect?.(session));
     this.announce("joined", client.status);
-    if (this.#closed) session.close(1001, "the hub is ending");
-    if (this.#shared.monitor.isUnsubscribed) session.close(1013, "the hub cannot reach its bus: connect again later");
+    if (this.#isClosed) session.close(1001, "the hub is ending");
+    if (this.#context.monitor.isUnsubscribed) session.close(1013, "the hub cannot reach its bus: connect again later");
     return session;
   }
 
-  #forget(session: ClientSession): void {
+  #removeSession(session: ClientSession): void {
     const client = this.#clients.get(session.socket);
     this.#clients.delete(session.socket);
-    this.#shared.writeBudget.share(this.#clients.size);
-    if (client !== undefined && !this.#closed) this.announce("left", client.status);
+    this.#context.writeBudget.divideAmong(this.#clients.size);
+    if (client !== undefined && !this.#isClosed) this.announce("left", client.status);
     client?.close();
-    if (client !== undefined && client.waitingBytes > 0) {
-      this.#leaving.add(client);
-      client.published().then(() => this.#leaving.delete(client));
+    if (client !== undefined && client.pendingBytes > 0) {
+      this.#drainingClients.add(client);
+      client.waitUntilPublished().then(() => this.#drainingClients.delete(client));
     }
-    guarded(this.#options, () => this.#options.onDisconnect?.(session));
+    invokeCallback(this.#options, () => this.#options.onDisconnect?.(session));
   }
 
   /**
@@ -204,14 +208,14 @@ export class Hub {
   receive(socket: HubSocket, data: unknown): void {
     const client = this.#clients.get(socket);
     if (client === undefined) return;
-    const bytes = sizeOf(data);
-    this.#shared.counters.receivedBytes += bytes;
+    const bytes = measureMessage(data);
+    this.#context.counters.receivedBytes += bytes;
     client.receive(data, bytes);
   }
 
   /**
-   * Replaces the permissions of a client. If it has a subscription or works in a group that is not allowed any more, the hub
-   * closes the connection with code 4401. Otherwise the client notices nothing.
+   * Replaces the permissions of a client. If it has a subscription or works in a group that is not allowed any more,
+   * the hub closes the connection with code 4401. Otherwise the client notices nothing.
    *
    * @param socket one that has been added; others are ignored
    * @param access the new permissions; `undefined` if it may do nothing, so that its connection is
@@ -226,7 +230,7 @@ export class Hub {
     reason = "the token is not valid any more",
   ): Promise<void> {
     const client = this.#clients.get(socket);
-    if (access === undefined) client?.session.close(UNAUTHORIZED, reason);
+    if (access === undefined) client?.session.close(CLOSE_UNAUTHORIZED, reason);
     else await client?.changeAccess(access);
   }
 
@@ -237,8 +241,8 @@ export class Hub {
    */
   async disconnect(socket: HubSocket): Promise<void> {
     const client = this.#clients.get(socket);
-    await client?.leave();
-    this.#shared.scheduler.flush();
+    await client?.drain();
+    this.#context.scheduler.flush();
     client?.session.close(1001, "the hub is ending");
   }
 
@@ -280,16 +284,16 @@ export class Hub {
    */
   announce(change: PresenceChange, connection: ConnectionStatus): void {
     // A page may show its users which clients are connected, but not their addresses.
-    const shown = { ...connection, address: undefined };
+    const redacted = { ...connection, address: undefined };
     let frame: Frame | undefined;
-    for (const session of this.#fanOut.namedSubscribers(PRESENCE_TOPIC)) {
-      session.tellFrame(frame ??= controlFrame(PRESENCE_TOPIC, { change, connection: shown }));
+    for (const session of this.#fanOut.findExactSubscribers(PRESENCE_TOPIC)) {
+      session.sendFrame(frame ??= createControlFrame(PRESENCE_TOPIC, { change, connection: redacted }));
     }
   }
 
   /** Why the hub cannot use its bus now, as `GET /readyz` reports it; `undefined` if it can. It names no address. */
   get outage(): string | undefined {
-    return this.#shared.monitor.outage;
+    return this.#context.monitor.outage;
   }
 
   /** The counters of the hub. */
@@ -303,8 +307,15 @@ export class Hub {
       maxQueuedBytes = Math.max(maxQueuedBytes, session.queuedBytes);
       subscriptions += filters;
     }
-    const { counters, lateness } = this.#shared;
-    return { connections: this.#clients.size, subscriptions, ...counters, queuedBytes, maxQueuedBytes, lateness };
+    const { counters, deliveryLatency } = this.#context;
+    return {
+      connections: this.#clients.size,
+      subscriptions,
+      ...counters,
+      queuedBytes,
+      maxQueuedBytes,
+      latency: deliveryLatency,
+    };
   }
 
   /** The position after all events that the hub has received; `undefined` if its bus keeps no events. */
@@ -317,18 +328,18 @@ export class Hub {
    * much of the queues as they may hold.
    */
   async close(): Promise<void> {
-    this.#closed = true;
+    this.#isClosed = true;
     this.#closing.resolve();
     this.#fanOut.finishPublishing();
-    await Promise.all([...this.#clients.values(), ...this.#leaving].map((client) => client.leave()));
-    this.#shared.scheduler.flush();
+    await Promise.all([...this.#clients.values(), ...this.#drainingClients].map((client) => client.drain()));
+    this.#context.scheduler.flush();
     this.#closeAll(1001, "the hub is ending");
     // Further clients may have left meanwhile.
-    await Promise.all(Array.from(this.#leaving, (client) => client.published()));
-    this.#shared.monitor.close();
-    await Promise.allSettled(this.#shared.leavingWorkers);
-    await this.#shared.work.close();
-    this.#shared.scheduler.close();
+    await Promise.all(Array.from(this.#drainingClients, (client) => client.waitUntilPublished()));
+    this.#context.monitor.close();
+    await Promise.allSettled(this.#context.leavingWorkers);
+    await this.#context.longTasks.close();
+    this.#context.scheduler.close();
     await this.#fanOut.close();
   }
 
@@ -339,34 +350,34 @@ export class Hub {
   // The bus.
 
   /** Subscribes to the bus, and again each time that it fails, until the hub closes. */
-  async #follow(begun: () => void, failed: (error: unknown) => void): Promise<void> {
+  async #runSubscriptionLoop(started: () => void, onFailure: (error: unknown) => void): Promise<void> {
     let failures = 0;
-    while (!this.#closed) {
+    while (!this.#isClosed) {
       try {
-        const subscription = await this.#fanOut.begin({
+        const subscription = await this.#fanOut.start({
           onGap: (gap) => this.#reportGap(gap),
           onUnreadable: (error) => this.#reportUnreadable(error),
         });
         this.#isReady = true;
-        this.#shared.monitor.recordSuccess("subscription");
-        this.#shared.monitor.start();
-        begun();
+        this.#context.monitor.recordSuccess("subscription");
+        this.#context.monitor.start();
+        started();
         failures = 0;
         await this.#fanOut.run(subscription);
       } catch (error) {
-        if (this.#closed) return;
-        failed(error);
+        if (this.#isClosed) return;
+        onFailure(error);
         if (!this.#isReady) return;
         this.#reportFailure(error);
-        await waitAtMost(retryDelay(failures++), this.#closing.promise);
+        await waitAtMost(computeBackoffMs(failures++), this.#closing.promise);
       }
     }
   }
 
   /** Events may be missing. Closes all connections, so that clients reconnect and resume from before the failure. */
   #reportFailure(error: unknown): void {
-    this.#shared.monitor.recordFailure("subscription", error);
-    this.#fanOut.letPublish();
+    this.#context.monitor.recordFailure("subscription", error);
+    this.#fanOut.resetLag();
     this.#closeAll(1013, "the hub may have missed events of its bus: connect again, and resume");
   }
 
@@ -391,11 +402,11 @@ export class Hub {
     const sessions = error.event === undefined
       ? Array.from(this.#clients.values(), ({ session }) => session)
       : receivers.keys();
-    for (const session of sessions) guarded(this.#options, () => session.deliverUnreadable(error, position));
+    for (const session of sessions) invokeCallback(this.#options, () => session.deliverUnreadable(error, position));
   }
 }
 
-function sizeOf(data: unknown): number {
-  if (typeof data === "string") return bytesOf(data);
+function measureMessage(data: unknown): number {
+  if (typeof data === "string") return measureUtf8(data);
   return data instanceof ArrayBuffer || ArrayBuffer.isView(data) ? data.byteLength : 0;
 }

@@ -24,9 +24,9 @@ export type { AddConnectionOptions, HubConnection, HubHandlerOptions, HubOptions
 export type { HubStats } from "./stats.ts";
 export type { LatencyStats } from "../server/latency_histogram.ts";
 export type { ConnectionKind, ConnectionStatus, PresenceChange } from "../server/connection_status.ts";
-export type { HubSocket, MessagePortSocket, TellsEvents, TextSocket } from "./transports/socket.ts";
+export type { AddEventListener, HubSocket, MessagePortSocket, TextSocket } from "./transports/socket.ts";
 export { BATCH_PROTOCOL } from "./protocol/subprotocols.ts";
 export { HubBus, type HubBusOptions } from "../backends/hub/hub_bus.ts";
 export type { ClientSocket, OtherWebSocket, Transport } from "../backends/hub/transport.ts";
 export type { HubResponse } from "../backends/hub/http_request.ts";
-export type { ByteStream, DuplexStream } from "../network/input.ts";
+export type { ByteStream, DuplexStream } from "../network/byte_stream.ts";

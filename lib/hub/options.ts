@@ -11,18 +11,18 @@ import type { HubSocket } from "./transports/socket.ts";
 export const MAX_CONNECTIONS = 10_000;
 
 /** TCP connections beyond those, for requests that are answered at once. */
-export const SHORT_CONNECTIONS = 64;
+export const EXTRA_TCP_CONNECTIONS = 64;
 
 /** The name of a server of HTTP and WebSocket. */
 export type HubTransport = "deno" | "ws";
 
 /** Returns the transport of a hub whose operator names none: `ws` if untrusted clients can reach it. */
-export function defaultTransport(hostname: string, trustedProxies: readonly string[]): HubTransport {
+export function chooseDefaultTransport(hostname: string, trustedProxies: readonly string[]): HubTransport {
   return isLoopback(hostname) && trustedProxies.length === 0 ? "deno" : "ws";
 }
 
 /** How long connections may take to close, in milliseconds. */
-export const DRAIN_MS = 4000;
+export const DRAIN_TIMEOUT_MS = 4000;
 
 /** A connection, as the hub reports it to its caller. */
 export interface HubConnection {
@@ -66,8 +66,8 @@ export interface HubOptions {
    */
   readonly stallTimeoutMs?: number;
   /**
-   * How long the bus may take to acknowledge an event, in milliseconds; the hub checks once a second. The publisher then
-   * gets an error, but the bus may still store the event.
+   * How long the bus may take to acknowledge an event, in milliseconds; the hub checks once a second. The publisher
+   * then gets an error, but the bus may still store the event.
    *
    * @default {30_000}
    */

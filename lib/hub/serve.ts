@@ -8,18 +8,18 @@ import type { Bus } from "../bus/bus.ts";
 import { serveOnDeno } from "../http/transports/deno.ts";
 import type { HttpServer } from "../http/transports/transport.ts";
 import type { WsConnections } from "../http/transports/ws.ts";
-import { hostAndPort } from "../network/address.ts";
-import { closeStream, type DuplexStream } from "../network/input.ts";
+import { joinHostPort } from "../network/address.ts";
+import { closeStream, type DuplexStream } from "../network/byte_stream.ts";
 import type { Certificate } from "../network/listener.ts";
-import { changeCertificate, originPolicyOf, startListening } from "../server/listening.ts";
+import { changeCertificate, createOriginPolicy, startListening } from "../server/listening.ts";
 import { type HubControls, startServer } from "./handler.ts";
 import {
-  defaultTransport,
-  DRAIN_MS,
+  chooseDefaultTransport,
+  DRAIN_TIMEOUT_MS,
+  EXTRA_TCP_CONNECTIONS,
   type HubHandlerOptions,
   type HubTransport,
   MAX_CONNECTIONS,
-  SHORT_CONNECTIONS,
 } from "./options.ts";
 
 /** Options of {@linkcode serveHub}. */
@@ -91,7 +91,7 @@ export interface ServedHub extends HubControls {
 }
 
 /** The part of the time to close in which the last responses are sent, in milliseconds. */
-const LAST_MS = 500;
+const FINAL_RESPONSES_MS = 500;
 
 /** Time in which another hub takes over the clients, in milliseconds. */
 const HANDOVER_MS = 3000;
@@ -128,36 +128,51 @@ const HANDOVER_MS = 3000;
  */
 export async function serveHub(bus: Bus, options: ServeHubOptions = {}): Promise<ServedHub> {
   const { hostname = "127.0.0.1", port = 8080, tls, reusePort = false, trustedProxies = [], log = () => {} } = options;
-  const { transport = defaultTransport(hostname, trustedProxies) } = options;
+  const { transport = chooseDefaultTransport(hostname, trustedProxies) } = options;
   const { maxConnections = MAX_CONNECTIONS, maxMessageBytes = 1024 * 1024 } = options;
-  const { maxTcpConnections = maxConnections + SHORT_CONNECTIONS } = options;
-  const server = await startServer(bus, originPolicyOf("a hub", { ...options, hostname, port }), options);
+  const { maxTcpConnections = maxConnections + EXTRA_TCP_CONNECTIONS } = options;
+  const server = await startServer(bus, createOriginPolicy("a hub", { ...options, hostname, port }), options);
   const { hub, handle } = server;
-  const listening = { hostname, port, tls, reusePort, handle, log, maxMessageBytes, maxConnections: maxTcpConnections };
+  const listenOptions = {
+    hostname,
+    port,
+    tls,
+    reusePort,
+    handle,
+    log,
+    maxMessageBytes,
+    maxConnections: maxTcpConnections,
+  };
   let http: HttpServer;
   try {
-    http = startListening(listening, transport === "deno" ? serveOnDeno : (await loadWs()).serveOnWs);
+    http = startListening(listenOptions, transport === "deno" ? serveOnDeno : (await loadWs()).serveOnWs);
   } catch (error) {
     await server.close();
     throw error;
   }
-  let accepted: Promise<WsConnections> | undefined;
+  let externalConnections: Promise<WsConnections> | undefined;
   let closed: Promise<void> | undefined;
   const shutdown = async () => {
     // The transport `deno` closes its WebSockets when it stops listening. So it listens until the hub has closed them.
-    const ended = transport === "ws" ? http.shutdown() : undefined;
-    await (reusePort ? server.drain(HANDOVER_MS) : waitAtMost(DRAIN_MS - LAST_MS, server.close()));
-    await Promise.all([ended ?? http.shutdown(), accepted?.then((others) => others.shutdown()), server.close()]);
+    const httpShutdown = transport === "ws" ? http.shutdown() : undefined;
+    await (reusePort ? server.drain(HANDOVER_MS) : waitAtMost(DRAIN_TIMEOUT_MS - FINAL_RESPONSES_MS, server.close()));
+    await Promise.all([
+      httpShutdown ?? http.shutdown(),
+      externalConnections?.then((others) => others.shutdown()),
+      server.close(),
+    ]);
   };
-  const close = () => closed ??= waitAtMost(DRAIN_MS + (reusePort ? HANDOVER_MS : 0), shutdown());
+  const close = () => closed ??= waitAtMost(DRAIN_TIMEOUT_MS + (reusePort ? HANDOVER_MS : 0), shutdown());
   return {
-    url: `${tls === undefined ? "http" : "https"}://${hostAndPort(http.addr.hostname, http.addr.port)}`,
+    url: `${tls === undefined ? "http" : "https"}://${joinHostPort(http.addr.hostname, http.addr.port)}`,
     transport,
     hub,
     async accept(stream) {
       if (closed !== undefined) return closeStream(stream);
-      accepted ??= loadWs().then(({ WsConnections }) => new WsConnections({ isSecure: false, maxMessageBytes, log }));
-      const connections = await accepted;
+      externalConnections ??= loadWs().then(({ WsConnections }) =>
+        new WsConnections({ isSecure: false, maxMessageBytes, log })
+      );
+      const connections = await externalConnections;
       if (connections.size < maxTcpConnections || connections.evict()) connections.serve(stream, handle);
       else closeStream(stream);
     },

@@ -29,7 +29,7 @@ export interface HubStats {
   /** Bytes queued now for the connection that has most. */
   readonly maxQueuedBytes: number;
   /** Latency from publication to delivery. */
-  readonly lateness: LatencyStats;
+  readonly latency: LatencyStats;
 }
 
 /** The counters that only grow. The parts of a hub share them. */

@@ -23,10 +23,10 @@ export interface IrohAddress {
 /** Number of characters of a secret, which a client sends first. */
 export const SECRET_LENGTH = 32;
 
-const ADDRESS = /^iroh:\/\/([\da-f]{32})(?::([\w!#$%&'*+.^`|~-]+))?@(endpoint[a-z2-7]+)\/?$/;
+const ADDRESS_PATTERN = /^iroh:\/\/([\da-f]{32})(?::([\w!#$%&'*+.^`|~-]+))?@(endpoint[a-z2-7]+)\/?$/;
 
 /** Characters of the endpoint that errors show. */
-const SHOWN = 20;
+const ENDPOINT_PREVIEW_LENGTH = 20;
 
 /**
  * Parses an address.
@@ -35,7 +35,7 @@ const SHOWN = 20;
  * @throws {BusError} If it is not such an address.
  */
 export function parseIrohAddress(address: string): IrohAddress {
-  const [matched, secret, token, endpoint] = ADDRESS.exec(address) ?? [];
+  const [matched, secret, token, endpoint] = ADDRESS_PATTERN.exec(address) ?? [];
   if (matched === undefined) {
     throw new BusError(
       "invalid",
@@ -43,7 +43,7 @@ export function parseIrohAddress(address: string): IrohAddress {
         "if the hub has tokens, write :TOKEN before the @",
     );
   }
-  return { name: `iroh://${endpoint.slice(0, SHOWN)}...`, endpoint, secret, token };
+  return { name: `iroh://${endpoint.slice(0, ENDPOINT_PREVIEW_LENGTH)}...`, endpoint, secret, token };
 }
 
 /**
@@ -51,7 +51,7 @@ export function parseIrohAddress(address: string): IrohAddress {
  *
  * @param key the secret key of the hub, 32 bytes
  */
-export async function secretOf(key: Uint8Array): Promise<string> {
+export async function deriveSecret(key: Uint8Array): Promise<string> {
   const text = new TextEncoder().encode("ollie iroh address\n");
   const digest = new Uint8Array(await crypto.subtle.digest("SHA-256", new Uint8Array([...text, ...key])));
   return digest.toHex().slice(0, SECRET_LENGTH);

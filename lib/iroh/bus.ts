@@ -5,7 +5,7 @@
  */
 import { HubBus } from "../backends/hub/hub_bus.ts";
 import type { Bus } from "../bus/bus.ts";
-import { endpointsClosed, irohTransport } from "./client.ts";
+import { irohTransport, waitForEndpointsToClose } from "./client.ts";
 import { loadIroh } from "./library.ts";
 
 /**
@@ -25,6 +25,6 @@ class IrohBus extends HubBus {
   /** Deno aborts the process if the thread of a test ends during a call to the library, so this waits for those. */
   override async close(): Promise<void> {
     await super.close();
-    await endpointsClosed();
+    await waitForEndpointsToClose();
   }
 }

@@ -6,29 +6,29 @@
  */
 import { type IncomingMessage, request } from "node:http";
 import type { Duplex } from "node:stream";
-import { refusalReason } from "../backends/hub/connect_error.ts";
+import { explainUpgradeStatus } from "../backends/hub/connect_error.ts";
 import type { HubResponse } from "../backends/hub/http_request.ts";
 import type { OtherWebSocket, Transport } from "../backends/hub/transport.ts";
 import { ERROR_CODE_HEADER, parseErrorCode } from "../errors/error_code.ts";
 import { BATCH_PROTOCOL } from "../hub/protocol/subprotocols.ts";
-import { awaitAnswer, readAnswer } from "../network/answer_timeout.ts";
-import type { DuplexStream } from "../network/input.ts";
+import type { DuplexStream } from "../network/byte_stream.ts";
 import { NodeStream } from "../network/node_stream.ts";
+import { awaitResponse, readResponseBody } from "../network/response_timeout.ts";
 import { ws } from "../network/ws.ts";
 import { type IrohAddress, parseIrohAddress } from "./address.ts";
-import { bindEndpoint, irohReason, IrohStream, isLocal, PROTOCOL } from "./endpoint.ts";
+import { ALPN_PROTOCOL, bindEndpoint, formatIrohError, IrohStream, isLoopbackAddress } from "./endpoint.ts";
 import { type Endpoint, type IrohLibrary, loadIroh } from "./library.ts";
 
 /** Time without a frame from the hub before the client probes it, in milliseconds. */
-const IDLE_MS = 5000;
+const IDLE_PROBE_DELAY_MS = 5000;
 
 /** How long the library has to close a connection while the process exits, in milliseconds. */
-const EXIT_MS = 10;
+const EXIT_GRACE_MS = 10;
 
 /** An endpoint that several connections use. */
 interface SharedEndpoint {
   readonly endpoint: Promise<Endpoint>;
-  users: number;
+  referenceCount: number;
 }
 
 /** The endpoints of this process, by what they can reach. */
@@ -71,30 +71,35 @@ export function irohTransport(address: string): Transport {
   return {
     name,
     canReconnect: true,
-    idleMs: IDLE_MS,
+    idleMs: IDLE_PROBE_DELAY_MS,
     connect: () => openWebSocket(parsed),
-    explain: (reason, status) => Promise.resolve(status === undefined ? reason : refusalReason(status, token)),
-    request: (method, path, body) => ask(parsed, method, path, body),
+    explain: (reason, status) => Promise.resolve(status === undefined ? reason : explainUpgradeStatus(status, token)),
+    request: (method, path, body) => sendRequest(parsed, method, path, body),
   };
 }
 
 function openWebSocket(address: IrohAddress): OtherWebSocket {
   const closed = new AbortController();
-  const socket = new ws.WebSocket("ws://localhost/", BATCH_PROTOCOL, optionsFor(address, closed.signal));
+  const socket = new ws.WebSocket("ws://localhost/", BATCH_PROTOCOL, createRequestOptions(address, closed.signal));
   return socket.on("close", () => closed.abort());
 }
 
 /** Sends a request to the hub's HTTP server, over a connection of its own. */
-async function ask(address: IrohAddress, method: string, path: string, body: string | undefined): Promise<HubResponse> {
+async function sendRequest(
+  address: IrohAddress,
+  method: string,
+  path: string,
+  body: string | undefined,
+): Promise<HubResponse> {
   const done = new AbortController();
   const head = new Promise<IncomingMessage>((resolve, reject) => {
-    request(`http://localhost/${path}`, { method, ...optionsFor(address, done.signal) }, resolve)
+    request(`http://localhost/${path}`, { method, ...createRequestOptions(address, done.signal) }, resolve)
       .on("error", reject).end(body);
   });
   let response: IncomingMessage | undefined;
   try {
-    response = await awaitAnswer(head);
-    const bytes = await readAnswer(ReadableStream.from<Uint8Array>(response));
+    response = await awaitResponse(head);
+    const bytes = await readResponseBody(ReadableStream.from<Uint8Array>(response));
     const code = parseErrorCode(response.headers[ERROR_CODE_HEADER]);
     return {
       status: response.statusCode ?? 0,
@@ -110,7 +115,7 @@ async function ask(address: IrohAddress, method: string, path: string, body: str
 }
 
 /** Returns the options that route a request of `node:http` to a hub. */
-function optionsFor(address: IrohAddress, signal?: AbortSignal) {
+function createRequestOptions(address: IrohAddress, signal?: AbortSignal) {
   return {
     headers: address.token === undefined ? {} : { authorization: `Bearer ${address.token}` },
     createConnection(_options: unknown, done: (error: Error | null, stream: Duplex) => void): undefined {
@@ -129,31 +134,31 @@ function optionsFor(address: IrohAddress, signal?: AbortSignal) {
  */
 async function openStream(address: IrohAddress, signal?: AbortSignal): Promise<DuplexStream> {
   const library = await loadIroh();
-  const held = new DisposableStack();
-  const release = () => held.dispose();
+  const resources = new DisposableStack();
+  const release = () => resources.dispose();
   try {
     const target = library.EndpointTicket.fromString(address.endpoint).endpointAddr();
     const relay = target.relayUrl() ?? undefined;
-    const isOwnMachine = relay === undefined && target.directAddresses().every(isLocal);
-    const shared = share(library, isOwnMachine, relay);
-    held.defer(() => leave(shared));
+    const isLocalHub = relay === undefined && target.directAddresses().every(isLoopbackAddress);
+    const shared = acquireEndpoint(library, isLocalHub, relay);
+    resources.defer(() => releaseEndpoint(shared));
     signal?.throwIfAborted();
     signal?.addEventListener("abort", release);
-    const connection = await (await shared.endpoint).connect(target, [...PROTOCOL]);
+    const connection = await (await shared.endpoint).connect(target, [...ALPN_PROTOCOL]);
     const stream = new IrohStream(connection, await connection.openBi());
     const close = () => closeBeforeExit(stream);
     globalThis.addEventListener("unload", close);
-    const forget = () => {
+    const cleanUp = () => {
       globalThis.removeEventListener("unload", close);
       release();
     };
-    connection.closed().then(forget, forget);
+    connection.closed().then(cleanUp, cleanUp);
     signal?.removeEventListener("abort", release);
     await stream.write(new TextEncoder().encode(address.secret));
     return stream;
   } catch (error) {
     release();
-    throw new Error(irohReason(error), { cause: error });
+    throw new Error(formatIrohError(error), { cause: error });
   }
 }
 
@@ -161,34 +166,34 @@ async function openStream(address: IrohAddress, signal?: AbortSignal): Promise<D
 function closeBeforeExit(stream: IrohStream): void {
   stream.close();
   // A thread of the library notifies the hub. The exit would stop it, so this waits.
-  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, EXIT_MS);
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, EXIT_GRACE_MS);
 }
 
 /**
  * Returns an endpoint that connects only to this machine, or one that connects to any machine, perhaps through a relay.
  * Makes it if there is none.
  */
-function share(library: IrohLibrary, isOwnMachine: boolean, relay: string | undefined): SharedEndpoint {
-  const key = isOwnMachine ? "this machine" : relay ?? "";
+function acquireEndpoint(library: IrohLibrary, isLocalHub: boolean, relay: string | undefined): SharedEndpoint {
+  const key = isLocalHub ? "this machine" : relay ?? "";
   let shared = endpoints.get(key);
   if (shared === undefined) {
-    const endpoint = bindEndpoint(library, { hostname: isOwnMachine ? "127.0.0.1" : undefined, port: 0, relay });
-    shared = { endpoint, users: 0 };
+    const endpoint = bindEndpoint(library, { hostname: isLocalHub ? "127.0.0.1" : undefined, port: 0, relay });
+    shared = { endpoint, referenceCount: 0 };
     endpoints.set(key, shared);
   }
-  shared.users++;
+  shared.referenceCount++;
   return shared;
 }
 
 /** Closes an endpoint that no connection uses any more. */
-function leave(shared: SharedEndpoint): void {
-  if (--shared.users > 0) return;
+function releaseEndpoint(shared: SharedEndpoint): void {
+  if (--shared.referenceCount > 0) return;
   for (const [key, other] of endpoints) if (other === shared) endpoints.delete(key);
   const closed = shared.endpoint.then((endpoint) => endpoint.close()).catch(() => {});
   closing = Promise.all([closing, closed]).then(() => {});
 }
 
 /** Resolves once the endpoints that no connection uses have closed. After an unfinished handshake, that takes 3 s. */
-export function endpointsClosed(): Promise<void> {
+export function waitForEndpointsToClose(): Promise<void> {
   return closing;
 }

@@ -3,15 +3,15 @@
  *
  * @module
  */
-import { hostAndPort, isLoopback } from "../network/address.ts";
-import type { DuplexStream } from "../network/input.ts";
-import { messageOf } from "../runtime/errors.ts";
+import { isLoopback, joinHostPort } from "../network/address.ts";
+import type { DuplexStream } from "../network/byte_stream.ts";
+import { errorMessage } from "../runtime/errors.ts";
 import type { BidirectionalStream, Connection, Endpoint, IrohLibrary } from "./library.ts";
 
 /**
  * The ALPN identifier. The protocol is HTTP/1.1 on the only stream of a connection, after the secret of the address.
  */
-export const PROTOCOL: readonly number[] = Array.from(new TextEncoder().encode("ollie-hub/1"));
+export const ALPN_PROTOCOL: readonly number[] = Array.from(new TextEncoder().encode("ollie-hub/1"));
 
 /** Options of {@linkcode bindEndpoint}. */
 export interface EndpointOptions {
@@ -33,42 +33,42 @@ export interface EndpointOptions {
  *
  * @param library the library
  * @param options its addresses, key and relay
- * @throws If the port is in use. {@linkcode irohReason} reads the error.
+ * @throws If the port is in use. {@linkcode formatIrohError} reads the error.
  */
 export async function bindEndpoint(library: IrohLibrary, options: EndpointOptions): Promise<Endpoint> {
   const { hostname, port, key, relay } = options;
   const bind = (...addresses: readonly string[]) => {
     const builder = library.Endpoint.builder();
     builder.applyMinimal();
-    builder.relayMode(relayMode(library, relay));
-    builder.alpns([[...PROTOCOL]]);
+    builder.relayMode(toRelayMode(library, relay));
+    builder.alpns([[...ALPN_PROTOCOL]]);
     if (key !== undefined) builder.secretKey([...key]);
     for (const address of addresses) builder.bindAddr(address);
     return builder.bind();
   };
-  const own = hostAndPort(hostname ?? "0.0.0.0", port);
-  const other = hostname === undefined ? "::" : hostname.includes(":") ? "127.0.0.1" : "::1";
+  const primaryAddress = joinHostPort(hostname ?? "0.0.0.0", port);
+  const otherFamilyHost = hostname === undefined ? "::" : hostname.includes(":") ? "127.0.0.1" : "::1";
   try {
-    return await bind(own, hostAndPort(other, port));
+    return await bind(primaryAddress, joinHostPort(otherFamilyHost, port));
   } catch {
     // Another program may use the port in the other address family. So use any free port there. If the port of `own` is
     // in use, all attempts fail.
   }
   try {
-    return await bind(own, hostAndPort(other, 0));
+    return await bind(primaryAddress, joinHostPort(otherFamilyHost, 0));
   } catch {
     // A container often lacks IPv6. The library then uses its default for IPv6, which no peer can reach.
-    return await bind(own);
+    return await bind(primaryAddress);
   }
 }
 
-function relayMode({ RelayMode }: IrohLibrary, relay: string | undefined): object {
+function toRelayMode({ RelayMode }: IrohLibrary, relay: string | undefined): object {
   if (relay === undefined) return RelayMode.disabled();
   return relay === "default" ? RelayMode.defaultMode() : RelayMode.customFromUrls([relay]);
 }
 
 /** Whether an address of an endpoint, such as `127.0.0.1:8080`, is one that no other machine can reach. */
-export function isLocal(address: string): boolean {
+export function isLoopbackAddress(address: string): boolean {
   return isLoopback(address.replace(/:\d+$/, ""));
 }
 
@@ -78,8 +78,8 @@ export function isLocal(address: string): boolean {
  *
  * @param error the value that was thrown
  */
-export function irohReason(error: unknown): string {
-  const [chain] = messageOf(error).split(/\n\s*stack backtrace/i);
+export function formatIrohError(error: unknown): string {
+  const [chain] = errorMessage(error).split(/\n\s*stack backtrace/i);
   const causes = chain.split("\n").map((line) => line.replace(/ \(\S+:\d+:\d+\)$/, "").trim());
   const cause = causes.findLast((line) => line !== "" && line !== "Caused by:") ?? "unknown";
   return cause.replace(/ \(os error \d+\)$/, "").replace(/^[A-Z](?=[a-z]+ )/, (letter) => letter.toLowerCase());
@@ -88,7 +88,7 @@ export function irohReason(error: unknown): string {
 /**
  * Maximum bytes of a read or a write. The library takes and returns arrays of numbers, of which each takes eight bytes.
  */
-const PIECE_BYTES = 64 * 1024;
+const MAX_CHUNK_BYTES = 64 * 1024;
 
 /** A stream of bytes to a peer. */
 export class IrohStream implements DuplexStream {
@@ -98,7 +98,7 @@ export class IrohStream implements DuplexStream {
   readonly #send: BidirectionalStream["send"];
   readonly #receive: BidirectionalStream["recv"];
   /** The reason for which the connection has closed. */
-  #reason: string | undefined;
+  #closeReason: string | undefined;
 
   /**
    * @param connection the connection, which closes with the stream
@@ -108,26 +108,26 @@ export class IrohStream implements DuplexStream {
     this.#connection = connection;
     this.#send = stream.send;
     this.#receive = stream.recv;
-    connection.closed().then((reason) => this.#reason = reason, () => {});
+    connection.closed().then((reason) => this.#closeReason = reason, () => {});
   }
 
   /** Reads some bytes. Returns how many, or `null` at the end. */
-  async read(into: Uint8Array): Promise<number | null> {
-    const bytes = await this.#explained(this.#receive.read(Math.min(into.length, PIECE_BYTES)));
-    into.set(bytes);
+  async read(buffer: Uint8Array): Promise<number | null> {
+    const bytes = await this.#translateErrors(this.#receive.read(Math.min(buffer.length, MAX_CHUNK_BYTES)));
+    buffer.set(bytes);
     return bytes.length === 0 ? null : bytes.length;
   }
 
   /** Writes some bytes. Returns how many. */
   async write(bytes: Uint8Array): Promise<number> {
-    const piece = Array.from(bytes.subarray(0, PIECE_BYTES));
-    await this.#explained(this.#send.writeAll(piece));
-    return piece.length;
+    const chunk = Array.from(bytes.subarray(0, MAX_CHUNK_BYTES));
+    await this.#translateErrors(this.#send.writeAll(chunk));
+    return chunk.length;
   }
 
   /** Half-closes the stream. */
   async closeWrite(): Promise<void> {
-    await this.#explained(this.#send.finish());
+    await this.#translateErrors(this.#send.finish());
   }
 
   /** Closes the connection at once. Bytes that the peer has not received are lost. */
@@ -135,11 +135,11 @@ export class IrohStream implements DuplexStream {
     this.#connection.close(0n, []);
   }
 
-  async #explained<Value>(result: Promise<Value>): Promise<Value> {
+  async #translateErrors<Value>(result: Promise<Value>): Promise<Value> {
     try {
       return await result;
     } catch (error) {
-      throw new Error(this.#reason ?? this.#connection.closeReason() ?? irohReason(error), { cause: error });
+      throw new Error(this.#closeReason ?? this.#connection.closeReason() ?? formatIrohError(error), { cause: error });
     }
   }
 }

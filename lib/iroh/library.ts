@@ -8,10 +8,10 @@
  */
 import process from "node:process";
 import { BusError } from "../errors/bus_error.ts";
-import { reasonOf, withoutPermission } from "../runtime/errors.ts";
+import { errorReason, formatMissingPermission } from "../runtime/errors.ts";
 
 /** The builds of the library. The keys are target triples. */
-const BUILDS: Readonly<Record<string, string>> = {
+const BUILDS_BY_TARGET: Readonly<Record<string, string>> = {
   "x86_64-unknown-linux-gnu": "linux-x64-gnu",
   "aarch64-unknown-linux-gnu": "linux-arm64-gnu",
   "aarch64-apple-darwin": "darwin-arm64",
@@ -27,12 +27,12 @@ let loaded: Promise<IrohLibrary> | undefined;
  * @throws {BusError} If there is none for this machine, or it cannot be loaded.
  */
 export function loadIroh(): Promise<IrohLibrary> {
-  return loaded ??= load();
+  return loaded ??= importLibrary();
 }
 
-async function load(): Promise<IrohLibrary> {
+async function importLibrary(): Promise<IrohLibrary> {
   const { target, standalone } = Deno.build;
-  const build = BUILDS[target];
+  const build = BUILDS_BY_TARGET[target];
   if (build === undefined) throw new BusError("unsupported", `cannot use Iroh: it has no library for ${target}`);
   try {
     // A computed specifier keeps the package out of the static module graph.
@@ -40,7 +40,7 @@ async function load(): Promise<IrohLibrary> {
   } catch (error) {
     // The package reports each failure as a missing file.
     const isAllowed = Deno.permissions.querySync({ name: "ffi" }).state === "granted";
-    const reason = isAllowed ? reasonOf(error) : withoutPermission("ffi", undefined);
+    const reason = isAllowed ? errorReason(error) : formatMissingPermission("ffi", undefined);
     if (!standalone) throw new BusError("unsupported", `cannot load the library of Iroh: ${reason}`, { cause: error });
   }
   const path = `${Deno.execPath().replace(/[^/\\]*$/, "")}iroh.${build}.node`;
@@ -50,7 +50,7 @@ async function load(): Promise<IrohLibrary> {
   } catch (error) {
     throw new BusError(
       "unsupported",
-      `cannot load the library of Iroh, which ollie does not include: ${reasonOf(error)}; ` +
+      `cannot load the library of Iroh, which ollie does not include: ${errorReason(error)}; ` +
         `put the file of the npm package @number0/iroh-${build} at ${path}, as docs/reference/iroh.md shows`,
       { cause: error },
     );

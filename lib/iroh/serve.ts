@@ -7,9 +7,9 @@ import { waitAtMost } from "../async/timers.ts";
 import { BusError } from "../errors/bus_error.ts";
 import { toErrorCode } from "../errors/error_code.ts";
 import type { ServedHub } from "../hub/serve.ts";
-import { reasonOf } from "../runtime/errors.ts";
-import { SECRET_LENGTH, secretOf } from "./address.ts";
-import { bindEndpoint, irohReason, IrohStream } from "./endpoint.ts";
+import { errorReason } from "../runtime/errors.ts";
+import { deriveSecret, SECRET_LENGTH } from "./address.ts";
+import { bindEndpoint, formatIrohError, IrohStream } from "./endpoint.ts";
 import { type Endpoint, type Incoming, loadIroh } from "./library.ts";
 
 /** Options of {@linkcode serveIroh}. */
@@ -50,18 +50,18 @@ export interface ServedIroh extends AsyncDisposable {
 }
 
 /** Maximum number of connections that have yet to send the secret. */
-const MAX_UNPROVEN = 1000;
+const MAX_UNAUTHENTICATED = 1000;
 
 /** Maximum time for a client to send the secret, in milliseconds. */
-const PROOF_MS = 10_000;
+const AUTH_TIMEOUT_MS = 10_000;
 
 /** Maximum time for the relay to answer, in milliseconds. */
-const RELAY_MS = 10_000;
+const RELAY_TIMEOUT_MS = 10_000;
 
 const utf8 = new TextEncoder();
 
 /** Code with which the hub closes a connection that does not know the secret. */
-const WRONG_SECRET = 401n;
+const WRONG_SECRET_CODE = 401n;
 
 /**
  * Makes a hub available over Iroh: QUIC between peers that need no public address. The clients speak the hub's own
@@ -96,12 +96,12 @@ export async function serveIroh(hub: Pick<ServedHub, "accept">, options: ServeIr
   const { hostname, port = 0, keyFile, relay } = options;
   const library = await loadIroh();
   const key = keyFile === undefined ? crypto.getRandomValues(new Uint8Array(32)) : await readKeyFile(keyFile);
-  const secret = await secretOf(key);
+  const secret = await deriveSecret(key);
   let endpoint: Endpoint;
   try {
     endpoint = await bindEndpoint(library, { hostname, port, key, relay });
   } catch (error) {
-    throw new BusError(toErrorCode(error), `cannot listen for Iroh at UDP port ${port}: ${irohReason(error)}`, {
+    throw new BusError(toErrorCode(error), `cannot listen for Iroh at UDP port ${port}: ${formatIrohError(error)}`, {
       cause: error,
     });
   }
@@ -113,53 +113,54 @@ export async function serveIroh(hub: Pick<ServedHub, "accept">, options: ServeIr
 }
 
 async function connectRelay(endpoint: Endpoint, relay: string): Promise<void> {
-  await waitAtMost(RELAY_MS, endpoint.online());
+  await waitAtMost(RELAY_TIMEOUT_MS, endpoint.online());
   if (endpoint.addr().relayUrl() !== null) return;
   await endpoint.close();
   throw new BusError(
     "unavailable",
-    `cannot use the relay ${relay}: it did not answer within ${RELAY_MS / 1000} seconds`,
+    `cannot use the relay ${relay}: it did not answer within ${RELAY_TIMEOUT_MS / 1000} seconds`,
   );
 }
 
 async function acceptAll(endpoint: Endpoint, secret: string, hub: Pick<ServedHub, "accept">): Promise<void> {
-  let unproven = 0;
+  let unauthenticated = 0;
   for (let incoming; (incoming = await endpoint.acceptNext()) !== null;) {
-    if (unproven >= MAX_UNPROVEN) {
+    if (unauthenticated >= MAX_UNAUTHENTICATED) {
       await incoming.refuse();
       continue;
     }
-    unproven++;
-    accept(incoming, secret).then((stream) => stream && hub.accept(stream)).catch(() => {
+    unauthenticated++;
+    authenticateClient(incoming, secret).then((stream) => stream && hub.accept(stream)).catch(() => {
       // The client has disconnected, or speaks another protocol.
-    }).finally(() => unproven--);
+    }).finally(() => unauthenticated--);
   }
 }
 
 /** Accepts a client. Returns its stream once it has sent the secret; `undefined` if it did not. */
-async function accept(incoming: Incoming, secret: string): Promise<IrohStream | undefined> {
+async function authenticateClient(incoming: Incoming, secret: string): Promise<IrohStream | undefined> {
   const connection = await (await incoming.accept()).connect();
-  const refuse = () => connection.close(WRONG_SECRET, Array.from(utf8.encode("the secret in the address is wrong")));
-  const late = setTimeout(refuse, PROOF_MS);
+  const refuse = () =>
+    connection.close(WRONG_SECRET_CODE, Array.from(utf8.encode("the secret in the address is wrong")));
+  const authTimer = setTimeout(refuse, AUTH_TIMEOUT_MS);
   try {
     const stream = await connection.acceptBi();
-    const shown = await stream.recv.readExact(SECRET_LENGTH);
+    const clientSecret = await stream.recv.readExact(SECRET_LENGTH);
     const { timingSafeEqual } = globalThis.process.getBuiltinModule("node:crypto");
-    if (timingSafeEqual(Uint8Array.from(shown), utf8.encode(secret))) return new IrohStream(connection, stream);
+    if (timingSafeEqual(Uint8Array.from(clientSecret), utf8.encode(secret))) return new IrohStream(connection, stream);
   } catch {
     // The client has closed the stream, or was too late.
   } finally {
-    clearTimeout(late);
+    clearTimeout(authTimer);
   }
   refuse();
   return undefined;
 }
 
 /** The permissions of users other than the owner. */
-const OTHERS = 0o077;
+const GROUP_AND_OTHER_BITS = 0o077;
 
 /** The key as it is in the file. */
-const KEY = /^[\da-f]{64}\n?$/;
+const KEY_PATTERN = /^[\da-f]{64}\n?$/;
 
 /**
  * Reads a key. Makes the file, with a new key, if it is missing.
@@ -179,10 +180,12 @@ async function readKeyFile(path: string): Promise<Uint8Array> {
     }
     const mode = (await Deno.stat(path)).mode ?? 0;
     const text = await Deno.readTextFile(path);
-    if ((mode & OTHERS) !== 0) throw new Error(`other users may read it; make a new key, or chmod 600 ${path}`);
-    if (!KEY.test(text)) throw new Error("it does not have 64 hexadecimal digits; name a new file");
+    if ((mode & GROUP_AND_OTHER_BITS) !== 0) {
+      throw new Error(`other users may read it; make a new key, or chmod 600 ${path}`);
+    }
+    if (!KEY_PATTERN.test(text)) throw new Error("it does not have 64 hexadecimal digits; name a new file");
     return Uint8Array.fromHex(text.trim());
   } catch (error) {
-    throw new BusError(toErrorCode(error), `cannot use the key file ${path}: ${reasonOf(error)}`, { cause: error });
+    throw new BusError(toErrorCode(error), `cannot use the key file ${path}: ${errorReason(error)}`, { cause: error });
   }
 }

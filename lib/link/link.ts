@@ -7,14 +7,14 @@
  *
  * @module
  */
-import { isTurnOver, queueMacrotask, yieldToEventLoop } from "../async/event_loop.ts";
-import { retryDelay, waitAtMost } from "../async/timers.ts";
+import { isTimeSliceOver, queueMacrotask, yieldToEventLoop } from "../async/event_loop.ts";
+import { computeBackoffMs, waitAtMost } from "../async/timers.ts";
 import type { Bus, SubscribeOptions, Subscription } from "../bus/bus.ts";
 import { MAX_HOPS } from "../bus/identity.ts";
 import { limitDeduplication } from "../bus/publish/options.ts";
 import { BusError, RefusedEventError } from "../errors/bus_error.ts";
 import type { BusEvent } from "../event/event.ts";
-import { wordOfTopic } from "../event/topic.ts";
+import { sanitizeTopic } from "../event/topic.ts";
 import { Transfers } from "./transfers.ts";
 
 /** A bus, and its name in the messages of {@linkcode link}. */
@@ -67,7 +67,7 @@ export interface Link extends AsyncDisposable {
 }
 
 /** How long events in flight may take to arrive when a link closes, in milliseconds. */
-const END_MS = 5000;
+const DRAIN_TIMEOUT_MS = 5000;
 
 /**
  * Copies events from one bus to another until it is closed, as `ollie link` does. Each event arrives at least once, in
@@ -95,20 +95,20 @@ const END_MS = 5000;
  * ```
  */
 export async function link(from: Bus | LinkEnd, to: Bus | LinkEnd, options: LinkOptions = {}): Promise<Link> {
-  const source = endOf(from, "the source bus");
-  const target = endOf(to, "the target bus");
+  const source = toLinkEnd(from, "the source bus");
+  const target = toLinkEnd(to, "the target bus");
   const stop = new AbortController();
   const signal = options.signal === undefined ? stop.signal : AbortSignal.any([stop.signal, options.signal]);
   // A server that does not answer must not delay the end of the link.
-  if (await Promise.race([isSame(source, target), whenAborted(signal)])) {
+  if (await Promise.race([isSameBus(source, target), waitForAbort(signal)])) {
     throw new BusError(
       "invalid",
       `cannot link ${source.name} to ${target.name}: they are the same bus; name another bus`,
     );
   }
-  const { promise: begun, resolve: begin } = Promise.withResolvers<void>();
-  const running = copyAll(source, target, { ...options, signal, begin });
-  await Promise.race([begun, running]);
+  const { promise: ready, resolve: onReady } = Promise.withResolvers<void>();
+  const running = copyAll(source, target, { ...options, signal, onReady });
+  await Promise.race([ready, running]);
   // Since the race, a rejection of `running` counts as handled, and could be lost. So return a new promise. If the
   // caller does not handle its rejection, the program ends.
   const finished = running.then(() => {});
@@ -119,12 +119,12 @@ export async function link(from: Bus | LinkEnd, to: Bus | LinkEnd, options: Link
   return { finished, close, [Symbol.asyncDispose]: close };
 }
 
-function whenAborted(signal: AbortSignal): Promise<void> {
+function waitForAbort(signal: AbortSignal): Promise<void> {
   if (signal.aborted) return Promise.resolve();
   return new Promise((resolve) => signal.addEventListener("abort", () => resolve(), { once: true }));
 }
 
-function endOf(end: Bus | LinkEnd, name: string): LinkEnd {
+function toLinkEnd(end: Bus | LinkEnd, name: string): LinkEnd {
   return "subscribe" in end ? { bus: end, name } : end;
 }
 
@@ -132,7 +132,7 @@ function endOf(end: Bus | LinkEnd, name: string): LinkEnd {
  * Whether both are the same bus. To ask a bus for its identity would create the bus. But `link` must not create the
  * source: that is left to its first event.
  */
-async function isSame(source: LinkEnd, target: LinkEnd): Promise<boolean> {
+async function isSameBus(source: LinkEnd, target: LinkEnd): Promise<boolean> {
   if (source.exists?.() === false) {
     await target.bus.identity();
     // If the source still does not exist, the target is another bus.
@@ -145,7 +145,7 @@ async function isSame(source: LinkEnd, target: LinkEnd): Promise<boolean> {
 interface CopyOptions extends LinkOptions {
   readonly signal: AbortSignal;
   /** Called once no event can be missed. */
-  readonly begin: () => void;
+  readonly onReady: () => void;
 }
 
 /** Copies events until the signal is aborted. */
@@ -155,16 +155,16 @@ async function copyAll(source: LinkEnd, target: LinkEnd, options: CopyOptions): 
   const signal = AbortSignal.any([options.signal, failure.signal]);
   const transfers = new Transfers({
     target: target.name,
-    publish: (event, checkOrder) => copy(event, source, target, checkOrder),
+    publish: (event, checkOrder) => copyEvent(event, source, target, checkOrder),
     log,
     signal,
-    failed: (error) => {
+    onError: (error) => {
       transfers.close();
       failure.abort(error);
     },
   });
   try {
-    await follow(source, transfers, { ...options, signal });
+    await followSource(source, transfers, { ...options, signal });
   } finally {
     transfers.close();
   }
@@ -172,9 +172,9 @@ async function copyAll(source: LinkEnd, target: LinkEnd, options: CopyOptions): 
 }
 
 /** Transfers the events of the source. Subscribes again when the source fails. */
-async function follow(source: LinkEnd, transfers: Transfers, options: CopyOptions): Promise<void> {
-  const { filter = ">", cursor, signal, begin, log = () => {} } = options;
-  const aborted = whenAborted(signal);
+async function followSource(source: LinkEnd, transfers: Transfers, options: CopyOptions): Promise<void> {
+  const { filter = ">", cursor, signal, onReady, log = () => {} } = options;
+  const aborted = waitForAbort(signal);
   let state: "new" | "there" | "away" = "new";
   for (let failures = 0; !signal.aborted;) {
     const subscription = source.bus.subscribe(filter, {
@@ -187,7 +187,7 @@ async function follow(source: LinkEnd, transfers: Transfers, options: CopyOption
       await subscription.ready;
       if (signal.aborted) return;
       if (state === "new") {
-        begin();
+        onReady();
         // Let the caller of link() continue before the first event. A yield may end within the current macrotask.
         await new Promise<void>(queueMacrotask);
       } else {
@@ -195,39 +195,39 @@ async function follow(source: LinkEnd, transfers: Transfers, options: CopyOption
       }
       state = "there";
       failures = 0;
-      return await readAll(subscription, transfers);
+      return await transferAll(subscription, transfers);
     } catch (error) {
       if (state === "new" || !(error instanceof BusError)) throw error;
-      const fate = cursor === undefined
+      const consequence = cursor === undefined
         ? "events published until it is back are not copied"
         : "retrying until it works";
-      if (state === "there") log(`${error.message}; ${fate}`);
+      if (state === "there") log(`${error.message}; ${consequence}`);
       state = "away";
       // Once the events in flight are acknowledged, the cursor has the position to resume from.
-      await Promise.race([aborted, transfers.settled()]);
-      await waitAtMost(retryDelay(failures++), aborted);
+      await Promise.race([aborted, transfers.drain()]);
+      await waitAtMost(computeBackoffMs(failures++), aborted);
     } finally {
       // The cursor is closed with the subscription, so the last events are acknowledged before.
-      await waitAtMost(END_MS, transfers.settled());
+      await waitAtMost(DRAIN_TIMEOUT_MS, transfers.drain());
       await subscription.return();
     }
   }
 }
 
 /** Transfers the events of a subscription until it ends. */
-async function readAll(subscription: Subscription, transfers: Transfers): Promise<void> {
+async function transferAll(subscription: Subscription, transfers: Transfers): Promise<void> {
   for (;;) {
-    await transfers.room();
+    await transfers.waitForCapacity();
     const { value, done } = await subscription.next();
     if (done) return;
     transfers.add(value);
     // While the link copies stored events to a directory, each `await` above continues in the same macrotask.
-    if (isTurnOver()) await yieldToEventLoop();
+    if (isTimeSliceOver()) await yieldToEventLoop();
   }
 }
 
 /** Publishes an event on the target, unless the event has been there. */
-async function copy(event: BusEvent, source: LinkEnd, target: LinkEnd, checkOrder: () => void): Promise<void> {
+async function copyEvent(event: BusEvent, source: LinkEnd, target: LinkEnd, checkOrder: () => void): Promise<void> {
   // Ask each time: another bus may have taken over an address.
   const from = await source.bus.identity();
   const to = await target.bus.identity();
@@ -237,13 +237,13 @@ async function copy(event: BusEvent, source: LinkEnd, target: LinkEnd, checkOrde
   if (via.length >= MAX_HOPS) {
     throw new RefusedEventError(`it has been on ${via.length} buses, the maximum`);
   }
-  const topic = wordOfTopic(event.topic);
+  const topic = sanitizeTopic(event.topic);
   checkOrder();
   const options = limitDeduplication({
     via: [...via, from],
     headers,
     time: originalTime,
-    deduplicationId: originalId(event, from),
+    deduplicationId: deriveDeduplicationId(event, from),
   }, target.bus.capabilities);
   // If an event fails, those behind it must not overtake its retry.
   await (target.bus.enqueue?.(topic, payload, options) ?? target.bus.publish(topic, payload, options));
@@ -252,26 +252,26 @@ async function copy(event: BusEvent, source: LinkEnd, target: LinkEnd, checkOrde
 /**
  * Returns the id for the next copy of an event. It is the same in each run of a link.
  *
- * If each of five buses is linked with all others, there are 16 paths for an event to reach a bus. With ten buses, there
- * are a hundred thousand. By this id, the bus recognizes the second copy.
+ * If each of five buses is linked with all others, there are 16 paths for an event to reach a bus. With ten buses,
+ * there are a hundred thousand. By this id, the bus recognizes the second copy.
  *
  * @param event the event, which may be a copy itself
  * @param source the identity of the bus that it was read from
  */
-function originalId({ topic, time, originalTime = time, payload, via }: BusEvent, source: string): string {
+function deriveDeduplicationId({ topic, time, originalTime = time, payload, via }: BusEvent, source: string): string {
   const [origin = source] = via ?? [];
-  return `${origin}/${originalTime}/${topic}/${hashOf(payload)}`;
+  return `${origin}/${originalTime}/${topic}/${hashPayload(payload)}`;
 }
 
 /**
  * Returns a hash of bytes, as 16 hexadecimal digits. It distinguishes events of one time and topic. The digests of the
  * platform are asynchronous, and a link must publish events in order.
  */
-function hashOf(bytes: Uint8Array): string {
+function hashPayload(bytes: Uint8Array): string {
   let [a, b] = [0x811c9dc5, bytes.length];
-  for (let at = 0; at < bytes.length; at++) {
-    a = Math.imul(a ^ bytes[at], 0x01000193);
-    b = Math.imul(b ^ bytes[at], 0x85ebca6b) ^ (b >>> 13);
+  for (let index = 0; index < bytes.length; index++) {
+    a = Math.imul(a ^ bytes[index], 0x01000193);
+    b = Math.imul(b ^ bytes[index], 0x85ebca6b) ^ (b >>> 13);
   }
   return [a, b].map((half) => (half >>> 0).toString(16).padStart(8, "0")).join("");
 }

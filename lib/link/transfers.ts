@@ -4,22 +4,22 @@
  *
  * @module
  */
-import { retryDelay } from "../async/timers.ts";
-import { queuedBytes } from "../bus/subscription/subscription.ts";
+import { computeBackoffMs } from "../async/timers.ts";
+import { estimateQueuedBytes } from "../bus/subscription/subscription.ts";
 import { BusError, RefusedEventError } from "../errors/bus_error.ts";
 import type { BusEvent } from "../event/event.ts";
 import { TopicError } from "../event/topic.ts";
 import type { Timer } from "../time/clock.ts";
 
 /** Maximum number of events in flight, and maximum bytes, of which each event takes its payload and some more. */
-const MAX_EVENTS = 1000;
-const MAX_BYTES = 2 * 1024 * 1024;
+const MAX_IN_FLIGHT_EVENTS = 1000;
+const MAX_IN_FLIGHT_BYTES = 2 * 1024 * 1024;
 
 /**
  * Time in milliseconds after which the link logs that the target does not answer. Some buses wait for their server
  * without an error.
  */
-const SILENCE_MS = 5000;
+const STALL_WARNING_MS = 5000;
 
 /** Options of {@linkcode Transfers}. */
 export interface TransfersOptions {
@@ -35,7 +35,7 @@ export interface TransfersOptions {
   /** Aborted when the link adds no more events. */
   readonly signal: AbortSignal;
   /** Called with an error that neither the target nor the event caused. */
-  readonly failed: (error: unknown) => void;
+  readonly onError: (error: unknown) => void;
 }
 
 /** An event that the link has read. */
@@ -51,35 +51,36 @@ export class Transfers {
   readonly #transfers: Transfer[] = [];
   #bytes = 0;
   /** Number of publish calls that have not settled. */
-  #begun = 0;
+  #pendingPublishes = 0;
   /** Whether the target takes events, does not answer, or has failed. */
-  #target: "there" | "silent" | "failing" = "there";
+  #targetState: "there" | "silent" | "failing" = "there";
   /**
    * When the target last answered, or got an event while it had no other to answer, on the clock of
    * `performance.now()`.
    */
-  #heardAt = 0;
+  #lastResponseAt = 0;
   /** Consecutive failures, for the backoff. */
   #failures = 0;
   #retryTimer: Timer | undefined;
-  #silenceTimer: Timer | undefined;
+  #stallTimer: Timer | undefined;
   #changed = Promise.withResolvers<void>();
   #isClosed = false;
 
   /** @param options of the link */
   constructor(options: TransfersOptions) {
     this.#options = options;
-    options.signal.addEventListener("abort", () => this.#change(), { once: true });
+    options.signal.addEventListener("abort", () => this.#notifyWaiters(), { once: true });
   }
 
   /** Waits until there is room for one more event, or until the link adds no more. */
-  async room(): Promise<void> {
-    while (!this.#options.signal.aborted && !this.#isClosed && !this.#hasRoom) await this.#changed.promise;
+  async waitForCapacity(): Promise<void> {
+    while (!this.#options.signal.aborted && !this.#isClosed && !this.#hasCapacity) await this.#changed.promise;
   }
 
   /** An event that exceeds the limit by itself has room when no other is in flight. */
-  get #hasRoom(): boolean {
-    return this.#transfers.length === 0 || (this.#transfers.length < MAX_EVENTS && this.#bytes < MAX_BYTES);
+  get #hasCapacity(): boolean {
+    return this.#transfers.length === 0 ||
+      (this.#transfers.length < MAX_IN_FLIGHT_EVENTS && this.#bytes < MAX_IN_FLIGHT_BYTES);
   }
 
   /**
@@ -90,13 +91,13 @@ export class Transfers {
   add(event: BusEvent): void {
     const transfer: Transfer = { event, state: "waiting" };
     this.#transfers.push(transfer);
-    this.#bytes += queuedBytes(transfer.event);
+    this.#bytes += estimateQueuedBytes(transfer.event);
     // A target that is unreachable may take this event and refuse an earlier one, which has waited too long.
-    if (this.#target === "there") this.#begin(transfer);
+    if (this.#targetState === "there") this.#startTransfer(transfer);
   }
 
   /** Waits until all events are acknowledged, or until `close()`. */
-  async settled(): Promise<void> {
+  async drain(): Promise<void> {
     while (!this.#isClosed && this.#transfers.length > 0) await this.#changed.promise;
   }
 
@@ -104,20 +105,20 @@ export class Transfers {
   close(): void {
     this.#isClosed = true;
     clearTimeout(this.#retryTimer);
-    clearTimeout(this.#silenceTimer);
-    this.#change();
+    clearTimeout(this.#stallTimer);
+    this.#notifyWaiters();
   }
 
-  #change(): void {
+  #notifyWaiters(): void {
     this.#changed.resolve();
     this.#changed = Promise.withResolvers();
   }
 
-  #begin(transfer: Transfer): void {
+  #startTransfer(transfer: Transfer): void {
     transfer.state = "begun";
-    if (this.#begun++ === 0) this.#heardAt = performance.now();
-    this.#silenceTimer ??= setTimeout(() => this.#listen(), SILENCE_MS);
-    this.#transfer(transfer).catch(this.#options.failed);
+    if (this.#pendingPublishes++ === 0) this.#lastResponseAt = performance.now();
+    this.#stallTimer ??= setTimeout(() => this.#checkStall(), STALL_WARNING_MS);
+    this.#transfer(transfer).catch(this.#options.onError);
   }
 
   async #transfer(transfer: Transfer): Promise<void> {
@@ -127,69 +128,72 @@ export class Transfers {
     } catch (error) {
       failure = { error };
     }
-    this.#begun--;
+    this.#pendingPublishes--;
     if (this.#isClosed) return;
-    if (failure === undefined) this.#taken(transfer);
-    else this.#failed(transfer, failure.error);
+    if (failure === undefined) this.#handleSuccess(transfer);
+    else this.#handleFailure(transfer, failure.error);
   }
 
   #checkOrder(transfer: Transfer): void {
-    if (this.#target !== "failing") return;
+    if (this.#targetState !== "failing") return;
     const first = this.#transfers.find((other) => other === transfer || isWaiting(other));
     if (first !== transfer) throw new BusError("unavailable", "an earlier event has to be published first");
   }
 
-  #taken(transfer: Transfer): void {
+  #handleSuccess(transfer: Transfer): void {
     transfer.state = "done";
-    this.#heardAt = performance.now();
-    this.#finish();
-    if (this.#target === "there") return;
+    this.#lastResponseAt = performance.now();
+    this.#acknowledgeCompleted();
+    if (this.#targetState === "there") return;
     this.#options.log(`${this.#options.target} is back`);
-    this.#target = "there";
+    this.#targetState = "there";
     this.#failures = 0;
-    for (const waiting of this.#transfers.filter(isWaiting)) this.#begin(waiting);
+    for (const waiting of this.#transfers.filter(isWaiting)) this.#startTransfer(waiting);
   }
 
-  #failed(transfer: Transfer, error: unknown): void {
+  #handleFailure(transfer: Transfer, error: unknown): void {
     if (error instanceof RefusedEventError || error instanceof TopicError) {
       this.#options.log(`the event ${JSON.stringify(transfer.event.id)} is not copied: ${error.message}`);
-      return this.#taken(transfer);
+      return this.#handleSuccess(transfer);
     }
     if (!(error instanceof BusError)) throw error;
     transfer.state = "waiting";
-    if (this.#target === "there") this.#options.log(`${error.message}; retrying until it works`);
-    this.#target = "failing";
+    if (this.#targetState === "there") this.#options.log(`${error.message}; retrying until it works`);
+    this.#targetState = "failing";
     // To keep the order, retry only after all pending publish calls have settled.
-    if (this.#begun > 0) return;
-    this.#retryTimer = setTimeout(() => this.#retry(), retryDelay(this.#failures++));
+    if (this.#pendingPublishes > 0) return;
+    this.#retryTimer = setTimeout(() => this.#retry(), computeBackoffMs(this.#failures++));
   }
 
   /** Tries the first event. When the target takes it, the others follow. */
   #retry(): void {
     const first = this.#transfers.find(isWaiting);
-    if (first !== undefined) this.#begin(first);
+    if (first !== undefined) this.#startTransfer(first);
   }
 
   /** Logs a target that has not answered for long. */
-  #listen(): void {
-    this.#silenceTimer = undefined;
-    if (this.#begun === 0) return;
-    const quietMs = performance.now() - this.#heardAt;
-    if (quietMs >= SILENCE_MS && this.#target === "there") {
-      this.#target = "silent";
+  #checkStall(): void {
+    this.#stallTimer = undefined;
+    if (this.#pendingPublishes === 0) return;
+    const stalledMs = performance.now() - this.#lastResponseAt;
+    if (stalledMs >= STALL_WARNING_MS && this.#targetState === "there") {
+      this.#targetState = "silent";
       this.#options.log(`${this.#options.target} does not answer; events wait until it does`);
     }
-    this.#silenceTimer = setTimeout(() => this.#listen(), Math.max(SILENCE_MS - quietMs, SILENCE_MS / 10));
+    this.#stallTimer = setTimeout(
+      () => this.#checkStall(),
+      Math.max(STALL_WARNING_MS - stalledMs, STALL_WARNING_MS / 10),
+    );
   }
 
   /** Acknowledges the events at the head that the target has. */
-  #finish(): void {
+  #acknowledgeCompleted(): void {
     for (let first; (first = this.#transfers[0])?.state === "done";) {
       this.#transfers.shift();
-      this.#bytes -= queuedBytes(first.event);
-      first.event.ack().catch(this.#options.failed);
+      this.#bytes -= estimateQueuedBytes(first.event);
+      first.event.ack().catch(this.#options.onError);
     }
-    this.#change();
+    this.#notifyWaiters();
   }
 }
 

@@ -4,7 +4,7 @@
  * @module
  */
 import type { Bus } from "../bus/bus.ts";
-import { trySubscribe } from "../bus/subscription/trial.ts";
+import { trySubscribe } from "../bus/subscription/probe.ts";
 
 /** Capabilities of a bus besides delivering live events. */
 export interface Capabilities {
@@ -17,7 +17,7 @@ export interface Capabilities {
 }
 
 /** The topic of the trial subscriptions. They work with or without events. */
-const TOPIC = "mqtt";
+const PROBE_TOPIC = "mqtt";
 
 /**
  * Probes a bus with trial subscriptions. Waits while the bus is unreachable.
@@ -25,11 +25,11 @@ const TOPIC = "mqtt";
  * @param bus any bus
  * @throws {BusError} If the bus cannot be subscribed to.
  */
-export async function capabilitiesOf(bus: Bus): Promise<Capabilities> {
-  const { refusal } = await trySubscribe(bus, TOPIC);
+export async function probeCapabilities(bus: Bus): Promise<Capabilities> {
+  const { refusal } = await trySubscribe(bus, PROBE_TOPIC);
   if (refusal !== undefined) throw refusal;
-  const hasRetained = (await trySubscribe(bus, TOPIC, { from: "retained", until: "now" })).refusal === undefined;
-  const canResume = (await trySubscribe(bus, TOPIC, { resumable: true })).position !== undefined;
+  const hasRetained = (await trySubscribe(bus, PROBE_TOPIC, { from: "retained", until: "now" })).refusal === undefined;
+  const canResume = (await trySubscribe(bus, PROBE_TOPIC, { resumable: true })).position !== undefined;
   // A server that is not ready reports no capabilities. Stored events show that it has headers.
   const isReported = await bus.ping().then(() => true, () => false);
   return { hasRetained, canResume, hasHeaders: isReported ? bus.capabilities.headers : hasRetained || canResume };

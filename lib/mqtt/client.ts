@@ -6,16 +6,16 @@
  */
 import type { Duplex } from "node:stream";
 import { Queue } from "../async/queue.ts";
-import { protocolsOf } from "../auth/credentials.ts";
+import { readSubprotocols } from "../auth/credentials.ts";
 import type { OriginPolicy } from "../auth/origin_policy.ts";
 import { type App, createApp } from "../http/app.ts";
-import { checkHandshake, wantsWebSocket } from "../http/transports/transport.ts";
+import { checkHandshake, isWebSocketUpgrade } from "../http/transports/transport.ts";
 import type { WsConnections } from "../http/transports/ws.ts";
 import type { WsSocket } from "../http/transports/ws_socket.ts";
+import { type ByteStream, closeStream, type DuplexStream } from "../network/byte_stream.ts";
 import { HttpError } from "../network/http_error.ts";
-import { type ByteStream, closeStream, type DuplexStream } from "../network/input.ts";
 import type { FilterOwner } from "../server/filter_quota.ts";
-import { type ConnectionHost, MqttConnection, NO_CONNECT } from "./connection.ts";
+import { CONNECT_TIMEOUT_REASON, type ConnectionHost, MqttConnection } from "./connection.ts";
 import { CONNECT } from "./protocol/codec.ts";
 
 /** The server, as connections that begin with MQTT or with HTTP use it. */
@@ -24,15 +24,15 @@ export interface ProtocolHosts {
   readonly mqtt: ConnectionHost;
   /** The connections that speak HTTP. */
   readonly http: WsConnections;
-  /** The result of {@linkcode webSocketApp}. */
+  /** The result of {@linkcode createWebSocketApp}. */
   readonly app: App<WsSocket>;
 }
 
 /** Maximum time until the first byte of MQTT has arrived or the WebSocket is open, in milliseconds. */
-const OPENING_MS = 10_000;
+const HANDSHAKE_TIMEOUT_MS = 10_000;
 
 /** The subprotocol of WebSocket that stands for MQTT. */
-const PROTOCOL = "mqtt";
+const MQTT_SUBPROTOCOL = "mqtt";
 
 /**
  * Makes the only route of an MQTT server. It accepts a WebSocket; the `upgrade` of its peer receives the socket.
@@ -41,7 +41,7 @@ const PROTOCOL = "mqtt";
  * @param report receives a sentence when the server refuses a page
  * @param log receives internal errors
  */
-export function webSocketApp(
+export function createWebSocketApp(
   originPolicy: OriginPolicy,
   report: (message: string) => void,
   log: (message: string) => void,
@@ -52,13 +52,13 @@ export function webSocketApp(
     log,
   });
   app.all("*", ({ req, env }) => {
-    if (!wantsWebSocket(req.header("upgrade"))) {
+    if (!isWebSocketUpgrade(req.header("upgrade"))) {
       throw new HttpError(426, "this is an MQTT server; connect by MQTT, or by MQTT over WebSocket", {
         upgrade: "websocket",
       });
     }
     checkHandshake(req.raw);
-    return env.upgrade(protocolsOf(req.raw).find((name) => name === PROTOCOL), () => {});
+    return env.upgrade(readSubprotocols(req.raw).find((name) => name === MQTT_SUBPROTOCOL), () => {});
   });
   return app;
 }
@@ -68,10 +68,10 @@ function unreadFirstByte(stream: DuplexStream, first: number): DuplexStream {
   let isRead = false;
   return {
     remoteAddr: stream.remoteAddr,
-    read(into) {
-      if (isRead) return stream.read(into);
+    read(buffer) {
+      if (isRead) return stream.read(buffer);
       isRead = true;
-      into[0] = first;
+      buffer[0] = first;
       return Promise.resolve(1);
     },
     write: (bytes) => stream.write(bytes),
@@ -84,7 +84,7 @@ function unreadFirstByte(stream: DuplexStream, first: number): DuplexStream {
 export class MqttClient implements FilterOwner {
   readonly #stream: DuplexStream;
   readonly #host: ProtocolHosts;
-  readonly #began = performance.now();
+  readonly #acceptedAt = performance.now();
   /** The connection, if it has begun with HTTP. */
   #http: Duplex | undefined;
   #mqtt: MqttConnection | undefined;
@@ -107,19 +107,19 @@ export class MqttClient implements FilterOwner {
       return this.close();
     }
     const stream = unreadFirstByte(this.#stream, first[0]);
-    if (first[0] >> 4 === CONNECT) return await this.#speakMqtt(stream);
+    if (first[0] >> 4 === CONNECT) return await this.#serveMqtt(stream);
     const { http, app } = this.#host;
-    let speaking: Promise<void> | undefined;
+    let serving: Promise<void> | undefined;
     const connection = this.#http = http.serve(stream, (request, { address, upgrade }) =>
       app.fetch(request, {
         address,
-        upgrade: (protocol) => upgrade(protocol, (socket) => speaking = this.#speakMqtt(new WebSocketStream(socket))),
+        upgrade: (protocol) => upgrade(protocol, (socket) => serving = this.#serveMqtt(new WebSocketStream(socket))),
       }));
     await new Promise((resolve) => connection.once("close", resolve));
-    await speaking;
+    await serving;
   }
 
-  #speakMqtt(stream: ByteStream): Promise<void> {
+  #serveMqtt(stream: ByteStream): Promise<void> {
     this.#mqtt = new MqttConnection(stream, this.#host.mqtt);
     return this.#mqtt.run();
   }
@@ -156,14 +156,14 @@ export class MqttClient implements FilterOwner {
    *
    * @param now the value of `performance.now()`
    */
-  check(now: number): void {
-    if (this.#mqtt !== undefined) this.#mqtt.check(now);
-    else if (now - this.#began > OPENING_MS) this.drop(NO_CONNECT);
+  checkTimeouts(now: number): void {
+    if (this.#mqtt !== undefined) this.#mqtt.checkTimeouts(now);
+    else if (now - this.#acceptedAt > HANDSHAKE_TIMEOUT_MS) this.drop(CONNECT_TIMEOUT_REASON);
   }
 }
 
 /** Maximum bytes of a message to the client. A packet may need several. */
-const PIECE_BYTES = 64 * 1024;
+const MAX_CHUNK_BYTES = 64 * 1024;
 
 /**
  * A WebSocket as a stream of bytes, since a packet of MQTT may begin anywhere in a message of the WebSocket. A client
@@ -175,8 +175,8 @@ class WebSocketStream implements ByteStream {
   readonly #socket: WsSocket;
   /** The messages that have yet to be read. */
   readonly #messages = new Queue<Uint8Array>();
-  #rest: Uint8Array = new Uint8Array();
-  #arrived: (() => void) | undefined;
+  #remainder: Uint8Array = new Uint8Array();
+  #wakeReader: (() => void) | undefined;
   #drained: PromiseWithResolvers<void> | undefined;
   #hasEnded = false;
 
@@ -190,32 +190,32 @@ class WebSocketStream implements ByteStream {
       }
       this.#messages.push(data);
       if (this.#drained === undefined) socket.hold((this.#drained = Promise.withResolvers()).promise);
-      this.#arrived?.();
+      this.#wakeReader?.();
     });
     socket.addEventListener("close", () => {
       this.#hasEnded = true;
-      this.#arrived?.();
+      this.#wakeReader?.();
     });
   }
 
-  async read(into: Uint8Array): Promise<number | null> {
-    while (this.#rest.length === 0) {
+  async read(buffer: Uint8Array): Promise<number | null> {
+    while (this.#remainder.length === 0) {
       const next = this.#messages.shift();
-      if (next !== undefined) this.#rest = next;
+      if (next !== undefined) this.#remainder = next;
       else if (this.#hasEnded) return null;
-      else await this.#nextMessage();
+      else await this.#waitForMessage();
     }
-    const piece = this.#rest.subarray(0, into.length);
-    into.set(piece);
+    const chunk = this.#remainder.subarray(0, buffer.length);
+    buffer.set(chunk);
     // An empty subarray of the message would keep all of it in memory.
-    this.#rest = piece.length < this.#rest.length ? this.#rest.subarray(piece.length) : new Uint8Array();
-    return piece.length;
+    this.#remainder = chunk.length < this.#remainder.length ? this.#remainder.subarray(chunk.length) : new Uint8Array();
+    return chunk.length;
   }
 
-  #nextMessage(): Promise<void> {
+  #waitForMessage(): Promise<void> {
     this.#drained?.resolve();
     this.#drained = undefined;
-    return new Promise((resolve) => this.#arrived = resolve);
+    return new Promise((resolve) => this.#wakeReader = resolve);
   }
 
   /**
@@ -223,9 +223,9 @@ class WebSocketStream implements ByteStream {
    * only as much as a slow network can take in that time.
    */
   write(bytes: Uint8Array): Promise<number> {
-    const piece = bytes.subarray(0, PIECE_BYTES);
+    const chunk = bytes.subarray(0, MAX_CHUNK_BYTES);
     return new Promise((resolve, reject) => {
-      this.#socket.socket.send(piece, (error) => error ? reject(error) : resolve(piece.length));
+      this.#socket.socket.send(chunk, (error) => error ? reject(error) : resolve(chunk.length));
     });
   }
 

@@ -4,36 +4,36 @@
  *
  * @module
  */
-import { isTurnOver, yieldToEventLoop } from "../async/event_loop.ts";
+import { isTimeSliceOver, yieldToEventLoop } from "../async/event_loop.ts";
 import type { Subscription } from "../bus/bus.ts";
 import type { Position, StartPosition } from "../bus/position/position.ts";
 import type { BusEvent } from "../event/event.ts";
 import { isRetained } from "../event/retained.ts";
-import { millisecondsOf } from "../time/clock.ts";
+import { parseEpochMs } from "../time/clock.ts";
 import type { ConnectedClient } from "./connected_client.ts";
-import type { Answer, Receiver } from "./feed.ts";
+import type { FeedReceiver, OfferResult } from "./feed.ts";
 import type { Outbox, Sender } from "./outbox.ts";
-import { isPublishedBy, qosOf, secondsLeft } from "./protocol/message.ts";
+import { getDeliveryQos, getSecondsUntilExpiry, isPublishedBy } from "./protocol/message.ts";
 import type { SessionSubscription } from "./sessions.ts";
 
 /** Assumed maximum difference between the clocks of a publisher and this server, in milliseconds. */
 const CLOCK_TOLERANCE_MS = 2000;
 
 /** A subscription of a session, on one connection. */
-export class ClientSubscription implements Receiver, Sender {
+export class ClientSubscription implements FeedReceiver, Sender {
   /** The part that outlasts the connection. */
   readonly state: SessionSubscription;
   readonly #client: ConnectedClient;
   readonly #outbox: Outbox;
   /** When the client has subscribed, in milliseconds since 1970; `undefined` until the server has answered. */
-  #since: number | undefined;
+  #subscribedAt: number | undefined;
   #hasEnded = false;
   /** The running search for retained events. */
-  #search: Subscription | undefined;
+  #retainedQuery: Subscription | undefined;
   /** Retries the retained event that backpressure has blocked. */
-  #sendRetained: (() => void) | undefined;
+  #retryRetained: (() => void) | undefined;
   /** The ids of recent events that the search has sent, by their topics. The feed may offer them again. */
-  readonly #sent = new Map<string, string>();
+  readonly #sentRetainedIds = new Map<string, string>();
 
   /**
    * @param state the subscription in the session
@@ -49,10 +49,10 @@ export class ClientSubscription implements Receiver, Sender {
   /**
    * Starts delivery after the SUBACK or CONNACK. Pending retained messages come first.
    *
-   * @param since when the packet of the client has arrived, in milliseconds since 1970
+   * @param subscribedAt when the packet of the client has arrived, in milliseconds since 1970
    */
-  start(since: number): void {
-    this.#since = since;
+  start(subscribedAt: number): void {
+    this.#subscribedAt = subscribedAt;
     this.state.feed.offer();
   }
 
@@ -64,45 +64,47 @@ export class ClientSubscription implements Receiver, Sender {
   async sendRetained(): Promise<void> {
     const { bus, filters, onMissed } = this.state.feed.options;
     // A client may repeat its subscription many times during a search. One more search answers all of them.
-    while (this.state.owesRetained && this.#search === undefined && !this.#hasEnded) {
-      this.state.owesRetained = false;
+    while (this.state.needsRetained && this.#retainedQuery === undefined && !this.#hasEnded) {
+      this.state.needsRetained = false;
       const options = { from: "retained", until: "now", onGap: onMissed, onUnreadable: onMissed } as const;
-      for await (const event of this.#search = bus.subscribe(filters.filters, options)) {
-        if (isTurnOver()) await yieldToEventLoop();
-        await this.#sendWhenRoom(event);
+      for await (const event of this.#retainedQuery = bus.subscribe(filters.filters, options)) {
+        if (isTimeSliceOver()) await yieldToEventLoop();
+        await this.#sendWithBackpressure(event);
       }
-      this.#search = undefined;
+      this.#retainedQuery = undefined;
     }
     this.state.feed.offer();
   }
 
-  #sendWhenRoom(event: BusEvent): Promise<void> {
+  #sendWithBackpressure(event: BusEvent): Promise<void> {
     return new Promise((resolve) => {
-      this.#sendRetained = () => {
-        const answer = this.#hasEnded ? "declined" : this.#send(event, [event.topic], "retained");
-        if (answer === "busy") return;
-        const isRecent = millisecondsOf(event.time) >= (this.#since ?? 0) - CLOCK_TOLERANCE_MS;
-        if (answer === "taken" && isRecent) this.#sent.set(event.topic, event.id);
-        this.#sendRetained = undefined;
+      this.#retryRetained = () => {
+        const result = this.#hasEnded ? "declined" : this.#send(event, [event.topic], "retained");
+        if (result === "busy") return;
+        const isRecent = parseEpochMs(event.time) >= (this.#subscribedAt ?? 0) - CLOCK_TOLERANCE_MS;
+        if (result === "taken" && isRecent) this.#sentRetainedIds.set(event.topic, event.id);
+        this.#retryRetained = undefined;
         resolve();
       };
-      this.#sendRetained();
+      this.#retryRetained();
     });
   }
 
-  take(event: BusEvent, before: Position | undefined): Answer {
-    if (this.#since === undefined || this.state.owesRetained || this.#search !== undefined) return "busy";
+  tryDeliver(event: BusEvent, before: Position | undefined): OfferResult {
+    if (this.#subscribedAt === undefined || this.state.needsRetained || this.#retainedQuery !== undefined) {
+      return "busy";
+    }
     const { filters } = this.state.feed.options.filters;
-    const isRepeat = this.#sent.get(event.topic) === event.id;
-    const answer = isRepeat ? "taken" : this.#send(event, filters, before === undefined ? "now" : { after: before });
+    const isDuplicate = this.#sentRetainedIds.get(event.topic) === event.id;
+    const result = isDuplicate ? "taken" : this.#send(event, filters, before === undefined ? "now" : { after: before });
     // After an older event of the topic, the client needs the retained one again. It would keep the old value.
-    if (answer === "taken") this.#sent.delete(event.topic);
-    return answer;
+    if (result === "taken") this.#sentRetainedIds.delete(event.topic);
+    return result;
   }
 
   retry(): void {
-    if (this.#sendRetained === undefined) this.state.feed.offer();
-    else this.#sendRetained();
+    if (this.#retryRetained === undefined) this.state.feed.offer();
+    else this.#retryRetained();
   }
 
   fail(error: unknown): void {
@@ -112,18 +114,18 @@ export class ClientSubscription implements Receiver, Sender {
   /** Stops reading the bus. */
   async end(): Promise<void> {
     this.#hasEnded = true;
-    if (this.#search !== undefined) this.state.owesRetained = true;
-    this.#outbox.forget(this);
-    this.#sendRetained?.();
-    await Promise.all([this.state.feed.leave(this), this.#search?.return()]);
+    if (this.#retainedQuery !== undefined) this.state.needsRetained = true;
+    this.#outbox.removeSender(this);
+    this.#retryRetained?.();
+    await Promise.all([this.state.feed.leave(this), this.#retainedQuery?.return()]);
   }
 
-  #send(event: BusEvent, filters: readonly string[], from: StartPosition): Answer {
-    if (!this.#wants(event)) return "declined";
-    if (!this.#outbox.hasRoom(this)) return "busy";
+  #send(event: BusEvent, filters: readonly string[], from: StartPosition): OfferResult {
+    if (!this.#shouldDeliver(event)) return "declined";
+    if (!this.#outbox.requestCapacity(this)) return "busy";
     const { qos, retainAsPublished, subscriptionIdentifier } = this.state.options;
     this.#outbox.send(event, {
-      qos: qosOf(event, qos),
+      qos: getDeliveryQos(event, qos),
       retain: from === "retained" || (retainAsPublished && isRetained(event.headers)),
       subscriptionIdentifier,
       eventId: event.id,
@@ -134,12 +136,12 @@ export class ClientSubscription implements Receiver, Sender {
     return "taken";
   }
 
-  #wants(event: BusEvent): boolean {
+  #shouldDeliver(event: BusEvent): boolean {
     const { id, access } = this.#client;
     const { feed, options } = this.state;
     if (!feed.options.filters.matches(event.topic) || access?.mayReceive(event.topic, event.payload) === false) {
       return false;
     }
-    return secondsLeft(event) !== 0 && !(options.noLocal && isPublishedBy(event, id));
+    return getSecondsUntilExpiry(event) !== 0 && !(options.noLocal && isPublishedBy(event, id));
   }
 }

@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { isTurnOver, yieldToEventLoop } from "../async/event_loop.ts";
+import { isTimeSliceOver, yieldToEventLoop } from "../async/event_loop.ts";
 import type { Bus, Subscription } from "../bus/bus.ts";
 import type { Position } from "../bus/position/position.ts";
 import { type BusError, SlowConsumerError } from "../errors/bus_error.ts";
@@ -13,12 +13,12 @@ import type { BusEvent } from "../event/event.ts";
 import type { BusFilters } from "./protocol/topic.ts";
 
 /** The answer to an offered event. After `"busy"`, the receiver calls {@linkcode Feed.offer} once it can send. */
-export type Answer = "taken" | "declined" | "busy";
+export type OfferResult = "taken" | "declined" | "busy";
 
 /** A connected client of a feed. */
-export interface Receiver {
+export interface FeedReceiver {
   /** Sends an event now, or not at all. `before` is the position before it, if the feed keeps its position. */
-  take(event: BusEvent, before: Position | undefined): Answer;
+  tryDeliver(event: BusEvent, before: Position | undefined): OfferResult;
   /** Receives the error that has ended the subscription to the bus. */
   fail(error: unknown): void;
 }
@@ -30,7 +30,7 @@ export interface FeedOptions {
   /** The filter of the clients. */
   readonly filters: BusFilters;
   /** The state that the feed keeps while no client is connected. */
-  readonly keeps: "nothing" | "position" | "subscription";
+  readonly offlineState: "nothing" | "position" | "subscription";
   /** Receives gaps and unreadable events. MQTT cannot report them to a client. */
   readonly onMissed: (error: BusError) => void;
 }
@@ -40,12 +40,12 @@ export class Feed {
   /** The bus and the filter. */
   readonly options: FeedOptions;
   /** The receiver that has waited longest for an event comes first. */
-  readonly #receivers = new Set<Receiver>();
-  #live: Subscription | undefined;
+  readonly #receivers = new Set<FeedReceiver>();
+  #subscription: Subscription | undefined;
   /** The position after the events that a receiver has taken, or all have declined. */
   #position: Position | undefined;
   /** The next event, and a function that lets the feed read on. */
-  #held: { readonly event: BusEvent; readonly release: () => void } | undefined;
+  #pending: { readonly event: BusEvent; readonly release: () => void } | undefined;
 
   /** @param options the bus and the filter */
   constructor(options: FeedOptions) {
@@ -57,80 +57,85 @@ export class Feed {
    *
    * @throws {BusError} If the bus cannot be subscribed to.
    */
-  async join(receiver: Receiver): Promise<void> {
+  async join(receiver: FeedReceiver): Promise<void> {
     this.#receivers.add(receiver);
-    if (this.#live !== undefined) return await this.#live.ready;
-    const { bus, filters: { filters }, keeps, onMissed } = this.options;
-    const resumable = keeps === "position";
+    if (this.#subscription !== undefined) return await this.#subscription.ready;
+    const { bus, filters: { filters }, offlineState, onMissed } = this.options;
+    const resumable = offlineState === "position";
     const from = this.#position === undefined ? "now" : { after: this.#position };
-    const live = this.#live = bus.subscribe(filters, { from, resumable, onGap: onMissed, onUnreadable: onMissed });
-    this.#read(live).catch((error) => {
-      if (this.#live !== live) return;
-      this.#live = undefined;
+    const subscription = this.#subscription = bus.subscribe(filters, {
+      from,
+      resumable,
+      onGap: onMissed,
+      onUnreadable: onMissed,
+    });
+    this.#read(subscription).catch((error) => {
+      if (this.#subscription !== subscription) return;
+      this.#subscription = undefined;
       if (error instanceof SlowConsumerError) onMissed(error);
       for (const receiver of this.#receivers) receiver.fail(error);
     });
-    await live.ready;
+    await subscription.ready;
   }
 
   /** Removes a receiver. After the last one, cancels the subscription to the bus, unless the feed keeps it. */
-  async leave(receiver: Receiver): Promise<void> {
+  async leave(receiver: FeedReceiver): Promise<void> {
     this.#receivers.delete(receiver);
     if (this.#receivers.size > 0) return this.offer();
-    if (this.options.keeps !== "subscription") await this.cancel();
+    if (this.options.offlineState !== "subscription") await this.cancel();
   }
 
   /** Cancels the subscription to the bus. */
   async cancel(): Promise<void> {
-    const live = this.#live;
-    this.#live = undefined;
-    this.#release();
-    await live?.return();
+    const subscription = this.#subscription;
+    this.#subscription = undefined;
+    this.#releasePending();
+    await subscription?.return();
   }
 
   /** Offers the next event to one receiver after another, until one takes it. */
   offer(): void {
-    if (this.#held === undefined || this.#receivers.size === 0) return;
-    let isWanted = false;
+    if (this.#pending === undefined || this.#receivers.size === 0) return;
+    let mustRetry = false;
     for (const receiver of this.#receivers) {
-      const answer = receiver.take(this.#held.event, this.#position);
-      isWanted = answer !== "taken" && (isWanted || answer === "busy");
-      if (answer !== "taken") continue;
+      const result = receiver.tryDeliver(this.#pending.event, this.#position);
+      mustRetry = result !== "taken" && (mustRetry || result === "busy");
+      if (result !== "taken") continue;
       this.#receivers.delete(receiver);
       this.#receivers.add(receiver);
       break;
     }
-    if (isWanted) return;
-    this.#advance();
-    this.#release();
+    if (mustRetry) return;
+    this.#advancePosition();
+    this.#releasePending();
   }
 
-  async #read(live: Subscription): Promise<void> {
-    await live.ready;
-    if (this.#live === live) this.#advance();
-    for await (const event of live) {
-      if (isTurnOver()) await yieldToEventLoop();
-      if (this.#live !== live) return;
+  async #read(subscription: Subscription): Promise<void> {
+    await subscription.ready;
+    if (this.#subscription === subscription) this.#advancePosition();
+    for await (const event of subscription) {
+      if (isTimeSliceOver()) await yieldToEventLoop();
+      if (this.#subscription !== subscription) return;
       const { promise: released, resolve: release } = Promise.withResolvers<void>();
-      this.#held = { event, release };
+      this.#pending = { event, release };
       this.offer();
       await released;
     }
   }
 
-  #advance(): void {
-    if (this.options.keeps === "position") this.#position = this.#live?.position;
+  #advancePosition(): void {
+    if (this.options.offlineState === "position") this.#position = this.#subscription?.position;
   }
 
-  #release(): void {
-    this.#held?.release();
-    this.#held = undefined;
+  #releasePending(): void {
+    this.#pending?.release();
+    this.#pending = undefined;
   }
 }
 
 /** The feeds of shared subscriptions. Each lasts as long as a session has its subscription. */
 export class SharedFeeds {
-  readonly #feeds = new Map<string, { readonly feed: Feed; sessions: number }>();
+  readonly #feeds = new Map<string, { readonly feed: Feed; sessionCount: number }>();
 
   /**
    * Returns the feed of a shared subscription, and a function that a session calls once when it leaves.
@@ -138,14 +143,14 @@ export class SharedFeeds {
    * @param filter the whole topic filter, such as `$share/workers/jobs/#`
    * @param options of the feed, if it is new
    */
-  use(filter: string, options: FeedOptions): { readonly feed: Feed; readonly release: () => void } {
+  acquire(filter: string, options: FeedOptions): { readonly feed: Feed; readonly release: () => void } {
     // The permissions of a client can narrow its filters.
     const key = `${options.filters.filters.length} ${filter}`;
-    const shared = this.#feeds.get(key) ?? { feed: new Feed(options), sessions: 0 };
+    const shared = this.#feeds.get(key) ?? { feed: new Feed(options), sessionCount: 0 };
     this.#feeds.set(key, shared);
-    shared.sessions++;
+    shared.sessionCount++;
     const release = () => {
-      if (--shared.sessions > 0) return;
+      if (--shared.sessionCount > 0) return;
       this.#feeds.delete(key);
       shared.feed.cancel();
     };

@@ -11,9 +11,9 @@ import { BusError } from "../errors/bus_error.ts";
 import type { BusEvent } from "../event/event.ts";
 import type { ConnectedClient } from "./connected_client.ts";
 import type { Mqtt } from "./protocol/codec.ts";
-import { messageOfEvent } from "./protocol/message.ts";
+import { toMqttMessage } from "./protocol/message.ts";
 import { Reason } from "./protocol/reason.ts";
-import { type Delivery, HeldEvent } from "./sessions.ts";
+import { CachedEvent, type Delivery } from "./sessions.ts";
 
 /** Maximum number of messages that a client has yet to acknowledge. */
 const MAX_IN_FLIGHT = 100;
@@ -22,7 +22,7 @@ const MAX_IN_FLIGHT = 100;
 const MAX_ALIASES = 16;
 
 /** Maximum identifier of a packet. */
-const MAX_ID = 65_535;
+const MAX_PACKET_ID = 65_535;
 
 /** Code that waits until it can send a message. */
 export interface Sender {
@@ -38,13 +38,13 @@ export class Outbox {
   /** The aliases that the client knows, by their topic names. */
   readonly #aliases = new Map<string, number>();
   /** The identifiers of the messages in flight that this connection has yet to send again. */
-  readonly #unsent: Set<number>;
+  readonly #idsToResend: Set<number>;
   /** The blocked senders, in FIFO order. */
-  readonly #waiting = new Set<Sender>();
+  readonly #blockedSenders = new Set<Sender>();
   /** Continues {@linkcode resend}. */
-  #resume: (() => void) | undefined;
+  #resumeResend: (() => void) | undefined;
   /** The write after which the outbox checks its capacity again. */
-  #awaited: Promise<void> | undefined;
+  #awaitedDrain: Promise<void> | undefined;
   readonly #ended = new AbortController();
 
   /**
@@ -55,29 +55,34 @@ export class Outbox {
     this.#client = client;
     this.#maxInFlight = Math.min(properties?.receiveMaximum ?? Infinity, MAX_IN_FLIGHT);
     this.#maxAliases = Math.min(properties?.topicAliasMaximum ?? 0, MAX_ALIASES);
-    this.#unsent = new Set(client.session.inFlight.keys());
+    this.#idsToResend = new Set(client.session.inFlight.keys());
   }
 
   /** Returns whether {@linkcode send} may be called now. If not, queues the sender for a retry. */
-  hasRoom(sender: Sender): boolean {
-    if (this.#unsent.size === 0 && !this.#isFull()) return true;
-    this.#waiting.add(sender);
+  requestCapacity(sender: Sender): boolean {
+    if (this.#idsToResend.size === 0 && !this.#isFull()) return true;
+    this.#blockedSenders.add(sender);
     return false;
   }
 
   /** Removes a sender from the retry queue. */
-  forget(sender: Sender): void {
-    this.#waiting.delete(sender);
+  removeSender(sender: Sender): void {
+    this.#blockedSenders.delete(sender);
   }
 
   /** Sends an event. Drops it if its topic has no name in MQTT, or it is larger than the client accepts. */
   send(event: BusEvent, delivery: Delivery): void {
     const { session, host: { capabilities, unread } } = this.#client;
-    if (delivery.qos === 0) return void this.#publish(event, delivery);
-    do session.lastId = session.lastId % MAX_ID + 1; while (session.inFlight.has(session.lastId));
-    if (!this.#publish(event, delivery, session.lastId)) return;
-    const mustHold = session.lifetimeMs > 0 && !capabilities.canResume;
-    session.inFlight.set(session.lastId, mustHold ? { ...delivery, held: new HeldEvent(event, unread) } : delivery);
+    if (delivery.qos === 0) return void this.#sendPublish(event, delivery);
+    do session.lastPacketId = session.lastPacketId % MAX_PACKET_ID + 1; while (
+      session.inFlight.has(session.lastPacketId)
+    );
+    if (!this.#sendPublish(event, delivery, session.lastPacketId)) return;
+    const mustCache = session.lifetimeMs > 0 && !capabilities.canResume;
+    session.inFlight.set(
+      session.lastPacketId,
+      mustCache ? { ...delivery, cached: new CachedEvent(event, unread) } : delivery,
+    );
   }
 
   /**
@@ -88,51 +93,51 @@ export class Outbox {
   async resend(): Promise<void> {
     const { session } = this.#client;
     const { signal } = this.#ended;
-    for (const id of this.#unsent) {
+    for (const id of this.#idsToResend) {
       const delivery = session.inFlight.get(id);
-      const event = typeof delivery === "object" ? await this.#find(delivery) : undefined;
+      const event = typeof delivery === "object" ? await this.#loadPermittedEvent(delivery) : undefined;
       while (event !== undefined && !signal.aborted && this.#isFull()) {
-        await new Promise<void>((resolve) => this.#resume = resolve);
+        await new Promise<void>((resolve) => this.#resumeResend = resolve);
       }
       if (signal.aborted) return;
       // The client may have acknowledged the message meanwhile.
-      if (!this.#unsent.delete(id) || delivery === undefined) continue;
-      if (delivery !== "released" && event !== undefined && this.#publish(event, delivery, id, true)) continue;
+      if (!this.#idsToResend.delete(id) || delivery === undefined) continue;
+      if (delivery !== "released" && event !== undefined && this.#sendPublish(event, delivery, id, true)) continue;
       // If the event is gone, a client that has received it with quality 2 still waits for its release.
-      if (delivery === "released" || delivery.qos === 2) await this.#release(id);
+      if (delivery === "released" || delivery.qos === 2) await this.#sendPubrel(id);
       else session.settle(id);
     }
-    this.#wake();
+    this.#wakeSenders();
   }
 
   /** Handles the answer of the client to a PUBLISH or a PUBREL. */
   async acknowledge(packet: Mqtt.IPubackPacket | Mqtt.IPubrecPacket | Mqtt.IPubcompPacket): Promise<void> {
     const { cmd, messageId: id = 0, reasonCode = Reason.success } = packet;
     const isReceived = cmd === "pubrec" && reasonCode < Reason.unspecifiedError;
-    this.#unsent.delete(id);
-    if (isReceived) await this.#release(id);
+    this.#idsToResend.delete(id);
+    if (isReceived) await this.#sendPubrel(id);
     else this.#client.session.settle(id);
-    this.#wake();
+    this.#wakeSenders();
   }
 
   /** Stops. Another connection may then use the session. */
   end(): void {
     this.#ended.abort();
-    this.#resume?.();
+    this.#resumeResend?.();
   }
 
   /** Returns the event of a message in flight, or `undefined` if it is gone, or the client may no longer have it. */
-  async #find(delivery: Delivery): Promise<BusEvent | undefined> {
-    const event = await this.#read(delivery);
+  async #loadPermittedEvent(delivery: Delivery): Promise<BusEvent | undefined> {
+    const event = await this.#loadEvent(delivery);
     return event !== undefined && this.#client.access?.mayRead(event.topic, event.payload) !== false
       ? event
       : undefined;
   }
 
-  async #read({ eventId, filters, from, onMissed, held }: Delivery): Promise<BusEvent | undefined> {
-    if (held !== undefined) {
-      if (held.event === undefined) onMissed(new BusError("gap", `the event ${eventId} was dropped to free memory`));
-      return held.event;
+  async #loadEvent({ eventId, filters, from, onMissed, cached }: Delivery): Promise<BusEvent | undefined> {
+    if (cached !== undefined) {
+      if (cached.event === undefined) onMissed(new BusError("gap", `the event ${eventId} was dropped to free memory`));
+      return cached.event;
     }
     const { signal } = this.#ended;
     await using events = this.#client.host.bus.subscribe(filters, {
@@ -147,14 +152,14 @@ export class Outbox {
   }
 
   /** Writes a PUBLISH. Returns whether the client can receive it. */
-  #publish(event: BusEvent, delivery: Delivery, messageId?: number, dup = false): boolean {
+  #sendPublish(event: BusEvent, delivery: Delivery, messageId?: number, dup = false): boolean {
     const { packets, fail } = this.#client;
-    const message = messageOfEvent(event);
+    const message = toMqttMessage(event);
     if (message === undefined) return false;
     const { qos, retain, subscriptionIdentifier } = delivery;
-    const known = this.#aliases.get(message.topic);
-    const topicAlias = known ?? (this.#aliases.size < this.#maxAliases ? this.#aliases.size + 1 : undefined);
-    const topic = known === undefined ? message.topic : "";
+    const existingAlias = this.#aliases.get(message.topic);
+    const topicAlias = existingAlias ?? (this.#aliases.size < this.#maxAliases ? this.#aliases.size + 1 : undefined);
+    const topic = existingAlias === undefined ? message.topic : "";
     const properties = { ...message.properties, subscriptionIdentifier, topicAlias };
     const bytes = packets.encode({ ...message, cmd: "publish", topic, qos, retain, dup, messageId, properties });
     if (bytes === undefined) return false;
@@ -163,27 +168,29 @@ export class Outbox {
     return true;
   }
 
-  #release(messageId: number): Promise<void> {
+  #sendPubrel(messageId: number): Promise<void> {
     const { packets, session } = this.#client;
-    const isKnown = session.inFlight.has(messageId);
-    if (isKnown) session.settle(messageId, "released");
-    const reasonCode = isKnown ? Reason.success : Reason.packetIdentifierNotFound;
+    const isInFlight = session.inFlight.has(messageId);
+    if (isInFlight) session.settle(messageId, "released");
+    const reasonCode = isInFlight ? Reason.success : Reason.packetIdentifierNotFound;
     return packets.send({ cmd: "pubrel", messageId, reasonCode });
   }
 
   /** Whether a message has to wait. An acknowledgement or the end of a write then calls `#wake`. */
   #isFull(): boolean {
-    const { packets: { full }, session, fail } = this.#client;
-    if (full !== undefined && full !== this.#awaited) (this.#awaited = full).then(() => this.#wake()).catch(fail);
-    const inFlight = session.inFlight.size - this.#unsent.size;
-    return full !== undefined || inFlight >= this.#maxInFlight || this.#ended.signal.aborted;
+    const { packets: { backpressure }, session, fail } = this.#client;
+    if (backpressure !== undefined && backpressure !== this.#awaitedDrain) {
+      (this.#awaitedDrain = backpressure).then(() => this.#wakeSenders()).catch(fail);
+    }
+    const inFlight = session.inFlight.size - this.#idsToResend.size;
+    return backpressure !== undefined || inFlight >= this.#maxInFlight || this.#ended.signal.aborted;
   }
 
-  #wake(): void {
-    this.#resume?.();
-    for (const sender of this.#waiting) {
-      if (this.#unsent.size > 0 || this.#isFull()) return;
-      this.#waiting.delete(sender);
+  #wakeSenders(): void {
+    this.#resumeResend?.();
+    for (const sender of this.#blockedSenders) {
+      if (this.#idsToResend.size > 0 || this.#isFull()) return;
+      this.#blockedSenders.delete(sender);
       sender.retry();
     }
   }

@@ -4,16 +4,16 @@
  * @module
  */
 import type { Access } from "../auth/access.ts";
-import { withPublisher } from "../auth/publisher_header.ts";
+import { setPublisherHeader } from "../auth/publisher_header.ts";
 import type { Published } from "../bus/bus.ts";
-import { EVENT_BYTES } from "../bus/subscription/subscription.ts";
+import { EVENT_OVERHEAD_BYTES } from "../bus/subscription/subscription.ts";
 import { checkTopic } from "../event/topic.ts";
-import { messageOf } from "../runtime/errors.ts";
+import { errorMessage } from "../runtime/errors.ts";
 import type { ClientHost, ConnectedClient } from "./connected_client.ts";
 import type { Mqtt } from "./protocol/codec.ts";
-import { flagHeaders, type Message, propertyHeaders } from "./protocol/message.ts";
+import { flagsToHeaders, type Message, propertiesToHeaders } from "./protocol/message.ts";
 import { MqttError, Reason, toMqttError } from "./protocol/reason.ts";
-import { checkLength, topicOfName } from "./protocol/topic.ts";
+import { checkLength, toBusTopic } from "./protocol/topic.ts";
 import type { Session, Will } from "./sessions.ts";
 
 /**
@@ -23,10 +23,10 @@ import type { Session, Will } from "./sessions.ts";
 const MAX_PUBLISHING_BYTES = 256 * 1024;
 
 /** Maximum number of messages with quality of service 2 that a client has not released. */
-export const MAX_RECEIVED = 1000;
+export const RECEIVE_MAXIMUM = 1000;
 
 /** Maximum topic alias of a client. */
-export const MAX_ALIAS = 16;
+export const TOPIC_ALIAS_MAXIMUM = 16;
 
 /**
  * Returns the topic of a message that a client may publish.
@@ -36,8 +36,8 @@ export const MAX_ALIAS = 16;
  * @throws {MqttError} If it may not publish the message.
  * @throws {TopicError} If a bus cannot have the topic.
  */
-export function checkedTopic({ topic: name }: Message, access: Access | undefined): string {
-  const topic = topicOfName(name);
+export function authorizeTopic({ topic: name }: Message, access: Access | undefined): string {
+  const topic = toBusTopic(name);
   checkTopic(topic);
   if (access?.mayPublish(topic) === false) {
     throw new MqttError(Reason.notAuthorized, `the client may not publish ${JSON.stringify(name)}`);
@@ -46,7 +46,7 @@ export function checkedTopic({ topic: name }: Message, access: Access | undefine
 }
 
 /** The parts of a client that publishing needs. They do not refer to its connection. */
-interface Author {
+interface PublishContext {
   readonly host: Pick<ClientHost, "bus" | "capabilities" | "report">;
   readonly id: string;
   readonly session: Session;
@@ -61,15 +61,15 @@ interface Author {
  */
 async function publish(
   message: Message,
-  { host, id, session }: Author,
+  { host, id, session }: PublishContext,
   access: Access | undefined,
 ): Promise<Published> {
   const { bus, capabilities } = host;
-  const flags = capabilities.hasHeaders ? flagHeaders(message, session.hasUsedNoLocal ? id : undefined) : {};
-  const headers = withPublisher({ ...propertyHeaders(message), ...flags }, access, bus);
+  const flags = capabilities.hasHeaders ? flagsToHeaders(message, session.hasUsedNoLocal ? id : undefined) : {};
+  const headers = setPublisherHeader({ ...propertiesToHeaders(message), ...flags }, access, bus);
   // A copy, since the payload would keep its whole packet in memory.
   const payload = typeof message.payload === "string" ? message.payload : new Uint8Array(message.payload);
-  return await bus.publish(checkedTopic(message, access), payload, { headers });
+  return await bus.publish(authorizeTopic(message, access), payload, { headers });
 }
 
 /**
@@ -77,23 +77,23 @@ async function publish(
  *
  * @param packet the CONNECT
  * @param client the client
- * @param accessNow returns the permissions of the client when the will is due, or throws if it has none any more
+ * @param getCurrentAccess returns the permissions of the client when the will is due, or throws if it has none any more
  * @returns `undefined` if the client has no will
  */
-export function willOf(
+export function createWill(
   { will, length = 0 }: Mqtt.IConnectPacket,
-  { host: { bus, capabilities, report }, id, session }: Author,
-  accessNow: () => Promise<{ readonly access: Access | undefined }>,
+  { host: { bus, capabilities, report }, id, session }: PublishContext,
+  getCurrentAccess: () => Promise<{ readonly access: Access | undefined }>,
 ): Will | undefined {
   return will && {
     delayMs: (will.properties?.willDelayInterval ?? 0) * 1000,
-    bytes: length + sizeOf(will),
+    bytes: length + estimateMessageBytes(will),
     async publish() {
       try {
-        const { access } = await accessNow();
+        const { access } = await getCurrentAccess();
         await publish(will, { host: { bus, capabilities, report }, id, session }, access);
       } catch (error) {
-        report(`cannot publish the will of ${JSON.stringify(id)}: ${messageOf(error)}`);
+        report(`cannot publish the will of ${JSON.stringify(id)}: ${errorMessage(error)}`);
       }
     },
   };
@@ -102,20 +102,20 @@ export function willOf(
 /** Publishes for one client. */
 export class ClientPublisher {
   readonly #client: ConnectedClient;
-  readonly #wantsReasons: boolean;
+  readonly #sendsReasonStrings: boolean;
   /** The topic names by their aliases. */
   readonly #aliases = new Map<number, string>();
   /** Resolves when the messages so far have been answered. */
-  #answered = Promise.resolve();
+  #acknowledged = Promise.resolve();
   #publishingBytes = 0;
 
   /**
    * @param client the client
-   * @param wantsReasons whether the answer to a refused message may have a text
+   * @param sendsReasonStrings whether the answer to a refused message may have a text
    */
-  constructor(client: ConnectedClient, wantsReasons = true) {
+  constructor(client: ConnectedClient, sendsReasonStrings = true) {
     this.#client = client;
-    this.#wantsReasons = wantsReasons;
+    this.#sendsReasonStrings = sendsReasonStrings;
   }
 
   /**
@@ -124,38 +124,41 @@ export class ClientPublisher {
   async receive(packet: Mqtt.IPublishPacket): Promise<void> {
     const { session, access, fail } = this.#client;
     const { messageId: id = 0, qos } = packet;
-    const topic = this.#topicOf(packet);
+    const topic = this.#resolveTopicAlias(packet);
     // The client may have sent the message over an earlier connection, and the bus may still refuse it.
-    const earlier = qos === 2 ? session.received.get(id) : undefined;
-    if (qos === 2 && earlier === undefined && session.received.size >= MAX_RECEIVED) {
-      throw new MqttError(Reason.receiveMaximumExceeded, `the client has not released ${MAX_RECEIVED} messages`);
+    const earlier = qos === 2 ? session.awaitingPubrel.get(id) : undefined;
+    if (qos === 2 && earlier === undefined && session.awaitingPubrel.size >= RECEIVE_MAXIMUM) {
+      throw new MqttError(Reason.receiveMaximumExceeded, `the client has not released ${RECEIVE_MAXIMUM} messages`);
     }
     const publishing = earlier ?? publish({ ...packet, topic }, this.#client, access);
-    if (qos === 2) session.received.set(id, publishing);
+    if (qos === 2) session.awaitingPubrel.set(id, publishing);
     // `#answer` handles a failure later. Until then, the unhandled rejection would end the process.
     publishing.catch(() => {});
-    const bytes = sizeOf(packet);
+    const bytes = estimateMessageBytes(packet);
     this.#publishingBytes += bytes;
-    this.#answered = this.#answered.then(async () => {
-      await this.#answer(id, qos, publishing).catch(fail);
+    this.#acknowledged = this.#acknowledged.then(async () => {
+      await this.#acknowledge(id, qos, publishing).catch(fail);
       this.#publishingBytes -= bytes;
     });
-    if (this.#publishingBytes > MAX_PUBLISHING_BYTES) await this.#answered;
+    if (this.#publishingBytes > MAX_PUBLISHING_BYTES) await this.#acknowledged;
   }
 
   /** Handles a PUBREL: the client will not send this message with quality of service 2 again. */
   async release(messageId: number): Promise<void> {
     const { session, packets } = this.#client;
-    const reasonCode = session.received.delete(messageId) ? Reason.success : Reason.packetIdentifierNotFound;
+    const reasonCode = session.awaitingPubrel.delete(messageId) ? Reason.success : Reason.packetIdentifierNotFound;
     await packets.send({ cmd: "pubcomp", messageId, reasonCode });
   }
 
   /** Returns the topic name of a message. A message with a name and an alias defines the alias. */
-  #topicOf({ topic, properties }: Mqtt.IPublishPacket): string {
+  #resolveTopicAlias({ topic, properties }: Mqtt.IPublishPacket): string {
     const alias = properties?.topicAlias;
     if (alias === undefined) return topic;
-    if (alias === 0 || alias > MAX_ALIAS) {
-      throw new MqttError(Reason.topicAliasInvalid, `the topic alias ${alias} is not between 1 and ${MAX_ALIAS}`);
+    if (alias === 0 || alias > TOPIC_ALIAS_MAXIMUM) {
+      throw new MqttError(
+        Reason.topicAliasInvalid,
+        `the topic alias ${alias} is not between 1 and ${TOPIC_ALIAS_MAXIMUM}`,
+      );
     }
     checkLength(topic, Reason.topicNameInvalid);
     if (topic !== "") this.#aliases.set(alias, topic);
@@ -164,19 +167,19 @@ export class ClientPublisher {
     return name;
   }
 
-  async #answer(messageId: number, qos: Mqtt.QoS, publishing: Promise<Published>): Promise<void> {
+  async #acknowledge(messageId: number, qos: Mqtt.QoS, publishing: Promise<Published>): Promise<void> {
     const { session, packets } = this.#client;
     const cmd = qos === 1 ? "puback" : "pubrec";
     try {
       await publishing;
     } catch (error) {
-      session.received.delete(messageId);
+      session.awaitingPubrel.delete(messageId);
       const refusal = toMqttError(error);
       // Throwing closes the connection. Version 3.1.1 cannot report a refusal. If the bus has failed, the client must
       // reconnect and send the message again.
-      const hasAnswer = packets.dialect.protocolVersion === 5 && qos > 0;
-      if (!hasAnswer || refusal === undefined || refusal.reason === Reason.serverUnavailable) throw error;
-      const properties = this.#wantsReasons ? { reasonString: refusal.message } : undefined;
+      const canReportError = packets.dialect.protocolVersion === 5 && qos > 0;
+      if (!canReportError || refusal === undefined || refusal.reason === Reason.serverUnavailable) throw error;
+      const properties = this.#sendsReasonStrings ? { reasonString: refusal.message } : undefined;
       return await packets.send({ cmd, messageId, reasonCode: refusal.reason, properties });
     }
     if (qos > 0) await packets.send({ cmd, messageId, reasonCode: Reason.success });
@@ -184,7 +187,10 @@ export class ClientPublisher {
 }
 
 /** Returns the approximate memory of a message, in bytes. Each user property takes as much as a small event. */
-function sizeOf({ payload, properties }: Message): number {
+function estimateMessageBytes({ payload, properties }: Message): number {
   const texts = Object.entries(properties?.userProperties ?? {}).flat(2);
-  return texts.reduce((sum, text) => sum + text.length + EVENT_BYTES / 2, payload.length + EVENT_BYTES);
+  return texts.reduce(
+    (sum, text) => sum + text.length + EVENT_OVERHEAD_BYTES / 2,
+    payload.length + EVENT_OVERHEAD_BYTES,
+  );
 }

@@ -6,23 +6,23 @@
 import { ClientAccess } from "../auth/client_access.ts";
 import type { Bus } from "../bus/bus.ts";
 import { WsConnections } from "../http/transports/ws.ts";
-import { acceptAll, EVICTED, oncePerMinute } from "../network/accept.ts";
-import { hostAndPort } from "../network/address.ts";
+import { EVICTION_REASON, runAcceptLoop, throttleLog } from "../network/accept.ts";
+import { joinHostPort } from "../network/address.ts";
+import { closeStream, type DuplexStream } from "../network/byte_stream.ts";
 import { createDropLog, type DropLog, formatDrop } from "../network/drop_log.ts";
 import { HttpError } from "../network/http_error.ts";
-import { closeStream, type DuplexStream } from "../network/input.ts";
 import { ServerListener } from "../network/listener.ts";
 import { MemoryBudget } from "../runtime/memory_budget.ts";
 import { FilterQuota } from "../server/filter_quota.ts";
 import {
   changeCertificate,
-  originPolicyOf,
+  createOriginPolicy,
   type Served,
   type ServeOptions,
   startListening,
 } from "../server/listening.ts";
-import { capabilitiesOf } from "./capabilities.ts";
-import { MqttClient, type ProtocolHosts, webSocketApp } from "./client.ts";
+import { probeCapabilities } from "./capabilities.ts";
+import { createWebSocketApp, MqttClient, type ProtocolHosts } from "./client.ts";
 import type { Login } from "./connection.ts";
 import { SharedFeeds } from "./feed.ts";
 import { MqttError, Reason } from "./protocol/reason.ts";
@@ -45,24 +45,24 @@ export type ServedMqtt = Served;
  * Maximum bytes of all incomplete packets together, and the number of packets of the maximum size that must fit.
  * Clients that have not logged in share a quarter of that, so that they disconnect no others.
  */
-const INCOMPLETE_BYTES = 256 * 1024 * 1024;
-const INCOMPLETE_PACKETS = 4;
+const RECEIVE_BUDGET_BYTES = 256 * 1024 * 1024;
+const MIN_PACKETS_IN_BUDGET = 4;
 
 /** Maximum bytes of all large messages that clients have yet to read, and of the events that sessions hold. */
-const UNREAD_BYTES = 1024 * 1024 * 1024;
+const SEND_BUDGET_BYTES = 1024 * 1024 * 1024;
 
 /** Maximum number of sessions and subscriptions of offline clients. */
-const MAX_KEPT = 100_000;
+const MAX_OFFLINE_ITEMS = 100_000;
 
 /**
  * Maximum number of topic filters of all connected clients, and how many clients with the maximum number of them must
  * fit. In a directory, each takes up to 15 KB.
  */
 const MAX_FILTERS = 100_000;
-const FILTERING_CLIENTS = 100;
+const MIN_CLIENTS_IN_FILTER_QUOTA = 100;
 
 /** Time between two checks of the time limits, in milliseconds. */
-const CHECK_MS = 1000;
+const TIMEOUT_CHECK_INTERVAL_MS = 1000;
 
 /**
  * Serves a bus over MQTT 3.1.1 and 5, as `ollie mqtt` does. The topic `home.kitchen` is `home/kitchen` there. After a
@@ -88,17 +88,17 @@ const CHECK_MS = 1000;
 export async function serveMqtt(bus: Bus, options: ServeMqttOptions = {}): Promise<ServedMqtt> {
   const { hostname = "127.0.0.1", port = 1883, tls, tokens, anonymous = false, log = () => {} } = options;
   const { maxConnections = 10_000, maxMessageBytes = 1024 * 1024, maxSubscriptions = 1000 } = options;
-  const originPolicy = originPolicyOf("MQTT", { ...options, hostname, port });
-  const capabilities = await capabilitiesOf(bus);
+  const originPolicy = createOriginPolicy("MQTT", { ...options, hostname, port });
+  const capabilities = await probeCapabilities(bus);
   const listener = startListening({ hostname, port, tls }, (options) => new ServerListener(options));
-  const own = hostAndPort(hostname, listener.addr.port);
+  const listenAddress = joinHostPort(hostname, listener.addr.port);
 
   const clients = new Set<MqttClient>();
   /** Clients whose CONNECT has not arrived, the oldest first. */
-  const waiting = new Set<MqttClient>();
-  const sessions = new Sessions(MAX_KEPT);
-  const [memory, strangersMemory] = [INCOMPLETE_BYTES, INCOMPLETE_BYTES / 4].map((bytes) => {
-    return new MemoryBudget(Math.max(bytes, INCOMPLETE_PACKETS * maxMessageBytes));
+  const unauthenticated = new Set<MqttClient>();
+  const sessions = new Sessions(MAX_OFFLINE_ITEMS);
+  const [memory, preAuthMemory] = [RECEIVE_BUDGET_BYTES, RECEIVE_BUDGET_BYTES / 4].map((bytes) => {
+    return new MemoryBudget(Math.max(bytes, MIN_PACKETS_IN_BUDGET * maxMessageBytes));
   });
   const access = new ClientAccess(tokens, anonymous);
   const host = {
@@ -107,17 +107,17 @@ export async function serveMqtt(bus: Bus, options: ServeMqttOptions = {}): Promi
     sessions,
     sharedFeeds: new SharedFeeds(),
     memory,
-    strangersMemory,
-    unread: new MemoryBudget(UNREAD_BYTES),
+    preAuthMemory: preAuthMemory,
+    unread: new MemoryBudget(SEND_BUDGET_BYTES),
     maxPacketBytes: maxMessageBytes,
     maxSubscriptions,
-    filters: new FilterQuota(Math.max(MAX_FILTERS, FILTERING_CLIENTS * maxSubscriptions), () => clients),
+    filters: new FilterQuota(Math.max(MAX_FILTERS, MIN_CLIENTS_IN_FILTER_QUOTA * maxSubscriptions), () => clients),
     logIn: (password: string | undefined) => logIn(access, password),
-    warn: oncePerMinute(log),
+    warn: throttleLog(log),
     report: options.onReport ?? (() => {}),
   };
   const http = new WsConnections({ isSecure: tls !== undefined, maxMessageBytes, log });
-  const app = webSocketApp(originPolicy, host.report, log);
+  const app = createWebSocketApp(originPolicy, host.report, log);
   // `onReport` asks for every refusal, and the log has only one of a kind in a minute.
   const dropLog: DropLog = options.onReport ? (...drop) => host.report(formatDrop(...drop)) : createDropLog(log);
   let closed: Promise<void> | undefined;
@@ -125,46 +125,50 @@ export async function serveMqtt(bus: Bus, options: ServeMqttOptions = {}): Promi
     if (closed !== undefined) return closeStream(connection);
     const address = connection.remoteAddr?.hostname;
     const logDrop = (reason: string, name?: string) => dropLog({ name, address }, reason);
-    const hosts: ProtocolHosts = { mqtt: { ...host, logDrop, connected: () => waiting.delete(client) }, http, app };
+    const hosts: ProtocolHosts = {
+      mqtt: { ...host, logDrop, onAuthenticated: () => unauthenticated.delete(client) },
+      http,
+      app,
+    };
     const client: MqttClient = new MqttClient(connection, hosts);
     clients.add(client);
-    waiting.add(client);
+    unauthenticated.add(client);
     await client.run();
     clients.delete(client);
-    waiting.delete(client);
+    unauthenticated.delete(client);
   };
-  const accepting = acceptAll<DuplexStream>({
+  const accepting = runAcceptLoop<DuplexStream>({
     accept: () => listener.accept(),
     maxConnections,
     connections: () => clients.size,
-    closing: () => listener.closing,
+    closing: () => listener.closingCount,
     evict() {
-      const [longest] = waiting;
-      if (longest === undefined) return false;
-      waiting.delete(longest);
-      clients.delete(longest);
-      longest.drop(EVICTED);
+      const [oldest] = unauthenticated;
+      if (oldest === undefined) return false;
+      unauthenticated.delete(oldest);
+      clients.delete(oldest);
+      oldest.drop(EVICTION_REASON);
       return true;
     },
     serve,
     refuse: closeStream,
     log,
   });
-  const checks = setInterval(() => {
+  const checkTimer = setInterval(() => {
     const now = performance.now();
-    for (const client of clients) client.check(now);
+    for (const client of clients) client.checkTimeouts(now);
     sessions.expire(Date.now());
-  }, CHECK_MS);
+  }, TIMEOUT_CHECK_INTERVAL_MS);
   const shutDown = async () => {
-    clearInterval(checks);
+    clearInterval(checkTimer);
     listener.close();
     await Promise.all(Array.from(clients, (client) => client.shutDown()));
     await Promise.all([accepting, http.shutdown(), sessions.expire(Infinity)]);
   };
   const close = () => closed ??= shutDown();
   return {
-    url: `${tls === undefined ? "mqtt" : "mqtts"}://${own}`,
-    changeTokens: (tokens) => access.change(tokens),
+    url: `${tls === undefined ? "mqtt" : "mqtts"}://${listenAddress}`,
+    changeTokens: (tokens) => access.replaceVerifier(tokens),
     changeCertificate: (certificate) => changeCertificate(listener, certificate),
     close,
     [Symbol.asyncDispose]: close,
@@ -178,7 +182,10 @@ async function logIn(clients: ClientAccess, password: string | undefined): Promi
     const token = password?.trim() ?? "";
     const headers = /^[!-\xff]+$/.test(token) ? { authorization: `Bearer ${token}` } : undefined;
     const request = new Request("http://localhost/", { headers });
-    return { access: await clients.of(request), keep: (listener) => clients.keep(request, listener) };
+    return {
+      access: await clients.authenticate(request),
+      watchAccess: (listener) => clients.watchAccess(request, listener),
+    };
   } catch (error) {
     if (!(error instanceof HttpError)) throw error;
     throw new MqttError(

@@ -6,7 +6,7 @@
  */
 import type { Published } from "../bus/bus.ts";
 import type { StartPosition } from "../bus/position/position.ts";
-import { queuedBytes } from "../bus/subscription/subscription.ts";
+import { estimateQueuedBytes } from "../bus/subscription/subscription.ts";
 import type { BusEvent } from "../event/event.ts";
 import type { MemoryBudget, MemoryOwner } from "../runtime/memory_budget.ts";
 import type { Feed, FeedOptions } from "./feed.ts";
@@ -39,7 +39,7 @@ export interface SessionSubscription {
   /** The options of the last SUBSCRIBE. */
   options: SubscriptionOptions;
   /** Whether the client is yet to receive the retained messages. */
-  owesRetained: boolean;
+  needsRetained: boolean;
 }
 
 /** The flags of an event for one subscription, and where the bus has the event. */
@@ -54,11 +54,11 @@ export interface Delivery {
   /** Receives the gap if the event has been removed. */
   readonly onMissed: FeedOptions["onMissed"];
   /** The event itself, if the bus cannot return it again. */
-  readonly held?: HeldEvent;
+  readonly cached?: CachedEvent;
 }
 
 /** An event that the server keeps until a client has acknowledged it, or the memory is needed. */
-export class HeldEvent implements MemoryOwner {
+export class CachedEvent implements MemoryOwner {
   /** The event, until it is dropped. */
   event: BusEvent | undefined;
   readonly #memory: MemoryBudget;
@@ -69,11 +69,11 @@ export class HeldEvent implements MemoryOwner {
    */
   constructor(event: BusEvent, memory: MemoryBudget) {
     this.#memory = memory;
-    if (memory.take(this, queuedBytes(event))) this.event = event;
+    if (memory.reserve(this, estimateQueuedBytes(event))) this.event = event;
   }
 
   drop(): void {
-    this.#memory.give(this);
+    this.#memory.release(this);
     this.event = undefined;
   }
 }
@@ -86,14 +86,14 @@ export class Session {
    * The received messages with quality of service 2, by their identifiers, with the answer of the bus. The client may
    * send them again until it releases them.
    */
-  readonly received = new Map<number, Promise<Published>>();
+  readonly awaitingPubrel = new Map<number, Promise<Published>>();
   /**
    * The messages that the client has yet to acknowledge, by their identifiers, the oldest first. One of quality 2 is
    * `"released"` from its PUBREC to its PUBCOMP.
    */
   readonly inFlight = new Map<number, Delivery | "released">();
   /** The identifier of the last message to the client. */
-  lastId = 0;
+  lastPacketId = 0;
   /** Whether the events of the client must name it, so that its subscriptions can leave them out. */
   hasUsedNoLocal = false;
   /** How long the session outlasts its connection, in milliseconds. */
@@ -108,7 +108,7 @@ export class Session {
   /** Records that a message in flight is not sent again. With `"released"`, its identifier stays in use. */
   settle(id: number, state?: "released"): void {
     const delivery = this.inFlight.get(id);
-    if (typeof delivery === "object") delivery.held?.drop();
+    if (typeof delivery === "object") delivery.cached?.drop();
     if (state === undefined) this.inFlight.delete(id);
     else this.inFlight.set(id, state);
   }
@@ -131,10 +131,10 @@ export interface Will {
 }
 
 /** The session of an offline client. */
-interface KeptSession {
+interface OfflineSession {
   readonly session: Session;
   /** When the connection has closed, in milliseconds since 1970. */
-  readonly since: number;
+  readonly disconnectedAt: number;
   /** The will, until it is published. */
   will: Will | undefined;
   /**
@@ -148,16 +148,16 @@ interface KeptSession {
 export class Sessions {
   readonly #owners = new Map<string, SessionOwner>();
   /** The sessions of offline clients, the oldest first. */
-  readonly #kept = new Map<string, KeptSession>();
-  #keptSize = 0;
-  readonly #maxKept: number;
+  readonly #offline = new Map<string, OfflineSession>();
+  #offlineSize = 0;
+  readonly #maxOfflineSize: number;
 
   /**
-   * @param maxKept maximum number of sessions of offline clients, with their subscriptions and messages; the
+   * @param maxOfflineSize maximum number of sessions of offline clients, with their subscriptions and messages; the
    * oldest sessions are removed first
    */
-  constructor(maxKept: number) {
-    this.#maxKept = maxKept;
+  constructor(maxOfflineSize: number) {
+    this.#maxOfflineSize = maxOfflineSize;
   }
 
   /**
@@ -177,10 +177,10 @@ export class Sessions {
     for (let other; (other = this.#owners.get(name)) !== undefined;) await other.takeOver();
     this.#owners.set(name, owner);
     await this.#expire(name, isClean ? Infinity : Date.now());
-    const kept = this.#take(name);
-    const session = kept?.session ?? new Session();
+    const offline = this.#takeOfflineSession(name);
+    const session = offline?.session ?? new Session();
     session.lifetimeMs = lifetimeMs;
-    return { session, isPresent: kept !== undefined };
+    return { session, isPresent: offline !== undefined };
   }
 
   /**
@@ -191,15 +191,15 @@ export class Sessions {
    * @param will is published after its delay, or when the session ends, unless the client has resumed the session
    */
   async release(name: string, session: Session, will?: Will): Promise<void> {
-    const { subscriptions, received, inFlight } = session;
-    const size = 1 + subscriptions.size + received.size + inFlight.size + Math.floor((will?.bytes ?? 0) / 1024);
-    this.#kept.set(name, { session, since: Date.now(), will, size });
-    this.#keptSize += size;
+    const { subscriptions, awaitingPubrel, inFlight } = session;
+    const size = 1 + subscriptions.size + awaitingPubrel.size + inFlight.size + Math.floor((will?.bytes ?? 0) / 1024);
+    this.#offline.set(name, { session, disconnectedAt: Date.now(), will, size });
+    this.#offlineSize += size;
     // The will comes before the messages of the next connection.
     await this.#expire(name, Date.now());
     this.#owners.delete(name);
-    for (const oldest of this.#kept.keys()) {
-      if (this.#keptSize <= this.#maxKept) return;
+    for (const oldest of this.#offline.keys()) {
+      if (this.#offlineSize <= this.#maxOfflineSize) return;
       this.#expire(oldest, Infinity);
     }
   }
@@ -210,25 +210,25 @@ export class Sessions {
    * @param now milliseconds since 1970; `Infinity` ends all sessions of offline clients
    */
   async expire(now: number): Promise<void> {
-    const wills = this.#kept.keys().map((name) => this.#expire(name, now));
+    const wills = this.#offline.keys().map((name) => this.#expire(name, now));
     await Promise.all(wills.filter((publishing) => publishing !== undefined));
   }
 
   #expire(name: string, now: number): Promise<void> | undefined {
-    const kept = this.#kept.get(name);
-    if (kept === undefined) return undefined;
-    const { session, since, will } = kept;
-    const awayMs = Math.max(now - since, 0);
-    if (awayMs >= session.lifetimeMs) this.#take(name)?.session.end();
-    if (will === undefined || awayMs < Math.min(will.delayMs, session.lifetimeMs)) return undefined;
-    kept.will = undefined;
+    const offline = this.#offline.get(name);
+    if (offline === undefined) return undefined;
+    const { session, disconnectedAt, will } = offline;
+    const offlineMs = Math.max(now - disconnectedAt, 0);
+    if (offlineMs >= session.lifetimeMs) this.#takeOfflineSession(name)?.session.end();
+    if (will === undefined || offlineMs < Math.min(will.delayMs, session.lifetimeMs)) return undefined;
+    offline.will = undefined;
     return will.publish();
   }
 
-  #take(name: string): KeptSession | undefined {
-    const kept = this.#kept.get(name);
-    this.#kept.delete(name);
-    this.#keptSize -= kept?.size ?? 0;
-    return kept;
+  #takeOfflineSession(name: string): OfflineSession | undefined {
+    const offline = this.#offline.get(name);
+    this.#offline.delete(name);
+    this.#offlineSize -= offline?.size ?? 0;
+    return offline;
   }
 }

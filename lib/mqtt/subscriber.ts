@@ -3,18 +3,18 @@
  *
  * @module
  */
-import { isTurnOver, yieldToEventLoop } from "../async/event_loop.ts";
+import { isTimeSliceOver, yieldToEventLoop } from "../async/event_loop.ts";
 import { ClientSubscription } from "./client_subscription.ts";
 import type { ClientHost, ConnectedClient } from "./connected_client.ts";
 import { Feed, type FeedOptions } from "./feed.ts";
 import type { Outbox } from "./outbox.ts";
 import type { Mqtt } from "./protocol/codec.ts";
 import { MqttError, Reason, toMqttError } from "./protocol/reason.ts";
-import { type BusFilters, busFiltersOf } from "./protocol/topic.ts";
+import { type BusFilters, toBusFilters } from "./protocol/topic.ts";
 import type { SessionSubscription, SubscriptionOptions } from "./sessions.ts";
 
 /** Maximum number of subscriptions of a client for which the server searches the bus at the same time. */
-const MAX_SEARCHES = 8;
+const MAX_RETAINED_QUERIES = 8;
 
 /** The values of the option Retain Handling that ask for retained messages. */
 const RetainHandling = { always: 0, ifNew: 1 } as const;
@@ -24,10 +24,10 @@ export class ClientSubscriber {
   readonly #client: ConnectedClient;
   readonly #outbox: Outbox;
   /** The subscriptions of the session that this connection has begun, by topic filter. */
-  readonly #begun = new Map<string, ClientSubscription>();
+  readonly #active = new Map<string, ClientSubscription>();
   /** The subscriptions that are queued to search for retained messages. */
-  readonly #toSearch = new Set<ClientSubscription>();
-  #searches = 0;
+  readonly #retainedQueue = new Set<ClientSubscription>();
+  #runningQueries = 0;
   /** Whether the connection has closed. Then another one may use the session, so this object must not change it. */
   #hasEnded = false;
 
@@ -47,11 +47,11 @@ export class ClientSubscriber {
     const { session } = this.#client;
     // An earlier connection may have had a token with the same name and more permissions.
     for (const [filter, { feed }] of session.subscriptions) {
-      if (isTurnOver()) await yieldToEventLoop();
+      if (isTimeSliceOver()) await yieldToEventLoop();
       if (this.#hasEnded) return () => {};
       if (!this.#mayRead(feed.options.filters)) session.unsubscribe(filter);
     }
-    return await this.#beginAll(new Map(session.subscriptions));
+    return await this.#activateAll(new Map(session.subscriptions));
   }
 
   /**
@@ -65,13 +65,13 @@ export class ClientSubscriber {
     if (identifier === 0) throw new MqttError(Reason.protocolError, "a subscription has the identifier 0");
     const accepted = new Map<string, SessionSubscription>();
     const granted: number[] = [];
-    for (const asked of subscriptions) {
+    for (const requested of subscriptions) {
       // The first filter does not wait, so that a later PUBLISH of another client does not overtake it.
-      if (granted.length > 0 && isTurnOver()) await yieldToEventLoop();
+      if (granted.length > 0 && isTimeSliceOver()) await yieldToEventLoop();
       if (this.#hasEnded) return;
       try {
-        accepted.set(asked.topic, this.#accept(asked, identifier));
-        granted.push(asked.qos);
+        accepted.set(requested.topic, this.#accept(requested, identifier));
+        granted.push(requested.qos);
       } catch (error) {
         const refusal = toMqttError(error);
         if (refusal === undefined || refusal.reason === Reason.protocolError) throw error;
@@ -79,19 +79,19 @@ export class ClientSubscriber {
         granted.push(packets.dialect.protocolVersion === 5 ? refusal.reason : Reason.unspecifiedError);
       }
     }
-    const start = await this.#beginAll(accepted);
+    const startDelivery = await this.#activateAll(accepted);
     await packets.send({ cmd: "suback", messageId, granted });
-    start();
+    startDelivery();
   }
 
   /** Removes subscriptions, and answers. */
   async unsubscribe({ messageId, unsubscriptions }: Mqtt.IUnsubscribePacket): Promise<void> {
     const { packets, session } = this.#client;
-    const granted = await inTurns(unsubscriptions, async (filter) => {
-      const subscription = this.#hasEnded ? undefined : this.#begun.get(filter);
+    const granted = await mapInTimeSlices(unsubscriptions, async (filter) => {
+      const subscription = this.#hasEnded ? undefined : this.#active.get(filter);
       if (subscription === undefined) return Reason.noSubscriptionExisted;
-      this.#begun.delete(filter);
-      this.#toSearch.delete(subscription);
+      this.#active.delete(filter);
+      this.#retainedQueue.delete(subscription);
       session.unsubscribe(filter);
       await subscription.end();
       return Reason.success;
@@ -102,7 +102,7 @@ export class ClientSubscriber {
   /** Returns whether the present permissions of the client allow all its subscriptions. */
   async isPermitted(): Promise<boolean> {
     for (const { feed } of this.#client.session.subscriptions.values()) {
-      if (isTurnOver()) await yieldToEventLoop();
+      if (isTimeSliceOver()) await yieldToEventLoop();
       if (!this.#mayRead(feed.options.filters)) return false;
     }
     return true;
@@ -111,17 +111,17 @@ export class ClientSubscriber {
   /** Stops reading the bus. Resolves once another connection can resume the session. */
   async end(): Promise<void> {
     this.#hasEnded = true;
-    this.#toSearch.clear();
-    await inTurns(this.#begun.values(), (subscription) => subscription.end());
+    this.#retainedQueue.clear();
+    await mapInTimeSlices(this.#active.values(), (subscription) => subscription.end());
   }
 
   /** Records a subscription in the session. */
-  #accept(asked: Mqtt.ISubscription, subscriptionIdentifier: number | undefined): SessionSubscription {
+  #accept(requested: Mqtt.ISubscription, subscriptionIdentifier: number | undefined): SessionSubscription {
     const { session, host: { capabilities } } = this.#client;
-    const { topic: filter, qos, nl: noLocal = false, rap: retainAsPublished = false, rh = 0 } = asked;
-    const old = session.subscriptions.get(filter);
-    const filters = old?.feed.options.filters ?? this.#permitted(filter);
-    const isShared = filters.share !== undefined;
+    const { topic: filter, qos, nl: noLocal = false, rap: retainAsPublished = false, rh = 0 } = requested;
+    const existing = session.subscriptions.get(filter);
+    const filters = existing?.feed.options.filters ?? this.#authorizeFilter(filter);
+    const isShared = filters.shareName !== undefined;
     if (noLocal && isShared) throw new MqttError(Reason.protocolError, "a shared subscription has the option No Local");
     if (noLocal && !capabilities.hasHeaders) {
       throw new MqttError(
@@ -130,11 +130,11 @@ export class ClientSubscriber {
       );
     }
     const options = { qos, noLocal, retainAsPublished, subscriptionIdentifier };
-    const subscription = old ?? this.#add(filter, filters, options);
+    const subscription = existing ?? this.#add(filter, filters, options);
     subscription.options = options;
     session.hasUsedNoLocal ||= noLocal;
-    const wantsRetained = rh === RetainHandling.always || (rh === RetainHandling.ifNew && old === undefined);
-    subscription.owesRetained ||= wantsRetained && capabilities.hasRetained && !isShared;
+    const wantsRetained = rh === RetainHandling.always || (rh === RetainHandling.ifNew && existing === undefined);
+    subscription.needsRetained ||= wantsRetained && capabilities.hasRetained && !isShared;
     return subscription;
   }
 
@@ -143,81 +143,90 @@ export class ClientSubscriber {
     if (session.subscriptions.size >= maxSubscriptions) {
       throw new MqttError(Reason.quotaExceeded, `a client may have ${maxSubscriptions} subscriptions`);
     }
-    const keeps = capabilities.canResume ? "position" : "subscription";
-    const source = filters.share === undefined
-      ? ownFeed({ bus, filters, keeps: session.lifetimeMs > 0 ? keeps : "nothing", onMissed: warning(warn, id) })
-      : sharedFeeds.use(filter, { bus, filters, keeps, onMissed: warning(warn, filter) });
-    const subscription = { ...source, options, owesRetained: false };
+    const offlineState = capabilities.canResume ? "position" : "subscription";
+    const source = filters.shareName === undefined
+      ? createExclusiveFeed({
+        bus,
+        filters,
+        offlineState: session.lifetimeMs > 0 ? offlineState : "nothing",
+        onMissed: createMissedEventLogger(warn, id),
+      })
+      : sharedFeeds.acquire(filter, { bus, filters, offlineState, onMissed: createMissedEventLogger(warn, filter) });
+    const subscription = { ...source, options, needsRetained: false };
     session.subscriptions.set(filter, subscription);
     return subscription;
   }
 
   /** Converts a filter. `a/#` also matches `a`, which is left out if the client may only read the topics below it. */
-  #permitted(filter: string): BusFilters {
-    const all = busFiltersOf(filter);
+  #authorizeFilter(filter: string): BusFilters {
+    const all = toBusFilters(filter);
     const permitted = [all, { ...all, filters: all.filters.slice(-1) }].find((filters) => this.#mayRead(filters));
     if (permitted !== undefined) return permitted;
     throw new MqttError(Reason.notAuthorized, `the client may not subscribe to ${JSON.stringify(filter)}`);
   }
 
   /** A client of a shared subscription takes messages from the others, as a worker does in its group. */
-  #mayRead({ filters, share }: BusFilters): boolean {
+  #mayRead({ filters, shareName }: BusFilters): boolean {
     const { access } = this.#client;
     if (access === undefined) return true;
-    return filters.every((filter) => access.maySubscribe(filter)) && (share === undefined || access.mayWork(share));
+    return filters.every((filter) => access.maySubscribe(filter)) &&
+      (shareName === undefined || access.mayWork(shareName));
   }
 
   /** Subscribes to the bus for the new ones among some subscriptions. Returns a function that begins to send events. */
-  async #beginAll(states: ReadonlyMap<string, SessionSubscription>): Promise<() => void> {
-    const since = Date.now();
-    const added = [...states].filter(([filter]) => !this.#begun.has(filter));
+  async #activateAll(states: ReadonlyMap<string, SessionSubscription>): Promise<() => void> {
+    const subscribedAt = Date.now();
+    const added = [...states].filter(([filter]) => !this.#active.has(filter));
     this.#client.host.filters.add(added.length);
-    await inTurns(added, async ([filter, state]) => {
+    await mapInTimeSlices(added, async ([filter, state]) => {
       // After `end`, nothing would cancel it.
       if (this.#hasEnded) return;
       const subscription = new ClientSubscription(state, this.#client, this.#outbox);
-      this.#begun.set(filter, subscription);
+      this.#active.set(filter, subscription);
       await state.feed.join(subscription);
     });
     return () => {
       for (const filter of states.keys()) {
-        const subscription = this.#begun.get(filter);
+        const subscription = this.#active.get(filter);
         if (subscription === undefined || this.#hasEnded) return;
-        subscription.start(since);
-        if (subscription.state.owesRetained) this.#toSearch.add(subscription);
-        if (this.#searches < MAX_SEARCHES) this.#search().catch(this.#client.fail);
+        subscription.start(subscribedAt);
+        if (subscription.state.needsRetained) this.#retainedQueue.add(subscription);
+        if (this.#runningQueries < MAX_RETAINED_QUERIES) this.#drainRetainedQueue().catch(this.#client.fail);
       }
     };
   }
 
   /** Sends the retained messages of one subscription after another. */
-  async #search(): Promise<void> {
-    this.#searches++;
-    for (const subscription of this.#toSearch) {
-      this.#toSearch.delete(subscription);
-      if (isTurnOver()) await yieldToEventLoop();
+  async #drainRetainedQueue(): Promise<void> {
+    this.#runningQueries++;
+    for (const subscription of this.#retainedQueue) {
+      this.#retainedQueue.delete(subscription);
+      if (isTimeSliceOver()) await yieldToEventLoop();
       await subscription.sendRetained();
     }
-    this.#searches--;
+    this.#runningQueries--;
   }
 }
 
 /** Returns a feed for one session, and a function that the session calls when it leaves. */
-function ownFeed(options: FeedOptions): Pick<SessionSubscription, "feed" | "release"> {
+function createExclusiveFeed(options: FeedOptions): Pick<SessionSubscription, "feed" | "release"> {
   const feed = new Feed(options);
   return { feed, release: () => feed.cancel() };
 }
 
 /** Returns a function that logs missed events. A session keeps it, so it must not refer to a connection. */
-function warning(warn: ClientHost["warn"], subscriber: string): FeedOptions["onMissed"] {
+function createMissedEventLogger(warn: ClientHost["warn"], subscriber: string): FeedOptions["onMissed"] {
   return ({ name, message }) => warn(name, `${JSON.stringify(subscriber)} has missed events: ${message}`);
 }
 
 /** Calls a function for each item, and waits for all results. Yields whenever the time slice ends. */
-async function inTurns<Item, Result>(items: Iterable<Item>, call: (item: Item) => Promise<Result>): Promise<Result[]> {
+async function mapInTimeSlices<Item, Result>(
+  items: Iterable<Item>,
+  call: (item: Item) => Promise<Result>,
+): Promise<Result[]> {
   const results: Promise<Result>[] = [];
   for (const item of items) {
-    if (results.length > 0 && isTurnOver()) await yieldToEventLoop();
+    if (results.length > 0 && isTimeSliceOver()) await yieldToEventLoop();
     const result = call(item);
     // The last line throws its error. Until then, the unhandled rejection would end the process.
     result.catch(() => {});

@@ -5,9 +5,9 @@
  * @module
  */
 import { sleep } from "../async/timers.ts";
-import { hasCode, isOutOfFiles, reasonOf } from "../runtime/errors.ts";
+import { errorReason, hasCode, isOutOfDescriptors } from "../runtime/errors.ts";
 
-/** The server that {@linkcode acceptAll} accepts connections for. */
+/** The server that {@linkcode runAcceptLoop} accepts connections for. */
 export interface Acceptor<Connection> {
   /** Waits for the next connection. Resolves with `undefined` when the listener has closed. */
   readonly accept: () => Promise<Connection | undefined>;
@@ -31,19 +31,19 @@ export interface Acceptor<Connection> {
 }
 
 /** The reason for closing a connection to make room for another. */
-export const EVICTED = "there are too many connections, and this one had kept the server waiting longest";
+export const EVICTION_REASON = "there are too many connections, and this one had kept the server waiting longest";
 
 /** Time until `accept` is retried after an error, in milliseconds. */
-const RETRY_MS = 100;
+const ACCEPT_RETRY_DELAY_MS = 100;
 
 /** File descriptors that are kept free for other uses, such as the files of a bus, once the limit is known. */
-export const RESERVED_FILES = 32;
+export const RESERVED_DESCRIPTORS = 32;
 
 /** Number of these that closed connections may take. */
-export const MAX_CLOSING: number = RESERVED_FILES / 2;
+export const MAX_CLOSING_CONNECTIONS: number = RESERVED_DESCRIPTORS / 2;
 
 /** Time for closed connections to free some of them, in milliseconds. */
-const CLOSING_MS = 5;
+const CLOSING_POLL_INTERVAL_MS = 5;
 
 /**
  * How long a limit is valid after an error has shown it, and the time between two messages of a kind, in milliseconds.
@@ -54,29 +54,29 @@ const MINUTE_MS = 60_000;
  * Accepts connections until the listener closes. If there are too many, a new one replaces the one that has kept the
  * server waiting longest. If the server waits for none, the new one is refused.
  *
- * Deno does not report to a sandboxed program how many files it may open: `/proc/self/limits` requires all permissions. So
- * the limit is found when `accept` fails. For a minute after that, the server accepts fewer connections.
+ * Deno does not report to a sandboxed program how many files it may open: `/proc/self/limits` requires all permissions.
+ * So the limit is found when `accept` fails. For a minute after that, the server accepts fewer connections.
  *
  * @param acceptor the server
  */
-export async function acceptAll<Connection>(acceptor: Acceptor<Connection>): Promise<void> {
+export async function runAcceptLoop<Connection>(acceptor: Acceptor<Connection>): Promise<void> {
   const { maxConnections, connections, closing = () => 0, evict, refuse } = acceptor;
-  const log = oncePerMinute(acceptor.log);
-  let found = { max: maxConnections, at: -Infinity };
-  const hasRoom = () => {
-    if (performance.now() - found.at > MINUTE_MS) found = { max: maxConnections, at: -Infinity };
-    return connections() < found.max || evict();
+  const log = throttleLog(acceptor.log);
+  let limit = { max: maxConnections, at: -Infinity };
+  const ensureCapacity = () => {
+    if (performance.now() - limit.at > MINUTE_MS) limit = { max: maxConnections, at: -Infinity };
+    return connections() < limit.max || evict();
   };
   for (;;) {
     try {
-      if (closing() >= MAX_CLOSING && connections() + closing() > found.max) {
-        log("full", `there are ${found.max} connections, the maximum: others wait until one closes`);
-        await sleep(CLOSING_MS);
+      if (closing() >= MAX_CLOSING_CONNECTIONS && connections() + closing() > limit.max) {
+        log("full", `there are ${limit.max} connections, the maximum: others wait until one closes`);
+        await sleep(CLOSING_POLL_INTERVAL_MS);
         continue;
       }
       const connection = await acceptor.accept();
       if (connection === undefined) return;
-      if (hasRoom()) {
+      if (ensureCapacity()) {
         acceptor.serve(connection);
       } else {
         refuse(connection);
@@ -85,20 +85,20 @@ export async function acceptAll<Connection>(acceptor: Acceptor<Connection>): Pro
     } catch (error) {
       // With a pause here, clients that reset their connections would keep out the others.
       if (hasCode(error, "ENOTCONN", "ECONNRESET", "ECONNABORTED")) continue;
-      if (isOutOfFiles(error)) {
-        found = { max: Math.max(1, connections() + closing() - RESERVED_FILES), at: performance.now() };
+      if (isOutOfDescriptors(error)) {
+        limit = { max: Math.max(1, connections() + closing() - RESERVED_DESCRIPTORS), at: performance.now() };
         log(
           "files",
           `cannot accept a connection: ${
-            reasonOf(error)
-          }; accepting at most ${found.max} connections: raise the limit ` +
+            errorReason(error)
+          }; accepting at most ${limit.max} connections: raise the limit ` +
             "(ulimit -n, or LimitNOFILE= of a systemd unit), or lower --max-connections",
         );
-        while (connections() > found.max && evict());
+        while (connections() > limit.max && evict());
       } else {
-        log("other", `cannot accept a connection: ${reasonOf(error)}`);
+        log("other", `cannot accept a connection: ${errorReason(error)}`);
       }
-      await sleep(RETRY_MS);
+      await sleep(ACCEPT_RETRY_DELAY_MS);
     }
   }
 }
@@ -109,7 +109,7 @@ export async function acceptAll<Connection>(acceptor: Acceptor<Connection>): Pro
  * @param listener a listener of `Deno.listen` or `Deno.listenTls`
  * @returns the connection; `undefined` once the listener has closed
  */
-export async function acceptFrom<Connection extends Deno.Conn>(
+export async function acceptConnection<Connection extends Deno.Conn>(
   listener: { accept(): Promise<Connection> },
 ): Promise<Connection | undefined> {
   try {
@@ -126,12 +126,12 @@ export async function acceptFrom<Connection extends Deno.Conn>(
  * @param log receives the messages
  * @returns logs a message, unless it has logged one of the same kind within the last minute
  */
-export function oncePerMinute(log: (message: string) => void): (kind: string, message: string) => void {
-  const last = new Map<string, number>();
+export function throttleLog(log: (message: string) => void): (kind: string, message: string) => void {
+  const lastLoggedAt = new Map<string, number>();
   return (kind, message) => {
     const now = performance.now();
-    if (now - (last.get(kind) ?? -Infinity) < MINUTE_MS) return;
-    last.set(kind, now);
+    if (now - (lastLoggedAt.get(kind) ?? -Infinity) < MINUTE_MS) return;
+    lastLoggedAt.set(kind, now);
     log(message);
   };
 }

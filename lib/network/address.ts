@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { unlessThrown } from "../runtime/errors.ts";
+import { tryOrUndefined } from "../runtime/errors.ts";
 
 /**
  * Joins a host and a port.
@@ -12,7 +12,7 @@ import { unlessThrown } from "../runtime/errors.ts";
  * @param port its number
  * @returns such as `127.0.0.1:8080` and `[::1]:8080`
  */
-export function hostAndPort(hostname: string, port: number): string {
+export function joinHostPort(hostname: string, port: number): string {
   return `${hostname.includes(":") ? `[${hostname}]` : hostname}:${port}`;
 }
 
@@ -21,18 +21,18 @@ export function hostAndPort(hostname: string, port: number): string {
  *
  * @param url of HTTP or WebSocket, with TLS or without
  */
-export function hostOfUrl({ protocol, hostname, port }: URL): string {
+export function formatUrlHostPort({ protocol, hostname, port }: URL): string {
   return `${hostname}:${port || (protocol === "ws:" || protocol === "http:" ? 80 : 443)}`;
 }
 
 /** Removes the brackets around an IPv6 address. A URL has them, and a socket takes none. */
-export function withoutBrackets(hostname: string): string {
+export function stripBrackets(hostname: string): string {
   return hostname.replace(/^\[(.*)\]$/, "$1");
 }
 
 /** Decodes a part of a URL. Returns it unchanged if it is malformed, such as a password with a plain `%`. */
-export function percentDecoded(text: string): string {
-  return unlessThrown(() => decodeURIComponent(text)) ?? text;
+export function decodePercentEscapes(text: string): string {
+  return tryOrUndefined(() => decodeURIComponent(text)) ?? text;
 }
 
 /**
@@ -45,18 +45,18 @@ export function isLoopback(hostname: string): boolean {
 }
 
 /** Bits of an IPv6 address, and those before the IPv4 address in an address such as ::ffff:10.0.0.1. */
-const BITS = 128;
+const IPV6_BITS = 128;
 const BITS_BEFORE_IPV4 = 96;
 
 /** A CIDR block of IP addresses. */
 export class AddressRange {
-  readonly #first: bigint;
+  readonly #prefix: bigint;
   /** Number of last bits, in which the addresses differ. */
-  readonly #free: bigint;
+  readonly #hostBits: bigint;
 
-  private constructor(first: bigint, free: number) {
-    this.#free = BigInt(free);
-    this.#first = first >> this.#free;
+  private constructor(baseAddress: bigint, hostBits: number) {
+    this.#hostBits = BigInt(hostBits);
+    this.#prefix = baseAddress >> this.#hostBits;
   }
 
   /**
@@ -76,46 +76,46 @@ export class AddressRange {
    * ```
    */
   static parse(text: string): AddressRange | undefined {
-    const [, address, digits] = /^([^/]+)(?:\/(\d{1,3}))?$/.exec(text) ?? [];
-    const first = numberOf(address ?? "");
-    if (first === undefined) return undefined;
+    const [, address, prefixLength] = /^([^/]+)(?:\/(\d{1,3}))?$/.exec(text) ?? [];
+    const baseAddress = parseIpAddress(address ?? "");
+    if (baseAddress === undefined) return undefined;
     const before = address.includes(":") ? 0 : BITS_BEFORE_IPV4;
-    const free = digits === undefined ? 0 : BITS - before - Number(digits);
-    return free < 0 ? undefined : new AddressRange(first, free);
+    const hostBits = prefixLength === undefined ? 0 : IPV6_BITS - before - Number(prefixLength);
+    return hostBits < 0 ? undefined : new AddressRange(baseAddress, hostBits);
   }
 
   /** Whether an address belongs to the range. A text that is not an address does not. */
   has(address: string): boolean {
-    const number = numberOf(address);
-    return number !== undefined && number >> this.#free === this.#first;
+    const number = parseIpAddress(address);
+    return number !== undefined && number >> this.#hostBits === this.#prefix;
   }
 }
 
 /** Whether a text is an IP address, an IPv6 one without brackets. */
 export function isIpAddress(text: string): boolean {
-  return numberOf(text) !== undefined;
+  return parseIpAddress(text) !== undefined;
 }
 
 /**
  * Returns an address as a number. An IPv4 address has the number of the IPv6 address that stands for it, since a server
  * for both reports its clients as `::ffff:192.0.2.1`.
  */
-function numberOf(address: string): bigint | undefined {
+function parseIpAddress(address: string): bigint | undefined {
   if (/^\d{1,3}(\.\d{1,3}){3}$/.test(address)) {
     const bytes = address.split(".").map(Number);
-    return bytes.some((byte) => byte > 255) ? undefined : numberFrom([0xffff, ...bytes], 8);
+    return bytes.some((byte) => byte > 255) ? undefined : packBits([0xffff, ...bytes], 8);
   }
   if (!/^[\da-f:.]*:[\da-f:.]*$/i.test(address) || !URL.canParse(`http://[${address}]`)) return undefined;
   // A URL has only hexadecimal groups, and leaves out zeros at `::`.
-  const [before, after] = new URL(`http://[${address}]`).hostname.slice(1, -1).split("::").map(groupsOf);
+  const [before, after] = new URL(`http://[${address}]`).hostname.slice(1, -1).split("::").map(parseHexGroups);
   const zeros = after === undefined ? [] : new Array<number>(8 - before.length - after.length).fill(0);
-  return numberFrom([...before, ...zeros, ...after ?? []], 16);
+  return packBits([...before, ...zeros, ...after ?? []], 16);
 }
 
-function groupsOf(text: string): number[] {
+function parseHexGroups(text: string): number[] {
   return text === "" ? [] : text.split(":").map((group) => parseInt(group, 16));
 }
 
-function numberFrom(parts: readonly number[], bits: number): bigint {
+function packBits(parts: readonly number[], bits: number): bigint {
   return parts.reduce((number, part) => number << BigInt(bits) | BigInt(part), 0n);
 }

@@ -4,14 +4,14 @@
  *
  * @module
  */
-import { denoRuntime } from "../runtime/deno.ts";
-import { causesOf, messageOf } from "../runtime/errors.ts";
+import { getDenoRuntime } from "../runtime/deno.ts";
+import { errorMessage, formatCauseChain } from "../runtime/errors.ts";
 
 /** The first line of a certificate in PEM. */
-const BEGIN = "-----BEGIN CERTIFICATE-----";
+const PEM_HEADER = "-----BEGIN CERTIFICATE-----";
 
 /** The faults of a server's certificate: the error, and its explanation. `$1` stands for a detail in parentheses. */
-const FAULTS: readonly (readonly [error: RegExp, explanation: string])[] = [
+const PEER_CERTIFICATE_ERRORS: readonly (readonly [error: RegExp, explanation: string])[] = [
   [
     /UnknownIssuer|UNABLE_TO_(?:VERIFY_LEAF_SIGNATURE|GET_ISSUER_CERT)|SELF_SIGNED_CERT/,
     "its certificate is self-signed, or its issuer is unknown; to trust it, give the self-signed certificate, or " +
@@ -54,22 +54,22 @@ const FAULTS: readonly (readonly [error: RegExp, explanation: string])[] = [
  * @param error a thrown value, whose causes count too, or the text of an error
  * @returns `REASON; REMEDY`, such as `its certificate has expired; renew it, …`; `undefined` for another error
  */
-export function certificateProblem(error: unknown): string | undefined {
-  const reported = causesOf(error);
-  for (const [pattern, explanation] of FAULTS) {
-    const [matched, detail] = pattern.exec(reported) ?? [];
-    if (matched !== undefined) return explanation.replace("$1", () => detail ? ` (${plainNames(detail)})` : "");
+export function explainCertificateError(error: unknown): string | undefined {
+  const causes = formatCauseChain(error);
+  for (const [pattern, explanation] of PEER_CERTIFICATE_ERRORS) {
+    const [matched, detail] = pattern.exec(causes) ?? [];
+    if (matched !== undefined) return explanation.replace("$1", () => detail ? ` (${stripNameTypes(detail)})` : "");
   }
   return undefined;
 }
 
 /** Whether an error means that a server has answered a TLS handshake with something else. */
-export function isAnsweredWithoutTls(error: unknown): boolean {
-  return /InvalidContentType|ERR_SSL_WRONG_VERSION_NUMBER/.test(causesOf(error));
+export function isNonTlsResponse(error: unknown): boolean {
+  return /InvalidContentType|ERR_SSL_WRONG_VERSION_NUMBER/.test(formatCauseChain(error));
 }
 
 /** Removes the kinds from a list of names, such as `DnsName("a") or IpAddress(::1)` and `DNS:a, IP Address:::1`. */
-function plainNames(names: string): string {
+function stripNameTypes(names: string): string {
   return names.replace(/(?:DnsName|IpAddress)\("?(.*?)"?\)/g, "$1").replace(/DNS:|IP Address:/g, "");
 }
 
@@ -79,19 +79,21 @@ function plainNames(names: string): string {
  * @param ca the text of `--ca`, or the option `ca`
  * @returns `REASON; REMEDY`; `undefined` if they can be used
  */
-export function caProblem(ca: string): string | undefined {
-  if (/PRIVATE KEY-----/.test(ca) && !ca.includes(BEGIN)) return "it is a private key; give the certificate instead";
-  if (!ca.includes(BEGIN)) return "it has no certificate in PEM; give the text that openssl x509 -in FILE prints";
+export function findCaProblem(ca: string): string | undefined {
+  if (/PRIVATE KEY-----/.test(ca) && !ca.includes(PEM_HEADER)) {
+    return "it is a private key; give the certificate instead";
+  }
+  if (!ca.includes(PEM_HEADER)) return "it has no certificate in PEM; give the text that openssl x509 -in FILE prints";
   try {
-    denoRuntime()?.createHttpClient({ caCerts: [ca] }).close();
+    getDenoRuntime()?.createHttpClient({ caCerts: [ca] }).close();
     return undefined;
   } catch (error) {
-    return `a certificate in it is damaged (${messageOf(error)}); copy it again`;
+    return `a certificate in it is damaged (${errorMessage(error)}); copy it again`;
   }
 }
 
 /** The faults of the certificate and the key that a server is given. */
-const OWN_FAULTS: readonly (readonly [error: RegExp, explanation: string])[] = [
+const OWN_CERTIFICATE_ERRORS: readonly (readonly [error: RegExp, explanation: string])[] = [
   [
     /No certificates found/,
     "the certificate is not PEM, or is swapped with the key; give the text that openssl x509 -in FILE prints",
@@ -122,6 +124,6 @@ const OWN_FAULTS: readonly (readonly [error: RegExp, explanation: string])[] = [
  * @param error the value that was thrown
  * @returns `REASON; REMEDY`; `undefined` for another error
  */
-export function ownCertificateProblem(error: unknown): string | undefined {
-  return OWN_FAULTS.find(([pattern]) => pattern.test(messageOf(error)))?.[1];
+export function explainOwnCertificateError(error: unknown): string | undefined {
+  return OWN_CERTIFICATE_ERRORS.find(([pattern]) => pattern.test(errorMessage(error)))?.[1];
 }

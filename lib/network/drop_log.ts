@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { inOneLine, printable } from "../encoding/printable.ts";
-import { oncePerMinute } from "./accept.ts";
+import { toPrintable, toSingleLine } from "../encoding/printable.ts";
+import { throttleLog } from "./accept.ts";
 
 /** A client, as far as the server knows it. */
 export interface DroppedClient {
@@ -31,14 +31,16 @@ const MAX_CHARACTERS = 300;
  * @param log receives the lines
  */
 export function createDropLog(log: (message: string) => void = () => {}): DropLog {
-  const logOnce = oncePerMinute(log);
-  return (client, reason) => logOnce(reason.replace(/[:;"].*|\d+/gs, ""), formatDrop(client, reason));
+  const logThrottled = throttleLog(log);
+  return (client, reason) => logThrottled(reason.replace(/[:;"].*|\d+/gs, ""), formatDrop(client, reason));
 }
 
 /** Formats the line for a closed connection. */
 export function formatDrop({ id, name, address }: DroppedClient, reason: string): string {
   const connection = id === undefined ? "a connection" : `connection ${id}`;
-  const named = name ? ` of ${JSON.stringify(name.slice(0, MAX_CHARACTERS))}` : "";
-  const from = address === undefined ? "" : ` from ${address}`;
-  return inOneLine(printable(`closed ${connection}${named}${from}: ${reason.slice(0, MAX_CHARACTERS)}`));
+  const nameClause = name ? ` of ${JSON.stringify(name.slice(0, MAX_CHARACTERS))}` : "";
+  const addressClause = address === undefined ? "" : ` from ${address}`;
+  return toSingleLine(
+    toPrintable(`closed ${connection}${nameClause}${addressClause}: ${reason.slice(0, MAX_CHARACTERS)}`),
+  );
 }

@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { acceptFrom } from "./accept.ts";
-import type { DuplexStream } from "./input.ts";
+import { acceptConnection } from "./accept.ts";
+import type { DuplexStream } from "./byte_stream.ts";
 import { TlsConnections } from "./tls_connections.ts";
 
 /** A certificate chain and its private key, both PEM. */
@@ -116,7 +116,7 @@ export class ReplaceableListener<Listener extends { readonly addr: Deno.NetAddr;
 
 /** Accepts connections at one address until it is closed. */
 export class ServerListener extends ReplaceableListener<Deno.TcpListener | Deno.TlsListener> {
-  readonly #encrypted = new TlsConnections();
+  readonly #tlsConnections = new TlsConnections();
 
   /**
    * Begins to listen.
@@ -126,21 +126,25 @@ export class ServerListener extends ReplaceableListener<Deno.TcpListener | Deno.
    */
   constructor(options: ListenOptions) {
     const { alpnProtocols } = options;
-    super(options, (bound) => "cert" in bound ? Deno.listenTls({ ...bound, alpnProtocols }) : Deno.listen(bound));
+    super(
+      options,
+      (bindOptions) =>
+        "cert" in bindOptions ? Deno.listenTls({ ...bindOptions, alpnProtocols }) : Deno.listen(bindOptions),
+    );
   }
 
   /** Number of connections that the server has closed, and that still have a file descriptor. */
-  get closing(): number {
-    return this.listener === undefined ? 0 : this.#encrypted.closing;
+  get closingCount(): number {
+    return this.listener === undefined ? 0 : this.#tlsConnections.closingCount;
   }
 
   /** Waits for the next connection. Resolves with `undefined` once this is closed. */
   async accept(): Promise<DuplexStream | undefined> {
     while (this.listener !== undefined) {
-      const connection = await acceptFrom<Deno.TcpConn | Deno.TlsConn>(this.listener);
+      const connection = await acceptConnection<Deno.TcpConn | Deno.TlsConn>(this.listener);
       // Another listener has replaced this one.
       if (connection === undefined) continue;
-      if ("handshake" in connection) return this.#encrypted.add(connection);
+      if ("handshake" in connection) return this.#tlsConnections.add(connection);
       connection.setNoDelay();
       return connection;
     }

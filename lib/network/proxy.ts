@@ -12,10 +12,10 @@
  *
  * @module
  */
-import { denoRuntime } from "../runtime/deno.ts";
-import { causesOf, detailOf } from "../runtime/errors.ts";
-import { AddressRange, hostOfUrl, isLoopback, percentDecoded, withoutBrackets } from "./address.ts";
-import { isAnsweredWithoutTls } from "./certificates.ts";
+import { getDenoRuntime } from "../runtime/deno.ts";
+import { formatCauseChain, formatRootCause } from "../runtime/errors.ts";
+import { AddressRange, decodePercentEscapes, formatUrlHostPort, isLoopback, stripBrackets } from "./address.ts";
+import { isNonTlsResponse } from "./certificates.ts";
 
 /** The variables of the rule. Of each pair, the one in capitals counts first. */
 const PROXY_VARIABLES: readonly string[] = [
@@ -44,28 +44,28 @@ export interface Proxy {
 }
 
 /** The variables as they were before this thread lost the permission to read them. */
-let kept: ProxyVariables | undefined;
+let cachedVariables: ProxyVariables | undefined;
 
 /** Returns the variables. There are none in other runtimes than Deno, or if the program may not read them all. */
-export function proxyVariables(): ProxyVariables {
-  if (kept !== undefined) return kept;
-  const deno = denoRuntime();
+export function readProxyVariables(): ProxyVariables {
+  if (cachedVariables !== undefined) return cachedVariables;
+  const deno = getDenoRuntime();
   const isReadable = (variable: string) => deno?.permissions.querySync({ name: "env", variable }).state === "granted";
   if (deno === undefined || !PROXY_VARIABLES.every(isReadable)) return {};
   return Object.fromEntries(PROXY_VARIABLES.map((name) => [name, deno.env.get(name) || undefined]));
 }
 
 /** Makes this thread use variables that it may not read, or soon may not. */
-export function keepProxyVariables(variables: ProxyVariables): void {
-  kept = variables;
+export function cacheProxyVariables(variables: ProxyVariables): void {
+  cachedVariables = variables;
 }
 
 /**
- * Fixes the proxy selection for a URL in a process that is about to drop its permission for the environment. This may add the
- * host to `NO_PROXY` permanently. A worker also needs {@linkcode keepProxyVariables}.
+ * Fixes the proxy selection for a URL in a process that is about to drop its permission for the environment. This may
+ * add the host to `NO_PROXY` permanently. A worker also needs {@linkcode cacheProxyVariables}.
  */
-export function settleProxy(url: URL): void {
-  keepProxyVariables(proxyVariables());
+export function freezeProxySettings(url: URL): void {
+  cacheProxyVariables(readProxyVariables());
   if (needsExemption(url)) exemptHost(url);
 }
 
@@ -75,25 +75,25 @@ export function settleProxy(url: URL): void {
  * @param url of HTTP or WebSocket, with TLS or without
  * @param variables those of this process, by default
  */
-export function proxyFor(url: URL, variables: ProxyVariables = proxyVariables()): Proxy | undefined {
-  const exempt = (variables.NO_PROXY ?? variables.no_proxy ?? "").toLowerCase().split(/[\s,]+/);
-  if (isLoopback(url.hostname) || exempt.some((entry) => isMatch(entry, url))) return undefined;
-  const own = /^(?:wss|https):/.test(url.protocol)
+export function selectProxy(url: URL, variables: ProxyVariables = readProxyVariables()): Proxy | undefined {
+  const noProxyEntries = (variables.NO_PROXY ?? variables.no_proxy ?? "").toLowerCase().split(/[\s,]+/);
+  if (isLoopback(url.hostname) || noProxyEntries.some((entry) => matchesNoProxyEntry(entry, url))) return undefined;
+  const schemeVariables = /^(?:wss|https):/.test(url.protocol)
     ? ["HTTPS_PROXY", "https_proxy"]
     // In a CGI script, any visitor can set HTTP_PROXY with the header Proxy.
     : [...variables.REQUEST_METHOD === undefined ? ["HTTP_PROXY"] : [], "http_proxy"];
-  const variable = [...own, "ALL_PROXY", "all_proxy"].find((name) => variables[name] !== undefined);
+  const variable = [...schemeVariables, "ALL_PROXY", "all_proxy"].find((name) => variables[name] !== undefined);
   return variable === undefined ? undefined : parseProxy(variable, variables[variable] ?? "");
 }
 
 /** Whether an entry of `NO_PROXY` stands for the host of a URL. */
-function isMatch(entry: string, url: URL): boolean {
+function matchesNoProxyEntry(entry: string, url: URL): boolean {
   if (entry === "*") return true;
   const [, host = entry, port] = /^(\[.*\]|[^:]*)(?::(\d+))?$/.exec(entry) ?? [];
-  if (port !== undefined && !hostOfUrl(url).endsWith(`:${port}`)) return false;
-  const bare = (name: string) => withoutBrackets(name).replace(/^\*?\.|\.$/g, "");
-  const [listed, wanted] = [bare(host), bare(url.hostname)];
-  return AddressRange.parse(listed)?.has(wanted) ?? `.${wanted}`.endsWith(`.${listed}`);
+  if (port !== undefined && !formatUrlHostPort(url).endsWith(`:${port}`)) return false;
+  const normalizeHost = (name: string) => stripBrackets(name).replace(/^\*?\.|\.$/g, "");
+  const [entryHost, urlHost] = [normalizeHost(host), normalizeHost(url.hostname)];
+  return AddressRange.parse(entryHost)?.has(urlHost) ?? `.${urlHost}`.endsWith(`.${entryHost}`);
 }
 
 function parseProxy(variable: string, value: string): Proxy {
@@ -108,21 +108,21 @@ function parseProxy(variable: string, value: string): Proxy {
 }
 
 /** Returns the user name and the password in the URL of a proxy, if it has them. */
-export function loginOf({ username, password }: URL): { username: string; password: string } | undefined {
+export function parseUrlCredentials({ username, password }: URL): { username: string; password: string } | undefined {
   if (username === "" && password === "") return undefined;
-  return { username: percentDecoded(username), password: percentDecoded(password) };
+  return { username: decodePercentEscapes(username), password: decodePercentEscapes(password) };
 }
 
 /** Returns each `HOST:PORT` that a client needs the permission for, to reach a URL. */
-export function hostsToReach(url: URL): string[] {
-  return [url, proxyFor(url)?.url].filter((each) => each !== undefined).map(hostOfUrl);
+export function listRequiredHosts(url: URL): string[] {
+  return [url, selectProxy(url)?.url].filter((hop) => hop !== undefined).map(formatUrlHostPort);
 }
 
 /** Whether a client must connect to a URL directly, while Deno might use a proxy. */
 function needsExemption(url: URL): boolean {
-  const variables = proxyVariables();
+  const variables = readProxyVariables();
   const isProxy = (name: string) => /^(?:https?|all)_/i.test(name) && variables[name] !== undefined;
-  return PROXY_VARIABLES.some(isProxy) && proxyFor(url, variables) === undefined;
+  return PROXY_VARIABLES.some(isProxy) && selectProxy(url, variables) === undefined;
 }
 
 /**
@@ -131,11 +131,11 @@ function needsExemption(url: URL): boolean {
  * @returns a function that restores the variable
  */
 function exemptHost(url: URL): () => void {
-  const env = denoRuntime()?.env;
-  const before = env?.get("NO_PROXY");
-  const entries = [before || env?.get("no_proxy"), withoutBrackets(url.hostname)];
+  const env = getDenoRuntime()?.env;
+  const previous = env?.get("NO_PROXY");
+  const entries = [previous || env?.get("no_proxy"), stripBrackets(url.hostname)];
   env?.set("NO_PROXY", entries.filter(Boolean).join());
-  return () => before === undefined ? env?.delete("NO_PROXY") : env?.set("NO_PROXY", before);
+  return () => previous === undefined ? env?.delete("NO_PROXY") : env?.set("NO_PROXY", previous);
 }
 
 /** A client of `Deno.createHttpClient`. */
@@ -150,19 +150,20 @@ export interface HttpClient {
  * @param url of HTTP or WebSocket, with TLS or without
  * @param ca further certificates to trust, PEM
  * @returns `undefined` if the default of the runtime is right
- * @throws {Error} If the proxy cannot be used. {@linkcode proxyProblem} explains the error.
+ * @throws {Error} If the proxy cannot be used. {@linkcode explainProxyError} explains the error.
  */
-export function clientFor(url: URL, ca: string | undefined): HttpClient | undefined {
-  const proxy = proxyFor(url);
+export function createProxyAwareClient(url: URL, ca: string | undefined): HttpClient | undefined {
+  const proxy = selectProxy(url);
   const isExempt = needsExemption(url);
   if (proxy === undefined && ca === undefined && !isExempt) return undefined;
   if (proxy !== undefined && proxy.url === undefined) throw new Error(NOT_A_PROXY);
-  // If the variables are cached, `settleProxy` has made the exemption.
-  const restore = isExempt && kept === undefined ? exemptHost(url) : undefined;
+  // If the variables are cached, `freezeProxySettings` has made the exemption.
+  const restore = isExempt && cachedVariables === undefined ? exemptHost(url) : undefined;
   try {
-    return denoRuntime()?.createHttpClient({
+    return getDenoRuntime()?.createHttpClient({
       caCerts: ca === undefined ? [] : [ca],
-      proxy: proxy?.url && { url: `${proxy.url.protocol}//${proxy.url.host}`, basicAuth: loginOf(proxy.url) },
+      proxy: proxy?.url &&
+        { url: `${proxy.url.protocol}//${proxy.url.host}`, basicAuth: parseUrlCredentials(proxy.url) },
     });
   } finally {
     restore?.();
@@ -170,39 +171,39 @@ export function clientFor(url: URL, ca: string | undefined): HttpClient | undefi
 }
 
 /**
- * Sends a request as `fetch` does, through the proxy that {@linkcode proxyFor} selects.
+ * Sends a request as `fetch` does, through the proxy that {@linkcode selectProxy} selects.
  *
  * @param url of HTTP, with TLS or without
  * @param init as for `fetch`
  * @param ca further certificates to trust, PEM
  * @throws {Error} If there is no response, or the proxy sends an error of its own.
  */
-export async function fetchByRule(url: URL, init: RequestInit, ca: string | undefined): Promise<Response> {
-  const client = clientFor(url, ca);
+export async function fetchWithProxy(url: URL, init: RequestInit, ca: string | undefined): Promise<Response> {
+  const client = createProxyAwareClient(url, ca);
   if (client === undefined) return await fetch(url, init);
   // Only Deno's types have this option.
   const response = await fetch(url, { ...init, client } as RequestInit).finally(() => client.close());
   const { status, headers } = response;
   // Without TLS, a proxy answers in the place of the server. Its errors are web pages, and those of Ollie never are.
-  const isOfProxy = status === 407 || (status >= 400 && /html/i.test(headers.get("content-type") ?? ""));
-  if (!isOfProxy || url.protocol !== "http:" || proxyFor(url) === undefined) return response;
+  const isProxyResponse = status === 407 || (status >= 400 && /html/i.test(headers.get("content-type") ?? ""));
+  if (!isProxyResponse || url.protocol !== "http:" || selectProxy(url) === undefined) return response;
   await response.body?.cancel();
-  throw proxyRefusal(status);
+  throw createProxyRefusalError(status);
 }
 
 /** Errors of Deno about the first hop, which is the proxy if there is one. */
-const UNREACHABLE = /tcp connect error|dns error|Proxy server unreachable/;
+const UNREACHABLE_PATTERN = /tcp connect error|dns error|Proxy server unreachable/;
 
 const NOT_A_PROXY = "the variable has no URL of a proxy";
 
-/** Returns the error for a status with which a proxy has answered. {@linkcode proxyProblem} explains it. */
-export function proxyRefusal(status: number | undefined): Error {
+/** Returns the error for a status with which a proxy has answered. {@linkcode explainProxyError} explains it. */
+export function createProxyRefusalError(status: number | undefined): Error {
   return new Error(`the proxy has answered ${status}`);
 }
 
 /** Whether an error proves that the proxy was reached, and has not let the client through. */
 export function isProxyRefusal(error: unknown): boolean {
-  return /the proxy has answered|unsuccessful tunnel|proxy authentication required/.test(causesOf(error));
+  return /the proxy has answered|unsuccessful tunnel|proxy authentication required/.test(formatCauseChain(error));
 }
 
 /**
@@ -212,30 +213,30 @@ export function isProxyRefusal(error: unknown): boolean {
  * @param error a thrown value, or the text of an error
  * @returns `REASON; REMEDY`; `undefined` if the URL has no proxy
  */
-export function proxyProblem(url: URL, error: unknown): string | undefined {
-  const proxy = proxyFor(url);
+export function explainProxyError(url: URL, error: unknown): string | undefined {
+  const proxy = selectProxy(url);
   if (proxy === undefined) return undefined;
   const { name, variable } = proxy;
-  const reported = causesOf(error);
-  const target = hostOfUrl(url);
+  const causes = formatCauseChain(error);
+  const target = formatUrlHostPort(url);
   const bypass = `or add ${url.hostname} to NO_PROXY`;
   if (proxy.url === undefined) {
     return `${variable} is not the URL of a proxy; write http://HOST:PORT, with https or socks5 for such a proxy, ` +
       `and %-encode its login, ${bypass}`;
   }
-  if (/answered 40[17]|proxy authentication required|auth failure|auth methods/i.test(reported)) {
+  if (/answered 40[17]|proxy authentication required|auth failure|auth methods/i.test(causes)) {
     return `${name} requires a login, or does not accept this one; write USER:PASSWORD@ before its host`;
   }
   if (isProxyRefusal(error)) {
-    const [, status = "no tunnel"] = /has answered (\d+)/.exec(reported) ?? [];
+    const [, status = "no tunnel"] = /has answered (\d+)/.exec(causes) ?? [];
     return `${name} does not connect to ${target} (${status}); check the server there, the login in ${variable} ` +
       `and the ports that the proxy allows, ${bypass}`;
   }
-  if (isAnsweredWithoutTls(error)) {
+  if (isNonTlsResponse(error)) {
     return `${name} or the server at ${target} does not speak TLS; correct the scheme in ${variable} or in the address`;
   }
-  const detail = detailOf(error);
-  return UNREACHABLE.test(reported)
+  const detail = formatRootCause(error);
+  return UNREACHABLE_PATTERN.test(causes)
     ? `${name} does not answer (${detail}); correct ${variable}, ${bypass}`
     : `no answer comes through ${name} (${detail}); check the proxy and the server at ${target}, ${bypass}`;
 }
@@ -248,9 +249,11 @@ export function proxyProblem(url: URL, error: unknown): string | undefined {
  * @param error the value that a request has thrown
  * @returns `REASON; REMEDY`; `undefined` if no such proxy can be the cause
  */
-export function hiddenProxyProblem(url: URL, error: unknown): string | undefined {
-  const isReadable = Object.keys(proxyVariables()).length > 0;
-  if (isReadable || !(UNREACHABLE.test(causesOf(error)) || isProxyRefusal(error))) return undefined;
-  return `no answer comes from there, or from the proxy if HTTP_PROXY or its like is set (${detailOf(error)}); ` +
+export function explainHiddenProxyError(url: URL, error: unknown): string | undefined {
+  const isReadable = Object.keys(readProxyVariables()).length > 0;
+  if (isReadable || !(UNREACHABLE_PATTERN.test(formatCauseChain(error)) || isProxyRefusal(error))) return undefined;
+  return `no answer comes from there, or from the proxy if HTTP_PROXY or its like is set (${
+    formatRootCause(error)
+  }); ` +
     `start the server, or add ${url.hostname} to NO_PROXY`;
 }

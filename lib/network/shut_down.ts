@@ -5,7 +5,7 @@
  * @see https://man7.org/linux/man-pages/man2/shutdown.2.html
  * @module
  */
-import { cString, type Libc, O_CLOEXEC, openLibc } from "../runtime/libc.ts";
+import { type Libc, O_CLOEXEC, openLibc, toCString } from "../runtime/libc.ts";
 
 /** The two addresses that identify a TCP connection. */
 export type Endpoints = Pick<Deno.TcpConn, "localAddr" | "remoteAddr">;
@@ -20,7 +20,7 @@ const ADDRESS_BYTES = 28;
 /** Maximum number of open files of a process by the default of Linux. Containers may allow a thousand times as many. */
 const NR_OPEN = 1024 * 1024;
 
-let delegate: MessagePort | undefined;
+let delegatePort: MessagePort | undefined;
 
 /**
  * Shuts down both directions of some connections. Their reads and writes then end, and Deno closes them. The search
@@ -29,10 +29,10 @@ let delegate: MessagePort | undefined;
  * @param connections connections of this process; closed ones are ignored
  */
 export function shutDown(connections: readonly Endpoints[]): void {
-  if (delegate !== undefined) return delegate.postMessage(connections);
+  if (delegatePort !== undefined) return delegatePort.postMessage(connections);
   const library = openLibc();
   if (library === undefined) return;
-  shutDownWith(library.symbols, connections);
+  shutDownSockets(library.symbols, connections);
   library.close();
 }
 
@@ -45,46 +45,46 @@ export function shutDown(connections: readonly Endpoints[]): void {
 export function serveShutDown(): MessagePort {
   const libc = openLibc()?.symbols;
   const { port1, port2 } = new MessageChannel();
-  port1.onmessage = ({ data }: MessageEvent<readonly Endpoints[]>) => libc && shutDownWith(libc, data);
+  port1.onmessage = ({ data }: MessageEvent<readonly Endpoints[]>) => libc && shutDownSockets(libc, data);
   return port2;
 }
 
 /** Makes this worker ask its process to shut down connections, over the port of {@linkcode serveShutDown}. */
 export function delegateShutDown(port: MessagePort): void {
-  delegate = port;
+  delegatePort = port;
 }
 
-function shutDownWith(libc: Libc, connections: readonly Endpoints[]): void {
+function shutDownSockets(libc: Libc, connections: readonly Endpoints[]): void {
   const byPort = Map.groupBy(connections, ({ remoteAddr }) => remoteAddr.port);
   const [remote, local] = [new Uint8Array(ADDRESS_BYTES), new Uint8Array(ADDRESS_BYTES)];
   const length = new Uint32Array(1);
-  for (let descriptor = 0, end = descriptorLimit(libc); descriptor < end; descriptor++) {
+  for (let descriptor = 0, end = readDescriptorLimit(libc); descriptor < end; descriptor++) {
     if (libc.getpeername(descriptor, remote, length.fill(ADDRESS_BYTES)) !== 0) continue;
-    const candidates = byPort.get(portOf(remote));
+    const candidates = byPort.get(readPort(remote));
     if (candidates === undefined || libc.getsockname(descriptor, local, length.fill(ADDRESS_BYTES)) !== 0) continue;
     const isFound = candidates.some(({ remoteAddr, localAddr }) => {
-      return isAddress(libc, remote, remoteAddr) && isAddress(libc, local, localAddr);
+      return matchesAddress(libc, remote, remoteAddr) && matchesAddress(libc, local, localAddr);
     });
     if (isFound) libc.shutdown(descriptor, SHUT_RDWR);
   }
 }
 
-function portOf(sockaddr: Uint8Array): number {
+function readPort(sockaddr: Uint8Array): number {
   return sockaddr[2] << 8 | sockaddr[3];
 }
 
-function isAddress(libc: Libc, sockaddr: Uint8Array, { hostname, port }: Deno.NetAddr): boolean {
+function matchesAddress(libc: Libc, sockaddr: Uint8Array, { hostname, port }: Deno.NetAddr): boolean {
   const [family, offset, length] = hostname.includes(":") ? [AF_INET6, 8, 16] : [AF_INET, 4, 4];
   const host = new Uint8Array(length);
-  return sockaddr[0] === family && portOf(sockaddr) === port &&
-    libc.inet_pton(family, cString(hostname.replace(/%.*/, "")), host) === 1 &&
-    host.every((byte, at) => byte === sockaddr[offset + at]);
+  return sockaddr[0] === family && readPort(sockaddr) === port &&
+    libc.inet_pton(family, toCString(hostname.replace(/%.*/, "")), host) === 1 &&
+    host.every((byte, index) => byte === sockaddr[offset + index]);
 }
 
 /** Returns a number above all open file descriptors. Deno itself reads `/proc` only with all permissions. */
-function descriptorLimit(libc: Libc): number {
+function readDescriptorLimit(libc: Libc): number {
   const status = new Uint8Array(1024);
-  const descriptor = libc.open(cString("/proc/self/status"), O_CLOEXEC);
+  const descriptor = libc.open(toCString("/proc/self/status"), O_CLOEXEC);
   if (descriptor >= 0) {
     libc.read(descriptor, status, BigInt(status.length));
     libc.close(descriptor);

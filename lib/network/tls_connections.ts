@@ -10,8 +10,8 @@
  *
  * @module
  */
-import { MAX_CLOSING } from "./accept.ts";
-import { closeStream, type DuplexStream } from "./input.ts";
+import { MAX_CLOSING_CONNECTIONS } from "./accept.ts";
+import { closeStream, type DuplexStream } from "./byte_stream.ts";
 import { type Endpoints, shutDown } from "./shut_down.ts";
 
 /** Time for a client to read the last bytes of a closed connection, in milliseconds. It may get up to twice as long. */
@@ -21,23 +21,23 @@ const LINGER_MS = 5000;
  * Time for which aborted handshakes are batched for one scan of the file descriptors, in milliseconds. With thousands
  * of files, a scan takes milliseconds.
  */
-const GATHER_MS = 100;
+const SHUTDOWN_BATCH_DELAY_MS = 100;
 
 /** The TLS connections of one server. */
 export class TlsConnections {
   /**
    * The last connection between each two addresses. A client may use a port again before the server has closed its end.
    */
-  readonly #newest = new Map<string, Endpoints>();
+  readonly #newestByEndpoints = new Map<string, Endpoints>();
   /** Closed connections whose handshakes have not ended. */
-  readonly #abandoned = new Set<Endpoints>();
+  readonly #abortedHandshakes = new Set<Endpoints>();
   /** Closed connections that wait for a scan: during their handshakes, and after them. */
-  readonly #urgent: Endpoints[] = [];
+  readonly #pendingShutdowns: Endpoints[] = [];
   readonly #lingering: Endpoints[] = [];
 
   /** Number of connections that the server has closed during their handshakes, and that are still open. */
-  get closing(): number {
-    return this.#abandoned.size;
+  get closingCount(): number {
+    return this.#abortedHandshakes.size;
   }
 
   /**
@@ -49,23 +49,23 @@ export class TlsConnections {
   add(connection: Deno.TlsConn): DuplexStream {
     const { localAddr, remoteAddr } = connection;
     const endpoints = { localAddr, remoteAddr };
-    this.#newest.set(keyOf(endpoints), endpoints);
+    this.#newestByEndpoints.set(toEndpointsKey(endpoints), endpoints);
     let state: "handshake" | "open" | "closed" = "handshake";
     const isOpen = Promise.withResolvers<boolean>();
     connection.handshake().then(() => true, () => false).then((hasSucceeded) => {
-      if (this.#abandoned.delete(endpoints)) return closeStream(connection);
+      if (this.#abortedHandshakes.delete(endpoints)) return closeStream(connection);
       state = "open";
       isOpen.resolve(hasSucceeded);
     });
     return {
       remoteAddr,
-      read: async (into) => await isOpen.promise ? connection.read(into) : null,
+      read: async (buffer) => await isOpen.promise ? connection.read(buffer) : null,
       write: (bytes) => connection.write(bytes),
       closeWrite: () => connection.closeWrite(),
       close: () => {
         if (state === "handshake") {
           isOpen.resolve(false);
-          this.#abandon(endpoints);
+          this.#abortHandshake(endpoints);
         } else if (state === "open") {
           closeStream(connection);
           this.#linger(endpoints);
@@ -75,13 +75,13 @@ export class TlsConnections {
     };
   }
 
-  #abandon(endpoints: Endpoints): void {
-    this.#abandoned.add(endpoints);
-    const search = () => this.#shutDown(this.#urgent.splice(0));
-    const count = this.#urgent.push(endpoints);
-    if (count === 1) after(GATHER_MS, search);
+  #abortHandshake(endpoints: Endpoints): void {
+    this.#abortedHandshakes.add(endpoints);
+    const flushShutdowns = () => this.#shutDown(this.#pendingShutdowns.splice(0));
+    const count = this.#pendingShutdowns.push(endpoints);
+    if (count === 1) setUnrefTimeout(SHUTDOWN_BATCH_DELAY_MS, flushShutdowns);
     // The server now waits for their file descriptors.
-    else if (count === MAX_CLOSING) queueMicrotask(search);
+    else if (count === MAX_CLOSING_CONNECTIONS) queueMicrotask(flushShutdowns);
   }
 
   /**
@@ -90,24 +90,24 @@ export class TlsConnections {
    */
   #linger(endpoints: Endpoints): void {
     if (this.#lingering.push(endpoints) > 1) return;
-    after(LINGER_MS, () => {
+    setUnrefTimeout(LINGER_MS, () => {
       const closed = this.#lingering.splice(0);
-      after(LINGER_MS, () => this.#shutDown(closed));
+      setUnrefTimeout(LINGER_MS, () => this.#shutDown(closed));
     });
   }
 
   #shutDown(closed: readonly Endpoints[]): void {
-    const newest = closed.filter((endpoints) => this.#newest.get(keyOf(endpoints)) === endpoints);
-    for (const endpoints of newest) this.#newest.delete(keyOf(endpoints));
+    const newest = closed.filter((endpoints) => this.#newestByEndpoints.get(toEndpointsKey(endpoints)) === endpoints);
+    for (const endpoints of newest) this.#newestByEndpoints.delete(toEndpointsKey(endpoints));
     if (newest.length > 0) shutDown(newest);
   }
 }
 
 /** Calls back after a time, also if the server has stopped. This timer does not keep the process running. */
-function after(milliseconds: number, callback: () => void): void {
+function setUnrefTimeout(milliseconds: number, callback: () => void): void {
   Deno.unrefTimer(setTimeout(callback, milliseconds));
 }
 
-function keyOf({ localAddr, remoteAddr }: Endpoints): string {
+function toEndpointsKey({ localAddr, remoteAddr }: Endpoints): string {
   return `${localAddr.hostname} ${remoteAddr.hostname} ${remoteAddr.port}`;
 }

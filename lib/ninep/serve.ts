@@ -4,9 +4,9 @@
  * @module
  */
 import type { Bus } from "../bus/bus.ts";
-import { acceptAll } from "../network/accept.ts";
+import { runAcceptLoop } from "../network/accept.ts";
 import { formatNinepAddress, parseNinepAddress } from "./protocol/address.ts";
-import { listenAt, type Listening } from "./server/listen.ts";
+import { listenAt, type NinepListener } from "./server/listen.ts";
 import { NinepServer, type NinepServerOptions } from "./server/server.ts";
 import { EventTree } from "./tree/event_tree.ts";
 
@@ -24,8 +24,8 @@ export interface ServeNinepOptions {
    */
   readonly mode?: number;
   /**
-   * Maximum number of connections. A new one beyond that replaces the oldest connection that has not negotiated a version.
-   * If there is none, the server closes the new one.
+   * Maximum number of connections. A new one beyond that replaces the oldest connection that has not negotiated a
+   * version. If there is none, the server closes the new one.
    *
    * @default {1_000}
    */
@@ -80,16 +80,16 @@ export interface ServedNinep extends AsyncDisposable {
  */
 export async function serveNinep(bus: Bus, options: ServeNinepOptions): Promise<ServedNinep> {
   const { listen, mode = 0o600 } = options;
-  const listening: Listening[] = [];
+  const listening: NinepListener[] = [];
   try {
     for (const address of typeof listen === "string" ? [listen] : listen) {
       listening.push(await listenAt(parseNinepAddress(address), mode));
     }
   } catch (error) {
-    listening.forEach((one) => one[Symbol.dispose]());
+    listening.forEach((listener) => listener[Symbol.dispose]());
     throw error;
   }
-  return serveListening(bus, listening, options);
+  return serveOnListeners(bus, listening, options);
 }
 
 /**
@@ -99,18 +99,18 @@ export async function serveNinep(bus: Bus, options: ServeNinepOptions): Promise<
  * @param listening where clients connect; the server disposes of them
  * @param options limits, and a function that receives each message
  */
-export function serveListening(
+export function serveOnListeners(
   bus: Bus,
-  listening: readonly Listening[],
+  listening: readonly NinepListener[],
   options: Omit<ServeNinepOptions, "listen" | "mode"> & Pick<NinepServerOptions, "trace">,
 ): ServedNinep {
   const { maxConnections = 1000, maxFids, trace, log = () => {} } = options;
   const tree = new EventTree(bus, { stats: () => ({ connections: server.connections, fids: server.fids }) });
   const server: NinepServer = new NinepServer(tree.root, { maxFids, trace, log });
   const listeners = new DisposableStack();
-  listening.forEach((one) => listeners.use(one));
+  listening.forEach((listener) => listeners.use(listener));
   const accepting = listening.map(({ accept }) =>
-    acceptAll({
+    runAcceptLoop({
       accept,
       maxConnections,
       connections: () => server.connections,

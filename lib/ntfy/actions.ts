@@ -5,12 +5,12 @@
  * @see https://docs.ntfy.sh/publish/#action-buttons
  * @module
  */
-import { unlessThrown } from "../runtime/errors.ts";
-import { booleanOf } from "./parameters.ts";
-import { Refusal } from "./refusal.ts";
+import { tryOrUndefined } from "../runtime/errors.ts";
+import { NtfyError } from "./error.ts";
+import { parseBoolean } from "./parameters.ts";
 
 /** The kinds of actions, each with the member that it needs besides its label. */
-const NEEDED = new Map<string, "url" | "value" | undefined>([
+const REQUIRED_MEMBER_BY_KIND = new Map<string, "url" | "value" | undefined>([
   ["view", "url"],
   ["http", "url"],
   ["copy", "value"],
@@ -35,18 +35,20 @@ type Field = readonly [key: string | undefined, value: string];
  * Reads the actions of a message.
  *
  * @param text in either form, no longer than a header of an event
- * @throws {Refusal} If it is malformed, or an action is incomplete.
+ * @throws {NtfyError} If it is malformed, or an action is incomplete.
  */
 export function parseActions(text: string): Action[] {
-  const actions = text.startsWith("[") ? fieldsOfJson(text) : fieldsOfShortForm(text);
-  if (actions.length > MAX_ACTIONS) throw refusal(`there are ${actions.length}; send ${MAX_ACTIONS} at most`);
-  return actions.map(actionOf);
+  const actions = text.startsWith("[") ? parseJsonForm(text) : parseShortForm(text);
+  if (actions.length > MAX_ACTIONS) {
+    throw createActionsError(`there are ${actions.length}; send ${MAX_ACTIONS} at most`);
+  }
+  return actions.map(toAction);
 }
 
-function fieldsOfShortForm(text: string): Field[][] {
+function parseShortForm(text: string): Field[][] {
   const actions: Field[][] = [];
   let rest = text;
-  const take = (pattern: RegExp) => {
+  const consume = (pattern: RegExp) => {
     const match = pattern.exec(rest);
     rest = rest.slice(match?.[0].length).trimStart();
     return match ?? [];
@@ -54,54 +56,62 @@ function fieldsOfShortForm(text: string): Field[][] {
   while (rest !== "") {
     const fields: Field[] = [];
     do {
-      const [, key] = take(/^([-.\w]+)\s*=/);
-      const [, quote, quoted] = take(/^(["'])(.*?)(?<!\\)\1/s);
-      const [plain = ""] = quoted === undefined ? take(/^[^,;"'][^,;]*/) : [];
-      if (/^[^,;]/.test(rest)) throw refusal("a quote is not closed, or text follows it; put quotes around the value");
+      const [, key] = consume(/^([-.\w]+)\s*=/);
+      const [, quote, quoted] = consume(/^(["'])(.*?)(?<!\\)\1/s);
+      const [plain = ""] = quoted === undefined ? consume(/^[^,;"'][^,;]*/) : [];
+      if (/^[^,;]/.test(rest)) {
+        throw createActionsError("a quote is not closed, or text follows it; put quotes around the value");
+      }
       fields.push([key, quoted?.replaceAll(`\\${quote}`, quote) ?? plain.trim()]);
-    } while (take(/^[,;]/)[0] === ",");
+    } while (consume(/^[,;]/)[0] === ",");
     actions.push(fields);
   }
   return actions;
 }
 
-function fieldsOfJson(text: string): Field[][] {
-  const actions: unknown[] | undefined = unlessThrown(() => JSON.parse(text));
-  if (actions === undefined) throw refusal("they begin with [ but are not JSON; send an array of objects");
-  return actions.map((action) => Object.entries(action ?? {}).flatMap(([key, value]) => fieldsOfMember(key, value)));
+function parseJsonForm(text: string): Field[][] {
+  const actions: unknown[] | undefined = tryOrUndefined(() => JSON.parse(text));
+  if (actions === undefined) throw createActionsError("they begin with [ but are not JSON; send an array of objects");
+  return actions.map((action) => Object.entries(action ?? {}).flatMap(([key, value]) => memberToFields(key, value)));
 }
 
 /** Converts a member of an action in JSON. As ntfy does, it skips unknown members, such as `id`. */
-function fieldsOfMember(key: string, value: unknown): Field[] {
+function memberToFields(key: string, value: unknown): Field[] {
   const name = key.toLowerCase();
   if (value === null) return [];
   if (isOneOf(MAP_MEMBERS, name) && typeof value === "object") {
-    return Object.entries(value).map(([inner, text]) => fieldOf(`${name}.${inner}`, text));
+    return Object.entries(value).map(([inner, text]) => toField(`${name}.${inner}`, text));
   }
-  return name === "clear" || isOneOf([...TEXT_MEMBERS, ...MAP_MEMBERS], name) ? [fieldOf(name, value)] : [];
+  return name === "clear" || isOneOf([...TEXT_MEMBERS, ...MAP_MEMBERS], name) ? [toField(name, value)] : [];
 }
 
-function fieldOf(key: string, value: unknown): Field {
+function toField(key: string, value: unknown): Field {
   if (typeof value !== "object") return [key, String(value)];
-  throw refusal(`${JSON.stringify(key)} is not a string; write it in quotes`);
+  throw createActionsError(`${JSON.stringify(key)} is not a string; write it in quotes`);
 }
 
-function actionOf(fields: readonly Field[]): Action {
+function toAction(fields: readonly Field[]): Action {
   const action: Action = { clear: false };
-  for (const [at, [key, value]] of fields.entries()) {
-    const name = key ?? ["action", "label", NEEDED.get(action.action?.toLowerCase() ?? "")][at];
+  for (const [index, [key, value]] of fields.entries()) {
+    const name = key ?? ["action", "label", REQUIRED_MEMBER_BY_KIND.get(action.action?.toLowerCase() ?? "")][index];
     // The value is not shown, since it may be the credential of an HTTP action.
-    if (name === undefined) throw refusal(`value ${at + 1} has no key; write KEY=VALUE, or put quotes around commas`);
+    if (name === undefined) {
+      throw createActionsError(`value ${index + 1} has no key; write KEY=VALUE, or put quotes around commas`);
+    }
     setMember(action, name, value);
   }
   const kind = action.action = action.action?.toLowerCase() ?? "";
   action.method = action.method?.toUpperCase();
-  if (!NEEDED.has(kind)) throw refusal(`${JSON.stringify(kind)} is not an action; use view, http, broadcast or copy`);
-  for (const member of ["label", NEEDED.get(kind)] as const) {
-    if (member !== undefined && action[member] === undefined) throw refusal(`${kind} has no ${member}; add one`);
+  if (!REQUIRED_MEMBER_BY_KIND.has(kind)) {
+    throw createActionsError(`${JSON.stringify(kind)} is not an action; use view, http, broadcast or copy`);
+  }
+  for (const member of ["label", REQUIRED_MEMBER_BY_KIND.get(kind)] as const) {
+    if (member !== undefined && action[member] === undefined) {
+      throw createActionsError(`${kind} has no ${member}; add one`);
+    }
   }
   if (kind === "http" && action.body !== undefined && ["GET", "HEAD"].includes(action.method ?? "")) {
-    throw refusal(`a ${action.method} request cannot have a body; leave it out, or use POST`);
+    throw createActionsError(`a ${action.method} request cannot have a body; leave it out, or use POST`);
   }
   return action;
 }
@@ -115,11 +125,13 @@ function setMember(action: Action, key: string, value: string): void {
   } else if (isOneOf(TEXT_MEMBERS, name)) {
     action[name] = value || undefined;
   } else if (name === "clear") {
-    const clear = booleanOf(value);
-    if (clear === undefined) throw refusal(`clear is ${JSON.stringify(value)}; use true or false`);
+    const clear = parseBoolean(value);
+    if (clear === undefined) throw createActionsError(`clear is ${JSON.stringify(value)}; use true or false`);
     action.clear = clear;
   } else {
-    throw refusal(`${JSON.stringify(key)} is not a key; use ${TEXT_MEMBERS.join(", ")}, clear, headers.X or extras.X`);
+    throw createActionsError(
+      `${JSON.stringify(key)} is not a key; use ${TEXT_MEMBERS.join(", ")}, clear, headers.X or extras.X`,
+    );
   }
 }
 
@@ -127,6 +139,6 @@ function isOneOf<Name extends string>(names: readonly Name[], text: string): tex
   return names.some((name) => name === text);
 }
 
-function refusal(reason: string): Refusal {
-  return new Refusal("actions", `cannot read the actions: ${reason}`);
+function createActionsError(reason: string): NtfyError {
+  return new NtfyError("actions", `cannot read the actions: ${reason}`);
 }

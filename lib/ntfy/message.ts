@@ -4,12 +4,12 @@
  * @see https://docs.ntfy.sh/subscribe/api/#json-message-format
  * @module
  */
-import { strictTextOf } from "../encoding/bytes.ts";
+import { tryDecodeUtf8 } from "../encoding/bytes.ts";
 import type { EventParts } from "../event/event.ts";
-import { percentDecoded } from "../network/address.ts";
-import { millisecondsOf } from "../time/clock.ts";
+import { decodePercentEscapes } from "../network/address.ts";
+import { parseEpochMs } from "../time/clock.ts";
 import { type Action, parseActions } from "./actions.ts";
-import { Refusal } from "./refusal.ts";
+import { NtfyError } from "./error.ts";
 
 /** Maximum bytes of a text that ntfy clients display. */
 export const MAX_TEXT_BYTES = 4096;
@@ -47,22 +47,22 @@ export interface Message {
 }
 
 /** Converts an event. Any publisher can set its headers, so a malformed one is left out. */
-export function messageOf({ id, time, topic, payload, headers = {} }: EventParts): Message {
-  const head = { id, sequence_id: headers[SEQUENCE_HEADER], time: Math.floor(millisecondsOf(time) / 1000) };
+export function toNtfyMessage({ id, time, topic, payload, headers = {} }: EventParts): Message {
+  const head = { id, sequence_id: headers[SEQUENCE_HEADER], time: Math.floor(parseEpochMs(time) / 1000) };
   const { title, priority, tags, click, icon, actions, attach, filename, [REMOVAL_HEADER]: removal } = headers;
   if (removal === "message_clear" || removal === "message_delete") return { ...head, event: removal, topic };
   return {
     ...head,
     event: "message",
     topic,
-    ...contentOf(payload),
+    ...encodeContent(payload),
     title,
     priority: /^[1-5]$/.test(priority ?? "") ? Number(priority) : undefined,
     tags: tags?.split(","),
     click,
     icon,
-    actions: actions === undefined ? undefined : actionsOf(actions),
-    attachment: attach === undefined ? undefined : { name: filename ?? fileNameOf(attach), url: attach },
+    actions: actions === undefined ? undefined : parseActionsHeader(actions),
+    attachment: attach === undefined ? undefined : { name: filename ?? extractFileName(attach), url: attach },
     content_type: headers["content-type"] === MARKDOWN ? MARKDOWN : undefined,
   };
 }
@@ -73,29 +73,29 @@ export function messageOf({ id, time, topic, payload, headers = {} }: EventParts
  * @param event its kind
  * @param topic as the client has asked for it
  */
-export function controlMessage(event: "open" | "keepalive", topic: string): Message {
+export function createControlMessage(event: "open" | "keepalive", topic: string): Message {
   return { id: `c${crypto.randomUUID().slice(-11)}`, time: Math.floor(Date.now() / 1000), event, topic };
 }
 
 /** Returns the name of the file at a URL. */
-export function fileNameOf(url: string): string {
-  return percentDecoded(URL.parse(url)?.pathname.split("/").findLast((part) => part !== "") ?? "attachment");
+export function extractFileName(url: string): string {
+  return decodePercentEscapes(URL.parse(url)?.pathname.split("/").findLast((part) => part !== "") ?? "attachment");
 }
 
-function contentOf(payload: Uint8Array): Pick<Message, "message" | "encoding"> {
+function encodeContent(payload: Uint8Array): Pick<Message, "message" | "encoding"> {
   if (payload.length > MAX_TEXT_BYTES) {
     // With `stream`, the decoder leaves out a character that the limit has cut.
     return { message: `${new TextDecoder().decode(payload.subarray(0, MAX_TEXT_BYTES), { stream: true })}…` };
   }
-  const message = strictTextOf(payload);
+  const message = tryDecodeUtf8(payload);
   return message === undefined ? { message: payload.toBase64(), encoding: "base64" } : { message };
 }
 
-function actionsOf(header: string): Message["actions"] {
+function parseActionsHeader(header: string): Message["actions"] {
   try {
-    return parseActions(header).map((action, at) => ({ id: `action${at + 1}`, ...action }));
+    return parseActions(header).map((action, index) => ({ id: `action${index + 1}`, ...action }));
   } catch (error) {
-    if (error instanceof Refusal) return undefined;
+    if (error instanceof NtfyError) return undefined;
     throw error;
   }
 }

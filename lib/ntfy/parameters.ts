@@ -4,11 +4,11 @@
  * @see https://docs.ntfy.sh/publish/#list-of-all-parameters
  * @module
  */
-import { decodeHeader, withoutHttpPriority } from "../http/event_message.ts";
-import { Refusal } from "./refusal.ts";
+import { decodeHeader, stripHttpPriority } from "../http/event_message.ts";
+import { NtfyError } from "./error.ts";
 
 /** The names of each parameter, in lower case. The first one that a request has counts. */
-const NAMES = {
+const ALIASES = {
   message: ["x-message", "message", "m"],
   title: ["x-title", "title", "t"],
   priority: ["x-priority", "priority", "prio", "p"],
@@ -36,7 +36,7 @@ const NAMES = {
 } as const satisfies Readonly<Record<string, readonly string[]>>;
 
 /** The name of a parameter. A message in JSON uses the same name. */
-export type ParameterName = keyof typeof NAMES;
+export type ParameterName = keyof typeof ALIASES;
 
 /** Values of parameters by their names. */
 export type ParameterValues = { [_ in ParameterName]?: string };
@@ -45,24 +45,24 @@ export type ParameterValues = { [_ in ParameterName]?: string };
 export class Parameters {
   readonly #headers: Headers;
   readonly #query: URLSearchParams;
-  readonly #given: ParameterValues;
+  readonly #overrides: ParameterValues;
 
   /**
    * @param request any request
-   * @param given values from its path or its body. They replace those of its headers and its query
+   * @param overrides values from its path or its body. They replace those of its headers and its query
    */
-  constructor({ headers, url }: Request, given: ParameterValues = {}) {
+  constructor({ headers, url }: Request, overrides: ParameterValues = {}) {
     this.#headers = headers;
     this.#query = new URL(url).searchParams;
-    this.#given = given;
+    this.#overrides = overrides;
   }
 
   /** Returns the value of a parameter; `undefined` if it is missing or empty. */
   get(name: ParameterName): string | undefined {
     const values = [
-      this.#given[name],
-      ...NAMES[name].map((alias) => this.#header(alias)),
-      ...NAMES[name].map((alias) => this.#query.get(alias)),
+      this.#overrides[name],
+      ...ALIASES[name].map((alias) => this.#readHeader(alias)),
+      ...ALIASES[name].map((alias) => this.#query.get(alias)),
     ];
     return values.map((value) => value?.trim()).find((value) => value);
   }
@@ -73,18 +73,18 @@ export class Parameters {
   }
 
   /** Whether a parameter is `1`, `yes` or `true`. */
-  isOn(name: ParameterName): boolean {
-    return booleanOf(this.get(name) ?? "") === true;
+  isEnabled(name: ParameterName): boolean {
+    return parseBoolean(this.get(name) ?? "") === true;
   }
 
-  #header(name: string): string {
+  #readHeader(name: string): string {
     const value = this.#headers.get(name) ?? "";
-    return decodeWords(decodeHeader(name === "priority" ? withoutHttpPriority(value) : value));
+    return decodeEncodedWords(decodeHeader(name === "priority" ? stripHttpPriority(value) : value));
   }
 }
 
 /** Parses a boolean; `undefined` if the text is not one. */
-export function booleanOf(text: string): boolean | undefined {
+export function parseBoolean(text: string): boolean | undefined {
   if (/^(1|yes|true)$/i.test(text)) return true;
   return /^(0|no|false)$/i.test(text) ? false : undefined;
 }
@@ -95,22 +95,22 @@ const PRIORITIES = new Map([["min", 1], ["low", 2], ["default", 3], ["high", 4],
  * Reads a priority.
  *
  * @returns 1 to 5
- * @throws {Refusal} If the text is neither such a number nor its name.
+ * @throws {NtfyError} If the text is neither such a number nor its name.
  */
 export function parsePriority(text: string): number {
   const priority = /^[1-5]$/.test(text) ? Number(text) : PRIORITIES.get(text.toLowerCase());
   if (priority !== undefined) return priority;
-  throw new Refusal("priority", `a priority is 1 to 5, min, low, default, high or max; not ${JSON.stringify(text)}`);
+  throw new NtfyError("priority", `a priority is 1 to 5, min, low, default, high or max; not ${JSON.stringify(text)}`);
 }
 
 /** An encoded word of RFC 2047, such as `=?UTF-8?Q?=C3=84pfel?=`. The space between two words is not text. */
 const ENCODED_WORD = /=\?(utf-8|iso-8859-1|us-ascii)\?([bq])\?([^?]*)\?=(?:\s+(?==\?))?/gi;
 
 /** Decodes the encoded words in a header. A malformed one stays as it is. */
-function decodeWords(header: string): string {
+function decodeEncodedWords(header: string): string {
   return header.replace(ENCODED_WORD, (word, charset: string, encoding: string, text: string) => {
     try {
-      const bytes = encoding.toLowerCase() === "b" ? Uint8Array.fromBase64(text) : bytesOfQuoted(text);
+      const bytes = encoding.toLowerCase() === "b" ? Uint8Array.fromBase64(text) : decodeQEncoding(text);
       return new TextDecoder(charset).decode(bytes);
     } catch {
       return word;
@@ -118,7 +118,7 @@ function decodeWords(header: string): string {
   });
 }
 
-function bytesOfQuoted(text: string): Uint8Array {
+function decodeQEncoding(text: string): Uint8Array {
   if (/=(?![\da-f]{2})/i.test(text)) throw new SyntaxError("two hexadecimal digits must follow =");
   const parts = text.replaceAll("_", " ").match(/=..|./g) ?? [];
   return Uint8Array.from(parts, (part) => part[0] === "=" ? parseInt(part.slice(1), 16) : part.charCodeAt(0));

@@ -5,18 +5,18 @@
  * @see https://docs.ntfy.sh/publish/
  * @module
  */
-import { strictTextOf } from "../encoding/bytes.ts";
+import { tryDecodeUtf8 } from "../encoding/bytes.ts";
 import { parsePlainJson } from "../encoding/json.ts";
 import type { EventHeaders } from "../event/event.ts";
 import { isHeaders, MAX_HEADER_CHARACTERS } from "../event/headers.ts";
-import { payloadBytes } from "../event/payload.ts";
-import { eventHeadersOf, withPlus } from "../http/event_message.ts";
+import { toPayloadBytes } from "../event/payload.ts";
+import { restorePlusSigns, toEventHeaders } from "../http/event_message.ts";
 import { HttpError } from "../network/http_error.ts";
-import { unlessThrown } from "../runtime/errors.ts";
+import { tryOrUndefined } from "../runtime/errors.ts";
 import { parseActions } from "./actions.ts";
-import { fileNameOf, MARKDOWN, MAX_TEXT_BYTES, type Removal, REMOVAL_HEADER, SEQUENCE_HEADER } from "./message.ts";
-import { booleanOf, type ParameterName, Parameters, type ParameterValues, parsePriority } from "./parameters.ts";
-import { Refusal } from "./refusal.ts";
+import { NtfyError } from "./error.ts";
+import { extractFileName, MARKDOWN, MAX_TEXT_BYTES, type Removal, REMOVAL_HEADER, SEQUENCE_HEADER } from "./message.ts";
+import { type ParameterName, Parameters, type ParameterValues, parseBoolean, parsePriority } from "./parameters.ts";
 import { parseDelay } from "./time.ts";
 
 /** An event that is to be published. */
@@ -50,16 +50,16 @@ const JSON_MEMBERS = [
 const MAX_MEMBERS = 1000;
 
 /** A name that a client has chosen, or the id of an event. Those ids begin with a digit and have other characters. */
-const SEQUENCE_ID = /^(?:[\w-]{1,64}|\d\S{0,299})$/;
+const SEQUENCE_ID_PATTERN = /^(?:[\w-]{1,64}|\d\S{0,299})$/;
 
 /** The text of a message that the client has sent without a text. */
-const NO_TEXT = "triggered";
+const DEFAULT_TEXT = "triggered";
 
 const utf8 = new TextEncoder();
 
 /** Whether a request is a push message for an app. Its body is encrypted, and must reach the app unchanged. */
 export function isUnifiedPush(parameters: Parameters): boolean {
-  return parameters.isOn("unifiedpush") || parameters.get("content_encoding") === "aes128gcm";
+  return parameters.isEnabled("unifiedpush") || parameters.get("content_encoding") === "aes128gcm";
 }
 
 /**
@@ -68,38 +68,38 @@ export function isUnifiedPush(parameters: Parameters): boolean {
  * @param request its headers and its URL
  * @param topic of the message
  * @param body its text
- * @param given parameters from the path or the JSON
+ * @param overrides parameters from the path or the JSON
  * @throws {HttpError} If it is malformed, or asks for something that this server does not have.
  */
-export function readMessage(request: Request, topic: string, body: Uint8Array, given?: ParameterValues): NtfyEvent {
-  const parameters = new Parameters(request, given);
+export function readMessage(request: Request, topic: string, body: Uint8Array, overrides?: ParameterValues): NtfyEvent {
+  const parameters = new Parameters(request, overrides);
   refuseUnsupported(parameters);
   const get = (name: ParameterName) => {
     const value = parameters.get(name);
-    if (value !== undefined && value.length > MAX_HEADER_CHARACTERS) throw tooLong(name);
+    if (value !== undefined && value.length > MAX_HEADER_CHARACTERS) throw createTooLongError(name);
     return value;
   };
   const read = <Value>(name: ParameterName, parse: (text: string) => Value) => {
     const text = get(name);
     return text === undefined ? undefined : parse(text);
   };
-  const isMarkdown = parameters.isOn("markdown") || get("content_type")?.toLowerCase() === MARKDOWN;
-  const { traceparent, tracestate } = eventHeadersOf(request.headers);
-  const headers = headersOf({
+  const isMarkdown = parameters.isEnabled("markdown") || get("content_type")?.toLowerCase() === MARKDOWN;
+  const { traceparent, tracestate } = toEventHeaders(request.headers);
+  const headers = buildHeaders({
     title: get("title"),
     priority: read("priority", parsePriority)?.toString(),
     tags: read("tags", () => parameters.list("tags").join(",")),
     click: get("click"),
-    icon: read("icon", (url) => checkedUrl("icon", url)),
-    attach: read("attach", (url) => checkedUrl("attach", url)),
+    icon: read("icon", (url) => validateUrl("icon", url)),
+    attach: read("attach", (url) => validateUrl("attach", url)),
     filename: get("filename"),
     actions: read("actions", formatActions),
-    [SEQUENCE_HEADER]: read("sequence_id", checkedSequenceId),
+    [SEQUENCE_HEADER]: read("sequence_id", parseSequenceId),
     "content-type": isMarkdown ? MARKDOWN : undefined,
     traceparent,
     tracestate,
   });
-  return { topic, payload: payloadOf(parameters, body), headers, due: read("delay", parseDelay) };
+  return { topic, payload: buildPayload(parameters, body), headers, due: read("delay", parseDelay) };
 }
 
 /**
@@ -111,18 +111,25 @@ export function readMessage(request: Request, topic: string, body: Uint8Array, g
  */
 export function readJsonMessage(request: Request, body: Uint8Array): NtfyEvent {
   const members = parseMembers(new TextDecoder().decode(body));
-  const given: ParameterValues = {};
+  const overrides: ParameterValues = {};
   for (const name of JSON_MEMBERS) {
     const value = members.get(name) ?? "";
     // No event can have so many tags, and to join a million would take 0.3 s.
-    if (Array.isArray(value) && value.length > MAX_HEADER_CHARACTERS) throw tooLong(name);
+    if (Array.isArray(value) && value.length > MAX_HEADER_CHARACTERS) throw createTooLongError(name);
     // Clients with fixed types send 0 and false for the members that they do not set.
     if (value === 0 || (value === false && name !== "cache")) continue;
-    given[name] = name === "tags" && Array.isArray(value) ? value.map(stringOf).join(",") : stringOf(value);
+    overrides[name] = name === "tags" && Array.isArray(value)
+      ? value.map(stringifyValue).join(",")
+      : stringifyValue(value);
   }
-  const topic = stringOf(members.get("topic") ?? "");
-  if (topic === "") throw new Refusal("topic", "the topic is missing; add it to the JSON");
-  return readMessage(request, topic, payloadBytes(topic, stringOf(members.get("message") ?? "") || NO_TEXT), given);
+  const topic = stringifyValue(members.get("topic") ?? "");
+  if (topic === "") throw new NtfyError("topic", "the topic is missing; add it to the JSON");
+  return readMessage(
+    request,
+    topic,
+    toPayloadBytes(topic, stringifyValue(members.get("message") ?? "") || DEFAULT_TEXT),
+    overrides,
+  );
 }
 
 /**
@@ -133,52 +140,56 @@ export function readJsonMessage(request: Request, body: Uint8Array): NtfyEvent {
  * @param sequenceId its name, or the id of its message
  * @throws {HttpError} If that is malformed.
  */
-export function removalEvent(removal: Removal, topic: string, sequenceId: string): NtfyEvent {
-  const headers = headersOf({ [REMOVAL_HEADER]: removal, [SEQUENCE_HEADER]: checkedSequenceId(sequenceId) });
+export function createRemovalEvent(removal: Removal, topic: string, sequenceId: string): NtfyEvent {
+  const headers = buildHeaders({ [REMOVAL_HEADER]: removal, [SEQUENCE_HEADER]: parseSequenceId(sequenceId) });
   return { topic, payload: new Uint8Array(), headers };
 }
 
 /** Refuses the features of ntfy that this server lacks. If it ignored them, the client would not notice. */
 function refuseUnsupported(parameters: Parameters): void {
   const has = (name: ParameterName) => parameters.get(name) !== undefined;
-  const lacks = (feature: string, remedy: string) => `cannot publish: this server has no ${feature}; ${remedy}`;
-  if (has("email")) throw new Refusal("email", lacks("e-mail notifications", "leave out Email"));
-  if (has("call")) throw new Refusal("call", lacks("phone calls", "leave out Call"));
-  if (has("filename") && !has("attach")) throw uploadRefusal("Filename without Attach");
-  if (has("poll_id")) throw new HttpError(400, lacks("poll requests for iOS", "leave out Poll-ID"));
-  if (booleanOf(parameters.get("template") ?? "no") !== false) {
-    throw new HttpError(400, lacks("templates", "send the finished text, without Template"));
+  const formatUnsupported = (feature: string, remedy: string) =>
+    `cannot publish: this server has no ${feature}; ${remedy}`;
+  if (has("email")) throw new NtfyError("email", formatUnsupported("e-mail notifications", "leave out Email"));
+  if (has("call")) throw new NtfyError("call", formatUnsupported("phone calls", "leave out Call"));
+  if (has("filename") && !has("attach")) throw createUploadError("Filename without Attach");
+  if (has("poll_id")) throw new HttpError(400, formatUnsupported("poll requests for iOS", "leave out Poll-ID"));
+  if (parseBoolean(parameters.get("template") ?? "no") !== false) {
+    throw new HttpError(400, formatUnsupported("templates", "send the finished text, without Template"));
   }
-  if (has("cache") && !parameters.isOn("cache")) {
-    throw new HttpError(400, lacks("uncached messages", "leave out Cache, or serve mem:, which stores nothing"));
+  if (has("cache") && !parameters.isEnabled("cache")) {
+    throw new HttpError(
+      400,
+      formatUnsupported("uncached messages", "leave out Cache, or serve mem:, which stores nothing"),
+    );
   }
 }
 
-function uploadRefusal(cause: string): Refusal {
-  return new Refusal("upload", `cannot publish ${cause}: this server has no uploads; send the file's URL in Attach`);
+function createUploadError(cause: string): NtfyError {
+  return new NtfyError("upload", `cannot publish ${cause}: this server has no uploads; send the file's URL in Attach`);
 }
 
-function payloadOf(parameters: Parameters, body: Uint8Array): Uint8Array {
+function buildPayload(parameters: Parameters, body: Uint8Array): Uint8Array {
   if (isUnifiedPush(parameters)) {
-    if (body.length <= MAX_TEXT_BYTES) return body.length > 0 ? body : utf8.encode(NO_TEXT);
+    if (body.length <= MAX_TEXT_BYTES) return body.length > 0 ? body : utf8.encode(DEFAULT_TEXT);
     throw new HttpError(413, `cannot publish ${body.length} bytes by UnifiedPush: send ${MAX_TEXT_BYTES} at most`);
   }
   const attach = parameters.get("attach");
   // In a parameter, clients write a line break as \n.
-  const text = body.length > 0 ? strictTextOf(body)?.trim() : parameters.get("message")?.replaceAll("\\n", "\n") ?? "";
+  const text = body.length > 0 ? tryDecodeUtf8(body)?.trim() : parameters.get("message")?.replaceAll("\\n", "\n") ?? "";
   if (text === undefined) {
-    if (attach === undefined) throw uploadRefusal("a body that is not UTF-8");
-    throw new Refusal("text", "cannot publish: the body is not UTF-8; send text with Attach");
+    if (attach === undefined) throw createUploadError("a body that is not UTF-8");
+    throw new NtfyError("text", "cannot publish: the body is not UTF-8; send text with Attach");
   }
-  if (text !== "" || attach === undefined) return utf8.encode(text || NO_TEXT);
-  return utf8.encode(`You received a file: ${parameters.get("filename") ?? fileNameOf(attach)}`);
+  if (text !== "" || attach === undefined) return utf8.encode(text || DEFAULT_TEXT);
+  return utf8.encode(`You received a file: ${parameters.get("filename") ?? extractFileName(attach)}`);
 }
 
-function headersOf(values: Readonly<Record<string, string | undefined>>): EventHeaders | undefined {
+function buildHeaders(values: Readonly<Record<string, string | undefined>>): EventHeaders | undefined {
   const headers: Record<string, string> = {};
   for (const [name, value] of Object.entries(values)) {
     if (!value) continue;
-    if (name.length + value.length > MAX_HEADER_CHARACTERS) throw tooLong(name);
+    if (name.length + value.length > MAX_HEADER_CHARACTERS) throw createTooLongError(name);
     if (!isHeaders({ [name]: value })) {
       const fault = value.isWellFormed() ? "a line break or another control character" : "half of a surrogate pair";
       throw new HttpError(400, `cannot publish: the ${name} has ${fault}; remove it`);
@@ -193,34 +204,34 @@ function formatActions(text: string): string | undefined {
   return actions.length === 0 ? undefined : JSON.stringify(actions);
 }
 
-function checkedUrl(name: "icon" | "attach", url: string): string {
+function validateUrl(name: "icon" | "attach", url: string): string {
   if (/^https?:\/\//.test(url)) return url;
-  throw new Refusal(name, `cannot publish: ${name} is not a URL; begin it with http:// or https://`);
+  throw new NtfyError(name, `cannot publish: ${name} is not a URL; begin it with http:// or https://`);
 }
 
-function checkedSequenceId(text: string): string {
-  const id = withPlus(text);
-  if (SEQUENCE_ID.test(id)) return id;
-  throw new Refusal(
+function parseSequenceId(text: string): string {
+  const id = restorePlusSigns(text);
+  if (SEQUENCE_ID_PATTERN.test(id)) return id;
+  throw new NtfyError(
     "sequence",
     `${JSON.stringify(text)} is not a sequence id; use the id of a message, or up to 64 letters, digits, - and _`,
   );
 }
 
-function tooLong(name: string): HttpError {
+function createTooLongError(name: string): HttpError {
   return new HttpError(413, `${JSON.stringify(name)} has more than ${MAX_HEADER_CHARACTERS} characters; shorten it`);
 }
 
 /** Converts a value to text. The `toString` of an object from a client may be anything. */
-function stringOf(value: unknown): string {
+function stringifyValue(value: unknown): string {
   return typeof value === "object" ? JSON.stringify(value) : String(value);
 }
 
 /** Returns the members of a JSON object by their names in lower case, since ntfy ignores the case. */
 function parseMembers(text: string): ReadonlyMap<string, unknown> {
-  const value = unlessThrown(() => parsePlainJson(text));
+  const value = tryOrUndefined(() => parsePlainJson(text));
   if (typeof value !== "object" || value === null || Array.isArray(value)) {
-    throw new Refusal("json", "the body is not a JSON object; to publish text, send it to /TOPIC");
+    throw new NtfyError("json", "the body is not a JSON object; to publish text, send it to /TOPIC");
   }
   if (Object.keys(value).length > MAX_MEMBERS) {
     throw new HttpError(413, `the JSON has more than ${MAX_MEMBERS} members; send only those of a message`);

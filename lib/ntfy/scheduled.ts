@@ -5,9 +5,9 @@
  * @see https://docs.ntfy.sh/publish/#scheduled-delivery
  * @module
  */
-import { isTurnOver, yieldToEventLoop } from "../async/event_loop.ts";
+import { isTimeSliceOver, yieldToEventLoop } from "../async/event_loop.ts";
 import type { Access } from "../auth/access.ts";
-import { nameOf } from "../auth/client_access.ts";
+import { formatClientName } from "../auth/client_access.ts";
 import type { Bus } from "../bus/bus.ts";
 import type { DelayedEvent } from "../bus/delayed.ts";
 import { UnreadableEventError } from "../event/errors.ts";
@@ -23,15 +23,18 @@ import { SEQUENCE_HEADER } from "./message.ts";
  * @param action that needs them, for the error
  * @throws {HttpError} If it cannot.
  */
-export function checkReadsScheduled(bus: Bus, action: string): void {
+export function checkCanReadScheduled(bus: Bus, action: string): void {
   if (bus.later?.read !== undefined) return;
   throw new HttpError(400, `cannot ${action}: this bus does not show their content; serve a directory or mem:`);
 }
 
 /** Returns the scheduled messages of some topics, in the order in which they are due. */
-export async function* scheduledEvents(bus: Bus, isWanted: (topic: string) => boolean): AsyncGenerator<EventParts> {
-  for (const { id } of await listed(bus, isWanted)) {
-    const event = await read(bus, id);
+export async function* readScheduledEvents(
+  bus: Bus,
+  matchesTopic: (topic: string) => boolean,
+): AsyncGenerator<EventParts> {
+  for (const { id } of await listScheduled(bus, matchesTopic)) {
+    const event = await readScheduledEvent(bus, id);
     if (event !== undefined) yield event;
   }
 }
@@ -46,22 +49,22 @@ export async function* scheduledEvents(bus: Bus, isWanted: (topic: string) => bo
  * @returns their ids
  * @throws {HttpError} If one is from another publisher, and the client may not read the topic.
  */
-export async function findReplaced(
+export async function findReplacedIds(
   bus: Bus,
   topic: string,
   sequenceId: string,
   access: Access | undefined,
 ): Promise<string[]> {
   // Without the content, only an id can match. Do not ask for more, since the bus may have no delayed events at all.
-  if (bus.later?.read === undefined && !isNotDue(sequenceId)) return [];
+  if (bus.later?.read === undefined && !isFutureEventId(sequenceId)) return [];
   const ids: string[] = [];
-  for (const { id } of await listed(bus, (other) => other === topic)) {
-    const { headers = {} } = await read(bus, id) ?? {};
+  for (const { id } of await listScheduled(bus, (other) => other === topic)) {
+    const { headers = {} } = await readScheduledEvent(bus, id) ?? {};
     if ((headers[SEQUENCE_HEADER] ?? id) !== sequenceId) continue;
     if (access?.mayRead(topic) === false && (access.name === undefined || headers[PUBLISHED_BY] !== access.name)) {
       throw new HttpError(
         403,
-        `${nameOf(access)} may not cancel another publisher's message on a topic it cannot read`,
+        `${formatClientName(access)} may not cancel another publisher's message on a topic it cannot read`,
       );
     }
     ids.push(id);
@@ -70,18 +73,18 @@ export async function findReplaced(
 }
 
 /** Whether a text may be the id of a delayed event that still waits. Such an id begins with its due time in UTC. */
-function isNotDue(id: string): boolean {
+function isFutureEventId(id: string): boolean {
   const [, second, milliseconds] = /^([\dT:-]{19}),(\d{3})/.exec(id) ?? [];
   return Date.parse(`${second}.${milliseconds}Z`) > Date.now();
 }
 
 /** Lists delayed events without the recurring ones, which ntfy does not have. */
-async function listed(bus: Bus, isWanted: (topic: string) => boolean): Promise<DelayedEvent[]> {
-  return (await bus.later?.list() ?? []).filter(({ topic, cron }) => cron === undefined && isWanted(topic));
+async function listScheduled(bus: Bus, matchesTopic: (topic: string) => boolean): Promise<DelayedEvent[]> {
+  return (await bus.later?.list() ?? []).filter(({ topic, cron }) => cron === undefined && matchesTopic(topic));
 }
 
-async function read(bus: Bus, id: string): Promise<EventParts | undefined> {
-  if (isTurnOver()) await yieldToEventLoop();
+async function readScheduledEvent(bus: Bus, id: string): Promise<EventParts | undefined> {
+  if (isTimeSliceOver()) await yieldToEventLoop();
   try {
     return await bus.later?.read?.(id);
   } catch (error) {

@@ -5,10 +5,10 @@
  */
 import type { Bus } from "../bus/bus.ts";
 import { serveOnWs } from "../http/transports/ws.ts";
-import { hostAndPort } from "../network/address.ts";
+import { joinHostPort } from "../network/address.ts";
 import {
   changeCertificate,
-  originPolicyOf,
+  createOriginPolicy,
   type Served,
   type ServeOptions,
   startListening,
@@ -49,7 +49,7 @@ export type ServedNtfy = Served;
 export function serveNtfy(bus: Bus, options: ServeNtfyOptions = {}): ServedNtfy {
   const { hostname = "127.0.0.1", port = 2586, tls, tokens, anonymous = false, log = () => {} } = options;
   const { maxConnections = 10_000, maxMessageBytes = 1024 * 1024, onReport = () => {} } = options;
-  const originPolicy = originPolicyOf("ntfy", { ...options, hostname, port });
+  const originPolicy = createOriginPolicy("ntfy", { ...options, hostname, port });
   const server = new NtfyServer({ bus, tokens, anonymous, originPolicy, maxMessageBytes, onReport, log });
   const { handle } = server;
   const http = startListening({ hostname, port, tls, maxConnections, maxMessageBytes, handle, log }, serveOnWs);
@@ -58,7 +58,7 @@ export function serveNtfy(bus: Bus, options: ServeNtfyOptions = {}): ServedNtfy 
     server.close();
     return closed ??= http.shutdown();
   };
-  const url = `${tls === undefined ? "http" : "https"}://${hostAndPort(http.addr.hostname, http.addr.port)}`;
+  const url = `${tls === undefined ? "http" : "https"}://${joinHostPort(http.addr.hostname, http.addr.port)}`;
   return {
     url,
     changeTokens: (tokens) => server.changeTokens(tokens),

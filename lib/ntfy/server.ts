@@ -7,25 +7,25 @@ import { Semaphore } from "../async/semaphore.ts";
 import type { Access, TokenVerifier } from "../auth/access.ts";
 import { checkMayPublish, checkMaySubscribe, ClientAccess } from "../auth/client_access.ts";
 import type { OriginPolicy } from "../auth/origin_policy.ts";
-import { withPublisher } from "../auth/publisher_header.ts";
+import { setPublisherHeader } from "../auth/publisher_header.ts";
 import type { Bus, Published } from "../bus/bus.ts";
 import { formatPortableJson } from "../encoding/json.ts";
-import { compileFilters, filterList } from "../filter/filter.ts";
+import { compileFilters, toFilterList } from "../filter/filter.ts";
 import { ActiveResponses } from "../http/active_responses.ts";
-import { type App, createApp, sizedResponse } from "../http/app.ts";
+import { type App, createApp, createSizedResponse } from "../http/app.ts";
 import { readBody } from "../http/event_message.ts";
 import { openEventStream } from "../http/event_stream.ts";
-import { checkHandshake, type Handler, type Peer, wantsWebSocket } from "../http/transports/transport.ts";
+import { checkHandshake, type Handler, isWebSocketUpgrade, type Peer } from "../http/transports/transport.ts";
 import type { WsSocket } from "../http/transports/ws_socket.ts";
-import { oncePerMinute } from "../network/accept.ts";
+import { throttleLog } from "../network/accept.ts";
 import { HttpError } from "../network/http_error.ts";
 import { MemoryBudget } from "../runtime/memory_budget.ts";
-import { messageOf, REMOVAL_HEADER, SEQUENCE_HEADER } from "./message.ts";
+import { checkNtfyTopic, getNtfyCode, NtfyError } from "./error.ts";
+import { REMOVAL_HEADER, SEQUENCE_HEADER, toNtfyMessage } from "./message.ts";
 import { Parameters } from "./parameters.ts";
-import { isUnifiedPush, type NtfyEvent, readJsonMessage, readMessage, removalEvent } from "./publish.ts";
-import { checkNtfyTopic, codeOf, Refusal } from "./refusal.ts";
-import { checkReadsScheduled, findReplaced, scheduledEvents } from "./scheduled.ts";
-import { formatNamed, isFormat, readSubscription, sendLines } from "./stream.ts";
+import { createRemovalEvent, isUnifiedPush, type NtfyEvent, readJsonMessage, readMessage } from "./publish.ts";
+import { checkCanReadScheduled, findReplacedIds, readScheduledEvents } from "./scheduled.ts";
+import { createStreamFormat, isFormat, readSubscription, sendLines } from "./stream.ts";
 
 /** Options of a {@linkcode NtfyServer}. */
 export interface NtfyServerOptions {
@@ -46,14 +46,14 @@ export interface NtfyServerOptions {
 }
 
 /** Maximum bytes of all incomplete messages together, and the number of messages of the maximum size that must fit. */
-const INCOMPLETE_BYTES = 64 * 1024 * 1024;
-const INCOMPLETE_MESSAGES = 4;
+const RECEIVE_BUDGET_BYTES = 64 * 1024 * 1024;
+const MIN_MESSAGES_IN_BUDGET = 4;
 
 /** The last parts of the paths that publish by `GET`, such as `/TOPIC/send`. */
-const PUBLISHES = ["publish", "send", "trigger"];
+const PUBLISH_ACTIONS = ["publish", "send", "trigger"];
 
 /** The requests that remove a notification. */
-const REMOVALS = [
+const REMOVAL_ROUTES = [
   ["PUT", "/:topic/:sequence/clear", "message_clear"],
   ["PUT", "/:topic/:sequence/read", "message_clear"],
   ["DELETE", "/:topic/:sequence", "message_delete"],
@@ -70,7 +70,7 @@ export class NtfyServer {
   readonly #memory: MemoryBudget;
   readonly #access: ClientAccess;
   /** Two messages that replace the same scheduled one at once would both stay. */
-  readonly #replacing = new Semaphore(1);
+  readonly #replaceMutex = new Semaphore(1);
 
   /** @param options the bus, and which clients may use it */
   constructor(options: NtfyServerOptions) {
@@ -79,15 +79,15 @@ export class NtfyServer {
     // The HTTP server limits the connections, and ntfy does not report which clients join and leave.
     this.#responses = new ActiveResponses(this.#access, () => {}, () => {}, { log: options.log });
     this.#memory = new MemoryBudget(
-      Math.max(INCOMPLETE_BYTES, INCOMPLETE_MESSAGES * options.maxMessageBytes),
+      Math.max(RECEIVE_BUDGET_BYTES, MIN_MESSAGES_IN_BUDGET * options.maxMessageBytes),
     );
-    this.#warn = oncePerMinute(options.log);
+    this.#warn = throttleLog(options.log);
     const app = createApp<WsSocket>({
       ...options,
       format(error) {
         const { status, message, headers } = error;
         options.onReport(`refused a request: ${message}`);
-        return json({ code: codeOf(error), http: status, error: message }, status, headers);
+        return createJsonResponse({ code: getNtfyCode(error), http: status, error: message }, status, headers);
       },
     });
     this.#addRoutes(app);
@@ -96,7 +96,7 @@ export class NtfyServer {
 
   /** Replaces the tokens. */
   async changeTokens(tokens: TokenVerifier): Promise<void> {
-    await this.#access.change(tokens);
+    await this.#access.replaceVerifier(tokens);
   }
 
   /** Ends all streams. */
@@ -106,28 +106,31 @@ export class NtfyServer {
 
   #addRoutes(app: App<WsSocket>): void {
     app.options("*", () => new Response());
-    app.all("/v1/health", () => json({ healthy: true }));
+    app.all("/v1/health", () => createJsonResponse({ healthy: true }));
     app.all("/v1/:rest{.+}", ({ req }) => {
       throw new HttpError(404, `there is no ${req.path} here: this server has no accounts, statistics or web push`);
     });
     app.all("/_matrix/push/*", () => {
       throw new HttpError(404, "this server has no Matrix gateway; use another one that forwards to UnifiedPush");
     });
-    app.on(["POST", "PUT"], "/", ({ req: { raw } }) => this.#receive(raw, (body) => readJsonMessage(raw, body)));
+    app.on(["POST", "PUT"], "/", ({ req: { raw } }) => this.#handlePublish(raw, (body) => readJsonMessage(raw, body)));
     app.on(["POST", "PUT"], "/:topic", ({ req }) => {
-      return this.#receive(req.raw, (body) => readMessage(req.raw, req.param("topic"), body));
+      return this.#handlePublish(req.raw, (body) => readMessage(req.raw, req.param("topic"), body));
     });
     app.on(["POST", "PUT"], "/:topic/:sequence", ({ req }) => {
       const { topic, sequence } = req.param();
-      return this.#receive(req.raw, (body) => readMessage(req.raw, topic, body, { sequence_id: sequence }));
+      return this.#handlePublish(req.raw, (body) => readMessage(req.raw, topic, body, { sequence_id: sequence }));
     });
-    for (const [method, path, removal] of REMOVALS) {
+    for (const [method, path, removal] of REMOVAL_ROUTES) {
       app.on(method, path, ({ req }) => {
-        return this.#receive(req.raw, () => removalEvent(removal, req.param("topic"), req.param("sequence")));
+        return this.#handlePublish(
+          req.raw,
+          () => createRemovalEvent(removal, req.param("topic"), req.param("sequence")),
+        );
       });
     }
     app.get("/:topic", ({ req }) => {
-      if (new Parameters(req.raw).isOn("unifiedpush")) return json({ unifiedpush: { version: 1 } });
+      if (new Parameters(req.raw).isEnabled("unifiedpush")) return createJsonResponse({ unifiedpush: { version: 1 } });
       throw new HttpError(404, `this server has no web app; to subscribe, use GET ${req.path}/json`);
     });
     app.get("/:topic/:action", async ({ req, env }, next) => {
@@ -135,15 +138,15 @@ export class NtfyServer {
       const { raw: request } = req;
       // Hono passes a `HEAD` as a `GET`, and it must publish nothing.
       if (request.method !== "GET") return await next();
-      if (PUBLISHES.includes(action)) return await this.#receiveByGet(request, topic);
+      if (PUBLISH_ACTIONS.includes(action)) return await this.#handleGetPublish(request, topic);
       if (action !== "auth" && !isFormat(action)) return await next();
-      const login = this.#loginOf(request);
-      const access = await this.#access.of(login);
-      const filters = filterList(topic.split(","));
+      const authRequest = this.#toBearerRequest(request);
+      const access = await this.#access.authenticate(authRequest);
+      const filters = toFilterList(topic.split(","));
       for (const filter of filters) checkMaySubscribe(access, filter);
-      if (action === "auth") return json({ success: true });
+      if (action === "auth") return createJsonResponse({ success: true });
       if (action === "ws") checkWebSocket(request);
-      const { body, contentType } = await this.#subscribe(request, login, filters, topic, action, env.address);
+      const { body, contentType } = await this.#subscribe(request, authRequest, filters, topic, action, env.address);
       if (action === "ws") return upgrade(env, body);
       return new Response(body, {
         headers: { "content-type": contentType, "cache-control": "no-store", "x-accel-buffering": "no" },
@@ -159,17 +162,17 @@ export class NtfyServer {
    * Returns a request with the token as `Authorization: Bearer`, where {@linkcode ClientAccess} finds it. A server
    * without tokens ignores the password, which may be for a proxy.
    */
-  #loginOf(request: Request): Request {
-    const token = this.#options.tokens === undefined ? undefined : passwordOf(request);
+  #toBearerRequest(request: Request): Request {
+    const token = this.#options.tokens === undefined ? undefined : extractPassword(request);
     // A header cannot have such a token.
     if (token !== undefined && !/^[\x21-\x7e]+$/.test(token)) throw new HttpError(401, "the token is not valid");
     return token === undefined ? request : new Request(request.url, { headers: { authorization: `Bearer ${token}` } });
   }
 
-  async #receiveByGet(request: Request, topic: string): Promise<Response> {
-    const hasToken = this.#loginOf(request) !== request;
-    if (hasToken) return await this.#receive(request, (body) => readMessage(request, topic, body));
-    await this.#access.of(request);
+  async #handleGetPublish(request: Request, topic: string): Promise<Response> {
+    const hasToken = this.#toBearerRequest(request) !== request;
+    if (hasToken) return await this.#handlePublish(request, (body) => readMessage(request, topic, body));
+    await this.#access.authenticate(request);
     throw new HttpError(
       403,
       "cannot publish by GET without a token: any web page could make a browser send such a request; use POST",
@@ -177,18 +180,20 @@ export class NtfyServer {
   }
 
   /** Checks the token of a request, and then publishes its event. */
-  async #receive(request: Request, read: (body: Uint8Array) => NtfyEvent): Promise<Response> {
-    const login = this.#loginOf(request);
-    await this.#access.of(login);
+  async #handlePublish(request: Request, read: (body: Uint8Array) => NtfyEvent): Promise<Response> {
+    const authRequest = this.#toBearerRequest(request);
+    await this.#access.authenticate(authRequest);
     const limits = { maxBytes: this.#options.maxMessageBytes, memory: this.#memory };
-    const event = read(await readBody(isUnifiedPush(new Parameters(request)) ? asSent(request) : request, limits));
+    const event = read(
+      await readBody(isUnifiedPush(new Parameters(request)) ? stripContentEncoding(request) : request, limits),
+    );
     checkNtfyTopic(event.topic);
     // The permissions may have changed while the body arrived.
-    const access = await this.#access.of(login);
+    const access = await this.#access.authenticate(authRequest);
     checkMayPublish(access, event.topic);
-    const headers = withPublisher(event.headers, access, this.#options.bus);
+    const headers = setPublisherHeader(event.headers, access, this.#options.bus);
     const { id, time } = await this.#publish({ ...event, headers }, access);
-    return json(messageOf({ ...event, headers, id, time: event.due ?? time }));
+    return createJsonResponse(toNtfyMessage({ ...event, headers, id, time: event.due ?? time }));
   }
 
   /** Publishes an event, and cancels the scheduled messages that it replaces. */
@@ -197,9 +202,9 @@ export class NtfyServer {
     const publish = () => bus.publish(topic, payload, { headers, due });
     const sequenceId = headers?.[SEQUENCE_HEADER];
     if (sequenceId === undefined || headers?.[REMOVAL_HEADER] === "message_clear") return await publish();
-    if (due !== undefined) checkReadsScheduled(bus, "replace scheduled messages by their sequence id");
-    return await this.#replacing.run(async () => {
-      const replaced = await findReplaced(bus, topic, sequenceId, access);
+    if (due !== undefined) checkCanReadScheduled(bus, "replace scheduled messages by their sequence id");
+    return await this.#replaceMutex.run(async () => {
+      const replaced = await findReplacedIds(bus, topic, sequenceId, access);
       // If the bus refuses the new message, the old one must stay.
       const published = await publish();
       for (const id of replaced) await bus.later?.cancel(id);
@@ -209,7 +214,7 @@ export class NtfyServer {
 
   async #subscribe(
     request: Request,
-    login: Request,
+    authRequest: Request,
     filters: readonly string[],
     topics: string,
     formatName: string,
@@ -218,10 +223,10 @@ export class NtfyServer {
     const { bus } = this.#options;
     const { from, isPoll, hasScheduled, accepts } = await readSubscription(request, bus, filters);
     // The permissions may have changed while the bus checked an id.
-    const access = await this.#access.of(login);
+    const access = await this.#access.authenticate(authRequest);
     for (const filter of filters) checkMaySubscribe(access, filter);
-    const format = formatNamed(formatName, topics, isPoll, this.#warn);
-    const client = { request: login, access, address, kind: isPoll ? "poll" : "stream" } as const;
+    const format = createStreamFormat(formatName, topics, isPoll, this.#warn);
+    const client = { request: authRequest, access, address, kind: isPoll ? "poll" : "stream" } as const;
     const until = isPoll ? "now" : undefined;
     const options = { bus, filters, from, until, limit: Infinity, format, accepts } as const;
     const stream = openEventStream(this.#responses, client, options);
@@ -233,21 +238,21 @@ export class NtfyServer {
     const since = typeof from === "object" && "since" in from ? from.since : "";
     const mayReceive = (topic: string) => access?.mayReceive(topic) ?? true;
     const clients = this.#access;
-    async function* storedAndScheduled(): AsyncGenerator<Uint8Array> {
+    async function* streamStoredThenScheduled(): AsyncGenerator<Uint8Array> {
       yield* stream.body;
-      for await (const event of scheduledEvents(bus, (topic) => matches(topic) && mayReceive(topic))) {
+      for await (const event of readScheduledEvents(bus, (topic) => matches(topic) && mayReceive(topic))) {
         // The stream has ended, so nothing else watches for permission changes.
-        checkMaySubscribe(await clients.of(login), event.topic);
+        checkMaySubscribe(await clients.authenticate(authRequest), event.topic);
         if (event.time >= since && accepts?.(event) !== false) yield format.event(event);
       }
     }
-    return { body: ReadableStream.from(storedAndScheduled()), contentType };
+    return { body: ReadableStream.from(streamStoredThenScheduled()), contentType };
   }
 }
 
 function checkWebSocket(request: Request): void {
-  if (wantsWebSocket(request.headers.get("upgrade"))) return checkHandshake(request);
-  throw new Refusal("websocket", "this path is for WebSockets; let a proxy pass on Upgrade, or use /TOPIC/json");
+  if (isWebSocketUpgrade(request.headers.get("upgrade"))) return checkHandshake(request);
+  throw new NtfyError("websocket", "this path is for WebSockets; let a proxy pass on Upgrade, or use /TOPIC/json");
 }
 
 /** Turns the connection into a WebSocket that has the messages of a stream. */
@@ -259,7 +264,7 @@ function upgrade(peer: Peer<WsSocket>, body: ReadableStream<Uint8Array>): Respon
 }
 
 /** Returns a request whose body {@linkcode readBody} does not decode. */
-function asSent(request: Request): Request {
+function stripContentEncoding(request: Request): Request {
   const headers = new Headers(request.headers);
   headers.delete("content-encoding");
   return new Request(request, { headers });
@@ -269,15 +274,15 @@ function asSent(request: Request): Request {
  * Reads the password of a request. A page that cannot set headers sends the `Authorization` in the URL instead: `auth=`
  * and its base64.
  */
-function passwordOf(request: Request): string | undefined {
-  const inUrl = new URL(request.url).searchParams.get("auth");
-  const header = inUrl ? decoded(inUrl) : request.headers.get("authorization");
+function extractPassword(request: Request): string | undefined {
+  const authParameter = new URL(request.url).searchParams.get("auth");
+  const header = authParameter ? decodeCredentials(authParameter) : request.headers.get("authorization");
   const [, scheme, credentials] = /^(Basic|Bearer) +(\S+) *$/i.exec(header ?? "") ?? [];
   if (credentials === undefined) return undefined;
-  return scheme.toLowerCase() === "bearer" ? credentials : decoded(credentials).replace(/^[^:]*:/, "");
+  return scheme.toLowerCase() === "bearer" ? credentials : decodeCredentials(credentials).replace(/^[^:]*:/, "");
 }
 
-function decoded(text: string): string {
+function decodeCredentials(text: string): string {
   try {
     return atob(text.replaceAll("-", "+").replaceAll("_", "/"));
   } catch {
@@ -285,8 +290,8 @@ function decoded(text: string): string {
   }
 }
 
-function json(value: unknown, status = 200, headers: Readonly<Record<string, string>> = {}): Response {
-  return sizedResponse(`${formatPortableJson(value)}\n`, {
+function createJsonResponse(value: unknown, status = 200, headers: Readonly<Record<string, string>> = {}): Response {
+  return createSizedResponse(`${formatPortableJson(value)}\n`, {
     status,
     headers: { "content-type": "application/json", ...headers },
   });

@@ -6,21 +6,21 @@
  */
 import type { Bus } from "../bus/bus.ts";
 import type { StartPosition } from "../bus/position/position.ts";
-import { trySubscribe } from "../bus/subscription/trial.ts";
+import { trySubscribe } from "../bus/subscription/probe.ts";
 import { formatPortableJson } from "../encoding/json.ts";
 import type { BusError } from "../errors/bus_error.ts";
 import { formatPublicError } from "../errors/public_error.ts";
 import type { EventParts } from "../event/event.ts";
-import { withPlus } from "../http/event_message.ts";
+import { restorePlusSigns } from "../http/event_message.ts";
 import type { StreamFormat } from "../http/event_stream.ts";
 import type { WsSocket } from "../http/transports/ws_socket.ts";
 import { HttpError } from "../network/http_error.ts";
-import { millisecondsOf, timeAt } from "../time/clock.ts";
-import { controlMessage, type Message, messageOf } from "./message.ts";
+import { formatEpochMs, parseEpochMs } from "../time/clock.ts";
+import { NtfyError } from "./error.ts";
+import { createControlMessage, type Message, toNtfyMessage } from "./message.ts";
 import { Parameters, parsePriority } from "./parameters.ts";
-import { Refusal } from "./refusal.ts";
-import { checkReadsScheduled } from "./scheduled.ts";
-import { parsePast } from "./time.ts";
+import { checkCanReadScheduled } from "./scheduled.ts";
+import { parsePastTime } from "./time.ts";
 
 /** The subscription that a client asks for. */
 export interface NtfySubscription {
@@ -38,7 +38,7 @@ export interface NtfySubscription {
 const DEFAULT_PRIORITY = 3;
 
 /** An id of ntfy's own server. A client may have kept one from there. */
-const NTFY_ID = /^[\w-]{12}$/;
+const NTFY_ID_PATTERN = /^[\w-]{12}$/;
 
 /**
  * Reads the subscription of a client.
@@ -54,47 +54,47 @@ export async function readSubscription(
   filters: readonly string[],
 ): Promise<NtfySubscription> {
   const parameters = new Parameters(request);
-  const isPoll = parameters.isOn("poll");
+  const isPoll = parameters.isEnabled("poll");
   const since = parameters.get("since") ?? (isPoll ? "all" : "none");
-  const hasScheduled = parameters.isOn("scheduled") && since !== "none" && since !== "latest";
+  const hasScheduled = parameters.isEnabled("scheduled") && since !== "none" && since !== "latest";
   if (hasScheduled && !isPoll) throw new HttpError(400, "cannot list scheduled messages in a stream; add poll=1");
-  if (hasScheduled) checkReadsScheduled(bus, "list scheduled messages");
-  const accepts = filterOf(parameters);
-  return { from: await startOf(withPlus(since), bus, filters), isPoll, hasScheduled, accepts };
+  if (hasScheduled) checkCanReadScheduled(bus, "list scheduled messages");
+  const accepts = createMessageFilter(parameters);
+  return { from: await resolveStartPosition(restorePlusSigns(since), bus, filters), isPoll, hasScheduled, accepts };
 }
 
-function filterOf(parameters: Parameters): NtfySubscription["accepts"] {
+function createMessageFilter(parameters: Parameters): NtfySubscription["accepts"] {
   const id = parameters.get("id");
   const [text, title] = [parameters.get("message"), parameters.get("title")];
   const priorities = new Set(parameters.list("priority").map(parsePriority));
   const tags = new Set(parameters.list("tags"));
   const conditions: ((message: Message) => boolean)[] = [];
-  if (id !== undefined) conditions.push((message) => message.id === withPlus(id));
+  if (id !== undefined) conditions.push((message) => message.id === restorePlusSigns(id));
   if (text !== undefined) conditions.push((message) => message.message === text);
   if (title !== undefined) conditions.push((message) => message.title === title);
   if (priorities.size > 0) conditions.push((message) => priorities.has(message.priority ?? DEFAULT_PRIORITY));
   if (tags.size > 0) conditions.push((message) => new Set(message.tags).isSupersetOf(tags));
   if (conditions.length === 0) return undefined;
   return (event) => {
-    const message = messageOf(event);
-    return conditions.every((holds) => holds(message));
+    const message = toNtfyMessage(event);
+    return conditions.every((condition) => condition(message));
   };
 }
 
-async function startOf(since: string, bus: Bus, filters: readonly string[]): Promise<StartPosition> {
+async function resolveStartPosition(since: string, bus: Bus, filters: readonly string[]): Promise<StartPosition> {
   if (since === "none") return "now";
   // Apps ask for stored messages in any case, and ntfy without a cache sends none.
-  const storesEvents = await refusalOf({ since: timeAt(Date.now()) }, bus, filters) === undefined;
+  const storesEvents = await probeStartPosition({ since: formatEpochMs(Date.now()) }, bus, filters) === undefined;
   if (!storesEvents) return "now";
   if (since === "all") return "start";
   if (since === "latest") return "latest";
-  const time = parsePast(since);
-  if (time !== undefined) return millisecondsOf(time) === 0 ? "start" : { since: time };
-  const refusal = await refusalOf({ after: since }, bus, filters);
+  const time = parsePastTime(since);
+  if (time !== undefined) return parseEpochMs(time) === 0 ? "start" : { since: time };
+  const refusal = await probeStartPosition({ after: since }, bus, filters);
   if (refusal === undefined) return { after: since };
   // ntfy sends all messages if it does not know an id.
-  if (NTFY_ID.test(since)) return "start";
-  throw new Refusal("since", `since= takes all, latest, a time such as 10m, or an id: ${formatPublicError(refusal)}`);
+  if (NTFY_ID_PATTERN.test(since)) return "start";
+  throw new NtfyError("since", `since= takes all, latest, a time such as 10m, or an id: ${formatPublicError(refusal)}`);
 }
 
 /**
@@ -104,7 +104,11 @@ async function startOf(since: string, bus: Bus, filters: readonly string[]): Pro
  * @returns the reason if it cannot
  * @throws {BusError} If no subscription can begin, for example because the bus is unreachable.
  */
-async function refusalOf(from: StartPosition, bus: Bus, filters: readonly string[]): Promise<BusError | undefined> {
+async function probeStartPosition(
+  from: StartPosition,
+  bus: Bus,
+  filters: readonly string[],
+): Promise<BusError | undefined> {
   const attempt = async (from: StartPosition) => (await trySubscribe(bus, filters, { from, resumable: true })).refusal;
   if (await attempt(from) === undefined) return undefined;
   const failure = await attempt("now");
@@ -114,19 +118,19 @@ async function refusalOf(from: StartPosition, bus: Bus, filters: readonly string
 }
 
 const NDJSON = "application/x-ndjson; charset=utf-8";
-const jsonLine = (message: Message) => `${formatPortableJson(message)}\n`;
+const formatJsonLine = (message: Message) => `${formatPortableJson(message)}\n`;
 
-type Write = (message: Message) => string;
+type MessageFormatter = (message: Message) => string;
 
-const FORMATS: Readonly<Record<string, { readonly contentType: string; readonly write: Write }>> = {
-  json: { contentType: NDJSON, write: jsonLine },
+const FORMATS: Readonly<Record<string, { readonly contentType: string; readonly write: MessageFormatter }>> = {
+  json: { contentType: NDJSON, write: formatJsonLine },
   // A WebSocket has pings.
-  ws: { contentType: NDJSON, write: (message) => message.event === "keepalive" ? "" : jsonLine(message) },
+  ws: { contentType: NDJSON, write: (message) => message.event === "keepalive" ? "" : formatJsonLine(message) },
   sse: {
     contentType: "text/event-stream; charset=utf-8",
     write(message) {
       const isControl = message.event === "open" || message.event === "keepalive";
-      return `${isControl ? `event: ${message.event}\n` : ""}data: ${jsonLine(message)}\n`;
+      return `${isControl ? `event: ${message.event}\n` : ""}data: ${formatJsonLine(message)}\n`;
     },
   },
   // Messages without a text become empty lines.
@@ -156,24 +160,24 @@ const utf8 = new TextEncoder();
  * @param isPoll whether the stream ends after the stored messages, and has no `open` before them
  * @param warn receives the kind and the text of each gap and error, since ntfy clients know neither
  */
-export function formatNamed(
+export function createStreamFormat(
   name: string,
   topics: string,
   isPoll: boolean,
   warn: (kind: string, message: string) => void,
 ): NtfyFormat {
   const { contentType, write } = FORMATS[name];
-  const missed = (kind: string, reason: string) => {
+  const reportMissed = (kind: string, reason: string) => {
     warn(kind, `a client has missed events: ${reason}`);
     return new Uint8Array();
   };
   return {
     contentType,
-    begin: () => utf8.encode(isPoll ? "" : write(controlMessage("open", topics))),
-    heartbeat: () => utf8.encode(write(controlMessage("keepalive", topics))),
-    event: (event) => utf8.encode(write(messageOf(event))),
-    gap: ({ message }) => missed("gap", message),
-    error: (_code, reason) => missed("error", reason),
+    begin: () => utf8.encode(isPoll ? "" : write(createControlMessage("open", topics))),
+    heartbeat: () => utf8.encode(write(createControlMessage("keepalive", topics))),
+    event: (event) => utf8.encode(write(toNtfyMessage(event))),
+    gap: ({ message }) => reportMissed("gap", message),
+    error: (_code, reason) => reportMissed("error", reason),
   };
 }
 
@@ -191,8 +195,8 @@ export async function sendLines(body: ReadableStream<Uint8Array>, socket: WsSock
     closed.abort();
     resume();
   });
-  const write = async (piece: Uint8Array) => {
-    const lines = new TextDecoder().decode(piece).split("\n").slice(0, -1);
+  const write = async (chunk: Uint8Array) => {
+    const lines = new TextDecoder().decode(chunk).split("\n").slice(0, -1);
     if (lines.length > 0) socket.sendAll(lines.map((line) => ({ text: `${line}\n` })));
     if (socket.stream.writableNeedDrain) await new Promise<void>((resolve) => resume = resolve);
   };

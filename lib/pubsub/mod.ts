@@ -6,4 +6,4 @@
  */
 export { filter, map, pipe, Repeater } from "./library.ts";
 export { createPubSub, type Payloads, type PubSub } from "./pubsub.ts";
-export type { AnyEvents, EventArguments, EventMap, PayloadIn, SubscribeArguments } from "../event/typed_events.ts";
+export type { AnyEvents, EventArguments, EventMap, ExtractPayload, SubscribeArguments } from "../event/typed_events.ts";

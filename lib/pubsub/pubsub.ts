@@ -10,16 +10,16 @@
 import type { Bus, Published } from "../bus/bus.ts";
 import type { BusError } from "../errors/bus_error.ts";
 import type { BusEvent } from "../event/event.ts";
-import { payloadOfJson, readPayload } from "../event/readable_payload.ts";
-import { partsOf } from "../event/type_and_id.ts";
+import { jsonToPayload, readPayload } from "../event/readable_payload.ts";
+import { topicToTypeAndId } from "../event/type_and_id.ts";
 import {
   type AnyEvents,
   type EventArguments,
   type EventMap,
-  outgoingEvent,
-  type PayloadIn,
+  type ExtractPayload,
+  parsePublishArguments,
+  parseSubscribeArguments,
   type SubscribeArguments,
-  subscribeRequest,
 } from "../event/typed_events.ts";
 import type { SpokeEvent } from "../spoke/event.ts";
 import type { Spoke } from "../spoke/spoke.ts";
@@ -65,7 +65,7 @@ export interface PubSub<Events extends EventMap<Events> = AnyEvents> {
   subscribe<Type extends keyof Events & string>(
     type: Type,
     ...args: SubscribeArguments<Events[Type], SpokeSubscribeOptions>
-  ): Payloads<PayloadIn<Events[Type]>>;
+  ): Payloads<ExtractPayload<Events[Type]>>;
 }
 
 /**
@@ -97,48 +97,48 @@ export function createPubSub<Events extends EventMap<Events> = AnyEvents>(
 export function createPubSub(source: Spoke | Bus): Record<keyof PubSub, unknown> {
   return {
     async publish(type: string, ...args: EventArguments): Promise<Published> {
-      const { topic, json } = outgoingEvent(type, args);
-      if (!("publishJson" in source)) return await source.publish(partsOf(topic), args.at(-1));
+      const { topic, json } = parsePublishArguments(type, args);
+      if (!("publishJson" in source)) return await source.publish(topicToTypeAndId(topic), args.at(-1));
       // The bytes are those that a hub stores for the same payload.
-      return await source.publish(topic, payloadOfJson(JSON.parse(json)));
+      return await source.publish(topic, jsonToPayload(JSON.parse(json)));
     },
 
     subscribe(type: string, ...args: SubscribeArguments<EventArguments, SpokeSubscribeOptions>): Payloads<unknown> {
-      const { filter, options } = subscribeRequest<SpokeSubscribeOptions>(type, args);
-      if (!("publishJson" in source)) return payloadsOf(() => source.subscribe(type, ...args));
-      const onGap = options?.onGap ?? fail;
-      return payloadsOf(() => source.subscribe(filter, { ...options, onGap, onUnreadable: onGap }));
+      const { filter, options } = parseSubscribeArguments<SpokeSubscribeOptions>(type, args);
+      if (!("publishJson" in source)) return createPayloadRepeater(() => source.subscribe(type, ...args));
+      const onGap = options?.onGap ?? throwError;
+      return createPayloadRepeater(() => source.subscribe(filter, { ...options, onGap, onUnreadable: onGap }));
     },
   };
 }
 
-function fail(error: BusError): never {
+function throwError(error: BusError): never {
   throw error;
 }
 
 /** A subscription of a `Spoke` or a `Bus`. */
-interface Opened extends AsyncIterable<SpokeEvent | BusEvent> {
+interface SourceSubscription extends AsyncIterable<SpokeEvent | BusEvent> {
   readonly ready: Promise<unknown>;
   return(): Promise<unknown>;
 }
 
 /** Subscribes only on demand: an operator that was never read does not cancel its source. */
-function payloadsOf(subscribe: () => Opened): Payloads<unknown> {
-  let opened: Opened | undefined;
-  const open = () => opened ??= subscribe();
+function createPayloadRepeater(subscribe: () => SourceSubscription): Payloads<unknown> {
+  let subscription: SourceSubscription | undefined;
+  const ensureSubscribed = () => subscription ??= subscribe();
   return new class extends Repeater<unknown> {
     get ready(): Promise<void> {
-      return open().ready.then(() => {});
+      return ensureSubscribed().ready.then(() => {});
     }
 
     // A `Repeater` that was never read does not report that it has stopped.
     override async return(value?: unknown): Promise<IteratorResult<unknown>> {
-      const [result] = await Promise.all([super.return(value), opened?.return()]);
+      const [result] = await Promise.all([super.return(value), subscription?.return()]);
       return result;
     }
   }(async (push, stop) => {
     try {
-      for await (const event of open()) await push("detail" in event ? event.detail : valueOf(event));
+      for await (const event of ensureSubscribed()) await push("detail" in event ? event.detail : decodeValue(event));
     } finally {
       stop();
     }
@@ -146,7 +146,7 @@ function payloadsOf(subscribe: () => Opened): Payloads<unknown> {
 }
 
 /** Reads a payload as a hub does for its clients. */
-function valueOf({ payload }: BusEvent): unknown {
-  const read = readPayload(payload);
-  return read?.json === undefined ? read?.text ?? null : read.json.value;
+function decodeValue({ payload }: BusEvent): unknown {
+  const decoded = readPayload(payload);
+  return decoded?.json === undefined ? decoded?.text ?? null : decoded.json.value;
 }

@@ -12,7 +12,7 @@ export interface DenoRuntime {
     set(name: string, value: string): void;
     delete(name: string): void;
   };
-  readonly permissions: { querySync(wanted: { name: "env"; variable: string }): { readonly state: string } };
+  readonly permissions: { querySync(descriptor: { name: "env"; variable: string }): { readonly state: string } };
   connect(options: { hostname: string; port: number }): Promise<{ close(): void }>;
   createHttpClient(options: {
     caCerts: string[];
@@ -21,7 +21,7 @@ export interface DenoRuntime {
 }
 
 /** Returns Deno; `undefined` in another runtime. */
-export function denoRuntime(): DenoRuntime | undefined {
+export function getDenoRuntime(): DenoRuntime | undefined {
   // The types of other runtimes lack this member.
   return (globalThis as { readonly Deno?: DenoRuntime }).Deno;
 }

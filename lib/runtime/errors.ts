@@ -3,19 +3,19 @@
  *
  * @module
  */
-import { denoRuntime } from "./deno.ts";
+import { getDenoRuntime } from "./deno.ts";
 
 /**
  * Returns the message of a thrown value.
  *
  * @param thrown an error, or anything else
  */
-export function messageOf(thrown: unknown): string {
+export function errorMessage(thrown: unknown): string {
   return thrown instanceof Error ? thrown.message : String(thrown);
 }
 
 /** Returns the result of an action whose failure needs no reason, or `undefined` if it throws. */
-export function unlessThrown<Result>(action: () => Result): Result | undefined {
+export function tryOrUndefined<Result>(action: () => Result): Result | undefined {
   try {
     return action();
   } catch {
@@ -34,12 +34,12 @@ export function hasCode(thrown: unknown, ...codes: readonly string[]): boolean {
  *
  * @param thrown an error, or anything else
  */
-export function causesOf(thrown: unknown): string {
+export function formatCauseChain(thrown: unknown): string {
   if (!(thrown instanceof Error)) return String(thrown);
   const line = "code" in thrown && typeof thrown.code === "string"
     ? `${thrown.code} ${thrown.message}`
     : thrown.message;
-  return thrown.cause === undefined ? line : `${line}\n${causesOf(thrown.cause)}`;
+  return thrown.cause === undefined ? line : `${line}\n${formatCauseChain(thrown.cause)}`;
 }
 
 /**
@@ -49,8 +49,8 @@ export function causesOf(thrown: unknown): string {
  * @param thrown an error, or anything else
  * @returns such as `connection refused`
  */
-export function detailOf(thrown: unknown): string {
-  const last = causesOf(thrown).split(/\n|: /).at(-1) ?? "";
+export function formatRootCause(thrown: unknown): string {
+  const last = formatCauseChain(thrown).split(/\n|: /).at(-1) ?? "";
   return last.replace(/ \(os error \d+\)$/, "").replace(/^[A-Z](?=[a-z])/, (letter) => letter.toLowerCase());
 }
 
@@ -59,7 +59,7 @@ export function detailOf(thrown: unknown): string {
  *
  * @param thrown an error, or anything else
  */
-export function stackOf(thrown: unknown): string {
+export function errorStack(thrown: unknown): string {
   return thrown instanceof Error ? thrown.stack ?? thrown.message : String(thrown);
 }
 
@@ -73,12 +73,12 @@ const CWD_REMOVED = /^failed (?:resolving|getting|to get) (?:cwd|current working
  * @param directory the directory that the caller works on, if the error may be about a file in it
  * @returns such as `permission denied` or `no space left on device`
  */
-export function reasonOf(error: unknown, directory?: string): string {
+export function errorReason(error: unknown, directory?: string): string {
   // A query of Deno's permissions throws this as a string.
-  if (CWD_REMOVED.test(messageOf(error))) return "the working directory has been removed; change to another one";
+  if (CWD_REMOVED.test(errorMessage(error))) return "the working directory has been removed; change to another one";
   if (!(error instanceof Error)) return String(error);
-  const missing = missingPermission(error.message, directory);
-  if (missing !== undefined) return missing;
+  const permissionProblem = explainPermissionError(error.message, directory);
+  if (permissionProblem !== undefined) return permissionProblem;
   const reason = /^(.+?) \(os error \d+\)/.exec(error.message)?.[1];
   if (reason === undefined) return error.message;
   if (error.name === "NotADirectory") return "it is not a directory";
@@ -91,13 +91,13 @@ export function reasonOf(error: unknown, directory?: string): string {
  *
  * @param error the value that was thrown
  */
-export function isOutOfFiles(error: unknown): boolean {
+export function isOutOfDescriptors(error: unknown): boolean {
   if (!(error instanceof Error)) return false;
   // Errors of watches have no code.
-  const isMeant = "code" in error
+  const isExhausted = "code" in error
     ? error.code === "EMFILE" || error.code === "ENFILE"
     : /\(os error 2[34]\)/.test(error.message);
-  return isMeant || isOutOfFiles(error.cause);
+  return isExhausted || isOutOfDescriptors(error.cause);
 }
 
 /** Whether an error means that the disk is full: no block, no inode, or none left in the user's quota. */
@@ -109,11 +109,11 @@ export function isDiskFull(error: unknown): boolean {
  * The message of Deno if a program lacks a permission. Deno throws errors of several classes, so only the message is
  * reliable.
  */
-const REQUIRES =
+const PERMISSION_ERROR_PATTERN =
   /^Requires (\w+) access(?: to "(.*)")?, (?:run again with the|specify the required permissions during compilation)/s;
 
 /** The verb for each permission. */
-const USES: Readonly<Record<string, string>> = {
+const PERMISSION_VERBS: Readonly<Record<string, string>> = {
   read: "read",
   write: "write to",
   net: "use the network at",
@@ -129,33 +129,33 @@ const USES: Readonly<Record<string, string>> = {
  * @returns such as `Deno does not let this program read /tmp/a: start it with --allow-read=/tmp/a`; `undefined` for
  * another error
  */
-export function missingPermission(message: string, directory?: string): string | undefined {
-  const [matched, kind, what] = REQUIRES.exec(message) ?? [];
+export function explainPermissionError(message: string, directory?: string): string | undefined {
+  const [matched, kind, resource] = PERMISSION_ERROR_PATTERN.exec(message) ?? [];
   if (matched === undefined) return undefined;
   if (kind === "all") {
     return "Deno lets no program into /dev, /proc and /sys unless it holds every permission: use another directory";
   }
-  return withoutPermission(kind, what, directory);
+  return formatMissingPermission(kind, resource, directory);
 }
 
 /**
  * Describes a missing permission and the option that gives it.
  *
  * @param kind the kind of permission, such as `read`
- * @param what the resource that the program may not use, such as a path
+ * @param resource the resource that the program may not use, such as a path
  * @param directory the directory to allow as a whole, if `resource` is in it
  */
-export function withoutPermission(kind: string, what: string | undefined, directory?: string): string {
-  const use = USES[kind];
+export function formatMissingPermission(kind: string, resource: string | undefined, directory?: string): string {
+  const verb = PERMISSION_VERBS[kind];
   // An executable has the permissions that it was compiled with.
-  const remedy = `${denoRuntime()?.build.standalone ? "compile" : "start"} it with --allow-${kind}`;
-  if (what === undefined || use === undefined) return `Deno does not let this program do that: ${remedy}`;
-  const scope = kind === "read" || kind === "write" ? directory ?? what : what;
+  const remedy = `${getDenoRuntime()?.build.standalone ? "compile" : "start"} it with --allow-${kind}`;
+  if (resource === undefined || verb === undefined) return `Deno does not let this program do that: ${remedy}`;
+  const scope = kind === "read" || kind === "write" ? directory ?? resource : resource;
   // Behind a symbolic link, Deno also asks for the other path of the directory, so the one that we know is not enough.
-  const isElsewhere = what.startsWith("/") && !what.startsWith(scope);
+  const isOutsideScope = resource.startsWith("/") && !resource.startsWith(scope);
   // The temporary name of a new socket cannot be predicted, and a comma would begin another scope.
-  const isScope = !isElsewhere && !what.startsWith("unix:") && /^[\w./:[\]~+-]+$/.test(scope);
-  return `Deno does not let this program ${use} ${what}: ${remedy}${isScope ? `=${scope}` : ""}`;
+  const isUsableScope = !isOutsideScope && !resource.startsWith("unix:") && /^[\w./:[\]~+-]+$/.test(scope);
+  return `Deno does not let this program ${verb} ${resource}: ${remedy}${isUsableScope ? `=${scope}` : ""}`;
 }
 
 /**

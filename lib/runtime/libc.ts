@@ -3,12 +3,12 @@
  *
  * @module
  */
-import { unlessThrown } from "./errors.ts";
+import { tryOrUndefined } from "./errors.ts";
 
 /**
  * The C library, which is loaded already. The system does not search the working directory for a name without a slash.
  */
-export const LIBRARY = globalThis.Deno?.build.os === "darwin" ? "/usr/lib/libSystem.B.dylib" : "libc.so.6";
+export const LIBC_PATH = globalThis.Deno?.build.os === "darwin" ? "/usr/lib/libSystem.B.dylib" : "libc.so.6";
 
 const SYMBOLS = {
   open: { parameters: ["buffer", "i32"], result: "i32" },
@@ -35,11 +35,11 @@ export const O_CLOEXEC = 0o2000000;
 export function openLibc(): Deno.DynamicLibrary<typeof SYMBOLS> | undefined {
   if (Deno.build.os !== "linux" || Deno.permissions.querySync({ name: "ffi" }).state !== "granted") return undefined;
   // The system may have another C library.
-  return unlessThrown(() => Deno.dlopen(LIBRARY, SYMBOLS));
+  return tryOrUndefined(() => Deno.dlopen(LIBC_PATH, SYMBOLS));
 }
 
 /** Encodes a text as UTF-8 with a NUL at its end. */
-export function cString(text: string): Uint8Array<ArrayBuffer> {
+export function toCString(text: string): Uint8Array<ArrayBuffer> {
   return Uint8Array.from(new TextEncoder().encode(`${text}\0`));
 }
 

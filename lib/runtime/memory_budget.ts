@@ -27,7 +27,7 @@ export class MemoryBudget {
   readonly #maxBytes: number;
   #bytes = 0;
   /** Bytes that each owner has reserved, the oldest owner first. */
-  readonly #taken = new Map<MemoryOwner, number>();
+  readonly #bytesByOwner = new Map<MemoryOwner, number>();
 
   /** @param maxBytes maximum bytes */
   constructor(maxBytes: number) {
@@ -46,42 +46,42 @@ export class MemoryBudget {
    * @param bytes number of bytes
    * @returns whether there was enough without dropping the owner itself
    */
-  take(owner: MemoryOwner, bytes: number): boolean {
+  reserve(owner: MemoryOwner, bytes: number): boolean {
     while (this.#bytes + bytes > this.#maxBytes) {
-      const [oldest] = this.#taken.keys();
+      const [oldest] = this.#bytesByOwner.keys();
       if (oldest === undefined || oldest === owner) return false;
-      this.give(oldest);
+      this.release(oldest);
       oldest.drop();
     }
-    this.#taken.set(owner, (this.#taken.get(owner) ?? 0) + bytes);
+    this.#bytesByOwner.set(owner, (this.#bytesByOwner.get(owner) ?? 0) + bytes);
     this.#bytes += bytes;
     return true;
   }
 
   /** Releases all memory of an owner. */
-  give(owner: MemoryOwner): void {
-    this.#bytes -= this.#taken.get(owner) ?? 0;
-    this.#taken.delete(owner);
+  release(owner: MemoryOwner): void {
+    this.#bytes -= this.#bytesByOwner.get(owner) ?? 0;
+    this.#bytesByOwner.delete(owner);
   }
 }
 
-const NONE = new Uint8Array(0);
+const EMPTY_BUFFER = new Uint8Array(0);
 
 /** Collects bytes in one buffer. Separate pieces of one byte each would take a hundred times their size. */
-export class IncompleteBytes {
+export class ReassemblyBuffer {
   readonly #maxBytes: number;
-  readonly #memory: MemoryBudget;
-  #buffer = NONE;
+  readonly #budget: MemoryBudget;
+  #buffer = EMPTY_BUFFER;
   #size = 0;
   #isDropped = false;
 
   /**
    * @param maxBytes maximum bytes; the caller must not add more
-   * @param memory the budget that they count against
+   * @param budget the budget that they count against
    */
-  constructor(maxBytes: number, memory: MemoryBudget) {
+  constructor(maxBytes: number, budget: MemoryBudget) {
     this.#maxBytes = maxBytes;
-    this.#memory = memory;
+    this.#budget = budget;
   }
 
   /** The bytes so far. The array is valid until more are added. */
@@ -102,13 +102,13 @@ export class IncompleteBytes {
   /**
    * Adds a copy of some bytes.
    *
-   * @param piece the next bytes
+   * @param chunk the next bytes
    * @returns whether there was memory for them, and the bytes before them were not dropped
    */
-  add(piece: Uint8Array): boolean {
-    const size = this.#size + piece.length;
-    if (this.#isDropped || !this.#reserve(size)) return false;
-    this.#buffer.set(piece, this.#size);
+  add(chunk: Uint8Array): boolean {
+    const size = this.#size + chunk.length;
+    if (this.#isDropped || !this.#ensureCapacity(size)) return false;
+    this.#buffer.set(chunk, this.#size);
     this.#size = size;
     return true;
   }
@@ -122,8 +122,8 @@ export class IncompleteBytes {
 
   /** Empties the buffer for reuse. */
   clear(): void {
-    this.#memory.give(this);
-    this.#buffer = NONE;
+    this.#budget.release(this);
+    this.#buffer = EMPTY_BUFFER;
     this.#size = 0;
     this.#isDropped = false;
   }
@@ -134,10 +134,10 @@ export class IncompleteBytes {
     this.#isDropped = true;
   }
 
-  #reserve(size: number): boolean {
+  #ensureCapacity(size: number): boolean {
     if (size <= this.#buffer.length) return true;
     const capacity = Math.min(this.#maxBytes, Math.max(size, 2 * this.#buffer.length));
-    if (!this.#memory.take(this, capacity - this.#buffer.length)) return false;
+    if (!this.#budget.reserve(this, capacity - this.#buffer.length)) return false;
     const grown = new Uint8Array(capacity);
     grown.set(this.bytes);
     this.#buffer = grown;
@@ -146,7 +146,7 @@ export class IncompleteBytes {
 }
 
 /** An unsent chunk, with the clients that wait for it. */
-interface Piece extends MemoryOwner {
+interface SharedChunk extends MemoryOwner {
   readonly bytes: number;
   readonly readers: Set<MemoryOwner>;
 }
@@ -157,17 +157,17 @@ interface Piece extends MemoryOwner {
  * Thousands of clients can wait for the same event, whose bytes then count once.
  */
 export class SendBufferBudget {
-  readonly #memory: MemoryBudget;
-  readonly #pieces = new Map<object, Piece>();
+  readonly #budget: MemoryBudget;
+  readonly #chunks = new Map<object, SharedChunk>();
 
   /** @param maxBytes maximum bytes */
   constructor(maxBytes: number) {
-    this.#memory = new MemoryBudget(maxBytes);
+    this.#budget = new MemoryBudget(maxBytes);
   }
 
   /** Number of reserved bytes. */
   get bytes(): number {
-    return this.#memory.bytes;
+    return this.#budget.bytes;
   }
 
   /**
@@ -177,36 +177,36 @@ export class SendBufferBudget {
    * @param bytes length of the chunk
    * @param reader the client. If the chunk is dropped, `drop` is called, in a microtask
    */
-  take(key: object, bytes: number, reader: MemoryOwner): void {
-    let piece = this.#pieces.get(key);
-    if (piece === undefined) {
+  reserve(key: object, bytes: number, reader: MemoryOwner): void {
+    let chunk = this.#chunks.get(key);
+    if (chunk === undefined) {
       const readers = new Set<MemoryOwner>();
       const drop = () => {
-        this.#pieces.delete(key);
+        this.#chunks.delete(key);
         // The caller may be sending something to one of these clients.
         queueMicrotask(() => readers.forEach((reader) => reader.drop()));
       };
-      piece = { bytes, readers, drop };
-      this.#pieces.set(key, piece);
-      this.#memory.take(piece, bytes);
+      chunk = { bytes, readers, drop };
+      this.#chunks.set(key, chunk);
+      this.#budget.reserve(chunk, bytes);
     }
-    piece.readers.add(reader);
+    chunk.readers.add(reader);
   }
 
   /** Records that a client has read a part of a chunk. So the chunk will be dropped after all others. */
-  renew(key: object): void {
-    const piece = this.#pieces.get(key);
-    if (piece === undefined) return;
-    this.#memory.give(piece);
-    this.#memory.take(piece, piece.bytes);
+  touch(key: object): void {
+    const chunk = this.#chunks.get(key);
+    if (chunk === undefined) return;
+    this.#budget.release(chunk);
+    this.#budget.reserve(chunk, chunk.bytes);
   }
 
   /** Records that a client does not wait for a chunk any more. */
-  give(key: object, reader: MemoryOwner): void {
-    const piece = this.#pieces.get(key);
-    if (piece === undefined || !piece.readers.delete(reader) || piece.readers.size > 0) return;
-    this.#pieces.delete(key);
-    this.#memory.give(piece);
+  release(key: object, reader: MemoryOwner): void {
+    const chunk = this.#chunks.get(key);
+    if (chunk === undefined || !chunk.readers.delete(reader) || chunk.readers.size > 0) return;
+    this.#chunks.delete(key);
+    this.#budget.release(chunk);
   }
 }
 
@@ -217,7 +217,7 @@ export interface QuotaOptions<Client> {
   /** Returns all clients. */
   readonly clients: () => Iterable<Client>;
   /** Returns how much a client holds. */
-  readonly heldBy: (client: Client) => number;
+  readonly measureUsage: (client: Client) => number;
   /** Closes the connection of a client and drops what it holds. */
   readonly drop: (client: Client) => void;
 }
@@ -226,7 +226,7 @@ export interface QuotaOptions<Client> {
 export class Quota<Client> {
   readonly #options: QuotaOptions<Client>;
   /** How much was added since the last count. */
-  #added = 0;
+  #addedSinceCheck = 0;
 
   /** @param options the limit, and how to count */
   constructor(options: QuotaOptions<Client>) {
@@ -240,14 +240,14 @@ export class Quota<Client> {
    * @param amount how much more
    */
   add(amount: number): void {
-    const { max, clients, heldBy, drop } = this.#options;
-    this.#added += amount;
-    if (this.#added < max / 100) return;
-    this.#added = 0;
+    const { max, clients, measureUsage, drop } = this.#options;
+    this.#addedSinceCheck += amount;
+    if (this.#addedSinceCheck < max / 100) return;
+    this.#addedSinceCheck = 0;
     const all = [...clients()];
-    let total = all.reduce((sum, client) => sum + heldBy(client), 0);
+    let total = all.reduce((sum, client) => sum + measureUsage(client), 0);
     if (total <= max) return;
-    for (const { owner, held } of largestFirst(all, heldBy)) {
+    for (const { owner, held } of sortByUsage(all, measureUsage)) {
       drop(owner);
       total -= held;
       if (total <= max) return;
@@ -255,8 +255,8 @@ export class Quota<Client> {
   }
 }
 
-function largestFirst<Owner>(owners: Iterable<Owner>, heldBy: (owner: Owner) => number) {
-  return Array.from(owners, (owner) => ({ owner, held: heldBy(owner) })).sort((a, b) => b.held - a.held);
+function sortByUsage<Owner>(owners: Iterable<Owner>, measureUsage: (owner: Owner) => number) {
+  return Array.from(owners, (owner) => ({ owner, held: measureUsage(owner) })).sort((a, b) => b.held - a.held);
 }
 
 /** An item that several queues can hold. */
@@ -269,24 +269,26 @@ export interface SharedItem {
 /** A queue whose items count against a {@linkcode QueueBudget}. */
 export interface BudgetedQueue {
   /** Bytes of its items. */
-  readonly heldBytes: number;
+  readonly bufferedBytes: number;
   /** Drops its items, and reports that to its reader. */
   evict(): void;
 }
 
 /** The fraction of a budget that stays in use after an eviction. Otherwise, each further item would exceed it again. */
-const REMAINING = 0.9;
+const LOW_WATER_RATIO = 0.9;
 
 /** The memory of many queues. Thousands of them can hold the same item, whose bytes then count once. */
 export class QueueBudget {
-  readonly #itemBytes: number;
-  readonly #placeBytes: number;
+  readonly #itemOverheadBytes: number;
+  readonly #slotBytes: number;
   #bytes = 0;
 
   /** @param overhead approximate bytes that each item takes besides its own, and each of its queue slots */
-  constructor({ itemBytes = 0, placeBytes = 0 }: { readonly itemBytes?: number; readonly placeBytes?: number }) {
-    this.#itemBytes = itemBytes;
-    this.#placeBytes = placeBytes;
+  constructor(
+    { itemOverheadBytes = 0, slotBytes = 0 }: { readonly itemOverheadBytes?: number; readonly slotBytes?: number },
+  ) {
+    this.#itemOverheadBytes = itemOverheadBytes;
+    this.#slotBytes = slotBytes;
   }
 
   /** Bytes in use. */
@@ -296,23 +298,23 @@ export class QueueBudget {
 
   /** Counts an item that one more queue holds. */
   add(item: SharedItem): void {
-    this.#bytes += this.#placeBytes + (item.queues++ === 0 ? item.bytes + this.#itemBytes : 0);
+    this.#bytes += this.#slotBytes + (item.queues++ === 0 ? item.bytes + this.#itemOverheadBytes : 0);
   }
 
   /** Stops counting an item for one of its queues. */
   delete(item: SharedItem): void {
-    this.#bytes -= this.#placeBytes + (--item.queues === 0 ? item.bytes + this.#itemBytes : 0);
+    this.#bytes -= this.#slotBytes + (--item.queues === 0 ? item.bytes + this.#itemOverheadBytes : 0);
   }
 
   /** Returns the bytes of one queue's items. The queues that hold the same item divide it. */
-  shareOf(items: readonly SharedItem[]): number {
-    return items.reduce((sum, { bytes, queues }) => sum + (bytes + this.#itemBytes) / queues, 0);
+  apportionBytes(items: readonly SharedItem[]): number {
+    return items.reduce((sum, { bytes, queues }) => sum + (bytes + this.#itemOverheadBytes) / queues, 0);
   }
 
   /** Evicts the largest queues until a tenth of `maxBytes` is free. So queues that hold little are unaffected. */
   shrink(queues: Iterable<BudgetedQueue>, maxBytes: number): void {
-    for (const { owner } of largestFirst(queues, ({ heldBytes }) => heldBytes)) {
-      if (this.#bytes <= REMAINING * maxBytes) return;
+    for (const { owner } of sortByUsage(queues, ({ bufferedBytes }) => bufferedBytes)) {
+      if (this.#bytes <= LOW_WATER_RATIO * maxBytes) return;
       owner.evict();
     }
   }
@@ -342,9 +344,9 @@ export class WriteBudget {
   /**
    * Sets the per-socket limit to an equal share of the total.
    *
-   * @param sockets number of open sockets
+   * @param socketCount number of open sockets
    */
-  share(sockets: number): void {
-    this.#bytes = Math.max(MIN_SOCKET_BYTES, Math.min(MAX_SOCKET_BYTES, Math.floor(MAX_TOTAL_BYTES / sockets)));
+  divideAmong(socketCount: number): void {
+    this.#bytes = Math.max(MIN_SOCKET_BYTES, Math.min(MAX_SOCKET_BYTES, Math.floor(MAX_TOTAL_BYTES / socketCount)));
   }
 }

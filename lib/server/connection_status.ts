@@ -3,13 +3,13 @@
  *
  * @module
  */
-import { millisecondsOf } from "../time/clock.ts";
+import { parseEpochMs } from "../time/clock.ts";
 
 /**
  * Limits for the listed filters of a connection: their number, and their characters. One filter can have a thousand
  * characters.
  */
-const MAX_LISTED = 100;
+const MAX_LISTED_FILTERS = 100;
 const MAX_LISTED_CHARACTERS = 2000;
 
 /**
@@ -44,12 +44,12 @@ export interface ConnectionStatus {
 export type PresenceChange = "joined" | "left";
 
 /** Lists the first filters of a client. */
-export function listedFilters(filters: Iterable<string>): string[] {
+export function truncateFilterList(filters: Iterable<string>): string[] {
   const listed: string[] = [];
   let characters = 0;
   for (const filter of filters) {
     characters += filter.length;
-    if (listed.length === MAX_LISTED || characters > MAX_LISTED_CHARACTERS) break;
+    if (listed.length === MAX_LISTED_FILTERS || characters > MAX_LISTED_CHARACTERS) break;
     listed.push(filter);
   }
   return listed;
@@ -61,6 +61,6 @@ export function listedFilters(filters: Iterable<string>): string[] {
  * @param time of the event; `undefined` counts as now
  * @returns milliseconds, at least 0: the clock of its publisher may be ahead
  */
-export function ageOf(time: string | undefined): number {
-  return time === undefined ? 0 : Math.max(0, Date.now() - millisecondsOf(time));
+export function getAgeMs(time: string | undefined): number {
+  return time === undefined ? 0 : Math.max(0, Date.now() - parseEpochMs(time));
 }

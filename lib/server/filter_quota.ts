@@ -13,7 +13,7 @@ import { Quota } from "../runtime/memory_budget.ts";
 export const MAX_FILTERS = 1_000_000;
 
 /** The reason for the client whose connection is closed. */
-export const MOST_FILTERS = "the clients of this hub have too many filters, and this one has the most";
+export const FILTER_QUOTA_REASON = "the clients of this hub have too many filters, and this one has the most";
 
 /** A client that has filters. */
 export interface FilterOwner {
@@ -30,6 +30,6 @@ export class FilterQuota extends Quota<FilterOwner> {
    * @param owners returns all clients
    */
   constructor(max: number, owners: () => Iterable<FilterOwner>) {
-    super({ max, clients: owners, heldBy: ({ filters }) => filters, drop: (owner) => owner.dropFilters() });
+    super({ max, clients: owners, measureUsage: ({ filters }) => filters, drop: (owner) => owner.dropFilters() });
   }
 }

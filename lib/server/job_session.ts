@@ -13,11 +13,11 @@
  * @module
  */
 import type { Access } from "../auth/access.ts";
-import { nameOf } from "../auth/client_access.ts";
+import { formatClientName } from "../auth/client_access.ts";
 import type { Bus } from "../bus/bus.ts";
 import { BusError } from "../errors/bus_error.ts";
 import { isAnswer, isLost, type Job, type JobAction, type JobLease, type SettleResult } from "../work/job.ts";
-import { VANISHED } from "../work/outcomes.ts";
+import { WORKER_LOST_REASON } from "../work/outcomes.ts";
 import type { Jobs, WorkRequest } from "../work/work.ts";
 
 /**
@@ -46,10 +46,10 @@ export class JobSession {
   readonly #client: JobClient | undefined;
   readonly #jobs: Jobs;
   /** The unanswered jobs by name, without their payloads. A client can keep thousands for as long as it likes. */
-  readonly #held = new Map<string, Job>();
+  readonly #activeJobs = new Map<string, Job>();
   /** Prefix of the names. A client that reconnects must not answer a new job by the name of an old one. */
-  readonly #prefix = crypto.randomUUID().slice(0, 8);
-  #taken = 0;
+  readonly #namePrefix = crypto.randomUUID().slice(0, 8);
+  #takenCount = 0;
 
   /**
    * Joins the group.
@@ -73,25 +73,25 @@ export class JobSession {
   }
 
   /** Number of jobs so far. */
-  get taken(): number {
-    return this.#taken;
+  get takenCount(): number {
+    return this.#takenCount;
   }
 
   /** Number of unanswered jobs. */
   get size(): number {
-    return this.#held.size;
+    return this.#activeJobs.size;
   }
 
   /** Whether the session holds a job. */
   has(name: string): boolean {
-    return this.#held.has(name);
+    return this.#activeJobs.has(name);
   }
 
   /** @throws {BusError} If the client's present permissions do not allow this session. */
   checkAccess(): void {
     const access = this.#client?.access?.();
-    const refusal = access && findRefusal(access, this.request);
-    if (access && refusal) throw new BusError("forbidden", `${nameOf(access)} ${refusal}`);
+    const refusal = access && findJoinRefusal(access, this.request);
+    if (access && refusal) throw new BusError("forbidden", `${formatClientName(access)} ${refusal}`);
   }
 
   /**
@@ -103,18 +103,18 @@ export class JobSession {
   async take(signal?: AbortSignal): Promise<TakenJob | undefined> {
     const { first, longest } = UNREADABLE_DELAY_MS;
     for (let delayMs = first; !signal?.aborted; delayMs = Math.min(2 * delayMs, longest)) {
-      const job = await this.#next(signal);
+      const job = await this.#nextJob(signal);
       if (job === undefined) break;
       if (isLost(job)) continue;
       const mayRead = this.#client?.access?.()?.mayRead(job.topic, job.payload) ?? true;
-      if (mayRead) return { name: this.#hold(job.withoutPayload()), job };
+      if (mayRead) return { name: this.#registerJob(job.withoutPayload()), job };
       await job.release({ delayMs });
     }
     return undefined;
   }
 
   /** A call of `next()` cannot be cancelled. So a job that arrives after the abort goes back. */
-  #next(signal: AbortSignal | undefined): Promise<Job | undefined> {
+  #nextJob(signal: AbortSignal | undefined): Promise<Job | undefined> {
     return new Promise((resolve, reject) => {
       const abort = () => resolve(undefined);
       signal?.addEventListener("abort", abort);
@@ -125,10 +125,10 @@ export class JobSession {
     });
   }
 
-  #hold(job: Job): string {
-    const name = `${this.#prefix}-${++this.#taken}`;
-    this.#held.set(name, job);
-    job.signal.addEventListener("abort", () => isLost(job) && this.#held.delete(name));
+  #registerJob(job: Job): string {
+    const name = `${this.#namePrefix}-${++this.#takenCount}`;
+    this.#activeJobs.set(name, job);
+    job.signal.addEventListener("abort", () => isLost(job) && this.#activeJobs.delete(name));
     return name;
   }
 
@@ -138,32 +138,32 @@ export class JobSession {
    * @throws {BusError} If the group could not record the action. The client still has the job, and can try again.
    */
   async settle(name: string, action: JobAction): Promise<SettleResult> {
-    const job = this.#held.get(name);
+    const job = this.#activeJobs.get(name);
     if (job === undefined) return "lost";
     try {
       await job.perform(action);
     } catch (error) {
       // The signal of a cancelled job cannot report a loss any more.
       if (!job.signal.aborted) throw error;
-      this.#held.delete(name);
+      this.#activeJobs.delete(name);
       return "lost";
     }
-    if (isAnswer(action)) this.#held.delete(name);
+    if (isAnswer(action)) this.#activeJobs.delete(name);
     else if (job.signal.aborted) return isLost(job) ? "lost" : "cancelled";
     return "ok";
   }
 
   /** Leaves the group, and gives the jobs back without counting their attempts. */
   async close(): Promise<void> {
-    this.#held.clear();
+    this.#activeJobs.clear();
     await this.#jobs.return();
   }
 
   /** Leaves the group, because the client has vanished. Its attempts have failed, unless it is a proxy itself. */
   async abandon(): Promise<void> {
-    const names = this.request.options.proxy ? [] : [...this.#held.keys()];
+    const names = this.request.options.proxy ? [] : [...this.#activeJobs.keys()];
     // A job whose answer is under way keeps that answer. The bus records all answers before the worker leaves.
-    for (const name of names) this.settle(name, { type: "abandon", reason: VANISHED }).catch(() => {});
+    for (const name of names) this.settle(name, { type: "abandon", reason: WORKER_LOST_REASON }).catch(() => {});
     await this.close();
   }
 }
@@ -174,10 +174,10 @@ export class JobSession {
  *
  * @returns the reason, in words that can follow the client's name; `undefined` if the client may join
  */
-export function findRefusal(access: Access, { group, filters, options }: WorkRequest): string | undefined {
+export function findJoinRefusal(access: Access, { group, filters, options }: WorkRequest): string | undefined {
   if (!access.mayWork(group)) return `may not work in the group ${JSON.stringify(group)}`;
-  const ends = ["done", "dead", "cancelled"];
-  if (options.announce && !ends.every((end) => access.mayPublish(`ollie.job.${group}.${end}`))) {
+  const outcomes = ["done", "dead", "cancelled"];
+  if (options.announce && !outcomes.every((outcome) => access.mayPublish(`ollie.job.${group}.${outcome}`))) {
     return `may not announce the ends of jobs: its token needs pub=ollie.job.${group}.*`;
   }
   if (filters === undefined && !access.maySubscribe(">")) {

@@ -8,10 +8,26 @@
  *
  * @module
  */
-import { millisecondsOf } from "../time/clock.ts";
+import { parseEpochMs } from "../time/clock.ts";
 
 /** The upper bounds of the buckets, in seconds. */
-const BOUNDS: readonly number[] = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60];
+const BUCKET_BOUNDS_SECONDS: readonly number[] = [
+  0.001,
+  0.0025,
+  0.005,
+  0.01,
+  0.025,
+  0.05,
+  0.1,
+  0.25,
+  0.5,
+  1,
+  2.5,
+  5,
+  10,
+  30,
+  60,
+];
 
 /** A histogram, as a hub reports it. */
 export interface LatencyStats {
@@ -28,29 +44,29 @@ export interface LatencyStats {
 
 /** Records the delivery latency of events. */
 export class LatencyHistogram implements LatencyStats {
-  readonly bounds: readonly number[] = BOUNDS;
-  readonly counts: number[] = new Array(BOUNDS.length + 1).fill(0);
+  readonly bounds: readonly number[] = BUCKET_BOUNDS_SECONDS;
+  readonly counts: number[] = new Array(BUCKET_BOUNDS_SECONDS.length + 1).fill(0);
   sum = 0;
   /** The last time that was parsed: most clients are sent the same events. */
-  #time = "";
-  #milliseconds = 0;
+  #cachedTime = "";
+  #cachedEpochMs = 0;
 
   /**
    * Records that a client has been sent an event.
    *
    * @param time of the event: ISO 8601, UTC
-   * @param since when the client connected. Older events are replayed, and are not recorded.
+   * @param connectedAt when the client connected. Older events are replayed, and are not recorded.
    */
-  record(time: string, since: string): void {
-    if (time < since) return;
-    if (time !== this.#time) {
-      this.#time = time;
-      this.#milliseconds = millisecondsOf(time);
+  record(time: string, connectedAt: string): void {
+    if (time < connectedAt) return;
+    if (time !== this.#cachedTime) {
+      this.#cachedTime = time;
+      this.#cachedEpochMs = parseEpochMs(time);
     }
     // The clock of the publisher may be ahead.
-    const seconds = Math.max(0, Date.now() - this.#milliseconds) / 1000;
+    const seconds = Math.max(0, Date.now() - this.#cachedEpochMs) / 1000;
     let bucket = 0;
-    while (bucket < BOUNDS.length && seconds > BOUNDS[bucket]) bucket++;
+    while (bucket < BUCKET_BOUNDS_SECONDS.length && seconds > BUCKET_BOUNDS_SECONDS[bucket]) bucket++;
     this.counts[bucket]++;
     this.sum += seconds;
   }

@@ -8,10 +8,10 @@ import type { TokenVerifier } from "../auth/access.ts";
 import { OriginPolicy } from "../auth/origin_policy.ts";
 import { BusError } from "../errors/bus_error.ts";
 import { toErrorCode } from "../errors/error_code.ts";
-import { hostAndPort, isLoopback } from "../network/address.ts";
-import { ownCertificateProblem } from "../network/certificates.ts";
+import { isLoopback, joinHostPort } from "../network/address.ts";
+import { explainOwnCertificateError } from "../network/certificates.ts";
 import type { Certificate, ListenOptions } from "../network/listener.ts";
-import { reasonOf } from "../runtime/errors.ts";
+import { errorReason } from "../runtime/errors.ts";
 
 /** Options of a server for MQTT or ntfy. */
 export interface ServeOptions {
@@ -89,18 +89,18 @@ type Address = Pick<ListenOptions, "hostname" | "port">;
 /**
  * Returns the policy for the web pages that may use a server.
  *
- * @param served name of the protocol, for the error
+ * @param protocolName name of the protocol, for the error
  * @param options of the server
  * @throws {BusError} If other machines could use the server without a token, and `anonymous` does not allow it.
  */
-export function originPolicyOf(served: string, options: ServeOptions & Address): OriginPolicy {
+export function createOriginPolicy(protocolName: string, options: ServeOptions & Address): OriginPolicy {
   const { hostname, port, tls, tokens, anonymous = false, allowedOrigins: allowed = [] } = options;
-  const ownHost = hostAndPort(hostname, port);
+  const ownHost = joinHostPort(hostname, port);
   const loopback = isLoopback(hostname);
   if (!loopback && tokens === undefined && !anonymous) {
     throw new BusError(
       "invalid",
-      `cannot serve ${served} on ${ownHost}: other machines can reach it; pass tokens, or anonymous: true`,
+      `cannot serve ${protocolName} on ${ownHost}: other machines can reach it; pass tokens, or anonymous: true`,
     );
   }
   const addressesOnly = (tokens === undefined || anonymous) && tls === undefined;
@@ -121,11 +121,11 @@ export function startListening<Options extends Address, Server>(
   try {
     return listen(options);
   } catch (error) {
-    const address = hostAndPort(options.hostname, options.port);
+    const address = joinHostPort(options.hostname, options.port);
     const remedy = error instanceof Deno.errors.AddrInUse ? "; stop the program there or choose another port" : "";
     throw new BusError(
       toErrorCode(error),
-      `cannot listen at ${address}: ${ownCertificateProblem(error) ?? reasonOf(error)}${remedy}`,
+      `cannot listen at ${address}: ${explainOwnCertificateError(error) ?? errorReason(error)}${remedy}`,
       {
         cause: error,
       },
@@ -149,7 +149,7 @@ export function changeCertificate(
   } catch (error) {
     throw new BusError(
       "invalid",
-      `cannot use the new certificate: ${ownCertificateProblem(error) ?? reasonOf(error)}`,
+      `cannot use the new certificate: ${explainOwnCertificateError(error) ?? errorReason(error)}`,
       {
         cause: error,
       },

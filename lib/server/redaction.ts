@@ -8,7 +8,8 @@ import { formatPublicError } from "../errors/public_error.ts";
 import type { GapError } from "../event/errors.ts";
 
 /** Replaces an error that names the event. */
-export const UNREADABLE = "an event was passed by, since it cannot be read; the operator of this hub can find out why";
+export const REDACTED_UNREADABLE_REASON =
+  "an event was passed by, since it cannot be read; the operator of this hub can find out why";
 
 /** A gap, as a `__gap` reports it. */
 export interface GapReport {
@@ -28,7 +29,7 @@ export interface GapReport {
  * @param gap as the bus has reported it
  * @param isPrivate whether to hide the ids of events
  */
-export function gapReport(gap: GapError, isPrivate: boolean): GapReport {
+export function toGapReport(gap: GapError, isPrivate: boolean): GapReport {
   const { after, until: { id, time } } = gap;
   // A gap without ids has nothing to hide, and may have another cause than removed events.
   const namesEvents = after !== undefined || id !== "";

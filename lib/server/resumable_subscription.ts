@@ -12,7 +12,7 @@
  */
 import type { Bus, SubscribeOptions, Subscription } from "../bus/bus.ts";
 import type { Position } from "../bus/position/position.ts";
-import { queuedBytes } from "../bus/subscription/subscription.ts";
+import { estimateQueuedBytes } from "../bus/subscription/subscription.ts";
 import type { BusEvent } from "../event/event.ts";
 import { isRetained } from "../event/retained.ts";
 
@@ -52,7 +52,7 @@ export function subscribeResumably(bus: Bus, request: ResumableRequest, callback
 }
 
 /** Subscribes to the stored events after a position. Its own position is then the end of the stored events. */
-function searchAfter(bus: Bus, filters: readonly string[], after?: Position, onGap: Callbacks["onGap"] = () => {}) {
+function replayAfter(bus: Bus, filters: readonly string[], after?: Position, onGap: Callbacks["onGap"] = () => {}) {
   const from = after === undefined ? "now" : { after };
   return bus.subscribe(filters, { from, until: "now", resumable: true, onGap, onUnreadable() {} });
 }
@@ -62,7 +62,7 @@ class SubscriptionWithEnd implements ResumableSubscription {
   readonly ready: Promise<void>;
   end: Position | undefined;
   readonly #events: Subscription;
-  #search: Subscription | undefined;
+  #replay: Subscription | undefined;
   /** Id of the first event after the end. */
   #stopId: string | undefined;
   #hasStopped = false;
@@ -74,28 +74,28 @@ class SubscriptionWithEnd implements ResumableSubscription {
     this.#events = bus.subscribe(filters, { from, until, resumable: true, ...callbacks });
     // Search once it is ready, so that the search covers every stored event that it can return.
     this.ready = this.#events.ready.then(async () => {
-      if (hasPosition && end !== undefined) await this.#findStop(bus, filters);
+      if (hasPosition && end !== undefined) await this.#findStopId(bus, filters);
       this.end ??= await this.#findEnd(bus, filters);
-      await this.#search?.return();
+      await this.#replay?.return();
     });
     // A failure reaches `next()`, too.
     this.ready.catch(() => this.return());
   }
 
-  async #findStop(bus: Bus, filters: readonly string[]): Promise<void> {
-    this.#search = searchAfter(bus, filters, this.end, (gap) => {
+  async #findStopId(bus: Bus, filters: readonly string[]): Promise<void> {
+    this.#replay = replayAfter(bus, filters, this.end, (gap) => {
       // A gap that names no event means that the bus does not know the end any more, and repeats all events.
       if (gap.until.id === "") this.end = undefined;
     });
-    const { value } = await this.#search.next();
+    const { value } = await this.#replay.next();
     if (this.end !== undefined) this.#stopId = value?.id;
   }
 
   async #findEnd(bus: Bus, filters: readonly string[]): Promise<Position | undefined> {
-    this.#search?.return();
-    this.#search = searchAfter(bus, filters);
-    await this.#search.next();
-    return this.#search.position;
+    this.#replay?.return();
+    this.#replay = replayAfter(bus, filters);
+    await this.#replay.next();
+    return this.#replay.position;
   }
 
   get position(): Position | undefined {
@@ -114,7 +114,7 @@ class SubscriptionWithEnd implements ResumableSubscription {
   }
 
   return(): Promise<IteratorResult<BusEvent, undefined>> {
-    this.#search?.return();
+    this.#replay?.return();
     return this.#events.return();
   }
 }
@@ -132,7 +132,7 @@ class ResumedRetainedSubscription implements ResumableSubscription {
   #retained: Subscription | undefined;
   readonly #afterEnd: Subscription;
   /** The last search for changes. The next one continues at its position. */
-  #search: Subscription | undefined;
+  #replay: Subscription | undefined;
   readonly #changedTopics = new Set<string>();
   /** The batch that is being read. It outlasts a call of `next()` that rejects with an unreadable event. */
   readonly #batch: BusEvent[] = [];
@@ -174,14 +174,14 @@ class ResumedRetainedSubscription implements ResumableSubscription {
       const { value } = await retained.next();
       if (value === undefined) return;
       this.#batch.push(value);
-      bytes += queuedBytes(value);
+      bytes += estimateQueuedBytes(value);
     }
   }
 
   /** Empties the batch. The search follows the reading, so it finds every change that the batch can show. */
   async #takeUnchanged(): Promise<BusEvent[]> {
-    this.#search = searchAfter(this.#bus, this.#filters, this.#search?.position ?? this.end);
-    for await (const { topic, headers } of this.#search) {
+    this.#replay = replayAfter(this.#bus, this.#filters, this.#replay?.position ?? this.end);
+    for await (const { topic, headers } of this.#replay) {
       if (isRetained(headers)) this.#changedTopics.add(topic);
     }
     return this.#batch.splice(0).filter(({ topic }) => !this.#changedTopics.has(topic));
@@ -189,7 +189,7 @@ class ResumedRetainedSubscription implements ResumableSubscription {
 
   return(): Promise<IteratorResult<BusEvent, undefined>> {
     this.#unchanged = [];
-    this.#search?.return();
+    this.#replay?.return();
     this.#retained?.return();
     return this.#afterEnd.return();
   }

@@ -5,10 +5,10 @@
  */
 import { parseHubAddress } from "../backends/hub/address.ts";
 import { isForbidden } from "../backends/hub/connect_error.ts";
-import type { Ending } from "../backends/hub/connection.ts";
+import type { CloseInfo } from "../backends/hub/connection.ts";
 import { HubClient } from "../backends/hub/hub_client.ts";
 import type { HubClientHandlers, HubClientOptions } from "../backends/hub/options.ts";
-import { type Transport, transportTo } from "../backends/hub/transport.ts";
+import { createUrlTransport, type Transport } from "../backends/hub/transport.ts";
 import { BusError } from "../errors/bus_error.ts";
 
 /**
@@ -20,7 +20,7 @@ export function toTransport(
   hub: string | URL | Transport,
   { token, ca }: { readonly token?: string; readonly ca?: string },
 ): Transport {
-  return typeof hub === "string" || hub instanceof URL ? transportTo(parseHubAddress(hub, token, ca)) : hub;
+  return typeof hub === "string" || hub instanceof URL ? createUrlTransport(parseHubAddress(hub, token, ca)) : hub;
 }
 
 /**
@@ -31,27 +31,29 @@ export function toTransport(
  * @param options of the client
  */
 export function connect(transport: Transport, handlers: HubClientHandlers, options: HubClientOptions): HubClient {
-  let isAsking = false;
+  let isProbing = false;
 
-  async function giveUp(ending: Ending): Promise<void> {
+  async function failPermanently(closeInfo: CloseInfo): Promise<void> {
     client.pause();
-    const reason = await transport.explain?.(ending.reason, ending.status) ?? ending.reason;
+    const reason = await transport.explain?.(closeInfo.reason, closeInfo.status) ?? closeInfo.reason;
     client.fail(new BusError("forbidden", `cannot connect to ${transport.name}: ${reason}`));
-    handlers.ended?.({ ...ending, reason });
+    handlers.onClose?.({ ...closeInfo, reason });
   }
 
-  async function ended(ending: Ending, retryMs?: number): Promise<void> {
-    if (retryMs !== undefined && isForbidden(ending)) return await giveUp(ending);
-    handlers.ended?.(ending, retryMs);
-    if (retryMs === undefined || ending.opened || ending.status !== undefined || isAsking) return;
+  async function onClose(closeInfo: CloseInfo, retryMs?: number): Promise<void> {
+    if (retryMs !== undefined && isForbidden(closeInfo)) return await failPermanently(closeInfo);
+    handlers.onClose?.(closeInfo, retryMs);
+    if (retryMs === undefined || closeInfo.opened || closeInfo.status !== undefined || isProbing) return;
     // The `WebSocket` of browsers and of Node hides the status. Only 401 counts here: a server that is not a hub, or a
     // proxy, may forbid this path and still accept the next WebSocket.
-    isAsking = true;
+    isProbing = true;
     const response = await transport.request?.("GET", "access").catch(() => undefined);
-    isAsking = false;
-    if (response?.status === 401 && !client.isOpen && !client.isClosed) await giveUp({ ...ending, status: 401 });
+    isProbing = false;
+    if (response?.status === 401 && !client.isOpen && !client.isClosed) {
+      await failPermanently({ ...closeInfo, status: 401 });
+    }
   }
 
-  const client = new HubClient(transport, { ...handlers, ended }, options);
+  const client = new HubClient(transport, { ...handlers, onClose }, options);
   return client;
 }

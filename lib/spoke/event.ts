@@ -3,12 +3,12 @@
  *
  * @module
  */
-import type { Received } from "../backends/hub/received.ts";
-import { fromBase64 } from "../encoding/base64.ts";
+import type { ReceivedEnvelope } from "../backends/hub/received_envelope.ts";
+import { decodeBase64 } from "../encoding/base64.ts";
 import { PUBLISHED_BY } from "../event/headers.ts";
 import { readPayload } from "../event/readable_payload.ts";
-import { partsOf, type TypeAndId } from "../event/type_and_id.ts";
-import { unlessThrown } from "../runtime/errors.ts";
+import { topicToTypeAndId, type TypeAndId } from "../event/type_and_id.ts";
+import { tryOrUndefined } from "../runtime/errors.ts";
 
 /** Members of a {@linkcode SpokeEvent}. */
 export interface SpokeEventInit<Detail> extends CustomEventInit<Detail> {
@@ -63,22 +63,22 @@ export class SpokeEvent<Detail = unknown> extends CustomEvent<Detail> {
     this.id = init.id ?? "";
     this.time = init.time ?? "";
     this.headers = init.headers ?? {};
-    this.name = partsOf(init.topic);
+    this.name = topicToTypeAndId(init.topic);
     this.publisher = this.headers[PUBLISHED_BY];
   }
 }
 
 /** Returns the event of an envelope, for a receiver that has subscribed by the name `type`. */
-export function eventOf(type: string, topic: string, received: Received): SpokeEvent {
+export function toSpokeEvent(type: string, topic: string, received: ReceivedEnvelope): SpokeEvent {
   const { at, time, headers } = received;
   return new SpokeEvent(type, { detail: readDetail(received), topic, id: at, time, headers });
 }
 
 /** Returns the value that was published. Only `payload_base64` has JSON that a strict parser would refuse. */
-function readDetail({ payload, payload_base64 }: Received): unknown {
+function readDetail({ payload, payload_base64 }: ReceivedEnvelope): unknown {
   if (payload_base64 === undefined) return payload;
   // A server without extensions passes on whatever its clients write there.
-  return unlessThrown(() => readPayload(fromBase64(payload_base64)))?.json?.value ?? payload;
+  return tryOrUndefined(() => readPayload(decodeBase64(payload_base64)))?.json?.value ?? payload;
 }
 
 /** The `detail` of a {@linkcode Spoke}'s status events. */
@@ -92,4 +92,6 @@ export interface SpokeStatus {
 }
 
 /** A listener, as a function or an object. */
-export type SpokeListener<Heard extends Event> = ((event: Heard) => unknown) | { handleEvent(event: Heard): unknown };
+export type SpokeListener<EventType extends Event> = ((event: EventType) => unknown) | {
+  handleEvent(event: EventType): unknown;
+};

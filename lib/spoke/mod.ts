@@ -26,8 +26,8 @@ export type {
   DeclaredName,
   EventArguments,
   EventMap,
-  PayloadIn,
-  PayloadNamed,
+  ExtractPayload,
+  PayloadByName,
   SubscribeArguments,
   UndeclaredName,
 } from "../event/typed_events.ts";

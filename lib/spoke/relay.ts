@@ -5,13 +5,13 @@
  * @module
  */
 import type { HubClient } from "../backends/hub/hub_client.ts";
-import { readReceived, type Received } from "../backends/hub/received.ts";
+import { parseReceivedEnvelope, type ReceivedEnvelope } from "../backends/hub/received_envelope.ts";
 import { RefusedEventError } from "../errors/bus_error.ts";
 import { toErrorCode } from "../errors/error_code.ts";
-import { topicOf } from "../event/type_and_id.ts";
+import { typeAndIdToTopic } from "../event/type_and_id.ts";
 import { checkFilter, FilterTree } from "../filter/filter.ts";
-import { EnvelopeError, isControl, membersOf, withMembers } from "../hub/protocol/envelope.ts";
-import { messageOf } from "../runtime/errors.ts";
+import { appendMembers, EnvelopeError, isControl, toRecord } from "../hub/protocol/envelope.ts";
+import { errorMessage } from "../runtime/errors.ts";
 import { connect, toTransport } from "./connect.ts";
 import type { SpokeOptions } from "./spoke.ts";
 
@@ -60,10 +60,10 @@ import type { SpokeOptions } from "./spoke.ts";
 export class SpokeRelay {
   readonly #client: HubClient;
   /** The filters of each port that has any. When a tab closes, it unsubscribes, and the relay forgets its port. */
-  readonly #ports = new Map<MessagePort, Set<string>>();
+  readonly #filtersByPort = new Map<MessagePort, Set<string>>();
   readonly #subscribers = new FilterTree<MessagePort>();
   /** The filters that the hub has accepted. */
-  readonly #accepted = new Set<string>();
+  readonly #acceptedFilters = new Set<string>();
 
   /**
    * Starts to connect.
@@ -75,27 +75,30 @@ export class SpokeRelay {
   constructor(url: string | URL, options: SpokeOptions = {}) {
     const transport = toTransport(url, options);
     this.#client = connect(transport, {
-      event: (topic, { ref }, text) => {
+      onEvent: (topic, { ref }, text) => {
         // To the clients, the events of the relay's own replays are live. JSON takes the last `ref` of two.
-        const live = ref === undefined ? text : withMembers(text, '{"ref":null}');
+        const live = ref === undefined ? text : appendMembers(text, '{"ref":null}');
         for (const port of this.#subscribers.match(topic)) port.postMessage(live);
       },
-      ended: ({ reason }) =>
-        this.#tellAll("__error", {
+      onClose: ({ reason }) =>
+        this.#broadcastControl("__error", {
           code: "unavailable",
           reason: `the connection to ${transport.name} ended: ${reason}`,
         }),
-      missed: (reason) => this.#tellAll("__gap", { after: null, at: "", time: new Date().toISOString(), reason }),
-      gap: ({ after, until: { id, time }, topics, reason }) => {
-        const ports = topics?.flatMap((topic) => [...this.#subscribers.match(topic)]) ?? this.#ports.keys();
-        for (const port of new Set(ports)) tell(port, "__gap", { after, at: id, time, topics, reason });
+      onResumeFailure: (reason) =>
+        this.#broadcastControl("__gap", { after: null, at: "", time: new Date().toISOString(), reason }),
+      onGap: ({ after, until: { id, time }, topics, reason }) => {
+        const ports = topics?.flatMap((topic) => [...this.#subscribers.match(topic)]) ?? this.#filtersByPort.keys();
+        for (const port of new Set(ports)) sendControl(port, "__gap", { after, at: id, time, topics, reason });
       },
-      error: (reason, _ref, _isRefused, code) => this.#tellAll("__error", { code, reason }),
-      refused: (filters, reason, code) => {
+      error: (reason, _ref, _isRefused, code) => this.#broadcastControl("__error", { code, reason }),
+      onRefused: (filters, reason, code) => {
         // Only filters that had been accepted before. For a new one, the client gets the refusal as the answer to its
         // `__subscribe`.
         for (const filter of filters) {
-          if (this.#accepted.delete(filter)) this.#tellAll("__error", { code, reason: `${filter}: ${reason}` });
+          if (this.#acceptedFilters.delete(filter)) {
+            this.#broadcastControl("__error", { code, reason: `${filter}: ${reason}` });
+          }
         }
       },
     }, { maxQueueBytes: options.maxQueueBytes });
@@ -110,7 +113,7 @@ export class SpokeRelay {
   addConnection(port: MessagePort): void {
     port.addEventListener("message", ({ data }) => this.#receive(port, data));
     // Node reports this. Deno and the SharedWorkers of browsers do not.
-    port.addEventListener("close", () => this.#unsubscribe(port, [...this.#ports.get(port) ?? []]));
+    port.addEventListener("close", () => this.#unsubscribe(port, [...this.#filtersByPort.get(port) ?? []]));
     port.start();
   }
 
@@ -120,39 +123,39 @@ export class SpokeRelay {
    * @returns when the connection has closed
    */
   close(): Promise<void> {
-    for (const port of this.#ports.keys()) port.close();
+    for (const port of this.#filtersByPort.keys()) port.close();
     return this.#client.close();
   }
 
   #receive(port: MessagePort, data: unknown): void {
-    const received = typeof data === "string" ? readReceived(data, JSON.parse) : undefined;
+    const received = typeof data === "string" ? parseReceivedEnvelope(data, JSON.parse) : undefined;
     if (typeof data !== "string" || received === undefined) {
-      return tell(port, "__error", { code: "invalid", reason: "the frame is not an envelope" });
+      return sendControl(port, "__error", { code: "invalid", reason: "the frame is not an envelope" });
     }
     const { type, payload, ref } = received;
     try {
       if (!isControl(received)) this.#publish(port, received, data);
       else if (type === "__subscribe") this.#subscribe(port, payload, ref);
       else if (type === "__unsubscribe") {
-        this.#unsubscribe(port, "request" in membersOf(payload) ? [] : filtersOf(payload));
-      } else if (type === "__ping") tell(port, "__pong", payload);
+        this.#unsubscribe(port, "request" in toRecord(payload) ? [] : parseFilters(payload));
+      } else if (type === "__ping") sendControl(port, "__pong", payload);
       else throw new EnvelopeError(`a relay does not support ${type}`);
     } catch (error) {
-      const topic = type === "__subscribe" ? membersOf(payload).topic : undefined;
-      tell(port, "__error", { code: toErrorCode(error), reason: messageOf(error), topic, ref });
+      const topic = type === "__subscribe" ? toRecord(payload).topic : undefined;
+      sendControl(port, "__error", { code: toErrorCode(error), reason: errorMessage(error), topic, ref });
     }
   }
 
-  async #publish(port: MessagePort, received: Received, text: string): Promise<void> {
+  async #publish(port: MessagePort, received: ReceivedEnvelope, text: string): Promise<void> {
     const { ref } = received;
     try {
       // `HubClient` appends its own `ref`. Of two members with one name, JSON takes the last.
-      const { id, time } = await this.#client.publish(topicOf(received), text.trimEnd());
-      if (ref !== undefined) tell(port, "__published", { ref, at: id, time });
+      const { id, time } = await this.#client.publish(typeAndIdToTopic(received), text.trimEnd());
+      if (ref !== undefined) sendControl(port, "__published", { ref, at: id, time });
     } catch (error) {
-      tell(port, "__error", {
+      sendControl(port, "__error", {
         code: toErrorCode(error),
-        reason: messageOf(error),
+        reason: errorMessage(error),
         ref,
         refused: error instanceof RefusedEventError,
       });
@@ -160,48 +163,53 @@ export class SpokeRelay {
   }
 
   #subscribe(port: MessagePort, payload: unknown, ref: unknown): void {
-    const { topic, after, replay = 0, since, until } = membersOf(payload);
+    const { topic, after, replay = 0, since, until } = toRecord(payload);
     if (after !== undefined || replay !== 0 || since !== undefined || until !== undefined) {
       throw new EnvelopeError("a relay cannot replay events or end a subscription: connect to the hub");
     }
-    const filters = filtersOf(payload);
-    const held = this.#ports.get(port) ?? new Set();
-    this.#ports.set(port, held);
+    const filters = parseFilters(payload);
+    const portFilters = this.#filtersByPort.get(port) ?? new Set();
+    this.#filtersByPort.set(port, portFilters);
     for (const filter of filters) {
-      held.add(filter);
+      portFilters.add(filter);
       this.#subscribers.add(filter, port);
-      this.#client.add(filter);
+      this.#client.subscribe(filter);
     }
-    this.#client.settled(filters).then(() => {
-      for (const filter of filters) if (held.has(filter)) this.#accepted.add(filter);
-      tell(port, "__subscribed", { topic, ref });
+    this.#client.waitUntilSubscribed(filters).then(() => {
+      for (const filter of filters) if (portFilters.has(filter)) this.#acceptedFilters.add(filter);
+      sendControl(port, "__subscribed", { topic, ref });
     }, (error) => {
       const refused = filters.filter((filter) => this.#client.hasRefused(filter));
       this.#unsubscribe(port, refused);
       // The client asks again for all but the one that is named.
-      const [culprit] = refused.length < filters.length ? refused : [];
-      tell(port, "__error", { code: toErrorCode(error), reason: messageOf(error), topic: culprit ?? topic, ref });
+      const [refusedFilter] = refused.length < filters.length ? refused : [];
+      sendControl(port, "__error", {
+        code: toErrorCode(error),
+        reason: errorMessage(error),
+        topic: refusedFilter ?? topic,
+        ref,
+      });
     });
   }
 
   #unsubscribe(port: MessagePort, filters: readonly string[]): void {
-    const held = this.#ports.get(port);
+    const portFilters = this.#filtersByPort.get(port);
     for (const filter of filters) {
-      held?.delete(filter);
-      if (held?.size === 0) this.#ports.delete(port);
+      portFilters?.delete(filter);
+      if (portFilters?.size === 0) this.#filtersByPort.delete(port);
       this.#subscribers.delete(filter, port);
-      if (Array.from(this.#ports.values()).some((others) => others.has(filter))) continue;
-      this.#accepted.delete(filter);
-      this.#client.remove(filter);
+      if (Array.from(this.#filtersByPort.values()).some((others) => others.has(filter))) continue;
+      this.#acceptedFilters.delete(filter);
+      this.#client.unsubscribe(filter);
     }
   }
 
-  #tellAll(type: string, payload: unknown): void {
-    for (const port of this.#ports.keys()) tell(port, type, payload);
+  #broadcastControl(type: string, payload: unknown): void {
+    for (const port of this.#filtersByPort.keys()) sendControl(port, type, payload);
   }
 }
 
-function tell(port: MessagePort, type: string, payload: unknown): void {
+function sendControl(port: MessagePort, type: string, payload: unknown): void {
   port.postMessage(JSON.stringify({ type, id: "", payload }));
 }
 
@@ -211,8 +219,8 @@ function tell(port: MessagePort, type: string, payload: unknown): void {
  * @throws {EnvelopeError} If there are none.
  * @throws {FilterError} If one of them is not a filter.
  */
-function filtersOf(payload: unknown): readonly string[] {
-  const { topic } = membersOf(payload);
+function parseFilters(payload: unknown): readonly string[] {
+  const { topic } = toRecord(payload);
   const filters: readonly unknown[] = Array.isArray(topic) ? topic : [topic];
   return filters.map((filter) => {
     if (typeof filter !== "string") throw new EnvelopeError('"topic" takes a filter or a list of filters');

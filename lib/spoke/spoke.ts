@@ -6,11 +6,11 @@
  *
  * @module
  */
-import type { Ending } from "../backends/hub/connection.ts";
+import type { CloseInfo } from "../backends/hub/connection.ts";
 import type { HubClient } from "../backends/hub/hub_client.ts";
-import { workAtHub } from "../backends/hub/hub_worker.ts";
+import { startHubWorker } from "../backends/hub/hub_worker.ts";
 import type { Subscriber } from "../backends/hub/options.ts";
-import { type Transport, transportOver } from "../backends/hub/transport.ts";
+import { createSocketTransport, type Transport } from "../backends/hub/transport.ts";
 import type { Published } from "../bus/bus.ts";
 import { BusError } from "../errors/bus_error.ts";
 import { PRESENCE_TOPIC, RESERVED_PREFIX } from "../event/topic.ts";
@@ -19,23 +19,23 @@ import {
   type AnyEvents,
   type DeclaredName,
   type EventMap,
-  filterOfName,
+  eventNameToFilter,
+  type ExtractPayload,
   type OutgoingEvent,
-  outgoingEvent,
-  type PayloadIn,
-  type PayloadNamed,
+  parsePublishArguments,
+  parseSubscribeArguments,
+  type PayloadByName,
   type SubscribeArguments,
-  subscribeRequest,
   type UndeclaredName,
 } from "../event/typed_events.ts";
-import { filterList } from "../filter/filter.ts";
-import { withMembers } from "../hub/protocol/envelope.ts";
-import { envelopeWithJson } from "../hub/protocol/founding.ts";
+import { toFilterList } from "../filter/filter.ts";
+import { appendMembers } from "../hub/protocol/envelope.ts";
+import { formatJsonEnvelope } from "../hub/protocol/founding.ts";
 import { checkGroupName, type Jobs, type WorkOptions } from "../work/work.ts";
 import { connect, toTransport } from "./connect.ts";
-import { eventOf, SpokeEvent, type SpokeListener, type SpokeStatus } from "./event.ts";
+import { SpokeEvent, type SpokeListener, type SpokeStatus, toSpokeEvent } from "./event.ts";
 import { SpokeState } from "./state.ts";
-import { QueuedEvents, type SpokeSubscribeOptions, type SpokeSubscription } from "./subscription.ts";
+import { QueuedSubscription, type SpokeSubscribeOptions, type SpokeSubscription } from "./subscription.ts";
 
 /**
  * The channel between a {@linkcode Spoke} and its hub.
@@ -89,11 +89,11 @@ export type SpokeStatusType = "__connected" | "__disconnected" | "__missed" | "_
 type AnyListener = SpokeListener<CustomEvent>;
 
 /** A listener that has been added. */
-interface Registered {
+interface Registration {
   readonly listener: AnyListener;
   readonly capture: boolean;
   /** The listener on the underlying `EventTarget`: a wrapper, if it was added with `once`. */
-  readonly inPlace: AnyListener;
+  readonly installedListener: AnyListener;
   /** The signal that removes it, and how. */
   readonly signal: AbortSignal | undefined;
   readonly onAbort: () => void;
@@ -168,7 +168,7 @@ interface Registered {
 export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTarget {
   readonly #transport: Transport;
   readonly #client: HubClient;
-  readonly #listeners = new Map<string, Registered[]>();
+  readonly #listeners = new Map<string, Registration[]>();
   /** The subscriber for the listeners of each name. Two names can have one filter: `color` and `color:`. */
   readonly #subscribers = new Map<string, Subscriber>();
   /** Cancels the subscriptions, states and workers of this `Spoke`. */
@@ -184,16 +184,16 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
    */
   constructor(transport: SpokeTransport, options: SpokeOptions = {}) {
     super();
-    this.#transport = transportOf(transport, options);
+    this.#transport = resolveTransport(transport, options);
     const { name } = this.#transport;
     this.#client = connect(this.#transport, {
-      opened: () => this.#announce("__connected", { reason: `connected to ${name}` }),
-      ended: (ending) => this.#disconnected(ending),
-      refused: (filters, reason) => filters.forEach((topic) => this.#announce("__error", { reason, topic })),
-      missed: (reason) => this.#announce("__missed", { reason }),
-      gap: ({ reason }) => this.#announce("__missed", { reason }),
-      error: (reason) => this.#announce("__error", { reason }),
-      control: (type, detail) => {
+      onOpen: () => this.#dispatchStatus("__connected", { reason: `connected to ${name}` }),
+      onClose: (closeInfo) => this.#handleDisconnect(closeInfo),
+      onRefused: (filters, reason) => filters.forEach((topic) => this.#dispatchStatus("__error", { reason, topic })),
+      onResumeFailure: (reason) => this.#dispatchStatus("__missed", { reason }),
+      onGap: ({ reason }) => this.#dispatchStatus("__missed", { reason }),
+      error: (reason) => this.#dispatchStatus("__error", { reason }),
+      onControl: (type, detail) => {
         if (type === PRESENCE_TOPIC) super.dispatchEvent(new SpokeEvent(type, { detail, topic: type }));
       },
     }, { maxQueueBytes: options.maxQueueBytes });
@@ -207,8 +207,8 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
   }
 
   /**
-   * URL of the hub, without its token and query, or the name of the transport. Empty if the `Spoke` was given an open socket, a
-   * port or a worker.
+   * URL of the hub, without its token and query, or the name of the transport. Empty if the `Spoke` was given an open
+   * socket, a port or a worker.
    */
   get url(): string {
     return this.#transport.canReconnect ? this.#transport.name : "";
@@ -225,7 +225,7 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
    * filters, or the `Spoke` is closed.
    */
   get ready(): Promise<void> {
-    return this.#client.settled();
+    return this.#client.waitUntilSubscribed();
   }
 
   /**
@@ -249,7 +249,7 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
    */
   override addEventListener<Name extends DeclaredName<Events>>(
     type: Name,
-    listener: SpokeListener<SpokeEvent<PayloadNamed<Events, Name>>> | null,
+    listener: SpokeListener<SpokeEvent<PayloadByName<Events, Name>>> | null,
     options?: AddEventListenerOptions | boolean,
   ): void;
   /**
@@ -275,27 +275,27 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
       ? { capture: options }
       : options ?? {};
     if (signal?.aborted) return;
-    const filter = isOwn(type) ? undefined : filterOfName(type);
-    if (this.#find(type, listener, capture) !== undefined) return;
+    const filter = isStatusType(type) ? undefined : eventNameToFilter(type);
+    if (this.#findRegistration(type, listener, capture) !== undefined) return;
 
     const remove = () => this.removeEventListener(type, listener, { capture });
-    const registered: Registered = {
+    const registration: Registration = {
       listener,
       capture: Boolean(capture),
       // An `EventTarget` does not report that it has removed a listener after one event.
-      inPlace: once ? (event) => (remove(), call(this, listener, event)) : listener,
+      installedListener: once ? (event) => (remove(), invokeListener(this, listener, event)) : listener,
       signal,
       onAbort: remove,
     };
     signal?.addEventListener("abort", remove, { once: true });
     const others = this.#listeners.get(type);
     if (others !== undefined) {
-      others.push(registered);
+      others.push(registration);
     } else {
-      this.#listeners.set(type, [registered]);
+      this.#listeners.set(type, [registration]);
       if (filter !== undefined) this.#subscribeListeners(type, filter);
     }
-    super.addEventListener(type, asListener(registered.inPlace), { capture, passive });
+    super.addEventListener(type, asListener(registration.installedListener), { capture, passive });
   }
 
   /**
@@ -305,24 +305,24 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
    * @param listener the same
    * @param options the same; only `capture` counts
    */
-  override removeEventListener<Heard extends Event>(
+  override removeEventListener<EventType extends Event>(
     type: string,
-    listener: SpokeListener<Heard> | null,
+    listener: SpokeListener<EventType> | null,
     options: EventListenerOptions | boolean = {},
   ): void {
     const { capture = false } = typeof options === "boolean" ? { capture: options } : options ?? {};
-    const registered = this.#find(type, listener, capture);
-    if (registered === undefined) return;
-    registered.signal?.removeEventListener("abort", registered.onAbort);
-    super.removeEventListener(type, asListener(registered.inPlace), { capture });
-    const others = this.#listeners.get(type)?.filter((other) => other !== registered) ?? [];
+    const registration = this.#findRegistration(type, listener, capture);
+    if (registration === undefined) return;
+    registration.signal?.removeEventListener("abort", registration.onAbort);
+    super.removeEventListener(type, asListener(registration.installedListener), { capture });
+    const others = this.#listeners.get(type)?.filter((other) => other !== registration) ?? [];
     if (others.length > 0) {
       this.#listeners.set(type, others);
       return;
     }
     this.#listeners.delete(type);
     const subscriber = this.#subscribers.get(type);
-    if (subscriber !== undefined) this.#client.remove(subscriber);
+    if (subscriber !== undefined) this.#client.unsubscribe(subscriber);
     this.#subscribers.delete(type);
   }
 
@@ -337,9 +337,9 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
    * @throws {TypeError} If the detail is not a JSON value, such as bytes or a `Map`. Values inside it are not checked.
    */
   override dispatchEvent(event: Event): boolean {
-    const outgoing = outgoingEvent(event.type, ["detail" in event ? event.detail : null]);
+    const outgoing = parsePublishArguments(event.type, ["detail" in event ? event.detail : null]);
     this.#send(outgoing).catch((error: BusError) => {
-      this.#announce("__error", { reason: error.message, topic: event.type });
+      this.#dispatchStatus("__error", { reason: error.message, topic: event.type });
     });
     return true;
   }
@@ -356,9 +356,9 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
    */
   publish<Name extends DeclaredName<Events>>(
     name: Name,
-    ...args: null extends PayloadNamed<Events, Name>
-      ? [payload?: PayloadNamed<Events, Name>, options?: SpokePublishOptions]
-      : [payload: PayloadNamed<Events, Name>, options?: SpokePublishOptions]
+    ...args: null extends PayloadByName<Events, Name>
+      ? [payload?: PayloadByName<Events, Name>, options?: SpokePublishOptions]
+      : [payload: PayloadByName<Events, Name>, options?: SpokePublishOptions]
   ): Promise<Published>;
   /**
    * Publishes an event, on a `Spoke` whose events are not declared.
@@ -374,8 +374,8 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
   ): Promise<Published>;
   async publish(name: string | TypeAndId, payload?: unknown, options: SpokePublishOptions = {}): Promise<Published> {
     const event = typeof name === "string"
-      ? outgoingEvent(name, [payload])
-      : outgoingEvent(name.type, [name.id, payload]);
+      ? parsePublishArguments(name, [payload])
+      : parsePublishArguments(name.type, [name.id, payload]);
     const { headers, deduplicationId, ...unknown } = options;
     if (typeof options !== "object" || Object.keys(unknown).length > 0) {
       throw new TypeError(
@@ -397,7 +397,7 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
   subscribe<Type extends keyof Events & string>(
     type: Type,
     ...args: SubscribeArguments<Events[Type], SpokeSubscribeOptions>
-  ): SpokeSubscription<PayloadIn<Events[Type]>>;
+  ): SpokeSubscription<ExtractPayload<Events[Type]>>;
   /**
    * Subscribes to declared events by their name.
    *
@@ -407,7 +407,7 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
   subscribe<Name extends DeclaredName<Events>>(
     name: Name,
     options?: SpokeSubscribeOptions,
-  ): SpokeSubscription<PayloadNamed<Events, Name>>;
+  ): SpokeSubscription<PayloadByName<Events, Name>>;
   /**
    * Subscribes to a filter.
    *
@@ -422,8 +422,8 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
     name: string,
     ...args: [(string | number | SpokeSubscribeOptions)?, SpokeSubscribeOptions?]
   ): SpokeSubscription {
-    const { filter, options = {} } = subscribeRequest(name, args);
-    return new QueuedEvents(this.#client, this.#closing.signal, name, filter, options);
+    const { filter, options = {} } = parseSubscribeArguments(name, args);
+    return new QueuedSubscription(this.#client, this.#closing.signal, name, filter, options);
   }
 
   /**
@@ -458,11 +458,11 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
           "make a Spoke with the URL of the hub",
       );
     }
-    const filters = filter === undefined ? undefined : filterList(filter);
+    const filters = filter === undefined ? undefined : toFilterList(filter);
     const { signal } = this.#closing;
     const cancel = () => void jobs.return();
-    const where = { transport: this.#transport, group, filters };
-    const jobs = workAtHub(where, options, () => signal.removeEventListener("abort", cancel));
+    const target = { transport: this.#transport, group, filters };
+    const jobs = startHubWorker(target, options, () => signal.removeEventListener("abort", cancel));
     signal.addEventListener("abort", cancel, { once: true });
     if (signal.aborted) cancel();
     return jobs;
@@ -490,7 +490,7 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
     await this.close();
   }
 
-  #find(type: string, listener: unknown, capture: boolean): Registered | undefined {
+  #findRegistration(type: string, listener: unknown, capture: boolean): Registration | undefined {
     return this.#listeners.get(type)?.find((other) =>
       other.listener === listener && other.capture === Boolean(capture)
     );
@@ -498,37 +498,37 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
 
   #send({ topic, json }: OutgoingEvent, { headers, deduplicationId }: SpokePublishOptions = {}): Promise<Published> {
     const members = JSON.stringify({ headers, deduplication_id: deduplicationId });
-    return this.#client.publish(topic, withMembers(envelopeWithJson(topic, json), members));
+    return this.#client.publish(topic, appendMembers(formatJsonEnvelope(topic, json), members));
   }
 
   #subscribeListeners(type: string, filter: string): void {
     const subscriber: Subscriber = {
       filter,
-      event: (topic, received) => super.dispatchEvent(eventOf(type, topic, received)),
+      onEvent: (topic, received) => super.dispatchEvent(toSpokeEvent(type, topic, received)),
     };
     this.#subscribers.set(type, subscriber);
-    this.#client.add(subscriber);
+    this.#client.subscribe(subscriber);
   }
 
-  #disconnected({ opened, reason, code }: Ending): void {
-    if (opened) this.#announce("__disconnected", { reason, code });
-    else this.#announce("__error", { reason: `cannot connect to ${this.#transport.name}: ${reason}` });
+  #handleDisconnect({ opened, reason, code }: CloseInfo): void {
+    if (opened) this.#dispatchStatus("__disconnected", { reason, code });
+    else this.#dispatchStatus("__error", { reason: `cannot connect to ${this.#transport.name}: ${reason}` });
   }
 
-  #announce(type: SpokeStatusType, detail: SpokeStatus): void {
+  #dispatchStatus(type: SpokeStatusType, detail: SpokeStatus): void {
     super.dispatchEvent(new CustomEvent(type, { detail }));
   }
 }
 
-function transportOf(transport: SpokeTransport, options: SpokeOptions): Transport {
+function resolveTransport(transport: SpokeTransport, options: SpokeOptions): Transport {
   if (typeof transport === "string" || transport instanceof URL || "connect" in transport) {
     return toTransport(transport, options);
   }
-  return transportOver("port" in transport ? transport.port : transport);
+  return createSocketTransport("port" in transport ? transport.port : transport);
 }
 
 /** Whether it is the type of a status event. */
-function isOwn(type: string): boolean {
+function isStatusType(type: string): boolean {
   return type.startsWith(RESERVED_PREFIX) && type !== PRESENCE_TOPIC;
 }
 
@@ -541,6 +541,6 @@ function asListener(listener: AnyListener): EventListenerOrEventListenerObject {
 }
 
 /** Calls a listener as an `EventTarget` does. */
-function call(target: EventTarget, listener: AnyListener, event: CustomEvent): unknown {
+function invokeListener(target: EventTarget, listener: AnyListener, event: CustomEvent): unknown {
   return typeof listener === "function" ? listener.call(target, event) : listener.handleEvent(event);
 }

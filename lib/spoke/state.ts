@@ -3,16 +3,16 @@
  *
  * @module
  */
-import { RevokedError } from "../backends/hub/connect_error.ts";
+import { TokenRevokedError } from "../backends/hub/connect_error.ts";
 import { HubClient } from "../backends/hub/hub_client.ts";
 import type { Subscriber } from "../backends/hub/options.ts";
-import type { Received } from "../backends/hub/received.ts";
+import type { ReceivedEnvelope } from "../backends/hub/received_envelope.ts";
 import type { Transport } from "../backends/hub/transport.ts";
 import { BusError } from "../errors/bus_error.ts";
 import { isNewer } from "../event/event.ts";
-import { filterOfName } from "../event/typed_events.ts";
+import { eventNameToFilter } from "../event/typed_events.ts";
 import { connect, toTransport } from "./connect.ts";
-import { eventOf, type SpokeEvent, type SpokeListener, type SpokeStatus } from "./event.ts";
+import { type SpokeEvent, type SpokeListener, type SpokeStatus, toSpokeEvent } from "./event.ts";
 
 /** Options of a {@linkcode SpokeState}. */
 export interface SpokeStateOptions {
@@ -87,18 +87,18 @@ export class SpokeState<Detail = unknown> extends EventTarget
     super();
     const { signal } = options;
     this.#subscriber = {
-      filter: filterOfName(filter),
+      filter: eventNameToFilter(filter),
       from: "latest",
-      restarts: true,
-      event: (topic, received) => this.#receive(topic, received),
-      fail: (error) => {
-        const detail = error instanceof RevokedError ? error.status : { reason: error.message, topic: filter };
+      restartsOnReconnect: true,
+      onEvent: (topic, received) => this.#receive(topic, received),
+      onFailure: (error) => {
+        const detail = error instanceof TokenRevokedError ? error.status : { reason: error.message, topic: filter };
         this.dispatchEvent(new CustomEvent<SpokeStatus>("error", { detail }));
       },
     };
     this.#isShared = hub instanceof HubClient;
     this.#client = hub instanceof HubClient ? hub : connect(toTransport(hub, options), {}, {});
-    this.#client.add(this.#subscriber);
+    this.#client.subscribe(this.#subscriber);
     this.#signal = signal;
     signal?.addEventListener("abort", this.#abort, { once: true });
     if (signal?.aborted) this.close();
@@ -114,7 +114,7 @@ export class SpokeState<Detail = unknown> extends EventTarget
    * follow. Rejects with a {@linkcode BusError} if the hub refuses the filter, or the state is closed.
    */
   get ready(): Promise<void> {
-    if (!this.#isClosed) return this.#client.settled([this.#subscriber]);
+    if (!this.#isClosed) return this.#client.waitUntilSubscribed([this.#subscriber]);
     return Promise.reject(new BusError("closed", `the state of ${JSON.stringify(this.#subscriber.filter)} was closed`));
   }
 
@@ -174,7 +174,7 @@ export class SpokeState<Detail = unknown> extends EventTarget
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#signal?.removeEventListener("abort", this.#abort);
-    this.#client.remove(this.#subscriber);
+    this.#client.unsubscribe(this.#subscriber);
     if (!this.#isShared) await this.#client.close();
   }
 
@@ -183,7 +183,7 @@ export class SpokeState<Detail = unknown> extends EventTarget
     await this.close();
   }
 
-  #receive(topic: string, received: Received): void {
+  #receive(topic: string, received: ReceivedEnvelope): void {
     const { at: id = "", time = "" } = received;
     const last = this.#events.get(topic);
     // After a reconnect, the hub sends the last events again.
@@ -191,7 +191,7 @@ export class SpokeState<Detail = unknown> extends EventTarget
     // A slow publisher's event can arrive after a later one.
     if (isOrderedByTime(id, time) && last !== undefined && !isNewer({ id, time }, last)) return;
     // The caller has declared the type of the payloads.
-    const event = eventOf("change", topic, received) as SpokeEvent<Detail>;
+    const event = toSpokeEvent("change", topic, received) as SpokeEvent<Detail>;
     this.#events.set(topic, event);
     this.dispatchEvent(event);
   }

@@ -6,13 +6,13 @@
 import { Queue } from "../async/queue.ts";
 import type { HubClient } from "../backends/hub/hub_client.ts";
 import type { Subscriber } from "../backends/hub/options.ts";
-import type { Received } from "../backends/hub/received.ts";
+import type { ReceivedEnvelope } from "../backends/hub/received_envelope.ts";
 import type { Position, StartPosition } from "../bus/position/position.ts";
 import { BusError, SlowConsumerError } from "../errors/bus_error.ts";
-import { eventOf, SpokeEvent } from "./event.ts";
+import { SpokeEvent, toSpokeEvent } from "./event.ts";
 
 /** Maximum characters of envelopes that are queued for a subscriber. */
-const MAX_QUEUED = 16 * 1024 * 1024;
+const MAX_QUEUED_CHARACTERS = 16 * 1024 * 1024;
 
 /** Options of {@linkcode Spoke.subscribe}. */
 export interface SpokeSubscribeOptions {
@@ -27,8 +27,8 @@ export interface SpokeSubscribeOptions {
   /** Cancels the subscription when it is aborted. */
   readonly signal?: AbortSignal;
   /**
-   * Receives a gap: events were removed, could not be read, or may have been missed while the hub was unreachable. It is
-   * called in their place among the other events, then the subscription continues.
+   * Receives a gap: events were removed, could not be read, or may have been missed while the hub was unreachable. It
+   * is called in their place among the other events, then the subscription continues.
    *
    * @default `next()` rejects with the error
    */
@@ -47,8 +47,8 @@ export interface SpokeSubscription<Detail = unknown> extends AsyncIterableIterat
   /**
    * Returns the next event; `done` once the subscription is cancelled or the `Spoke` is closed.
    *
-   * @throws {BusError} If the hub refuses the subscription or the token, the connection is lost permanently, or there is a
-   * gap. The subscription then has no more events.
+   * @throws {BusError} If the hub refuses the subscription or the token, the connection is lost permanently, or there
+   * is a gap. The subscription then has no more events.
    * @throws {SlowConsumerError} If more than 16 MiB of live events were waiting to be read.
    */
   next(): Promise<IteratorResult<SpokeEvent<Detail>, undefined>>;
@@ -58,25 +58,25 @@ export interface SpokeSubscription<Detail = unknown> extends AsyncIterableIterat
 }
 
 /** An event or a gap that the subscriber has yet to read. */
-interface Queued {
+interface QueueEntry {
   readonly item: SpokeEvent | BusError;
   readonly size: number;
 }
 
 /** Queues events, gaps and the final error in the order in which they happened. */
-export class QueuedEvents implements SpokeSubscription {
+export class QueuedSubscription implements SpokeSubscription {
   readonly ready: Promise<void>;
   readonly #client: HubClient;
   readonly #name: string;
   readonly #options: SpokeSubscribeOptions;
-  readonly #queue = new Queue<Queued>();
+  readonly #queue = new Queue<QueueEntry>();
   /** Cancel the subscription when one of them is aborted. */
   readonly #signals: readonly (AbortSignal | undefined)[];
   readonly #cancel = () => void this.return();
   #subscriber: Subscriber;
   /** Where to resume once the queue is empty, if the subscription has paused. */
   #pausedAt: Position | undefined;
-  #size = 0;
+  #queuedCharacters = 0;
   #hasEnded = false;
   #failure: unknown;
   /** Resolves at the next change. It exists only while a caller waits. */
@@ -97,17 +97,17 @@ export class QueuedEvents implements SpokeSubscription {
     this.#subscriber = {
       filter,
       from: options.from,
-      event: (topic, received, text) => {
+      onEvent: (topic, received, text) => {
         // The hub answers after the stored events, and the caller may want to read them meanwhile.
         // An event without a `ref` proves nothing, since it may have come for another filter.
         if (received.ref !== undefined) ready.resolve();
         this.#receive(topic, received, text.length);
       },
-      gap: (reason) => this.#gap(reason),
-      fail: (error) => this.#fail(error),
+      onGap: (reason) => this.#handleGap(reason),
+      onFailure: (error) => this.#fail(error),
     };
-    client.add(this.#subscriber);
-    client.settled([this.#subscriber]).then(ready.resolve, ready.reject);
+    client.subscribe(this.#subscriber);
+    client.waitUntilSubscribed([this.#subscriber]).then(ready.resolve, ready.reject);
     this.ready = ready.promise;
     this.ready.catch((error) => this.#fail(error));
     this.#signals = [closing, options.signal];
@@ -116,8 +116,8 @@ export class QueuedEvents implements SpokeSubscription {
   }
 
   /** Adds an event, whose envelope has `size` characters. */
-  #receive(topic: string, received: Received, size: number): void {
-    if (this.#size > MAX_QUEUED) {
+  #receive(topic: string, received: ReceivedEnvelope, size: number): void {
+    if (this.#queuedCharacters > MAX_QUEUED_CHARACTERS) {
       return this.#fail(
         new SlowConsumerError(
           `cannot keep up with ${JSON.stringify(this.#name)}: more than 16 MiB of events are unread; ` +
@@ -125,21 +125,24 @@ export class QueuedEvents implements SpokeSubscription {
         ),
       );
     }
-    this.#push(eventOf(this.#name, topic, received), size);
-    if (this.#size <= MAX_QUEUED || (this.#options.from ?? "now") === "now" || received.position === undefined) return;
+    this.#push(toSpokeEvent(this.#name, topic, received), size);
+    if (
+      this.#queuedCharacters <= MAX_QUEUED_CHARACTERS || (this.#options.from ?? "now") === "now" ||
+      received.position === undefined
+    ) return;
     // Other subscriptions share the connection, so this one leaves it, and the bus keeps its events meanwhile.
     this.#pausedAt = received.position;
-    this.#client.remove(this.#subscriber);
+    this.#client.unsubscribe(this.#subscriber);
   }
 
   #resume(after: Position): void {
     this.#pausedAt = undefined;
     this.#subscriber = { ...this.#subscriber, from: { after } };
-    this.#client.add(this.#subscriber);
-    this.#client.settled([this.#subscriber]).catch((error) => this.#fail(error));
+    this.#client.subscribe(this.#subscriber);
+    this.#client.waitUntilSubscribed([this.#subscriber]).catch((error) => this.#fail(error));
   }
 
-  #gap(reason: string): void {
+  #handleGap(reason: string): void {
     const message = `cannot receive every event of ${JSON.stringify(this.#name)}: ${reason}`;
     if (this.#options.onGap === undefined) {
       this.#fail(new BusError("gap", `${message}; pass onGap to continue after a gap`));
@@ -161,7 +164,7 @@ export class QueuedEvents implements SpokeSubscription {
         await (this.#changed ??= Promise.withResolvers()).promise;
         continue;
       }
-      this.#size -= queued.size;
+      this.#queuedCharacters -= queued.size;
       if (queued.item instanceof SpokeEvent) return { done: false, value: queued.item };
       try {
         this.#options.onGap?.(queued.item);
@@ -187,17 +190,17 @@ export class QueuedEvents implements SpokeSubscription {
     return this;
   }
 
-  #push(item: Queued["item"], size: number): void {
+  #push(item: QueueEntry["item"], size: number): void {
     if (this.#hasEnded) return;
     this.#queue.push({ item, size });
-    this.#size += size;
+    this.#queuedCharacters += size;
     this.#wake();
   }
 
   #end(): void {
     this.#hasEnded = true;
     for (const signal of this.#signals) signal?.removeEventListener("abort", this.#cancel);
-    this.#client.remove(this.#subscriber);
+    this.#client.unsubscribe(this.#subscriber);
     this.#wake();
   }
 

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { isTurnOver, yieldToEventLoop } from "../async/event_loop.ts";
+import { isTimeSliceOver, yieldToEventLoop } from "../async/event_loop.ts";
 import type { CatalogEntry, EventCatalog } from "../bus/catalog.ts";
 import type { BusError } from "../errors/bus_error.ts";
 import type { BusEvent, EventHead } from "../event/event.ts";
@@ -12,7 +12,7 @@ import type { EventTable, Row } from "./event_table.ts";
 const DAY_LENGTH = "2026-12-07".length;
 
 /** Number of events in one page of a listing. A caller may keep that many entries for long. */
-const PIECE = 50;
+const PAGE_SIZE = 50;
 
 /** Lists the events of a table. A subclass names and reads them. */
 export abstract class TableCatalog implements EventCatalog {
@@ -33,28 +33,28 @@ export abstract class TableCatalog implements EventCatalog {
       if (first === undefined) return days;
       const day = table.ids.parseTime(first.id).slice(0, DAY_LENGTH);
       days.push(day);
-      key = findBounds(table, day).end;
-      if (isTurnOver()) await yieldToEventLoop();
+      key = findDayBounds(table, day).end;
+      if (isTimeSliceOver()) await yieldToEventLoop();
     }
   }
 
-  async *eventsOf(day: string): AsyncIterable<readonly CatalogEntry[]> {
+  async *listEvents(day: string): AsyncIterable<readonly CatalogEntry[]> {
     const table = await this.open();
     if (table === undefined) return;
-    const { start, end } = findBounds(table, day);
+    const { start, end } = findDayBounds(table, day);
     for (let key = start; key < end;) {
       // Thousands of callers may have waited for the same update.
-      if (isTurnOver()) await yieldToEventLoop();
-      const rows = this.#readAfter(table, key, PIECE);
+      if (isTimeSliceOver()) await yieldToEventLoop();
+      const rows = this.#readAfter(table, key, PAGE_SIZE);
       yield rows.flatMap((row) => row.key < end ? this.toEntry(row) ?? [] : []);
-      key = rows[PIECE - 1]?.key ?? end;
+      key = rows[PAGE_SIZE - 1]?.key ?? end;
     }
   }
 
   #readAfter(table: EventTable, key: string, limit: number): Row[] {
-    const all = Number.MAX_SAFE_INTEGER;
+    const maxSeq = Number.MAX_SAFE_INTEGER;
     try {
-      return table.afterKey(key, { filters: [">"], upTo: all, removedAfter: all, limit });
+      return table.readAfterKey(key, { filters: [">"], upTo: maxSeq, removedAfter: maxSeq, limit });
     } catch (error) {
       throw this.wrapError(error);
     }
@@ -62,6 +62,6 @@ export abstract class TableCatalog implements EventCatalog {
 }
 
 /** Returns the texts between which the keys of a day lie. */
-function findBounds({ ids }: EventTable, day: string): { start: string; end: string } {
-  return { start: ids.keyBefore(`${day}T00:00:00.000000000Z`), end: ids.keyBefore(`${day}T24:00:00.000000000Z`) };
+function findDayBounds({ ids }: EventTable, day: string): { start: string; end: string } {
+  return { start: ids.toKeyPrefix(`${day}T00:00:00.000000000Z`), end: ids.toKeyPrefix(`${day}T24:00:00.000000000Z`) };
 }

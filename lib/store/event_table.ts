@@ -4,8 +4,8 @@
  *
  * - A removed event stays as a tombstone until a later one of its topic is removed. A subscription meets it in its
  *   place, and reports a gap. Each removal takes a number, too, which shows whether it came before a subscription.
- * - Each process that writes begins an epoch. After a restored backup or a power cut, sequence numbers are reused, but in
- *   another epoch. So the table knows which positions belong to its own history. The first commit of an epoch is
+ * - Each process that writes begins an epoch. After a restored backup or a power cut, sequence numbers are reused, but
+ *   in another epoch. So the table knows which positions belong to its own history. The first commit of an epoch is
  *   synced. So after a power cut, the table knows the epoch of each position, and how much of it is lost.
  * - The newest event is the last by date, so that linked buses agree on it. But an event that was dated in the
  *   future counts only until the next one of its topic arrives.
@@ -20,10 +20,11 @@ import { isHeaders } from "../event/headers.ts";
 import { decodeTopic, encodeTopic } from "../event/topic.ts";
 import { CorruptDatabaseError, type Sqlite } from "../files/sqlite.ts";
 import { isLiteral } from "../filter/filter.ts";
-import { unlessThrown } from "../runtime/errors.ts";
+import { tryOrUndefined } from "../runtime/errors.ts";
 
 /**
- * The tables. `removed` is 0 for a stored event. The topic 0 stands for all topics. `skewed` is the last sequence number that was assigned while the topic had an event dated in the future, which then began after the key `future`.
+ * The tables. `removed` is 0 for a stored event. The topic 0 stands for all topics. `skewed` is the last sequence
+ * number that was assigned while the topic had an event dated in the future, which then began after the key `future`.
  */
 export const LOG_SCHEMA: readonly string[] = [
   "CREATE TABLE state (id INTEGER PRIMARY KEY, last INTEGER NOT NULL) STRICT",
@@ -43,19 +44,19 @@ const MAX_TOPICS = 1000;
 
 /** Maximum number of topics that have only a tombstone. Older ones are merged into one tombstone for all topics. */
 const MAX_EMPTY_TOPICS = 100_000;
-const MERGED_TOPICS = 10_000;
+const TOPIC_MERGE_BATCH_SIZE = 10_000;
 
 /** Number of rows that are read at once. */
-export const PAGE = 256;
+export const ROWS_PER_PAGE = 256;
 
 /** Maximum bytes of a payload that comes with its page, and of its metadata. Each subscription may hold a page. */
 export const MAX_INLINE_BYTES = 512;
 
 /** A statement for several rows takes half of the time for each. */
-const ROWS_AT_ONCE = 10;
-const VALUES_OF_A_ROW = 8;
+const ROWS_PER_INSERT = 10;
+const VALUES_PER_ROW = 8;
 const INSERT_ONE = "INSERT OR FAIL INTO log VALUES (?, ?, ?, ?, ?, 0, ?, ?, ?)";
-const INSERT_MANY = INSERT_ONE + ", (?, ?, ?, ?, ?, 0, ?, ?, ?)".repeat(ROWS_AT_ONCE - 1);
+const INSERT_MANY = INSERT_ONE + ", (?, ?, ?, ?, ?, 0, ?, ?, ?)".repeat(ROWS_PER_INSERT - 1);
 
 const COLUMNS = "seq, key, (SELECT name FROM topics WHERE topics.id = topic) AS name, bytes, retained, removed";
 const IS_INLINE = `max(bytes, ifnull(octet_length(metadata), 0)) <= ${MAX_INLINE_BYTES}`;
@@ -76,11 +77,11 @@ export interface IdFormat {
   /** Returns the topic in an id, if ids have one. */
   parseTopic?(id: string): string;
   /** Returns the common prefix of the keys with a time. It comes after the keys of all earlier events. */
-  keyBefore(time: string): string;
+  toKeyPrefix(time: string): string;
 }
 
 /** The parts of an event that no query filters by. A row may lack them. */
-export interface Content {
+export interface RowContent {
   /** In a directory, the version of the file whose payload is cached. In a database, the time when a copy arrived. */
   readonly stamp?: number | null;
   /** The headers and the buses of the event: {@linkcode formatMetadata}. */
@@ -89,7 +90,7 @@ export interface Content {
 }
 
 /** An event to insert. */
-export interface NewRow extends Content {
+export interface NewRow extends RowContent {
   readonly seq: number;
   readonly key: string;
   readonly topic: string;
@@ -116,20 +117,20 @@ type StoredRow = readonly [
   bytes: number,
   retained: number,
   removed: number,
-  stamp?: Content["stamp"],
-  metadata?: Content["metadata"],
-  payload?: Content["payload"],
+  stamp?: RowContent["stamp"],
+  metadata?: RowContent["metadata"],
+  payload?: RowContent["payload"],
 ];
 
 /** The end of a table. */
-export interface Head {
+export interface TableHead {
   readonly epoch: string;
   /** The last sequence number that was assigned. */
   readonly seq: number;
 }
 
 /** The rows that a query selects. It may also return some whose topics do not match. */
-export interface Query {
+export interface RowQuery {
   readonly filters: readonly string[];
   /** The ids of the topics to search, in place of those that the filters select. */
   readonly topics?: readonly number[];
@@ -138,7 +139,7 @@ export interface Query {
   /** Tombstones up to this number are left out. */
   readonly removedAfter: number;
   readonly limit: number;
-  /** Whether the rows of small events have their {@linkcode Content}. `@default {false}` */
+  /** Whether the rows of small events have their {@linkcode RowContent}. `@default {false}` */
   readonly withContent?: boolean;
 }
 
@@ -148,7 +149,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
   readonly ids: IdFormat;
   /** The epoch that the first change through this object begins. */
   readonly #epoch = (crypto.getRandomValues(new BigUint64Array(1))[0] >> 16n).toString(36);
-  #last = 0;
+  #lastSeq = 0;
 
   constructor(database: Database, ids: IdFormat) {
     this.database = database;
@@ -165,13 +166,13 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
   protected verify(): void {}
 
   /** Returns the end of the table. The epoch of a table without numbers is `0`. */
-  head(): Head {
+  head(): TableHead {
     this.verify();
-    const head = this.database.get<Head>(
+    const head = this.database.get<TableHead>(
       "SELECT (SELECT id FROM epochs ORDER BY first DESC LIMIT 1) AS epoch, last AS seq FROM state WHERE last > 0",
     ) ?? { epoch: "0", seq: 0 };
-    if (head.seq < this.#last || !/^\w+$/.test(head.epoch)) throw new CorruptDatabaseError("it has lost events");
-    this.#last = head.seq;
+    if (head.seq < this.#lastSeq || !/^\w+$/.test(head.epoch)) throw new CorruptDatabaseError("it has lost events");
+    this.#lastSeq = head.seq;
     return head;
   }
 
@@ -187,7 +188,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
   }
 
   /** Whether the tables are intact and agree with each other. It takes seconds for a million events. */
-  isSound(): boolean {
+  isConsistent(): boolean {
     const [check] = this.database.all<{ integrity_check: string }>("PRAGMA integrity_check(1)");
     return check.integrity_check === "ok" && this.database.get(
           `SELECT 1 WHERE (SELECT max(seq) FROM log) > (SELECT total(last) FROM state)
@@ -203,7 +204,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
   }
 
   /** Allocates sequence numbers. `change` receives the last number, and returns the new last one. */
-  takeNumbers(change: (last: number) => number): void {
+  allocateSeqs(change: (last: number) => number): void {
     const before = this.database.get<{ last: number }>("SELECT last FROM state")?.last ?? 0;
     const last = change(before);
     if (last === before) return;
@@ -222,10 +223,10 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
       count.events++;
       count.bytes += bytes;
       values.push(seq, key, count.id, bytes, Number(isRetained), stamp, metadata, payload);
-      if (values.length === VALUES_OF_A_ROW * ROWS_AT_ONCE) this.database.run(INSERT_MANY, ...values.splice(0));
+      if (values.length === VALUES_PER_ROW * ROWS_PER_INSERT) this.database.run(INSERT_MANY, ...values.splice(0));
     }
-    while (values.length > 0) this.database.run(INSERT_ONE, ...values.splice(0, VALUES_OF_A_ROW));
-    for (const { id, events, bytes } of topics.values()) this.#count(id, events, bytes);
+    while (values.length > 0) this.database.run(INSERT_ONE, ...values.splice(0, VALUES_PER_ROW));
+    for (const { id, events, bytes } of topics.values()) this.#adjustTopicCounts(id, events, bytes);
     this.#recordSkew(Array.from(topics.values(), ({ id }) => id), rows[rows.length - 1].seq);
   }
 
@@ -246,18 +247,18 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
   /**
    * Turns stored events into tombstones. Returns the bytes of each one that was still stored.
    *
-   * @param removal a new number
+   * @param removalSeq a new number
    */
-  markRemoved(ids: readonly string[], removal: number): number[] {
+  markRemoved(ids: readonly string[], removalSeq: number): number[] {
     const rows = this.database.all<{ seq: number; topic: number; bytes: number }>(
       `UPDATE log SET removed = ?, metadata = NULL, payload = NULL
        WHERE key IN (SELECT value FROM json_each(?)) AND removed = 0 RETURNING seq, topic, bytes`,
-      removal,
+      removalSeq,
       JSON.stringify(ids.map(this.ids.toKey)),
     );
-    for (const [topic, own] of Map.groupBy(rows, ({ topic }) => topic)) {
-      this.#count(topic, -own.length, -own.reduce((sum, { bytes }) => sum + bytes, 0));
-      const last = Math.max(...own.map(({ seq }) => seq));
+    for (const [topic, topicRows] of Map.groupBy(rows, ({ topic }) => topic)) {
+      this.#adjustTopicCounts(topic, -topicRows.length, -topicRows.reduce((sum, { bytes }) => sum + bytes, 0));
+      const last = Math.max(...topicRows.map(({ seq }) => seq));
       this.database.run(
         "DELETE FROM log INDEXED BY tombstones WHERE topic = ? AND seq < ? AND removed > 0",
         topic,
@@ -268,16 +269,16 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
   }
 
   /** Whether too many topics have only a tombstone. It needs no transaction. */
-  get hasOldTopics(): boolean {
-    const sql = `SELECT 1 FROM topics WHERE events = 0 LIMIT 1 OFFSET ${MAX_EMPTY_TOPICS + MERGED_TOPICS - 1}`;
+  get hasTooManyEmptyTopics(): boolean {
+    const sql = `SELECT 1 FROM topics WHERE events = 0 LIMIT 1 OFFSET ${MAX_EMPTY_TOPICS + TOPIC_MERGE_BATCH_SIZE - 1}`;
     return this.database.get(sql) !== undefined;
   }
 
   /** Merges the tombstones of some of these topics. */
-  forgetOldTopics(): void {
+  mergeEmptyTopics(): void {
     // The merged tombstone is a gap for all subscribers before it, so it should be as early as possible.
     const old = `SELECT id FROM topics WHERE events = 0
-      ORDER BY (SELECT max(seq) FROM log WHERE topic = id) LIMIT ${MERGED_TOPICS}`;
+      ORDER BY (SELECT max(seq) FROM log WHERE topic = id) LIMIT ${TOPIC_MERGE_BATCH_SIZE}`;
     this.database.exec(`
       UPDATE log SET topic = 0 WHERE topic IN (${old});
       DELETE FROM topics WHERE id IN (${old});
@@ -292,7 +293,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     return row?.id ?? 0;
   }
 
-  #count(topic: number, events: number, bytes: number): void {
+  #adjustTopicCounts(topic: number, events: number, bytes: number): void {
     this.database.run("UPDATE topics SET events = events + ?, bytes = bytes + ? WHERE id = ?", events, bytes, topic);
   }
 
@@ -312,37 +313,37 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
 
   /** Returns the number of an event, also of a tombstone. */
   findSeq(id: string): number | undefined {
-    return this.#number("SELECT max(seq) AS number FROM log WHERE key = ?", this.ids.toKey(id));
+    return this.#queryNumber("SELECT max(seq) AS number FROM log WHERE key = ?", this.ids.toKey(id));
   }
 
   /** Returns the lowest number among the events and tombstones whose keys come after a text. */
-  firstAfter(key: string): number | undefined {
+  findFirstSeqAfter(key: string): number | undefined {
     const first = this.database.get<Pick<Row, "seq" | "key">>("SELECT seq, key FROM log ORDER BY seq LIMIT 1");
     if (first === undefined || first.key > key) return first?.seq;
-    return this.#number("SELECT min(+seq) AS number FROM log INDEXED BY by_key WHERE key > ?", key);
+    return this.#queryNumber("SELECT min(+seq) AS number FROM log INDEXED BY by_key WHERE key > ?", key);
   }
 
   /** Returns the rows after a number, in order of arrival. */
-  afterSeq(seq: number, query: Query): Row[] {
-    return this.#rows(query, "by_topic", "seq > ?", seq, "seq");
+  readAfterSeq(seq: number, query: RowQuery): Row[] {
+    return this.#queryRows(query, "by_topic", "seq > ?", seq, "seq");
   }
 
   /** Returns the rows before a number, the last to arrive first. */
-  beforeSeq(seq: number, query: Query): Row[] {
-    return this.#rows(query, "by_topic", "seq < ?", seq, "seq DESC");
+  readBeforeSeq(seq: number, query: RowQuery): Row[] {
+    return this.#queryRows(query, "by_topic", "seq < ?", seq, "seq DESC");
   }
 
   /** Returns the rows after a key, by date. */
-  afterKey(key: string, query: Query): Row[] {
-    return this.#rows(query, "by_topic_and_key", "key > ?", key, "key");
+  readAfterKey(key: string, query: RowQuery): Row[] {
+    return this.#queryRows(query, "by_topic_and_key", "key > ?", key, "key");
   }
 
   /** Returns the rows before a key, the newest first. */
-  beforeKey(key: string, query: Query): Row[] {
-    return this.#rows(query, "by_topic_and_key", "key < ?", key, "key DESC");
+  readBeforeKey(key: string, query: RowQuery): Row[] {
+    return this.#queryRows(query, "by_topic_and_key", "key < ?", key, "key DESC");
   }
 
-  #rows(query: Query, index: string, condition: string, value: string | number, order: string): Row[] {
+  #queryRows(query: RowQuery, index: string, condition: string, value: string | number, order: string): Row[] {
     this.verify();
     const topics = query.topics ?? this.#findTopics(query.filters);
     // The plus keeps SQLite from searching by number where the order is by date.
@@ -384,14 +385,17 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
   }
 
   /** Returns the newest stored event of each topic that may match, or the newest retained one, in pages. */
-  *latest({ filters, upTo, limit }: Omit<Query, "removedAfter">, among: "all" | "retained" = "all"): Generator<Row[]> {
+  *readLatest(
+    { filters, upTo, limit }: Omit<RowQuery, "removedAfter">,
+    scope: "all" | "retained" = "all",
+  ): Generator<Row[]> {
     const sql = `SELECT ${COLUMNS} FROM log WHERE seq IN
-      (SELECT ${selectNewest(among, "own.id", "bound.last")}
+      (SELECT ${selectNewest(scope, "own.id", "bound.last")}
        FROM (SELECT ? AS last) AS bound, (SELECT value AS id FROM json_each(?)) AS own)`;
     this.verify();
     const topics = this.#findTopics(filters);
-    const pieces = topics === undefined ? this.countTopics(limit).map((piece) => piece.map(({ id }) => id)) : [topics];
-    for (const ids of pieces) yield this.database.allArrays<StoredRow>(sql, upTo, JSON.stringify(ids)).map(this.#toRow);
+    const pages = topics === undefined ? this.countTopics(limit).map((page) => page.map(({ id }) => id)) : [topics];
+    for (const ids of pages) yield this.database.allArrays<StoredRow>(sql, upTo, JSON.stringify(ids)).map(this.#toRow);
   }
 
   /** Counts the stored events by topic. */
@@ -434,7 +438,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
   }
 
   /** Returns the number and the bytes of the stored events, and the last sequence number that was assigned. */
-  totals(): { readonly events: number; readonly bytes: number; readonly upTo: number } {
+  readTotals(): { readonly events: number; readonly bytes: number; readonly upTo: number } {
     this.verify();
     return this.database.get(
       "SELECT total(events) AS events, total(bytes) AS bytes, (SELECT total(last) FROM state) AS upTo FROM topics",
@@ -442,13 +446,13 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
   }
 
   /** Whether an event is the newest one of its topic, or the newest retained one. */
-  isLatest({ seq }: Row, among: "all" | "retained" = "all"): boolean {
-    const newest = selectNewest(among, "own.topic", "(SELECT last FROM state)");
+  isLatest({ seq }: Row, scope: "all" | "retained" = "all"): boolean {
+    const newest = selectNewest(scope, "own.topic", "(SELECT last FROM state)");
     return this.database.get(`SELECT 1 FROM log AS own WHERE seq = ? AND seq = ${newest}`, seq) !== undefined;
   }
 
   /** Whether a retained event still counts: it is the newest one. An empty one counts only while it hides another. */
-  isInForce(row: Row): boolean {
+  isEffectiveRetained(row: Row): boolean {
     const other = `SELECT 1 FROM log INDEXED BY retained
       WHERE topic = (SELECT topic FROM log WHERE seq = ?) AND seq != ? AND retained AND removed = 0`;
     return this.isLatest(row, "retained") &&
@@ -473,7 +477,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     return this.ids.parseTime(this.ids.toId(key));
   }
 
-  #number(sql: string, value: string): number | undefined {
+  #queryNumber(sql: string, value: string): number | undefined {
     return this.database.get<{ number: number | null }>(sql, value)?.number ?? undefined;
   }
 }
@@ -484,12 +488,12 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
  * @param topic the SQL for the id of the topic
  * @param upTo the SQL for the last number that counts
  */
-function selectNewest(among: "all" | "retained", topic: string, upTo: string): string {
-  const stored = `topic = ${topic} AND removed = 0 AND +seq <= ${upTo}${among === "all" ? "" : " AND retained"}`;
-  const byDate = `FROM log INDEXED BY ${among === "all" ? "by_topic_and_key" : "retained"} WHERE ${stored}`;
+function selectNewest(scope: "all" | "retained", topic: string, upTo: string): string {
+  const stored = `topic = ${topic} AND removed = 0 AND +seq <= ${upTo}${scope === "all" ? "" : " AND retained"}`;
+  const byDate = `FROM log INDEXED BY ${scope === "all" ? "by_topic_and_key" : "retained"} WHERE ${stored}`;
   const future = `(SELECT future FROM topics AS marked WHERE marked.id = ${topic})`;
-  const lastRightlyDated = `(SELECT seq ${byDate} AND key <= ${future} ORDER BY key DESC LIMIT 1)`;
-  const afterSkew = `(SELECT iif(key > ${future}, seq, ${lastRightlyDated})
+  const lastUnskewed = `(SELECT seq ${byDate} AND key <= ${future} ORDER BY key DESC LIMIT 1)`;
+  const afterSkew = `(SELECT iif(key > ${future}, seq, ${lastUnskewed})
     FROM log INDEXED BY by_topic WHERE ${stored} ORDER BY seq DESC LIMIT 1)`;
   return `(SELECT iif(seq > (SELECT skewed FROM topics AS marked WHERE marked.id = ${topic}), seq, ${afterSkew})
     ${byDate} ORDER BY key DESC LIMIT 1)`;
@@ -504,8 +508,8 @@ export function formatMetadata({ headers, via }: Metadata): string | null {
 }
 
 /** Parses the column `metadata`, which another program may have changed. */
-export function parseMetadata(text: Content["metadata"]): Metadata {
+export function parseMetadata(text: RowContent["metadata"]): Metadata {
   if (!text) return {};
-  const { headers, via } = unlessThrown(() => JSON.parse(text)) ?? {};
+  const { headers, via } = tryOrUndefined(() => JSON.parse(text)) ?? {};
   return { headers: isHeaders(headers) ? headers : undefined, via: isVia(via) ? via : undefined };
 }

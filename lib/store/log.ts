@@ -4,27 +4,27 @@
  *
  * @module
  */
-import { isTurnOver, yieldToEventLoop } from "../async/event_loop.ts";
+import { isTimeSliceOver, yieldToEventLoop } from "../async/event_loop.ts";
 import type { Position } from "../bus/position/position.ts";
 import type { Log, LogQuery, LogStart } from "../bus/subscription/log.ts";
 import type { Entry, EventReference, Page } from "../bus/subscription/page.ts";
 import type { Tails } from "../bus/subscription/tail.ts";
 import { GapError } from "../event/errors.ts";
 import type { BusEvent } from "../event/event.ts";
-import { isOutOfFiles } from "../runtime/errors.ts";
+import { isOutOfDescriptors } from "../runtime/errors.ts";
 import { formatTime, systemClock } from "../time/clock.ts";
-import { type EventTable, type Head, type IdFormat, PAGE, type Row } from "./event_table.ts";
+import { type EventTable, type IdFormat, type Row, ROWS_PER_PAGE, type TableHead } from "./event_table.ts";
 import {
   formatPosition,
   isBelowFloor,
   locatePosition,
   type Offset,
   parsePosition,
-  type Selection,
+  type ReplayRange,
 } from "./position.ts";
 
 /** A text that comes after all keys. */
-const LAST_KEY = "~";
+const MAX_KEY = "~";
 
 /** The access to a table that the subscriptions of a bus share. */
 export interface TableReader {
@@ -35,7 +35,7 @@ export interface TableReader {
   readonly ids: IdFormat;
   readonly tails: Tails<Offset>;
   /** The last row that has been reported to the tails. */
-  readonly head: Head;
+  readonly head: TableHead;
   /** Moves {@linkcode head} past all events that are stored now, for a query that is about to end. */
   update(query: LogQuery): Promise<void>;
   /**
@@ -79,7 +79,7 @@ export class TableLog implements Log<Offset> {
     this.#ids = options.reader.ids;
     this.name = options.reader.name;
     this.tails = options.reader.tails;
-    this.#endKey = query.before === undefined ? LAST_KEY : this.#ids.keyBefore(query.before);
+    this.#endKey = query.before === undefined ? MAX_KEY : this.#ids.toKeyPrefix(query.before);
   }
 
   compare(a: Offset, b: Offset): number {
@@ -100,7 +100,7 @@ export class TableLog implements Log<Offset> {
       return this.#options.load(row);
     } catch (error) {
       // The clients of a server can cause this, and it must not cost other clients an event.
-      if (isOutOfFiles(error)) return "later";
+      if (isOutOfDescriptors(error)) return "later";
       throw error;
     }
   }
@@ -109,7 +109,7 @@ export class TableLog implements Log<Offset> {
 
   async locate(head: Offset): Promise<LogStart<Offset>> {
     // Thousands of subscriptions may have waited for the same update.
-    if (isTurnOver()) await yieldToEventLoop();
+    if (isTimeSliceOver()) await yieldToEventLoop();
     const { from } = this.#query;
     const after = typeof from === "object" && "after" in from ? from.after : undefined;
     if (after !== undefined && !this.#ids.isId(after)) return { after: parsePosition(after, this.#ids) };
@@ -120,7 +120,7 @@ export class TableLog implements Log<Offset> {
   async #findStart(table: EventTable, head: Offset): Promise<LogStart<Offset>> {
     const { from } = this.#query;
     const { epoch, seq: upTo } = head;
-    const startAt = (seq = upTo + 1, selection?: Selection) => ({ after: { epoch, seq: seq - 1, selection } });
+    const startAt = (seq = upTo + 1, selection?: ReplayRange) => ({ after: { epoch, seq: seq - 1, selection } });
     if (from === "now") {
       return startAt(Math.min(upTo + 1, this.#options.findFirstLive(table) ?? Infinity));
     }
@@ -133,59 +133,59 @@ export class TableLog implements Log<Offset> {
       };
     }
     if (from === "start") return this.#startAtDate(table, head, undefined);
-    if ("since" in from) return this.#startAtDate(table, head, { time: this.#ids.keyBefore(from.since), seq: 0 });
+    if ("since" in from) return this.#startAtDate(table, head, { time: this.#ids.toKeyPrefix(from.since), seq: 0 });
     if ("after" in from) {
       const seq = table.findSeq(from.after);
       // The number of an event is forgotten some time after its removal. Then fall back on its date.
-      return startAt(seq === undefined ? table.firstAfter(this.#ids.toKey(from.after)) : seq + 1);
+      return startAt(seq === undefined ? table.findFirstSeqAfter(this.#ids.toKey(from.after)) : seq + 1);
     }
     if (from.last === 0) return { after: head };
-    const newest = this.#endKey === LAST_KEY ? await this.#findFirstOfLast(table, 1, upTo, "date") : undefined;
+    const newest = this.#endKey === MAX_KEY ? await this.#findNthFromEnd(table, 1, upTo, "date") : undefined;
     if (newest !== undefined && newest.key > table.findFutureKey()) {
       // An event that is dated in the future would stay among the last ones for ever.
-      return startAt((await this.#findFirstOfLast(table, from.last, upTo, "arrival"))?.seq ?? 1, { upTo });
+      return startAt((await this.#findNthFromEnd(table, from.last, upTo, "arrival"))?.seq ?? 1, { upTo });
     }
-    const first = await this.#findFirstOfLast(table, from.last, upTo, "date");
+    const first = await this.#findNthFromEnd(table, from.last, upTo, "date");
     return this.#startAtDate(
       table,
       head,
-      first && { time: this.#ids.keyBefore(this.#ids.parseTime(first.id)), seq: first.seq },
+      first && { time: this.#ids.toKeyPrefix(this.#ids.parseTime(first.id)), seq: first.seq },
     );
   }
 
   /** Begins with the stored events from a date on, or with all. */
-  #startAtDate(table: EventTable, head: Offset, floor: Selection["floor"]): LogStart<Offset> {
+  #startAtDate(table: EventTable, head: Offset, floor: ReplayRange["floor"]): LogStart<Offset> {
     const selection = { upTo: head.seq, floor };
     if (!this.#options.isResumable) return { after: head, snapshot: { pages: this.#readByDate(head, selection) } };
-    const first = floor === undefined ? 1 : table.firstAfter(floor.time) ?? head.seq + 1;
+    const first = floor === undefined ? 1 : table.findFirstSeqAfter(floor.time) ?? head.seq + 1;
     return { after: { epoch: head.epoch, seq: first - 1, selection } };
   }
 
   /** Returns the event that is `count` from the end; `undefined` if there are fewer. */
-  async #findFirstOfLast(table: EventTable, count: number, upTo: number, order: "date" | "arrival") {
+  async #findNthFromEnd(table: EventTable, count: number, upTo: number, order: "date" | "arrival") {
     const { filters, signal } = this.#query;
     const query = { filters, upTo, removedAfter: Number.MAX_SAFE_INTEGER };
     for (
-      let before = { key: this.#endKey, seq: upTo + 1 }, found = 0, limit = Math.min(count, PAGE);
+      let before = { key: this.#endKey, seq: upTo + 1 }, found = 0, limit = Math.min(count, ROWS_PER_PAGE);
       !signal.aborted;
     ) {
       const rows = order === "date"
-        ? table.beforeKey(before.key, { ...query, limit })
-        : table.beforeSeq(before.seq, { ...query, limit });
+        ? table.readBeforeKey(before.key, { ...query, limit })
+        : table.readBeforeSeq(before.seq, { ...query, limit });
       for (const row of rows) if (this.#matches(row) && ++found === count) return row;
       if (rows.length < limit) break;
-      [before, limit] = [rows[limit - 1], PAGE];
-      if (isTurnOver()) await yieldToEventLoop();
+      [before, limit] = [rows[limit - 1], ROWS_PER_PAGE];
+      if (isTimeSliceOver()) await yieldToEventLoop();
     }
   }
 
   /** Returns the newest stored event of each topic, or the newest retained one, in no order. */
-  async #findLatest(table: EventTable, upTo: number, among: "all" | "retained"): Promise<Row[]> {
+  async #findLatest(table: EventTable, upTo: number, scope: "all" | "retained"): Promise<Row[]> {
     const latest: Row[] = [];
-    for (const rows of table.latest({ filters: this.#query.filters, upTo, limit: PAGE }, among)) {
+    for (const rows of table.readLatest({ filters: this.#query.filters, upTo, limit: ROWS_PER_PAGE }, scope)) {
       // An empty event clears the retained one.
-      for (const row of rows) if (this.#matches(row) && (among === "all" || row.bytes > 0)) latest.push(row);
-      if (isTurnOver()) await yieldToEventLoop();
+      for (const row of rows) if (this.#matches(row) && (scope === "all" || row.bytes > 0)) latest.push(row);
+      if (isTimeSliceOver()) await yieldToEventLoop();
     }
     return latest;
   }
@@ -197,16 +197,16 @@ export class TableLog implements Log<Offset> {
   // Reading.
 
   /** Reads stored events by date, as the shell pair does. If the table is replaced, the scan after this repeats all. */
-  async *#readByDate(head: Offset, selection: Selection): AsyncGenerator<Page<undefined>> {
+  async *#readByDate(head: Offset, selection: ReplayRange): AsyncGenerator<Page<undefined>> {
     const { filters } = this.#query;
     for (let key = selection.floor?.time ?? ""; key < this.#endKey;) {
       const rows = await this.#reader.read(this.#query, (table) => {
         const upTo = locatePosition(table, head)?.seq ?? 0;
-        return table.afterKey(key, { filters, upTo, removedAfter: upTo, limit: PAGE, withContent: true });
+        return table.readAfterKey(key, { filters, upTo, removedAfter: upTo, limit: ROWS_PER_PAGE, withContent: true });
       }) ?? [];
       yield this.#toUnpositionedPage(rows.filter((row) => !isBelowFloor(selection, row.seq, row.key)));
-      key = rows[PAGE - 1]?.key ?? LAST_KEY;
-      if (isTurnOver()) await yieldToEventLoop();
+      key = rows[ROWS_PER_PAGE - 1]?.key ?? MAX_KEY;
+      if (isTimeSliceOver()) await yieldToEventLoop();
     }
   }
 
@@ -223,23 +223,23 @@ export class TableLog implements Log<Offset> {
       if (page === undefined) return;
       yield page;
       after = page.reached;
-      if (isTurnOver()) await yieldToEventLoop();
+      if (isTimeSliceOver()) await yieldToEventLoop();
     }
   }
 
   #readRange(table: EventTable, { seq, selection }: Offset, { epoch, seq: upTo }: Offset): Page<Offset> {
     const { filters } = this.#query;
-    const rows = table.afterSeq(seq, {
+    const rows = table.readAfterSeq(seq, {
       filters,
       upTo,
       removedAfter: selection?.upTo ?? 0,
-      limit: PAGE,
+      limit: ROWS_PER_PAGE,
       withContent: true,
     });
     const selected = rows.filter((row) => !isBelowFloor(selection, row.seq, row.key));
     return {
       entries: selected.map((row) => this.#toEntry(row, { epoch, seq: row.seq, selection })),
-      reached: { epoch, seq: rows[PAGE - 1]?.seq ?? upTo, selection },
+      reached: { epoch, seq: rows[ROWS_PER_PAGE - 1]?.seq ?? upTo, selection },
     };
   }
 
@@ -283,19 +283,19 @@ export class TableLog implements Log<Offset> {
 }
 
 /** Returns the next rows that any process has added, for the tails; `undefined` if there are none. */
-export function readNewRows(table: EventTable, after: Head): Page<Offset> | undefined {
+export function readNewRows(table: EventTable, after: TableHead): Page<Offset> | undefined {
   const { epoch, seq } = table.head();
   if (seq === after.seq) return undefined;
-  const rows = table.afterSeq(after.seq, {
+  const rows = table.readAfterSeq(after.seq, {
     filters: [">"],
     upTo: seq,
     removedAfter: 0,
-    limit: PAGE,
+    limit: ROWS_PER_PAGE,
     withContent: true,
   });
   return {
     entries: rows.map((row) => ({ offset: { epoch, seq: row.seq }, content: new RowReference(row, table.ids) })),
-    reached: { epoch, seq: rows[PAGE - 1]?.seq ?? seq },
+    reached: { epoch, seq: rows[ROWS_PER_PAGE - 1]?.seq ?? seq },
   };
 }
 

@@ -5,10 +5,10 @@
  */
 import type { Position } from "../bus/position/position.ts";
 import { BusError } from "../errors/bus_error.ts";
-import type { EventTable, Head, IdFormat } from "./event_table.ts";
+import type { EventTable, IdFormat, TableHead } from "./event_table.ts";
 
 /** The stored events with which a subscription begins. */
-export interface Selection {
+export interface ReplayRange {
   /** The last sequence number when it began. Events that were removed before are not a gap. */
   readonly upTo: number;
   /** Whether it has only the last event of each topic. */
@@ -18,11 +18,12 @@ export interface Selection {
 }
 
 /** A parsed position. */
-export interface Offset extends Head {
-  readonly selection?: Selection;
+export interface Offset extends TableHead {
+  readonly selection?: ReplayRange;
 }
 
-const POSITION = /^([0-9a-z]{1,12})\.(\d{1,15})(?:\.(\d{1,15})(?:\.(latest)|\.(\d{1,15})\.([\dT:,-]{23,29}))?)?$/;
+const POSITION_PATTERN =
+  /^([0-9a-z]{1,12})\.(\d{1,15})(?:\.(\d{1,15})(?:\.(latest)|\.(\d{1,15})\.([\dT:,-]{23,29}))?)?$/;
 
 /** Formats a position. */
 export function formatPosition({ epoch, seq, selection }: Offset): Position {
@@ -37,7 +38,7 @@ export function formatPosition({ epoch, seq, selection }: Offset): Position {
  * @throws {BusError} If the text is not a position.
  */
 export function parsePosition(text: string, { store, example }: IdFormat): Offset {
-  const [, epoch, seq, upTo, latest, floorSeq, time] = POSITION.exec(text) ?? [];
+  const [, epoch, seq, upTo, latest, floorSeq, time] = POSITION_PATTERN.exec(text) ?? [];
   if (epoch === undefined) {
     throw new BusError(
       "invalid",
@@ -69,7 +70,7 @@ export function locatePosition(table: EventTable, offset: Offset): Offset | unde
 }
 
 /** Whether an event is before the first one of a selection. */
-export function isBelowFloor(selection: Selection | undefined, seq: number, key: string): boolean {
+export function isBelowFloor(selection: ReplayRange | undefined, seq: number, key: string): boolean {
   if (selection?.floor === undefined || seq > selection.upTo) return false;
   const { floor } = selection;
   return key < floor.time || (key.startsWith(floor.time) && seq < floor.seq);

@@ -21,7 +21,7 @@ export const MAX_TIMER_MS = 2 ** 31 - 1;
 export const MAX_SKEW_MS = 60_000;
 
 /** Maximum difference between the fine and the coarse clock of {@linkcode systemClock}, in milliseconds. */
-const TOLERANCE_MS = 2;
+const MAX_DRIFT_MS = 2;
 
 let origin = performance.timeOrigin;
 
@@ -45,12 +45,12 @@ let origin = performance.timeOrigin;
 export function systemClock(): bigint {
   const coarse = Date.now();
   let fine = origin + performance.now();
-  if (Math.abs(fine - coarse) > TOLERANCE_MS) {
+  if (Math.abs(fine - coarse) > MAX_DRIFT_MS) {
     origin += coarse - fine;
     fine = coarse;
   }
-  const whole = Math.floor(fine);
-  return BigInt(whole) * 1_000_000n + BigInt(Math.floor((fine - whole) * 1_000_000));
+  const wholeMs = Math.floor(fine);
+  return BigInt(wholeMs) * 1_000_000n + BigInt(Math.floor((fine - wholeMs) * 1_000_000));
 }
 
 /**
@@ -59,7 +59,7 @@ export function systemClock(): bigint {
  *
  * @param clock the clock to read
  */
-export function increasing(clock: Clock): Clock {
+export function createIncreasingClock(clock: Clock): Clock {
   const maxSkew = BigInt(MAX_SKEW_MS) * 1_000_000n;
   let last = -1n;
   return () => {
@@ -72,7 +72,7 @@ export function increasing(clock: Clock): Clock {
 /**
  * Formats a timestamp as in RFC 3339, which `new Date()`, `jq`, Go and Python all parse.
  *
- * @param moment nanoseconds since 1970-01-01T00:00:00Z, not before it
+ * @param epochNs nanoseconds since 1970-01-01T00:00:00Z, not before it
  * @returns such as `2026-05-08T12:34:56.123456789Z`
  *
  * @example
@@ -83,13 +83,13 @@ export function increasing(clock: Clock): Clock {
  * assert.equal(formatTime(1_778_243_696_123_456_789n), "2026-05-08T12:34:56.123456789Z");
  * ```
  */
-export function formatTime(moment: bigint): string {
-  const seconds = Number(moment / 1_000_000_000n);
+export function formatTime(epochNs: bigint): string {
+  const seconds = Number(epochNs / 1_000_000_000n);
   if (seconds !== lastSecond) {
     lastSecond = seconds;
     lastSecondText = formatSecond(seconds);
   }
-  return `${lastSecondText}.${digits(Number(moment % 1_000_000_000n), 9)}Z`;
+  return `${lastSecondText}.${padDigits(Number(epochNs % 1_000_000_000n), 9)}Z`;
 }
 
 /**
@@ -98,7 +98,7 @@ export function formatTime(moment: bigint): string {
  * @param time as {@linkcode formatTime} returns it; a leap second, written as 60, counts as the 59th
  * @returns whole milliseconds, or `NaN` if it is not a time
  */
-export function millisecondsOf(time: string): number {
+export function parseEpochMs(time: string): number {
   return Date.parse(time.replace(/:60(?=\.|Z|$)/, ":59"));
 }
 
@@ -107,13 +107,13 @@ export function millisecondsOf(time: string): number {
  *
  * @param milliseconds since 1970-01-01T00:00:00Z, not before it; a fraction is dropped
  */
-export function timeAt(milliseconds: number): string {
+export function formatEpochMs(milliseconds: number): string {
   return formatTime(BigInt(Math.floor(milliseconds)) * 1_000_000n);
 }
 
 /** Whether a time is more than {@linkcode MAX_SKEW_MS} ahead of the system's clock. */
 export function isInFuture(time: string): boolean {
-  return millisecondsOf(time) > Date.now() + MAX_SKEW_MS;
+  return parseEpochMs(time) > Date.now() + MAX_SKEW_MS;
 }
 
 /**
@@ -121,7 +121,7 @@ export function isInFuture(time: string): boolean {
  *
  * @param milliseconds since 1970-01-01T00:00:00Z
  */
-export function startOfMillisecond(milliseconds: number): string {
+export function formatMillisecondPrefix(milliseconds: number): string {
   return new Date(milliseconds).toISOString().slice(0, -1);
 }
 
@@ -131,16 +131,16 @@ let lastSecondText = "";
 
 function formatSecond(seconds: number): string {
   const days = Math.floor(seconds / 86_400);
-  const [year, month, day] = civilDate(days);
+  const [year, month, day] = toCivilDate(days);
   const second = seconds - days * 86_400;
-  const date = `${digits(year, 4)}-${digits(month, 2)}-${digits(day, 2)}`;
-  const time = `${digits(Math.floor(second / 3600), 2)}:${digits(Math.floor(second / 60) % 60, 2)}:${
-    digits(second % 60, 2)
+  const date = `${padDigits(year, 4)}-${padDigits(month, 2)}-${padDigits(day, 2)}`;
+  const time = `${padDigits(Math.floor(second / 3600), 2)}:${padDigits(Math.floor(second / 60) % 60, 2)}:${
+    padDigits(second % 60, 2)
   }`;
   return `${date}T${time}`;
 }
 
-function digits(number: number, width: number): string {
+function padDigits(number: number, width: number): string {
   return String(number).padStart(width, "0");
 }
 
@@ -148,7 +148,7 @@ function digits(number: number, width: number): string {
  * Returns the date so many days after 1970-01-01. The first use of `Date` would take a third of a millisecond, more
  * than a process that publishes one event spends on writing it.
  */
-function civilDate(days: number): [year: number, month: number, day: number] {
+function toCivilDate(days: number): [year: number, month: number, day: number] {
   // Years begin in March here, so that the leap day is the last day of its year. They are grouped by 400, since such
   // groups are equal.
   const shifted = days + 719_468;

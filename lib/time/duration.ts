@@ -3,7 +3,7 @@
  *
  * @module
  */
-const DURATION = /^(\d+(?:\.\d+)?|\.\d+)(ms|s|m|h|d)?$/;
+const DURATION_PATTERN = /^(\d+(?:\.\d+)?|\.\d+)(ms|s|m|h|d)?$/;
 const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 
 /** A parsed duration. */
@@ -20,7 +20,7 @@ export interface Duration {
  * @returns `undefined` if the text is not a duration
  */
 export function parseDuration(text: string): Duration | undefined {
-  const [, number, unit] = DURATION.exec(text) ?? [];
+  const [, number, unit] = DURATION_PATTERN.exec(text) ?? [];
   return number === undefined
     ? undefined
     : { milliseconds: Number(number) * UNIT_MS[unit ?? "s"], hasUnit: unit !== undefined };

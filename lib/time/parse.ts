@@ -4,17 +4,17 @@
  *
  * @module
  */
-import { millisecondsOf, timeAt } from "./clock.ts";
+import { formatEpochMs, parseEpochMs } from "./clock.ts";
 import { parseDuration } from "./duration.ts";
 
 /**
  * Reads a time as people type it: a duration before now, or a date.
  *
- * @param text such as `10m`, or a time as {@linkcode canonicalTime} takes it
+ * @param text such as `10m`, or a time as {@linkcode normalizeTime} takes it
  * @returns the time in the form of `formatTime`; `undefined` if it is not one
  */
 export function parseTime(text: string): string | undefined {
-  return parseAgo(text) ?? canonicalTime(text);
+  return parseTimeAgo(text) ?? normalizeTime(text);
 }
 
 /**
@@ -23,13 +23,13 @@ export function parseTime(text: string): string | undefined {
  * @param text such as `10m`. A number without a unit is not one: it may be meant as a year, or as seconds
  * @returns the time in the form of `formatTime`; `undefined` if the text is not a duration
  */
-export function parseAgo(text: string): string | undefined {
+export function parseTimeAgo(text: string): string | undefined {
   const age = parseDuration(text);
-  return age?.hasUnit ? timeAt(Math.max(0, Date.now() - age.milliseconds)) : undefined;
+  return age?.hasUnit ? formatEpochMs(Math.max(0, Date.now() - age.milliseconds)) : undefined;
 }
 
 /** A date, with or without a time of day. `Date.parse` alone would also take `1`. */
-const DATE = /^(\d{4}-\d\d-(\d\d))(?:(T\d\d:\d\d)(?::\d\d(?:\.(\d{1,9}))?)?(Z|[+-]\d\d:?\d\d)?)?$/;
+const ISO_DATE_PATTERN = /^(\d{4}-\d\d-(\d\d))(?:(T\d\d:\d\d)(?::\d\d(?:\.(\d{1,9}))?)?(Z|[+-]\d\d:?\d\d)?)?$/;
 
 /** A zone can move a time into this year, whose five digits fit neither the ids nor the order of times. */
 const YEAR_10000_MS = 253_402_300_800_000;
@@ -41,23 +41,23 @@ const YEAR_10000_MS = 253_402_300_800_000;
  * @param text ISO 8601, such as `2026-12-01T08:00`; without a zone, it is the local time
  * @returns `undefined` if it is not a time, or if the local time zone is needed and unknown
  */
-export function canonicalTime(text: string): string | undefined {
+export function normalizeTime(text: string): string | undefined {
   const time = text.replace(",", ".");
-  const [, date, day, timeOfDay, fraction = "", offset] = DATE.exec(time) ?? [];
+  const [, date, day, timeOfDay, fraction = "", offset] = ISO_DATE_PATTERN.exec(time) ?? [];
   // `Date` would move February 30 into March.
   if (new Date(date).getUTCDate() !== Number(day)) return undefined;
-  if (offset === undefined && localTimeZone() === undefined) return undefined;
+  if (offset === undefined && getLocalTimeZone() === undefined) return undefined;
   // `Date.parse` would read a date without a time of day as UTC.
-  const milliseconds = millisecondsOf(timeOfDay === undefined ? `${time}T00:00` : time);
+  const milliseconds = parseEpochMs(timeOfDay === undefined ? `${time}T00:00` : time);
   if (!(milliseconds >= 0 && milliseconds < YEAR_10000_MS)) return undefined;
-  return timeAt(milliseconds).replace(/\.\d+/, `.${fraction.padEnd(9, "0")}`);
+  return formatEpochMs(milliseconds).replace(/\.\d+/, `.${fraction.padEnd(9, "0")}`);
 }
 
 /** The name that the runtime has for a time zone which it does not know. */
 export const UNKNOWN_ZONE = "Etc/Unknown";
 
 /** Returns the name of the local time zone, such as `Europe/Berlin`; `undefined` if the runtime does not know it. */
-export function localTimeZone(): string | undefined {
+export function getLocalTimeZone(): string | undefined {
   // Despite its type, this is `undefined` for some values of $TZ.
   const zone = new Intl.DateTimeFormat().resolvedOptions().timeZone ?? UNKNOWN_ZONE;
   return zone === UNKNOWN_ZONE ? undefined : zone;
@@ -66,11 +66,11 @@ export function localTimeZone(): string | undefined {
 /**
  * Parses a timestamp as nanoseconds since 1970-01-01T00:00:00Z.
  *
- * @param time as {@linkcode canonicalTime} returns it
+ * @param time as {@linkcode normalizeTime} returns it
  */
-export function momentOf(time: string): bigint {
+export function parseEpochNs(time: string): bigint {
   const belowMilliseconds = time.slice("2026-05-08T12:34:56.123".length, -1);
-  return BigInt(millisecondsOf(time)) * 1_000_000n + BigInt(belowMilliseconds);
+  return BigInt(parseEpochMs(time)) * 1_000_000n + BigInt(belowMilliseconds);
 }
 
 /** Maximum delay in milliseconds: a hundred years, so that each date is valid. */
@@ -84,7 +84,9 @@ const MAX_DELAY_MS = 36_500 * 86_400_000;
  */
 export function parseDue(text: string): string | undefined {
   const delay = parseDuration(text);
-  if (delay === undefined) return canonicalTime(text);
+  if (delay === undefined) return normalizeTime(text);
   // A number without a unit may be meant as a year, or as seconds.
-  return delay.hasUnit && delay.milliseconds <= MAX_DELAY_MS ? timeAt(Date.now() + delay.milliseconds) : undefined;
+  return delay.hasUnit && delay.milliseconds <= MAX_DELAY_MS
+    ? formatEpochMs(Date.now() + delay.milliseconds)
+    : undefined;
 }

@@ -9,34 +9,34 @@ import { BusError } from "../errors/bus_error.ts";
  * Checks that a worker names the same filters as its group.
  *
  * @param group name of the group
- * @param named filters that the worker names; `undefined` stands for those of the group
- * @param known filters of the group
+ * @param requested filters that the worker names; `undefined` stands for those of the group
+ * @param existing filters of the group
  * @throws {BusError} If they differ. The order does not matter.
  */
 export function checkGroupFilters(
   group: string,
-  named: readonly string[] | undefined,
-  known: readonly string[],
+  requested: readonly string[] | undefined,
+  existing: readonly string[],
 ): void {
-  if (named === undefined || named.toSorted().join(" ") === known.toSorted().join(" ")) return;
+  if (requested === undefined || requested.toSorted().join(" ") === existing.toSorted().join(" ")) return;
   throw new BusError(
     "conflict",
-    `cannot work on the group ${group} with the filter ${named.join(" ")}: the group has ${known.join(" ")}; ` +
+    `cannot work on the group ${group} with the filter ${requested.join(" ")}: the group has ${existing.join(" ")}; ` +
       "leave the filter out, or use another group",
   );
 }
 
 /** @throws {BusError} If a worker names another order than its group has. */
-export function checkGroupOrder(group: string, named: string | undefined, known: string): void {
-  if (named === undefined || named === known) return;
+export function checkGroupOrder(group: string, requested: string | undefined, existing: string): void {
+  if (requested === undefined || requested === existing) return;
   throw new BusError(
     "conflict",
-    `cannot work on the group ${group} with the order "${named}": the group has "${known}"; use another group`,
+    `cannot work on the group ${group} with the order "${requested}": the group has "${existing}"; use another group`,
   );
 }
 
 /** Returns the error for a group that a bus does not have. */
-export function missingGroup(group: string): BusError {
+export function createMissingGroupError(group: string): BusError {
   return new BusError("not-found", `there is no work group ${JSON.stringify(group)} on this bus; a worker creates it`);
 }
 
@@ -46,7 +46,7 @@ export function missingGroup(group: string): BusError {
  * @param group name of the group
  * @param workers number of its workers
  */
-export function groupInUse(group: string, workers: number): BusError {
+export function createGroupInUseError(group: string, workers: number): BusError {
   return new BusError("conflict", `cannot delete the work group ${group}: it has ${workers} workers; stop them first`);
 }
 

@@ -6,13 +6,13 @@
  */
 import { parseDuration } from "../time/duration.ts";
 import { type JobAction, shortenReason } from "./job.ts";
-import { MAX_WORKER_NAME, type Rate, type WorkOptions } from "./work.ts";
+import { MAX_WORKER_NAME_LENGTH, type Rate, type WorkOptions } from "./work.ts";
 
 /** Maximum time of a lease, in milliseconds. */
 const MAX_LEASE_MS = 24 * 3_600_000;
 
 /** Maximum characters of a wrong value that an error repeats. */
-const MAX_QUOTED = 100;
+const MAX_QUOTED_LENGTH = 100;
 
 /** The named values of one request. */
 export interface Fields {
@@ -32,24 +32,24 @@ interface Syntax<Value> {
 }
 
 /** Returns the syntax of a whole number. */
-export function count(least: number, most = Number.MAX_SAFE_INTEGER): Syntax<number> {
+export function createIntegerSyntax(min: number, max = Number.MAX_SAFE_INTEGER): Syntax<number> {
   return {
-    expected: `a whole number from ${least}${most === Number.MAX_SAFE_INTEGER ? "" : ` to ${most}`}`,
-    parse: (text) => /^\d+$/.test(text) && Number(text) >= least && Number(text) <= most ? Number(text) : undefined,
-    format: formatWhole,
+    expected: `a whole number from ${min}${max === Number.MAX_SAFE_INTEGER ? "" : ` to ${max}`}`,
+    parse: (text) => /^\d+$/.test(text) && Number(text) >= min && Number(text) <= max ? Number(text) : undefined,
+    format: formatInteger,
   };
 }
 
 /** Formats a number without a fraction or an exponent. `Infinity` becomes the largest number that can be parsed. */
-function formatWhole(value: number): string {
+function formatInteger(value: number): string {
   return String(Math.min(Math.max(0, Math.ceil(value) || 0), Number.MAX_SAFE_INTEGER));
 }
 
-function oneOf<const Word extends string>(...words: readonly Word[]): Syntax<Word> {
+function createEnumSyntax<const Word extends string>(...words: readonly Word[]): Syntax<Word> {
   return { expected: words.join(" or "), parse: (text) => words.find((word) => word === text), format: String };
 }
 
-function orNone<Value>({ expected, parse, format }: Syntax<Value>): Syntax<Value | null> {
+function allowNone<Value>({ expected, parse, format }: Syntax<Value>): Syntax<Value | null> {
   return {
     expected: `${expected}, or none`,
     parse: (text) => text === "none" ? null : parse(text),
@@ -57,24 +57,24 @@ function orNone<Value>({ expected, parse, format }: Syntax<Value>): Syntax<Value
   };
 }
 
-function string(most = Infinity): Syntax<string> {
-  const parse = (text: string) => text.length <= most ? text : undefined;
-  return { expected: `at most ${most} characters`, parse, format: String };
+function createStringSyntax(max = Infinity): Syntax<string> {
+  const parse = (text: string) => text.length <= max ? text : undefined;
+  return { expected: `at most ${max} characters`, parse, format: String };
 }
 
 /** Returns the syntax of a time in milliseconds. As everywhere in Ollie, a number without a unit counts seconds. */
-function duration(expected: string, least = 0, most = Number.MAX_SAFE_INTEGER): Syntax<number> {
+function createDurationSyntax(expected: string, min = 0, max = Number.MAX_SAFE_INTEGER): Syntax<number> {
   return {
     expected,
     parse(text) {
       const { milliseconds = NaN } = parseDuration(text) ?? {};
-      return milliseconds >= least && milliseconds <= most ? milliseconds : undefined;
+      return milliseconds >= min && milliseconds <= max ? milliseconds : undefined;
     },
-    format: (milliseconds) => `${formatWhole(milliseconds)}ms`,
+    format: (milliseconds) => `${formatInteger(milliseconds)}ms`,
   };
 }
 
-const DURATION = duration("a time such as 500ms, 10s or 2m");
+const DURATION = createDurationSyntax("a time such as 500ms, 10s or 2m");
 
 const BOOLEAN: Syntax<boolean> = {
   expected: "yes or no",
@@ -97,44 +97,44 @@ const RATE: Syntax<Rate> = {
   parse(text) {
     // `10/m` is `10/1m`.
     const [, attempts = "", length, unit] = /^(\d+)\/([\d.]*)([a-z]+)$/.exec(text) ?? [];
-    const jobs = count(1).parse(attempts);
+    const jobs = createIntegerSyntax(1).parse(attempts);
     const periodMs = Math.round(DURATION.parse(`${length || 1}${unit}`) ?? 0);
     return jobs !== undefined && periodMs > 0 ? { jobs, periodMs } : undefined;
   },
-  format: ({ jobs, periodMs }) => `${formatWhole(jobs)}/${DURATION.format(periodMs)}`,
+  format: ({ jobs, periodMs }) => `${formatInteger(jobs)}/${DURATION.format(periodMs)}`,
 };
 
 /** The name and the syntax of a field for each member of an object. */
 type FieldTable<Values> = { readonly [Key in keyof Values]: readonly [name: string, syntax: Syntax<Values[Key]>] };
 
-const OPTIONS: FieldTable<Required<Omit<WorkOptions, "signal">>> = {
-  from: ["from", oneOf("start", "now")],
-  retries: ["retries", count(0)],
+const OPTION_FIELDS: FieldTable<Required<Omit<WorkOptions, "signal">>> = {
+  from: ["from", createEnumSyntax("start", "now")],
+  retries: ["retries", createIntegerSyntax(0)],
   backoffMs: ["backoff", BACKOFF],
-  order: ["order", oneOf("none", "topic")],
-  worker: ["worker", string(MAX_WORKER_NAME)],
+  order: ["order", createEnumSyntax("none", "topic")],
+  worker: ["worker", createStringSyntax(MAX_WORKER_NAME_LENGTH)],
   graceMs: ["grace", DURATION],
   sync: ["sync", BOOLEAN],
   proxy: ["proxy", BOOLEAN],
-  rate: ["rate", orNone(RATE)],
-  limit: ["limit", orNone(count(1))],
+  rate: ["rate", allowNone(RATE)],
+  limit: ["limit", allowNone(createIntegerSyntax(1))],
   announce: ["announce", BOOLEAN],
-  history: ["history", count(0)],
+  history: ["history", createIntegerSyntax(0)],
 };
 
-const ARGUMENTS: FieldTable<
+const ACTION_FIELDS: FieldTable<
   { delayMs: number; reason: string; text: string; skipped: number; leaseMs: number; secret: string }
 > = {
   delayMs: ["delay", DURATION],
-  reason: ["reason", string()],
-  text: ["text", string()],
-  skipped: ["skipped", count(0)],
-  leaseMs: ["lease", duration("a time such as 60s, at most 24h", 1, MAX_LEASE_MS)],
-  secret: ["secret", string(64)],
+  reason: ["reason", createStringSyntax()],
+  text: ["text", createStringSyntax()],
+  skipped: ["skipped", createIntegerSyntax(0)],
+  leaseMs: ["lease", createDurationSyntax("a time such as 60s, at most 24h", 1, MAX_LEASE_MS)],
+  secret: ["secret", createStringSyntax(64)],
 };
 
 /** The names of a worker's options. */
-export const OPTION_NAMES: readonly string[] = Object.values(OPTIONS).map(([name]) => name);
+export const OPTION_NAMES: readonly string[] = Object.values(OPTION_FIELDS).map(([name]) => name);
 
 /**
  * Parses the options of a worker. The result has only those that the request names.
@@ -142,12 +142,12 @@ export const OPTION_NAMES: readonly string[] = Object.values(OPTIONS).map(([name
  * @throws {Error} The interface's error, if a value is invalid.
  */
 export function parseWorkOptions(fields: Fields): WorkOptions {
-  return parseFields(fields, OPTIONS);
+  return parseFields(fields, OPTION_FIELDS);
 }
 
 /** Formats the options of a worker as fields. */
 export function formatWorkOptions(options: WorkOptions): Record<string, string> {
-  return formatFields(options, OPTIONS);
+  return formatFields(options, OPTION_FIELDS);
 }
 
 /**
@@ -156,7 +156,7 @@ export function formatWorkOptions(options: WorkOptions): Record<string, string> 
  * @throws {Error} The interface's error, if it is invalid.
  */
 export function parseLeaseTime(fields: Fields): number | undefined {
-  return parseField(fields, ...ARGUMENTS.leaseMs);
+  return parseField(fields, ...ACTION_FIELDS.leaseMs);
 }
 
 /**
@@ -166,17 +166,17 @@ export function parseLeaseTime(fields: Fields): number | undefined {
  */
 export function parseJobAction<Type extends JobAction["type"]>(type: Type, fields: Fields): JobAction & { type: Type };
 export function parseJobAction(type: JobAction["type"], fields: Fields): JobAction {
-  const { delayMs, reason, text, skipped = 0, leaseMs, secret } = parseFields(fields, ARGUMENTS);
-  const missing = (name: string): never => {
+  const { delayMs, reason, text, skipped = 0, leaseMs, secret } = parseFields(fields, ACTION_FIELDS);
+  const throwMissing = (name: string): never => {
     throw fields.refuse(name, "is missing");
   };
   switch (type) {
     case "log":
-      return { type, text: text ?? missing("text"), skipped };
+      return { type, text: text ?? throwMissing("text"), skipped };
     case "extend":
       return { type, leaseMs };
     case "lease":
-      return { type, leaseMs: leaseMs ?? missing("lease"), secret: secret || missing("secret") };
+      return { type, leaseMs: leaseMs ?? throwMissing("lease"), secret: secret || throwMissing("secret") };
     default:
       return { type, delayMs, reason: shortenReason(reason) };
   }
@@ -184,7 +184,7 @@ export function parseJobAction(type: JobAction["type"], fields: Fields): JobActi
 
 /** Formats the arguments of an action as fields. */
 export function formatJobAction({ type: _, ...values }: JobAction): Record<string, string> {
-  return formatFields(values, ARGUMENTS);
+  return formatFields(values, ACTION_FIELDS);
 }
 
 /**
@@ -197,7 +197,7 @@ export function parseField<Value>(fields: Fields, name: string, syntax: Syntax<V
   if (text === undefined) return undefined;
   const value = syntax.parse(text);
   if (value !== undefined) return value;
-  throw fields.refuse(name, `takes ${syntax.expected}, not ${JSON.stringify(text.slice(0, MAX_QUOTED))}`);
+  throw fields.refuse(name, `takes ${syntax.expected}, not ${JSON.stringify(text.slice(0, MAX_QUOTED_LENGTH))}`);
 }
 
 function parseFields<Values>(fields: Fields, table: FieldTable<Values>): Partial<Values> {

@@ -22,17 +22,17 @@ export function lacksAttempts({ attempts, failures, state }: JobDetails): boolea
 }
 
 /** Names the pause and the limits of a group, such as `paused, 10/m, 4 at once`. The text is empty without any. */
-export function limitsText({ paused, rate, limit }: GroupStatus): string {
-  return [paused && "paused", rate && rateText(rate), limit && `${limit} at once`].filter(Boolean).join(", ");
+export function formatGroupLimits({ paused, rate, limit }: GroupStatus): string {
+  return [paused && "paused", rate && formatRate(rate), limit && `${limit} at once`].filter(Boolean).join(", ");
 }
 
-function rateText({ jobs, periodMs }: Rate): string {
+function formatRate({ jobs, periodMs }: Rate): string {
   const [unit, unitMs] = UNITS.find(([, unitMs]) => periodMs % unitMs === 0) ?? ["ms", 1];
   return `${jobs}/${periodMs === unitMs ? "" : periodMs / unitMs}${unit}`;
 }
 
 /** Names the result of an attempt, such as `failed after 1.2 s: exit status 1`. */
-export function resultText({ status, started, ended, reason }: Attempt): string {
+export function formatAttemptResult({ status, started, ended, reason }: Attempt): string {
   if (ended === undefined) return status;
   const ms = Math.max(0, Date.parse(ended) - Date.parse(started));
   const duration = ms < 1000 ? `${ms} ms` : `${(ms / 1000).toFixed(1)} s`;

@@ -7,13 +7,15 @@ import { BusError } from "../errors/bus_error.ts";
 import { toErrorCode } from "../errors/error_code.ts";
 import type { BusEvent, EventHead } from "../event/event.ts";
 import type { Sqlite } from "../files/sqlite.ts";
-import { reasonOf } from "../runtime/errors.ts";
+import { errorReason } from "../runtime/errors.ts";
 
 /** The database of the groups. */
 export interface GroupDatabase {
   readonly sql: Sqlite;
-  /** Whether the disk is full, and the space reserved for the groups is nearly used up. They then discard their history. */
-  readonly lacksRoom: boolean;
+  /**
+   * Whether the disk is full, and the space reserved for the groups is nearly used up. They then discard their history.
+   */
+  readonly isLowOnSpace: boolean;
   /**
    * Runs a transaction. It waits for other processes, and for room on the disk.
    *
@@ -25,7 +27,7 @@ export interface GroupDatabase {
 }
 
 /** A group's filters, and its position in the log of its bus. */
-export interface GroupPlace {
+export interface GroupCursor {
   readonly name: string;
   readonly filters: readonly string[];
   /** The position after the events that have become jobs. Only the host reads it. */
@@ -44,9 +46,9 @@ export interface EventPage {
 /** Receives notifications for the workers of one group. */
 export interface GroupListener {
   /** There may be new events. */
-  arrived(): void;
+  onEvents(): void;
   /** The group has failed permanently. */
-  failed(error: unknown): void;
+  onError(error: unknown): void;
 }
 
 /** Shows other processes that this one has workers, until it is disposed or the process ends. */
@@ -72,13 +74,13 @@ export interface GroupHost {
   /** Whether the host's view of the events has become stale since the last update. */
   readonly needsUpdate?: boolean;
   /** Returns the first position of a new group. */
-  start(group: Omit<GroupPlace, "position">, from: "start" | "now"): string;
+  createStartPosition(group: Omit<GroupCursor, "position">, from: "start" | "now"): string;
   /** Returns the next events of a group; `undefined` if there are none. */
-  after(group: GroupPlace): EventPage | undefined;
+  readNextPage(group: GroupCursor): EventPage | undefined;
   /** Returns an event, if it is stored and comes after the position of a group. */
-  findAfter(group: GroupPlace, id: string): EventHead | undefined;
+  findBacklogEvent(group: GroupCursor, id: string): EventHead | undefined;
   /** Notifies a listener of a group's new events until the signal is aborted. */
-  follow(group: GroupPlace, listener: GroupListener, signal: AbortSignal): void;
+  follow(group: GroupCursor, listener: GroupListener, signal: AbortSignal): void;
   /** Whether an event is still stored. */
   isStored(id: string): boolean;
   /**
@@ -101,6 +103,6 @@ export interface GroupHost {
 /** Returns the error for a caller that has used the groups of a bus. */
 export function toGroupError(host: GroupHost, error: unknown): BusError {
   if (error instanceof BusError) return error;
-  const reason = host.describeError?.(error) ?? reasonOf(error);
+  const reason = host.describeError?.(error) ?? errorReason(error);
   return new BusError(toErrorCode(error), `cannot use the work groups of ${host.name}: ${reason}`, { cause: error });
 }

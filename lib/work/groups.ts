@@ -5,11 +5,11 @@
  *
  * @module
  */
-import { isTurnOver, yieldToEventLoop } from "../async/event_loop.ts";
+import { isTimeSliceOver, yieldToEventLoop } from "../async/event_loop.ts";
 import { waitAtMost } from "../async/timers.ts";
 import type { EventHead } from "../event/event.ts";
-import { timeAt } from "../time/clock.ts";
-import { groupInUse, missingGroup } from "./errors.ts";
+import { formatEpochMs } from "../time/clock.ts";
+import { createGroupInUseError, createMissingGroupError } from "./errors.ts";
 import { type GroupHost, toGroupError } from "./group_host.ts";
 import { isAnswer, type JobLease, type LeaseAction, type SettleResult } from "./job.ts";
 import { type Group, type JobRow, JobStore, type StoredState, toJobStatus, toPublicState } from "./job_store.ts";
@@ -25,10 +25,10 @@ import {
 } from "./work.ts";
 
 /** Number of jobs that are read or changed at once. */
-const PAGE = 256;
+const PAGE_SIZE = 256;
 
 /** Maximum time for cleaning up after killed processes, in milliseconds. A full disk must not stop an operator. */
-const TIDY_MS = 1000;
+const CLEANUP_TIMEOUT_MS = 1000;
 
 /** The states in the table that may stand for each state that an operator sees. */
 const STORED_STATES: Readonly<Record<JobState, readonly StoredState[]>> = {
@@ -41,7 +41,8 @@ const STORED_STATES: Readonly<Record<JobState, readonly StoredState[]>> = {
 };
 
 /** Selects jobs with the names of their workers. */
-const JOBS = `SELECT *, (SELECT options ->> 'worker' FROM workers WHERE number = worker) AS workerName FROM jobs`;
+const SELECT_JOBS =
+  `SELECT *, (SELECT options ->> 'worker' FROM workers WHERE number = worker) AS workerName FROM jobs`;
 
 type ListedRow = JobRow & { readonly workerName: string | null };
 
@@ -53,7 +54,7 @@ type AttemptRow = Pick<Attempt, "number" | "worker" | "status" | "skipped"> & {
 };
 
 /** A running attempt without output. */
-const SILENT = { ended: null, status: "running", reason: "", text: "", skipped: 0 } as const;
+const EMPTY_RUNNING_ATTEMPT = { ended: null, status: "running", reason: "", text: "", skipped: 0 } as const;
 
 /** The groups of one bus. */
 export class StoredGroups implements WorkGroups {
@@ -64,24 +65,24 @@ export class StoredGroups implements WorkGroups {
   }
 
   async names(): Promise<readonly string[]> {
-    return await this.#use((store) => store.groups().map(({ name }) => name)) ?? [];
+    return await this.#withStore((store) => store.listGroups().map(({ name }) => name)) ?? [];
   }
 
   async list(): Promise<readonly GroupStatus[]> {
-    return await this.#use(async (store) => {
+    return await this.#withStore(async (store) => {
       await this.#host.update();
       const statuses: GroupStatus[] = [];
-      for (const { name } of store.groups()) {
+      for (const { name } of store.listGroups()) {
         // A bus can have thousands of groups, and an operator may delete one meanwhile.
-        if (isTurnOver()) await yieldToEventLoop();
-        if (store.findGroup(name) !== undefined) statuses.push(await this.#status(store, name));
+        if (isTimeSliceOver()) await yieldToEventLoop();
+        if (store.findGroup(name) !== undefined) statuses.push(await this.#readStatus(store, name));
       }
       return statuses;
     }) ?? [];
   }
 
-  async #status(store: JobStore, name: string): Promise<GroupStatus> {
-    const { group, newest, workers, counts } = atOneMoment(store, () => countJobs(store, name));
+  async #readStatus(store: JobStore, name: string): Promise<GroupStatus> {
+    const { group, newest, workers, counts } = withSnapshot(store, () => countJobs(store, name));
     const jobs = { waiting: 0, running: 0, retrying: 0, dead: 0 };
     let { done } = group;
     let oldest: string | undefined;
@@ -92,7 +93,7 @@ export class StoredGroups implements WorkGroups {
       if (state !== "dead" && (oldest === undefined || time < oldest)) oldest = time;
     };
     for (const row of counts) count(toPublicState(row), row.jobs, row.oldest);
-    for await (const events of this.#untaken(store, group, newest)) {
+    for await (const events of this.#readBacklog(store, group, newest)) {
       for (const { time } of events) count("waiting", 1, time);
     }
     const { filters, order, paused, settings } = group;
@@ -110,46 +111,48 @@ export class StoredGroups implements WorkGroups {
   }
 
   /** Returns the events that have not become jobs, or jobs with a number above `newest`, in pages. */
-  async *#untaken(store: JobStore, group: Group, newest?: number): AsyncGenerator<EventHead[]> {
+  async *#readBacklog(store: JobStore, group: Group, newest?: number): AsyncGenerator<EventHead[]> {
     for (let { position } = group;;) {
-      const page = this.#host.after({ ...group, position });
+      const page = this.#host.readNextPage({ ...group, position });
       if (page !== undefined) {
         position = page.position;
-        yield store.unknown(group, page.events, newest);
+        yield store.selectNewEvents(group, page.events, newest);
       } else if (this.#host.needsUpdate) await this.#host.update();
       else return;
-      if (isTurnOver()) await yieldToEventLoop();
+      if (isTimeSliceOver()) await yieldToEventLoop();
     }
   }
 
   jobs(name: string, states: readonly JobState[] = OPEN_JOB_STATES): Promise<readonly JobStatus[]> {
-    return this.#useGroup(name, async (store, group) => {
+    return this.#withGroup(name, async (store, group) => {
       // A job that changes meanwhile may be found twice.
       const jobs = new Map<string, JobStatus>();
       if (states.includes("waiting")) {
         await this.#host.update();
-        for await (const events of this.#untaken(store, group)) {
+        for await (const events of this.#readBacklog(store, group)) {
           for (const event of events) jobs.set(event.id, { ...event, state: "waiting", failures: 0 });
         }
       }
       for (const state of new Set(states.flatMap((state) => STORED_STATES[state]))) {
-        for await (const rows of readPages(store, name, state)) for (const row of rows) jobs.set(row.id, listed(row));
+        for await (const rows of readPages(store, name, state)) {
+          for (const row of rows) jobs.set(row.id, toListedStatus(row));
+        }
       }
       return [...jobs.values()].filter(({ state }) => states.includes(state)).sort(compareJobs);
     });
   }
 
   job(name: string, id: string): Promise<JobDetails | undefined> {
-    return this.#useGroup(name, async (store) => {
+    return this.#withGroup(name, async (store) => {
       if (findJob(store, name, id) === undefined) await this.#host.update();
-      return atOneMoment(store, () => this.#details(store, name, id));
+      return withSnapshot(store, () => this.#readDetails(store, name, id));
     });
   }
 
-  #details(store: JobStore, name: string, id: string): JobDetails | undefined {
+  #readDetails(store: JobStore, name: string, id: string): JobDetails | undefined {
     const row = findJob(store, name, id);
     if (row === undefined) {
-      const event = this.#findUntaken(store, name, id);
+      const event = this.#findBacklogEvent(store, name, id);
       return event && { ...event, state: "waiting", failures: 0, attempts: [] };
     }
     const attempts = store.database.sql.all<AttemptRow>(
@@ -157,15 +160,15 @@ export class StoredGroups implements WorkGroups {
       row.number,
     );
     if (row.workerName !== null && attempts.at(-1)?.number !== row.attempts) {
-      attempts.push({ ...SILENT, number: row.attempts, worker: row.workerName, started: row.at });
+      attempts.push({ ...EMPTY_RUNNING_ATTEMPT, number: row.attempts, worker: row.workerName, started: row.at });
     }
-    return { ...listed(row), attempts: attempts.map(toAttempt) };
+    return { ...toListedStatus(row), attempts: attempts.map(toAttempt) };
   }
 
-  #findUntaken(store: JobStore, name: string, id: string): EventHead | undefined {
-    const group = store.group(name);
-    const event = this.#host.findAfter(group, id);
-    return event && store.unknown(group, [event]).at(0);
+  #findBacklogEvent(store: JobStore, name: string, id: string): EventHead | undefined {
+    const group = store.getGroup(name);
+    const event = this.#host.findBacklogEvent(group, id);
+    return event && store.selectNewEvents(group, [event]).at(0);
   }
 
   async payload(name: string, id: string): Promise<Uint8Array | undefined> {
@@ -173,78 +176,82 @@ export class StoredGroups implements WorkGroups {
   }
 
   settle(name: string, lease: JobLease, action: LeaseAction): Promise<SettleResult> {
-    return this.#useGroup(name, async (store) => {
+    return this.#withGroup(name, async (store) => {
       const { standing, syncs } = await store.write(() => store.settle(name, lease, action));
       if (syncs) await store.database.sync?.();
-      if (isAnswer(action)) await tidy(store.announce());
+      if (isAnswer(action)) await awaitCleanup(store.announce());
       return standing;
     });
   }
 
   retry(name: string, ids?: readonly string[]): Promise<number> {
-    return this.#change(name, ids, "retry");
+    return this.#applyAction(name, ids, "retry");
   }
 
   drop(name: string, ids?: readonly string[]): Promise<number> {
-    return this.#change(name, ids, "drop");
+    return this.#applyAction(name, ids, "drop");
   }
 
   cancel(name: string, ids: readonly string[]): Promise<number> {
-    return this.#change(name, ids, "cancel");
+    return this.#applyAction(name, ids, "cancel");
   }
 
   /** Applies an action to some jobs, or to all dead ones. Returns the number of those to which it applies. */
-  #change(name: string, named: readonly string[] | undefined, action: "retry" | "drop" | "cancel"): Promise<number> {
-    return this.#useGroup(name, async (store) => {
-      const ids = [...new Set(named ?? (await this.jobs(name, ["dead"])).map(({ id }) => id))];
-      if (named !== undefined) await this.#host.update();
+  #applyAction(
+    name: string,
+    requestedIds: readonly string[] | undefined,
+    action: "retry" | "drop" | "cancel",
+  ): Promise<number> {
+    return this.#withGroup(name, async (store) => {
+      const ids = [...new Set(requestedIds ?? (await this.jobs(name, ["dead"])).map(({ id }) => id))];
+      if (requestedIds !== undefined) await this.#host.update();
       const apply = (id: string) => {
-        const event = action === "retry" ? undefined : this.#findUntaken(store, name, id);
-        if (event !== undefined) store.add(store.group(name), event);
+        const event = action === "retry" ? undefined : this.#findBacklogEvent(store, name, id);
+        if (event !== undefined) store.add(store.getGroup(name), event);
         const job = findJob(store, name, id);
         // Another operator may have retried a dead job meanwhile.
-        return job !== undefined && (named !== undefined || job.state === "dead") && store[action](job);
+        return job !== undefined && (requestedIds !== undefined || job.state === "dead") && store[action](job);
       };
       let count = 0;
-      for (let at = 0; at < ids.length; at += PAGE) {
-        if (isTurnOver()) await yieldToEventLoop();
-        count += await store.writeDurably(() => ids.slice(at, at + PAGE).filter(apply).length);
+      for (let offset = 0; offset < ids.length; offset += PAGE_SIZE) {
+        if (isTimeSliceOver()) await yieldToEventLoop();
+        count += await store.writeDurably(() => ids.slice(offset, offset + PAGE_SIZE).filter(apply).length);
       }
-      if (action === "cancel") await tidy(store.announce());
+      if (action === "cancel") await awaitCleanup(store.announce());
       return count;
     });
   }
 
   pause(name: string): Promise<void> {
-    return this.#useGroup(name, (store) => store.writeDurably(() => store.setPaused(name, true)));
+    return this.#withGroup(name, (store) => store.writeDurably(() => store.setPaused(name, true)));
   }
 
   resume(name: string): Promise<void> {
-    return this.#useGroup(name, (store) => store.writeDurably(() => store.setPaused(name, false)));
+    return this.#withGroup(name, (store) => store.writeDurably(() => store.setPaused(name, false)));
   }
 
   delete(name: string): Promise<void> {
-    return this.#useGroup(name, (store) =>
+    return this.#withGroup(name, (store) =>
       store.writeDurably(() => {
-        const workers = countWorkers(store, store.group(name).name);
-        if (workers > 0) throw groupInUse(name, workers);
+        const workers = countWorkers(store, store.getGroup(name).name);
+        if (workers > 0) throw createGroupInUseError(name, workers);
         store.deleteGroup(name);
       }));
   }
 
-  async #useGroup<Result>(name: string, use: (store: JobStore, group: Group) => Promise<Result>): Promise<Result> {
-    const used = await this.#use(async (store) => ({ result: await use(store, store.group(name)) }));
-    if (used === undefined) throw missingGroup(name);
-    return used.result;
+  async #withGroup<Result>(name: string, use: (store: JobStore, group: Group) => Promise<Result>): Promise<Result> {
+    const outcome = await this.#withStore(async (store) => ({ result: await use(store, store.getGroup(name)) }));
+    if (outcome === undefined) throw createMissingGroupError(name);
+    return outcome.result;
   }
 
   /** Calls a function with the job store. Returns `undefined` if the bus has never had a group. */
-  async #use<Result>(use: (store: JobStore) => Result | Promise<Result>): Promise<Result | undefined> {
+  async #withStore<Result>(use: (store: JobStore) => Result | Promise<Result>): Promise<Result | undefined> {
     try {
       const database = await this.#host.open();
       if (database === undefined) return undefined;
-      const store = JobStore.of(this.#host, database);
-      await tidy(store.removeVanished());
+      const store = JobStore.getOrCreate(this.#host, database);
+      await awaitCleanup(store.removeDeadWorkers());
       return await use(store);
     } catch (error) {
       throw toGroupError(this.#host, error);
@@ -253,12 +260,12 @@ export class StoredGroups implements WorkGroups {
 }
 
 /** Waits briefly for a best-effort cleanup. If it fails, as on a read-only disk, the next worker repeats it. */
-function tidy(work: Promise<void>): Promise<void> {
-  return waitAtMost(TIDY_MS, work.catch(() => {}));
+function awaitCleanup(work: Promise<void>): Promise<void> {
+  return waitAtMost(CLEANUP_TIMEOUT_MS, work.catch(() => {}));
 }
 
 /** Runs queries that see no change of another process. Node 22 would not parse a `using` declaration. */
-function atOneMoment<Result>({ database }: JobStore, queries: () => Result): Result {
+function withSnapshot<Result>({ database }: JobStore, queries: () => Result): Result {
   const snapshot = database.sql.snapshot();
   try {
     return queries();
@@ -270,7 +277,7 @@ function atOneMoment<Result>({ database }: JobStore, queries: () => Result): Res
 function countJobs(store: JobStore, name: string) {
   const { sql } = store.database;
   return {
-    group: store.group(name),
+    group: store.getGroup(name),
     newest: sql.get<{ seq: number }>("SELECT seq FROM sqlite_sequence WHERE name = 'jobs'")?.seq ?? 0,
     workers: countWorkers(store, name),
     counts: sql.all<Pick<JobRow, "state" | "failures" | "at"> & { jobs: number; oldest: string }>(
@@ -287,20 +294,21 @@ function countWorkers({ database: { sql } }: JobStore, name: string): number {
 }
 
 function findJob({ database: { sql } }: JobStore, name: string, id: string): ListedRow | undefined {
-  return sql.get(`${JOBS} WHERE name = ? AND id = ?`, name, id);
+  return sql.get(`${SELECT_JOBS} WHERE name = ? AND id = ?`, name, id);
 }
 
 async function* readPages(store: JobStore, name: string, state: StoredState): AsyncGenerator<ListedRow[]> {
-  const sql = `${JOBS} WHERE name = ? AND state = ? AND (at, number) > (?, ?) ORDER BY at, number LIMIT ${PAGE}`;
+  const sql =
+    `${SELECT_JOBS} WHERE name = ? AND state = ? AND (at, number) > (?, ?) ORDER BY at, number LIMIT ${PAGE_SIZE}`;
   for (let last = { at: Number.MIN_SAFE_INTEGER, number: 0 }; last !== undefined;) {
     const rows = store.database.sql.all<ListedRow>(sql, name, state, last.at, last.number);
     yield rows;
-    last = rows[PAGE - 1];
-    if (isTurnOver()) await yieldToEventLoop();
+    last = rows[PAGE_SIZE - 1];
+    if (isTimeSliceOver()) await yieldToEventLoop();
   }
 }
 
-function listed(row: ListedRow): JobStatus {
+function toListedStatus(row: ListedRow): JobStatus {
   return { ...toJobStatus(row), ...row.workerName === null ? {} : { worker: row.workerName } };
 }
 
@@ -308,8 +316,8 @@ function toAttempt({ number, worker, started, ended, status, reason, text, skipp
   return {
     number,
     worker,
-    started: timeAt(started),
-    ...ended === null ? {} : { ended: timeAt(ended) },
+    started: formatEpochMs(started),
+    ...ended === null ? {} : { ended: formatEpochMs(ended) },
     status,
     ...reason === "" ? {} : { reason },
     output: text,

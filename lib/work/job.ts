@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { ownText } from "../encoding/own_text.ts";
+import { copyString } from "../encoding/copy_string.ts";
 import { BusError } from "../errors/bus_error.ts";
 import { BusEvent, type EventParts } from "../event/event.ts";
 import type { Timer } from "../time/clock.ts";
@@ -69,21 +69,21 @@ export function isAnswer<Action extends JobAction>(action: Action): action is Ac
 }
 
 /** Maximum characters of output that an attempt keeps. These are the last ones. */
-export const MAX_OUTPUT = 65_536;
+export const MAX_OUTPUT_LENGTH = 65_536;
 
 /** Time for which a job collects output before it passes it to its group, in milliseconds. */
-const LOG_MS = 100;
+const LOG_FLUSH_DELAY_MS = 100;
 
 /** Joins two pieces of output, and keeps a contiguous tail. */
 export function joinOutput(first: JobOutput, second: JobOutput): JobOutput {
-  const whole = second.skipped > 0 ? second.text : first.text + second.text;
-  const text = keepEnd(whole, MAX_OUTPUT);
+  const combined = second.skipped > 0 ? second.text : first.text + second.text;
+  const text = truncateStart(combined, MAX_OUTPUT_LENGTH);
   const total = first.skipped + first.text.length + second.skipped + second.text.length;
   return { text, skipped: total - text.length };
 }
 
 /** Returns the last characters of a text, without the half of a surrogate pair that the cut has split. */
-function keepEnd(text: string, characters: number): string {
+function truncateStart(text: string, characters: number): string {
   return text.length <= characters ? text : text.slice(-characters).replace(/^[\udc00-\udfff]/, "");
 }
 
@@ -111,9 +111,9 @@ export function isLost({ signal }: Pick<Job, "signal">): boolean {
 }
 
 /** Maximum characters of the reason in an answer. A longer one keeps its end, which usually has the error. */
-const MAX_REASON = 4000;
+const MAX_REASON_LENGTH = 4000;
 
-const NOTHING = new Uint8Array();
+const EMPTY_PAYLOAD = new Uint8Array();
 
 /** Options of {@linkcode Job.retry} and {@linkcode Job.release}. */
 export interface RetryOptions {
@@ -171,7 +171,7 @@ export class Job extends BusEvent {
   readonly #owner: JobOwner;
   #answered: { readonly type: JobAnswer["type"]; readonly recorded: Promise<void> } | undefined;
   /** The output that the group has yet to get. */
-  #output = NO_OUTPUT;
+  #pendingOutput = NO_OUTPUT;
   /** Runs from the first such output until the group has recorded it. */
   #logTimer: Timer | undefined;
 
@@ -268,25 +268,25 @@ export class Job extends BusEvent {
   /** Returns this job without its payload, to keep while a client handles it. Answer only one of the two. */
   withoutPayload(): Job {
     const { id, time, topic } = this;
-    return new Job({ id, time, topic, payload: NOTHING }, this.#owner);
+    return new Job({ id, time, topic, payload: EMPTY_PAYLOAD }, this.#owner);
   }
 
   #addOutput(output: JobOutput): void {
     if (this.#owner.log === undefined || this.#answered !== undefined) return;
-    this.#output = joinOutput(this.#output, output);
-    this.#logTimer ??= setTimeout(() => this.#flushLater(), LOG_MS);
+    this.#pendingOutput = joinOutput(this.#pendingOutput, output);
+    this.#logTimer ??= setTimeout(() => this.#flushAndReschedule(), LOG_FLUSH_DELAY_MS);
   }
 
   /** Keeps one flush in flight at most, which bounds the memory on a slow bus. */
-  async #flushLater(): Promise<void> {
+  async #flushAndReschedule(): Promise<void> {
     await this.#flush();
     this.#logTimer = undefined;
-    if (this.#output !== NO_OUTPUT) this.#addOutput(NO_OUTPUT);
+    if (this.#pendingOutput !== NO_OUTPUT) this.#addOutput(NO_OUTPUT);
   }
 
   #flush(): Promise<void> | undefined {
-    const output = this.#output;
-    this.#output = NO_OUTPUT;
+    const output = this.#pendingOutput;
+    this.#pendingOutput = NO_OUTPUT;
     // A job must not fail because of its log. The answer reports the same error.
     return output.text === "" ? undefined : this.#owner.log?.(output).catch(() => {});
   }
@@ -323,5 +323,5 @@ export class Job extends BusEvent {
 
 /** Returns the end of a reason. Groups keep it for days, and it may be a part of a client's request. */
 export function shortenReason(reason: string | undefined): string | undefined {
-  return reason === undefined ? undefined : ownText(keepEnd(reason, MAX_REASON));
+  return reason === undefined ? undefined : copyString(truncateStart(reason, MAX_REASON_LENGTH));
 }

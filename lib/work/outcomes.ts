@@ -4,13 +4,13 @@
  * @module
  */
 import type { JobOutcome } from "./job.ts";
-import { delayAfterFailure, type WorkOptions } from "./work.ts";
+import { computeJobBackoffMs, type WorkOptions } from "./work.ts";
 
 /** The reason that is recorded for an attempt whose worker has vanished. */
-export const VANISHED = "the worker vanished";
+export const WORKER_LOST_REASON = "the worker vanished";
 
 /** Returns the outcome of an attempt whose lease has expired. */
-export function toExpiry(leaseMs: number): JobOutcome & { readonly type: "abandon" } {
+export function toExpiredLeaseOutcome(leaseMs: number): JobOutcome & { readonly type: "abandon" } {
   return { type: "abandon", reason: `the worker did not answer within ${leaseMs / 1000} s` };
 }
 
@@ -19,13 +19,13 @@ export function toExpiry(leaseMs: number): JobOutcome & { readonly type: "abando
  *
  * @param failures number of failed attempts, including this one
  */
-export function findDelay(
+export function computeNextAttemptDelay(
   outcome: Exclude<JobOutcome, { readonly type: "done" }>,
   failures: number,
   options: WorkOptions,
 ): number | undefined {
   if (outcome.type === "release") return outcome.delayMs ?? 0;
-  const backoff = delayAfterFailure(failures, options);
+  const backoff = computeJobBackoffMs(failures, options);
   if (outcome.type === "fail" || backoff === undefined) return undefined;
   return outcome.type === "retry" ? outcome.delayMs ?? backoff : Math.max(backoff, options.graceMs ?? 0);
 }

@@ -8,10 +8,10 @@ import type { EventHead } from "../event/event.ts";
 import type { Job, JobLease, LeaseAction, SettleResult } from "./job.ts";
 
 /** Maximum characters of a worker's name that a group keeps. */
-export const MAX_WORKER_NAME = 1000;
+export const MAX_WORKER_NAME_LENGTH = 1000;
 
 /** Default number of finished jobs that a group remembers with their attempts. */
-export const HISTORY = 1000;
+export const DEFAULT_JOB_HISTORY = 1000;
 
 /** A limit on the attempts that begin. */
 export interface Rate {
@@ -78,8 +78,8 @@ export interface WorkOptions extends GroupSettings {
    */
   readonly worker?: string;
   /**
-   * Time that the worker needs to stop its jobs, in milliseconds. If its process dies, or leaves without having answered a
-   * job, no other worker gets that job for so long.
+   * Time that the worker needs to stop its jobs, in milliseconds. If its process dies, or leaves without having
+   * answered a job, no other worker gets that job for so long.
    *
    * @default {0}
    */
@@ -90,7 +90,8 @@ export interface WorkOptions extends GroupSettings {
    */
   readonly sync?: boolean;
   /**
-   * Whether the worker only passes its jobs on to clients, as a hub does. Then no job can have killed it: if its process dies, the attempts do not count. `@default {false}`
+   * Whether the worker only passes its jobs on to clients, as a hub does. Then no job can have killed it: if its
+   * process dies, the attempts do not count. `@default {false}`
    */
   readonly proxy?: boolean;
   /** Cancels the worker when it is aborted. */
@@ -134,7 +135,8 @@ export interface Jobs extends AsyncIterableIterator<Job, undefined>, AsyncDispos
 }
 
 /**
- * The state of a job that is neither done nor cancelled: it waits for a worker, has one, waits for an attempt, or for an operator.
+ * The state of a job that is neither done nor cancelled: it waits for a worker, has one, waits for an attempt, or for
+ * an operator.
  */
 export type OpenJobState = "waiting" | "running" | "retrying" | "dead";
 
@@ -216,8 +218,8 @@ export interface JobDetails extends JobStatus {
 }
 
 /** Compares two jobs for a list with the oldest event first. */
-export function compareJobs(one: EventHead, other: EventHead): number {
-  return one.time < other.time || (one.time === other.time && one.id < other.id) ? -1 : 1;
+export function compareJobs(a: EventHead, b: EventHead): number {
+  return a.time < b.time || (a.time === b.time && a.id < b.id) ? -1 : 1;
 }
 
 /** The work groups of a bus, as an operator sees them. A method that a backend lacks rejects with a `BusError`. */
@@ -314,7 +316,7 @@ export interface WorkGroups {
 }
 
 /** Returns the names of a bus's groups, in order, in the fastest way that it has. */
-export async function groupNames(groups: WorkGroups): Promise<readonly string[]> {
+export async function listGroupNames(groups: WorkGroups): Promise<readonly string[]> {
   return await groups.names?.() ?? (await groups.list()).map(({ name }) => name);
 }
 
@@ -347,18 +349,18 @@ export function checkGroupName(name: string): void {
  */
 export function checkGroupSettings(group: string, { rate, limit, history }: GroupSettings): void {
   const numbers = [["rate.jobs", rate?.jobs, 1], ["limit", limit, 1], ["history", history, 0]] as const;
-  const refusal = (reason: string) => new BusError("invalid", `cannot work on the group ${group}: ${reason}`);
-  for (const [name, value, least] of numbers) {
-    if (value === undefined || value === null || (Number.isSafeInteger(value) && value >= least)) continue;
-    throw refusal(`${name} takes a whole number from ${least} on, not ${value}`);
+  const createError = (reason: string) => new BusError("invalid", `cannot work on the group ${group}: ${reason}`);
+  for (const [name, value, min] of numbers) {
+    if (value === undefined || value === null || (Number.isSafeInteger(value) && value >= min)) continue;
+    throw createError(`${name} takes a whole number from ${min} on, not ${value}`);
   }
-  if (rate && !(rate.periodMs > 0)) throw refusal(`rate.periodMs takes a number above 0, not ${rate.periodMs}`);
+  if (rate && !(rate.periodMs > 0)) throw createError(`rate.periodMs takes a number above 0, not ${rate.periodMs}`);
 }
 
 /** Default number of further attempts. */
-const RETRIES = 5;
+const DEFAULT_RETRIES = 5;
 /** Default first and longest time between two attempts, in milliseconds. */
-const BACKOFF_MS = [1000, 300_000] as const;
+const DEFAULT_BACKOFF_MS = [1000, 300_000] as const;
 /**
  * Maximum number of times that the time between two attempts doubles. Then it is longer than any that a worker can
  * wait.
@@ -372,9 +374,9 @@ const MAX_DOUBLINGS = 50;
  * @param options of the worker
  * @returns time until the next attempt in milliseconds; `undefined` if the job is dead
  */
-export function delayAfterFailure(
+export function computeJobBackoffMs(
   failures: number,
-  { retries = RETRIES, backoffMs: [first, longest] = BACKOFF_MS }: WorkOptions,
+  { retries = DEFAULT_RETRIES, backoffMs: [first, longest] = DEFAULT_BACKOFF_MS }: WorkOptions,
 ): number | undefined {
   // After a thousand failures, the power would be infinite, and its product with 0 not a number.
   return failures > retries ? undefined : Math.min(longest, first * 2 ** Math.min(failures - 1, MAX_DOUBLINGS));

@@ -7,12 +7,12 @@ import type { Job } from "./job.ts";
 import type { Jobs } from "./work.ts";
 
 /** Maximum time to release the jobs of a worker that leaves, in milliseconds. Then it counts as dead. */
-export const LEAVE_MS = 5000;
+export const LEAVE_TIMEOUT_MS = 5000;
 
 const DONE = { done: true, value: undefined } as const;
 
 /** A call of `next()` that waits for a job. */
-interface Reader {
+interface PendingRead {
   resolve(result: IteratorResult<Job, undefined>): void;
   reject(error: unknown): void;
 }
@@ -22,7 +22,7 @@ export interface JobSource {
   /** Adds the worker to the group. It is called after the constructor has returned. */
   join(): Promise<void>;
   /** Is called when the worker waits for one more job. */
-  wanted(): void;
+  onDemand(): void;
   /** Releases the jobs of the worker and removes it from the group. */
   leave(): Promise<void>;
 }
@@ -31,15 +31,15 @@ export interface JobSource {
 export class WorkerJobs implements Jobs {
   readonly ready: Promise<void>;
   readonly #source: JobSource;
-  readonly #readers: Reader[] = [];
+  readonly #pendingReads: PendingRead[] = [];
   readonly #cancelled = new AbortController();
   /** Aborted when the worker has no jobs any more. */
   readonly signal = this.#cancelled.signal;
-  readonly #signal: AbortSignal | undefined;
+  readonly #callerSignal: AbortSignal | undefined;
   /** Cancels the worker. A failure to release its jobs has no caller that could handle it. */
   readonly #cancel = (): void => void this.return().catch(() => {});
   #failure: { readonly error: unknown } | undefined;
-  #left: Promise<void> | undefined;
+  #leaving: Promise<void> | undefined;
 
   /**
    * @param source the group
@@ -50,32 +50,32 @@ export class WorkerJobs implements Jobs {
     this.ready = Promise.resolve().then(() => source.join());
     // A failure reaches next(), too.
     this.ready.catch((error) => this.fail(error));
-    this.#signal = signal;
+    this.#callerSignal = signal;
     // The caller has yet to finish constructing the source.
     if (signal?.aborted) queueMicrotask(this.#cancel);
     else signal?.addEventListener("abort", this.#cancel, { once: true });
   }
 
   /** Number of jobs that the worker waits for. */
-  get wanted(): number {
-    return this.#readers.length;
+  get demand(): number {
+    return this.#pendingReads.length;
   }
 
   /** Hands a job to the oldest pending `next()`. Without one, it releases the job. */
   deliver(job: Job): void {
     // The group releases the jobs of a worker that leaves.
     if (this.signal.aborted) return;
-    const reader = this.#readers.shift();
-    if (reader !== undefined) reader.resolve({ done: false, value: job });
+    const pendingRead = this.#pendingReads.shift();
+    if (pendingRead !== undefined) pendingRead.resolve({ done: false, value: job });
     else job.release().catch((error) => this.fail(error));
   }
 
   /** Ends the worker with an error. */
   fail(error: unknown): void {
-    if (this.#left !== undefined || this.#failure !== undefined) return;
-    const reader = this.#readers.shift();
-    if (reader === undefined) this.#failure = { error };
-    else reader.reject(error);
+    if (this.#leaving !== undefined || this.#failure !== undefined) return;
+    const pendingRead = this.#pendingReads.shift();
+    if (pendingRead === undefined) this.#failure = { error };
+    else pendingRead.reject(error);
     this.#cancel();
   }
 
@@ -85,22 +85,22 @@ export class WorkerJobs implements Jobs {
       this.#failure = undefined;
       return Promise.reject(error);
     }
-    if (this.#left !== undefined) return Promise.resolve(DONE);
+    if (this.#leaving !== undefined) return Promise.resolve(DONE);
     return new Promise((resolve, reject) => {
-      this.#readers.push({ resolve, reject });
-      this.#source.wanted();
+      this.#pendingReads.push({ resolve, reject });
+      this.#source.onDemand();
     });
   }
 
   async return(): Promise<IteratorResult<Job, undefined>> {
-    this.#left ??= this.#leave();
-    await this.#left;
+    this.#leaving ??= this.#leave();
+    await this.#leaving;
     return DONE;
   }
 
   async #leave(): Promise<void> {
-    this.#signal?.removeEventListener("abort", this.#cancel);
-    for (const reader of this.#readers.splice(0)) reader.resolve(DONE);
+    this.#callerSignal?.removeEventListener("abort", this.#cancel);
+    for (const pendingRead of this.#pendingReads.splice(0)) pendingRead.resolve(DONE);
     this.#cancelled.abort();
     await this.#source.leave();
   }

@@ -4,25 +4,25 @@
  *
  * @module
  */
-import { isTurnOver, yieldToEventLoop } from "../async/event_loop.ts";
+import { isTimeSliceOver, yieldToEventLoop } from "../async/event_loop.ts";
 import { sleep, waitAtMost, Wakeup } from "../async/timers.ts";
 import { BusError } from "../errors/bus_error.ts";
 import { toErrorCode } from "../errors/error_code.ts";
 import { formatPublicError } from "../errors/public_error.ts";
 import type { BusEvent } from "../event/event.ts";
 import { isLocked } from "../files/sqlite.ts";
-import { isOutOfFiles, messageOf, warn } from "../runtime/errors.ts";
+import { errorMessage, isOutOfDescriptors, warn } from "../runtime/errors.ts";
 import { type GroupHost, type ProcessLock, toGroupError } from "./group_host.ts";
 import { Job, type JobAnswer, JobCancelledError } from "./job.ts";
-import { type JobRow, JobStore, type Member, type NoJob } from "./job_store.ts";
+import { type GroupMember, type JobRow, JobStore, type NoJob } from "./job_store.ts";
 import type { Jobs, WorkOptions } from "./work.ts";
-import { LEAVE_MS, WorkerJobs } from "./worker_jobs.ts";
+import { LEAVE_TIMEOUT_MS, WorkerJobs } from "./worker_jobs.ts";
 
 /** Time between two polls for the changes of other processes, in milliseconds. New events are reported at once. */
 const POLL_INTERVAL_MS = 100;
 
 /** Time until another attempt if an event could not be read because of too many open files, in milliseconds. */
-const RETRY_MS = 1000;
+const READ_RETRY_DELAY_MS = 1000;
 
 /** The workers of one group in this process. */
 interface LocalGroup {
@@ -42,20 +42,20 @@ interface Worker {
   /** Whether its answers wait until they would survive a power cut. */
   readonly syncs: boolean;
   /** `undefined` until it has joined. */
-  member?: Member;
+  member?: GroupMember;
   /** Whether it has joined completely. It gets no job before. */
   isReady: boolean;
 }
 
 /** A job that a worker has claimed. */
-interface Taken {
+interface ClaimedJob {
   readonly worker: Worker;
-  readonly member: Member;
+  readonly member: GroupMember;
   readonly row: JobRow;
 }
 
 /** A change that waits for the next transaction. */
-interface Change {
+interface PendingChange {
   /** Returns a function that reports the result, once the transaction is stored. */
   apply(store: JobStore): () => void;
   reject(error: unknown): void;
@@ -74,11 +74,14 @@ export class Workers {
   readonly #host: GroupHost;
   readonly #groups = new Map<string, LocalGroup>();
   /** The jobs that the workers have, by number. */
-  readonly #held = new Map<number, { readonly id: string; readonly worker: Worker; readonly stop: AbortController }>();
+  readonly #runningJobs = new Map<
+    number,
+    { readonly id: string; readonly worker: Worker; readonly stop: AbortController }
+  >();
   /** The changes that are not stored yet. While there are any, one loop runs transactions. */
-  readonly #changes: Change[] = [];
+  readonly #pendingChanges: PendingChange[] = [];
   /** The workers that have not left completely. */
-  readonly #present = new Set<Worker>();
+  readonly #activeWorkers = new Set<Worker>();
   #resources: Promise<Resources> | undefined;
   #hasWarned = false;
 
@@ -97,28 +100,28 @@ export class Workers {
     this.#groups.set(name, group);
     const jobs = new WorkerJobs({
       join: () => this.#join(worker, filters, options),
-      wanted: () => group.wakeup.notify(),
+      onDemand: () => group.wakeup.notify(),
       leave: () => this.#leave(worker),
     }, options.signal);
     const worker: Worker = { group, jobs, syncs: options.sync ?? true, isReady: false };
     group.workers.add(worker);
-    this.#present.add(worker);
+    this.#activeWorkers.add(worker);
     return jobs;
   }
 
   /** Cancels all workers. */
   async close(): Promise<void> {
-    await Promise.all(Array.from(this.#present, ({ jobs }) => jobs.return()));
+    await Promise.all(Array.from(this.#activeWorkers, ({ jobs }) => jobs.return()));
   }
 
   async #join(worker: Worker, filters: readonly string[] | undefined, options: WorkOptions): Promise<void> {
     const { group } = worker;
     try {
-      const { store, lock } = await (this.#resources ??= this.#acquire());
+      const { store, lock } = await (this.#resources ??= this.#acquireResources());
       if (store.findGroup(group.name) === undefined) await this.#host.update();
-      worker.member = await this.#change(() => store.join(group.name, filters, options, lock.key));
+      worker.member = await this.#queueChange(() => store.join(group.name, filters, options, lock.key));
       if (worker.syncs) await store.database.sync?.();
-      if (!group.ended.signal.aborted) group.dispatching ??= this.#follow(group, store);
+      if (!group.ended.signal.aborted) group.dispatching ??= this.#followGroup(group, store);
       await this.#host.update();
       worker.isReady = true;
       group.wakeup.notify();
@@ -127,20 +130,24 @@ export class Workers {
     }
   }
 
-  async #acquire(): Promise<Resources> {
-    const store = JobStore.of(this.#host, await this.#host.create());
+  async #acquireResources(): Promise<Resources> {
+    const store = JobStore.getOrCreate(this.#host, await this.#host.create());
     const lock = this.#host.lockProcess();
     const released = new AbortController();
-    this.#poll(() => this.#findChanges(store, lock), released.signal);
+    this.#poll(() => this.#pollChanges(store, lock), released.signal);
     // This may wait for the database for long, and must not delay the cancelling of a job.
-    this.#poll(() => store.removeVanished().then(() => this.#announce(store)), released.signal);
+    this.#poll(() => store.removeDeadWorkers().then(() => this.#announce(store)), released.signal);
     return { store, lock, released };
   }
 
   /** Follows the events of a group, and dispatches its jobs. */
-  #follow(group: LocalGroup, store: JobStore): Promise<void> {
+  #followGroup(group: LocalGroup, store: JobStore): Promise<void> {
     const failed = (error: unknown) => this.#fail(group.workers, error);
-    this.#host.follow(store.group(group.name), { arrived: () => group.wakeup.notify(), failed }, group.ended.signal);
+    this.#host.follow(
+      store.getGroup(group.name),
+      { onEvents: () => group.wakeup.notify(), onError: failed },
+      group.ended.signal,
+    );
     return this.#dispatchJobs(group, store);
   }
 
@@ -152,25 +159,25 @@ export class Workers {
       group.ended.abort();
       group.wakeup.notify();
     }
-    for (const [number, held] of this.#held) {
-      if (held.worker !== worker) continue;
-      this.#held.delete(number);
-      held.stop.abort();
+    for (const [number, running] of this.#runningJobs) {
+      if (running.worker !== worker) continue;
+      this.#runningJobs.delete(number);
+      running.stop.abort();
     }
     try {
       // A failure to join has reached the worker.
-      await waitAtMost(LEAVE_MS, worker.jobs.ready.catch(() => {}).then(() => this.#giveBack(worker)));
+      await waitAtMost(LEAVE_TIMEOUT_MS, worker.jobs.ready.catch(() => {}).then(() => this.#releaseJobs(worker)));
     } finally {
-      this.#present.delete(worker);
-      if (this.#present.size === 0) await this.#releaseResources();
+      this.#activeWorkers.delete(worker);
+      if (this.#activeWorkers.size === 0) await this.#releaseResources();
     }
   }
 
-  async #giveBack({ group: { name }, member }: Worker): Promise<void> {
+  async #releaseJobs({ group: { name }, member }: Worker): Promise<void> {
     const resources = await this.#resources?.catch(() => {});
     if (member === undefined || resources === undefined) return;
     const release = { type: "release", reason: "the worker left" } as const;
-    await this.#change((store) => store.leave(name, member, release)).catch(this.#rethrow);
+    await this.#queueChange((store) => store.leave(name, member, release)).catch(this.#rethrow);
     await this.#announce(resources.store);
     this.#groups.get(name)?.wakeup.notify();
   }
@@ -186,7 +193,7 @@ export class Workers {
 
   #fail(workers: Iterable<Worker>, error: unknown): void {
     // Out of file descriptors: the next poll retries.
-    if (isOutOfFiles(error)) return;
+    if (isOutOfDescriptors(error)) return;
     for (const { jobs } of workers) jobs.fail(toGroupError(this.#host, error));
   }
 
@@ -205,21 +212,21 @@ export class Workers {
         await step();
       } catch (error) {
         // In rare moments, another process holds a lock that also blocks readers.
-        if (!isLocked(error)) this.#fail(this.#present, error);
+        if (!isLocked(error)) this.#fail(this.#activeWorkers, error);
       }
     }
   }
 
   /** Aborts the jobs that an operator has cancelled, and wakes the groups whose jobs are due. */
-  #findChanges(store: JobStore, lock: ProcessLock): void {
+  #pollChanges(store: JobStore, lock: ProcessLock): void {
     if (!lock.renew()) {
       throw new BusError("not-found", `cannot use the work groups of ${this.#host.name}: they were removed`);
     }
-    for (const number of this.#held.size === 0 ? [] : store.cancelling()) {
-      const held = this.#held.get(number);
-      held?.stop.abort(new JobCancelledError(held.id));
+    for (const number of this.#runningJobs.size === 0 ? [] : store.listCancellingJobs()) {
+      const running = this.#runningJobs.get(number);
+      running?.stop.abort(new JobCancelledError(running.id));
     }
-    for (const name of store.readyGroups()) this.#groups.get(name)?.wakeup.notify();
+    for (const name of store.listReadyGroups()) this.#groups.get(name)?.wakeup.notify();
   }
 
   /** Publishes the ends of jobs. After a failure they stay in the database, and the jobs go on. */
@@ -228,7 +235,7 @@ export class Workers {
       await store.announce();
       this.#hasWarned = false;
     } catch (error) {
-      if (!this.#hasWarned) warn({ message: `cannot announce the end of a job: ${messageOf(error)}; trying again` });
+      if (!this.#hasWarned) warn({ message: `cannot announce the end of a job: ${errorMessage(error)}; trying again` });
       this.#hasWarned = true;
     }
   }
@@ -236,7 +243,7 @@ export class Workers {
   // Transactions.
 
   /** Changes the groups in the next transaction. `apply` may refuse with a `BusError` before it changes anything. */
-  #change<Result>(apply: (store: JobStore) => Result): Promise<Result> {
+  #queueChange<Result>(apply: (store: JobStore) => Result): Promise<Result> {
     return new Promise((resolve, reject) => {
       const applyOrRefuse = (store: JobStore) => {
         try {
@@ -248,24 +255,24 @@ export class Workers {
           return () => reject(error);
         }
       };
-      if (this.#changes.push({ apply: applyOrRefuse, reject }) === 1) this.#runTransactions();
+      if (this.#pendingChanges.push({ apply: applyOrRefuse, reject }) === 1) this.#runTransactions();
     });
   }
 
   async #runTransactions(): Promise<void> {
-    while (this.#changes.length > 0) {
-      if (isTurnOver()) await yieldToEventLoop();
+    while (this.#pendingChanges.length > 0) {
+      if (isTimeSliceOver()) await yieldToEventLoop();
       try {
         const { store } = await this.#resources ?? {};
         if (store === undefined) {
           throw new BusError("conflict", `cannot change a job of ${this.#host.name}: its worker has left`);
         }
         // Changes that have come while the transaction waited for the lock share it.
-        const reports = await store.write(() => this.#changes.map(({ apply }) => apply(store)));
-        this.#changes.splice(0, reports.length);
+        const reports = await store.write(() => this.#pendingChanges.map(({ apply }) => apply(store)));
+        this.#pendingChanges.splice(0, reports.length);
         for (const report of reports) report();
       } catch (error) {
-        for (const { reject } of this.#changes.splice(0)) reject(error);
+        for (const { reject } of this.#pendingChanges.splice(0)) reject(error);
       }
     }
   }
@@ -277,11 +284,11 @@ export class Workers {
     while (!group.ended.signal.aborted) {
       let waitMs = Infinity;
       try {
-        if (group.workers.values().some(({ isReady, jobs }) => isReady && jobs.wanted > 0)) {
-          const { taken, noJob } = await this.#change(() => takeJobs(store, group));
-          for (const job of taken) {
+        if (group.workers.values().some(({ isReady, jobs }) => isReady && jobs.demand > 0)) {
+          const { claimed, noJob } = await this.#queueChange(() => claimJobs(store, group));
+          for (const job of claimed) {
             // A thousand workers may wait, and it takes 5 ms to read 10 MiB.
-            if (isTurnOver()) await yieldToEventLoop();
+            if (isTimeSliceOver()) await yieldToEventLoop();
             this.#deliver(job, store);
           }
           if (noJob?.type === "wait") waitMs = Math.min(noJob.until - Date.now(), POLL_INTERVAL_MS);
@@ -294,23 +301,23 @@ export class Workers {
     }
   }
 
-  #deliver({ worker, member, row }: Taken, store: JobStore): void {
+  #deliver({ worker, member, row }: ClaimedJob, store: JobStore): void {
     const { group, jobs } = worker;
     // A worker that leaves releases all its jobs.
     if (!group.workers.has(worker)) return;
     const answer = async (answer: JobAnswer) => {
       // The worker may never be able to handle this job. So the other workers come first from now on.
       if (answer.type === "release" && group.workers.delete(worker)) group.workers.add(worker);
-      const recorded = this.#change((store) => store.answer(row, answer, member.options));
+      const recorded = this.#queueChange((store) => store.answer(row, answer, member.options));
       // The end of a job may let another one begin.
       group.wakeup.notify();
       await recorded.catch(this.#rethrow);
-      if (this.#held.get(row.number) === held) this.#held.delete(row.number);
+      if (this.#runningJobs.get(row.number) === running) this.#runningJobs.delete(row.number);
       if (worker.syncs) await store.database.sync?.().catch(this.#rethrow);
     };
-    const held = { id: row.id, worker, stop: new AbortController() };
-    this.#held.set(row.number, held);
-    const event = this.#read(row);
+    const running = { id: row.id, worker, stop: new AbortController() };
+    this.#runningJobs.set(row.number, running);
+    const event = this.#readEvent(row);
     if ("type" in event) {
       answer(event).catch((error) => jobs.fail(error));
       return;
@@ -319,38 +326,40 @@ export class Workers {
       new Job(event, {
         group: group.name,
         attempt: row.failures + 1,
-        signal: held.stop.signal,
+        signal: running.stop.signal,
         answer,
         extend: () => Promise.resolve(),
-        log: (output) => this.#change((store) => store.log(row, output, member.options)),
+        log: (output) => this.#queueChange((store) => store.log(row, output, member.options)),
       }),
     );
   }
 
   /** Returns the event of a job, or the answer if it cannot be read. */
-  #read({ name, id }: JobRow): BusEvent | JobAnswer {
+  #readEvent({ name, id }: JobRow): BusEvent | JobAnswer {
     try {
       return this.#host.read(name, id) ??
         { type: "fail", reason: `the event ${JSON.stringify(id)} was removed from the bus` };
     } catch (error) {
       // The clients of a server can read the reason.
       const reason = formatPublicError(error);
-      return isOutOfFiles(error) ? { type: "release", delayMs: RETRY_MS, reason } : { type: "fail", reason };
+      return isOutOfDescriptors(error)
+        ? { type: "release", delayMs: READ_RETRY_DELAY_MS, reason }
+        : { type: "fail", reason };
     }
   }
 }
 
 /** Claims a job for each pending `next()`. `noJob` is the reason if there are too few. */
-function takeJobs(store: JobStore, { name, workers }: LocalGroup): { taken: Taken[]; noJob?: NoJob } {
-  const taken: Taken[] = [];
+function claimJobs(store: JobStore, { name, workers }: LocalGroup): { claimed: ClaimedJob[]; noJob?: NoJob } {
+  const claimed: ClaimedJob[] = [];
   for (const worker of workers) {
     const { member, jobs, isReady } = worker;
     if (!isReady || member === undefined) continue;
-    for (let wanted = jobs.wanted; wanted > 0; wanted--) {
-      const result = store.take(name, member);
-      if (result.type !== "job") return { taken, noJob: result };
-      taken.push({ worker, member, row: result.job });
+    for (let demand = jobs.demand; demand > 0; demand--) {
+      const result = store.claim(name, member);
+      if (result.type !== "job") return { claimed, noJob: result };
+      claimed.push({ worker, member, row: result.job });
     }
   }
-  return { taken };
+  return { claimed };
 }

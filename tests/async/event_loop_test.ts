@@ -1,7 +1,7 @@
 /** Long work of many clients takes turns. The clock of these tests only moves when work is done. */
 import assert from "node:assert/strict";
 import { setImmediate } from "node:timers/promises";
-import { isTurnOver, yieldForLongStep, yieldToEventLoop } from "../../lib/async/event_loop.ts";
+import { isTimeSliceOver, yieldForLongStep, yieldToEventLoop } from "../../lib/async/event_loop.ts";
 
 let now = 1000;
 performance.now = () => now;
@@ -9,7 +9,7 @@ performance.now = () => now;
 /** Does steps of 0.1 ms until it is told to stop. */
 async function work(done: { steps: number }, isWanted: () => boolean): Promise<void> {
   while (isWanted()) {
-    if (isTurnOver()) await yieldToEventLoop();
+    if (isTimeSliceOver()) await yieldToEventLoop();
     now += 0.1;
     done.steps++;
   }

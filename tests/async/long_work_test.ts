@@ -1,6 +1,6 @@
 /** The long work that clients ask for. */
 import assert from "node:assert/strict";
-import { LongWork, yieldToEventLoop } from "../../lib/async/event_loop.ts";
+import { SlicedTaskRunner, yieldToEventLoop } from "../../lib/async/event_loop.ts";
 
 Deno.test("work in progress stops when the hub closes", async () => {
   let steps = 0;
@@ -10,7 +10,7 @@ Deno.test("work in progress stops when the hub closes", async () => {
       yield;
     }
   }
-  const work = new LongWork();
+  const work = new SlicedTaskRunner();
   const finished = work.finish(endless());
   for (let turn = 0; turn < 3; turn++) await yieldToEventLoop();
   await work.close();

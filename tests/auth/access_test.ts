@@ -151,15 +151,15 @@ Deno.test("the hub accepts a token as Bearer and as a subprotocol, and answers a
 Deno.test("a client can ask which topics its token allows it to read", async () => {
   using directory = temporaryDirectory();
   await using hub = await hubWithTokens(directory.path);
-  const accessOf = async (token: string) => {
+  const authenticate = async (token: string) => {
     const [status, body] = await ask(`${hub.url}/access`, { headers: bearer(token) });
     if (status !== 200) return status;
     const { name, subscribe, clients } = JSON.parse(body);
     return { name, subscribe, clients };
   };
   const subscribe = [">", "direct:alice", "direct:alice.>"];
-  assert.deepEqual(await accessOf("all-1"), { name: "alice", subscribe, clients: 0 });
-  assert.equal(await accessOf("all-2"), 401);
+  assert.deepEqual(await authenticate("all-1"), { name: "alice", subscribe, clients: 0 });
+  assert.equal(await authenticate("all-2"), 401);
   await using open = await HubProcess.start();
   assert.deepEqual(JSON.parse((await ask(`${open.url}/access`))[1]).subscribe, [">"]);
 });

@@ -100,18 +100,18 @@ Deno.test("a token with a wrong claim or signature is refused, and the operator 
       [{ ollie: ["sub=a..b"] }, /the filter "a\.\.b"/],
     ] as const
   ) {
-    assert.equal(await tokens.accessOf(await provider.token(claims)), undefined, JSON.stringify(claims));
+    assert.equal(await tokens.authenticate(await provider.token(claims)), undefined, JSON.stringify(claims));
     assert.match(reasons.pop() ?? "", reason);
   }
   const stranger = await Provider.make("1");
-  assert.equal(await tokens.accessOf(await stranger.token()), undefined);
+  assert.equal(await tokens.authenticate(await stranger.token()), undefined);
   assert.match(reasons.pop() ?? "", /signature/);
   const [head, body] = (await provider.token()).split(".");
   const none = btoa('{"alg":"none"}').replaceAll("=", "");
   for (const forged of [`${none}.${body}.`, `${none}.${body}.AA`, `${head}.${body}.AA`, "guess"]) {
-    assert.equal(await tokens.accessOf(forged), undefined, forged);
+    assert.equal(await tokens.authenticate(forged), undefined, forged);
   }
-  const mail = await tokens.accessOf(await provider.token({ sub: "ann@example.com", ollie: ["pub=>"] }));
+  const mail = await tokens.authenticate(await provider.token({ sub: "ann@example.com", ollie: ["pub=>"] }));
   assert.equal(mail?.name, "ann@example.com");
   assert(mail.mayPublish("color") && !mail.maySubscribe("color") && !mail.mayWork("resize") && !mail.mayLink);
 });
@@ -123,17 +123,17 @@ Deno.test("keys at a URL are read again when a token names an unknown one", asyn
   keys = text(first);
   const url = `http://127.0.0.1:${server.addr.port}/keys`;
   const tokens = new JwtTokens({ audience: AUDIENCE, claim: "ollie", keys: { url } });
-  assert.equal((await tokens.accessOf(await first.token()))?.name, "ann");
+  assert.equal((await tokens.authenticate(await first.token()))?.name, "ann");
   keys = text(first, second);
   // The hub requests the keys at most twice a minute.
   const { now } = Date;
   try {
     Date.now = () => now() + 60_000;
-    assert.equal((await tokens.accessOf(await second.token()))?.name, "ann");
+    assert.equal((await tokens.authenticate(await second.token()))?.name, "ann");
     Date.now = () => now() + 3_600_000;
     keys = "back soon";
     // The token may be valid.
-    await assert.rejects(tokens.accessOf(await second.token()), {
+    await assert.rejects(tokens.authenticate(await second.token()), {
       name: "BusError",
       message: "cannot check the token now: the hub cannot read the keys; retry later",
     });
@@ -161,7 +161,7 @@ Deno.test("if a provider has no keys, a hub asks it again only after a pause, ev
   try {
     for (const time of [0, 1000]) {
       performance.now = () => time;
-      for (let i = 0; i < 10; i++) await assert.rejects(tokens.accessOf(invented), { name: "BusError" });
+      for (let i = 0; i < 10; i++) await assert.rejects(tokens.authenticate(invented), { name: "BusError" });
     }
   } finally {
     performance.now = now;
@@ -181,7 +181,7 @@ Deno.test("an endless answer in place of keys is not read to its end", async () 
   await using server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, () => new Response(body()));
   const keys = { url: `http://127.0.0.1:${server.addr.port}/keys` };
   const tokens = new JwtTokens({ audience: AUDIENCE, claim: "ollie", keys });
-  await assert.rejects(tokens.accessOf(await (await Provider.make("1")).token()), { name: "BusError" });
+  await assert.rejects(tokens.authenticate(await (await Provider.make("1")).token()), { name: "BusError" });
   // Buffers on the way take some bytes.
   assert(sent < 64 * 1024 * 1024, `${sent} bytes were sent`);
 });

@@ -6,7 +6,7 @@ import { RawWebSocket } from "../hub/raw_websocket.ts";
 
 /** Returns a verifier that knows these tokens, with the permissions of each. */
 function verifier(known: Record<string, Access | Promise<Access>>): TokenVerifier {
-  return { accessOf: (token) => Promise.resolve(known[token]) };
+  return { authenticate: (token) => Promise.resolve(known[token]) };
 }
 
 /** Serves a hub, and connects a client for each token, in this order. */
@@ -71,8 +71,8 @@ Deno.test("of two tokens with the same permissions, one can be revoked", async (
   let asked = 0;
   const both = Promise.withResolvers<Access>();
   // Answer for both tokens at the same moment, before either client is connected.
-  const accessOf = () => (++asked === 2 && both.resolve(shared), both.promise);
-  await using served = await hubWith({ accessOf });
+  const authenticate = () => (++asked === 2 && both.resolve(shared), both.promise);
+  await using served = await hubWith({ authenticate });
   const port = Number(new URL(served.hub.url).port);
   const connect = (token: string) => RawWebSocket.connect(port, { headers: { Authorization: `Bearer ${token}` } });
   const clients = await Promise.all([connect("a"), connect("b")]);
@@ -96,8 +96,8 @@ Deno.test("a client whose token gets another name loses what was for its old nam
 Deno.test("a client cannot finish a request after its token was revoked", async () => {
   const [ann, bob] = [new Access({ name: "ann" }), new Access({ name: "bob" })];
   let asked = Promise.withResolvers<void>();
-  const accessOf = (token: string) => (asked.resolve(), Promise.resolve({ a: ann, b: bob }[token]));
-  await using served = await hubWith({ accessOf });
+  const authenticate = (token: string) => (asked.resolve(), Promise.resolve({ a: ann, b: bob }[token]));
+  await using served = await hubWith({ authenticate });
   const { bus, hub } = served;
   await using events = bus.subscribe(">");
   const finishes: (() => void)[] = [];

@@ -1,6 +1,6 @@
 /** The signatures of webhooks, with the examples that GitHub and Standard Webhooks publish. */
 import assert from "node:assert/strict";
-import { deliveryIdOf, verifyWebhook } from "../../lib/auth/webhook_signature.ts";
+import { readDeliveryId, verifyWebhook } from "../../lib/auth/webhook_signature.ts";
 
 const GITHUB_SECRET = "It's a Secret to Everybody";
 const GITHUB_SIGNATURE = "sha256=757107ea0eb2509fc211221cce984b8a37570b6d7586c22c46f4379c8b043e17";
@@ -32,7 +32,7 @@ async function verifyStandard({
     [`${prefix}-timestamp`]: `${timestamp}`,
     [`${prefix}-signature`]: signature,
   });
-  return deliveryIdOf(headers, await verifyWebhook(headers, utf8.encode(body), secrets, 1000 * now));
+  return readDeliveryId(headers, await verifyWebhook(headers, utf8.encode(body), secrets, 1000 * now));
 }
 
 Deno.test("GitHub's example is accepted, also beside another secret", async () => {

@@ -1,7 +1,7 @@
 /** The identity of a bus, which does not depend on its address, and the buses that an event has been on. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { newIdentity } from "../../lib/bus/identity.ts";
+import { generateIdentity } from "../../lib/bus/identity.ts";
 import { BusError, MemoryBus } from "../../mod.ts";
 import { take } from "../support/reading.ts";
 import { exists, temporaryDirectory } from "../support/temporary.ts";
@@ -89,7 +89,7 @@ Deno.test("an event that cannot be published leaves no record of its buses", asy
   const bus = new DirectoryBus(directory.path);
   Deno.mkdirSync(`${directory.path}/tmp`);
   Deno.writeTextFileSync(`${directory.path}/events`, "");
-  await assert.rejects(bus.publish("n", "1", { via: [newIdentity()] }), BusError);
+  await assert.rejects(bus.publish("n", "1", { via: [generateIdentity()] }), BusError);
   assert.deepEqual([...Deno.readDirSync(`${directory.path}/tmp`)], []);
   assert(!exists(`${directory.path}/via`) || [...Deno.readDirSync(`${directory.path}/via`)].length === 0);
 });

@@ -1,12 +1,12 @@
 /** Checks that a bus keeps the `via` of an event. */
 import assert from "node:assert/strict";
-import { newIdentity } from "../../lib/bus/identity.ts";
+import { generateIdentity } from "../../lib/bus/identity.ts";
 import type { Bus } from "../../mod.ts";
 import { take } from "../support/reading.ts";
 
 /** Publishes an event that has been on other buses and one that has not. Returns the `via` of both. */
 export async function checkVia(bus: Bus): Promise<void> {
-  const via = [newIdentity(), newIdentity()];
+  const via = [generateIdentity(), generateIdentity()];
   await using events = bus.subscribe(">");
   await events.ready;
   await bus.publish("n", "1", { via });

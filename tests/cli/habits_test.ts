@@ -6,7 +6,9 @@ import { startHub } from "../hub/running_hub.ts";
 import { OLLIE, ollie, Running, startServer, succeed } from "../support/ollie.ts";
 import { type TemporaryDirectory, temporaryDirectory } from "../support/temporary.ts";
 
-/** Creates a directory with the bus `./bus`, which has events, a work group and a recurring event, and with `tokens`. */
+/**
+ * Creates a directory with the bus `./bus`, which has events, a work group and a recurring event, and with `tokens`.
+ */
 async function workplace(): Promise<TemporaryDirectory> {
   const directory = temporaryDirectory();
   await using bus = new DirectoryBus(`${directory.path}/bus`);

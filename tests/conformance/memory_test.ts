@@ -1,12 +1,12 @@
 /** The conformance suite on `mem:`. */
-import { serveHub } from "../../lib/hub/mod.ts";
-import { serveIroh } from "../../lib/iroh/mod.ts";
-import { openBus } from "../../mod.ts";
 import { type Backend, hubOn, ninepOn } from "../../lib/conformance/backend.ts";
 import { testDelayedEvents } from "../../lib/conformance/delayed.ts";
 import { testEvents } from "../../lib/conformance/events.ts";
 import { testRetained } from "../../lib/conformance/retained.ts";
 import { testOrderedWork, testWork } from "../../lib/conformance/work.ts";
+import { serveHub } from "../../lib/hub/mod.ts";
+import { serveIroh } from "../../lib/iroh/mod.ts";
+import { openBus } from "../../mod.ts";
 
 const memory: Backend = { name: "memory", open: async (stack) => stack.use(await openBus("mem:")) };
 

@@ -1,6 +1,5 @@
 /** The conformance suite on a database. */
 import { prune, SqliteBus } from "../../lib/backends/sqlite/mod.ts";
-import { temporaryDirectory } from "../support/temporary.ts";
 import { hubOn, ninepOn, storing } from "../../lib/conformance/backend.ts";
 import { testDelayedEvents } from "../../lib/conformance/delayed.ts";
 import { testEvents } from "../../lib/conformance/events.ts";
@@ -8,6 +7,7 @@ import { testGaps } from "../../lib/conformance/gaps.ts";
 import { testPeriods } from "../../lib/conformance/periods.ts";
 import { testRetained, testRetainedAfterRemoval } from "../../lib/conformance/retained.ts";
 import { testOrderedWork, testWork } from "../../lib/conformance/work.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
 
 const database = storing("a database", (stack) =>
   Promise.resolve(() => {

@@ -1,7 +1,7 @@
 /** The index of the documentation and `llms.txt` name every page, with the same words. */
 import assert from "node:assert/strict";
 import { globSync } from "node:fs";
-import { linkedFrom } from "../../tools/release/contents.ts";
+import { findLinkedFiles } from "../../tools/release/contents.ts";
 
 const ROOT = new URL("../../", import.meta.url);
 
@@ -19,7 +19,9 @@ function entriesOf(path: string): Record<string, string> {
 const index = entriesOf("docs/README.md");
 
 Deno.test("docs/README.md names every page of the documentation", () => {
-  const pages = [...linkedFrom("README.md"), ...globSync("docs/**/*.md")].filter((path) => /^docs\/.*\.md$/.test(path));
+  const pages = [...findLinkedFiles("README.md"), ...globSync("docs/**/*.md")].filter((path) =>
+    /^docs\/.*\.md$/.test(path)
+  );
   assert.deepEqual([...new Set(pages)].filter((path) => path !== "docs/README.md" && !(path in index)), []);
 });
 
@@ -31,7 +33,7 @@ Deno.test("llms.txt has the README and the entries of docs/README.md", () => {
 
 Deno.test("links to a part of a page lead to a heading", () => {
   const broken = [];
-  for (const page of [...linkedFrom("README.md")].filter((path) => path.endsWith(".md"))) {
+  for (const page of [...findLinkedFiles("README.md")].filter((path) => path.endsWith(".md"))) {
     const url = new URL(page, ROOT);
     for (const [, path, part] of Deno.readTextFileSync(url).matchAll(/\]\((?![a-z]+:)([^)#]*)#([^)]+)\)/g)) {
       const target = path === "" ? url : new URL(path, url);

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { textOfMember } from "../../lib/encoding/json.ts";
+import { extractRawMember } from "../../lib/encoding/json.ts";
 
 Deno.test("textOfMember returns the text of a member unchanged", () => {
   for (
@@ -13,14 +13,14 @@ Deno.test("textOfMember returns the text of a member unchanged", () => {
       ["{}", undefined],
       ['["a",{"a":1}]', undefined],
     ] as const
-  ) assert.equal(textOfMember(text, "a"), expected, text);
+  ) assert.equal(extractRawMember(text, "a"), expected, text);
 });
 
 Deno.test("property: the text of a member parses to its value, in any object", () => {
   fc.assert(fc.property(fc.dictionary(fc.string(), fc.jsonValue()), fc.nat(3), (object, indent) => {
     const text = JSON.stringify(object, undefined, indent);
     for (const name of Object.keys(object)) {
-      assert.deepEqual(JSON.parse(textOfMember(text, name) ?? ""), JSON.parse(text)[name]);
+      assert.deepEqual(JSON.parse(extractRawMember(text, name) ?? ""), JSON.parse(text)[name]);
     }
   }));
 });

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { ExactJson, exactJson, JsonText, parseJson, writeJson } from "../../lib/encoding/json.ts";
+import { ExactJson, JsonText, parseExactJson, parseJson, stringifyJson } from "../../lib/encoding/json.ts";
 
 const number = fc.oneof(
   fc.double({ noNaN: true, noDefaultInfinity: true }).map((it) => JSON.stringify(it)),
@@ -55,9 +55,9 @@ Deno.test("property: exact JSON is written as it is, without white space", () =>
   fc.assert(
     fc.property(json, (json) => {
       const spaced = String(json).replace(/"(?:[^"\\]|\\.)*"|[[\]{},:]/g, " $&\n");
-      const written = writeJson(exactJson(spaced));
+      const written = stringifyJson(parseExactJson(spaced));
       assert.deepEqual(JSON.parse(written), JSON.parse(String(json)));
-      if (exactJson(spaced) instanceof JsonText) assert.equal(written, json);
+      if (parseExactJson(spaced) instanceof JsonText) assert.equal(written, json);
     }),
     { numRuns: 1000 },
   );
@@ -74,7 +74,7 @@ Deno.test("a text is searched for long numbers only once, however many of its pa
     return charCodeAt.call(this, at);
   };
   try {
-    for (const [i, name] of names.entries()) json.exact(i, name);
+    for (const [i, name] of names.entries()) json.getExactMember(i, name);
   } finally {
     String.prototype.charCodeAt = charCodeAt;
   }

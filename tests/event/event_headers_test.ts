@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import { checkedHeaders, isHeaders } from "../../lib/event/headers.ts";
+import { isHeaders, normalizeHeaders } from "../../lib/event/headers.ts";
 
 Deno.test("a header keeps its value under any name", () => {
-  const headers = checkedHeaders("n", JSON.parse('{"__proto__": "1", "Constructor": "2"}'));
+  const headers = normalizeHeaders("n", JSON.parse('{"__proto__": "1", "Constructor": "2"}'));
   assert.deepEqual(Object.entries(headers ?? {}), [["__proto__", "1"], ["constructor", "2"]]);
 });
 

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { parseEventLine } from "../../lib/bus/publish/json_line.ts";
 import { BusEvent } from "../../lib/event/event.ts";
-import { jsonOf } from "../../lib/event/json.ts";
+import { encodeEventJson } from "../../lib/event/json.ts";
 
 const utf8 = new TextEncoder();
 
@@ -16,7 +16,7 @@ function event(payload: string | Uint8Array): BusEvent {
 }
 
 function json(event: BusEvent): string {
-  return new TextDecoder().decode(jsonOf(event));
+  return new TextDecoder().decode(encodeEventJson(event));
 }
 
 Deno.test("an event as JSON has its payload as a JSON value or a string, and as base64 if those would change a byte", () => {

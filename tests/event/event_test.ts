@@ -5,8 +5,8 @@ import {
   decodeTopic,
   encodeTopic,
   MAX_TOPIC_BYTES,
+  sanitizeTopic,
   TopicError,
-  wordOfTopic,
 } from "../../lib/event/topic.ts";
 
 const utf8 = new TextEncoder();
@@ -114,6 +114,6 @@ Deno.test("property: checkTopic accepts valid topics and no others", () => {
 });
 
 Deno.test("a topic is one word in a line of text", () => {
-  assert.equal(wordOfTopic("session.a:b/c%"), "session.a:b/c%");
-  assert.equal(wordOfTopic("two words\n\0"), "two%20words%0A%00");
+  assert.equal(sanitizeTopic("session.a:b/c%"), "session.a:b/c%");
+  assert.equal(sanitizeTopic("two words\n\0"), "two%20words%0A%00");
 });

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { checkTopic } from "../../lib/event/topic.ts";
-import { partsOf, topicOf, topicOfJoined } from "../../lib/event/type_and_id.ts";
+import { eventNameToTopic, topicToTypeAndId, typeAndIdToTopic } from "../../lib/event/type_and_id.ts";
 import { isLiteral } from "../../lib/filter/filter.ts";
 
 const PIECES = ["a", "é", ".", ":", "*", ">", "%", "2E", "%2E", "%2A", "%25", "%20", "%2e", "%61"];
@@ -26,21 +26,21 @@ Deno.test("a topic becomes a type, or a type and an id", () => {
       [":a", ":a", ""],
     ]
   ) {
-    assert.deepEqual(partsOf(topic), { type, id });
-    assert.equal(topicOf({ type, id }), topic);
+    assert.deepEqual(topicToTypeAndId(topic), { type, id });
+    assert.equal(typeAndIdToTopic({ type, id }), topic);
   }
-  assert.throws(() => topicOf({ type: "a:b", id: "c" }), /the type "a:b" ends with an id already/);
+  assert.throws(() => typeAndIdToTopic({ type: "a:b", id: "c" }), /the type "a:b" ends with an id already/);
 });
 
 Deno.test("property: every id has a valid topic without a wildcard, and can be read back from it", () => {
   fc.assert(
     fc.property(type, id, (type, id) => {
-      const topic = topicOf({ type, id });
+      const topic = typeAndIdToTopic({ type, id });
       checkTopic(topic);
       assert(isLiteral(topic));
-      assert.deepEqual(partsOf(topic), { type, id });
+      assert.deepEqual(topicToTypeAndId(topic), { type, id });
       // A colon at the end can also mark an empty id.
-      if (!id.endsWith(":")) assert.equal(topicOfJoined(`${type}:${id}`), topic);
+      if (!id.endsWith(":")) assert.equal(eventNameToTopic(`${type}:${id}`), topic);
     }),
     { numRuns: 5000 },
   );
@@ -48,5 +48,5 @@ Deno.test("property: every id has a valid topic without a wildcard, and can be r
 
 Deno.test("property: every topic can be read back from its type and id", () => {
   const topic = fc.string({ unit: fc.constantFrom(...PIECES), maxLength: 8 }).filter(isLiteral);
-  fc.assert(fc.property(topic, (topic) => topicOf(partsOf(topic)) === topic), { numRuns: 5000 });
+  fc.assert(fc.property(topic, (topic) => typeAndIdToTopic(topicToTypeAndId(topic)) === topic), { numRuns: 5000 });
 });

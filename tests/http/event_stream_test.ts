@@ -1,11 +1,11 @@
 /** Event streams: when events are formatted and sent, and the heartbeats between them. */
 import assert from "node:assert/strict";
-import { isTurnOver, yieldToEventLoop } from "../../lib/async/event_loop.ts";
+import { isTimeSliceOver, yieldToEventLoop } from "../../lib/async/event_loop.ts";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import type { Bus } from "../../lib/bus/bus.ts";
 import { ResponseCounters } from "../../lib/http/active_responses.ts";
 import { EventStream, type EventStreamOptions } from "../../lib/http/event_stream.ts";
-import { cloudEventLines, JSON_LINES, SERVER_SENT_EVENTS } from "../../lib/hub/routes/stream_format.ts";
+import { createCloudEventFormat, JSON_LINES, SERVER_SENT_EVENTS } from "../../lib/hub/routes/stream_format.ts";
 import { BusEvent, MemoryBus } from "../../mod.ts";
 import { within } from "../support/deadline.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
@@ -85,7 +85,7 @@ Deno.test("before a stream ends, it sends the event that waits for its turn", as
   const asked = Promise.withResolvers<void>();
   const mayReceive = () => {
     // This takes the rest of the turn.
-    while (!isTurnOver());
+    while (!isTimeSliceOver());
     asked.resolve();
     return true;
   };
@@ -99,7 +99,7 @@ Deno.test("before a stream ends, it sends the event that waits for its turn", as
 });
 
 Deno.test("an event is formatted once for all streams", () => {
-  for (const format of [SERVER_SENT_EVENTS, JSON_LINES, cloudEventLines("ollie:0")]) {
+  for (const format of [SERVER_SENT_EVENTS, JSON_LINES, createCloudEventFormat("ollie:0")]) {
     const event = new BusEvent({ id: "1", time: "2026-12-01T08:00:00Z", topic: "n", payload: Uint8Array.of() });
     let looks = 0;
     Object.defineProperty(event, "payload", { get: () => Uint8Array.of(48 + ++looks % 10) });

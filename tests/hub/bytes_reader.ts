@@ -1,5 +1,5 @@
 /** Reads a connection by numbers of bytes and by lines. */
-import { concatenated } from "../../lib/encoding/bytes.ts";
+import { concatBytes } from "../../lib/encoding/bytes.ts";
 import { within } from "../support/deadline.ts";
 
 /** A source of bytes, such as a connection. */
@@ -27,7 +27,7 @@ export class BytesReader {
       pieces.push(piece);
       size += piece.length;
     }
-    const all = concatenated(pieces);
+    const all = concatBytes(pieces);
     this.#unread = all.subarray(count);
     return all.subarray(0, count);
   }
@@ -45,7 +45,7 @@ export class BytesReader {
       }
       const piece = await this.#more();
       if (piece === undefined) return undefined;
-      this.#unread = concatenated([this.#unread, piece]);
+      this.#unread = concatBytes([this.#unread, piece]);
     }
   }
 
@@ -54,7 +54,7 @@ export class BytesReader {
     const pieces = [this.#unread];
     for (let piece; (piece = await this.#more()) !== undefined;) pieces.push(piece);
     this.#unread = new Uint8Array(0);
-    return concatenated(pieces);
+    return concatBytes(pieces);
   }
 
   async #more(): Promise<Uint8Array | undefined> {

@@ -63,7 +63,9 @@ export class ChurnClient {
   readonly #connect: () => Promise<RawWebSocket>;
   readonly #topics: readonly string[];
   readonly #random: (limit: number) => number;
-  /** For each filter, the first number that the client must receive; `Infinity` while the hub may not know the filter. */
+  /**
+   * For each filter, the first number that the client must receive; `Infinity` while the hub may not know the filter.
+   */
   readonly #filters = new Map<string, number>();
   #last = -1;
   /** Whether the hub has reported a gap since the last event. */

@@ -2,12 +2,12 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { BusEvent } from "../../lib/event/event.ts";
 import {
+  appendMembers,
+  decodeEnvelopePayload,
   EnvelopeError,
-  envelopeOf,
+  formatEnvelope,
   isControl,
   parseEnvelope,
-  payloadOf,
-  withMembers,
 } from "../../lib/hub/protocol/envelope.ts";
 
 const encoder = new TextEncoder();
@@ -43,21 +43,21 @@ Deno.test("an envelope has a type, an id and a payload", () => {
       text,
     );
   }
-  assert.throws(() => payloadOf({ type: "a", id: "", payload: null, payload_base64: "?" }), EnvelopeError);
+  assert.throws(() => decodeEnvelopePayload({ type: "a", id: "", payload: null, payload_base64: "?" }), EnvelopeError);
 });
 
 Deno.test("JSON that is nested too deeply for a reader's stack is sent as bytes", () => {
   const nested = (depth: number) => "[".repeat(depth) + "]".repeat(depth);
   const quoted = `{"a":"\\"${"[".repeat(2000)}"}`;
   for (const text of [nested(100), quoted]) {
-    const sent = envelopeOf(event("deep", text));
+    const sent = formatEnvelope(event("deep", text));
     assert.equal(sent, `{"type":"deep","id":"","payload":${text}}`);
-    assert.deepEqual(bytes(payloadOf(parseEnvelope(sent))), bytes(text));
+    assert.deepEqual(bytes(decodeEnvelopePayload(parseEnvelope(sent))), bytes(text));
   }
   for (const depth of [101, 501, 4000, 200_000]) {
-    const sent = envelopeOf(event("deep", nested(depth)));
+    const sent = formatEnvelope(event("deep", nested(depth)));
     assert.match(sent, /^\{"type":"deep","id":"","payload":null,"payload_base64":"/);
-    assert.deepEqual(bytes(payloadOf(parseEnvelope(sent))), bytes(nested(depth)));
+    assert.deepEqual(bytes(decodeEnvelopePayload(parseEnvelope(sent))), bytes(nested(depth)));
   }
   assert.throws(
     () => parseEnvelope(`{"type":"deep","payload":${nested(4000)}}`),
@@ -66,7 +66,7 @@ Deno.test("JSON that is nested too deeply for a reader's stack is sent as bytes"
 });
 
 Deno.test("a payload is a JSON value, a string, or base64", () => {
-  const envelope = (payload: Uint8Array | string) => envelopeOf(event("message.sent:conv-1", payload));
+  const envelope = (payload: Uint8Array | string) => formatEnvelope(event("message.sent:conv-1", payload));
   assert.equal(envelope('{"a":1.0}'), '{"type":"message.sent","id":"conv-1","payload":{"a":1.0}}');
   assert.equal(envelope("red"), '{"type":"message.sent","id":"conv-1","payload":"red"}');
   assert.equal(envelope("red\n"), '{"type":"message.sent","id":"conv-1","payload":"red\\n"}');
@@ -79,27 +79,27 @@ Deno.test("a payload is a JSON value, a string, or base64", () => {
     '{"type":"message.sent","id":"conv-1","payload":null,"payload_base64":"/w=="}',
   );
   assert.equal(
-    withMembers(envelope("red"), JSON.stringify({ at: '7 "a"', time: "2026-05-08T12:34:56Z" })),
+    appendMembers(envelope("red"), JSON.stringify({ at: '7 "a"', time: "2026-05-08T12:34:56Z" })),
     '{"type":"message.sent","id":"conv-1","payload":"red","at":"7 \\"a\\"","time":"2026-05-08T12:34:56Z"}',
   );
   // The name of a file may have characters that are invalid in a topic.
-  assert.equal(envelopeOf(event("two words:x", "")), '{"type":"two%20words","id":"x","payload":""}');
+  assert.equal(formatEnvelope(event("two words:x", "")), '{"type":"two%20words","id":"x","payload":""}');
 });
 
 Deno.test("property: an envelope keeps every JSON value, and the digits of every number", () => {
   fc.assert(
     fc.property(fc.jsonValue({ stringUnit: "binary" }), (value) => {
       const text = JSON.stringify({ type: "a", id: "", payload: value });
-      const payload = bytes(payloadOf(parseEnvelope(text)));
-      const received = JSON.parse(envelopeOf(event("a", payload)));
+      const payload = bytes(decodeEnvelopePayload(parseEnvelope(text)));
+      const received = JSON.parse(formatEnvelope(event("a", payload)));
       assert.deepEqual(received, JSON.parse(text));
     }),
     { numRuns: 2000 },
   );
   const exact = '{"a":12345678901234567890,"b":[1.0,-0,1E300]}';
-  const payload = payloadOf(parseEnvelope(`{"type":"a","payload":${exact}}`));
+  const payload = decodeEnvelopePayload(parseEnvelope(`{"type":"a","payload":${exact}}`));
   assert.equal(payload, exact);
-  assert.equal(envelopeOf(event("a", payload)), `{"type":"a","id":"","payload":${exact}}`);
+  assert.equal(formatEnvelope(event("a", payload)), `{"type":"a","id":"","payload":${exact}}`);
 });
 
 Deno.test("an envelope keeps a megabyte of numbers without an object for each", () => {
@@ -111,9 +111,9 @@ Deno.test("an envelope keeps a megabyte of numbers without an object for each", 
     return rawJSON?.(text);
   };
   try {
-    const read = payloadOf(parseEnvelope(`{"type":"a","payload":${payload}}`));
+    const read = decodeEnvelopePayload(parseEnvelope(`{"type":"a","payload":${payload}}`));
     assert.equal(read, payload);
-    assert.equal(envelopeOf(event("a", payload)), `{"type":"a","id":"","payload":${payload}}`);
+    assert.equal(formatEnvelope(event("a", payload)), `{"type":"a","id":"","payload":${payload}}`);
     assert.equal(objects, 0);
   } finally {
     JSON.rawJSON = rawJSON;
@@ -134,8 +134,8 @@ Deno.test("property: an envelope keeps every byte string", () => {
   const text = fc.string({ unit: "binary" }).map(bytes);
   fc.assert(
     fc.property(fc.oneof(fc.uint8Array(), json, padded, text), (payload) => {
-      const envelope = parseEnvelope(envelopeOf(event("a", payload)));
-      assert.deepEqual(bytes(payloadOf(envelope)), payload);
+      const envelope = parseEnvelope(formatEnvelope(event("a", payload)));
+      assert.deepEqual(bytes(decodeEnvelopePayload(envelope)), payload);
     }),
     { numRuns: 5000 },
   );

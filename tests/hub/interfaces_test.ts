@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { parseEnvelope, payloadOf } from "../../lib/hub/protocol/envelope.ts";
+import { decodeEnvelopePayload, parseEnvelope } from "../../lib/hub/protocol/envelope.ts";
 import { until } from "../support/deadline.ts";
 import { OLLIE, Running, shell, startServer } from "../support/ollie.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
@@ -53,7 +53,7 @@ class Faces implements AsyncDisposable {
     const files = stack.use(bus.subscribe("p"));
     await files.ready;
     const publisher = stack.use(await RawWebSocket.connect(hub.port));
-    const received = (envelope: string) => bytesOf(payloadOf(parseEnvelope(envelope)));
+    const received = (envelope: string) => bytesOf(decodeEnvelopePayload(parseEnvelope(envelope)));
     const outs = {
       "WebSocket": async () => received(await plain.text()),
       "WebSocket, with its position": async () => received(await positioned.text()),

@@ -4,7 +4,7 @@
  *
  * @see https://www.rfc-editor.org/rfc/rfc6455
  */
-import { concatenated } from "../../lib/encoding/bytes.ts";
+import { concatBytes } from "../../lib/encoding/bytes.ts";
 import { within } from "../support/deadline.ts";
 import { BytesReader, writeAll } from "./bytes_reader.ts";
 
@@ -66,8 +66,8 @@ export function encodeFrame(frame: SentFrame): Uint8Array {
     size.setBigUint64(0, BigInt(length));
     head.push(maskBit | 127, ...new Uint8Array(size.buffer));
   }
-  if (!masked) return concatenated([Uint8Array.from(head), content]);
-  return concatenated([Uint8Array.from(head), MASK, content.map((byte, at) => byte ^ MASK[at % 4])]);
+  if (!masked) return concatBytes([Uint8Array.from(head), content]);
+  return concatBytes([Uint8Array.from(head), MASK, content.map((byte, at) => byte ^ MASK[at % 4])]);
 }
 
 /** Returns a text frame with an envelope. */
@@ -150,7 +150,7 @@ export class RawWebSocket implements Disposable {
 
   /** Sends frames in one write. */
   async send(...frames: readonly SentFrame[]): Promise<void> {
-    await writeAll(this.connection, concatenated(frames.map(encodeFrame)));
+    await writeAll(this.connection, concatBytes(frames.map(encodeFrame)));
   }
 
   /** Sends each envelope in a frame. */

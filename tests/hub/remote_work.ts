@@ -1,8 +1,8 @@
 /** Tests of what a server must carry between a worker or an operator and the groups of its directory. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { isLost, JobCancelledError, MAX_OUTPUT } from "../../lib/work/job.ts";
 import type { WorkGroups } from "../../lib/bus/mod.ts";
+import { isLost, JobCancelledError, MAX_OUTPUT_LENGTH } from "../../lib/work/job.ts";
 import type { Bus, Job } from "../../mod.ts";
 import { until } from "../support/deadline.ts";
 import { takeJob } from "../support/reading.ts";
@@ -83,7 +83,7 @@ export function testRemoteWork(kind: ServerKind): void {
     const { id } = await bus.publish("a", "x");
     await using jobs = bus.work("g");
     const job = await takeJob(jobs);
-    const end = "\u0001€😀".repeat(MAX_OUTPUT / 4);
+    const end = "\u0001€😀".repeat(MAX_OUTPUT_LENGTH / 4);
     job.log(`left out${end}`);
     const attempt = async () => (await bus.groups.job("g", id))?.attempts[0];
     await until("the output", async () => (await attempt())?.output === end);

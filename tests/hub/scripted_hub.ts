@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { Queue } from "../../lib/async/queue.ts";
-import { membersOf } from "../../lib/hub/protocol/envelope.ts";
+import { toRecord } from "../../lib/hub/protocol/envelope.ts";
 import { BATCH_PROTOCOL } from "../../lib/hub/protocol/subprotocols.ts";
 import { within } from "../support/deadline.ts";
 
@@ -140,7 +140,7 @@ export class Peer {
   /** Accepts a `__subscribe`, whose filters are live from a position on. */
   subscribed({ payload, ref }: Asked, position?: string): void {
     const topic = topicOf(payload);
-    if (membersOf(payload).replay === 0) return this.send({ type: "__subscribed", payload: { topic, ref, position } });
+    if (toRecord(payload).replay === 0) return this.send({ type: "__subscribed", payload: { topic, ref, position } });
     this.send({ type: "__subscribed", payload: { topic, ref } }, { type: "__live", payload: { ref, position } });
   }
 

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { listCapabilities } from "../../lib/bus/capabilities.ts";
-import { newIdentity } from "../../lib/bus/identity.ts";
+import { generateIdentity } from "../../lib/bus/identity.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 import { HubProcess } from "./hub_process.ts";
 import { RawWebSocket } from "./raw_websocket.ts";
@@ -10,7 +10,7 @@ import { RawWebSocket } from "./raw_websocket.ts";
 Deno.test("a client that asks for via receives it with stored and live events, and other clients do not", async () => {
   using directory = temporaryDirectory();
   await using hub = await HubProcess.start(directory.path);
-  const via = [newIdentity(), newIdentity()];
+  const via = [generateIdentity(), generateIdentity()];
   using publisher = await RawWebSocket.connect(hub.port);
   const publish = async (payload: string, more: object) => {
     await publisher.say({ type: "n", payload, ref: 1, ...more });
@@ -81,7 +81,7 @@ Deno.test("a hub accepts via if the token allows it, or without tokens if only t
     "all alice\nplain bob pub=> sub=>\nlinked carol pub=n sub=> link\n",
   );
   const tokens = ["--tokens", `${directory.path}/tokens`];
-  const via = [newIdentity()];
+  const via = [generateIdentity()];
   for (
     const [args, token, isTaken] of [
       [[], undefined, true],

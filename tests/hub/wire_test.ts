@@ -1,6 +1,6 @@
 /** The hub's protocol, tested with raw bytes: partial and fragmented frames, and every kind of invalid input. */
 import assert from "node:assert/strict";
-import { concatenated } from "../../lib/encoding/bytes.ts";
+import { concatBytes } from "../../lib/encoding/bytes.ts";
 import { until } from "../support/deadline.ts";
 import { writeAll } from "./bytes_reader.ts";
 import { HubProcess } from "./hub_process.ts";
@@ -71,7 +71,7 @@ Deno.test("the hub accepts a fragmented message with control frames between the 
   assert.deepEqual(await peer.hear(), { type: "__pong", id: "", payload: "é🔴" });
 
   // A fragmented message and another one: first in one packet, then with one byte in each packet.
-  const bytes = concatenated([
+  const bytes = concatBytes([
     { opcode: binary, fin: false, payload: '{"type":"__ping","payload":' },
     { opcode: continuation, payload: "1}" },
     { opcode: text, payload: '{"type":"__ping","payload":2}' },
@@ -202,7 +202,7 @@ Deno.test("a client may close at once, with a code, in the middle of a message, 
     const frames of [
       [{ opcode: close }],
       [{ opcode: close, payload: code }],
-      [{ opcode: close, payload: concatenated([code, utf8.encode("that is all")]) }],
+      [{ opcode: close, payload: concatBytes([code, utf8.encode("that is all")]) }],
       [{ opcode: text, fin: false, payload: '{"type":"color",' }, { opcode: close, payload: code }],
     ]
   ) {

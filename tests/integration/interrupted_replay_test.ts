@@ -1,8 +1,8 @@
 /** Subscriptions at a hub and at a 9P server that is restarted in the middle of their stored events. */
 import assert from "node:assert/strict";
 import { DirectoryBus, prune } from "../../lib/backends/directory/mod.ts";
-import type { PublishOptions, SubscribeOptions } from "../../mod.ts";
 import { type Access, hub, ninep } from "../../lib/conformance/backend.ts";
+import type { PublishOptions, SubscribeOptions } from "../../mod.ts";
 import { within } from "../support/deadline.ts";
 import { freePort } from "../support/ports.ts";
 import { temporaryDirectory } from "../support/temporary.ts";

@@ -1,4 +1,6 @@
-/** Node and Bun from npm, with the packages that programs of the tests use in them. Running this module installs them. */
+/**
+ * Node and Bun from npm, with the packages that programs of the tests use in them. Running this module installs them.
+ */
 import assert from "node:assert/strict";
 
 /** Exact versions, so that a test fails only after a change of Ollie. */

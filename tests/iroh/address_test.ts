@@ -1,7 +1,7 @@
 /** The addresses of hubs over Iroh, and the types and the errors of its library. */
 import assert from "node:assert/strict";
-import { parseIrohAddress, secretOf } from "../../lib/iroh/address.ts";
-import { irohReason } from "../../lib/iroh/endpoint.ts";
+import { deriveSecret, parseIrohAddress } from "../../lib/iroh/address.ts";
+import { formatIrohError } from "../../lib/iroh/endpoint.ts";
 import { type IrohLibrary, loadIroh } from "../../lib/iroh/library.ts";
 
 const SECRET = "0123456789abcdef".repeat(2);
@@ -36,10 +36,10 @@ Deno.test("an error about an address does not show the secret", () => {
 });
 
 Deno.test("a key always has the same secret, and two keys have different secrets", async () => {
-  const secret = await secretOf(new Uint8Array(32));
+  const secret = await deriveSecret(new Uint8Array(32));
   assert.match(secret, /^[\da-f]{32}$/);
-  assert.equal(await secretOf(new Uint8Array(32)), secret);
-  assert.notEqual(await secretOf(new Uint8Array(32).fill(1)), secret);
+  assert.equal(await deriveSecret(new Uint8Array(32)), secret);
+  assert.notEqual(await deriveSecret(new Uint8Array(32).fill(1)), secret);
 });
 
 Deno.test("the npm package has what Ollie's types say", async () => {
@@ -50,8 +50,8 @@ Deno.test("the npm package has what Ollie's types say", async () => {
 Deno.test("an error of the library is shown as its last cause, without places in its source", () => {
   const bind = "Failed to bind sockets (/root/.cargo/iroh-1.4.1/src/socket.rs:943:24)\nCaused by:\n" +
     "    Address already in use (os error 98)\n\nStack backtrace:\n   0: <unknown>";
-  assert.equal(irohReason(new Error(bind)), "address already in use");
-  assert.equal(irohReason(new Error("ConnectionLost(TimedOut)")), "ConnectionLost(TimedOut)");
-  assert.equal(irohReason(new Error("wrong prefix, expected endpoint")), "wrong prefix, expected endpoint");
-  assert.equal(irohReason("text"), "text");
+  assert.equal(formatIrohError(new Error(bind)), "address already in use");
+  assert.equal(formatIrohError(new Error("ConnectionLost(TimedOut)")), "ConnectionLost(TimedOut)");
+  assert.equal(formatIrohError(new Error("wrong prefix, expected endpoint")), "wrong prefix, expected endpoint");
+  assert.equal(formatIrohError("text"), "text");
 });

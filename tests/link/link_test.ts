@@ -1,7 +1,7 @@
 /** Links within one process: which events they copy to which bus. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { MAX_HOPS, newIdentity } from "../../lib/bus/identity.ts";
+import { generateIdentity, MAX_HOPS } from "../../lib/bus/identity.ts";
 import { type Bus, BusError, type BusEvent, link, MemoryBus } from "../../mod.ts";
 import { until, within } from "../support/deadline.ts";
 import { take, textsOf } from "../support/reading.ts";
@@ -48,10 +48,10 @@ Deno.test("a link copies no event that has been on its target, and logs one that
   const [a, b] = [new MemoryBus(), new MemoryBus()];
   await using running = await linked(a, b);
   await using events = b.subscribe(">");
-  const other = newIdentity();
+  const other = generateIdentity();
   await a.publish("n", "to b", { via: [other, await b.identity()] });
   await a.publish("n", "back", { via: [await a.identity(), other] });
-  await a.publish("n", "far", { via: Array.from({ length: MAX_HOPS }, newIdentity) });
+  await a.publish("n", "far", { via: Array.from({ length: MAX_HOPS }, generateIdentity) });
   await a.publish("n", "new", { via: [other] });
   const [event] = await take(events, 1);
   assert.equal(new TextDecoder().decode(event.payload), "new");

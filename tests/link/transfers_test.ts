@@ -40,7 +40,7 @@ class Target {
       return answer.promise;
     },
     log: (message) => this.log.push(message),
-    failed: (error) => this.failures.push(error),
+    onError: (error) => this.failures.push(error),
     signal: this.stop.signal,
   });
 
@@ -78,7 +78,7 @@ Deno.test("a link publishes events at once and acknowledges them in order, which
   assert.deepEqual(target.done, ["1", "2"]);
   await target.answer("3");
   assert.deepEqual(target.done, ["1", "2", "3"]);
-  await within(target.transfers.settled(), "the end");
+  await within(target.transfers.drain(), "the end");
   target.transfers.close();
   assert.deepEqual([target.log, target.failures], [[], []]);
 });
@@ -89,7 +89,7 @@ Deno.test("a link limits the events and the bytes in flight, but always allows o
     let added = 0;
     const adding = (async () => {
       for (; added < 2 * count; added++) {
-        await target.transfers.room();
+        await target.transfers.waitForCapacity();
         target.add([`${added}`], bytes);
       }
     })();
@@ -169,7 +169,7 @@ Deno.test("a link fails when it cannot acknowledge an event in flight", async ()
 Deno.test("a closed link acknowledges no event", async () => {
   const target = new Target();
   target.add(["1"]);
-  const settled = target.transfers.settled();
+  const settled = target.transfers.drain();
   target.transfers.close();
   await within(settled, "the end");
   await target.answer("1");

@@ -1,7 +1,7 @@
 /** The checks that the server adds to those of `mqtt-packet`. */
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { parsePacket, sizeOfPacket } from "../../lib/mqtt/protocol/codec.ts";
+import { parsePacket, parsePacketSize } from "../../lib/mqtt/protocol/codec.ts";
 import { MqttError } from "../../lib/mqtt/protocol/reason.ts";
 
 const CONNECT = [0, 4, ...new TextEncoder().encode("MQTT"), 4, 2, 0, 0, 0, 0];
@@ -45,8 +45,8 @@ for (const [fault, [first, body, version]] of Object.entries(WRONG)) {
 }
 
 Deno.test("the server refuses a length of five bytes", () => {
-  assert.deepEqual(sizeOfPacket(Uint8Array.of(0x30, 0xff, 0xff, 0xff, 0x7f)), { head: 5, body: 2 ** 28 - 1 });
-  assert.throws(() => sizeOfPacket(Uint8Array.of(0x30, 0x80, 0x80, 0x80, 0x80, 1)), MqttError);
+  assert.deepEqual(parsePacketSize(Uint8Array.of(0x30, 0xff, 0xff, 0xff, 0x7f)), { head: 5, body: 2 ** 28 - 1 });
+  assert.throws(() => parsePacketSize(Uint8Array.of(0x30, 0x80, 0x80, 0x80, 0x80, 1)), MqttError);
 });
 
 Deno.test("a topic may have the replacement character", () => {

@@ -31,11 +31,11 @@ Deno.test("if a kept session shrinks, the limit counts only what is left of it",
   const sessions = new Sessions(4);
   for (let round = 0; round < 10; round++) {
     const { session } = await sessions.open("a", OWNER, { isClean: true, lifetimeMs: 1000 });
-    for (let id = 1; id <= 3; id++) session.received.set(id, Promise.reject(new Error("refused")));
-    for (const publishing of session.received.values()) publishing.catch(() => {});
+    for (let id = 1; id <= 3; id++) session.awaitingPubrel.set(id, Promise.reject(new Error("refused")));
+    for (const publishing of session.awaitingPubrel.values()) publishing.catch(() => {});
     await sessions.release("a", session);
     // The answers of the bus come after the client has gone.
-    session.received.clear();
+    session.awaitingPubrel.clear();
   }
   await isKept(sessions, "b");
   assert.equal(await isKept(sessions, "b"), true);

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
+import { checkTopic } from "../../lib/bus/mod.ts";
 import { compileFilters } from "../../lib/filter/filter.ts";
 import { MqttError } from "../../lib/mqtt/protocol/reason.ts";
-import { busFiltersOf, nameOfTopic, topicOfName } from "../../lib/mqtt/protocol/topic.ts";
-import { checkTopic } from "../../lib/bus/mod.ts";
+import { toBusFilters, toBusTopic, toMqttTopicName } from "../../lib/mqtt/protocol/topic.ts";
 
 const NAMES: readonly (readonly [name: string, topic: string])[] = [
   ["home/kitchen/temperature", "home.kitchen.temperature"],
@@ -21,8 +21,8 @@ const NAMES: readonly (readonly [name: string, topic: string])[] = [
 
 Deno.test("a topic name of MQTT converts to a topic and back", () => {
   for (const [name, topic] of NAMES) {
-    assert.equal(topicOfName(name), topic);
-    assert.equal(nameOfTopic(topic), name);
+    assert.equal(toBusTopic(name), topic);
+    assert.equal(toMqttTopicName(topic), name);
   }
 });
 
@@ -31,19 +31,19 @@ Deno.test("each topic name has a topic of its own", () => {
   const name = fc.array(level, { minLength: 1, maxLength: 4 }).map((levels) => levels.join("/"))
     .filter((name) => name !== "" && !/[+#\0]/.test(name));
   fc.assert(fc.property(name, (name) => {
-    const topic = topicOfName(name);
+    const topic = toBusTopic(name);
     if (topic.length < 60) checkTopic(topic);
-    assert.equal(nameOfTopic(topic), name);
+    assert.equal(toMqttTopicName(topic), name);
   }));
 });
 
 Deno.test("some topics of the bus cannot be written as a topic name of MQTT", () => {
   for (const topic of ["a/b", "a+", "a.#", "100%20%", "a%2e", "a%FF"]) {
-    const name = nameOfTopic(topic);
-    assert(name === undefined || topicOfName(name) === topic, topic);
+    const name = toMqttTopicName(topic);
+    assert(name === undefined || toBusTopic(name) === topic, topic);
   }
-  assert.equal(nameOfTopic("a/b"), undefined);
-  assert.equal(nameOfTopic("a%FF"), undefined);
+  assert.equal(toMqttTopicName("a/b"), undefined);
+  assert.equal(toMqttTopicName("a%FF"), undefined);
 });
 
 Deno.test("a topic filter of MQTT matches the topics that the standard says", () => {
@@ -61,17 +61,17 @@ Deno.test("a topic filter of MQTT matches the topics that the standard says", ()
     "a/b": ["a/b"],
   };
   for (const [filter, expected] of Object.entries(matched)) {
-    const { filters, matches: matchesInMqtt } = busFiltersOf(filter);
+    const { filters, matches: matchesInMqtt } = toBusFilters(filter);
     const matches = compileFilters(filters);
     const found = [...topics, "$a", "$a/b"].filter((name) =>
-      matches(topicOfName(name)) && matchesInMqtt(topicOfName(name))
+      matches(toBusTopic(name)) && matchesInMqtt(toBusTopic(name))
     );
     assert.deepEqual(found, expected, filter);
   }
 });
 
 Deno.test("invalid topic names and filters are refused", () => {
-  for (const name of ["", "a/+", "#", "a".repeat(1001)]) assert.throws(() => topicOfName(name), MqttError);
+  for (const name of ["", "a/+", "#", "a".repeat(1001)]) assert.throws(() => toBusTopic(name), MqttError);
   for (
     const filter of [
       "",
@@ -85,11 +85,11 @@ Deno.test("invalid topic names and filters are refused", () => {
       "a".repeat(1001),
     ]
   ) {
-    assert.throws(() => busFiltersOf(filter), MqttError);
+    assert.throws(() => toBusFilters(filter), MqttError);
   }
 });
 
 Deno.test("a topic filter is refused when it has several wildcards and more than 12 levels", () => {
-  assert.equal(busFiltersOf(`${"+/".repeat(11)}#`).filters.length, 2);
-  assert.throws(() => busFiltersOf(`${"+/".repeat(12)}#`), /only 12 are allowed/);
+  assert.equal(toBusFilters(`${"+/".repeat(11)}#`).filters.length, 2);
+  assert.throws(() => toBusFilters(`${"+/".repeat(12)}#`), /only 12 are allowed/);
 });

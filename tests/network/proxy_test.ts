@@ -1,9 +1,9 @@
 /** The rule for proxies. `tests/integration/hub/forward_proxy_test.ts` runs the subcommands through real ones. */
 import assert from "node:assert/strict";
-import { loginOf, proxyFor, type ProxyVariables } from "../../lib/network/proxy.ts";
+import { parseUrlCredentials, type ProxyVariables, selectProxy } from "../../lib/network/proxy.ts";
 
 function variableFor(url: string, variables: ProxyVariables): string | undefined {
-  return proxyFor(new URL(url), variables)?.variable;
+  return selectProxy(new URL(url), variables)?.variable;
 }
 
 Deno.test("proxyFor prefers the variable of the scheme to ALL_PROXY, and capitals to small letters", () => {
@@ -58,11 +58,11 @@ Deno.test("the name of a proxy has no part of its login", () => {
     "ftp://ana:hush@proxy": "the proxy of ALL_PROXY",
   };
   for (const [value, name] of Object.entries(names)) {
-    assert.equal(proxyFor(new URL("ws://hub"), { ALL_PROXY: value })?.name, name);
+    assert.equal(selectProxy(new URL("ws://hub"), { ALL_PROXY: value })?.name, name);
   }
 });
 
 Deno.test("loginOf decodes a login, and keeps a % that encodes nothing", () => {
-  assert.deepEqual(loginOf(new URL("http://a%40b:100%@proxy")), { username: "a@b", password: "100%" });
-  assert.deepEqual(loginOf(new URL("http://ana:50%def@proxy")), { username: "ana", password: "50%def" });
+  assert.deepEqual(parseUrlCredentials(new URL("http://a%40b:100%@proxy")), { username: "a@b", password: "100%" });
+  assert.deepEqual(parseUrlCredentials(new URL("http://ana:50%def@proxy")), { username: "ana", password: "50%def" });
 });

@@ -1,7 +1,7 @@
 /** Messages for property tests, generated from the table that also encodes them. */
 import { FILE_NAMES } from "../../lib/ninep/tree/file_names.ts";
 import fc from "fast-check";
-import { type Dialect, layoutOf, type Message, type MessageName, MESSAGES } from "../../lib/ninep/protocol/message.ts";
+import { type Dialect, getLayout, type Message, type MessageName, MESSAGES } from "../../lib/ninep/protocol/message.ts";
 
 // Generates objects of the kind that the decoder returns.
 const PLAIN = { noNullPrototype: true } as const;
@@ -61,7 +61,7 @@ export function anyMessage(dialect: Dialect): fc.Arbitrary<Message> {
         type: fc.constant(type as MessageName),
         tag: fc.integer({ min: 0, max: 0xffff }),
         ...Object.fromEntries(
-          Object.entries(layoutOf(row, dialect))
+          Object.entries(getLayout(row, dialect))
             .map(([name, kindName]) => [name, kind(kindName, dialect)]),
         ),
       }, PLAIN) as unknown as fc.Arbitrary<Message>

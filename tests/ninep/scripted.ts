@@ -1,6 +1,6 @@
 /** A bus that a test controls, so that it can fail at any moment. */
-import { PulledSubscription, type ReaderOptions } from "../../lib/bus/subscription/subscription.ts";
 import { AbstractBus } from "../../lib/bus/mod.ts";
+import { PullSubscription, type ReaderOptions } from "../../lib/bus/subscription/subscription.ts";
 import { BusEvent, GapError, type Published, type SubscribeOptions, type Subscription } from "../../mod.ts";
 
 /** Returns an event of the topic `n`. */
@@ -47,7 +47,7 @@ export class ScriptedBus extends AbstractBus {
   }
 }
 
-class ScriptedSubscription extends PulledSubscription {
+class ScriptedSubscription extends PullSubscription {
   readonly #script: (BusEvent | Error)[];
   readonly #onTake: () => void;
   #position: string | undefined;
@@ -56,7 +56,7 @@ class ScriptedSubscription extends PulledSubscription {
     super(options);
     this.#script = [...script];
     this.#onTake = onTake;
-    this.begun();
+    this.markReady();
   }
 
   /** The id of the last event, or of the last one in a gap. */

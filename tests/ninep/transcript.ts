@@ -19,21 +19,21 @@
 import assert from "node:assert/strict";
 import { yieldToEventLoop } from "../../lib/async/event_loop.ts";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { connectTo } from "../../lib/ninep/protocol/address.ts";
+import { connectToServer } from "../../lib/ninep/protocol/address.ts";
 import { decodeMessage } from "../../lib/ninep/protocol/codec.ts";
+import { formatMessage } from "../../lib/ninep/protocol/format.ts";
 import { FrameReader } from "../../lib/ninep/protocol/frames.ts";
 import {
   type Dialect,
-  dialectFor,
-  layoutOf,
+  getLayout,
   type Message,
   type MessageName,
   MESSAGES,
+  negotiateDialect,
   NOFID,
   NOTAG,
   QTDIR,
 } from "../../lib/ninep/protocol/message.ts";
-import { formatMessage } from "../../lib/ninep/protocol/text.ts";
 import { listen } from "../../lib/ninep/server/listen.ts";
 import { NinepServer, type NinepServerOptions } from "../../lib/ninep/server/server.ts";
 import { EventTree } from "../../lib/ninep/tree/event_tree.ts";
@@ -101,14 +101,14 @@ export class Conversation implements Disposable {
 
   /** Connects to a socket. */
   static async with(path: string): Promise<Conversation> {
-    return new Conversation(await connectTo({ transport: "unix", path }));
+    return new Conversation(await connectToServer({ transport: "unix", path }));
   }
 
   /** Sends messages in one write. */
   async send(...messages: readonly Message[]): Promise<void> {
     await this.sendBytes(...messages.map((message) => {
       // The client parses the answer in the dialect that it offers, even if the server refuses that.
-      if (message.type === "Tversion") this.dialect = dialectFor(message.version) ?? "9P2000";
+      if (message.type === "Tversion") this.dialect = negotiateDialect(message.version) ?? "9P2000";
       return encodeMessage(message, this.dialect);
     }));
   }
@@ -234,7 +234,7 @@ export function parseMessage(line: string): Message {
   const name = words.shift() ?? "";
   if (!Object.hasOwn(MESSAGES, name)) throw new Error(`there is no message ${name}`);
   const message: Record<string, unknown> = { type: name };
-  const layout: Record<string, string> = { tag: "u16", ...layoutOf(MESSAGES[name as MessageName], "9P2000.u") };
+  const layout: Record<string, string> = { tag: "u16", ...getLayout(MESSAGES[name as MessageName], "9P2000.u") };
   while (words.length > 0) {
     const field = words.shift()!;
     message[field] = parseValue(field, layout[field], words);

@@ -4,8 +4,8 @@
  */
 import assert from "node:assert/strict";
 import { formatEventText } from "../../lib/event/text.ts";
+import { formatMessage } from "../../lib/ninep/protocol/format.ts";
 import { ORDWR, OREAD, OWRITE } from "../../lib/ninep/protocol/message.ts";
-import { formatMessage } from "../../lib/ninep/protocol/text.ts";
 import { EventStream } from "../../lib/ninep/tree/event.ts";
 import type { OpenMode } from "../../lib/ninep/tree/file.ts";
 import { LinePublisher } from "../../lib/ninep/tree/pub.ts";
@@ -63,7 +63,7 @@ const BROKEN = {
 
 /** Returns how a client has opened a file for writing, and perhaps for reading. */
 function openMode({ read }: { readonly read: boolean }): OpenMode {
-  return { read, write: true, dialect: "9P2000", iounit: 100, copied: false, memory: new MemoryBudget(1e6) };
+  return { read, write: true, dialect: "9P2000", iounit: 100, isCloned: false, memory: new MemoryBudget(1e6) };
 }
 
 for (const [hex, reason] of Object.entries(BROKEN)) {
@@ -407,12 +407,15 @@ Deno.test("no read returns an event of the old filter after the new one was writ
     const counters = { subscriptions: 0, published: 0, delivered: 0 };
     const how = openMode({ read: true });
     const source = { bus, counters };
-    const stream = await EventStream.open(source, { record: (event) => formatEventText(event), check() {} }, how);
+    const stream = await EventStream.open(source, {
+      formatRecord: (event) => formatEventText(event),
+      checkRequest() {},
+    }, how);
     const answers: string[] = [];
     stream.read({
       offset: 0n,
       count: 100,
-      room: () => undefined,
+      backpressure: () => undefined,
       answer: (data) => answers.push(new TextDecoder().decode(data)),
       fail: (error) => answers.push(String(error)),
     });

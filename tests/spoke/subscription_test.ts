@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { createPubSub } from "@graphql-yoga/subscription";
 import { DirectoryBus, prune } from "../../lib/backends/directory/mod.ts";
-import { transportTo } from "../../lib/backends/hub/transport.ts";
+import { createUrlTransport } from "../../lib/backends/hub/transport.ts";
 import { Hub, serveHub, Tokens } from "../../lib/hub/mod.ts";
 import {
   BusError,
@@ -230,7 +230,7 @@ Deno.test("a Spoke has one socket, however many subscriptions and states begin w
   let sockets = 0;
   await using hub = await ServedDirectory.start();
   for (const n of [1, 2, 3]) await hub.bus.publishJson("n", n);
-  const transport = transportTo({ url: socketOf(hub), token: undefined });
+  const transport = createUrlTransport({ url: socketOf(hub), token: undefined });
   await using spoke = new Spoke({ ...transport, connect: () => (sockets++, transport.connect()) });
   await catchUp(spoke);
   const live = spoke.subscribe("n");
@@ -301,7 +301,7 @@ Deno.test("a missing token rejects ready where the WebSocket hides the status", 
   const connect = () => {
     throw new Error("the connection failed");
   };
-  await using spoke = new Spoke({ ...transportTo({ url: socketOf(hub), token: undefined }), connect });
+  await using spoke = new Spoke({ ...createUrlTransport({ url: socketOf(hub), token: undefined }), connect });
   await assert.rejects(within(spoke.ready, "the error"), /the hub requires a token, and none was given/);
 });
 

@@ -1,11 +1,11 @@
 /** Runs ollie as a process: the bundle of `deno task bundle`, with the permissions of the executable. */
 import assert from "node:assert/strict";
 import { Queue } from "../../lib/async/queue.ts";
-import { BUNDLE, bundleArguments } from "../../tools/release/program.ts";
+import { BUNDLE, getBundleArguments } from "../../tools/release/program.ts";
 import { within } from "./deadline.ts";
 
 /** The command line that starts ollie: a program, and the arguments before ollie's own. */
-export const OLLIE: readonly [string, ...string[]] = [Deno.execPath(), "run", "--quiet", ...bundleArguments(BUNDLE)];
+export const OLLIE: readonly [string, ...string[]] = [Deno.execPath(), "run", "--quiet", ...getBundleArguments(BUNDLE)];
 
 /** OLLIE as a word of a shell script. */
 export const OLLIE_IN_SHELL = OLLIE.map((word) => `'${word}'`).join(" ");

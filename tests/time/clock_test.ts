@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { formatTime, increasing, systemClock } from "../../lib/time/clock.ts";
+import { createIncreasingClock, formatTime, systemClock } from "../../lib/time/clock.ts";
 
 Deno.test("property: a time is formatted as Date formats it, with nanoseconds", () => {
   const milliseconds = fc.nat({ max: Date.UTC(9999, 11, 31, 23, 59, 59, 999) });
@@ -32,6 +32,6 @@ Deno.test("the system clock returns the time of the system", () => {
 
 Deno.test("an increasing clock never repeats a time, even if the system clock does", () => {
   const readings = [5n, 5n, 5n, 3n, 9n, 8n, 20n];
-  const clock = increasing(() => readings.shift() ?? 0n);
+  const clock = createIncreasingClock(() => readings.shift() ?? 0n);
   assert.deepEqual(Array.from({ length: 8 }, clock), [5n, 6n, 7n, 8n, 9n, 10n, 20n, 21n]);
 });

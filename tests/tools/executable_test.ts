@@ -1,7 +1,7 @@
 /** The bundle that the executable embeds. */
 import assert from "node:assert/strict";
 import project from "../../deno.json" with { type: "json" };
-import { BUNDLE, bundleArguments, ENTRY, PERMISSIONS, ROOT } from "../../tools/release/program.ts";
+import { BUNDLE, ENTRY, getBundleArguments, PERMISSIONS, ROOT } from "../../tools/release/program.ts";
 import { Running } from "../support/ollie.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 
@@ -34,11 +34,11 @@ Deno.test("a stack trace of the bundle names the function, the file and the line
     Deno.execPath(),
     "run",
     `--preload=data:text/javascript;base64,${btoa(fault)}`,
-    ...bundleArguments(BUNDLE),
+    ...getBundleArguments(BUNDLE),
     "stat",
     directory.path,
   ]);
   const trace = (await stat.stderr.rest()).join("\n");
-  const [, path, line] = /at keepPermissions \(.*\/(lib\/.*\.ts):(\d+):/.exec(trace) ?? assert.fail(trace);
+  const [, path, line] = /at dropPermissionsExcept \(.*\/(lib\/.*\.ts):(\d+):/.exec(trace) ?? assert.fail(trace);
   assert.match(Deno.readTextFileSync(new URL(path, ROOT)).split("\n")[Number(line) - 1], /revokeSync/);
 });

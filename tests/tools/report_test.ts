@@ -1,12 +1,12 @@
 /** `deno task bench --write` turns rows into the tables of docs/benchmarks.md. */
 import assert from "node:assert/strict";
-import { tableOf, withSection } from "../../tools/bench/report.ts";
+import { formatTable, replaceSection } from "../../tools/bench/report.ts";
 
 Deno.test("a ratio is above 1 when Ollie has the higher rate or the shorter time", () => {
-  const table = tableOf([
-    { what: "events", unit: "/s", value: 30_012, against: ["Bun", 15_000] },
-    { what: "one event", unit: "ms", value: 0.5, against: ["Bun", 2] },
-    { what: "memory", unit: "MB", value: 80 },
+  const table = formatTable([
+    { label: "events", unit: "/s", value: 30_012, baseline: ["Bun", 15_000] },
+    { label: "one event", unit: "ms", value: 0.5, baseline: ["Bun", 2] },
+    { label: "memory", unit: "MB", value: 80 },
   ]);
   assert.deepEqual(table.split("\n").slice(2), [
     "| events | 30,000/s | Bun: 15,000/s | 2.00 × |",
@@ -16,17 +16,17 @@ Deno.test("a ratio is above 1 when Ollie has the higher rate or the shorter time
 });
 
 Deno.test("a table is refused when a peer has printed no number", () => {
-  assert.throws(() => tableOf([{ what: "jobs", unit: "/s", value: 1, against: ["huey", NaN] }]), /"jobs".*NaN/);
+  assert.throws(() => formatTable([{ label: "jobs", unit: "/s", value: 1, baseline: ["huey", NaN] }]), /"jobs".*NaN/);
 });
 
 Deno.test("a new text replaces only its own section of the page", () => {
   const rest = "\n\nA note.\n\n<!-- hub -->\nolder\n<!-- end -->\n";
   assert.equal(
-    withSection(`# Figures\n\n<!-- filters -->\nold\n<!-- end -->${rest}`, "filters", "new"),
+    replaceSection(`# Figures\n\n<!-- filters -->\nold\n<!-- end -->${rest}`, "filters", "new"),
     `# Figures\n\n<!-- filters -->\n\nnew\n\n<!-- end -->${rest}`,
   );
 });
 
 Deno.test("a text is refused when the page lacks its section", () => {
-  assert.throws(() => withSection("# Figures\n", "filters", "new"), /add <!-- filters -->/);
+  assert.throws(() => replaceSection("# Figures\n", "filters", "new"), /add <!-- filters -->/);
 });

@@ -10,7 +10,10 @@ export interface Faults {
   readonly workers: number;
   /** Number of jobs. */
   readonly jobs: number;
-  /** Time between two kills in milliseconds, or the number of jobs between them. A new worker takes the place of the killed one. */
+  /**
+   * Time between two kills in milliseconds, or the number of jobs between them. A new worker takes the place of the
+   * killed one.
+   */
   readonly killEvery: { readonly ms: number } | { readonly jobs: number };
   /** Time for which another worker is stopped at each kill, in milliseconds. */
   readonly stopForMs: number;

@@ -3,7 +3,7 @@
  * with the same hub on `mem:`.
  */
 import type { Bus } from "../../mod.ts";
-import { inTurn, type Row } from "./measure.ts";
+import { type Row, runInterleaved } from "./measure.ts";
 import { type Server, startOllie } from "./server.ts";
 import { HUB_LOAD, type Wsload } from "./wsload.ts";
 
@@ -12,7 +12,7 @@ export const ROUNDS = 7;
 /** Number of events in a round. */
 export const EVENTS = 40_000;
 /** Number of events that are published before the benchmark waits for any of them. */
-export const AT_ONCE = 1000;
+export const BATCH_SIZE = 1000;
 /** Their payload. */
 export const PAYLOAD = new Uint8Array(100).fill(120);
 
@@ -20,20 +20,22 @@ export const PAYLOAD = new Uint8Array(100).fill(120);
 export const FAN_OUT = { conns: 1000, window: 50, messages: 400 };
 
 /** Two functions that handle the events of a round, each of which returns its time in milliseconds. */
-export type Contest = readonly [what: string, ours: () => Promise<number>, bare: () => Promise<number>];
+export type Comparison = readonly [what: string, ours: () => Promise<number>, bare: () => Promise<number>];
 
 /** Compares a bus with the client library alone. */
-export function againstLibrary(contests: readonly Contest[]): Promise<Row[]> {
-  return Array.fromAsync(contests, async ([what, ours, bare]): Promise<Row> => {
-    const [value, bareRate] = (await inTurn(ROUNDS, ours, bare)).map((milliseconds) => EVENTS / milliseconds * 1000);
-    return { what, unit: "/s", value, against: ["client library", bareRate] };
+export function compareWithLibrary(comparisons: readonly Comparison[]): Promise<Row[]> {
+  return Array.fromAsync(comparisons, async ([what, ours, baseline]): Promise<Row> => {
+    const [value, baselineRate] = (await runInterleaved(ROUNDS, ours, baseline)).map((milliseconds) =>
+      EVENTS / milliseconds * 1000
+    );
+    return { label: what, unit: "/s", value, baseline: ["client library", baselineRate] };
   });
 }
 
 /** Publishes the events of a round. */
 export async function publishAll(bus: Bus): Promise<void> {
-  for (let sent = 0; sent < EVENTS; sent += AT_ONCE) {
-    await Promise.all(Array.from({ length: AT_ONCE }, () => bus.publish("color.red", PAYLOAD)));
+  for (let sent = 0; sent < EVENTS; sent += BATCH_SIZE) {
+    await Promise.all(Array.from({ length: BATCH_SIZE }, () => bus.publish("color.red", PAYLOAD)));
   }
 }
 
@@ -51,10 +53,10 @@ export function startHub(...bus: readonly string[]): Promise<Server> {
 }
 
 /** Compares a hub on a backend with the same hub on `mem:`. The arguments name the bus as a command line does. */
-export async function againstMemory(wsload: Wsload, ...bus: readonly string[]): Promise<Row> {
+export async function compareWithMemory(wsload: Wsload, ...bus: readonly string[]): Promise<Row> {
   await using onBackend = await startHub(...bus);
   await using onMemory = await startHub("mem:");
   const rate = ({ port }: Server) => async () => (await wsload(port, { ...HUB_LOAD, ...FAN_OUT })).rate;
-  const [value, memory] = await inTurn(ROUNDS, rate(onBackend), rate(onMemory));
-  return { what: "a hub: deliveries to 1,000 subscribers", unit: "/s", value, against: ["hub on `mem:`", memory] };
+  const [value, memory] = await runInterleaved(ROUNDS, rate(onBackend), rate(onMemory));
+  return { label: "a hub: deliveries to 1,000 subscribers", unit: "/s", value, baseline: ["hub on `mem:`", memory] };
 }

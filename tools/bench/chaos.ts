@@ -1,7 +1,7 @@
 /**
- * Runs the cluster of docs/guides/cluster.md under kills, pauses, partitions and losses of quorum, while clients publish,
- * subscribe and work. Prints the longest stalls of each fault, and fails if a guarantee was violated. It needs root, and the
- * programs of `.ci/install`.
+ * Runs the cluster of docs/guides/cluster.md under kills, pauses, partitions and losses of quorum, while clients
+ * publish, subscribe and work. Prints the longest stalls of each fault, and fails if a guarantee was violated. It needs
+ * root, and the programs of `.ci/install`.
  *
  * ```
  * --minutes N   for how long random faults follow one fault of each kind (default: 10)
@@ -16,12 +16,12 @@ import { until, within } from "../../tests/support/deadline.ts";
 import { followEventStream, followSpoke, History, pipelineEvents, postEvents } from "./chaos/clients.ts";
 import { BUS, Cluster, PROXY } from "./chaos/cluster.ts";
 import { BASIC_FAULTS, FAULTS } from "./chaos/faults.ts";
-import { UNSHARE } from "./chaos/network.ts";
+import { UNSHARE_PREFIX } from "./chaos/network.ts";
 import { findViolations } from "./chaos/verdict.ts";
 import { Random } from "./soak/random.ts";
 
 /** Maximum number of violations of one guarantee that the report names. */
-const MAX_NAMED = 5;
+const MAX_REPORTED_VIOLATIONS = 5;
 
 const { values: options } = parseArgs({
   options: {
@@ -56,7 +56,7 @@ async function main(): Promise<number> {
   // The subscribers run until the process exits.
   for (const history of spokes) followSpoke(history, new Spoke(url));
   for (const history of streams) followEventStream(history, [PROXY], { token });
-  followEventStream(roaming, cluster.hubs.map(({ address }) => `${address}:8080`), { token, stayMs: 1000 });
+  followEventStream(roaming, cluster.hubs.map(({ address }) => `${address}:8080`), { token, maxConnectionMs: 1000 });
   cluster.startWorkers((payload) => jobs.add({ id: "", payload }));
 
   const stop = new AbortController();
@@ -68,7 +68,7 @@ async function main(): Promise<number> {
     pipelineEvents(unkeyed, (payload) => spoke.publish("tock", payload), stop.signal),
   ]);
   const hangs: string[] = [];
-  await causeFaults(cluster).catch((error) => hangs.push(`${error}`));
+  await injectFaults(cluster).catch((error) => hangs.push(`${error}`));
   stop.abort();
   await within(publishing, "the last acknowledgement");
 
@@ -77,18 +77,18 @@ async function main(): Promise<number> {
   const stored = await Array.fromAsync(replay, (event) => ({ id: event.id, payload: event.text() }));
   log(`${stored.length} events are stored; waiting for the last deliveries and jobs`);
   const isComplete = () =>
-    findLostJobs().length === 0 && subscribers.every((one) => one.has(stored[stored.length - 1]));
+    findLostJobs().length === 0 && subscribers.every((subscriber) => subscriber.has(stored[stored.length - 1]));
   await until("the last delivery or job", isComplete).catch((error) => hangs.push(`${error}`));
   return report({
     ...findViolations({ stored, publishers, keyed: [orders, pipelined], subscribers }),
     "jobs lost": findLostJobs(),
     "programs exited": cluster.processes.filter(({ exits }) => exits > 0)
-      .map(({ name, complaints }) => `${name}: ${complaints.join("\n")}`),
+      .map(({ name, errorLines }) => `${name}: ${errorLines.join("\n")}`),
     hangs,
   });
 }
 
-async function causeFaults(cluster: Cluster): Promise<void> {
+async function injectFaults(cluster: Cluster): Promise<void> {
   const random = new Random(Number(options.seed));
   await until("the first job", () => jobs.events.length > 0);
   await waitForProgress();
@@ -143,8 +143,8 @@ function report(violations: Readonly<Record<string, readonly string[]>>): number
     console.log(`${name}: ${events.length} events acknowledged, ${rejected} rejected`);
   }
   console.log(`${jobs.events.length} jobs run`);
-  for (const [promise, found] of Object.entries(violations)) {
-    console.log([`${found.length} ${promise}`, ...found.slice(0, MAX_NAMED)].join("\n  "));
+  for (const [guarantee, examples] of Object.entries(violations)) {
+    console.log([`${examples.length} ${guarantee}`, ...examples.slice(0, MAX_REPORTED_VIOLATIONS)].join("\n  "));
   }
   return Object.values(violations).flat().length === 0 ? 0 : 1;
 }
@@ -155,7 +155,7 @@ function log(text: string): void {
 
 /** Runs this program again in namespaces of its own, and returns its exit status. */
 async function runUnshared(): Promise<number> {
-  const [program, ...args] = [...UNSHARE, Deno.execPath(), "run", "--allow-all", import.meta.url, "--unshared"];
+  const [program, ...args] = [...UNSHARE_PREFIX, Deno.execPath(), "run", "--allow-all", import.meta.url, "--unshared"];
   const command = new Deno.Command(program, { args: [...args, ...Deno.args], env: { NO_PROXY: "*", no_proxy: "*" } });
   return (await command.spawn().status).code;
 }

@@ -6,22 +6,22 @@
  */
 import type { Browser, Page } from "playwright-core";
 import { connected, startBrowser } from "../../tests/integration/browser/browser.ts";
-import { CLI, median, type Row, RUN, thousands } from "./measure.ts";
+import { CLI, DENO_RUN, formatThousands, median, type Row } from "./measure.ts";
 import { Server } from "./server.ts";
 
 const ROUNDS = 5;
-const SECONDS = 5;
-const RATE = 5000;
+const ROUND_SECONDS = 5;
+const EVENTS_PER_SECOND = 5000;
 const TOPICS = 500;
 
 /** Time between two frames, in milliseconds. */
 const FRAME_MS = 1000 / 60;
 
 /** Categories of the browser's timeline: frames that were drawn or dropped, and the work of each thread. */
-const CATEGORIES = ["-*", "disabled-by-default-devtools.timeline.frame", "benchmark", "toplevel"];
+const TRACE_CATEGORIES = ["-*", "disabled-by-default-devtools.timeline.frame", "benchmark", "toplevel"];
 
 /** An entry of the timeline, as far as it is read here. Its times are in microseconds. */
-interface Entry {
+interface TraceEvent {
   readonly name: string;
   /** The thread. */
   readonly tid: number;
@@ -33,16 +33,16 @@ interface Entry {
 }
 
 /** The main-thread tasks between one frame and the next. */
-interface Work {
+interface FrameWork {
   /** When it began and ended, in milliseconds. */
-  readonly began: number;
-  readonly ended: number;
+  readonly startedAt: number;
+  readonly endedAt: number;
   /** Processor time in milliseconds. */
-  readonly took: number;
+  readonly cpuMs: number;
 }
 
 /** The frames of some seconds. */
-interface Frames {
+interface FrameStats {
   readonly drawn: number;
   readonly dropped: number;
   /** Number of dropped frames for which the page needed more processor time than a frame lasts. */
@@ -52,27 +52,32 @@ interface Frames {
 }
 
 /** Runs the benchmark. */
-export async function dashboard(): Promise<Row[]> {
+export async function benchDashboard(): Promise<Row[]> {
   await using stack = new AsyncDisposableStack();
-  const measureEmpty = await openPage(stack, "healthz", (page) => page.evaluate(receive));
+  const measureEmpty = await openPage(stack, "healthz", (page) => page.evaluate(discardEvents));
   const measureDashboard = await openPage(stack, "", connected);
-  const empty: Frames[] = [];
-  const busy: Frames[] = [];
+  const empty: FrameStats[] = [];
+  const busy: FrameStats[] = [];
   // In turn, so that the load of the machine affects both.
   for (let round = 0; round < ROUNDS; round++) {
     empty.push(await measureEmpty());
     busy.push(await measureDashboard());
   }
-  const longest = (rounds: readonly Frames[]) => median(rounds.map(({ longest }) => longest));
+  const longest = (rounds: readonly FrameStats[]) => median(rounds.map(({ longest }) => longest));
   return [
     {
-      what: `drawn in time at ${thousands(RATE)} events a second`,
+      label: `drawn in time at ${formatThousands(EVENTS_PER_SECOND)} events a second`,
       unit: "% of frames",
-      value: shareOfDrawn(busy) * 100,
-      against: ["empty page", shareOfDrawn(empty) * 100],
+      value: computeDrawnFraction(busy) * 100,
+      baseline: ["empty page", computeDrawnFraction(empty) * 100],
     },
-    { what: "dropped because the page was too slow", unit: "frames", value: sum(busy.map(({ slow }) => slow)) },
-    { what: "longest CPU time for a frame", unit: "ms", value: longest(busy), against: ["empty page", longest(empty)] },
+    { label: "dropped because the page was too slow", unit: "frames", value: sum(busy.map(({ slow }) => slow)) },
+    {
+      label: "longest CPU time for a frame",
+      unit: "ms",
+      value: longest(busy),
+      baseline: ["empty page", longest(empty)],
+    },
   ];
 }
 
@@ -81,33 +86,33 @@ export async function dashboard(): Promise<Row[]> {
  *
  * @param stack closes all
  * @param path of the page
- * @param begin resolves when the page receives events
+ * @param waitUntilReceiving resolves when the page receives events
  * @returns measures the frames of the page while it receives events
  */
 async function openPage(
   stack: AsyncDisposableStack,
   path: string,
-  begin: (page: Page) => Promise<void>,
-): Promise<() => Promise<Frames>> {
-  const command = [...RUN, "--allow-net", CLI, "hub", "--listen", "127.0.0.1:0"];
+  waitUntilReceiving: (page: Page) => Promise<void>,
+): Promise<() => Promise<FrameStats>> {
+  const command = [...DENO_RUN, "--allow-net", CLI, "hub", "--listen", "127.0.0.1:0"];
   const { port } = stack.use(await Server.start(command, "stderr"));
   const browser = await startBrowser();
   stack.defer(() => browser.close());
   const page = await browser.newPage({ viewport: { width: 1280, height: 800 } });
   await page.goto(`http://127.0.0.1:${port}/${path}`);
-  await begin(page);
+  await waitUntilReceiving(page);
   const publisher = new WebSocket(`ws://127.0.0.1:${port}/`);
   stack.defer(() => publisher.close());
   await new Promise((resolve) => publisher.onopen = resolve);
   return () =>
-    framesDuring(browser, page, async () => {
-      await page.evaluate(animate, SECONDS);
+    traceFrames(browser, page, async () => {
+      await page.evaluate(animate, ROUND_SECONDS);
       await publish(publisher);
     });
 }
 
 /** Receives all events, and does nothing with them. */
-function receive(): void {
+function discardEvents(): void {
   const socket = new WebSocket(`ws://${location.host}/`, "ollie.batch.v1");
   socket.onopen = () => socket.send(JSON.stringify({ type: "__subscribe", payload: { topic: ">" } }));
 }
@@ -129,10 +134,14 @@ function animate(seconds: number): void {
 
 /** Publishes events for some seconds. */
 async function publish(publisher: WebSocket): Promise<void> {
-  const began = performance.now();
+  const startedAt = performance.now();
   let sent = 0;
-  for (let passed = 0; passed < SECONDS; passed = (performance.now() - began) / 1000) {
-    for (; sent < RATE * passed; sent++) {
+  for (
+    let elapsedSeconds = 0;
+    elapsedSeconds < ROUND_SECONDS;
+    elapsedSeconds = (performance.now() - startedAt) / 1000
+  ) {
+    for (; sent < EVENTS_PER_SECOND * elapsedSeconds; sent++) {
       const payload = { order: sent, items: sent % 7, total: 17.5, text: "x".repeat(40) };
       publisher.send(JSON.stringify({ type: `item.${sent % TOPICS}`, id: "", payload }));
     }
@@ -141,21 +150,24 @@ async function publish(publisher: WebSocket): Promise<void> {
 }
 
 /** Reads the browser's timeline of some work. */
-async function framesDuring(browser: Browser, page: Page, work: () => Promise<void>): Promise<Frames> {
-  await browser.startTracing(page, { categories: CATEGORIES });
+async function traceFrames(browser: Browser, page: Page, work: () => Promise<void>): Promise<FrameStats> {
+  await browser.startTracing(page, { categories: TRACE_CATEGORIES });
   await work();
-  const timeline: { traceEvents: Entry[] } = JSON.parse(new TextDecoder().decode(await browser.stopTracing()));
-  const named = (name: string) => timeline.traceEvents.filter((entry) => entry.name === name);
-  const works = worksOf(named("ThreadControllerImpl::RunTask"), named("ProxyMain::BeginMainFrame"));
-  const dropped = named("DroppedFrame").map(({ ts }) => ts / 1000);
+  const timeline: { traceEvents: TraceEvent[] } = JSON.parse(new TextDecoder().decode(await browser.stopTracing()));
+  const selectEvents = (name: string) => timeline.traceEvents.filter((entry) => entry.name === name);
+  const frameWork = groupTasksByFrame(
+    selectEvents("ThreadControllerImpl::RunTask"),
+    selectEvents("ProxyMain::BeginMainFrame"),
+  );
+  const dropped = selectEvents("DroppedFrame").map(({ ts }) => ts / 1000);
   // The browser may also have to drop the frame after a long one.
   const isSlow = (at: number) =>
-    works.some(({ began, ended, took }) => took > FRAME_MS && began <= at && at <= ended + FRAME_MS);
+    frameWork.some(({ startedAt, endedAt, cpuMs }) => cpuMs > FRAME_MS && startedAt <= at && at <= endedAt + FRAME_MS);
   return {
-    drawn: named("DrawFrame").length,
+    drawn: selectEvents("DrawFrame").length,
     dropped: dropped.length,
     slow: dropped.filter(isSlow).length,
-    longest: Math.max(...works.map(({ took }) => took)),
+    longest: Math.max(...frameWork.map(({ cpuMs }) => cpuMs)),
   };
 }
 
@@ -165,24 +177,24 @@ async function framesDuring(browser: Browser, page: Page, work: () => Promise<vo
  * @param tasks tasks of all threads
  * @param frames the parts of these tasks that made a frame; all are on the page's thread
  */
-function worksOf(tasks: readonly Entry[], frames: readonly Entry[]): Work[] {
-  const works: Work[] = [];
-  let took = 0;
-  let began = 0;
-  const own = tasks.filter(({ tid }) => tid === frames[0].tid).sort((a, b) => a.ts - b.ts);
-  for (const { ts, dur = 0, tdur = 0 } of own) {
+function groupTasksByFrame(tasks: readonly TraceEvent[], frames: readonly TraceEvent[]): FrameWork[] {
+  const frameWork: FrameWork[] = [];
+  let cpuMs = 0;
+  let startedAt = 0;
+  const pageTasks = tasks.filter(({ tid }) => tid === frames[0].tid).sort((a, b) => a.ts - b.ts);
+  for (const { ts, dur = 0, tdur = 0 } of pageTasks) {
     // The kernel's count of the processor time is coarse, and can exceed the time that has passed.
-    took += Math.min(dur, tdur) / 1000;
+    cpuMs += Math.min(dur, tdur) / 1000;
     if (!frames.some((frame) => frame.ts >= ts && frame.ts <= ts + dur)) continue;
-    const ended = (ts + dur) / 1000;
-    works.push({ began, ended, took });
-    began = ended;
-    took = 0;
+    const endedAt = (ts + dur) / 1000;
+    frameWork.push({ startedAt, endedAt, cpuMs });
+    startedAt = endedAt;
+    cpuMs = 0;
   }
-  return works;
+  return frameWork;
 }
 
-function shareOfDrawn(rounds: readonly Frames[]): number {
+function computeDrawnFraction(rounds: readonly FrameStats[]): number {
   const drawn = sum(rounds.map(({ drawn }) => drawn));
   return drawn / (drawn + sum(rounds.map(({ dropped }) => dropped)));
 }

@@ -2,11 +2,21 @@
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { OLLIE, Running } from "../../tests/support/ollie.ts";
 import { sleep } from "./interrupt.ts";
-import { execute, inTurn, median, perSecond, quantile, type Row, RUN, thousands, timed } from "./measure.ts";
-import { need } from "./peers.ts";
-import { fill, LINE, TOPIC } from "./publisher.ts";
+import {
+  DENO_RUN,
+  execute,
+  formatThousands,
+  measureMs,
+  measurePerSecond,
+  median,
+  quantile,
+  type Row,
+  runInterleaved,
+} from "./measure.ts";
+import { requirePrograms } from "./peers.ts";
+import { fillBus, LINE, TOPIC } from "./publisher.ts";
 import { startOllie } from "./server.ts";
-import { nextLine, startSubscriber } from "./subscriber.ts";
+import { readLine, startSubscriber } from "./subscriber.ts";
 
 /** The source of `ollie_pub`. */
 const SHELL_FUNCTION = new URL("../../lib/cli/commands/completions/ollie_pub.sh", import.meta.url);
@@ -16,7 +26,7 @@ const PIPELINE = `{ DATE=$(TZ=UTC date --iso-8601=ns) && mkdir -p "$1/tmp" "$1/e
   cat > "$1/tmp/\${DATE}_n" && mv --no-clobber "$1/tmp/\${DATE}_n" "$1/events"; }`;
 
 /** The minimum for a program in Deno: no lock on a name, no check whether it exists, no line to read. */
-const BARE_LOOP = `
+const BASELINE_SCRIPT = `
   const [path, count, line] = Deno.args;
   const payload = new TextEncoder().encode(line);
   Deno.mkdirSync(path + "/tmp", { recursive: true });
@@ -28,56 +38,61 @@ const BARE_LOOP = `
   }`;
 
 /** Runs the benchmarks of a directory of ordinary size. */
-export async function directory(scratch: string): Promise<Row[]> {
-  need("inotifywait");
+export async function benchDirectory(scratch: string): Promise<Row[]> {
+  requirePrograms("inotifywait");
   return [
-    ...await oneEvent(scratch),
-    await manyEvents(scratch),
-    ...await latency(`${scratch}/live`),
-    ...await replay(`${scratch}/stored`),
+    ...await measureSinglePublish(scratch),
+    await measureBulkPublish(scratch),
+    ...await measureLatency(`${scratch}/live`),
+    ...await measureReplay(`${scratch}/stored`),
   ];
 }
 
 /** Measures how long a script waits for one event to be published. */
-async function oneEvent(scratch: string): Promise<Row[]> {
+async function measureSinglePublish(scratch: string): Promise<Row[]> {
   const times = 20;
   const bus = `${scratch}/single`;
-  const inBash = (command: string, ...args: readonly string[]) => async () => {
+  const timeInBash = (command: string, ...args: readonly string[]) => async () => {
     const script = `${Deno.readTextFileSync(SHELL_FUNCTION)}
       for i in {1..${times}}; do echo red | ${command} || exit; done`;
-    return await timed(() => execute(["bash", "-c", script, "-", ...args])) / times;
+    return await measureMs(() => execute(["bash", "-c", script, "-", ...args])) / times;
   };
-  const [pub, empty, pipeline, shellFunction] = await inTurn(
+  const [pub, empty, pipeline, shellFunction] = await runInterleaved(
     5,
-    inBash('"$@"', ...OLLIE, "pub", bus, "n"),
-    inBash('"$@"', ...RUN, "--no-config", new URL("empty.ts", import.meta.url).pathname),
-    inBash(PIPELINE, bus),
-    inBash('ollie_pub "$1" n', bus),
+    timeInBash('"$@"', ...OLLIE, "pub", bus, "n"),
+    timeInBash('"$@"', ...DENO_RUN, "--no-config", new URL("empty.ts", import.meta.url).pathname),
+    timeInBash(PIPELINE, bus),
+    timeInBash('ollie_pub "$1" n', bus),
   );
   return [
-    { what: "`ollie pub`, one event", unit: "ms", value: pub, against: ["empty Deno program", empty] },
-    { what: "`ollie pub`, one event", unit: "ms", value: pub, against: ["shell pipeline", pipeline] },
-    { what: "`ollie_pub` in bash, one event", unit: "ms", value: shellFunction, against: ["shell pipeline", pipeline] },
+    { label: "`ollie pub`, one event", unit: "ms", value: pub, baseline: ["empty Deno program", empty] },
+    { label: "`ollie pub`, one event", unit: "ms", value: pub, baseline: ["shell pipeline", pipeline] },
+    {
+      label: "`ollie_pub` in bash, one event",
+      unit: "ms",
+      value: shellFunction,
+      baseline: ["shell pipeline", pipeline],
+    },
   ];
 }
 
-async function manyEvents(scratch: string): Promise<Row> {
+async function measureBulkPublish(scratch: string): Promise<Row> {
   const count = 20_000;
   const [lines, loop] = [`${scratch}/lines`, `${scratch}/loop.js`];
   Deno.writeTextFileSync(lines, LINE.repeat(count));
-  Deno.writeTextFileSync(loop, BARE_LOOP);
+  Deno.writeTextFileSync(loop, BASELINE_SCRIPT);
   const pub = ["sh", "-c", 'exec "$@" < "$0"', lines, ...OLLIE, "pub", "--lines"];
   // Each run has its own directory, since the size of a directory affects the time.
-  const [value, bare] = await inTurn(
+  const [value, baseline] = await runInterleaved(
     5,
-    (round) => perSecond(count, () => execute([...pub, `${scratch}/ollie${round}`, "n"])),
-    (round) => perSecond(count, () => execute([...RUN, loop, `${scratch}/bare${round}`, `${count}`, LINE])),
+    (round) => measurePerSecond(count, () => execute([...pub, `${scratch}/ollie${round}`, "n"])),
+    (round) => measurePerSecond(count, () => execute([...DENO_RUN, loop, `${scratch}/bare${round}`, `${count}`, LINE])),
   );
-  return { what: "`ollie pub --lines`, events", unit: "/s", value, against: ["write and rename", bare] };
+  return { label: "`ollie pub --lines`, events", unit: "/s", value, baseline: ["write and rename", baseline] };
 }
 
 /** Measures from the call of `publish` in one process to the line that another one prints. */
-async function latency(path: string): Promise<Row[]> {
+async function measureLatency(path: string): Promise<Row[]> {
   Deno.mkdirSync(path);
   await using bus = new DirectoryBus(path);
   const measure = async (subscriber: Running) => {
@@ -85,7 +100,7 @@ async function latency(path: string): Promise<Row[]> {
     const times: number[] = [];
     for (let i = 0; i < 1000; i++) {
       await sleep(5);
-      times.push(await timed(() => Promise.all([bus.publish(TOPIC, LINE), nextLine(subscriber)])));
+      times.push(await measureMs(() => Promise.all([bus.publish(TOPIC, LINE), readLine(subscriber)])));
     }
     return times;
   };
@@ -95,34 +110,34 @@ async function latency(path: string): Promise<Row[]> {
   await watcher.stderr.take(2);
   const theirs = await measure(watcher);
   const row = (name: string, summary: (times: number[]) => number): Row => ({
-    what: `from \`publish\` to \`ollie sub\`, ${name}`,
+    label: `from \`publish\` to \`ollie sub\`, ${name}`,
     unit: "ms",
     value: summary(ours),
-    against: ["`inotifywait`", summary(theirs)],
+    baseline: ["`inotifywait`", summary(theirs)],
   });
   return [row("median", median), row("99th percentile", (times) => quantile(times, 0.99))];
 }
 
 /** Reads stored events by a command, and over HTTP from a hub. */
-async function replay(path: string): Promise<Row[]> {
+async function measureReplay(path: string): Promise<Row[]> {
   const count = 100_000;
-  await fill(path, count);
+  await fillBus(path, count);
   await using hub = await startOllie("hub", "--listen", "127.0.0.1:0", path);
   const url = `http://127.0.0.1:${hub.port}/sub/%3E?replay=all&until=now&format=ndjson`;
-  const reading = (read: () => Promise<string>) => () =>
-    perSecond(count, async () => {
+  const measureReadRate = (read: () => Promise<string>) => () =>
+    measurePerSecond(count, async () => {
       const events = (await read()).split(LINE.trim()).length - 1;
       if (events !== count) throw new Error(`cannot measure a replay: it has ${events} of ${count} events`);
     });
-  const [sub, http, cat] = await inTurn(
+  const [sub, http, cat] = await runInterleaved(
     3,
-    reading(() => execute([...OLLIE, "sub", "-m", "-c", `${count}`, path])),
-    reading(async () => await (await fetch(url)).text()),
-    reading(() => execute(["sh", "-c", "ls | xargs cat"], { cwd: `${path}/events` })),
+    measureReadRate(() => execute([...OLLIE, "sub", "-m", "-c", `${count}`, path])),
+    measureReadRate(async () => await (await fetch(url)).text()),
+    measureReadRate(() => execute(["sh", "-c", "ls | xargs cat"], { cwd: `${path}/events` })),
   );
-  const against = ["`ls` and `cat`", cat] as const;
+  const baseline = ["`ls` and `cat`", cat] as const;
   return [
-    { what: `\`ollie sub -m\` replays ${thousands(count)} events`, unit: "/s", value: sub, against },
-    { what: "a hub replays them over HTTP, as JSON", unit: "/s", value: http, against },
+    { label: `\`ollie sub -m\` replays ${formatThousands(count)} events`, unit: "/s", value: sub, baseline },
+    { label: "a hub replays them over HTTP, as JSON", unit: "/s", value: http, baseline },
   ];
 }

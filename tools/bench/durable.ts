@@ -7,11 +7,11 @@ import { TOKEN_PROTOCOL_PREFIX } from "../../lib/auth/credentials.ts";
 import { PLAIN_PROTOCOL } from "../../lib/hub/protocol/subprotocols.ts";
 import { OLLIE } from "../../tests/support/ollie.ts";
 import { freePort } from "../../tests/support/ports.ts";
-import { execute, inTurn, perSecond, type Row, temporaryDirectory } from "./measure.ts";
+import { createTemporaryDirectory, execute, measurePerSecond, type Row, runInterleaved } from "./measure.ts";
 import { Server } from "./server.ts";
 
 /** A directory that is on a disk, also where `/tmp` is in memory. See file-hierarchy(7). */
-export const DISK = "/var/tmp";
+export const DISK_DIRECTORY = "/var/tmp";
 
 const ROUNDS = 3;
 const IN_FLIGHT = 100;
@@ -33,20 +33,25 @@ interface Client extends Disposable {
 const CLIENTS = { WebSocket: connectWebSocket, POST: connectHttp, MQTT: connectMqtt };
 
 /** Runs the benchmarks of a hub on a disk. */
-export async function durable(scratch: string): Promise<Row[]> {
+export async function benchDurable(scratch: string): Promise<Row[]> {
   const tokens = `${scratch}/tokens`;
   const token = (await execute([...OLLIE, "token", "add", tokens, "bench"], { stderr: "null" })).trim();
   // To remove the files of one round would slow the next one.
-  using disk = temporaryDirectory(DISK);
+  using disk = createTemporaryDirectory(DISK_DIRECTORY);
   const rows: Row[] = [];
   for (const [protocol, connect] of Object.entries(CLIENTS)) {
     for (const hasToken of [false, true]) {
       const options = hasToken ? ["--tokens", tokens] : [];
-      const rate = (...more: string[]) => () =>
-        measure(Deno.makeTempDirSync({ dir: disk.path }), connect, [...options, ...more], hasToken ? token : undefined);
-      const [value, unsynced] = await inTurn(ROUNDS, rate(), rate("--no-sync"));
-      const what = `${protocol}${hasToken ? ", with a token" : ""}`;
-      rows.push({ what, unit: "/s", value, against: ["`--no-sync`", unsynced] });
+      const rate = (...extraArgs: string[]) => () =>
+        measure(
+          Deno.makeTempDirSync({ dir: disk.path }),
+          connect,
+          [...options, ...extraArgs],
+          hasToken ? token : undefined,
+        );
+      const [value, unsynced] = await runInterleaved(ROUNDS, rate(), rate("--no-sync"));
+      const label = `${protocol}${hasToken ? ", with a token" : ""}`;
+      rows.push({ label, unit: "/s", value, baseline: ["`--no-sync`", unsynced] });
     }
   }
   return rows;
@@ -78,7 +83,7 @@ export async function measureRate(
       while (count-- > 0) await publish(slot);
     }));
   await publishMany(events / 5);
-  return await perSecond(events, () => publishMany(events));
+  return await measurePerSecond(events, () => publishMany(events));
 }
 
 export async function connectWebSocket({ port, token }: Omit<Hub, "mqttPort">): Promise<Client> {
@@ -87,18 +92,18 @@ export async function connectWebSocket({ port, token }: Omit<Hub, "mqttPort">): 
     token === undefined ? [] : [PLAIN_PROTOCOL, TOKEN_PROTOCOL_PREFIX + token],
   );
   await new Promise((resolve, reject) => Object.assign(socket, { onopen: resolve, onerror: reject }));
-  const waiting = new Map<number, () => void>();
+  const pendingAcks = new Map<number, () => void>();
   socket.onmessage = ({ data }) => {
     const { type, payload } = JSON.parse(data);
     if (type !== "__published") throw new Error(`cannot publish: the hub sent ${data}`);
-    waiting.get(payload.ref)?.();
-    waiting.delete(payload.ref);
+    pendingAcks.get(payload.ref)?.();
+    pendingAcks.delete(payload.ref);
   };
   let ref = 0;
   return {
     publish: () =>
       new Promise<void>((resolve) => {
-        waiting.set(++ref, resolve);
+        pendingAcks.set(++ref, resolve);
         socket.send(JSON.stringify({ type: "color", id: "", payload: PAYLOAD, ref }));
       }),
     [Symbol.dispose]: () => socket.close(),

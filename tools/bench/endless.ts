@@ -9,13 +9,13 @@ import type { File } from "../../lib/ninep/tree/file.ts";
 
 const data = new TextEncoder().encode(`${"x".repeat(99)}\n`);
 
-function stat(name: string, type: number, mode: number): Stat {
+function createStat(name: string, type: number, mode: number): Stat {
   const qid = { type, version: 0, path: BigInt(type) };
   return { type: 0, dev: 0, qid, mode, atime: 0, mtime: 0, length: 0n, name, uid: "none", gid: "none", muid: "none" };
 }
 
 const event: File = {
-  stat: stat("event", QTFILE, 0o444),
+  stat: createStat("event", QTFILE, 0o444),
   open: () => ({
     read: (request) => request.answer(data.subarray(0, request.count)),
     write: (request) => request.fail(new Error("the file is only read")),
@@ -23,7 +23,7 @@ const event: File = {
     close() {},
   }),
 };
-const root = { stat: stat("/", QTDIR, (DMDIR | 0o555) >>> 0), entries: new Map([["event", event]]) };
+const root = { stat: createStat("/", QTDIR, (DMDIR | 0o555) >>> 0), entries: new Map([["event", event]]) };
 const server = new NinepServer(root, { log: console.error });
 const listening = listen({ transport: "unix", path: Deno.args[0] });
 console.log("listening");

@@ -1,9 +1,9 @@
 /** The cost of matching one event against many filters. */
 import { FilterTree } from "../../lib/filter/mod.ts";
-import { median, type Row, timed } from "./measure.ts";
+import { measureMs, median, type Row } from "./measure.ts";
 
 /** Returns the time to match one topic in microseconds, when ten of a number of filters match it. */
-async function cost(filters: number): Promise<number> {
+async function measureMatch(filters: number): Promise<number> {
   const tree = new FilterTree<number>();
   const matching = ["a.b.c", "*.b.c", "a.*.c", "a.b.*", "*.*.c", "a.*.*", "*.*.*", "a.>", "*.b.>", ">"];
   matching.forEach((filter, i) => tree.add(filter, i));
@@ -13,7 +13,7 @@ async function cost(filters: number): Promise<number> {
   const rounds = [];
   for (let round = 0; round < 9; round++) {
     rounds.push(
-      await timed(() => {
+      await measureMs(() => {
         for (let i = 0; i < 20_000; i++) if (tree.match("a.b.c").size !== 10) throw new Error("ten should match");
       }) / 20,
     );
@@ -25,7 +25,7 @@ async function cost(filters: number): Promise<number> {
  * Returns the time in milliseconds for an event that shares each segment but the last with 2,048 filters: all
  * combinations of wildcards that a bus accepts.
  */
-async function costOfManyShapes(): Promise<number> {
+async function measureWorstCaseMatch(): Promise<number> {
   const tree = new FilterTree<number>();
   for (let i = 0; i < 2048; i++) {
     const first = Array.from({ length: 11 }, (_, bit) => (i >> bit) & 1 ? "*" : "a");
@@ -35,7 +35,7 @@ async function costOfManyShapes(): Promise<number> {
   const rounds = [];
   for (let round = 0; round < 9; round++) {
     rounds.push(
-      await timed(() => {
+      await measureMs(() => {
         for (let i = 0; i < 100; i++) if (tree.match(topic).size !== 0) throw new Error("none should match");
       }) / 100,
     );
@@ -44,10 +44,10 @@ async function costOfManyShapes(): Promise<number> {
 }
 
 /** Compares the same matches among 100 filters and among 100,000, and measures filters that are chosen to be slow. */
-export async function filters(): Promise<Row[]> {
-  const [few, many] = [await cost(100), await cost(100_000)];
+export async function benchFilters(): Promise<Row[]> {
+  const [few, many] = [await measureMatch(100), await measureMatch(100_000)];
   return [
-    { what: "one event, 100,000 filters, 10 of which match", unit: "µs", value: many, against: ["100 filters", few] },
-    { what: "one event, 2,048 filters that are chosen to be slow", unit: "ms", value: await costOfManyShapes() },
+    { label: "one event, 100,000 filters, 10 of which match", unit: "µs", value: many, baseline: ["100 filters", few] },
+    { label: "one event, 2,048 filters that are chosen to be slow", unit: "ms", value: await measureWorstCaseMatch() },
   ];
 }

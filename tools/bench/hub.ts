@@ -3,9 +3,9 @@
  * connections and topics.
  */
 import type { HubTransport } from "../../lib/hub/mod.ts";
-import { inTurn, type Row, thousands, timed } from "./measure.ts";
-import { oneProcess } from "./one_process.ts";
-import { installNpmPackages, need, PEERS } from "./peers.ts";
+import { formatThousands, measureMs, type Row, runInterleaved } from "./measure.ts";
+import { measureAllProtocols } from "./one_process.ts";
+import { installNpmPackages, PEERS_DIRECTORY, requirePrograms } from "./peers.ts";
 import { Server, startOllie } from "./server.ts";
 import { buildWsload, HUB_LOAD, type LoadOptions } from "./wsload.ts";
 
@@ -23,13 +23,13 @@ const NATS_LOAD = {
 };
 
 /** Runs all benchmarks of the hub. */
-export async function hub(scratch: string): Promise<Row[]> {
+export async function benchHub(scratch: string): Promise<Row[]> {
   return [
-    ...await againstPeers(scratch),
-    await memory("ws"),
-    await memory("deno"),
-    await topics(),
-    ...await oneProcess(scratch),
+    ...await compareWithPeers(scratch),
+    await measureMemory("ws"),
+    await measureMemory("deno"),
+    await measureTopics(),
+    ...await measureAllProtocols(scratch),
   ];
 }
 
@@ -39,23 +39,23 @@ function startHub(transport: HubTransport): Promise<Server> {
 
 /** Starts nats-server. The first address that it reports is that of its WebSockets. */
 function startNats(scratch: string): Promise<Server> {
-  need("nats-server");
+  requirePrograms("nats-server");
   const configuration = `${scratch}/nats.conf`;
   Deno.writeTextFileSync(configuration, "listen: 127.0.0.1:-1\nwebsocket { listen: 127.0.0.1:-1, no_tls: true }\n");
   return Server.start(["nats-server", "--config", configuration], "stderr");
 }
 
-async function againstPeers(scratch: string): Promise<Row[]> {
+async function compareWithPeers(scratch: string): Promise<Row[]> {
   const wsload = await buildWsload(scratch);
   const packages = await installNpmPackages();
   await using onWs = await startHub("ws");
   await using onDeno = await startHub("deno");
-  await using bun = await Server.start([`${packages}/node_modules/.bin/bun`, `${PEERS}/bun.js`], "stdout");
+  await using bun = await Server.start([`${packages}/node_modules/.bin/bun`, `${PEERS_DIRECTORY}/bun.js`], "stdout");
   await using nats = await startNats(scratch);
 
   const rate = ({ port }: Server, options: LoadOptions) => async () =>
     (await wsload(port, { conns: 1000, window: 50, messages: 4000, ...options })).rate;
-  const [ws, denoBatches, deno, bunRate, natsRate] = await inTurn(
+  const [ws, denoBatches, deno, bunRate, natsRate] = await runInterleaved(
     ROUNDS,
     rate(onWs, HUB_LOAD),
     rate(onDeno, { ...HUB_LOAD, protocol: "ollie.batch.v1" }),
@@ -65,21 +65,21 @@ async function againstPeers(scratch: string): Promise<Row[]> {
   );
   const time = ({ port }: Server, options: LoadOptions) => async () =>
     (await wsload(port, { conns: 100, window: 1, messages: 1000, ...options })).time;
-  const [wsTime, denoTime, bunTime] = await inTurn(
+  const [wsTime, denoTime, bunTime] = await runInterleaved(
     ROUNDS,
     time(onWs, HUB_LOAD),
     time(onDeno, HUB_LOAD),
     time(bun, BUN_LOAD),
   );
-  const many = "deliveries to 1,000 subscribers";
-  const one = "one event to 100 subscribers";
+  const fanOutLabel = "deliveries to 1,000 subscribers";
+  const latencyLabel = "one event to 100 subscribers";
   return [
-    { what: `\`ws\`: ${many}`, unit: "/s", value: ws, against: ["Bun", bunRate] },
-    { what: `\`ws\`: ${many}`, unit: "/s", value: ws, against: ["nats-server", natsRate] },
-    { what: `\`deno\`: ${many}`, unit: "/s", value: deno, against: ["Bun", bunRate] },
-    { what: "`deno`: the same in batches", unit: "/s", value: denoBatches, against: ["Bun", bunRate] },
-    { what: `\`ws\`: ${one}`, unit: "ms", value: wsTime, against: ["Bun", bunTime] },
-    { what: `\`deno\`: ${one}`, unit: "ms", value: denoTime, against: ["Bun", bunTime] },
+    { label: `\`ws\`: ${fanOutLabel}`, unit: "/s", value: ws, baseline: ["Bun", bunRate] },
+    { label: `\`ws\`: ${fanOutLabel}`, unit: "/s", value: ws, baseline: ["nats-server", natsRate] },
+    { label: `\`deno\`: ${fanOutLabel}`, unit: "/s", value: deno, baseline: ["Bun", bunRate] },
+    { label: "`deno`: the same in batches", unit: "/s", value: denoBatches, baseline: ["Bun", bunRate] },
+    { label: `\`ws\`: ${latencyLabel}`, unit: "ms", value: wsTime, baseline: ["Bun", bunTime] },
+    { label: `\`deno\`: ${latencyLabel}`, unit: "ms", value: denoTime, baseline: ["Bun", bunTime] },
   ];
 }
 
@@ -96,37 +96,41 @@ async function connect(port: number, topics: readonly string[]): Promise<WebSock
   return socket;
 }
 
-async function memory(transport: HubTransport): Promise<Row> {
+async function measureMemory(transport: HubTransport): Promise<Row> {
   const count = 5000;
-  const atOnce = 100;
+  const concurrency = 100;
   await using server = await startHub(transport);
   const before = server.memory;
   const sockets: WebSocket[] = [];
   while (sockets.length < count) {
-    const some = Array.from({ length: atOnce }, (_, i) => connect(server.port, [`user:${sockets.length + i}`]));
-    sockets.push(...await Promise.all(some));
+    const batch = Array.from({ length: concurrency }, (_, i) => connect(server.port, [`user:${sockets.length + i}`]));
+    sockets.push(...await Promise.all(batch));
   }
   const value = (server.memory - before) * 1024 / count;
   for (const socket of sockets) socket.close();
-  return { what: `\`${transport}\`: memory for each of ${thousands(count)} clients`, unit: "KB", value };
+  return { label: `\`${transport}\`: memory for each of ${formatThousands(count)} clients`, unit: "KB", value };
 }
 
-async function topics(): Promise<Row> {
+async function measureTopics(): Promise<Row> {
   await using large = await startHub("ws");
   await using small = await startHub("ws");
-  const [value, few] = await inTurn(3000, await amongTopics(large, 100_000), await amongTopics(small, 10));
-  return { what: "`ws`: one event among 100,000 topics", unit: "ms", value, against: ["10 topics", few] };
+  const [value, few] = await runInterleaved(
+    3000,
+    await prepareTopicLatency(large, 100_000),
+    await prepareTopicLatency(small, 10),
+  );
+  return { label: "`ws`: one event among 100,000 topics", unit: "ms", value, baseline: ["10 topics", few] };
 }
 
 /** Subscribes ten clients to a tenth of some topics each. Returns a function that times one event to one of them. */
-async function amongTopics({ port }: Server, topics: number): Promise<(round: number) => Promise<number>> {
+async function prepareTopicLatency({ port }: Server, topics: number): Promise<(round: number) => Promise<number>> {
   const subscribers = await Array.fromAsync(
     { length: 10 },
     (_, i) => connect(port, Array.from({ length: topics / 10 }, (_, n) => `user:${n * 10 + i}`)),
   );
   const publisher = await connect(port, []);
   return (round) =>
-    timed(() => {
+    measureMs(() => {
       const topic = round * 7919 % topics;
       publisher.send(JSON.stringify({ type: "user", id: `${topic}`, payload: "x".repeat(100) }));
       return new Promise((resolve) => subscribers[topic % 10].onmessage = resolve);

@@ -9,7 +9,7 @@ class Interrupted extends Error {
 const interruption = new AbortController();
 
 /** Aborts on SIGINT and SIGTERM, once {@linkcode runInterruptibly} has begun. */
-export const interrupted: AbortSignal = interruption.signal;
+export const interruptSignal: AbortSignal = interruption.signal;
 
 /**
  * Runs a program until it returns or a signal comes, and exits.
@@ -37,15 +37,15 @@ export async function runInterruptibly(program: () => Promise<number>): Promise<
  * @throws {Interrupted} If a signal comes first.
  */
 export async function sleep(milliseconds: number): Promise<void> {
-  interrupted.throwIfAborted();
+  interruptSignal.throwIfAborted();
   const { promise, resolve, reject } = Promise.withResolvers<void>();
-  const onAbort = () => reject(interrupted.reason);
-  interrupted.addEventListener("abort", onAbort);
+  const onAbort = () => reject(interruptSignal.reason);
+  interruptSignal.addEventListener("abort", onAbort);
   const timer = setTimeout(resolve, Math.max(0, milliseconds));
   try {
     await promise;
   } finally {
     clearTimeout(timer);
-    interrupted.removeEventListener("abort", onAbort);
+    interruptSignal.removeEventListener("abort", onAbort);
   }
 }

@@ -11,10 +11,10 @@ export async function readLines(
   onLines: (lines: readonly string[]) => unknown,
 ): Promise<void> {
   const decoder = new TextDecoder();
-  let begun = "";
+  let partialLine = "";
   for await (const chunk of stream) {
-    const lines = (begun + decoder.decode(chunk, { stream: true })).split("\n");
-    begun = lines.pop() ?? "";
+    const lines = (partialLine + decoder.decode(chunk, { stream: true })).split("\n");
+    partialLine = lines.pop() ?? "";
     await onLines(lines);
   }
 }

@@ -2,37 +2,37 @@
  * Runs the benchmarks. `deno task bench hub redis` prints the tables of some parts, and `deno task bench` those of all.
  * `deno task bench --write` also writes them into docs/benchmarks.md.
  */
-import { interrupted, runInterruptibly, sleep } from "./interrupt.ts";
-import { execute, temporaryDirectory } from "./measure.ts";
+import { interruptSignal, runInterruptibly, sleep } from "./interrupt.ts";
+import { createTemporaryDirectory, execute } from "./measure.ts";
 import { PARTS } from "./parts.ts";
-import { PAGE, withSection } from "./report.ts";
+import { PAGE, replaceSection } from "./report.ts";
 import { describeSetup } from "./setup.ts";
 
 /** Time after which a part has failed, in minutes. A part that waits for a lost event would never exit. */
-const PATIENCE = 10;
+const PART_TIMEOUT_MINUTES = 10;
 
-const PART = new URL("parts.ts", import.meta.url).pathname;
+const PART_RUNNER = new URL("parts.ts", import.meta.url).pathname;
 
 async function main(): Promise<number> {
   const all = Object.keys(PARTS);
-  const writes = Deno.args.join(" ") === "--write";
-  const names = writes || Deno.args.length === 0 ? all : Deno.args;
+  const shouldWrite = Deno.args.join(" ") === "--write";
+  const names = shouldWrite || Deno.args.length === 0 ? all : Deno.args;
   if (names.some((name) => !all.includes(name))) {
     console.error(`cannot run "${names.join(" ")}": give --write alone, or some of these parts: ${all.join(", ")}`);
     return 2;
   }
   const report = async (section: string, text: string) => {
     console.log(`${section}\n\n${text}\n`);
-    if (writes) await writeSections([section], text);
+    if (shouldWrite) await writeSections([section], text);
   };
   // The page must never mix two runs, even if this one is interrupted.
-  if (writes) await writeSections(all, "The run has no figures for this part.");
+  if (shouldWrite) await writeSections(all, "The run has no figures for this part.");
   await report("setup", await describeSetup());
   const failed: string[] = [];
   for (const name of names) {
-    const began = performance.now();
-    const table = await measure(name);
-    const seconds = Math.round((performance.now() - began) / 1000);
+    const startedAt = performance.now();
+    const table = await runPart(name);
+    const seconds = Math.round((performance.now() - startedAt) / 1000);
     console.error(`${name}: ${table === undefined ? "FAILED after " : ""}${seconds} s`);
     if (table === undefined) failed.push(name);
     else await report(name, table);
@@ -42,7 +42,7 @@ async function main(): Promise<number> {
 }
 
 async function writeSections(sections: readonly string[], text: string): Promise<void> {
-  const page = sections.reduce((page, section) => withSection(page, section, text), Deno.readTextFileSync(PAGE));
+  const page = sections.reduce((page, section) => replaceSection(page, section, text), Deno.readTextFileSync(PAGE));
   Deno.writeTextFileSync(PAGE, page);
   await execute([Deno.execPath(), "fmt", "--quiet", PAGE]);
 }
@@ -52,22 +52,22 @@ async function writeSections(sections: readonly string[], text: string): Promise
  *
  * @returns its table; `undefined` if it failed
  */
-async function measure(name: string): Promise<string | undefined> {
-  interrupted.throwIfAborted();
-  using directory = temporaryDirectory();
-  const patience = AbortSignal.timeout(PATIENCE * 60_000);
+async function runPart(name: string): Promise<string | undefined> {
+  interruptSignal.throwIfAborted();
+  using directory = createTemporaryDirectory();
+  const timeout = AbortSignal.timeout(PART_TIMEOUT_MINUTES * 60_000);
   const child = new Deno.Command(Deno.execPath(), {
-    args: ["run", "--quiet", "--allow-all", PART, name, directory.path],
+    args: ["run", "--quiet", "--allow-all", PART_RUNNER, name, directory.path],
     stdin: "null",
     stdout: "piped",
     detached: true,
-    signal: AbortSignal.any([interrupted, patience]),
+    signal: AbortSignal.any([interruptSignal, timeout]),
   }).spawn();
   const table = new Response(child.stdout).text();
   const { success } = await child.status;
   await killGroup(child.pid);
-  interrupted.throwIfAborted();
-  if (patience.aborted) console.error(`cannot measure ${name}: it took more than ${PATIENCE} minutes`);
+  interruptSignal.throwIfAborted();
+  if (timeout.aborted) console.error(`cannot measure ${name}: it took more than ${PART_TIMEOUT_MINUTES} minutes`);
   return success ? (await table).trim() : undefined;
 }
 

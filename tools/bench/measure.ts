@@ -4,19 +4,19 @@
 export const CLI = new URL("../../cli.ts", import.meta.url).pathname;
 
 /** The command with which the tasks of deno.json run a program. */
-export const RUN = [Deno.execPath(), "run", "--quiet", "--no-prompt", "--allow-read", "--allow-write"];
+export const DENO_RUN = [Deno.execPath(), "run", "--quiet", "--no-prompt", "--allow-read", "--allow-write"];
 
 /** The unit of a figure. */
 export type Unit = "/s" | "ms" | "µs" | "MB" | "KB" | "bytes" | "% of a core" | "% of frames" | "frames" | "events";
 
 /** A line of a table of docs/benchmarks.md. */
 export interface Row {
-  readonly what: string;
+  readonly label: string;
   readonly unit: Unit;
   /** Ollie's figure. */
   readonly value: number;
   /** The name and the figure of a peer in the same run. */
-  readonly against?: readonly [peer: string, value: number];
+  readonly baseline?: readonly [peer: string, value: number];
 }
 
 /** Returns the median. */
@@ -25,26 +25,26 @@ export function median(numbers: readonly number[]): number {
 }
 
 /** Returns the quantile at a fraction from 0 to 1, without interpolation. */
-export function quantile(numbers: readonly number[], share: number): number {
+export function quantile(numbers: readonly number[], fraction: number): number {
   const sorted = [...numbers].sort((a, b) => a - b);
-  return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))];
+  return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * fraction))];
 }
 
 /** Formats a whole number with separators. */
-export function thousands(number: number): string {
+export function formatThousands(number: number): string {
   return Math.round(number).toLocaleString("en");
 }
 
 /** Runs a function and returns its time in milliseconds. */
-export async function timed(work: () => unknown): Promise<number> {
-  const began = performance.now();
+export async function measureMs(work: () => unknown): Promise<number> {
+  const startedAt = performance.now();
   await work();
-  return performance.now() - began;
+  return performance.now() - startedAt;
 }
 
 /** Runs a function that handles `count` items, and returns the items a second. */
-export async function perSecond(count: number, work: () => unknown): Promise<number> {
-  return count / await timed(work) * 1000;
+export async function measurePerSecond(count: number, work: () => unknown): Promise<number> {
+  return count / await measureMs(work) * 1000;
 }
 
 /**
@@ -66,19 +66,19 @@ export async function execute([program, ...args]: readonly string[], options?: D
  * @param contenders each returns one figure
  * @returns the median of each one's figures
  */
-export async function inTurn(
+export async function runInterleaved(
   rounds: number,
   ...contenders: readonly ((round: number) => Promise<number>)[]
 ): Promise<number[]> {
-  const figures = contenders.map(() => new Array<number>());
+  const samples = contenders.map(() => new Array<number>());
   for (let round = 0; round < rounds; round++) {
-    for (const [i, contender] of contenders.entries()) figures[i].push(await contender(round));
+    for (const [i, contender] of contenders.entries()) samples[i].push(await contender(round));
   }
-  return figures.map(median);
+  return samples.map(median);
 }
 
 /** Creates a temporary directory, in another one if that is given. It is removed at the end of the block. */
-export function temporaryDirectory(dir?: string): Disposable & { readonly path: string } {
+export function createTemporaryDirectory(dir?: string): Disposable & { readonly path: string } {
   const path = Deno.makeTempDirSync({ prefix: "ollie-bench-", dir });
   return { path, [Symbol.dispose]: () => Deno.removeSync(path, { recursive: true }) };
 }

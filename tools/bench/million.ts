@@ -1,17 +1,17 @@
 /** A directory of a million events: queries and live events, against the same in a directory of a thousand. */
-import { SETTLED_MS } from "../../lib/backends/directory/layout.ts";
+import { MTIME_GRANULARITY_MS } from "../../lib/backends/directory/layout.ts";
 import { OLLIE } from "../../tests/support/ollie.ts";
 import { sleep } from "./interrupt.ts";
-import { execute, inTurn, quantile, type Row, RUN, thousands, timed } from "./measure.ts";
+import { DENO_RUN, execute, formatThousands, measureMs, quantile, type Row, runInterleaved } from "./measure.ts";
 import { OldEvents } from "./old_events.ts";
-import { need } from "./peers.ts";
-import { coreShareDuring, peakMemoryOf } from "./process.ts";
-import { type Bursts, fill, publishBursts } from "./publisher.ts";
+import { requirePrograms } from "./peers.ts";
+import { measureCpuPercent, readPeakMemoryMb } from "./process.ts";
+import { type Bursts, fillBus, publishBursts } from "./publisher.ts";
 import { Server } from "./server.ts";
-import { nextLine, startSubscriber } from "./subscriber.ts";
+import { readLine, startSubscriber } from "./subscriber.ts";
 
-const [MANY, FEW, TOPICS] = [1_000_000, 1000, 1000];
-const SMALL = `${thousands(FEW)} events`;
+const [LARGE_COUNT, SMALL_COUNT, TOPICS] = [1_000_000, 1000, 1000];
+const BASELINE_LABEL = `${formatThousands(SMALL_COUNT)} events`;
 
 const BURSTS: Bursts = { count: 50, size: 300, intervalMs: 200 };
 
@@ -19,95 +19,114 @@ const BURSTS: Bursts = { count: 50, size: 300, intervalMs: 200 };
 const IDLE_MS = 10_000;
 
 /** The queries by name, and their command lines without the bus. */
-const QUESTIONS = {
+const QUERIES = {
   "`events --last 10`": ["events", "--last", "10"],
   "`topics`": ["topics"],
   "`sub -e` of the last topic": ["sub", "-e", `old.${TOPICS - 1}`],
 } as const;
 
 /** Runs all benchmarks that need the large directory, which takes long to fill. */
-export async function million(scratch: string): Promise<Row[]> {
-  need("time");
+export async function benchMillion(scratch: string): Promise<Row[]> {
+  requirePrograms("time");
   const [large, small] = [`${scratch}/large`, `${scratch}/small`];
-  await new OldEvents(large, TOPICS).growTo(MANY);
-  await new OldEvents(small, TOPICS).growTo(FEW);
-  return [...await listings(large, scratch), ...await questions(large, small), ...await bursts(large, small)];
+  await new OldEvents(large, TOPICS).growTo(LARGE_COUNT);
+  await new OldEvents(small, TOPICS).growTo(SMALL_COUNT);
+  return [
+    ...await measureListings(large, scratch),
+    ...await measureQueries(large, small),
+    ...await measureBursts(large, small),
+  ];
 }
 
 /** Measures the cases in which a query has to list the directory. */
-async function listings(bus: string, scratch: string): Promise<Row[]> {
+async function measureListings(bus: string, scratch: string): Promise<Row[]> {
   const [listing, memory] = [`${scratch}/listing.js`, `${scratch}/memory`];
   Deno.writeTextFileSync(listing, "for await (const _ of Deno.readDir(Deno.args[0]));");
-  const ask = [...OLLIE, "events", "--last", "10", bus];
+  const queryCommand = [...OLLIE, "events", "--last", "10", bus];
   // GNU time reports the peak memory of a process that has exited.
-  const building = await timed(() => execute(["time", "--format=%M", `--output=${memory}`, ...ask]));
-  const [updating, bare] = await inTurn(
+  const building = await measureMs(() => execute(["time", "--format=%M", `--output=${memory}`, ...queryCommand]));
+  const [updating, baseline] = await runInterleaved(
     3,
-    () => fill(bus, 1).then(() => timed(() => execute(ask))),
-    () => timed(() => execute([...RUN, listing, `${bus}/events`])),
+    () => fillBus(bus, 1).then(() => measureMs(() => execute(queryCommand))),
+    () => measureMs(() => execute([...DENO_RUN, listing, `${bus}/events`])),
   );
-  const against = ["`Deno.readDir`", bare] as const;
+  const against = ["`Deno.readDir`", baseline] as const;
   return [
-    { what: "the first question, which builds the index", unit: "ms", value: building, against },
-    { what: "its peak memory", unit: "MB", value: Number(Deno.readTextFileSync(memory)) / 1024 },
-    { what: "a question after an unobserved event", unit: "ms", value: updating, against },
+    { label: "the first question, which builds the index", unit: "ms", value: building, baseline: against },
+    { label: "its peak memory", unit: "MB", value: Number(Deno.readTextFileSync(memory)) / 1024 },
+    { label: "a question after an unobserved event", unit: "ms", value: updating, baseline: against },
   ];
 }
 
 /** Measures the queries that an index answers, each as a whole process. */
-async function questions(large: string, small: string): Promise<Row[]> {
+async function measureQueries(large: string, small: string): Promise<Row[]> {
   // An index is not trusted while the last change of its directory is recent.
-  await sleep(SETTLED_MS);
+  await sleep(MTIME_GRANULARITY_MS);
   const rows: Row[] = [];
-  for (const [what, args] of Object.entries(QUESTIONS)) {
-    const asking = (bus: string) => () => timed(() => execute([...OLLIE, ...args, bus]));
-    const [value, few] = await inTurn(9, asking(large), asking(small));
-    rows.push({ what, unit: "ms", value, against: [SMALL, few] });
+  for (const [label, args] of Object.entries(QUERIES)) {
+    const timeQuery = (bus: string) => () => measureMs(() => execute([...OLLIE, ...args, bus]));
+    const [value, few] = await runInterleaved(9, timeQuery(large), timeQuery(small));
+    rows.push({ label, unit: "ms", value, baseline: [BASELINE_LABEL, few] });
   }
   return rows;
 }
 
 /** Measures how late bursts reach `ollie sub`, from the directory and through 9P. */
-async function bursts(large: string, small: string): Promise<Row[]> {
-  const [many, few] = [await follow(large, large, IDLE_MS), await follow(small, small)];
-  const [manyBy9p, fewBy9p] = [await followBy9p(large), await followBy9p(small)];
+async function measureBursts(large: string, small: string): Promise<Row[]> {
+  const [many, few] = [await measureSubscriber(large, large, IDLE_MS), await measureSubscriber(small, small)];
+  const [manyBy9p, fewBy9p] = [await measureSubscriberOver9p(large), await measureSubscriberOver9p(small)];
   return [
-    { what: "`sub -m`: delay in bursts, 99th percentile", unit: "ms", value: many.late, against: [SMALL, few.late] },
-    { what: "the same through `serve9p`", unit: "ms", value: manyBy9p.late, against: [SMALL, fewBy9p.late] },
-    { what: "`sub -m`: CPU in bursts", unit: "% of a core", value: many.busy, against: [SMALL, few.busy] },
-    { what: "`sub -m`: CPU without events", unit: "% of a core", value: many.idle },
-    { what: "`sub -m`: peak memory", unit: "MB", value: many.memory, against: [SMALL, few.memory] },
+    {
+      label: "`sub -m`: delay in bursts, 99th percentile",
+      unit: "ms",
+      value: many.p99DelayMs,
+      baseline: [BASELINE_LABEL, few.p99DelayMs],
+    },
+    {
+      label: "the same through `serve9p`",
+      unit: "ms",
+      value: manyBy9p.p99DelayMs,
+      baseline: [BASELINE_LABEL, fewBy9p.p99DelayMs],
+    },
+    {
+      label: "`sub -m`: CPU in bursts",
+      unit: "% of a core",
+      value: many.busyCpu,
+      baseline: [BASELINE_LABEL, few.busyCpu],
+    },
+    { label: "`sub -m`: CPU without events", unit: "% of a core", value: many.idleCpu },
+    { label: "`sub -m`: peak memory", unit: "MB", value: many.memory, baseline: [BASELINE_LABEL, few.memory] },
   ];
 }
 
 /** The measurements of one subscriber. */
-interface Followed {
+interface SubscriberStats {
   /** The 99th percentile of the time from the date of an event to its line, in milliseconds. */
-  readonly late: number;
+  readonly p99DelayMs: number;
   /** Percent of a core without events, and in bursts. */
-  readonly idle: number;
-  readonly busy: number;
+  readonly idleCpu: number;
+  readonly busyCpu: number;
   /** Peak memory in MB. */
   readonly memory: number;
 }
 
-async function followBy9p(bus: string): Promise<Followed> {
+async function measureSubscriberOver9p(bus: string): Promise<SubscriberStats> {
   const address = `unix:${bus}.sock`;
   await using _ = await Server.start([...OLLIE, "serve9p", "--listen", address, bus], "stderr", {}, "any core");
-  return await follow(address, bus);
+  return await measureSubscriber(address, bus);
 }
 
-async function follow(address: string, bus: string, idleMs = 0): Promise<Followed> {
+async function measureSubscriber(address: string, bus: string, idleMs = 0): Promise<SubscriberStats> {
   await using subscriber = await startSubscriber(bus, address);
-  await sleep(SETTLED_MS);
-  const idle = await coreShareDuring(subscriber.pid, () => sleep(idleMs));
+  await sleep(MTIME_GRANULARITY_MS);
+  const idleCpu = await measureCpuPercent(subscriber.pid, () => sleep(idleMs));
   const delays: number[] = [];
   const receive = async () => {
     while (delays.length < BURSTS.count * BURSTS.size) {
-      const { time } = JSON.parse(await nextLine(subscriber));
+      const { time } = JSON.parse(await readLine(subscriber));
       delays.push(Date.now() - Date.parse(time));
     }
   };
-  const busy = await coreShareDuring(subscriber.pid, () => Promise.all([publishBursts(bus, BURSTS), receive()]));
-  return { late: quantile(delays, 0.99), idle, busy, memory: peakMemoryOf(subscriber.pid) };
+  const busyCpu = await measureCpuPercent(subscriber.pid, () => Promise.all([publishBursts(bus, BURSTS), receive()]));
+  return { p99DelayMs: quantile(delays, 0.99), idleCpu, busyCpu, memory: readPeakMemoryMb(subscriber.pid) };
 }

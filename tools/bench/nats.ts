@@ -8,9 +8,9 @@ import { NatsBus } from "../../lib/backends/nats/nats_bus.ts";
 import { RawWebSocket } from "../../tests/hub/raw_websocket.ts";
 import { Running } from "../../tests/support/ollie.ts";
 import {
-  againstLibrary,
-  againstMemory,
-  AT_ONCE,
+  BATCH_SIZE,
+  compareWithLibrary,
+  compareWithMemory,
   EVENTS,
   PAYLOAD,
   publishAll,
@@ -19,28 +19,30 @@ import {
   startHub,
 } from "./backend.ts";
 import { sleep } from "./interrupt.ts";
-import { inTurn, perSecond, type Row, timed } from "./measure.ts";
+import { measureMs, measurePerSecond, type Row, runInterleaved } from "./measure.ts";
 import { NatsServer } from "./nats_server.ts";
-import { need } from "./peers.ts";
-import { fill } from "./publisher.ts";
+import { requirePrograms } from "./peers.ts";
+import { fillBus } from "./publisher.ts";
 import { buildWsload } from "./wsload.ts";
 
 const STREAM = "BENCH";
 
 /** Runs all benchmarks of NATS. */
-export async function nats(scratch: string): Promise<Row[]> {
-  need("nats-server");
+export async function benchNats(scratch: string): Promise<Row[]> {
+  requirePrograms("nats-server");
   const wsload = await buildWsload(scratch);
   await using server = await NatsServer.start(scratch);
   return [
-    ...await buses(server.address),
-    await againstMemory(wsload, "--stream", "HUB", "--create-stream", `nats://${server.address}/hub`),
+    ...await compareClients(server.address),
+    await compareWithMemory(wsload, "--stream", "HUB", "--create-stream", `nats://${server.address}/hub`),
     ...await measureSelectiveHubs(server.address),
-    await link(server.address, scratch),
+    await measureLink(server.address, scratch),
   ];
 }
 
-/** Measures the CPU time of hubs for each event of a stream with 100 first segments. No client receives these events. */
+/**
+ * Measures the CPU time of hubs for each event of a stream with 100 first segments. No client receives these events.
+ */
 async function measureSelectiveHubs(address: string): Promise<Row[]> {
   await using stack = new AsyncDisposableStack();
   const url = `nats://${address}/segments`;
@@ -54,8 +56,8 @@ async function measureSelectiveHubs(address: string): Promise<Row[]> {
   };
   const hubs = [await start("*.end"), await start("s0.end"), await start()];
   const publishRound = async () => {
-    for (let sent = 0; sent < EVENTS; sent += AT_ONCE) {
-      await Promise.all(Array.from({ length: AT_ONCE }, (_, i) => bus.publish(`s${i % 100}.x`, PAYLOAD)));
+    for (let sent = 0; sent < EVENTS; sent += BATCH_SIZE) {
+      await Promise.all(Array.from({ length: BATCH_SIZE }, (_, i) => bus.publish(`s${i % 100}.x`, PAYLOAD)));
     }
     await bus.publish("s0.end", "");
     for (const { client } of hubs) await client?.hear();
@@ -64,60 +66,63 @@ async function measureSelectiveHubs(address: string): Promise<Row[]> {
   const before = hubs.map(({ hub }) => hub.cpu);
   for (let round = 0; round < ROUNDS; round++) await publishRound();
   const [all, some, none] = hubs.map(({ hub }, i) => (hub.cpu - before[i]) * 1000 / (ROUNDS * EVENTS));
-  const against = ["it reads all", all] as const;
+  const baseline = ["it reads all", all] as const;
   return [
-    { what: "a hub reads 1 of 100 segments: CPU an event", unit: "µs", value: some, against },
-    { what: "the same without a client", unit: "µs", value: none, against },
+    { label: "a hub reads 1 of 100 segments: CPU an event", unit: "µs", value: some, baseline },
+    { label: "the same without a client", unit: "µs", value: none, baseline },
   ];
 }
 
 /** Measures `ollie link --cursor` from a directory of stored events. */
-async function link(address: string, scratch: string): Promise<Row> {
+async function measureLink(address: string, scratch: string): Promise<Row> {
   const source = `${scratch}/bus`;
-  await fill(source, EVENTS);
+  await fillBus(source, EVENTS);
   const connection = await connect({ servers: address });
   const { streams } = await jetstreamManager(connection);
-  const [value] = await inTurn(3, async (round) => {
+  const [value] = await runInterleaved(3, async (round) => {
     const name = `link${round}`;
     await streams.add({ name, subjects: [`${name}.>`] });
     const args = ["--cursor", `${scratch}/${name}`, "--stream", name, source, `nats://${address}/${name}`];
-    return await perSecond(EVENTS, async () => {
+    return await measurePerSecond(EVENTS, async () => {
       await using _ = await Running.link(...args);
       while ((await streams.info(name)).state.messages < EVENTS) await sleep(20);
     });
   });
   await connection.close();
-  return { what: "`ollie link` from a directory to a stream", unit: "/s", value };
+  return { label: "`ollie link` from a directory to a stream", unit: "/s", value };
 }
 
-async function buses(address: string): Promise<Row[]> {
-  const [one, other] = [await connect({ servers: address, noAsyncTraces: true }), await connect({ servers: address })];
-  const manager = await jetstreamManager(one);
+async function compareClients(address: string): Promise<Row[]> {
+  const [sender, receiver] = [
+    await connect({ servers: address, noAsyncTraces: true }),
+    await connect({ servers: address }),
+  ];
+  const manager = await jetstreamManager(sender);
   await manager.streams.add({ name: STREAM, subjects: ["kept.>"] });
   await using live = new NatsBus(`nats://${address}/live`);
-  await using liveToo = new NatsBus(`nats://${address}/live`);
-  await using kept = new NatsBus(`nats://${address}/kept`, { stream: STREAM });
-  let marks = 0;
-  const mark = () => `2026-11-30T12:34:56.${String(++marks).padStart(9, "0")}Z-0123456789abc`;
+  await using liveSubscriber = new NatsBus(`nats://${address}/live`);
+  await using streamBus = new NatsBus(`nats://${address}/kept`, { stream: STREAM });
+  let idCount = 0;
+  const nextMessageId = () => `2026-11-30T12:34:56.${String(++idCount).padStart(9, "0")}Z-0123456789abc`;
 
   const throughBus = async () => {
-    const events = liveToo.subscribe("color.*");
+    const events = liveSubscriber.subscribe("color.*");
     await events.ready;
-    return await timed(() => Promise.all([publishAll(live), receiveAll(events)]));
+    return await measureMs(() => Promise.all([publishAll(live), receiveAll(events)]));
   };
   const throughLibrary = async () => {
-    const messages = other.subscribe("live.color.*", { max: EVENTS });
-    await other.flush();
-    return await timed(() =>
+    const messages = receiver.subscribe("live.color.*", { max: EVENTS });
+    await receiver.flush();
+    return await measureMs(() =>
       Promise.all([
         (async () => {
           for (let sent = 0; sent < EVENTS;) {
-            for (const until = sent + AT_ONCE; sent < until; sent++) {
-              const marked = headers();
-              marked.set("Nats-Msg-Id", mark());
-              one.publish("live.color.red", PAYLOAD, { headers: marked });
+            for (const until = sent + BATCH_SIZE; sent < until; sent++) {
+              const messageHeaders = headers();
+              messageHeaders.set("Nats-Msg-Id", nextMessageId());
+              sender.publish("live.color.red", PAYLOAD, { headers: messageHeaders });
             }
-            await one.flush();
+            await sender.flush();
           }
         })(),
         (async () => {
@@ -126,15 +131,15 @@ async function buses(address: string): Promise<Row[]> {
       ])
     );
   };
-  const keptByBus = () => timed(() => publishAll(kept));
-  const keptByLibrary = () => timed(() => publishByLibrary(one, mark));
-  const replayed = async () => {
-    await using events = kept.subscribe("color.*", { from: "start" });
-    return await timed(() => receiveAll(events));
+  const storeByBus = () => measureMs(() => publishAll(streamBus));
+  const storeByLibrary = () => measureMs(() => publishByLibrary(sender, nextMessageId));
+  const replayByBus = async () => {
+    await using events = streamBus.subscribe("color.*", { from: "start" });
+    return await measureMs(() => receiveAll(events));
   };
-  const replayedByLibrary = async () => {
-    const consumer = await jetstream(one).consumers.get(STREAM);
-    return await timed(async () => {
+  const replayByLibrary = async () => {
+    const consumer = await jetstream(sender).consumers.get(STREAM);
+    return await measureMs(async () => {
       let count = 0;
       for await (const { headers, subject, data, seq } of await consumer.consume({ max_messages: 1000 })) {
         void [headers?.get("Nats-Msg-Id"), subject, data, seq];
@@ -142,21 +147,21 @@ async function buses(address: string): Promise<Row[]> {
       }
     });
   };
-  const rows = await againstLibrary([
+  const rows = await compareWithLibrary([
     ["events from publisher to subscriber", throughBus, throughLibrary],
-    ["events into a stream, each acknowledged", keptByBus, keptByLibrary],
-    ["replay of a stream", replayed, replayedByLibrary],
+    ["events into a stream, each acknowledged", storeByBus, storeByLibrary],
+    ["replay of a stream", replayByBus, replayByLibrary],
   ]);
   await manager.streams.delete(STREAM);
-  await Promise.all([one.close(), other.close()]);
+  await Promise.all([sender.close(), receiver.close()]);
   return rows;
 }
 
-async function publishByLibrary(connection: NatsConnection, mark: () => string): Promise<void> {
+async function publishByLibrary(connection: NatsConnection, nextMessageId: () => string): Promise<void> {
   const stream = jetstream(connection);
-  for (let sent = 0; sent < EVENTS; sent += AT_ONCE) {
+  for (let sent = 0; sent < EVENTS; sent += BATCH_SIZE) {
     await Promise.all(
-      Array.from({ length: AT_ONCE }, () => stream.publish("kept.color.red", PAYLOAD, { msgID: mark() })),
+      Array.from({ length: BATCH_SIZE }, () => stream.publish("kept.color.red", PAYLOAD, { msgID: nextMessageId() })),
     );
   }
 }

@@ -1,24 +1,24 @@
 /** Runs `nats-server` for benchmarks, alone or as a cluster of three. */
 import { freePort } from "../../tests/support/ports.ts";
-import { cpuOf, memoryOf } from "./process.ts";
-import { LOAD_CORE, on } from "./server.ts";
+import { readCpuMs, readMemoryMb } from "./process.ts";
+import { LOAD_CORE, pinToCore } from "./server.ts";
 
-const SERVERS = 3;
+const CLUSTER_SIZE = 3;
 
 /** Time between two attempts to use a server that was just started, in milliseconds. */
-const RETRY_MS = 100;
+const STARTUP_POLL_INTERVAL_MS = 100;
 
 /** A running server with JetStream. */
 export class NatsServer implements AsyncDisposable {
   /** Its address, as `HOST:PORT`. */
   readonly address: string;
   /** Where it reports its connections. */
-  readonly #monitor: string;
+  readonly #monitorUrl: string;
   readonly #child: Deno.ChildProcess;
 
   private constructor(address: string, monitor: string, child: Deno.ChildProcess) {
     this.address = address;
-    this.#monitor = monitor;
+    this.#monitorUrl = monitor;
     this.#child = child;
   }
 
@@ -26,16 +26,16 @@ export class NatsServer implements AsyncDisposable {
    * Starts a server.
    *
    * @param directory the directory for its streams
-   * @param more further arguments
+   * @param extraArgs further arguments
    */
-  static async start(directory: string, more: readonly string[] = []): Promise<NatsServer> {
+  static async start(directory: string, extraArgs: readonly string[] = []): Promise<NatsServer> {
     Deno.mkdirSync(directory, { recursive: true });
     const args = ["-a", "127.0.0.1", "-p", "-1", "-m", "-1", "--ports_file_dir", directory];
     args.push("-js", "-sd", `${directory}/streams`);
-    const [program, ...rest] = on(LOAD_CORE, ["nats-server", ...args, ...more]);
+    const [program, ...rest] = pinToCore(LOAD_CORE, ["nats-server", ...args, ...extraArgs]);
     const child = new Deno.Command(program, { args: rest, stdout: "null", stderr: "null" }).spawn();
     for (;;) {
-      await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
+      await new Promise((resolve) => setTimeout(resolve, STARTUP_POLL_INTERVAL_MS));
       try {
         const { nats, monitoring } = JSON.parse(Deno.readTextFileSync(`${directory}/nats-server_${child.pid}.ports`));
         return new NatsServer(new URL(nats[0]).host, monitoring[0], child);
@@ -50,9 +50,9 @@ export class NatsServer implements AsyncDisposable {
    *
    * @param directory the directory for their streams
    */
-  static async cluster(directory: string): Promise<NatsServer[]> {
+  static async startCluster(directory: string): Promise<NatsServer[]> {
     // Each server needs the ports of the others before they run.
-    const ports = await Array.fromAsync({ length: SERVERS }, freePort);
+    const ports = await Array.fromAsync({ length: CLUSTER_SIZE }, freePort);
     const routes = ports.map((port) => `nats://127.0.0.1:${port}`);
     return await Promise.all(ports.map((_, i) =>
       NatsServer.start(`${directory}/${i}`, [
@@ -64,17 +64,17 @@ export class NatsServer implements AsyncDisposable {
 
   /** Its processor time so far, in milliseconds. */
   get cpu(): number {
-    return cpuOf(this.#child.pid);
+    return readCpuMs(this.#child.pid);
   }
 
   /** Its current memory in MB. */
   get memory(): number {
-    return memoryOf(this.#child.pid);
+    return readMemoryMb(this.#child.pid);
   }
 
   /** Returns the bytes of the events that it has sent to Ollie's connections. */
-  async bytesToOllie(): Promise<number> {
-    const response = await fetch(`${this.#monitor}/connz?limit=10000`);
+  async fetchBytesSentToOllie(): Promise<number> {
+    const response = await fetch(`${this.#monitorUrl}/connz?limit=10000`);
     const { connections }: { connections: { name?: string; out_bytes: number }[] } = await response.json();
     return connections.filter(({ name }) => name === "ollie").reduce((sum, { out_bytes }) => sum + out_bytes, 0);
   }

@@ -2,21 +2,26 @@
 import { NinepClient, type RemoteFile } from "../../lib/backends/ninep/client.ts";
 import { NinepBus } from "../../lib/ninep/mod.ts";
 import { OLLIE } from "../../tests/support/ollie.ts";
-import { execute, inTurn, median, type Row, RUN } from "./measure.ts";
-import { need } from "./peers.ts";
-import { LOAD_CORE, on, Server, startOllie } from "./server.ts";
+import { DENO_RUN, execute, median, type Row, runInterleaved } from "./measure.ts";
+import { requirePrograms } from "./peers.ts";
+import { LOAD_CORE, pinToCore, Server, startOllie } from "./server.ts";
 
-const GO = new URL("go9p", import.meta.url).pathname;
-const ENDLESS = new URL("endless.ts", import.meta.url).pathname;
+const GO_SOURCE_DIRECTORY = new URL("go9p", import.meta.url).pathname;
+const ENDLESS_FILE_SERVER = new URL("endless.ts", import.meta.url).pathname;
 
 /** The Go programs use one thread, as Ollie does. */
 const ONE_THREAD = { GOMAXPROCS: "1" };
 
 /** Runs all benchmarks of 9P. */
-export async function ninep(scratch: string): Promise<Row[]> {
-  need("go");
-  await execute(["go", "build", "-C", GO, "-o", `${scratch}/`, "./..."]);
-  return [...await reads(scratch), ...await events(scratch), await waiting(scratch), await stopped(scratch)];
+export async function benchNinep(scratch: string): Promise<Row[]> {
+  requirePrograms("go");
+  await execute(["go", "build", "-C", GO_SOURCE_DIRECTORY, "-o", `${scratch}/`, "./..."]);
+  return [
+    ...await measureReads(scratch),
+    ...await measureEvents(scratch),
+    await measurePendingReads(scratch),
+    await measureStalledReader(scratch),
+  ];
 }
 
 function serve9p(socket: string, bus = "mem:"): Promise<Server> {
@@ -24,31 +29,34 @@ function serve9p(socket: string, bus = "mem:"): Promise<Server> {
 }
 
 /** Returns a function that runs the load, and returns the rate that it prints. */
-function load(scratch: string, ...args: readonly string[]): () => Promise<number> {
-  return async () => Number(await execute(on(LOAD_CORE, [`${scratch}/load`, ...args]), { env: ONE_THREAD }));
+function createLoadRunner(scratch: string, ...args: readonly string[]): () => Promise<number> {
+  return async () => Number(await execute(pinToCore(LOAD_CORE, [`${scratch}/load`, ...args]), { env: ONE_THREAD }));
 }
 
-async function reads(scratch: string): Promise<Row[]> {
+async function measureReads(scratch: string): Promise<Row[]> {
   const sockets = [`${scratch}/ours`, `${scratch}/theirs`];
-  await using _ours = await Server.start([...RUN, "--allow-net", ENDLESS, sockets[0]], "stdout");
+  await using _ours = await Server.start([...DENO_RUN, "--allow-net", ENDLESS_FILE_SERVER, sockets[0]], "stdout");
   await using _theirs = await Server.start([`${scratch}/server`, sockets[1]], "stdout", ONE_THREAD);
   return await Array.fromAsync(["1", "32"], async (atOnce): Promise<Row> => {
-    const [value, theirs] = await inTurn(5, ...sockets.map((socket) => load(scratch, "read", socket, atOnce, "1")));
-    return { what: `reads, ${atOnce} at a time`, unit: "/s", value, against: ["server in Go", theirs] };
+    const [value, theirs] = await runInterleaved(
+      5,
+      ...sockets.map((socket) => createLoadRunner(scratch, "read", socket, atOnce, "1")),
+    );
+    return { label: `reads, ${atOnce} at a time`, unit: "/s", value, baseline: ["server in Go", theirs] };
   });
 }
 
-async function events(scratch: string): Promise<Row[]> {
+async function measureEvents(scratch: string): Promise<Row[]> {
   const socket = `${scratch}/events`;
   await using _ = await serve9p(socket);
-  const [one, many] = await inTurn(
+  const [one, many] = await runInterleaved(
     3,
-    load(scratch, "events", socket, "1", "1", "100000"),
-    load(scratch, "events", socket, "100", "10", "50000"),
+    createLoadRunner(scratch, "events", socket, "1", "1", "100000"),
+    createLoadRunner(scratch, "events", socket, "100", "10", "50000"),
   );
   return [
-    { what: "events from `pub` to one reader of `event`", unit: "/s", value: one },
-    { what: "deliveries to 100 readers, 10 for each event", unit: "/s", value: many },
+    { label: "events from `pub` to one reader of `event`", unit: "/s", value: one },
+    { label: "deliveries to 100 readers, 10 for each event", unit: "/s", value: many },
   ];
 }
 
@@ -56,7 +64,7 @@ async function events(scratch: string): Promise<Row[]> {
  * Opens many fids, which wait in a read. Then publishes events, each for one of the fids. Returns the median time until
  * that fid has received its event, in milliseconds.
  */
-async function timeToOne(socket: string, fids: number): Promise<number> {
+async function measureDeliveryLatency(socket: string, fids: number): Promise<number> {
   await using client = await NinepClient.connect(`unix:${socket}`);
   await using bus = new NinepBus(`unix:${socket}`);
   const files: RemoteFile[] = [];
@@ -65,30 +73,30 @@ async function timeToOne(socket: string, fids: number): Promise<number> {
     await file.write(new TextEncoder().encode(`waiting.${i}`));
     files.push(file);
   }
-  const reading = files.map((file) => file.read());
-  for (const read of reading) read.catch(() => {});
+  const pendingReads = files.map((file) => file.read());
+  for (const read of pendingReads) read.catch(() => {});
   await Promise.all(files.map((file) => file.read({ count: 0 })));
   const times: number[] = [];
   for (let i = 0; i < 200; i++) {
-    const which = (i * 7919) % fids;
-    const began = performance.now();
-    const published = bus.publish(`waiting.${which}`, "x");
-    await reading[which];
-    times.push(performance.now() - began);
+    const index = (i * 7919) % fids;
+    const startedAt = performance.now();
+    const published = bus.publish(`waiting.${index}`, "x");
+    await pendingReads[index];
+    times.push(performance.now() - startedAt);
     await published;
-    reading[which] = files[which].read();
-    reading[which].catch(() => {});
-    await files[which].read({ count: 0 });
+    pendingReads[index] = files[index].read();
+    pendingReads[index].catch(() => {});
+    await files[index].read({ count: 0 });
   }
   return median(times);
 }
 
-async function waiting(scratch: string): Promise<Row> {
+async function measurePendingReads(scratch: string): Promise<Row> {
   const socket = `${scratch}/waiting`;
   await using _ = await serve9p(socket);
-  const few = await timeToOne(socket, 10);
-  const value = await timeToOne(socket, 10_000);
-  return { what: "one event among 10,000 waiting reads", unit: "ms", value, against: ["10 reads", few] };
+  const few = await measureDeliveryLatency(socket, 10);
+  const value = await measureDeliveryLatency(socket, 10_000);
+  return { label: "one event among 10,000 waiting reads", unit: "ms", value, baseline: ["10 reads", few] };
 }
 
 /**
@@ -96,7 +104,7 @@ async function waiting(scratch: string): Promise<Row> {
  * same number of events. The first phase runs twice, since the heap of a busy server is larger than that of an idle
  * one.
  */
-async function stopped(scratch: string): Promise<Row> {
+async function measureStalledReader(scratch: string): Promise<Row> {
   const socket = `${scratch}/stopped`;
   const bus = `${scratch}/bus`;
   await using server = await serve9p(socket, bus);
@@ -110,17 +118,22 @@ async function stopped(scratch: string): Promise<Row> {
   Deno.writeTextFileSync(lines, line.repeat(count));
   const publish = () => execute(["sh", "-c", '"$@" < ' + lines, "-", ...OLLIE, "pub", "--lines", bus, "n"]);
   const readAll = async () => {
-    for (let got = 0; got < count; got++) {
+    for (let received = 0; received < count; received++) {
       const data = await event.read();
       if (data.length !== "n ".length + line.length) throw new Error(`a read brought ${data.length} bytes`);
     }
   };
-  let most = 0;
-  const watching = setInterval(() => most = Math.max(most, server.memory), 50);
+  let peakMemory = 0;
+  const sampleTimer = setInterval(() => peakMemory = Math.max(peakMemory, server.memory), 50);
   for (let i = 0; i < 2; i++) await Promise.all([publish(), readAll()]);
-  const before = most;
+  const before = peakMemory;
   await publish();
   await readAll();
-  clearInterval(watching);
-  return { what: "memory while a reader is 50 MB behind", unit: "MB", value: most, against: ["it keeps up", before] };
+  clearInterval(sampleTimer);
+  return {
+    label: "memory while a reader is 50 MB behind",
+    unit: "MB",
+    value: peakMemory,
+    baseline: ["it keeps up", before],
+  };
 }

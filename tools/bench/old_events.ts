@@ -1,14 +1,14 @@
 /** A directory with many old events, for measurements that must not depend on their number. */
 import { formatName } from "../../lib/backends/directory/name.ts";
-import { interrupted, sleep } from "./interrupt.ts";
+import { interruptSignal, sleep } from "./interrupt.ts";
 import { execute } from "./measure.ts";
 
 /** The date of the first old event in nanoseconds since 1970: a month ago. The others follow, one millisecond apart. */
-const FIRST = BigInt(Date.now() - 30 * 86_400_000) * 1_000_000n;
-const STEP = 1_000_000n;
+const FIRST_TIME_NS = BigInt(Date.now() - 30 * 86_400_000) * 1_000_000n;
+const STEP_NS = 1_000_000n;
 
 /** Number of files after which the process checks for signals. */
-const SLICE = 10_000;
+const BATCH_SIZE = 10_000;
 
 /** A bus whose number of old events grows. */
 export class OldEvents {
@@ -34,13 +34,13 @@ export class OldEvents {
    */
   async growTo(count: number): Promise<void> {
     if (count <= this.#count) return;
-    const nothing = new Uint8Array();
+    const emptyPayload = new Uint8Array();
     while (this.#count < count) {
-      interrupted.throwIfAborted();
-      const end = Math.min(count, this.#count + SLICE);
+      interruptSignal.throwIfAborted();
+      const end = Math.min(count, this.#count + BATCH_SIZE);
       for (; this.#count < end; this.#count++) {
-        const name = formatName(FIRST + BigInt(this.#count) * STEP, `old.${this.#count % this.#topics}`);
-        Deno.writeFileSync(`${this.path}/events/${name}`, nothing);
+        const name = formatName(FIRST_TIME_NS + BigInt(this.#count) * STEP_NS, `old.${this.#count % this.#topics}`);
+        Deno.writeFileSync(`${this.path}/events/${name}`, emptyPayload);
       }
       await sleep(0);
     }

@@ -2,18 +2,18 @@
 import { connectAsync } from "mqtt";
 import { openBus } from "../../mod.ts";
 import { freePort } from "../../tests/support/ports.ts";
-import { type Row, thousands } from "./measure.ts";
+import { formatThousands, type Row } from "./measure.ts";
 import { startOllie } from "./server.ts";
 
 /** Number of events that each interface publishes. */
 const EVENTS = 2500;
 
 /** Returns the rows for docs/benchmarks.md. */
-export async function oneProcess(scratch: string): Promise<Row[]> {
+export async function measureAllProtocols(scratch: string): Promise<Row[]> {
   const [socket, mqttPort, ntfyPort] = [`unix:${scratch}/s`, await freePort(), await freePort()];
-  const others = ["--9p", socket, "--mqtt", `${mqttPort}`, "--ntfy", `${ntfyPort}`];
-  await using server = await startOllie("hub", "--listen", "0", ...others, `${scratch}/bus`);
-  const row = (what: string): Row => ({ what, unit: "MB", value: server.memory });
+  const listenerArgs = ["--9p", socket, "--mqtt", `${mqttPort}`, "--ntfy", `${ntfyPort}`];
+  await using server = await startOllie("hub", "--listen", "0", ...listenerArgs, `${scratch}/bus`);
+  const row = (label: string): Row => ({ label, unit: "MB", value: server.memory });
   const idle = row("memory with `--9p`, `--mqtt` and `--ntfy`, idle");
 
   await using hub = await openBus(`ws://127.0.0.1:${server.port}`);
@@ -30,7 +30,7 @@ export async function oneProcess(scratch: string): Promise<Row[]> {
     await (await fetch(ntfy, { method: "POST", body: "ntfy" })).text();
     for (const subscription of subscriptions) for (let read = 0; read < 4; read++) await subscription.next();
   }
-  const used = row(`the same after ${thousands(4 * EVENTS)} events through all four`);
+  const used = row(`the same after ${formatThousands(4 * EVENTS)} events through all four`);
   await Promise.all([stream.body?.cancel(), mqtt.endAsync()]);
   return [idle, used];
 }

@@ -2,42 +2,42 @@
  * The parts of the benchmarks, one for each table of docs/benchmarks.md. As a program, `parts.ts NAME DIRECTORY` runs
  * one part and prints its table.
  */
-import { dashboard } from "./dashboard.ts";
-import { directory } from "./directory.ts";
-import { durable } from "./durable.ts";
-import { filters } from "./filters.ts";
-import { hub } from "./hub.ts";
+import { benchDashboard } from "./dashboard.ts";
+import { benchDirectory } from "./directory.ts";
+import { benchDurable } from "./durable.ts";
+import { benchFilters } from "./filters.ts";
+import { benchHub } from "./hub.ts";
 import type { Row } from "./measure.ts";
-import { million } from "./million.ts";
-import { nats } from "./nats.ts";
-import { ninep } from "./ninep.ts";
-import { redis } from "./redis.ts";
-import { tableOf } from "./report.ts";
-import { restart } from "./restart.ts";
-import { retention } from "./retention.ts";
-import { sqlite, sqliteQuestions } from "./sqlite.ts";
-import { work } from "./work.ts";
+import { benchMillion } from "./million.ts";
+import { benchNats } from "./nats.ts";
+import { benchNinep } from "./ninep.ts";
+import { benchRedis } from "./redis.ts";
+import { formatTable } from "./report.ts";
+import { benchRestart } from "./restart.ts";
+import { benchRetention } from "./retention.ts";
+import { benchSqlite, benchSqliteQueries } from "./sqlite.ts";
+import { benchWork } from "./work.ts";
 
 /** The parts by name. Each receives an empty directory for its files, which the caller removes. */
 export const PARTS: Readonly<Record<string, (scratch: string) => Promise<Row[]>>> = {
-  directory,
-  durable,
-  sqlite,
-  questions: sqliteQuestions,
-  million,
-  retention,
-  work,
-  filters,
-  ninep,
-  hub,
-  restart,
-  dashboard,
-  nats,
-  redis,
+  directory: benchDirectory,
+  durable: benchDurable,
+  sqlite: benchSqlite,
+  questions: benchSqliteQueries,
+  million: benchMillion,
+  retention: benchRetention,
+  work: benchWork,
+  filters: benchFilters,
+  ninep: benchNinep,
+  hub: benchHub,
+  restart: benchRestart,
+  dashboard: benchDashboard,
+  nats: benchNats,
+  redis: benchRedis,
 };
 
 if (import.meta.main) {
   const [name, scratch] = Deno.args;
-  console.log(tableOf(await PARTS[name](scratch)));
+  console.log(formatTable(await PARTS[name](scratch)));
   Deno.exit();
 }

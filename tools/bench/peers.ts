@@ -2,10 +2,10 @@
 import { existsSync } from "node:fs";
 import { homedir } from "node:os";
 import { execute } from "./measure.ts";
-import { has } from "./server.ts";
+import { hasProgram } from "./server.ts";
 
 /** The directory of the scripts that run these programs. */
-export const PEERS = new URL("peers", import.meta.url).pathname;
+export const PEERS_DIRECTORY = new URL("peers", import.meta.url).pathname;
 
 /** The peers from npm, and the clients of Redis that they use. */
 export const NPM_PACKAGES = [
@@ -21,30 +21,30 @@ export const NPM_PACKAGES = [
 export const HUEY = "huey==3.5.5";
 export const HONKER = "honker==0.2.4";
 
-const CACHE = `${Deno.env.get("XDG_CACHE_HOME") ?? `${homedir()}/.cache`}/ollie-bench`;
+const CACHE_DIRECTORY = `${Deno.env.get("XDG_CACHE_HOME") ?? `${homedir()}/.cache`}/ollie-bench`;
 
 /**
  * Checks that programs are installed.
  *
  * @throws {Error} If one is missing.
  */
-export function need(...programs: readonly string[]): void {
-  const missing = programs.find((program) => !has(program));
+export function requirePrograms(...programs: readonly string[]): void {
+  const missing = programs.find((program) => !hasProgram(program));
   if (missing !== undefined) throw new Error(`cannot run ${missing}: it is not in PATH; install it`);
 }
 
 /** Installs {@linkcode NPM_PACKAGES} if they are missing. Returns the directory that has their `node_modules`. */
 export async function installNpmPackages(): Promise<string> {
-  need("node", "npm");
-  const options = ["--silent", "--no-fund", "--no-audit", "--prefer-offline", "--prefix", CACHE];
+  requirePrograms("node", "npm");
+  const options = ["--silent", "--no-fund", "--no-audit", "--prefer-offline", "--prefix", CACHE_DIRECTORY];
   await execute(["npm", "install", ...options, ...NPM_PACKAGES]);
-  return CACHE;
+  return CACHE_DIRECTORY;
 }
 
 /** Installs a package from PyPI if it is missing. Returns the directory for `PYTHONPATH`. */
 export async function installPythonPackage(requirement: string): Promise<string> {
-  need("python3");
-  const path = `${CACHE}/${requirement}`;
+  requirePrograms("python3");
+  const path = `${CACHE_DIRECTORY}/${requirement}`;
   const options = ["--quiet", "--root-user-action=ignore", "--target", path];
   if (!existsSync(path)) await execute(["python3", "-m", "pip", "install", ...options, requirement]);
   return path;

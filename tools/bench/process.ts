@@ -1,20 +1,20 @@
 /** The processor time and the memory of a running process, from Linux. */
-import { timed } from "./measure.ts";
+import { measureMs } from "./measure.ts";
 
 /** Length of a tick of the kernel's counters in milliseconds. It is the same on every platform that Deno supports. */
-const TICK_MS = 10;
+const CLOCK_TICK_MS = 10;
 
 /**
  * Returns the processor time of all threads of a process in milliseconds, its own and the kernel's on its behalf.
  *
  * @param pid the id of a running process
  */
-export function cpuOf(pid: number): number {
+export function readCpuMs(pid: number): number {
   const status = Deno.readTextFileSync(`/proc/${pid}/stat`);
   // The second field is the program's name in parentheses, which may contain any character. So count the fields after
   // it.
   const fields = status.slice(status.lastIndexOf(")") + 2).split(" ");
-  return (Number(fields[11]) + Number(fields[12])) * TICK_MS;
+  return (Number(fields[11]) + Number(fields[12])) * CLOCK_TICK_MS;
 }
 
 /**
@@ -22,10 +22,10 @@ export function cpuOf(pid: number): number {
  *
  * @param pid the id of a running process
  */
-export async function coreShareDuring(pid: number, work: () => unknown): Promise<number> {
-  const before = cpuOf(pid);
-  const milliseconds = await timed(work);
-  return (cpuOf(pid) - before) / milliseconds * 100;
+export async function measureCpuPercent(pid: number, work: () => unknown): Promise<number> {
+  const before = readCpuMs(pid);
+  const milliseconds = await measureMs(work);
+  return (readCpuMs(pid) - before) / milliseconds * 100;
 }
 
 /**
@@ -33,7 +33,7 @@ export async function coreShareDuring(pid: number, work: () => unknown): Promise
  *
  * @param pid the id of a running process
  */
-export function memoryOf(pid: number): number {
+export function readMemoryMb(pid: number): number {
   const status = Deno.readTextFileSync(`/proc/${pid}/status`);
   return Number(/VmRSS:\s+(\d+)/.exec(status)?.[1]) / 1024;
 }
@@ -43,7 +43,7 @@ export function memoryOf(pid: number): number {
  *
  * @param pid the id of a running process
  */
-export function peakMemoryOf(pid: number): number {
+export function readPeakMemoryMb(pid: number): number {
   const status = Deno.readTextFileSync(`/proc/${pid}/status`);
   return Number(/VmHWM:\s+(\d+)/.exec(status)?.[1]) / 1024;
 }

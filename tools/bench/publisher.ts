@@ -20,19 +20,19 @@ export interface Bursts {
 }
 
 /** Publishes a number of events to a bus, as fast as it can. */
-export async function fill(address: string, count: number): Promise<void> {
+export async function fillBus(address: string, count: number): Promise<void> {
   await using bus = await openBus(address);
-  for (let left = count; left > 0; left -= 100) {
-    await Promise.all(Array.from({ length: Math.min(left, 100) }, () => bus.publish(TOPIC, LINE)));
+  for (let remaining = count; remaining > 0; remaining -= 100) {
+    await Promise.all(Array.from({ length: Math.min(remaining, 100) }, () => bus.publish(TOPIC, LINE)));
   }
 }
 
 /** Publishes bursts through `ollie pub --lines`, which dates each event when it publishes it. */
 export async function publishBursts(path: string, { count, size, intervalMs }: Bursts): Promise<void> {
   await using publisher = new Running([...OLLIE, "pub", "--lines", path, TOPIC]);
-  const began = performance.now();
+  const startedAt = performance.now();
   for (let i = 1; i <= count; i++) {
-    await sleep(began + i * intervalMs - performance.now());
+    await sleep(startedAt + i * intervalMs - performance.now());
     await publisher.write(LINE.repeat(size));
   }
   await publisher.closeInput();

@@ -8,29 +8,29 @@ import type { Row, Unit } from "./measure.ts";
 export const PAGE = new URL("../../docs/benchmarks.md", import.meta.url).pathname;
 
 /** The units of which more is better. */
-const GAINS: readonly Unit[] = ["/s", "% of frames"];
+const HIGHER_IS_BETTER: readonly Unit[] = ["/s", "% of frames"];
 
 /**
  * Returns rows as a table in Markdown. A ratio above 1 is in Ollie's favour, whatever the unit.
  *
  * @throws {RangeError} If a figure is not a finite number.
  */
-export function tableOf(rows: readonly Row[]): string {
-  const lines = rows.some(({ against }) => against !== undefined)
-    ? [["what", "Ollie", "against", "ratio"], ["---", "--:", "---", "--:"], ...rows.map(cellsOf)]
-    : [["what", "Ollie"], ["---", "--:"], ...rows.map((row) => cellsOf(row).slice(0, 2))];
+export function formatTable(rows: readonly Row[]): string {
+  const lines = rows.some(({ baseline }) => baseline !== undefined)
+    ? [["what", "Ollie", "against", "ratio"], ["---", "--:", "---", "--:"], ...rows.map(formatCells)]
+    : [["what", "Ollie"], ["---", "--:"], ...rows.map((row) => formatCells(row).slice(0, 2))];
   return lines.map((cells) => `| ${cells.join(" | ")} |`).join("\n");
 }
 
-function cellsOf({ what, unit, value, against }: Row): string[] {
-  const shown = (figure: number) => {
-    if (!Number.isFinite(figure)) throw new RangeError(`cannot report "${what}": a figure is ${figure}`);
+function formatCells({ label, unit, value, baseline }: Row): string[] {
+  const formatFigure = (figure: number) => {
+    if (!Number.isFinite(figure)) throw new RangeError(`cannot report "${label}": a figure is ${figure}`);
     return `${figure.toLocaleString("en", { maximumSignificantDigits: 3 })}${unit === "/s" ? "" : " "}${unit}`;
   };
-  if (against === undefined) return [what, shown(value), "", ""];
-  const [peer, theirs] = against;
-  const ratio = GAINS.includes(unit) ? value / theirs : theirs / value;
-  return [what, shown(value), `${peer}: ${shown(theirs)}`, `${ratio.toFixed(ratio < 10 ? 2 : 0)} ×`];
+  if (baseline === undefined) return [label, formatFigure(value), "", ""];
+  const [peer, theirs] = baseline;
+  const ratio = HIGHER_IS_BETTER.includes(unit) ? value / theirs : theirs / value;
+  return [label, formatFigure(value), `${peer}: ${formatFigure(theirs)}`, `${ratio.toFixed(ratio < 10 ? 2 : 0)} ×`];
 }
 
 /**
@@ -38,9 +38,11 @@ function cellsOf({ what, unit, value, against }: Row): string[] {
  *
  * @throws {Error} If the page lacks the section.
  */
-export function withSection(page: string, section: string, text: string): string {
+export function replaceSection(page: string, section: string, text: string): string {
   const [begin, end] = [`<!-- ${section} -->`, "<!-- end -->"];
-  const old = new RegExp(`${begin}.*?${end}`, "s");
-  if (!old.test(page)) throw new Error(`cannot write ${section}: the page has no place for it; add ${begin} ${end}`);
-  return page.replace(old, () => `${begin}\n\n${text}\n\n${end}`);
+  const sectionPattern = new RegExp(`${begin}.*?${end}`, "s");
+  if (!sectionPattern.test(page)) {
+    throw new Error(`cannot write ${section}: the page has no place for it; add ${begin} ${end}`);
+  }
+  return page.replace(sectionPattern, () => `${begin}\n\n${text}\n\n${end}`);
 }

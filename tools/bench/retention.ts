@@ -2,7 +2,7 @@
 import { readdirSync } from "node:fs";
 import { OLLIE } from "../../tests/support/ollie.ts";
 import type { Row } from "./measure.ts";
-import { coreShareDuring } from "./process.ts";
+import { measureCpuPercent } from "./process.ts";
 import { type Bursts, publishBursts } from "./publisher.ts";
 import { Server } from "./server.ts";
 
@@ -12,7 +12,7 @@ const KEEP = 1000;
 const BURSTS: Bursts = { count: 500, size: 40, intervalMs: 40 };
 
 /** Measures a hub, and a 9P server. */
-export async function retention(scratch: string): Promise<Row[]> {
+export async function benchRetention(scratch: string): Promise<Row[]> {
   return [
     ...await measure("hub", "127.0.0.1:0", `${scratch}/hub`),
     ...await measure("serve9p", "tcp:127.0.0.1:0", `${scratch}/serve9p`),
@@ -23,12 +23,15 @@ async function measure(subcommand: string, address: string, bus: string): Promis
   Deno.mkdirSync(`${bus}/events`, { recursive: true });
   const command = [...OLLIE, subcommand, "--listen", address, "--retention", `keep=${KEEP}`, bus];
   await using server = await Server.start(command, "stderr", {}, "any core");
-  let most = 0;
-  const counting = setInterval(() => most = Math.max(most, readdirSync(`${bus}/events`).length), BURSTS.intervalMs);
-  const share = await coreShareDuring(server.pid, () => publishBursts(bus, BURSTS));
-  clearInterval(counting);
+  let peakEvents = 0;
+  const sampleTimer = setInterval(
+    () => peakEvents = Math.max(peakEvents, readdirSync(`${bus}/events`).length),
+    BURSTS.intervalMs,
+  );
+  const cpuPercent = await measureCpuPercent(server.pid, () => publishBursts(bus, BURSTS));
+  clearInterval(sampleTimer);
   return [
-    { what: `\`ollie ${subcommand}\`: largest size of the directory`, unit: "events", value: most },
-    { what: `\`ollie ${subcommand}\`: CPU`, unit: "% of a core", value: share },
+    { label: `\`ollie ${subcommand}\`: largest size of the directory`, unit: "events", value: peakEvents },
+    { label: `\`ollie ${subcommand}\`: CPU`, unit: "% of a core", value: cpuPercent },
   ];
 }

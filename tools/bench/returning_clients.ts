@@ -5,54 +5,56 @@
  */
 import { parseHubAddress } from "../../lib/backends/hub/address.ts";
 import { HubClient } from "../../lib/backends/hub/hub_client.ts";
-import { transportTo } from "../../lib/backends/hub/transport.ts";
-import { timed } from "./measure.ts";
+import { createUrlTransport } from "../../lib/backends/hub/transport.ts";
+import { measureMs } from "./measure.ts";
 
 /** Maximum number of clients that connect for the first time at once. */
-const AT_ONCE = 100;
+const CONNECT_BATCH_SIZE = 100;
 
 /** Long times to wait for the hub, since all clients share one thread, which may read its answers late. */
 const TIMING = { connectMs: 60_000, idleMs: 60_000 };
 
 const [url, count] = [Deno.args[0], Number(Deno.args[1])];
-const awaited = Deno.args.at(2);
-const transport = transportTo(parseHubAddress(url));
-const left = new Set<number>();
-const away = new Set<number>();
+const markerTopic = Deno.args.at(2);
+const transport = createUrlTransport(parseHubAddress(url));
+const everDisconnected = new Set<number>();
+const disconnected = new Set<number>();
 
-async function connect(number: number): Promise<void> {
+async function connect(index: number): Promise<void> {
   const received = Promise.withResolvers<void>();
-  if (awaited === undefined) received.resolve();
+  if (markerTopic === undefined) received.resolve();
   const client: HubClient = new HubClient(transport, {
-    event: (topic) => {
-      if (topic === awaited) received.resolve();
+    onEvent: (topic) => {
+      if (topic === markerTopic) received.resolve();
     },
-    missed: (reason) => {
+    onResumeFailure: (reason) => {
       console.error(`a client did not resume: ${reason}`);
       Deno.exit(1);
     },
-    ended: () => {
-      if (away.has(number)) return;
-      left.add(number);
-      away.add(number);
-      Promise.all([client.settled(), received.promise]).then(() => returned(number));
+    onClose: () => {
+      if (disconnected.has(index)) return;
+      everDisconnected.add(index);
+      disconnected.add(index);
+      Promise.all([client.waitUntilSubscribed(), received.promise]).then(() => onReconnected(index));
     },
   }, { timing: TIMING });
-  client.add(`user:${number}`);
-  if (awaited !== undefined) client.add(awaited);
-  await client.settled();
+  client.subscribe(`user:${index}`);
+  if (markerTopic !== undefined) client.subscribe(markerTopic);
+  await client.waitUntilSubscribed();
 }
 
-function returned(number: number): void {
-  away.delete(number);
-  if (left.size < count || away.size > 0) return;
+function onReconnected(index: number): void {
+  disconnected.delete(index);
+  if (everDisconnected.size < count || disconnected.size > 0) return;
   console.log(`${Date.now()}`);
   Deno.exit();
 }
 
-const milliseconds = await timed(async () => {
-  for (let number = 0; number < count; number += AT_ONCE) {
-    await Promise.all(Array.from({ length: Math.min(AT_ONCE, count - number) }, (_, i) => connect(number + i)));
+const milliseconds = await measureMs(async () => {
+  for (let index = 0; index < count; index += CONNECT_BATCH_SIZE) {
+    await Promise.all(
+      Array.from({ length: Math.min(CONNECT_BATCH_SIZE, count - index) }, (_, i) => connect(index + i)),
+    );
   }
 });
 console.log(`${milliseconds}`);

@@ -3,7 +3,7 @@
  * other.
  */
 import { OLLIE } from "../../tests/support/ollie.ts";
-import { cpuOf, memoryOf } from "./process.ts";
+import { readCpuMs, readMemoryMb } from "./process.ts";
 
 /** The core for servers. */
 const SERVER_CORE = 0;
@@ -12,13 +12,15 @@ const SERVER_CORE = 0;
 export const LOAD_CORE = 1;
 
 /** Returns whether a program exists. */
-export function has(program: string): boolean {
+export function hasProgram(program: string): boolean {
   return new Deno.Command("sh", { args: ["-c", `command -v ${program}`], stdout: "null" }).outputSync().success;
 }
 
 /** Returns a command that runs on one core, if `taskset` exists. */
-export function on(core: number, command: readonly string[]): string[] {
-  return navigator.hardwareConcurrency > 1 && has("taskset") ? ["taskset", "-c", `${core}`, ...command] : [...command];
+export function pinToCore(core: number, command: readonly string[]): string[] {
+  return navigator.hardwareConcurrency > 1 && hasProgram("taskset")
+    ? ["taskset", "-c", `${core}`, ...command]
+    : [...command];
 }
 
 /** Starts a server of Ollie, such as `hub`, on the core for servers. */
@@ -41,28 +43,28 @@ export class Server implements AsyncDisposable {
 
   static async start(
     command: readonly string[],
-    says: "stdout" | "stderr",
+    logStream: "stdout" | "stderr",
     env = {},
     cores: "one core" | "any core" = "one core",
   ): Promise<Server> {
-    const [program, ...args] = cores === "one core" ? on(SERVER_CORE, command) : command;
+    const [program, ...args] = cores === "one core" ? pinToCore(SERVER_CORE, command) : command;
     const child = new Deno.Command(program, {
       args,
       env,
       stdin: "null",
-      stdout: says === "stdout" ? "piped" : "null",
-      stderr: says === "stderr" ? "piped" : "inherit",
+      stdout: logStream === "stdout" ? "piped" : "null",
+      stderr: logStream === "stderr" ? "piped" : "inherit",
     }).spawn();
-    const output = child[says];
+    const output = child[logStream];
     const reader = output.getReader();
-    let said = "";
-    while (!/listening.*\n/i.test(said)) {
+    let log = "";
+    while (!/listening.*\n/i.test(log)) {
       const { value, done } = await reader.read();
-      if (done) throw new Error(`cannot start ${command.join(" ")}: it exited before it listened\n${said}`);
-      said += new TextDecoder().decode(value);
+      if (done) throw new Error(`cannot start ${command.join(" ")}: it exited before it listened\n${log}`);
+      log += new TextDecoder().decode(value);
     }
     reader.releaseLock();
-    return new Server(child, output, Number(/listening.*? on \S*:(\d+)/i.exec(said)?.[1]));
+    return new Server(child, output, Number(/listening.*? on \S*:(\d+)/i.exec(log)?.[1]));
   }
 
   /** Its process id. `taskset` keeps the same process. */
@@ -73,12 +75,12 @@ export class Server implements AsyncDisposable {
   /** Its current memory in MB. */
   get memory(): number {
     // `taskset` keeps the same process.
-    return memoryOf(this.#child.pid);
+    return readMemoryMb(this.#child.pid);
   }
 
   /** Its processor time so far, in milliseconds. */
   get cpu(): number {
-    return cpuOf(this.#child.pid);
+    return readCpuMs(this.#child.pid);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

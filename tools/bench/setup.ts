@@ -4,7 +4,7 @@ import { execute } from "./measure.ts";
 import { HONKER, HUEY, NPM_PACKAGES } from "./peers.ts";
 
 /** Commands that print the version of a peer or of its runtime. */
-const VERSIONS = [
+const VERSION_COMMANDS = [
   ["go", "version"],
   ...["nats-server", "redis-server", "node", "python3", "chromium"].map((program) => [program, "--version"]),
 ];
@@ -16,12 +16,12 @@ export async function describeSetup(): Promise<string> {
   return [
     `- Deno ${Deno.version.deno} on ${cpus()[0].model}, ${navigator.hardwareConcurrency} cores.`,
     `- Files on ${fileSystem.trim().split("\n").at(-1)}.`,
-    `- Peers: ${[...await Promise.all(VERSIONS.map(versionOf)), ...packages].join(", ")}.`,
+    `- Peers: ${[...await Promise.all(VERSION_COMMANDS.map(readVersion)), ...packages].join(", ")}.`,
   ].join("\n");
 }
 
-async function versionOf(command: readonly string[]): Promise<string> {
+async function readVersion(command: readonly string[]): Promise<string> {
   // The parts that need a missing program fail; the others still run.
-  const printed = await execute(command, { stderr: "null" }).catch(() => "");
-  return `${command[0]} ${/\d+(\.\d+)+/.exec(printed)?.[0] ?? "missing"}`;
+  const output = await execute(command, { stderr: "null" }).catch(() => "");
+  return `${command[0]} ${/\d+(\.\d+)+/.exec(output)?.[0] ?? "missing"}`;
 }

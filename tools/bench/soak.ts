@@ -18,23 +18,23 @@
 import { parseArgs } from "node:util";
 import { freePort } from "../../tests/support/ports.ts";
 import { runInterruptibly, sleep } from "./interrupt.ts";
-import { temporaryDirectory, thousands } from "./measure.ts";
+import { createTemporaryDirectory, formatThousands } from "./measure.ts";
 import { OldEvents } from "./old_events.ts";
-import { Faults } from "./soak/faults.ts";
-import type { KnownEvent } from "./soak/ledger.ts";
+import { FaultInjector } from "./soak/faults.ts";
+import type { LedgerEvent } from "./soak/ledger.ts";
 import { Random } from "./soak/random.ts";
-import { Scene } from "./soak/scene.ts";
 import type { Subscriber } from "./soak/subscriber.ts";
-import { judge, type Verdict } from "./soak/verdict.ts";
+import { Testbed } from "./soak/testbed.ts";
+import { type Verdict, verifySubscriber } from "./soak/verdict.ts";
 
 /** Time between two writes to the publishers in milliseconds. */
-const TICK_MS = 100;
+const PUBLISH_INTERVAL_MS = 100;
 
 /** Time without a new event at any subscriber after which no more is expected, in milliseconds. */
-const QUIET_MS = 90_000;
+const IDLE_TIMEOUT_MS = 90_000;
 
 /** Maximum number of lost events that the report names. */
-const MAX_NAMED = 3;
+const MAX_REPORTED_EVENTS = 3;
 
 async function main(): Promise<number> {
   const { values } = parseArgs({
@@ -49,85 +49,101 @@ async function main(): Promise<number> {
   const seed = Number(values.seed);
   console.log(`seed ${seed}`);
   const log = (text: string) => {
-    if (!values.quiet) console.log(`${seconds(performance.now()).padStart(8)}  ${text}`);
+    if (!values.quiet) console.log(`${formatSeconds(performance.now()).padStart(8)}  ${text}`);
   };
-  using directory = temporaryDirectory();
-  await using scene = new Scene(directory.path, await freePort());
-  await new OldEvents(scene.bus).growTo(Number(values.old));
-  await scene.start();
-  await settle(scene);
+  using directory = createTemporaryDirectory();
+  await using testbed = new Testbed(directory.path, await freePort());
+  await new OldEvents(testbed.bus).growTo(Number(values.old));
+  await testbed.start();
+  await waitForDeliveries(testbed);
   log("all subscribers are ready");
 
   const start = performance.now();
   const end = start + Number(values.minutes) * 60_000;
-  const faults = new Faults(scene, new Random(seed), log);
-  const faulting = Promise.all([faults.until(end), faults.pruneUntil(end, new Random(seed + 1))]);
-  await publishDuring(faulting, scene, new Random(seed + 2), Number(values.rate));
+  const faults = new FaultInjector(testbed, new Random(seed), log);
+  const faultInjection = Promise.all([faults.injectUntil(end), faults.pruneUntil(end, new Random(seed + 1))]);
+  await publishDuring(faultInjection, testbed, new Random(seed + 2), Number(values.rate));
   // Stop the publishers. Their queued events would otherwise be published after the check of the subscribers.
-  await Promise.all([...scene.publishers, scene.copier].map(({ process }) => process.end()));
+  await Promise.all([...testbed.publishers, testbed.copier].map(({ process }) => process.terminate()));
   log("no more faults: waiting for the last events");
-  await settle(scene);
-  scene.ledger.readOrder();
-  await scene.ledger.list();
-  const verdicts = scene.subscribers.map((subscriber) => judge(subscriber, scene.ledger, start));
-  report(scene, verdicts);
+  await waitForDeliveries(testbed);
+  testbed.ledger.readSequenceNumbers();
+  await testbed.ledger.scanDirectory();
+  const verdicts = testbed.subscribers.map((subscriber) => verifySubscriber(subscriber, testbed.ledger, start));
+  report(testbed, verdicts);
   const failures = {
     "lost": verdicts.flatMap(({ lost }) => lost).length,
     "unreported": verdicts.flatMap(({ unreported }) => unreported).length,
     "false gaps": verdicts.flatMap(({ falseGaps }) => falseGaps).length,
-    "repeated": scene.subscribers.reduce((sum, { doubled }) => sum + doubled, 0),
+    "repeated": testbed.subscribers.reduce((sum, { duplicates }) => sum + duplicates, 0),
   };
   const hasPassed = Object.values(failures).every((count) => count === 0);
-  const counts = Object.entries(failures).map(([what, count]) => `${count} ${what}`).join(", ");
-  const least = percent(Math.min(...verdicts.map(({ delivered, owed }) => delivered / owed)));
-  console.log(`seed ${seed} ${hasPassed ? "passed" : "failed"}: ${counts}; each subscriber received at least ${least}`);
+  const counts = Object.entries(failures).map(([kind, count]) => `${count} ${kind}`).join(", ");
+  const minDelivered = formatPercent(Math.min(...verdicts.map(({ delivered, expected }) => delivered / expected)));
+  console.log(
+    `seed ${seed} ${hasPassed ? "passed" : "failed"}: ${counts}; each subscriber received at least ${minDelivered}`,
+  );
   return hasPassed ? 0 : 1;
 }
 
 /** Makes each publisher publish a few events again and again, until the last fault has ended. */
-async function publishDuring(faulting: Promise<unknown>, scene: Scene, random: Random, rate: number): Promise<void> {
-  const most = Math.ceil(2 * rate / scene.publishers.length * TICK_MS / 1000);
-  const ticks = setInterval(() => {
+async function publishDuring(
+  faultInjection: Promise<unknown>,
+  testbed: Testbed,
+  random: Random,
+  rate: number,
+): Promise<void> {
+  const maxPerTick = Math.ceil(2 * rate / testbed.publishers.length * PUBLISH_INTERVAL_MS / 1000);
+  const publishTimer = setInterval(() => {
     // Do not wait: a publisher whose server is down must not delay the others.
-    for (const publisher of scene.publishers) publisher.publish(random.between(0, most));
-    scene.ledger.readOrder();
-  }, TICK_MS);
-  await faulting.finally(() => clearInterval(ticks));
+    for (const publisher of testbed.publishers) publisher.publish(random.between(0, maxPerTick));
+    testbed.ledger.readSequenceNumbers();
+  }, PUBLISH_INTERVAL_MS);
+  await faultInjection.finally(() => clearInterval(publishTimer));
 }
 
 /** Waits until each subscriber has received all events, or no more arrive. */
-async function settle({ ledger, subscribers }: Scene): Promise<void> {
+async function waitForDeliveries({ ledger, subscribers }: Testbed): Promise<void> {
   let quietSince = performance.now();
-  while (performance.now() - quietSince < QUIET_MS) {
+  while (performance.now() - quietSince < IDLE_TIMEOUT_MS) {
     await sleep(1000);
-    await ledger.list();
+    await ledger.scanDirectory();
     const stored = ledger.events.filter(({ removedAfter }) => removedAfter === undefined);
     const hasAll = (subscriber: Subscriber) =>
-      stored.every((event) => subscriber.received.has(event) || !subscriber.isOwed(event));
+      stored.every((event) => subscriber.received.has(event) || !subscriber.mustReceive(event));
     if (subscribers.every(hasAll)) return;
     quietSince = Math.max(quietSince, ...subscribers.map(({ lastDelivery }) => lastDelivery));
   }
 }
 
-function report(scene: Scene, verdicts: readonly Verdict[]): void {
-  const { ledger, subscribers, publishers, copier, hub, serve9p } = scene;
+function report(testbed: Testbed, verdicts: readonly Verdict[]): void {
+  const { ledger, subscribers, publishers, copier, hub, serve9p } = testbed;
   const removed = ledger.events.filter(({ removedAfter }) => removedAfter !== undefined).length;
   console.log(
-    `\n${thousands(ledger.events.length)} events, of which ${thousands(removed)} were removed; acknowledged: ` +
-      [...publishers, copier].map(({ process, acknowledged }) => `${process.name} ${thousands(acknowledged)}`).join(
-        ", ",
-      ),
+    `\n${formatThousands(ledger.events.length)} events, of which ${
+      formatThousands(removed)
+    } were removed; acknowledged: ` +
+      [...publishers, copier].map(({ process, acknowledged }) => `${process.name} ${formatThousands(acknowledged)}`)
+        .join(
+          ", ",
+        ),
   );
-  const ofEvents = ["delivered", "lost", "in gaps", "unreported", "repeated", "again at kills"];
-  const columns = ["subscriber", "share", ...ofEvents, "gaps", "false", "kills", "exits", "latest"];
+  const eventColumns = ["delivered", "lost", "in gaps", "unreported", "repeated", "again at kills"];
+  const columns = ["subscriber", "share", ...eventColumns, "gaps", "false", "kills", "exits", "latest"];
   console.log(`\n| ${columns.join(" | ")} |\n|${" --- |".repeat(columns.length)}`);
-  verdicts.forEach(({ name, owed, delivered, lost, gone, unreported, falseGaps }, i) => {
-    const { process, latest, doubled, repeatedAtKills, gaps } = subscribers[i];
+  verdicts.forEach(({ name, expected, delivered, lost, inGaps, unreported, falseGaps }, i) => {
+    const { process, maxDelayMs, duplicates, repeatedAtKills, gaps } = subscribers[i];
     const numbers = [
-      ...[delivered, lost.length, gone, unreported.length, doubled, repeatedAtKills],
+      ...[delivered, lost.length, inGaps, unreported.length, duplicates, repeatedAtKills],
       ...[gaps.length, falseGaps.length, process.kills, process.exits],
     ];
-    console.log(`| ${[name, percent(delivered / owed), ...numbers.map(thousands), seconds(latest)].join(" | ")} |`);
+    console.log(
+      `| ${
+        [name, formatPercent(delivered / expected), ...numbers.map(formatThousands), formatSeconds(maxDelayMs)].join(
+          " | ",
+        )
+      } |`,
+    );
   });
   console.log(
     "\nshare: of the events that were published during the faults. Below 90 %, gaps can hide a loss: lower --rate\n" +
@@ -138,40 +154,44 @@ function report(scene: Scene, verdicts: readonly Verdict[]): void {
       "there are",
   );
   verdicts.forEach(({ name, lost, unreported, falseGaps }, i) => {
-    for (const event of lost.slice(0, MAX_NAMED)) console.log(`${name}: lost ${history(event)}`);
-    for (const event of unreported.slice(0, MAX_NAMED)) console.log(`${name}: got no gap for ${history(event)}`);
-    for (const { until, time, text } of falseGaps.slice(0, MAX_NAMED)) {
-      console.log(`${name}: reported a false gap at ${seconds(time)}: ${text}`);
+    for (const event of lost.slice(0, MAX_REPORTED_EVENTS)) console.log(`${name}: lost ${describeEvent(event)}`);
+    for (const event of unreported.slice(0, MAX_REPORTED_EVENTS)) {
+      console.log(`${name}: got no gap for ${describeEvent(event)}`);
+    }
+    for (const { until, time, text } of falseGaps.slice(0, MAX_REPORTED_EVENTS)) {
+      console.log(`${name}: reported a false gap at ${formatSeconds(time)}: ${text}`);
       if (until === undefined) continue;
       const received = subscribers[i].received.get(until);
       console.log(
-        `  ${history(until)}, ${received === undefined ? "not delivered" : `delivered at ${seconds(received)}`}`,
+        `  ${describeEvent(until)}, ${
+          received === undefined ? "not delivered" : `delivered at ${formatSeconds(received)}`
+        }`,
       );
     }
     // The reported gaps help to explain the missing ones.
     if (unreported.length === 0) return;
     for (const { until, time } of subscribers[i].gaps) {
-      console.log(`${name}: got a gap at ${seconds(time)} up to number ${until?.seq}`);
+      console.log(`${name}: got a gap at ${formatSeconds(time)} up to number ${until?.seq}`);
     }
   });
   for (const { name, kills, exits } of [hub, serve9p]) {
     console.log(`${name}: killed ${kills} times, exited by itself ${exits} times`);
   }
-  for (const { name, complaints } of [hub, serve9p, ...subscribers.map(({ process }) => process)]) {
-    for (const line of complaints) console.log(`${name} said: ${line}`);
+  for (const { name, errorLines } of [hub, serve9p, ...subscribers.map(({ process }) => process)]) {
+    for (const line of errorLines) console.log(`${name} said: ${line}`);
   }
 }
 
-function history({ name, seq, appeared, removedAfter }: KnownEvent): string {
-  const fate = removedAfter === undefined ? "still there" : `removed after ${seconds(removedAfter)}`;
-  return `${name}, number ${seq}, appeared at ${seconds(appeared)}, ${fate}`;
+function describeEvent({ name, seq, appearedAt, removedAfter }: LedgerEvent): string {
+  const state = removedAfter === undefined ? "still there" : `removed after ${formatSeconds(removedAfter)}`;
+  return `${name}, number ${seq}, appeared at ${formatSeconds(appearedAt)}, ${state}`;
 }
 
-function percent(share: number): string {
-  return `${(share * 100).toFixed(1)} %`;
+function formatPercent(fraction: number): string {
+  return `${(fraction * 100).toFixed(1)} %`;
 }
 
-function seconds(milliseconds: number): string {
+function formatSeconds(milliseconds: number): string {
   return `${(milliseconds / 1000).toFixed(1)} s`;
 }
 

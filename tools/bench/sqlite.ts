@@ -6,25 +6,39 @@ import { createClient } from "@redis/client";
 import { SqliteBus } from "../../lib/backends/sqlite/mod.ts";
 import type { SubscribeOptions } from "../../mod.ts";
 import { OLLIE, Running } from "../../tests/support/ollie.ts";
-import { connectHttp, connectWebSocket, DISK, measureRate } from "./durable.ts";
+import { connectHttp, connectWebSocket, DISK_DIRECTORY, measureRate } from "./durable.ts";
 import { sleep } from "./interrupt.ts";
-import { execute, inTurn, median, perSecond, type Row, temporaryDirectory, thousands, timed } from "./measure.ts";
-import { HONKER, installPythonPackage, need, PEERS } from "./peers.ts";
-import { cpuOf } from "./process.ts";
-import { fill, LINE, TOPIC } from "./publisher.ts";
+import {
+  createTemporaryDirectory,
+  execute,
+  formatThousands,
+  measureMs,
+  measurePerSecond,
+  median,
+  type Row,
+  runInterleaved,
+} from "./measure.ts";
+import { HONKER, installPythonPackage, PEERS_DIRECTORY, requirePrograms } from "./peers.ts";
+import { readCpuMs } from "./process.ts";
+import { fillBus, LINE, TOPIC } from "./publisher.ts";
 import { startRedis } from "./redis.ts";
 import { Server } from "./server.ts";
-import { nextLine, startSubscriber } from "./subscriber.ts";
+import { readLine, startSubscriber } from "./subscriber.ts";
 
 const ROUNDS = 3;
 const EVENTS = 200_000;
 const PAYLOAD = new TextEncoder().encode(LINE);
 
 /** Runs the benchmarks of publishing, replay and latency. */
-export async function sqlite(scratch: string): Promise<Row[]> {
-  need("nats-server-current");
-  const honker = ["env", `PYTHONPATH=${await installPythonPackage(HONKER)}`, "python3", `${PEERS}/honker_streams.py`];
-  using disk = temporaryDirectory(DISK);
+export async function benchSqlite(scratch: string): Promise<Row[]> {
+  requirePrograms("nats-server-current");
+  const honker = [
+    "env",
+    `PYTHONPATH=${await installPythonPackage(HONKER)}`,
+    "python3",
+    `${PEERS_DIRECTORY}/honker_streams.py`,
+  ];
+  using disk = createTemporaryDirectory(DISK_DIRECTORY);
   return [
     ...await compareServers(disk.path),
     ...await compareLatency(disk.path, honker),
@@ -33,23 +47,23 @@ export async function sqlite(scratch: string): Promise<Row[]> {
 }
 
 async function compareServers(disk: string): Promise<Row[]> {
-  const fresh = () => Deno.makeTempDirSync({ dir: disk });
-  const [webSocket, always, usual, redis, post, alwaysWithEight] = await inTurn(
+  const createDirectory = () => Deno.makeTempDirSync({ dir: disk });
+  const [webSocket, syncAlways, periodicSync, redis, post, syncAlwaysEightClients] = await runInterleaved(
     ROUNDS,
-    () => measureHub(fresh(), connectWebSocket, 100, 100_000),
-    () => measureJetStream(fresh(), "always", 1, 100),
-    () => measureJetStream(fresh(), "2m", 1, 100),
-    () => measureRedis(fresh()),
-    () => measureHub(fresh(), connectHttp, 8, 30_000),
-    () => measureJetStream(fresh(), "always", 8, 8),
+    () => measureHub(createDirectory(), connectWebSocket, 100, 100_000),
+    () => measureJetStream(createDirectory(), "always", 1, 100),
+    () => measureJetStream(createDirectory(), "2m", 1, 100),
+    () => measureRedis(createDirectory()),
+    () => measureHub(createDirectory(), connectHttp, 8, 30_000),
+    () => measureJetStream(createDirectory(), "always", 8, 8),
   );
-  const row = { what: "a hub acknowledges over WebSocket, 100 in flight", unit: "/s", value: webSocket } as const;
+  const row = { label: "a hub acknowledges over WebSocket, 100 in flight", unit: "/s", value: webSocket } as const;
   const synced = "JetStream, `sync_interval: always`";
   return [
-    { ...row, against: [synced, always] },
-    { ...row, against: ["JetStream, a sync in two minutes", usual] },
-    { ...row, against: ["Redis, `appendfsync always`", redis] },
-    { what: "by POST, 8 connections", unit: "/s", value: post, against: [synced, alwaysWithEight] },
+    { ...row, baseline: [synced, syncAlways] },
+    { ...row, baseline: ["JetStream, a sync in two minutes", periodicSync] },
+    { ...row, baseline: ["Redis, `appendfsync always`", redis] },
+    { label: "by POST, 8 connections", unit: "/s", value: post, baseline: [synced, syncAlwaysEightClients] },
   ];
 }
 
@@ -95,57 +109,57 @@ async function comparePrograms(disk: string, directory: string, honker: readonly
     let count = 0;
     return await measureRate(() => bus.publish(`${TOPIC}${count++ % topics}`, PAYLOAD), 100, EVENTS);
   };
-  const bare = (topics: number) => (round: number) => measureBareLoop(`${disk}/bare${topics}-${round}`, topics);
-  const [one, bareOne, theirs, many, bareMany] = await inTurn(
+  const baseline = (topics: number) => (round: number) => measureRawInserts(`${disk}/bare${topics}-${round}`, topics);
+  const [one, baselineOne, theirs, many, baselineMany] = await runInterleaved(
     ROUNDS,
     publish(1),
-    bare(1),
+    baseline(1),
     runHonker("publish"),
     publish(1000),
-    bare(1000),
+    baseline(1000),
   );
 
   const path = `${disk}/stored.db`;
-  for (const address of [`sqlite:${path}`, directory]) await fill(address, EVENTS);
-  const print = (address: string) => () => perSecond(EVENTS, () => execute([...OLLIE, "sub", "-a", address]));
-  const [replay, theirReplay, sub, directorySub] = await inTurn(
+  for (const address of [`sqlite:${path}`, directory]) await fillBus(address, EVENTS);
+  const print = (address: string) => () => measurePerSecond(EVENTS, () => execute([...OLLIE, "sub", "-a", address]));
+  const [replay, theirReplay, sub, directorySub] = await runInterleaved(
     ROUNDS,
-    () => perSecond(EVENTS, () => readStored(path, ">", { from: "start" })),
+    () => measurePerSecond(EVENTS, () => readStored(path, ">", { from: "start" })),
     runHonker("replay"),
     print(`sqlite:${path}`),
     print(directory),
   );
   const measureDisk = async (files: string) =>
     parseInt(await execute(["sh", "-c", `du -csB1 ${files} | tail -n 1`])) / EVENTS;
-  const what = "`publish` in a program, 100 in flight";
+  const label = "`publish` in a program, 100 in flight";
   return [
-    { what, unit: "/s", value: one, against: ["bare loop", bareOne] },
-    { what, unit: "/s", value: one, against: ["honker, without sync", theirs] },
-    { what: "the same on 1,000 topics", unit: "/s", value: many, against: ["bare loop", bareMany] },
-    { what: "replay in a program", unit: "/s", value: replay, against: ["honker", theirReplay] },
+    { label, unit: "/s", value: one, baseline: ["bare loop", baselineOne] },
+    { label, unit: "/s", value: one, baseline: ["honker, without sync", theirs] },
+    { label: "the same on 1,000 topics", unit: "/s", value: many, baseline: ["bare loop", baselineMany] },
+    { label: "replay in a program", unit: "/s", value: replay, baseline: ["honker", theirReplay] },
     {
-      what: `\`ollie sub\` replays ${thousands(EVENTS)} events`,
+      label: `\`ollie sub\` replays ${formatThousands(EVENTS)} events`,
       unit: "/s",
       value: sub,
-      against: ["a directory", directorySub],
+      baseline: ["a directory", directorySub],
     },
     {
-      what: "disk for an event",
+      label: "disk for an event",
       unit: "bytes",
       value: await measureDisk(`${path}*`),
-      against: ["a directory", await measureDisk(directory)],
+      baseline: ["a directory", await measureDisk(directory)],
     },
   ];
 }
 
 /** Inserts rows with indexes on topic and time, with a sync for each hundred. */
-async function measureBareLoop(path: string, topics: number): Promise<number> {
+async function measureRawInserts(path: string, topics: number): Promise<number> {
   using database = new DatabaseSync(path);
   database.exec(`PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL;
     CREATE TABLE events (seq INTEGER PRIMARY KEY, time INTEGER, topic TEXT, payload BLOB);
     CREATE INDEX by_topic ON events (topic); CREATE INDEX by_time ON events (time)`);
   const insert = database.prepare("INSERT INTO events VALUES (NULL, ?, ?, ?)");
-  return await perSecond(EVENTS, () => {
+  return await measurePerSecond(EVENTS, () => {
     for (let count = 0; count < EVENTS;) {
       database.exec("BEGIN");
       for (let i = 0; i < 100; i++) insert.run(Date.now(), `${TOPIC}${count++ % topics}`, PAYLOAD);
@@ -161,24 +175,24 @@ async function compareLatency(disk: string, honker: readonly string[]): Promise<
   const ours: number[] = [];
   while (ours.length < count) {
     await sleep(5);
-    ours.push(await timed(() => Promise.all([bus.publish(TOPIC, LINE), nextLine(subscriber)])));
+    ours.push(await measureMs(() => Promise.all([bus.publish(TOPIC, LINE), readLine(subscriber)])));
   }
   const theirs = (await execute([...honker, "ping", `${disk}/live-honker`, `${count}`])).trim().split("\n").map(Number);
   await using follower = new Running([...honker, "follow", `${disk}/idle-honker`, "1"]);
-  await nextLine(follower);
+  await readLine(follower);
   const [idle, theirIdle] = await Promise.all([subscriber, follower].map(async ({ pid }) => {
-    const before = cpuOf(pid);
+    const before = readCpuMs(pid);
     await sleep(idleMs);
-    return (cpuOf(pid) - before) / idleMs * 100;
+    return (readCpuMs(pid) - before) / idleMs * 100;
   }));
   return [
     {
-      what: "from `publish` to another process, without sync, median",
+      label: "from `publish` to another process, without sync, median",
       unit: "ms",
       value: median(ours),
-      against: ["honker", median(theirs)],
+      baseline: ["honker", median(theirs)],
     },
-    { what: "an idle subscriber", unit: "% of a core", value: idle, against: ["honker", theirIdle] },
+    { label: "an idle subscriber", unit: "% of a core", value: idle, baseline: ["honker", theirIdle] },
   ];
 }
 
@@ -189,13 +203,13 @@ async function readStored(path: string, filter: string, options: SubscribeOption
 }
 
 /** Compares each query among ten million events with the same among a thousand. It includes opening the file. */
-export async function sqliteQuestions(): Promise<Row[]> {
-  using disk = temporaryDirectory(DISK);
+export async function benchSqliteQueries(): Promise<Row[]> {
+  using disk = createTemporaryDirectory(DISK_DIRECTORY);
   const stores = [
     await fillTopics(`${disk.path}/large.db`, 10_000_000),
     await fillTopics(`${disk.path}/small.db`, 1000),
   ];
-  const questions: Record<string, (store: typeof stores[number]) => Promise<unknown>> = {
+  const queries: Record<string, (store: typeof stores[number]) => Promise<unknown>> = {
     "the latest event of each topic": ({ path }) => readStored(path, ">", { from: "latest" }),
     "the retained events": ({ path }) => readStored(path, ">", { from: "retained" }),
     "the last 10 of a filter": ({ path }) => readStored(path, "sensor.*", { from: { last: 10 } }),
@@ -208,9 +222,9 @@ export async function sqliteQuestions(): Promise<Row[]> {
     },
   };
   const rows: Row[] = [];
-  for (const [what, ask] of Object.entries(questions)) {
-    const [value, small] = await inTurn(21, ...stores.map((store) => () => timed(() => ask(store))));
-    rows.push({ what, unit: "ms", value, against: ["among 1,000", small] });
+  for (const [label, query] of Object.entries(queries)) {
+    const [value, small] = await runInterleaved(21, ...stores.map((store) => () => measureMs(() => query(store))));
+    rows.push({ label, unit: "ms", value, baseline: ["among 1,000", small] });
   }
   return rows;
 }

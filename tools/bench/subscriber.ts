@@ -1,6 +1,6 @@
 /** `ollie sub` as the receiving end of a measurement. */
 import { OLLIE, Running } from "../../tests/support/ollie.ts";
-import { fill } from "./publisher.ts";
+import { fillBus } from "./publisher.ts";
 
 /**
  * Starts a subscriber that prints each new event as a line of JSON. Resolves when it has caught up.
@@ -11,8 +11,8 @@ import { fill } from "./publisher.ts";
 export async function startSubscriber(bus: string, address = bus): Promise<Running> {
   const subscriber = new Running([...OLLIE, "sub", "-m", "--since", new Date().toISOString(), "-f", "json", address]);
   // `-v` would report the start, but it also prints each id, which takes time.
-  await fill(bus, 1);
-  await nextLine(subscriber);
+  await fillBus(bus, 1);
+  await readLine(subscriber);
   return subscriber;
 }
 
@@ -21,7 +21,7 @@ export async function startSubscriber(bus: string, address = bus): Promise<Runni
  *
  * @throws {Error} If it exits instead.
  */
-export async function nextLine(subscriber: Running): Promise<string> {
+export async function readLine(subscriber: Running): Promise<string> {
   const line = await subscriber.stdout.next();
   if (line === undefined) throw new Error(`cannot receive an event: ${(await subscriber.stderr.rest()).join("\n")}`);
   return line;

@@ -4,84 +4,85 @@
  */
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { OLLIE } from "../../tests/support/ollie.ts";
-import { execute, inTurn, median, perSecond, quantile, type Row } from "./measure.ts";
-import { HUEY, installNpmPackages, installPythonPackage, PEERS } from "./peers.ts";
-import { fill, TOPIC } from "./publisher.ts";
+import { execute, measurePerSecond, median, quantile, type Row, runInterleaved } from "./measure.ts";
+import { HUEY, installNpmPackages, installPythonPackage, PEERS_DIRECTORY } from "./peers.ts";
+import { fillBus, TOPIC } from "./publisher.ts";
 import { startRedis } from "./redis.ts";
 
 const JOBS = 5000;
 const COMMANDS = 1500;
-const WAKE_UPS = 500;
+const LATENCY_SAMPLES = 500;
 const ROUNDS = 3;
 
 /** Runs all benchmarks of work groups. */
-export async function work(scratch: string): Promise<Row[]> {
-  const wakeUps = await latencies(`${scratch}/latency`);
+export async function benchWork(scratch: string): Promise<Row[]> {
+  const latenciesMs = await measureLatencies(`${scratch}/latency`);
   return [
-    ...await againstQueues(scratch),
-    await againstXargs(`${scratch}/commands`),
-    { what: "from `publish` to a worker, median", unit: "ms", value: median(wakeUps) },
-    { what: "from `publish` to a worker, 99th percentile", unit: "ms", value: quantile(wakeUps, 0.99) },
+    ...await compareWithQueues(scratch),
+    await compareWithXargs(`${scratch}/commands`),
+    { label: "from `publish` to a worker, median", unit: "ms", value: median(latenciesMs) },
+    { label: "from `publish` to a worker, 99th percentile", unit: "ms", value: quantile(latenciesMs, 0.99) },
   ];
 }
 
-async function againstQueues(scratch: string): Promise<Row[]> {
+async function compareWithQueues(scratch: string): Promise<Row[]> {
   const packages = await installNpmPackages();
   const env = { PYTHONPATH: await installPythonPackage(HUEY) };
   await using redis = await startRedis(scratch);
-  await fill(`${scratch}/bus`, JOBS);
+  await fillBus(`${scratch}/bus`, JOBS);
   await using bus = new DirectoryBus(`${scratch}/bus`);
   const rows: Row[] = [];
-  for (const atOnce of [1, 8]) {
-    const peer = async (...command: string[]) => Number(await execute([...command, `${JOBS}`, `${atOnce}`], { env }));
-    const [value, huey, bullmq] = await inTurn(
+  for (const concurrency of [1, 8]) {
+    const peer = async (...command: string[]) =>
+      Number(await execute([...command, `${JOBS}`, `${concurrency}`], { env }));
+    const [value, huey, bullmq] = await runInterleaved(
       ROUNDS,
-      (round) => jobsPerSecond(bus, `${atOnce}-${round}`, atOnce),
-      (round) => peer("python3", `${PEERS}/huey_jobs.py`, `${scratch}/${atOnce}-${round}`),
-      () => peer("node", `${PEERS}/bullmq.mjs`, packages, `${redis.port}`),
+      (round) => measureJobRate(bus, `${concurrency}-${round}`, concurrency),
+      (round) => peer("python3", `${PEERS_DIRECTORY}/huey_jobs.py`, `${scratch}/${concurrency}-${round}`),
+      () => peer("node", `${PEERS_DIRECTORY}/bullmq.mjs`, packages, `${redis.port}`),
     );
-    const ours = { what: `jobs through the API, ${atOnce} at a time`, unit: "/s", value } as const;
-    rows.push({ ...ours, against: ["huey on SQLite", huey] }, { ...ours, against: ["BullMQ on Redis", bullmq] });
+    const ours = { label: `jobs through the API, ${concurrency} at a time`, unit: "/s", value } as const;
+    rows.push({ ...ours, baseline: ["huey on SQLite", huey] }, { ...ours, baseline: ["BullMQ on Redis", bullmq] });
   }
   return rows;
 }
 
-async function jobsPerSecond(bus: DirectoryBus, group: string, atOnce: number): Promise<number> {
+async function measureJobRate(bus: DirectoryBus, group: string, concurrency: number): Promise<number> {
   await using jobs = bus.work(group, TOPIC);
   await jobs.ready;
-  let begun = 0;
+  let started = 0;
   const handleJobs = async () => {
-    while (begun++ < JOBS) await (await jobs.next()).value?.ack();
+    while (started++ < JOBS) await (await jobs.next()).value?.ack();
   };
-  return await perSecond(JOBS, () => Promise.all(Array.from({ length: atOnce }, handleJobs)));
+  return await measurePerSecond(JOBS, () => Promise.all(Array.from({ length: concurrency }, handleJobs)));
 }
 
-async function againstXargs(path: string): Promise<Row> {
-  await fill(path, COMMANDS);
-  const rate = (...command: string[]) => perSecond(COMMANDS, () => execute(command));
-  const [value, xargs] = await inTurn(
+async function compareWithXargs(path: string): Promise<Row> {
+  await fillBus(path, COMMANDS);
+  const rate = (...command: string[]) => measurePerSecond(COMMANDS, () => execute(command));
+  const [value, xargs] = await runInterleaved(
     ROUNDS,
     (round) => rate(...OLLIE, "work", "-g", `${round}`, "-j", "2", "--drain", path, "--", "true"),
     () => rate("sh", "-c", `seq ${COMMANDS} | xargs -P 2 -n 1 true`),
   );
-  return { what: "commands through `ollie work -j 2`", unit: "/s", value, against: ["`xargs -P 2`", xargs] };
+  return { label: "commands through `ollie work -j 2`", unit: "/s", value, baseline: ["`xargs -P 2`", xargs] };
 }
 
 /** Measures the time from an event to a waiting worker in milliseconds. The publisher uses a separate bus object. */
-async function latencies(path: string): Promise<number[]> {
+async function measureLatencies(path: string): Promise<number[]> {
   await using bus = new DirectoryBus(path);
   await using publisher = new DirectoryBus(path);
   await using jobs = bus.work("g", "job");
   await jobs.ready;
-  const took: number[] = [];
-  for (let i = 0; i < WAKE_UPS; i++) {
+  const samples: number[] = [];
+  for (let i = 0; i < LATENCY_SAMPLES; i++) {
     const next = jobs.next();
     await new Promise((resolve) => setTimeout(resolve, 5));
-    const began = performance.now();
+    const startedAt = performance.now();
     await publisher.publish("job", "");
     const { value } = await next;
-    took.push(performance.now() - began);
+    samples.push(performance.now() - startedAt);
     await value?.ack();
   }
-  return took;
+  return samples;
 }

@@ -3,8 +3,8 @@
  * time. It is compiled from its source, which needs a C compiler.
  */
 import { execute } from "./measure.ts";
-import { need } from "./peers.ts";
-import { LOAD_CORE, on } from "./server.ts";
+import { requirePrograms } from "./peers.ts";
+import { LOAD_CORE, pinToCore } from "./server.ts";
 
 const SOURCE = new URL("./wsload.c", import.meta.url).pathname;
 
@@ -18,7 +18,7 @@ export const HUB_LOAD = {
 export type LoadOptions = Readonly<Record<string, string | number>>;
 
 /** The result of a run. */
-export interface Load {
+export interface LoadResult {
   /** Number of deliveries a second: an event counts once for each subscriber. */
   readonly rate: number;
   /** Median time from publishing an event until the last subscriber has received it, in milliseconds. */
@@ -26,17 +26,17 @@ export interface Load {
 }
 
 /** Loads the server at a port. */
-export type Wsload = (port: number, options: LoadOptions) => Promise<Load>;
+export type Wsload = (port: number, options: LoadOptions) => Promise<LoadResult>;
 
 /** Builds the program in a directory, and returns a function that runs it. */
 export async function buildWsload(directory: string): Promise<Wsload> {
-  need("cc");
+  requirePrograms("cc");
   const program = `${directory}/wsload`;
   await execute(["cc", "-O2", "-o", program, SOURCE]);
   return async (port, options) => {
     const args = Object.entries(options).map(([name, value]) => `${name}=${value}`);
-    const printed = await execute(on(LOAD_CORE, [program, `${port}`, ...args]));
-    const [, rate, time] = /([\d.]+) deliveries\/s, last delivery p50 ([\d.]+) ms/.exec(printed) ?? [];
+    const output = await execute(pinToCore(LOAD_CORE, [program, `${port}`, ...args]));
+    const [, rate, time] = /([\d.]+) deliveries\/s, last delivery p50 ([\d.]+) ms/.exec(output) ?? [];
     return { rate: Number(rate), time: Number(time) };
   };
 }

@@ -9,10 +9,10 @@ import type { Bus, Job } from "../../mod.ts";
 const GROUP = "invoices";
 
 /** Number of jobs at a time. */
-const AT_ONCE = 4;
+const CONCURRENCY = 4;
 
 /** Maximum number of dead jobs. A demo may run for days, and a bus keeps the events of dead jobs. */
-const MAX_DEAD = 20;
+const MAX_DEAD_JOBS = 20;
 
 /**
  * Starts the group's worker.
@@ -23,25 +23,25 @@ const MAX_DEAD = 20;
  */
 export async function startInvoices(bus: Bus, stepMs: number): Promise<{ readonly working: Promise<unknown> }> {
   const backoffMs = [5 * stepMs, 20 * stepMs] as const;
-  const jobs = bus.work(GROUP, "payment.settled", { retries: 2, backoffMs, limit: AT_ONCE, worker: "billing-1" });
+  const jobs = bus.work(GROUP, "payment.settled", { retries: 2, backoffMs, limit: CONCURRENCY, worker: "billing-1" });
   await jobs.ready;
   let count = 0;
   const work = async () => {
     for (let job; (job = (await jobs.next()).value) !== undefined;) {
-      await send(job, job.attempt === 1 ? ++count : 0, stepMs);
+      await sendInvoice(job, job.attempt === 1 ? ++count : 0, stepMs);
       const dead = await bus.groups?.jobs(GROUP, ["dead"]) ?? [];
-      if (dead.length > MAX_DEAD) await bus.groups?.drop(GROUP, [dead[0].id]);
+      if (dead.length > MAX_DEAD_JOBS) await bus.groups?.drop(GROUP, [dead[0].id]);
     }
   };
-  return { working: Promise.all(Array.from({ length: AT_ONCE }, work)) };
+  return { working: Promise.all(Array.from({ length: CONCURRENCY }, work)) };
 }
 
 /**
  * Handles one attempt. The first jobs are done, retried and dead, so that a visitor sees each at once.
  *
- * @param number the number of the job, from 1 on; 0 after its first attempt
+ * @param ordinal the number of the job, from 1 on; 0 after its first attempt
  */
-async function send(job: Job, number: number, stepMs: number): Promise<void> {
+async function sendInvoice(job: Job, ordinal: number, stepMs: number): Promise<void> {
   // A visitor can publish any payload.
   const [order = "o-0"] = /\bo-\d+/.exec(job.text()) ?? [];
   for (const line of [`loading order ${order}`, `rendering invoice-${order}.pdf`, "connecting to mail.example.com"]) {
@@ -49,10 +49,10 @@ async function send(job: Job, number: number, stepMs: number): Promise<void> {
     await new Promise((resolve) => setTimeout(resolve, stepMs));
     if (job.signal.aborted) return await job.release();
   }
-  if (number % 25 === 3) {
+  if (ordinal % 25 === 3) {
     job.log("550 mailbox does not exist\n");
     await job.fail("the address is wrong");
-  } else if (number % 6 === 2) {
+  } else if (ordinal % 6 === 2) {
     job.log("421 too many connections, try again later\n");
     await job.retry({ reason: "the mail server is busy" });
   } else {

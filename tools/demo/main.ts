@@ -7,12 +7,12 @@
  * @module
  */
 import { printError } from "../../lib/cli/output/failure.ts";
-import { firstSignal } from "../../lib/cli/signals.ts";
+import { waitForSignal } from "../../lib/cli/signals.ts";
 import { openBus } from "../../mod.ts";
 import { ENTRY, PERMISSIONS, ROOT } from "../release/program.ts";
 import { startInvoices } from "./invoices.ts";
-import { perform, type Publish } from "./services.ts";
-import { quoted, Stage } from "./stage.ts";
+import { DemoServers, quoteShellWord } from "./servers.ts";
+import { type Publish, runServices } from "./services.ts";
 
 /** The port of the dashboard, unless another program uses it. */
 const PORT = "8080";
@@ -21,7 +21,7 @@ const PORT = "8080";
 const RETENTION = "keep=5000";
 
 /** Time between two lines of a job's output, in milliseconds. A visitor should see them appear. */
-const STEP_MS = 600;
+const JOB_STEP_MS = 600;
 
 /** The command line of ollie from its source, with the permissions of the executable. */
 const FROM_SOURCE = [
@@ -33,11 +33,11 @@ Deno.exit(await main());
 
 async function main(): Promise<number> {
   // A terminal that is closed sends SIGHUP.
-  const ended = firstSignal(["SIGINT", "SIGTERM", "SIGHUP"]);
+  const stopSignal = waitForSignal(["SIGINT", "SIGTERM", "SIGHUP"]);
   const executable = Deno.env.get("OLLIE");
   try {
-    await using stage = new Stage(executable === undefined ? FROM_SOURCE : [Deno.realPathSync(executable)]);
-    const signal = await Promise.race([ended, orphaned(), show(stage)]);
+    await using servers = new DemoServers(executable === undefined ? FROM_SOURCE : [Deno.realPathSync(executable)]);
+    const signal = await Promise.race([stopSignal, waitForParentExit(), runDemo(servers)]);
     return signal === "SIGINT" ? 130 : 0;
   } catch (error) {
     printError(`demo: ${error instanceof Error ? error.message : error}`);
@@ -46,45 +46,45 @@ async function main(): Promise<number> {
 }
 
 /** Starts the servers and publishes events until a server receives a signal, or something fails. */
-async function show(stage: Stage): Promise<Deno.Signal> {
-  const path = `${stage.directory}/bus`;
-  const socket = await stage.start("serve9p", "--listen", `unix:${stage.directory}/9p`, path);
-  const hub = (port: string) => stage.start("hub", "--listen", port, "--retention", RETENTION, path);
-  const url = await hub(PORT).catch(() => hub("0"));
+async function runDemo(servers: DemoServers): Promise<Deno.Signal> {
+  const path = `${servers.directory}/bus`;
+  const socket = await servers.start("serve9p", "--listen", `unix:${servers.directory}/9p`, path);
+  const startHub = (port: string) => servers.start("hub", "--listen", port, "--retention", RETENTION, path);
+  const url = await startHub(PORT).catch(() => startHub("0"));
   await using bus = await openBus(path);
-  const { working } = await startInvoices(bus, STEP_MS);
-  console.log(invitation(stage, path, socket, url));
+  const { working } = await startInvoices(bus, JOB_STEP_MS);
+  console.log(formatInstructions(servers, path, socket, url));
   const publish: Publish = async (topic, payload) => {
     await bus.publish(topic, typeof payload === "string" ? payload : JSON.stringify(payload));
   };
-  return await Promise.race([stage.fell, perform(publish), working.then(() => stage.fell)]);
+  return await Promise.race([servers.exited, runServices(publish), working.then(() => servers.exited)]);
 }
 
-function invitation(stage: Stage, path: string, socket: string, url: string): string {
-  const ollie = quoted(stage.ollie);
+function formatInstructions(servers: DemoServers, path: string, socket: string, url: string): string {
+  const ollie = quoteShellWord(servers.ollie);
   return `A shop, a chat, agents, sensors and a build publish to one bus now. Watch them in a browser, at ${url}/
 or in another terminal, with any of these:
 
 # what sessions are up to, from the directory ${path}
-${ollie} sub -m -n -f text -e 'session.*.state' ${quoted(path)}
+${ollie} sub -m -n -f text -e 'session.*.state' ${quoteShellWord(path)}
 
 # what is said in the chat, over 9P: write the filter, then read
-echo 'message.sent:*' | ${ollie} 9p -a ${quoted(socket)} rdwrs event
+echo 'message.sent:*' | ${ollie} 9p -a ${quoteShellWord(socket)} rdwrs event
 
 # what becomes of orders, over WebSocket
-${ollie} sub -m -n -f json -e 'order.>' ${quoted(url.replace("http:", "ws:"))}
+${ollie} sub -m -n -f json -e 'order.>' ${quoteShellWord(url.replace("http:", "ws:"))}
 
 # the group that sends invoices; "jobs list", "jobs show" and "jobs logs -f" look up its jobs
-${ollie} jobs ${quoted(path)}
+${ollie} jobs ${quoteShellWord(path)}
 
 # say something yourself: clients that watch the chat receive it
-echo hello | ${ollie} pub ${quoted(path)} message.sent:conv-123
+echo hello | ${ollie} pub ${quoteShellWord(path)} message.sent:conv-123
 
-Ctrl-C ends this, and removes ${stage.directory}.`;
+Ctrl-C ends this, and removes ${servers.directory}.`;
 }
 
 /** Waits until the parent process has exited. A task runner that is killed sends no signal. */
-async function orphaned(): Promise<Deno.Signal> {
+async function waitForParentExit(): Promise<Deno.Signal> {
   const parent = Deno.ppid;
   while (Deno.ppid === parent) await new Promise((resolve) => setTimeout(resolve, 1000));
   return "SIGHUP";

@@ -6,95 +6,96 @@
  */
 
 /** A command line and the permissions that it needs. */
-export interface Use {
+export interface PermissionCase {
   /** The arguments after `ollie`. */
   readonly args: string;
   /** Permissions of the command once it has begun, however it was started, and of its worker, if it has one. */
-  readonly may: string;
+  readonly retained: string;
   /** The fewest flags that `deno run` needs for it, in the checkout: values by the names of the flags. */
   readonly flags: Readonly<Record<string, string>>;
 }
 
 /** The rows of the table. In the checkout, `lib` holds the modules that are loaded when they are asked for. */
-export const USES: readonly Use[] = [
+export const PERMISSION_CASES: readonly PermissionCase[] = [
   {
     args: "pub /tmp/a color",
-    may: "read and write files",
+    retained: "read and write files",
     flags: { read: "/tmp/a", write: "/tmp/a" },
   },
   {
     args: "sub /tmp/a",
-    may: "the same",
+    retained: "the same",
     flags: { read: "lib,/tmp/a" },
   },
   {
     args: "sub --cursor /home/me/seen /tmp/a",
-    may: "the same",
+    retained: "the same",
     flags: { read: "lib,/tmp/a,/home/me", write: "/home/me" },
   },
   {
     args: "sub -H unix:/run/ollie",
-    may: "read and write files, and use the network",
+    retained: "read and write files, and use the network",
     flags: { read: "lib,/run/ollie", write: "/run/ollie", net: "unix:/run/ollie" },
   },
   {
     args: "sub -H tcp:HOST:5640",
-    may: "use the network",
+    retained: "use the network",
     flags: { read: "lib", net: "HOST:5640" },
   },
   {
     args: "sub -H ws://HOST:8080",
-    may: "the same",
+    retained: "the same",
     flags: { read: "lib", net: "HOST:8080" },
   },
   {
     args: "sub -H nats://HOST:4222/app",
-    may: "the same",
+    retained: "the same",
     flags: { read: "lib", net: "HOST:4222" },
   },
   {
     args: "sub -H redis://HOST:6379/app",
-    may: "the same",
+    retained: "the same",
     flags: { read: "lib", net: "HOST:6379" },
   },
   {
     args: "sub -H iroh://SECRET@ENDPOINT",
-    may: "nothing; its library uses the network all the same",
+    retained: "nothing; its library uses the network all the same",
     flags: { read: "lib,/usr/bin/ldd", ffi: "", env: "NAPI_RS_NATIVE_LIBRARY_PATH,NAPI_RS_FORCE_WASI" },
   },
   {
     args: "9p read stats",
-    may: "read and write files, and use the network",
+    retained: "read and write files, and use the network",
     flags: { read: "lib,/run/ollie", write: "/run/ollie", net: "unix:/run/ollie", env: "OLLIE_9P" },
   },
   {
     args: "serve9p --listen unix:/run/ollie /tmp/a",
-    may: "read and write files, to remove the socket; its worker: read and write `/tmp/a`, and listen at the socket",
+    retained:
+      "read and write files, to remove the socket; its worker: read and write `/tmp/a`, and listen at the socket",
     flags: { read: "lib,/tmp/a,/run", write: "/tmp/a,/run", net: "" },
   },
   {
     args: "serve9p --listen tcp:5640 /tmp/a",
-    may: "nothing; its worker: read and write `/tmp/a`, and use `127.0.0.1:5640`",
+    retained: "nothing; its worker: read and write `/tmp/a`, and use `127.0.0.1:5640`",
     flags: { read: "lib,/tmp/a", write: "/tmp/a", net: "127.0.0.1:5640" },
   },
   {
     args: "hub --listen 8080 /tmp/a",
-    may: "nothing; its worker: read and write `/tmp/a`, and use `127.0.0.1:8080`",
+    retained: "nothing; its worker: read and write `/tmp/a`, and use `127.0.0.1:8080`",
     flags: { read: "lib,/tmp/a", write: "/tmp/a", net: "127.0.0.1:8080" },
   },
   {
     args: "hub --listen 8080 --tokens /home/me/tokens /tmp/a",
-    may: "read files, to notice a change of the tokens; its worker: as above",
+    retained: "read files, to notice a change of the tokens; its worker: as above",
     flags: { read: "lib,/tmp/a,/home/me", write: "/tmp/a", net: "127.0.0.1:8080" },
   },
   {
     args: "hub --listen 8080 --9p 5640 --mqtt 1883 /tmp/a",
-    may: "nothing; its worker: read and write `/tmp/a`, and use these three ports of `127.0.0.1`",
+    retained: "nothing; its worker: read and write `/tmp/a`, and use these three ports of `127.0.0.1`",
     flags: { read: "lib,/tmp/a", write: "/tmp/a", net: "127.0.0.1:8080,127.0.0.1:5640,127.0.0.1:1883" },
   },
   {
     args: "hub --iroh --listen 8080 /tmp/a",
-    may:
+    retained:
       "nothing; its worker: as without `--iroh`; the library of Iroh, outside the worker, uses the network all the same",
     flags: {
       read: "lib,/tmp/a,/usr/bin/ldd",
@@ -106,42 +107,42 @@ export const USES: readonly Use[] = [
   },
   {
     args: "hub --listen 8080 sqlite:/home/me/bus.db",
-    may: "nothing; its worker: read and write the files of the database, and use `127.0.0.1:8080`",
+    retained: "nothing; its worker: read and write the files of the database, and use `127.0.0.1:8080`",
     flags: { read: "lib,/home/me", write: "/home/me", net: "127.0.0.1:8080" },
   },
   {
     args: "token add /home/me/tokens alice",
-    may: "read and write files",
+    retained: "read and write files",
     flags: { read: "lib,/home/me", write: "/home/me" },
   },
   {
     args: "mqtt --listen 1883 /tmp/a",
-    may: "nothing; its worker: read and write `/tmp/a`, and use `127.0.0.1:1883`",
+    retained: "nothing; its worker: read and write `/tmp/a`, and use `127.0.0.1:1883`",
     flags: { read: "lib,/tmp/a", write: "/tmp/a", net: "127.0.0.1:1883" },
   },
   {
     args: "ntfy --listen 2586 /tmp/a",
-    may: "nothing; its worker: read and write `/tmp/a`, and use `127.0.0.1:2586`",
+    retained: "nothing; its worker: read and write `/tmp/a`, and use `127.0.0.1:2586`",
     flags: { read: "lib,/tmp/a", write: "/tmp/a", net: "127.0.0.1:2586" },
   },
   {
     args: "link /tmp/b ws://HOST:8080",
-    may: "read and write files, and use the network",
+    retained: "read and write files, and use the network",
     flags: { read: "lib,/tmp/b", write: "/tmp/b", net: "HOST:8080" },
   },
   {
     args: "work -g all /tmp/a -- cat",
-    may: "start programs, and call the C library; its worker: read and write `/tmp/a`",
+    retained: "start programs, and call the C library; its worker: read and write `/tmp/a`",
     flags: { read: "lib,/tmp/a", write: "/tmp/a", run: "", ffi: "" },
   },
   {
     args: "prune --keep 1 /tmp/a",
-    may: "read and write files",
+    retained: "read and write files",
     flags: { read: "lib,/tmp/a", write: "/tmp/a" },
   },
   {
     args: "completions bash",
-    may: "nothing",
+    retained: "nothing",
     flags: { read: "lib" },
   },
 ];
@@ -151,14 +152,16 @@ export const USES: readonly Use[] = [
  *
  * @param flags values by the names of the flags; an empty one stands for all
  */
-export function flagsOf(flags: Use["flags"]): string[] {
+export function formatFlags(flags: PermissionCase["flags"]): string[] {
   return Object.entries(flags).map(([name, value]) => `--allow-${name}${value === "" ? "" : `=${value}`}`);
 }
 
 /** Formats the table in Markdown. */
-export function permissionTable(): string {
-  const rows = USES.map(({ args, may, flags }) => `| \`ollie ${args}\` | ${may} | \`${flagsOf(flags).join(" ")}\` |`);
+export function formatPermissionTable(): string {
+  const rows = PERMISSION_CASES.map(({ args, retained, flags }) =>
+    `| \`ollie ${args}\` | ${retained} | \`${formatFlags(flags).join(" ")}\` |`
+  );
   return ["| command | once it has begun, it may | from source, it needs |", "| --- | --- | --- |", ...rows].join("\n");
 }
 
-if (import.meta.main) console.log(permissionTable());
+if (import.meta.main) console.log(formatPermissionTable());

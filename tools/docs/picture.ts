@@ -1,8 +1,8 @@
 /// <reference lib="dom" />
 /**
  * Makes the picture of what Ollie is, one event in a shell, in a file and in a browser:
- * `deno run -A tools/docs/picture.ts [FILE]`. It runs the commands in the picture, in a temporary directory, and shows their
- * real output. What is kept as `picture.png` has been through `pngquant`.
+ * `deno run -A tools/docs/picture.ts [FILE]`. It runs the commands in the picture, in a temporary directory, and shows
+ * their real output. What is kept as `picture.png` has been through `pngquant`.
  */
 import { connected, startBrowser } from "../../tests/integration/browser/browser.ts";
 import { until } from "../../tests/support/deadline.ts";
@@ -16,7 +16,7 @@ const PUBLISHED = [["deploy.shop", "2.13.0 is live"], ["backup.db", "done in 41 
 const FILTER = "deploy.*";
 
 /** The background of the last event, as in picture.html. */
-const MARKED = "#d9ebec";
+const HIGHLIGHT_COLOR = "#d9ebec";
 
 using directory = temporaryDirectory();
 const bus = `${directory.path}/bus`;
@@ -32,7 +32,7 @@ await dashboard.locator("#search").fill(FILTER);
 await dashboard.locator("#search").blur();
 
 /** Types a command into a shell in the directory. A signal goes to all that the shell has started, too. */
-const typed = (command: string) =>
+const runInShell = (command: string) =>
   new Running([
     "timeout",
     "60",
@@ -42,9 +42,9 @@ const typed = (command: string) =>
   ]);
 
 const shellCommand = "ollie sub -m -f text ./bus";
-await using shell = typed(shellCommand);
+await using shell = runInShell(shellCommand);
 const ninepCommand = `echo '${FILTER}' | ollie 9p -a unix:9p rdwrs event`;
-await using ninep = typed(ninepCommand);
+await using ninep = runInShell(ninepCommand);
 await until("the reader over 9P", async () => {
   const { stdout } = await ollie(["9p", "-a", `unix:${directory.path}/9p`, "read", "stats"]);
   return /^subscriptions 1$/m.test(stdout);
@@ -53,18 +53,18 @@ await until("the reader over 9P", async () => {
 const published: string[] = [];
 for (const [topic, payload] of PUBLISHED) {
   const command = `echo ${payload} | ollie pub ./bus ${topic}`;
-  published.push(prompt(command));
-  await using publisher = typed(command);
+  published.push(formatPrompt(command));
+  await using publisher = runInShell(command);
   await publisher.status;
 }
 const listCommand = "ls bus/events";
-await using list = typed(listCommand);
-published.push(prompt(listCommand), ...marked(await list.stdout.rest()));
+await using list = runInShell(listCommand);
+published.push(formatPrompt(listCommand), ...highlightLastLine(await list.stdout.rest()));
 
-const inShell = marked(await shell.stdout.take(PUBLISHED.length));
-const overNinep = marked(await ninep.stdout.take(2));
+const inShell = highlightLastLine(await shell.stdout.take(PUBLISHED.length));
+const overNinep = highlightLastLine(await ninep.stdout.take(2));
 await dashboard.locator("#tail li").nth(1).waitFor();
-await dashboard.locator("#tail li").first().evaluate((row, color) => row.style.background = color, MARKED);
+await dashboard.locator("#tail li").first().evaluate((row, color) => row.style.background = color, HIGHLIGHT_COLOR);
 const events = await dashboard.locator(".events").boundingBox();
 const row = await dashboard.locator("#tail li").first().boundingBox();
 if (events === null || row === null) throw new Error("the dashboard shows no events");
@@ -76,9 +76,9 @@ const picture = await browser.newPage({ viewport: { width: 1000, height: 600 }, 
 await picture.goto(new URL("picture.html", import.meta.url).href);
 const texts = {
   publish: published,
-  shell: [prompt(shellCommand), ...inShell],
-  ninep: [prompt(ninepCommand), ...overNinep],
-  address: [escaped(`${address}/`)],
+  shell: [formatPrompt(shellCommand), ...inShell],
+  ninep: [formatPrompt(ninepCommand), ...overNinep],
+  address: [escapeHtml(`${address}/`)],
 };
 for (const [id, lines] of Object.entries(texts)) {
   await picture.locator(`#${id}`).evaluate((element, html) => element.innerHTML = html, lines.join("\n"));
@@ -87,11 +87,11 @@ await picture.locator("img#browser").evaluate((image: HTMLImageElement, source) 
   image.src = source;
   return image.decode();
 }, `data:image/png;base64,${inBrowser.toString("base64")}`);
-await picture.evaluate(connect, (row.y + row.height / 2 - clip.y) / clip.height);
+await picture.evaluate(drawArrows, (row.y + row.height / 2 - clip.y) / clip.height);
 await picture.locator("body").screenshot({ path: file });
-for (const watching of [shell, ninep]) {
-  watching.signal("SIGTERM");
-  await watching.status;
+for (const subscriber of [shell, ninep]) {
+  subscriber.signal("SIGTERM");
+  await subscriber.status;
 }
 
 /**
@@ -99,35 +99,39 @@ for (const watching of [shell, ninep]) {
  *
  * @param inBrowser vertical position of the event in the image of the browser, from 0 (top) to 1 (bottom)
  */
-function connect(inBrowser: number): void {
-  const elementAt = (selector: string) => {
+function drawArrows(inBrowser: number): void {
+  const requireElement = (selector: string) => {
     const element = document.querySelector(selector);
     if (element === null) throw new Error(`picture.html has no ${selector}`);
     return element;
   };
-  const boxOf = (selector: string) => elementAt(selector).getBoundingClientRect();
-  const middle = ({ y, height }: DOMRect) => y + height / 2;
-  const from = { x: boxOf(".left .window").right, y: middle(boxOf("#publish mark")) };
-  const x = boxOf(".right .window").left;
-  const browser = boxOf("#browser");
-  const ends = [middle(boxOf("#shell mark")), middle(boxOf("#ninep mark")), browser.top + inBrowser * browser.height];
+  const getBounds = (selector: string) => requireElement(selector).getBoundingClientRect();
+  const centerY = ({ y, height }: DOMRect) => y + height / 2;
+  const from = { x: getBounds(".left .window").right, y: centerY(getBounds("#publish mark")) };
+  const x = getBounds(".right .window").left;
+  const browser = getBounds("#browser");
+  const ends = [
+    centerY(getBounds("#shell mark")),
+    centerY(getBounds("#ninep mark")),
+    browser.top + inBrowser * browser.height,
+  ];
   const half = (from.x + x) / 2;
   const arrows = ends.map((y) =>
     `<path d="M${from.x} ${from.y}C${half} ${from.y} ${half} ${y} ${x - 5} ${y}m-4-4l4 4-4 4"/>`
   );
-  elementAt("svg").innerHTML = `${arrows.join("")}<circle cx="${from.x}" cy="${from.y}" r="3.5"/>`;
+  requireElement("svg").innerHTML = `${arrows.join("")}<circle cx="${from.x}" cy="${from.y}" r="3.5"/>`;
 }
 
 /** Returns a typed command as HTML. */
-function prompt(command: string): string {
-  return `<span class="typed">$ <b>${escaped(command)}</b></span>`;
+function formatPrompt(command: string): string {
+  return `<span class="typed">$ <b>${escapeHtml(command)}</b></span>`;
 }
 
 /** Lines as HTML, the last of them marked. */
-function marked(lines: readonly (string | undefined)[]): string[] {
-  return lines.map((line = "", i) => i === lines.length - 1 ? `<mark>${escaped(line)}</mark>` : escaped(line));
+function highlightLastLine(lines: readonly (string | undefined)[]): string[] {
+  return lines.map((line = "", i) => i === lines.length - 1 ? `<mark>${escapeHtml(line)}</mark>` : escapeHtml(line));
 }
 
-function escaped(text: string): string {
+function escapeHtml(text: string): string {
   return text.replaceAll("&", "&amp;").replaceAll("<", "&lt;");
 }

@@ -1,11 +1,11 @@
 /**
- * Takes the picture of the dashboard that the documentation shows: `deno run -A tools/docs/screenshot.ts [FILE]`. It takes
- * two minutes, so that the chart is full of recent events. What is kept as `dashboard.png` has been through
+ * Takes the picture of the dashboard that the documentation shows: `deno run -A tools/docs/screenshot.ts [FILE]`. It
+ * takes two minutes, so that the chart is full of recent events. What is kept as `dashboard.png` has been through
  * `pngquant`, which takes three quarters off it.
  */
 import { connected, startBrowser, startHub } from "../../tests/integration/browser/browser.ts";
 import { temporaryDirectory } from "../../tests/support/temporary.ts";
-import { perform } from "../demo/services.ts";
+import { runServices } from "../demo/services.ts";
 
 const [
   file = new URL("../../docs/dashboard.png", import.meta.url).pathname,
@@ -26,7 +26,7 @@ const page = await browser.newPage({
 await page.goto(url);
 await connected(page);
 
-const publishing = perform(async (topic, payload) => {
+const publishing = runServices(async (topic, payload) => {
   const body = typeof payload === "string" ? payload : JSON.stringify(payload);
   const response = await fetch(`${url}/pub/${topic}`, { method: "POST", body });
   await response.body?.cancel();

@@ -6,7 +6,7 @@
 import project from "../../deno.json" with { type: "json" };
 
 /** Version, license and name of the project, and its purpose in one line. */
-export const ABOUT = {
+export const PACKAGE_METADATA = {
   name: project.name,
   version: project.version,
   license: project.license,

@@ -19,13 +19,13 @@ export interface ArchivedFile {
 }
 
 /** The year in the date of all files. A zip archive cannot have an earlier one. */
-const YEAR = 1980;
+const MTIME_YEAR = 1980;
 
 /** The level of compression. It takes half the time of 9, for a third of a percent more bytes. */
-const LEVEL = 6;
+const COMPRESSION_LEVEL = 6;
 
 /** The number that stands for Unix in a zip archive, and the mode of a regular file there. */
-const UNIX = 3;
+const ZIP_OS_UNIX = 3;
 const REGULAR_FILE = 0o100000;
 
 /**
@@ -36,7 +36,7 @@ const REGULAR_FILE = 0o100000;
  */
 export async function pack(format: "tar.gz" | "zip", files: readonly ArchivedFile[]): Promise<Uint8Array> {
   const sorted = [...files].sort((a, b) => a.path < b.path ? -1 : 1);
-  return format === "zip" ? zip(sorted) : gzipSync(await tar(sorted), { level: LEVEL });
+  return format === "zip" ? zip(sorted) : gzipSync(await tar(sorted), { level: COMPRESSION_LEVEL });
 }
 
 function tar(files: readonly ArchivedFile[]): Promise<Uint8Array> {
@@ -44,8 +44,8 @@ function tar(files: readonly ArchivedFile[]): Promise<Uint8Array> {
     header: {
       name: file.path,
       size: file.content.length,
-      mode: modeOf(file),
-      mtime: new Date(Date.UTC(YEAR, 0, 1)),
+      mode: getFileMode(file),
+      mtime: new Date(Date.UTC(MTIME_YEAR, 0, 1)),
       uid: 0,
       gid: 0,
     },
@@ -57,18 +57,18 @@ function zip(files: readonly ArchivedFile[]): Uint8Array {
   const entries: Zippable = {};
   for (const file of files) {
     entries[file.path] = [file.content, {
-      level: LEVEL,
+      level: COMPRESSION_LEVEL,
       // A zip archive stores local time, so this date is the same in every time zone.
-      mtime: new Date(YEAR, 0, 1),
-      os: UNIX,
+      mtime: new Date(MTIME_YEAR, 0, 1),
+      os: ZIP_OS_UNIX,
       // Multiply, since the result of << would be a signed number.
-      attrs: (REGULAR_FILE | modeOf(file)) * 0x10000,
+      attrs: (REGULAR_FILE | getFileMode(file)) * 0x10000,
     }];
   }
   return zipSync(entries);
 }
 
-function modeOf({ executable }: ArchivedFile): number {
+function getFileMode({ executable }: ArchivedFile): number {
   return executable ? 0o755 : 0o644;
 }
 
@@ -78,7 +78,7 @@ function modeOf({ executable }: ArchivedFile): number {
  * @param manifest the content of its `package.json`
  * @param files its other files
  */
-export async function npmPackage(
+export async function packNpmPackage(
   manifest: Record<string, unknown>,
   files: readonly ArchivedFile[],
 ): Promise<Uint8Array> {

@@ -2,9 +2,10 @@
  * Bundles the command line with its packages. `deno task bundle` writes `dist/bundle`, which the tests run and the
  * executable embeds.
  *
- * The source names each worker, each file to read and each module that loads lazily as `new URL("PATH", import.meta.url)`. Each
- * of these becomes a file of the bundle, and the code that they share goes into chunks. So a package costs only the
- * subcommands that load it. Names are not minified, and source maps lead a stack trace back to `lib/`.
+ * The source names each worker, each file to read and each module that loads lazily as
+ * `new URL("PATH", import.meta.url)`. Each of these becomes a file of the bundle, and the code that they share goes
+ * into chunks. So a package costs only the subcommands that load it. Names are not minified, and source maps lead a
+ * stack trace back to `lib/`.
  *
  * @module
  */
@@ -18,22 +19,22 @@ import { BUNDLE, ENTRY, IMPORT_MAP, ROOT } from "./program.ts";
 const root = fileURLToPath(ROOT);
 
 /** The path of another file in a module. `cli.ts` has a function for it. */
-const REFERENCE = /(?<=beside\(")[^"]+|(?<=new URL\(")[^"]+(?=", import\.meta\.url)/g;
+const FILE_REFERENCE = /(?<=resolveModule\(")[^"]+|(?<=new URL\(")[^"]+(?=", import\.meta\.url)/g;
 
 /** The path of a module that another one loads lazily by a literal name. */
-const LATE_IMPORT = /(?<=(?<!typeof )import\(")\.[^"]+/g;
+const DYNAMIC_IMPORT = /(?<=(?<!typeof )import\(")\.[^"]+/g;
 
 /**
- * The module of `ollie pub`. esbuild puts modules into one chunk only if the same entry points reach them. So every entry
- * point imports this module, and `ollie pub` loads one chunk instead of twenty. That saves it 2 ms.
+ * The module of `ollie pub`. esbuild puts modules into one chunk only if the same entry points reach them. So every
+ * entry point imports this module, and `ollie pub` loads one chunk instead of twenty. That saves it 2 ms.
  */
-const PUB = join(root, "lib/cli/commands/pub/mod.ts");
+const PUB_MODULE = join(root, "lib/cli/commands/pub/mod.ts");
 
 /** The package with the native library of Iroh, 20 MB. The executable loads that from a file beside itself. */
-const NATIVE = "npm:@number0/iroh";
+const NATIVE_PACKAGE = "npm:@number0/iroh";
 
 /** Optional packages that Ollie does not use: two helpers of `ws`, two of the Redis client, and one of `debug`. */
-const OPTIONAL = ["bufferutil", "utf-8-validate", "@node-rs/xxhash", "@opentelemetry/api", "supports-color"];
+const OPTIONAL_PACKAGES = ["bufferutil", "utf-8-validate", "@node-rs/xxhash", "@opentelemetry/api", "supports-color"];
 
 /**
  * Writes the bundle.
@@ -43,11 +44,13 @@ const OPTIONAL = ["bufferutil", "utf-8-validate", "@node-rs/xxhash", "@opentelem
  */
 export async function writeBundle(directory: string): Promise<void> {
   const modules = [ENTRY, ...globSync("lib/**/*.ts", { cwd: root })].map((path) => join(root, path));
-  const referred = [...new Set([modules[0], ...modules.flatMap((module) => pathsIn(module, REFERENCE))])].sort();
-  const entries = new Set([...referred, ...modules.flatMap((module) => pathsIn(module, LATE_IMPORT))]);
+  const referenced = [
+    ...new Set([modules[0], ...modules.flatMap((module) => findReferencedPaths(module, FILE_REFERENCE))]),
+  ].sort();
+  const entries = new Set([...referenced, ...modules.flatMap((module) => findReferencedPaths(module, DYNAMIC_IMPORT))]);
   rmSync(directory, { recursive: true, force: true });
   const { outputFiles } = await build({
-    entryPoints: referred.filter(isModule).map((path) => ({ in: path, out: bundledName(path).slice(0, -3) })),
+    entryPoints: referenced.filter(isModule).map((path) => ({ in: path, out: toBundledName(path).slice(0, -3) })),
     absWorkingDir: root,
     // Nothing is written there. It makes the paths in source maps those of the project, wherever the bundle is.
     outdir: root,
@@ -59,12 +62,12 @@ export async function writeBundle(directory: string): Promise<void> {
     sourcemap: "linked",
     sourcesContent: false,
     logLevel: "warning",
-    plugins: [sources(entries), packages],
+    plugins: [createSourcesPlugin(entries), packagesPlugin],
   }).finally(stop);
   Deno.mkdirSync(directory, { recursive: true });
   for (const { path, contents } of outputFiles) Deno.writeFileSync(join(directory, relative(root, path)), contents);
-  for (const path of referred.filter((path) => !isModule(path) && bundledName(path) !== "")) {
-    cpSync(path, join(directory, bundledName(path)), { recursive: true });
+  for (const path of referenced.filter((path) => !isModule(path) && toBundledName(path) !== "")) {
+    cpSync(path, join(directory, toBundledName(path)), { recursive: true });
   }
   writeImportMap(directory);
 }
@@ -72,12 +75,12 @@ export async function writeBundle(directory: string): Promise<void> {
 /**
  * Restricts imports to the modules that a bundle has now.
  *
- * Otherwise `import()` in an executable reads any file of the disk, whatever the permissions. It does not suffice to allow
- * the bundle's directory: an executable looks for a missing module in `/tmp`, where any user can put one.
+ * Otherwise `import()` in an executable reads any file of the disk, whatever the permissions. It does not suffice to
+ * allow the bundle's directory: an executable looks for a missing module in `/tmp`, where any user can put one.
  */
 export function writeImportMap(directory: string): void {
-  const own = globSync("*.js", { cwd: directory }).sort().map((name) => [`./${name}`, `./${name}`]);
-  const imports = { "file:///": null, ...Object.fromEntries(own) };
+  const bundleEntries = globSync("*.js", { cwd: directory }).sort().map((name) => [`./${name}`, `./${name}`]);
+  const imports = { "file:///": null, ...Object.fromEntries(bundleEntries) };
   Deno.writeTextFileSync(join(directory, IMPORT_MAP), JSON.stringify({ imports }));
 }
 
@@ -85,48 +88,54 @@ function isModule(path: string): boolean {
   return path.endsWith(".ts");
 }
 
-function pathsIn(module: string, pattern: RegExp): string[] {
+function findReferencedPaths(module: string, pattern: RegExp): string[] {
   return Array.from(Deno.readTextFileSync(module).matchAll(pattern), ([path]) => resolve(dirname(module), path));
 }
 
 /** The bundle is flat, so a relative URL is right in whichever chunk it stands. */
-function bundledName(path: string): string {
+function toBundledName(path: string): string {
   return relative(root, path).replace(/[\\/]/g, "-").replace(/\.ts$/, ".js");
 }
 
-/** Replaces the paths of other files with their names in the bundle, and makes entry points import {@linkcode PUB}. */
-function sources(entries: ReadonlySet<string>): Plugin {
+/**
+ * Replaces the paths of other files with their names in the bundle, and makes entry points import
+ * {@linkcode PUB_MODULE}.
+ */
+function createSourcesPlugin(entries: ReadonlySet<string>): Plugin {
   return {
     name: "sources",
     setup({ onLoad }) {
       onLoad({ filter: /\.ts$/, namespace: "file" }, ({ path }) => {
-        const source = Deno.readTextFileSync(path).replace(REFERENCE, (other) => {
-          return `./${bundledName(resolve(dirname(path), other))}${other.endsWith("/") ? "/" : ""}`;
+        const source = Deno.readTextFileSync(path).replace(FILE_REFERENCE, (reference) => {
+          return `./${toBundledName(resolve(dirname(path), reference))}${reference.endsWith("/") ? "/" : ""}`;
         });
         // At the end, the import moves no line of the source map.
-        return { loader: "ts", contents: entries.has(path) ? `${source}import ${JSON.stringify(PUB)};` : source };
+        return {
+          loader: "ts",
+          contents: entries.has(path) ? `${source}import ${JSON.stringify(PUB_MODULE)};` : source,
+        };
       });
     },
   };
 }
 
 /** Finds packages in Deno's cache, in the versions of `deno.lock`. */
-const packages: Plugin = {
+const packagesPlugin: Plugin = {
   name: "packages",
   setup({ onResolve, onLoad }) {
     // The bundle must not depend on where the cache is.
     const cache = fileURLToPath(import.meta.resolve("esbuild")).replace(/esbuild[\\/][\d.]+[\\/].*$/, "");
-    const cached = (file: string) => ({ namespace: "npm", path: relative(cache, file) });
+    const toCacheEntry = (file: string) => ({ namespace: "npm", path: relative(cache, file) });
     onResolve({ filter: /^npm:/ }, async ({ path }) => {
-      if (path.startsWith(NATIVE)) return { external: true };
+      if (path.startsWith(NATIVE_PACKAGE)) return { external: true };
       // This downloads the package if it is missing.
       await import(path);
-      return cached(fileURLToPath(import.meta.resolve(path)));
+      return toCacheEntry(fileURLToPath(import.meta.resolve(path)));
     });
     onResolve({ filter: /./, namespace: "npm" }, ({ path, importer }) => {
       if (isBuiltin(path)) return { namespace: "builtin", path };
-      if (OPTIONAL.includes(path)) return { external: true };
-      return cached(createRequire(join(cache, importer)).resolve(path));
+      if (OPTIONAL_PACKAGES.includes(path)) return { external: true };
+      return toCacheEntry(createRequire(join(cache, importer)).resolve(path));
     });
     onLoad({ filter: /./, namespace: "npm" }, ({ path }) => ({
       loader: "default",

@@ -8,7 +8,7 @@ import served from "../../lib/hub/dashboard/served.json" with { type: "json" };
 import { ENTRY, ROOT } from "./program.ts";
 
 /** Files that belong in the archives although no document links to them. */
-export const UNLINKED = [
+export const UNLINKED_FILES = [
   "docs/systemd/ollie-hub@.service",
   "docs/systemd/ollie-hub-front@.service",
   "docs/systemd/ollie-hub-front@.socket",
@@ -18,7 +18,7 @@ export const UNLINKED = [
 ];
 
 /** Files with the output of ollie, and the arguments that print it. */
-export const PRINTED: Readonly<Record<string, readonly string[]>> = {
+export const GENERATED_FILES: Readonly<Record<string, readonly string[]>> = {
   "ollie.1": ["manual"],
   "completions/ollie.bash": ["completions", "bash"],
   "completions/_ollie": ["completions", "zsh"],
@@ -32,29 +32,29 @@ const LINK = /\]\((?![a-z]+:|#)([^)#]+)/g;
  * Finds the files that a reader of the documentation can open: a document, those that it links to, and so on.
  *
  * @param path the document, from the root of the project
- * @param found files that have been found already
+ * @param visited files that have been found already
  * @returns their paths from the root of the project
  */
-export function linkedFrom(path: string, found: Set<string> = new Set()): ReadonlySet<string> {
-  if (found.has(path)) return found;
-  found.add(path);
-  if (!path.endsWith(".md")) return found;
+export function findLinkedFiles(path: string, visited: Set<string> = new Set()): ReadonlySet<string> {
+  if (visited.has(path)) return visited;
+  visited.add(path);
+  if (!path.endsWith(".md")) return visited;
   for (const [, target] of Deno.readTextFileSync(new URL(path, ROOT)).matchAll(LINK)) {
-    linkedFrom(new URL(target, new URL(path, ROOT)).href.slice(ROOT.href.length), found);
+    findLinkedFiles(new URL(target, new URL(path, ROOT)).href.slice(ROOT.href.length), visited);
   }
-  return found;
+  return visited;
 }
 
 /** Returns all files. */
-export async function contents(): Promise<ArchivedFile[]> {
-  const copied = [...UNLINKED, ...linkedFrom("README.md")].map(async (path) => ({
+export async function collectExtraFiles(): Promise<ArchivedFile[]> {
+  const copied = [...UNLINKED_FILES, ...findLinkedFiles("README.md")].map(async (path) => ({
     path,
     content: await Deno.readFile(new URL(path, ROOT)),
     executable: false,
   }));
-  const printed = Object.entries(PRINTED).map(async ([path, args]) => ({
+  const generated = Object.entries(GENERATED_FILES).map(async ([path, args]) => ({
     path,
-    content: await print(args),
+    content: await captureOutput(args),
     executable: false,
   }));
   const spoke = {
@@ -62,11 +62,11 @@ export async function contents(): Promise<ArchivedFile[]> {
     content: new TextEncoder().encode(served["spoke.js"].join("\n")),
     executable: false,
   };
-  return await Promise.all([...copied, ...printed, spoke]);
+  return await Promise.all([...copied, ...generated, spoke]);
 }
 
 /** Returns the output of ollie from its source, since the executable may be for another machine. */
-async function print(args: readonly string[]): Promise<Uint8Array> {
+async function captureOutput(args: readonly string[]): Promise<Uint8Array> {
   const { success, stdout } = await new Deno.Command(Deno.execPath(), {
     args: ["run", "--quiet", "--no-prompt", "--allow-read", ENTRY, ...args],
     cwd: ROOT,

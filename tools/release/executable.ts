@@ -1,16 +1,17 @@
 /**
- * Compiles the bundle into the executable. `deno task compile` builds `dist/ollie` for this machine, and a release builds it in
- * the same way for each of its targets. The environment variable OLLIE_COMPILER names another `deno` to compile with.
+ * Compiles the bundle into the executable. `deno task compile` builds `dist/ollie` for this machine, and a release
+ * builds it in the same way for each of its targets. The environment variable OLLIE_COMPILER names another `deno` to
+ * compile with.
  *
  * @module
  */
 import { globSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { writeBundle, writeImportMap } from "./bundle.ts";
-import { bundleArguments, ROOT } from "./program.ts";
+import { getBundleArguments, ROOT } from "./program.ts";
 
 /** With this module, Deno would embed the native library of Iroh. */
-const LEFT_OUT = "lib-iroh-package.js";
+const EXCLUDED_MODULE = "lib-iroh-package.js";
 
 /**
  * Compiles the executable.
@@ -23,7 +24,7 @@ export async function compileOllie(output: string, ...flags: readonly string[]):
   const directory = await Deno.makeTempDir({ prefix: "ollie-bundle-" });
   try {
     await writeBundle(directory);
-    await Deno.remove(`${directory}/${LEFT_OUT}`);
+    await Deno.remove(`${directory}/${EXCLUDED_MODULE}`);
     return await compileBundle(directory, output, ...flags);
   } finally {
     await Deno.remove(directory, { recursive: true });
@@ -46,7 +47,7 @@ async function compileBundle(directory: string, output: string, ...flags: readon
       `--output=${output}`,
       ...flags,
       ...included.map((name) => `--include=${name}`),
-      ...bundleArguments("."),
+      ...getBundleArguments("."),
     ],
     cwd: directory,
     stdin: "null",

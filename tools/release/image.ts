@@ -8,10 +8,10 @@
  *
  * @module
  */
-import { ABOUT } from "./about.ts";
+import { PACKAGE_METADATA } from "./about.ts";
 import { ROOT } from "./program.ts";
-import { directoryName, TARGETS } from "./targets.ts";
-import { ARCHIVES, run, unpack } from "./unpack.ts";
+import { getDirectoryName, TARGETS } from "./targets.ts";
+import { ARCHIVE_DIRECTORY, run, unpack } from "./unpack.ts";
 
 const CONTAINERFILE = new URL("tools/release/image/Containerfile", ROOT).pathname;
 
@@ -27,9 +27,9 @@ export async function writeImage(executable: string, output: string): Promise<vo
   // Podman accepts 50 characters at most for this path, and TMPDIR may be longer.
   const state = await Deno.makeTempDir({ dir: "/tmp", prefix: "ollie-" });
   const podman = ["podman", "--root", `${directory}/storage`, "--runroot", state, "--storage-driver", "vfs"];
-  const name = `ollie:${ABOUT.version}`;
+  const name = `ollie:${PACKAGE_METADATA.version}`;
   try {
-    for (const file of await librariesOf(executable)) await copy(file, `${directory}/context/root${file}`);
+    for (const file of await listSharedLibraries(executable)) await copy(file, `${directory}/context/root${file}`);
     await copy(executable, `${directory}/context/root/usr/bin/ollie`);
     await Deno.mkdir(`${directory}/context/bus`);
     // Only this format of images has a health check.
@@ -47,7 +47,7 @@ async function copy(from: string, to: string): Promise<void> {
 }
 
 /** Lists the files that the loader reads to start a program, including the loader. */
-async function librariesOf(executable: string): Promise<string[]> {
+async function listSharedLibraries(executable: string): Promise<string[]> {
   const { success, stdout } = await new Deno.Command("ldd", { args: [executable], stderr: "inherit" }).output();
   if (!success) throw new Error(`cannot list the libraries of ${executable}`);
   return Array.from(new TextDecoder().decode(stdout).matchAll(/(\/\S+) \(0x/g), ([, path]) => path);
@@ -58,7 +58,7 @@ if (import.meta.main) {
   if (target?.os !== "linux") throw new Error(`cannot make an image on ${Deno.build.target}: it is for Linux alone`);
   const directory = await Deno.makeTempDir({ prefix: "ollie-image-" });
   try {
-    const output = `${ARCHIVES}/${directoryName(target)}-image.tar`;
+    const output = `${ARCHIVE_DIRECTORY}/${getDirectoryName(target)}-image.tar`;
     await writeImage(`${await unpack(target, directory)}/${target.executable}`, output);
     await run("gzip", "--no-name", output);
   } finally {

@@ -9,9 +9,9 @@
  * @module
  */
 import { createHash } from "node:crypto";
-import { ABOUT } from "./about.ts";
+import { PACKAGE_METADATA } from "./about.ts";
 import { ROOT } from "./program.ts";
-import { ARCHIVES, run } from "./unpack.ts";
+import { ARCHIVE_DIRECTORY, run } from "./unpack.ts";
 
 /** The files in `tools/release/templates`, which become a part of the release. */
 const TEMPLATES = ["install.sh", "ollie.rb", "flake.nix"];
@@ -27,24 +27,24 @@ const TEMPLATES = ["install.sh", "ollie.rb", "flake.nix"];
 export async function writeInstallers(directory: string, repository: string, key: string): Promise<void> {
   const values = new Map([
     ["REPOSITORY", repository],
-    ["KEY", await publicKeyOf(key)],
-    ["VERSION", ABOUT.version],
-    ["DESCRIPTION", ABOUT.description],
-    ["LICENSE", ABOUT.license],
-    ...sumsOf(directory),
+    ["KEY", await derivePublicKey(key)],
+    ["VERSION", PACKAGE_METADATA.version],
+    ["DESCRIPTION", PACKAGE_METADATA.description],
+    ["LICENSE", PACKAGE_METADATA.license],
+    ...computeChecksums(directory),
   ]);
   for (const name of TEMPLATES) {
     const template = await Deno.readTextFile(new URL(`tools/release/templates/${name}`, ROOT));
-    await Deno.writeTextFile(`${directory}/${name}`, fill(template, values));
+    await Deno.writeTextFile(`${directory}/${name}`, fillTemplate(template, values));
   }
-  const sums = Array.from(sumsOf(directory), ([name, sum]) => `${sum}  ${name}\n`);
+  const sums = Array.from(computeChecksums(directory), ([name, sum]) => `${sum}  ${name}\n`);
   await Deno.writeTextFile(`${directory}/SHA256SUMS`, sums.join(""));
-  const comment = `ollie ${ABOUT.version}`;
+  const comment = `ollie ${PACKAGE_METADATA.version}`;
   await run("minisign", "-S", "-s", key, "-t", comment, "-m", `${directory}/SHA256SUMS`);
 }
 
 /** Replaces names such as `@VERSION@` by their values. */
-function fill(template: string, values: ReadonlyMap<string, string>): string {
+function fillTemplate(template: string, values: ReadonlyMap<string, string>): string {
   return template.replace(/@([\w.-]+)@/g, (_, name) => {
     const value = values.get(name);
     if (value === undefined) throw new Error(`cannot write an installer: the release has no ${name}`);
@@ -53,7 +53,7 @@ function fill(template: string, values: ReadonlyMap<string, string>): string {
 }
 
 /** Returns the SHA-256 sums of all files by name, except the files with the sums. */
-function sumsOf(directory: string): Map<string, string> {
+function computeChecksums(directory: string): Map<string, string> {
   const names = Array.from(Deno.readDirSync(directory), ({ name }) => name).filter((name) =>
     !name.startsWith("SHA256SUMS")
   );
@@ -65,7 +65,7 @@ function sumsOf(directory: string): Map<string, string> {
 }
 
 /** Returns the public key of a secret key, in the form of minisign's command line. */
-async function publicKeyOf(key: string): Promise<string> {
+async function derivePublicKey(key: string): Promise<string> {
   const directory = await Deno.makeTempDir({ prefix: "ollie-key-" });
   try {
     const file = `${directory}/minisign.pub`;
@@ -79,5 +79,5 @@ async function publicKeyOf(key: string): Promise<string> {
 
 if (import.meta.main) {
   const [repository, key] = Deno.args;
-  await writeInstallers(ARCHIVES, repository, key);
+  await writeInstallers(ARCHIVE_DIRECTORY, repository, key);
 }

@@ -9,10 +9,10 @@
  *
  * @module
  */
-import { ABOUT } from "./about.ts";
+import { PACKAGE_METADATA } from "./about.ts";
 import { ROOT } from "./program.ts";
-import { directoryName, type Target, TARGETS } from "./targets.ts";
-import { ARCHIVES, run, unpack } from "./unpack.ts";
+import { getDirectoryName, type Target, TARGETS } from "./targets.ts";
+import { ARCHIVE_DIRECTORY, run, unpack } from "./unpack.ts";
 
 /** The program that builds the packages. Go compiles it at the first use. */
 const NFPM = "github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.46.3";
@@ -21,9 +21,9 @@ const NFPM = "github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.46.3";
 export const FORMATS = ["deb", "rpm"] as const;
 
 /** The names of processors in Go, which nfpm translates to those of the formats. */
-const PROCESSORS = { x64: "amd64", arm64: "arm64" } as const;
+const GO_ARCHITECTURES = { x64: "amd64", arm64: "arm64" } as const;
 
-const UNITS = [
+const SYSTEMD_UNITS = [
   "ollie-hub@.service",
   "ollie-hub-front@.service",
   "ollie-hub-front@.socket",
@@ -32,14 +32,14 @@ const UNITS = [
 ];
 
 /** The destinations of the files in an archive. */
-const INSTALLED = [
+const INSTALLED_FILES = [
   { src: "ollie", dst: "/usr/bin/ollie" },
   { src: "ollie.1", dst: "/usr/share/man/man1/ollie.1" },
   { src: "completions/ollie.bash", dst: "/usr/share/bash-completion/completions/ollie" },
   { src: "completions/ollie.fish", dst: "/usr/share/fish/vendor_completions.d/ollie.fish" },
   { src: "completions/_ollie", dst: "/usr/share/zsh/vendor-completions/_ollie", packager: "deb" },
   { src: "completions/_ollie", dst: "/usr/share/zsh/site-functions/_ollie", packager: "rpm" },
-  ...UNITS.map((unit) => ({ src: `docs/systemd/${unit}`, dst: `/usr/lib/systemd/system/${unit}` })),
+  ...SYSTEMD_UNITS.map((unit) => ({ src: `docs/systemd/${unit}`, dst: `/usr/lib/systemd/system/${unit}` })),
   { src: "docs/systemd/ollie.conf", dst: "/usr/lib/sysusers.d/ollie.conf" },
   { src: "LICENSE", dst: "/usr/share/doc/ollie/copyright" },
   // rpm removes only directories that a package names.
@@ -56,30 +56,30 @@ const INSTALLED = [
  * @param repository the URL of the project's repository
  * @throws {Error} If nfpm fails, or Go cannot build it. They print the reason.
  */
-export async function linuxPackage(
+export async function buildLinuxPackage(
   format: typeof FORMATS[number],
   target: Target,
   unpacked: string,
   output: string,
   repository: string,
 ): Promise<void> {
-  for (const unit of UNITS) {
+  for (const unit of SYSTEMD_UNITS) {
     const path = `${unpacked}/docs/systemd/${unit}`;
     await Deno.writeTextFile(path, (await Deno.readTextFile(path)).replaceAll("/usr/local/bin/", "/usr/bin/"));
   }
   const scripts = new URL("tools/release/linux/", ROOT).pathname;
   const config = {
     name: "ollie",
-    arch: PROCESSORS[target.cpu],
-    version: ABOUT.version,
+    arch: GO_ARCHITECTURES[target.cpu],
+    version: PACKAGE_METADATA.version,
     section: "net",
     maintainer: `Ollie maintainers <${repository}>`,
-    description: ABOUT.description,
-    license: ABOUT.license,
+    description: PACKAGE_METADATA.description,
+    license: PACKAGE_METADATA.license,
     homepage: repository,
     // Use one date, so that the same files produce the same package.
     mtime: "1980-01-01T00:00:00Z",
-    contents: INSTALLED.map((file) => "src" in file ? { ...file, src: `${unpacked}/${file.src}` } : file),
+    contents: INSTALLED_FILES.map((file) => "src" in file ? { ...file, src: `${unpacked}/${file.src}` } : file),
     scripts: { postinstall: `${scripts}installed.sh`, preremove: `${scripts}remove.sh` },
     overrides: {
       deb: { depends: ["libc6 (>= 2.27)", "libgcc-s1 | libgcc1"] },
@@ -101,8 +101,8 @@ if (import.meta.main) {
     for (const target of TARGETS.filter(({ os }) => os === "linux")) {
       const unpacked = await unpack(target, directory);
       for (const format of FORMATS) {
-        const output = `${ARCHIVES}/${directoryName(target)}.${format}`;
-        await linuxPackage(format, target, unpacked, output, repository);
+        const output = `${ARCHIVE_DIRECTORY}/${getDirectoryName(target)}.${format}`;
+        await buildLinuxPackage(format, target, unpacked, output, repository);
       }
     }
   } finally {

@@ -13,21 +13,21 @@
 import { createHash } from "node:crypto";
 import { parseArgs } from "node:util";
 import { type ArchivedFile, pack } from "./archive.ts";
-import { contents } from "./contents.ts";
+import { collectExtraFiles } from "./contents.ts";
 import { compileOllie } from "./executable.ts";
-import { CLIENT_FILE, clientPackage } from "./npm_client.ts";
-import { archiveName, directoryName, type Target, TARGETS } from "./targets.ts";
+import { buildClientPackage, CLIENT_FILE } from "./npm_client.ts";
+import { getArchiveName, getDirectoryName, type Target, TARGETS } from "./targets.ts";
 import project from "../../deno.json" with { type: "json" };
 
 /** The name of the file for `sha256sum -c`. */
-const SUMS = "SHA256SUMS";
+const CHECKSUM_FILE = "SHA256SUMS";
 
 /** A release that failed, with the reason. */
 class ReleaseError extends Error {}
 
 /** Builds a release. */
 async function release(args: readonly string[]): Promise<void> {
-  const { target: triples = [], tag, output } = parse(args);
+  const { target: triples = [], tag, output } = parseReleaseArgs(args);
   if (tag !== undefined && tag !== `v${project.version}`) {
     throw new ReleaseError(
       `cannot release tag ${JSON.stringify(tag)}: deno.json has version ${project.version}; use v${project.version}`,
@@ -35,23 +35,25 @@ async function release(args: readonly string[]): Promise<void> {
   }
   for (const triple of triples) checkTriple(triple);
   const targets = TARGETS.filter(({ triple }) => triples.length === 0 || triples.includes(triple));
-  for (const target of targets) checkBase(target);
+  for (const target of targets) checkRuntimeBinary(target);
   await Deno.mkdir(output, { recursive: true });
   // Remove the files of an earlier release, so that they do not count as part of this one.
-  for (const name of [...TARGETS.map(archiveName), CLIENT_FILE, SUMS]) await remove(`${output}/${name}`);
-  const besides = await contents();
+  for (const name of [...TARGETS.map(getArchiveName), CLIENT_FILE, CHECKSUM_FILE]) {
+    await removeIfExists(`${output}/${name}`);
+  }
+  const extraFiles = await collectExtraFiles();
   const sums: string[] = [];
   const write = async (name: string, archive: Uint8Array) => {
     await Deno.writeFile(`${output}/${name}`, archive);
     sums.push(`${createHash("sha256").update(archive).digest("hex")}  ${name}\n`);
     console.log(`${output}/${name}: ${(archive.length / 1e6).toFixed(1)} MB`);
   };
-  for (const target of targets) await write(archiveName(target), await build(target, besides));
-  await write(CLIENT_FILE, await clientPackage());
-  await Deno.writeTextFile(`${output}/${SUMS}`, sums.join(""));
+  for (const target of targets) await write(getArchiveName(target), await buildArchive(target, extraFiles));
+  await write(CLIENT_FILE, await buildClientPackage());
+  await Deno.writeTextFile(`${output}/${CHECKSUM_FILE}`, sums.join(""));
 }
 
-function parse(args: readonly string[]) {
+function parseReleaseArgs(args: readonly string[]) {
   try {
     return parseArgs({
       args: [...args],
@@ -77,7 +79,7 @@ function checkTriple(triple: string): void {
  * The base of an executable is Deno's runtime for one platform. `deno compile` would use the one in $DENORT_BIN for
  * every target.
  */
-function checkBase({ triple }: Target): void {
+function checkRuntimeBinary({ triple }: Target): void {
   if (Deno.env.has("DENORT_BIN") && triple !== Deno.build.target) {
     throw new ReleaseError(
       `cannot release for ${triple}: DENORT_BIN names a base for this machine; unset it, or use --target ${Deno.build.target} alone`,
@@ -86,7 +88,7 @@ function checkBase({ triple }: Target): void {
 }
 
 /** Builds an archive with the executable and other files. */
-async function build(target: Target, besides: readonly ArchivedFile[]): Promise<Uint8Array> {
+async function buildArchive(target: Target, extraFiles: readonly ArchivedFile[]): Promise<Uint8Array> {
   const directory = await Deno.makeTempDir({ prefix: "ollie-release-" });
   try {
     const executable = `${directory}/${target.executable}`;
@@ -95,16 +97,16 @@ async function build(target: Target, besides: readonly ArchivedFile[]): Promise<
     }
     const files = [
       { path: target.executable, content: await Deno.readFile(executable), executable: true },
-      ...besides,
+      ...extraFiles,
     ];
-    const within = directoryName(target);
-    return await pack(target.format, files.map((file) => ({ ...file, path: `${within}/${file.path}` })));
+    const topDirectory = getDirectoryName(target);
+    return await pack(target.format, files.map((file) => ({ ...file, path: `${topDirectory}/${file.path}` })));
   } finally {
     await Deno.remove(directory, { recursive: true });
   }
 }
 
-async function remove(path: string): Promise<void> {
+async function removeIfExists(path: string): Promise<void> {
   try {
     await Deno.remove(path);
   } catch (error) {

@@ -10,15 +10,19 @@
  *
  * @module
  */
-import { ABOUT } from "./about.ts";
-import { npmPackage } from "./archive.ts";
-import { clientPackage } from "./npm_client.ts";
+import { PACKAGE_METADATA } from "./about.ts";
+import { packNpmPackage } from "./archive.ts";
+import { buildClientPackage } from "./npm_client.ts";
 import { ROOT } from "./program.ts";
-import { directoryName, type Target, TARGETS } from "./targets.ts";
+import { getDirectoryName, type Target, TARGETS } from "./targets.ts";
 import { unpack } from "./unpack.ts";
 
 /** The members of `package.json` that are the same in all packages. */
-const COMMON = { version: ABOUT.version, description: ABOUT.description, license: ABOUT.license };
+const COMMON_MANIFEST = {
+  version: PACKAGE_METADATA.version,
+  description: PACKAGE_METADATA.description,
+  license: PACKAGE_METADATA.license,
+};
 
 /**
  * Returns the name of the package with the executable for a target, such as `@ollie/linux-x64`.
@@ -26,8 +30,8 @@ const COMMON = { version: ABOUT.version, description: ABOUT.description, license
  * This name sorts before the name of the main package. Both packages have a command `ollie`, and npm links the first
  * one. So `npx` and the scripts of a project start the executable without Node, except on Windows.
  */
-function nameFor({ os, cpu }: Target): string {
-  return `${ABOUT.name.split("/")[0]}/${os}-${cpu}`;
+function getPackageName({ os, cpu }: Target): string {
+  return `${PACKAGE_METADATA.name.split("/")[0]}/${os}-${cpu}`;
 }
 
 /**
@@ -39,11 +43,11 @@ function nameFor({ os, cpu }: Target): string {
  * package
  * @returns the package for `npm publish`
  */
-export async function platformPackage(target: Target, unpacked: string, repository?: string): Promise<Uint8Array> {
+export async function buildPlatformPackage(target: Target, unpacked: string, repository?: string): Promise<Uint8Array> {
   const { executable, os, cpu } = target;
-  return await npmPackage({
-    name: nameFor(target),
-    ...COMMON,
+  return await packNpmPackage({
+    name: getPackageName(target),
+    ...COMMON_MANIFEST,
     repository,
     os: [os],
     cpu: [cpu],
@@ -64,19 +68,21 @@ export async function platformPackage(target: Target, unpacked: string, reposito
  * @param repository the URL of the project's repository
  * @returns the package for `npm publish`
  */
-export async function mainPackage(unpacked: string, repository?: string): Promise<Uint8Array> {
+export async function buildMainPackage(unpacked: string, repository?: string): Promise<Uint8Array> {
   const launcher = await Deno.readFile(new URL("tools/release/npm/ollie.cjs", ROOT));
   const copied = ["LICENSE", "README.md", "ollie.1"].map(async (path) => {
     return { path, content: await Deno.readFile(`${unpacked}/${path}`), executable: false };
   });
-  return await npmPackage({
-    name: ABOUT.name,
-    ...COMMON,
+  return await packNpmPackage({
+    name: PACKAGE_METADATA.name,
+    ...COMMON_MANIFEST,
     repository,
     engines: { node: ">=20" },
     bin: { ollie: "ollie.cjs" },
     man: ["ollie.1"],
-    optionalDependencies: Object.fromEntries(TARGETS.map((target) => [nameFor(target), ABOUT.version])),
+    optionalDependencies: Object.fromEntries(
+      TARGETS.map((target) => [getPackageName(target), PACKAGE_METADATA.version]),
+    ),
   }, [{ path: "ollie.cjs", content: launcher, executable: true }, ...await Promise.all(copied)]);
 }
 
@@ -90,12 +96,15 @@ if (import.meta.main) {
       const unpacked = await unpack(target, directory);
       await Deno.writeFile(
         `${output}/platform-${target.os}-${target.cpu}.tgz`,
-        await platformPackage(target, unpacked, repository),
+        await buildPlatformPackage(target, unpacked, repository),
       );
     }
-    await Deno.writeFile(`${output}/client.tgz`, await clientPackage(repository));
+    await Deno.writeFile(`${output}/client.tgz`, await buildClientPackage(repository));
     const [target] = TARGETS;
-    await Deno.writeFile(`${output}/ollie.tgz`, await mainPackage(`${directory}/${directoryName(target)}`, repository));
+    await Deno.writeFile(
+      `${output}/ollie.tgz`,
+      await buildMainPackage(`${directory}/${getDirectoryName(target)}`, repository),
+    );
   } finally {
     await Deno.remove(directory, { recursive: true });
   }

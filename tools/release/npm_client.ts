@@ -10,12 +10,12 @@
 import { posix, relative } from "node:path";
 import { fileURLToPath } from "node:url";
 import { build, type Plugin, stop } from "esbuild";
-import { ABOUT } from "./about.ts";
-import { type ArchivedFile, npmPackage } from "./archive.ts";
+import { PACKAGE_METADATA } from "./about.ts";
+import { type ArchivedFile, packNpmPackage } from "./archive.ts";
 import { ROOT } from "./program.ts";
 
 /** The name of the package. */
-const CLIENT_NAME = `${ABOUT.name.split("/")[0]}/client`;
+const CLIENT_NAME = `${PACKAGE_METADATA.name.split("/")[0]}/client`;
 
 /** The name of its file in a release. */
 export const CLIENT_FILE = "ollie-client.tgz";
@@ -24,10 +24,10 @@ export const CLIENT_FILE = "ollie-client.tgz";
 const EXPORTS = { ".": "lib/spoke/mod.ts", "./pubsub": "lib/pubsub/mod.ts" };
 
 /** Deno's name for a package: its name on npm, and a range of versions. */
-const PACKAGE = /npm:(@?[^@"]+)@([^"]+)/;
+const NPM_SPECIFIER = /npm:(@?[^@"]+)@([^"]+)/;
 
 /** An import of another module in a file of types. */
-const IMPORT = /(?<=(?:from |import\()")(\.[^"]+)\.ts(?=")/g;
+const RELATIVE_IMPORT = /(?<=(?:from |import\()")(\.[^"]+)\.ts(?=")/g;
 
 /** Runs first in each module. An older Node would fail later, with an error that names only a missing global. */
 const RUNTIME_CHECK = `if (!Promise.withResolvers) {
@@ -43,37 +43,37 @@ const root = fileURLToPath(ROOT);
  * @returns the package for `npm publish`
  * @throws {Error} If esbuild or Deno fails.
  */
-export async function clientPackage(repository?: string): Promise<Uint8Array> {
-  const [{ files, dependencies }, types] = await Promise.all([modules(), declarations()]);
+export async function buildClientPackage(repository?: string): Promise<Uint8Array> {
+  const [{ files, dependencies }, types] = await Promise.all([bundleModules(), emitDeclarations()]);
   const exports = Object.entries(EXPORTS).map(([name, path]) => {
     return [name, { types: `./${path.replace(/\.ts$/, ".d.ts")}`, default: `./${path.replace(/\.ts$/, ".js")}` }];
   });
-  return await npmPackage({
+  return await packNpmPackage({
     name: CLIENT_NAME,
-    version: ABOUT.version,
+    version: PACKAGE_METADATA.version,
     description: "Typed client of an Ollie hub, for browsers, Node and Bun",
-    license: ABOUT.license,
+    license: PACKAGE_METADATA.license,
     repository,
     type: "module",
     engines: { node: ">=22" },
     exports: Object.fromEntries(exports),
     dependencies,
   }, [
-    fileOf("LICENSE", await Deno.readTextFile(new URL("LICENSE", ROOT))),
-    fileOf("README.md", await Deno.readTextFile(new URL("tools/release/npm/client.md", ROOT))),
+    toArchivedFile("LICENSE", await Deno.readTextFile(new URL("LICENSE", ROOT))),
+    toArchivedFile("README.md", await Deno.readTextFile(new URL("tools/release/npm/client.md", ROOT))),
     ...files,
     ...types,
   ]);
 }
 
 /** Bundles the exports. They share a chunk, so that an error has one class in both. Packages stay dependencies. */
-async function modules(): Promise<{ files: ArchivedFile[]; dependencies: Record<string, string> }> {
+async function bundleModules(): Promise<{ files: ArchivedFile[]; dependencies: Record<string, string> }> {
   const dependencies: Record<string, string> = {};
   const packages: Plugin = {
     name: "packages",
     setup({ onResolve }) {
       onResolve({ filter: /^npm:/ }, ({ path }) => {
-        const [, name, range] = PACKAGE.exec(path) ?? [];
+        const [, name, range] = NPM_SPECIFIER.exec(path) ?? [];
         dependencies[name] = range;
         return { path: name, external: true };
       });
@@ -92,11 +92,11 @@ async function modules(): Promise<{ files: ArchivedFile[]; dependencies: Record<
     logLevel: "warning",
     plugins: [packages],
   }).finally(stop);
-  return { files: outputFiles.map(({ path, text }) => fileOf(relative(root, path), text)), dependencies };
+  return { files: outputFiles.map(({ path, text }) => toArchivedFile(relative(root, path), text)), dependencies };
 }
 
 /** Returns the types of the exports, and of the modules that those refer to. */
-async function declarations(): Promise<ArchivedFile[]> {
+async function emitDeclarations(): Promise<ArchivedFile[]> {
   const directory = await Deno.makeTempDir({ prefix: "ollie-types-" });
   try {
     const { success, stderr } = await new Deno.Command(Deno.execPath(), {
@@ -109,8 +109,10 @@ async function declarations(): Promise<ArchivedFile[]> {
     const needed = new Set(Object.values(EXPORTS).map((path) => path.replace(/\.ts$/, "")));
     for (const path of needed) {
       const text = await Deno.readTextFile(`${directory}/${path}.d.ts`);
-      for (const [, other] of text.matchAll(IMPORT)) needed.add(posix.join(posix.dirname(path), other));
-      files.push(fileOf(`${path}.d.ts`, forNpm(text)));
+      for (const [, specifier] of text.matchAll(RELATIVE_IMPORT)) {
+        needed.add(posix.join(posix.dirname(path), specifier));
+      }
+      files.push(toArchivedFile(`${path}.d.ts`, adaptTypesForNpm(text)));
     }
     return files;
   } finally {
@@ -119,16 +121,16 @@ async function declarations(): Promise<ArchivedFile[]> {
 }
 
 /** Adapts types that Deno wrote. Its `amd-module` is a path on this machine. Vite's template lacks `Symbol.dispose`. */
-function forNpm(types: string): string {
-  const text = types.replace(/^\/\/\/ <amd-module .*\n/m, "").replace(IMPORT, "$1.js");
-  return `/// <reference lib="esnext.disposable" />\n${text.replace(new RegExp(PACKAGE, "g"), "$1")}`;
+function adaptTypesForNpm(types: string): string {
+  const text = types.replace(/^\/\/\/ <amd-module .*\n/m, "").replace(RELATIVE_IMPORT, "$1.js");
+  return `/// <reference lib="esnext.disposable" />\n${text.replace(new RegExp(NPM_SPECIFIER, "g"), "$1")}`;
 }
 
-function fileOf(path: string, text: string): ArchivedFile {
+function toArchivedFile(path: string, text: string): ArchivedFile {
   return { path, content: new TextEncoder().encode(text), executable: false };
 }
 
 if (import.meta.main) {
   await Deno.mkdir("dist", { recursive: true });
-  await Deno.writeFile(`dist/${CLIENT_FILE}`, await clientPackage());
+  await Deno.writeFile(`dist/${CLIENT_FILE}`, await buildClientPackage());
 }

@@ -35,16 +35,16 @@ export const PERMISSIONS = [
  * Unstable features of Deno: the sockets of service managers, a `signal` of requests that reports only a client which
  * has gone, and workers with fewer permissions than their process.
  */
-export const UNSTABLE = ["--unstable-net", "--unstable-no-legacy-abort", "--unstable-worker-options"];
+export const UNSTABLE_FLAGS = ["--unstable-net", "--unstable-no-legacy-abort", "--unstable-worker-options"];
 
 /**
  * Makes V8 collect garbage sooner. By default, its young generation takes 64 MB, and the old one grows to four times
  * the live objects. A busy server keeps all of that.
  */
-const HEAP = "--v8-flags=--max-semi-space-size=4,--heap-growing-percent=50";
+const HEAP_FLAGS = "--v8-flags=--max-semi-space-size=4,--heap-growing-percent=50";
 
 /** Returns the arguments of `deno run` and `deno compile` for the bundle in a directory. */
-export function bundleArguments(directory: string): string[] {
+export function getBundleArguments(directory: string): string[] {
   const modules = ["--no-config", `--import-map=${directory}/${IMPORT_MAP}`, `${directory}/cli.js`];
-  return [...PERMISSIONS, ...UNSTABLE, HEAP, ...modules];
+  return [...PERMISSIONS, ...UNSTABLE_FLAGS, HEAP_FLAGS, ...modules];
 }

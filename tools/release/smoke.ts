@@ -16,7 +16,7 @@ import project from "../../deno.json" with { type: "json" };
 const [executable] = Deno.args;
 
 /** Runs the executable until it exits, and returns its output. */
-async function ollie(...args: string[]): Promise<string> {
+async function runOllie(...args: string[]): Promise<string> {
   const { success, stdout, stderr } = await new Deno.Command(executable, { args, stdin: "null" }).output();
   assert(success, new TextDecoder().decode(stderr));
   return new TextDecoder().decode(stdout);
@@ -28,7 +28,7 @@ function serve(...args: string[]): Deno.ChildProcess {
 }
 
 /** Waits until a server listens, and returns its address. */
-async function addressOf(server: Deno.ChildProcess): Promise<string> {
+async function waitForAddress(server: Deno.ChildProcess): Promise<string> {
   let log = "";
   for await (const chunk of server.stderr.pipeThrough(new TextDecoderStream())) {
     log += chunk;
@@ -38,33 +38,33 @@ async function addressOf(server: Deno.ChildProcess): Promise<string> {
   assert.fail(`the server did not listen: ${log}`);
 }
 
-async function throughHub(): Promise<void> {
+async function testHub(): Promise<void> {
   await using hub = serve("hub", "--listen", "127.0.0.1:0");
-  const address = await addressOf(hub);
+  const address = await waitForAddress(hub);
   const page = await fetch(address);
   assert.equal(page.status, 200);
   assert.match(await page.text(), /<title>/);
   const events = await fetch(new URL("/sub/color", address));
-  await ollie("pub", "--data", "red", address.replace("http", "ws"), "color");
+  await runOllie("pub", "--data", "red", address.replace("http", "ws"), "color");
   for await (const event of events.body?.pipeThrough(new TextDecoderStream()) ?? []) {
     if (event.includes("red")) return;
   }
   assert.fail("the event did not come");
 }
 
-async function throughDirectory(): Promise<void> {
+async function testDirectory(): Promise<void> {
   const bus = await Deno.makeTempDir({ prefix: "ollie-smoke-" });
   try {
-    await ollie("pub", "--data", "red", bus, "color");
-    assert.equal(await ollie("sub", "--format", "text", bus), "color red\n");
+    await runOllie("pub", "--data", "red", bus, "color");
+    assert.equal(await runOllie("sub", "--format", "text", bus), "color red\n");
     await using server = serve("serve9p", "--listen", `unix:${bus}/9p`, bus);
-    assert.equal(await ollie("sub", "--historic", "--format", "text", await addressOf(server)), "color red\n");
+    assert.equal(await runOllie("sub", "--historic", "--format", "text", await waitForAddress(server)), "color red\n");
   } finally {
     await Deno.remove(bus, { recursive: true });
   }
 }
 
-assert.equal(await ollie("--version"), `ollie ${project.version}\n`);
-await throughHub();
+assert.equal(await runOllie("--version"), `ollie ${project.version}\n`);
+await testHub();
 // The name of an event contains a time with colons, which Windows does not allow in file names.
-if (Deno.build.os !== "windows") await throughDirectory();
+if (Deno.build.os !== "windows") await testDirectory();

@@ -30,11 +30,11 @@ export const TARGETS: readonly Target[] = [
  * Returns the directory in an archive, such as `ollie-x86_64-unknown-linux-gnu`. It keeps the files out of the user's
  * own directory.
  */
-export function directoryName({ triple }: Target): string {
+export function getDirectoryName({ triple }: Target): string {
   return `ollie-${triple}`;
 }
 
 /** Returns the name of an archive, such as `ollie-x86_64-unknown-linux-gnu.tar.gz`. */
-export function archiveName(target: Target): string {
-  return `${directoryName(target)}.${target.format}`;
+export function getArchiveName(target: Target): string {
+  return `${getDirectoryName(target)}.${target.format}`;
 }

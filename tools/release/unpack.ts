@@ -3,25 +3,29 @@
  *
  * @module
  */
-import { archiveName, directoryName, type Target } from "./targets.ts";
+import { getArchiveName, getDirectoryName, type Target } from "./targets.ts";
 
 /** The directory in which `deno task release` writes the archives. */
-export const ARCHIVES = "dist/release";
+export const ARCHIVE_DIRECTORY = "dist/release";
 
 /**
  * Unpacks the archive of a target.
  *
  * @param target the platform
- * @param into an existing directory for the files
+ * @param destination an existing directory for the files
  * @param archives the directory of the archives
  * @returns the directory with the executable and the files beside it
  * @throws {Error} If there is no such archive, or `tar` or `unzip` fails. They print the reason.
  */
-export async function unpack(target: Target, into: string, archives: string = ARCHIVES): Promise<string> {
-  const archive = `${archives}/${archiveName(target)}`;
-  if (target.format === "zip") await run("unzip", "-q", archive, "-d", into);
-  else await run("tar", "-xzf", archive, "-C", into);
-  return `${into}/${directoryName(target)}`;
+export async function unpack(
+  target: Target,
+  destination: string,
+  archives: string = ARCHIVE_DIRECTORY,
+): Promise<string> {
+  const archive = `${archives}/${getArchiveName(target)}`;
+  if (target.format === "zip") await run("unzip", "-q", archive, "-d", destination);
+  else await run("tar", "-xzf", archive, "-C", destination);
+  return `${destination}/${getDirectoryName(target)}`;
 }
 
 /**

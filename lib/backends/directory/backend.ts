@@ -30,9 +30,9 @@ Only a directory and a database take --no-sync, and the --retention of a server.
     ["echo red | ollie pub /tmp/a color", "publish an event"],
     ["ollie sub -m /tmp/a", "print all events and wait for more"],
   ],
-  access: (address) => ({ files: [directoryPath(address)] }),
+  access: (address) => ({ files: [parseDirectoryPath(address)] }),
   open: async (address, { sync }) =>
-    new (await import("./directory_bus.ts")).DirectoryBus(directoryPath(address), { sync }),
+    new (await import("./directory_bus.ts")).DirectoryBus(parseDirectoryPath(address), { sync }),
 };
 
 /**
@@ -41,7 +41,7 @@ Only a directory and a database take --no-sync, and the --retention of a server.
  * @param address `PATH` or `dir:PATH`
  * @throws {BusError} If the path is empty.
  */
-export function directoryPath(address: string): string {
+export function parseDirectoryPath(address: string): string {
   const path = address.replace(/^dir:/, "");
   if (path === "") throw new BusError("invalid", "the path of the bus is empty: for the current directory, write .");
   return path;

@@ -4,11 +4,11 @@
  *
  * @module
  */
-import { directoryOf, unlessMissing } from "../../files/paths.ts";
+import { getParentDirectory, ignoreNotFound } from "../../files/paths.ts";
 import type { Sqlite } from "../../files/sqlite.ts";
 
 /** File name suffixes of a database, its write-ahead log and its shared memory. */
-export const DATABASE_ENDINGS = ["", "-wal", "-shm"] as const;
+export const DATABASE_SUFFIXES = ["", "-wal", "-shm"] as const;
 
 /** Maximum bytes of the path of a database. SQLite allows 512, including `-journal`. */
 export const MAX_DATABASE_PATH_BYTES = 503;
@@ -32,10 +32,10 @@ export function padDatabaseName(stem: string): string {
  * @throws {PlantedFileError} If one of them is not a plain file.
  */
 export function checkDatabaseFiles(path: string): (Deno.FileInfo | undefined)[] {
-  return DATABASE_ENDINGS.map((ending) => {
-    const info = unlessMissing(() => Deno.lstatSync(path + ending));
+  return DATABASE_SUFFIXES.map((suffix) => {
+    const info = ignoreNotFound(() => Deno.lstatSync(path + suffix));
     if (info === undefined || (info.isFile && (info.nlink ?? 1) <= 1)) return info;
-    throw new PlantedFileError(`${abbreviatePath(path + ending)} is a link, or not a plain file`);
+    throw new PlantedFileError(`${abbreviatePath(path + suffix)} is a link, or not a plain file`);
   });
 }
 
@@ -45,7 +45,7 @@ export function checkDatabaseFiles(path: string): (Deno.FileInfo | undefined)[] 
  * @param directory the database's directory, without a trailing slash
  */
 export function resolveDatabasePath(directory: string, name: string): string {
-  const parent = Deno.realPathSync(directoryOf(directory)).replace(/\/$/, "");
+  const parent = Deno.realPathSync(getParentDirectory(directory)).replace(/\/$/, "");
   return `${parent}/${directory.slice(directory.lastIndexOf("/") + 1)}/${name}`;
 }
 

@@ -31,30 +31,30 @@ import { LogSubscription } from "../../bus/subscription/log_subscription.ts";
 import { BusError } from "../../errors/bus_error.ts";
 import { toErrorCode } from "../../errors/error_code.ts";
 import { BusEvent, type EventParts } from "../../event/event.ts";
-import { checkedPayload } from "../../event/payload.ts";
+import { validatePayload } from "../../event/payload.ts";
 import { checkTopic } from "../../event/topic.ts";
-import { followOwnLink } from "../../files/own_link.ts";
-import { unlessMissing } from "../../files/paths.ts";
-import { reasonOf } from "../../runtime/errors.ts";
+import { ignoreNotFound } from "../../files/paths.ts";
+import { resolveTrustedSymlink } from "../../files/trusted_symlink.ts";
+import { errorReason } from "../../runtime/errors.ts";
+import { SharedEventCache } from "../../store/event_cache.ts";
 import type { EventTable } from "../../store/event_table.ts";
 import { type LoadEvent, TableLog } from "../../store/log.ts";
 import { type Offset, parsePosition } from "../../store/position.ts";
-import { SharedEvents } from "../../store/shared_events.ts";
 import type { Clock } from "../../time/clock.ts";
 import { StoredGroups } from "../../work/groups.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../work/work.ts";
 import { Workers } from "../../work/workers.ts";
-import { type Ask, DirectoryCatalog } from "./catalog.ts";
-import { DueSchedule } from "./delayed/due_publisher.ts";
+import { DirectoryCatalog, type QueryIndex } from "./catalog.ts";
+import { DueScheduler } from "./delayed/due_publisher.ts";
 import { EventFiles } from "./event_files.ts";
-import { directoryIdentity } from "./identity.ts";
+import { readOrCreateIdentity } from "./identity.ts";
 import type { EventIndex } from "./index/event_index.ts";
-import { indexInMemory, openPrivateIndex, openSharedIndex, trySharedIndex } from "./index/open.ts";
-import { recordCursor } from "./known_cursors.ts";
-import { checkPart } from "./layout.ts";
-import { FILE_NAMES, isEventName } from "./name.ts";
+import { createMemoryIndex, openPrivateIndex, openSharedIndex, tryOpenSharedIndex } from "./index/open.ts";
+import { checkSubdirectory } from "./layout.ts";
+import { FILE_NAME_ID_FORMAT, isEventName } from "./name.ts";
 import { CompletePublisher } from "./publish/complete_publisher.ts";
 import { DirectoryReader } from "./reader.ts";
+import { recordCursor } from "./recorded_cursors.ts";
 import { DirectoryHost } from "./work/directory_host.ts";
 
 /** Options of a {@linkcode DirectoryBus}. */
@@ -66,15 +66,15 @@ export interface DirectoryBusOptions {
   /**
    * Receives the progress while the index is brought up to date, which takes seconds in a large directory.
    *
-   * @param doing the phase
+   * @param phase the phase
    * @param done number of files that it has handled
    * @param total number of its files, if known
    */
-  readonly onProgress?: (doing: "listing" | "indexing", done: number, total: number | undefined) => void;
+  readonly onProgress?: (phase: "listing" | "indexing", done: number, total: number | undefined) => void;
 }
 
 /** A subscription that is not ready yet. */
-interface Beginning {
+interface PendingSubscription {
   /** The first event that the bus has published meanwhile. The subscriber expects that one, too. */
   firstPublished: string | undefined;
 }
@@ -106,24 +106,24 @@ export class DirectoryBus extends AbstractBus {
   readonly later: DelayedEvents;
   readonly #publisher: CompletePublisher;
   readonly #files: EventFiles;
-  readonly #events: SharedEvents;
+  readonly #events: SharedEventCache;
   readonly #host: DirectoryHost;
   readonly #workers: Workers;
   readonly #path: string;
   readonly #sync: boolean | undefined;
   readonly #onProgress: DirectoryBusOptions["onProgress"];
   readonly #subscriptions = new Set<LogSubscription<Offset>>();
-  readonly #beginnings = new Set<Beginning>();
+  readonly #pendingSubscriptions = new Set<PendingSubscription>();
   /** Reads through the shared index, or through one in memory if this process cannot use that. */
   readonly #reader: DirectoryReader;
   /** Reads through an index in memory while the shared one has stalled. */
-  readonly #fallback: DirectoryReader;
+  readonly #fallbackReader: DirectoryReader;
   /** The readers with private indexes, by the queries of their subscriptions. */
   readonly #privateReaders = new Map<LogQuery, DirectoryReader>();
   #identity: string | undefined;
   #hasExisted = false;
-  #dueSchedule: DueSchedule | undefined;
-  #stopped: Promise<unknown> = Promise.resolve();
+  #dueScheduler: DueScheduler | undefined;
+  #pendingCleanup: Promise<unknown> = Promise.resolve();
 
   /**
    * Creates no files yet. The first published event creates them.
@@ -136,23 +136,23 @@ export class DirectoryBus extends AbstractBus {
     this.#path = path;
     this.#sync = options.sync;
     this.#onProgress = options.onProgress;
-    this.#reader = this.#newReader(async () => await trySharedIndex(path) ?? indexInMemory(path));
-    this.#fallback = this.#newReader(() => Promise.resolve(indexInMemory(path)));
-    this.#files = new EventFiles(path, (...read) => this.#reader.follower.index?.cache(...read));
-    this.#events = new SharedEvents((row) => this.#files.read(row.id, row));
-    this.catalog = new DirectoryCatalog(path, this.#files, this.#ask);
+    this.#reader = this.#createReader(async () => await tryOpenSharedIndex(path) ?? createMemoryIndex(path));
+    this.#fallbackReader = this.#createReader(() => Promise.resolve(createMemoryIndex(path)));
+    this.#files = new EventFiles(path, (...read) => this.#reader.follower.index?.cachePayload(...read));
+    this.#events = new SharedEventCache((row) => this.#files.read(row.id, row));
+    this.catalog = new DirectoryCatalog(path, this.#files, this.#queryIndex);
     this.#publisher = new CompletePublisher(path, {
       clock: options.clock,
       sync: options.sync,
       onRenamed: (event) => this.#reportOwnEvent(event),
     });
     this.later = this.#publisher.delayed;
-    const isStalled = () => this.#reader.follower.stall !== undefined;
+    const isStalled = () => this.#reader.follower.stallReason !== undefined;
     this.#host = new DirectoryHost({
       path,
       isStalled,
-      follower: () => (isStalled() ? this.#fallback : this.#reader).follower,
-      update: () => this.#ask((index) => index),
+      getFollower: () => (isStalled() ? this.#fallbackReader : this.#reader).follower,
+      update: () => this.#queryIndex((index) => index),
       read: (name) => this.#files.read(name),
       publish: (topic, payload, options) => this.publish(topic, payload, options),
       subscribe: (filters, options) => this.#subscribe(filters, options, ({ id }) => this.#files.readHead(id)),
@@ -183,18 +183,18 @@ export class DirectoryBus extends AbstractBus {
     return this.#submit("enqueue", topic, payload, options);
   }
 
-  #submit(how: "publish" | "enqueue", topic: string, payload: Uint8Array | string, options?: PublishOptions) {
+  #submit(method: "publish" | "enqueue", topic: string, payload: Uint8Array | string, options?: PublishOptions) {
     checkTopic(topic);
-    const bytes = checkedPayload(topic, payload);
+    const bytes = validatePayload(topic, payload);
     // The caller may change its bytes before they are written.
-    const publishing = this.#publisher[how](topic, bytes === payload ? new Uint8Array(bytes) : bytes, options);
+    const publishing = this.#publisher[method](topic, bytes === payload ? new Uint8Array(bytes) : bytes, options);
     const isDelayed = options?.due !== undefined || options?.cron !== undefined;
-    return isDelayed ? publishing.finally(() => this.#dueSchedule?.look()) : publishing;
+    return isDelayed ? publishing.finally(() => this.#dueScheduler?.poll()) : publishing;
   }
 
   #reportOwnEvent(event: EventParts): void {
-    this.#reader.follower.published(new BusEvent(event));
-    for (const beginning of this.#beginnings) beginning.firstPublished ??= event.id;
+    this.#reader.follower.addOwnEvent(new BusEvent(event));
+    for (const pending of this.#pendingSubscriptions) pending.firstPublished ??= event.id;
   }
 
   /** Subscribes as any bus does, and records the path of a cursor for `ollie stat`. */
@@ -218,9 +218,9 @@ export class DirectoryBus extends AbstractBus {
     cursor?: SubscribeOptions["cursor"],
   ): Subscription {
     return this.#subscribe(filters, { ...options, cursor }, (row) => {
-      const own = this.#reader.follower.findOwnEvent(row.id);
+      const ownEvent = this.#reader.follower.findOwnEvent(row.id);
       // A single subscription reads each event only once.
-      return own ?? (this.#subscriptions.size > 1 ? this.#events.load(row) : this.#files.read(row.id, row));
+      return ownEvent ?? (this.#subscriptions.size > 1 ? this.#events.load(row) : this.#files.read(row.id, row));
     });
   }
 
@@ -235,22 +235,24 @@ export class DirectoryBus extends AbstractBus {
 
   #subscribe(filters: readonly string[], options: SubscribeOptions, load: LoadEvent): Subscription {
     const { from, signal } = options;
-    if (typeof from === "object" && "after" in from && !isEventName(from.after)) parsePosition(from.after, FILE_NAMES);
-    const beginning: Beginning = { firstPublished: undefined };
-    this.#beginnings.add(beginning);
-    this.#dueSchedule ??= new DueSchedule(this.#path);
+    if (typeof from === "object" && "after" in from && !isEventName(from.after)) {
+      parsePosition(from.after, FILE_NAME_ID_FORMAT);
+    }
+    const pending: PendingSubscription = { firstPublished: undefined };
+    this.#pendingSubscriptions.add(pending);
+    this.#dueScheduler ??= new DueScheduler(this.#path);
     const subscription: LogSubscription<Offset> = new LogSubscription({
       filters,
       options,
       open: async (query) => {
         const reader = await this.#chooseReader(query, options);
-        const findFirstLive = (index: EventTable) => index.findSeq(beginning.firstPublished ?? "");
+        const findFirstLive = (index: EventTable) => index.findSeq(pending.firstPublished ?? "");
         return new TableLog(query, { reader, load, isResumable: options.resumable === true, findFirstLive });
       },
       onEnd: (query) => this.#detach(subscription, query),
     });
     this.#subscriptions.add(subscription);
-    subscription.ready.catch(() => {}).then(() => this.#beginnings.delete(beginning));
+    subscription.ready.catch(() => {}).then(() => this.#pendingSubscriptions.delete(pending));
     if (signal?.aborted) subscription.end();
     return subscription;
   }
@@ -258,38 +260,38 @@ export class DirectoryBus extends AbstractBus {
   /** Chooses the index of a subscription, and brings it up to date. */
   async #chooseReader(query: LogQuery, { cursor, resumable }: SubscribeOptions): Promise<DirectoryReader> {
     const { from, isLive, signal } = query;
-    const resumes = typeof from === "object" && "after" in from;
-    const needsUpdate = !isLive || (resumes ? isEventName(from.after) : from !== "now");
-    const reader = typeof cursor === "string" ? this.#cursorReader(cursor, query) : this.#reader;
+    const isResuming = typeof from === "object" && "after" in from;
+    const needsUpdate = !isLive || (isResuming ? isEventName(from.after) : from !== "now");
+    const reader = typeof cursor === "string" ? this.#openCursorReader(cursor, query) : this.#reader;
     await reader.add(query, needsUpdate);
     // A subscription without a position does not need the shared sequence numbers, so it need not wait for them.
-    const hasPosition = cursor !== undefined || resumes || (resumable && isLive);
-    if (reader.follower.stall === undefined || hasPosition || signal.aborted) return reader;
+    const hasPosition = cursor !== undefined || isResuming || (resumable && isLive);
+    if (reader.follower.stallReason === undefined || hasPosition || signal.aborted) return reader;
     reader.delete(query);
-    await this.#fallback.add(query, needsUpdate);
-    return this.#fallback;
+    await this.#fallbackReader.add(query, needsUpdate);
+    return this.#fallbackReader;
   }
 
   /** Returns a reader whose positions outlast this process. Without the shared index, it has one beside the cursor. */
-  #cursorReader(cursor: string, query: LogQuery): DirectoryReader {
-    const directory = `${followOwnLink(cursor)}.index`;
-    const isPrivate = unlessMissing(() => Deno.lstatSync(directory)) !== undefined;
+  #openCursorReader(cursor: string, query: LogQuery): DirectoryReader {
+    const directory = `${resolveTrustedSymlink(cursor)}.index`;
+    const isPrivate = ignoreNotFound(() => Deno.lstatSync(directory)) !== undefined;
     if (!isPrivate && this.#reader.follower.index?.database.directory !== undefined) return this.#reader;
-    const reader = this.#newReader(async () =>
+    const reader = this.#createReader(async () =>
       (isPrivate ? undefined : await openSharedIndex(this.#path)) ?? await openPrivateIndex(this.#path, directory)
     );
     this.#privateReaders.set(query, reader);
     return reader;
   }
 
-  #newReader(open: () => Promise<EventIndex>): DirectoryReader {
+  #createReader(open: () => Promise<EventIndex>): DirectoryReader {
     return new DirectoryReader(this.#path, { open, onProgress: this.#onProgress });
   }
 
-  readonly #ask: Ask = async (question) => {
-    const answer = await this.#reader.ask(question);
-    if (this.#reader.follower.stall === undefined) return answer;
-    return await this.#fallback.ask(question);
+  readonly #queryIndex: QueryIndex = async (query) => {
+    const result = await this.#reader.queryIndex(query);
+    if (this.#reader.follower.stallReason === undefined) return result;
+    return await this.#fallbackReader.queryIndex(query);
   };
 
   /**
@@ -298,7 +300,7 @@ export class DirectoryBus extends AbstractBus {
    * @throws {BusError} If the directory cannot be read.
    */
   summary(): Promise<BusSummary> {
-    return this.#ask((index) => index?.summary() ?? { topics: [], pruned: undefined });
+    return this.#queryIndex((index) => index?.summary() ?? { topics: [], pruned: undefined });
   }
 
   /**
@@ -308,19 +310,21 @@ export class DirectoryBus extends AbstractBus {
    */
   // deno-lint-ignore require-await -- so that an error becomes a rejection
   override async identity(): Promise<string> {
-    return this.#identity ??= directoryIdentity(this.#path);
+    return this.#identity ??= readOrCreateIdentity(this.#path);
   }
 
   /** Checks that `events/` is there. It may be missing until a ping has found it, since the first event creates it. */
   // deno-lint-ignore require-await -- so that an error becomes a rejection
   override async ping(): Promise<void> {
     try {
-      checkPart(this.#path, "events");
+      checkSubdirectory(this.#path, "events");
       this.#hasExisted = true;
     } catch (error) {
       const isMissing = error instanceof Deno.errors.NotFound;
       if (isMissing && !this.#hasExisted) return;
-      const reason = isMissing ? "its directory is gone; restore it, or publish an event" : reasonOf(error, this.#path);
+      const reason = isMissing
+        ? "its directory is gone; restore it, or publish an event"
+        : errorReason(error, this.#path);
       throw new BusError(toErrorCode(error), `cannot use ${this.#path}: ${reason}`, { cause: error });
     }
   }
@@ -331,19 +335,21 @@ export class DirectoryBus extends AbstractBus {
     await this.#host.close();
     for (const subscription of this.#subscriptions) subscription.end();
     await this.#publisher.close();
-    await Promise.all([this.#stopped, this.#reader.follower.close(), this.#fallback.follower.close()]);
+    await Promise.all([this.#pendingCleanup, this.#reader.follower.close(), this.#fallbackReader.follower.close()]);
   }
 
   #detach(subscription: LogSubscription<Offset>, query: LogQuery): void {
     this.#subscriptions.delete(subscription);
-    const own = this.#privateReaders.get(query);
+    const privateReader = this.#privateReaders.get(query);
     this.#privateReaders.delete(query);
-    for (const reader of [this.#reader, this.#fallback, own]) reader?.delete(query);
-    const closing: unknown[] = own === undefined ? [this.#stopped] : [this.#stopped, own.follower.close()];
+    for (const reader of [this.#reader, this.#fallbackReader, privateReader]) reader?.delete(query);
+    const closing: unknown[] = privateReader === undefined
+      ? [this.#pendingCleanup]
+      : [this.#pendingCleanup, privateReader.follower.close()];
     if (this.#subscriptions.size === 0) {
-      closing.push(this.#dueSchedule?.close());
-      this.#dueSchedule = undefined;
+      closing.push(this.#dueScheduler?.close());
+      this.#dueScheduler = undefined;
     }
-    if (closing.length > 1) this.#stopped = Promise.all(closing).then(() => {});
+    if (closing.length > 1) this.#pendingCleanup = Promise.all(closing).then(() => {});
   }
 }

@@ -13,23 +13,23 @@ import { toErrorCode } from "../../errors/error_code.ts";
 import { OversizedEventError, UnreadableEventError } from "../../event/errors.ts";
 import { BusEvent, type EventHeaders, type EventParts, MAX_PAYLOAD_BYTES } from "../../event/event.ts";
 import { isHeaders, MAX_HEADER_CHARACTERS } from "../../event/headers.ts";
-import { unlessMissing } from "../../files/paths.ts";
+import { ignoreNotFound } from "../../files/paths.ts";
 import {
+  FileTooLargeError,
   isSharedDirectory,
-  NotPlainError,
-  openPlain,
-  readChecked,
-  readPlain,
-  readPlainText,
-  TooLargeError,
-} from "../../files/plain_file.ts";
-import { isOutOfFiles, reasonOf } from "../../runtime/errors.ts";
-import type { Content } from "../../store/event_table.ts";
-import { checkPart } from "./layout.ts";
-import { isLinked, mayHaveHeaders, parseName } from "./name.ts";
+  NotRegularFileError,
+  openRegularFile,
+  readIfUnchanged,
+  readRegularFile,
+  readRegularTextFile,
+} from "../../files/regular_file.ts";
+import { errorReason, isOutOfDescriptors } from "../../runtime/errors.ts";
+import type { RowContent } from "../../store/event_table.ts";
+import { checkSubdirectory } from "./layout.ts";
+import { mayHaveHeaders, mayHaveVia, parseName } from "./name.ts";
 
 /** Time between two checks of the directory's permissions, in milliseconds. */
-const LOOK_MS = 1000;
+const PERMISSION_CHECK_INTERVAL_MS = 1000;
 
 /** Maximum bytes of a file in `via/`: an identity of 32 digits and a newline for each bus. */
 const MAX_VIA_BYTES = MAX_HOPS * 33;
@@ -47,17 +47,17 @@ type ReadListener = (name: string, payload: Uint8Array, file: Deno.FileInfo) => 
 
 /** The event files of one directory. */
 export class EventFiles {
-  readonly #bus: string;
+  readonly #busPath: string;
   readonly #onRead: ReadListener | undefined;
   /** The last event. Subscribers that wait for the same event read it one after another. */
-  #last: BusEvent | undefined;
-  #sharing = false;
+  #lastEvent: BusEvent | undefined;
+  #cachedIsShared = false;
   /** When to check the permissions again, on the clock of `performance.now()`. */
-  #lookAt = 0;
+  #nextPermissionCheckAt = 0;
 
-  /** @param bus the directory of the bus */
-  constructor(bus: string, onRead?: ReadListener) {
-    this.#bus = bus;
+  /** @param busPath the directory of the bus */
+  constructor(busPath: string, onRead?: ReadListener) {
+    this.#busPath = busPath;
     this.#onRead = onRead;
   }
 
@@ -71,36 +71,38 @@ export class EventFiles {
    * @throws {UnreadableEventError} If the file cannot be read, or is larger than a payload may be.
    * @throws {BusError} If this process has too many open files. Another call may succeed.
    */
-  read(name: string, row?: Content): BusEvent | "gone" | "none" {
-    if (this.#last?.id === name) return this.#last;
-    const path = `${this.#bus}/events/${name}`;
+  read(name: string, row?: RowContent): BusEvent | "gone" | "none" {
+    if (this.#lastEvent?.id === name) return this.#lastEvent;
+    const path = `${this.#busPath}/events/${name}`;
     const parsed = parseName(name);
     if (parsed === undefined) return "none";
     const head = { id: name, time: parsed.time, topic: parsed.topic };
     try {
       const isShared = this.#isShared();
       // Read these first, since prune removes them after the event.
-      const { via, headers } = this.readBeside(name);
-      const payload = (row && this.#readCached(name, row)) ?? readPlain(path, isShared, MAX_PAYLOAD_BYTES);
-      return this.#last = new BusEvent({ id: name, time: head.time, topic: head.topic, payload, via, headers });
+      const { via, headers } = this.readSidecars(name);
+      const payload = (row && this.#readCached(name, row)) ?? readRegularFile(path, isShared, MAX_PAYLOAD_BYTES);
+      return this.#lastEvent = new BusEvent({ id: name, time: head.time, topic: head.topic, payload, via, headers });
     } catch (error) {
-      if (error instanceof TooLargeError) throw new OversizedEventError(this.#bus, head, error.bytes);
+      if (error instanceof FileTooLargeError) throw new OversizedEventError(this.#busPath, head, error.bytes);
       // Deno replaces invalid UTF-8 in a name, and then cannot find the file by it.
       if (error instanceof Deno.errors.NotFound) return name.includes("\ufffd") ? "none" : "gone";
-      if (error instanceof NotPlainError && error.isDirectory) return "none";
-      const message = `cannot read the event ${JSON.stringify(name)} in ${this.#bus}: ${reasonOf(error, this.#bus)}`;
-      if (isOutOfFiles(error)) throw new BusError(toErrorCode(error), message, { cause: error });
+      if (error instanceof NotRegularFileError && error.isDirectory) return "none";
+      const message = `cannot read the event ${JSON.stringify(name)} in ${this.#busPath}: ${
+        errorReason(error, this.#busPath)
+      }`;
+      if (isOutOfDescriptors(error)) throw new BusError(toErrorCode(error), message, { cause: error });
       throw new UnreadableEventError(message, { cause: error, event: head });
     }
   }
 
   /** Reads a payload through the cache. `lstat` costs a fraction of `open`. */
-  #readCached(name: string, row: Content): Uint8Array | undefined {
-    const path = `${this.#bus}/events/${name}`;
+  #readCached(name: string, row: RowContent): Uint8Array | undefined {
+    const path = `${this.#busPath}/events/${name}`;
     const file = Deno.lstatSync(path);
     if (!file.isFile || file.size > MAX_PAYLOAD_BYTES) return undefined;
-    if (row.payload && row.stamp === stampFile(file)) return row.payload;
-    const payload = readChecked(path, file, this.#isShared());
+    if (row.payload && row.stamp === fingerprintFile(file)) return row.payload;
+    const payload = readIfUnchanged(path, file, this.#isShared());
     if (payload !== undefined) this.#onRead?.(name, payload, file);
     return payload;
   }
@@ -110,10 +112,10 @@ export class EventFiles {
    *
    * @param name the name of its file
    */
-  readBeside(name: string): Pick<EventParts, "via" | "headers"> {
+  readSidecars(name: string): Pick<EventParts, "via" | "headers"> {
     return {
-      via: isLinked(name) ? this.#viaOf(name) : undefined,
-      headers: this.headersOf(name),
+      via: mayHaveVia(name) ? this.#readVia(name) : undefined,
+      headers: this.readHeaders(name),
     };
   }
 
@@ -121,7 +123,7 @@ export class EventFiles {
   readHead(name: string): BusEvent | "gone" | "none" {
     const parsed = parseName(name);
     if (parsed === undefined) return "none";
-    const info = unlessMissing(() => Deno.lstatSync(`${this.#bus}/events/${name}`));
+    const info = ignoreNotFound(() => Deno.lstatSync(`${this.#busPath}/events/${name}`));
     if (info === undefined) return name.includes("\ufffd") ? "none" : "gone";
     return info.isDirectory ? "none" : new BusEvent({ id: name, ...parsed, payload: NO_BYTES });
   }
@@ -129,25 +131,25 @@ export class EventFiles {
   /** Whether other users may write to the directory. */
   #isShared(): boolean {
     const now = performance.now();
-    if (now >= this.#lookAt) {
-      this.#sharing = isSharedDirectory(checkPart(this.#bus, "events"));
-      this.#lookAt = now + LOOK_MS;
+    if (now >= this.#nextPermissionCheckAt) {
+      this.#cachedIsShared = isSharedDirectory(checkSubdirectory(this.#busPath, "events"));
+      this.#nextPermissionCheckAt = now + PERMISSION_CHECK_INTERVAL_MS;
     }
-    return this.#sharing;
+    return this.#cachedIsShared;
   }
 
   /**
    * Returns the buses that an event has been on. Returns `undefined` if there is no record: another program may have
    * named its event like a linked one.
    */
-  #viaOf(name: string): readonly string[] | undefined {
-    const path = `${this.#bus}/via/${name}`;
-    const text = unlessMissing(() => {
+  #readVia(name: string): readonly string[] | undefined {
+    const path = `${this.#busPath}/via/${name}`;
+    const text = ignoreNotFound(() => {
       try {
-        return readPlainText(path, MAX_VIA_BYTES);
+        return readRegularTextFile(path, MAX_VIA_BYTES);
       } catch (error) {
-        if (error instanceof TooLargeError) return "";
-        throw error instanceof NotPlainError ? new Error(`${path} is not a file: ${error.message}`) : error;
+        if (error instanceof FileTooLargeError) return "";
+        throw error instanceof NotRegularFileError ? new Error(`${path} is not a file: ${error.message}`) : error;
       }
     });
     const via = text?.trim().split("\n");
@@ -155,54 +157,57 @@ export class EventFiles {
   }
 
   /** Returns the headers of an event. A file that is missing, damaged or not plain must not hide the event. */
-  headersOf(name: string): EventHeaders | undefined {
+  readHeaders(name: string): EventHeaders | undefined {
     if (!mayHaveHeaders(name)) return undefined;
-    const path = `${this.#bus}/headers/${name}`;
+    const path = `${this.#busPath}/headers/${name}`;
     try {
       // Most linked events have no headers.
-      if (unlessMissing(() => Deno.lstatSync(path)) === undefined) return undefined;
-      checkPart(this.#bus, "headers");
+      if (ignoreNotFound(() => Deno.lstatSync(path)) === undefined) return undefined;
+      checkSubdirectory(this.#busPath, "headers");
       const headers: unknown = JSON.parse(
-        new TextDecoder().decode(readPlain(path, this.#isShared(), MAX_HEADERS_BYTES)),
+        new TextDecoder().decode(readRegularFile(path, this.#isShared(), MAX_HEADERS_BYTES)),
       );
       return isHeaders(headers) ? headers : undefined;
     } catch (error) {
-      if (isOutOfFiles(error)) throw error;
+      if (isOutOfDescriptors(error)) throw error;
       return undefined;
     }
   }
 }
 
 /** Returns a number that changes with the content or the permissions of a file, as an entry of Git's index does. */
-export function stampFile({ mtime, ctime, size, ino, mode, uid, gid }: Deno.FileInfo): number {
-  const facts = [mtime?.getTime(), ctime?.getTime(), size, ino, mode, uid, gid];
-  return facts.reduce<number>((hash, fact) => Math.imul(hash ^ (hash >>> 15) ^ (fact ?? 0), 0x85ebca6b), 0);
+export function fingerprintFile({ mtime, ctime, size, ino, mode, uid, gid }: Deno.FileInfo): number {
+  const fields = [mtime?.getTime(), ctime?.getTime(), size, ino, mode, uid, gid];
+  return fields.reduce<number>((hash, field) => Math.imul(hash ^ (hash >>> 15) ^ (field ?? 0), 0x85ebca6b), 0);
 }
 
-const PIECE_BYTES = 256 * 1024;
+const CHUNK_BYTES = 256 * 1024;
 
 /**
  * Reads a payload in chunks.
  *
  * The file may be larger than a payload in memory may be.
  *
- * @param bus the directory
+ * @param busPath the directory
  * @param id the event's id, which is the name of its file
  * @returns the chunks; the caller may keep and change them
  * @throws {UnreadableEventError} If the file is missing or cannot be read.
  */
-export function* payloadPieces(bus: string, id: string): Generator<Uint8Array> {
+export function* readPayloadChunks(busPath: string, id: string): Generator<Uint8Array> {
   try {
-    using file = openPlain(`${bus}/events/${id}`);
+    using file = openRegularFile(`${busPath}/events/${id}`);
     for (;;) {
-      const piece = new Uint8Array(PIECE_BYTES);
-      const bytes = file.readSync(piece);
+      const chunk = new Uint8Array(CHUNK_BYTES);
+      const bytes = file.readSync(chunk);
       if (bytes === null) return;
-      yield piece.subarray(0, bytes);
+      yield chunk.subarray(0, bytes);
     }
   } catch (error) {
-    throw new UnreadableEventError(`cannot read the event ${JSON.stringify(id)} in ${bus}: ${reasonOf(error, bus)}`, {
-      cause: error,
-    });
+    throw new UnreadableEventError(
+      `cannot read the event ${JSON.stringify(id)} in ${busPath}: ${errorReason(error, busPath)}`,
+      {
+        cause: error,
+      },
+    );
   }
 }

@@ -1,144 +1,152 @@
 /**
  * Keeps the index of a directory open and up to date, and reports its new rows.
  *
- * Watch events name the new files in the order of their arrival, so the follower assigns their sequence numbers at once. If some may have
- * been dropped, the next one would overtake them. The follower then stops indexing until it has listed the
- * directory. It also lists a changed directory now and then, since a drop can go unnoticed.
+ * Watch events name the new files in the order of their arrival, so the follower assigns their sequence numbers at
+ * once. If some may have been dropped, the next one would overtake them. The follower then stops indexing until it has
+ * listed the directory. It also lists a changed directory now and then, since a drop can go unnoticed.
  *
- * To confirm that the watch has reported all changes up to a moment, the follower passes a barrier through it: it creates
- * a file, and waits for that file's watch event.
+ * To confirm that the watch has reported all changes up to a moment, the follower passes a barrier through it: it
+ * creates a file, and waits for that file's watch event.
  *
  * @module
  */
-import { isTurnOver, queueMacrotask, yieldToEventLoop } from "../../async/event_loop.ts";
-import { queuedBytes } from "../../bus/subscription/subscription.ts";
+import { isTimeSliceOver, queueMacrotask, yieldToEventLoop } from "../../async/event_loop.ts";
+import { estimateQueuedBytes } from "../../bus/subscription/subscription.ts";
 import type { TailListener } from "../../bus/subscription/tail.ts";
 import { BusError } from "../../errors/bus_error.ts";
 import { toErrorCode } from "../../errors/error_code.ts";
 import type { BusEvent } from "../../event/event.ts";
-import { isOnNetwork } from "../../files/network_file_system.ts";
-import { unlessMissing } from "../../files/paths.ts";
-import { isSame } from "../../files/plain_file.ts";
-import { isCorrupt, isLocked, lacksRoom } from "../../files/sqlite.ts";
-import { isOutOfFiles, reasonOf, warn } from "../../runtime/errors.ts";
-import { type Head, PAGE } from "../../store/event_table.ts";
+import { isOnNetworkFileSystem } from "../../files/network_file_system.ts";
+import { ignoreNotFound } from "../../files/paths.ts";
+import { isSameInode } from "../../files/regular_file.ts";
+import { isCorrupt, isLocked, isOutOfSpaceError } from "../../files/sqlite.ts";
+import { errorReason, isOutOfDescriptors, warn } from "../../runtime/errors.ts";
+import { ROWS_PER_PAGE, type TableHead } from "../../store/event_table.ts";
 import { readNewRows } from "../../store/log.ts";
 import type { Offset } from "../../store/position.ts";
 import type { Timer } from "../../time/clock.ts";
 import { PlantedFileError } from "./database_file.ts";
-import { LOCKED } from "./index/database.ts";
+import { INDEX_LOCKED_MESSAGE } from "./index/database.ts";
 import type { EventIndex } from "./index/event_index.ts";
-import { addAll, freshnessNow, isFresh, list, type ListingOptions, refresh, whenUnlocked } from "./index/listing.ts";
-import { checkPart } from "./layout.ts";
+import {
+  addToIndex,
+  isIndexFresh,
+  type ListingOptions,
+  readFreshness,
+  refreshIndex,
+  rescanDirectory,
+  writeWhenUnlocked,
+} from "./index/listing.ts";
+import { checkSubdirectory } from "./layout.ts";
 import { DirectoryWatcher } from "./watcher.ts";
 
 /** Time between two polls of the directory in milliseconds: with a watch, and without one. */
-const POLL_MS = 250;
-const POLL_WITHOUT_WATCH_MS = 50;
+const POLL_INTERVAL_MS = 250;
+const UNWATCHED_POLL_INTERVAL_MS = 50;
 
 /** Time between two barriers while the directory changes, in milliseconds. Other readers wait for the next one. */
-const BARRIER_PERIOD_MS = 20;
+const BARRIER_INTERVAL_MS = 20;
 
 /** Time from the end of a watch to the next one, in milliseconds. */
-const REWATCH_MS = 20;
+const REWATCH_DELAY_MS = 20;
 
 /** Time without an event after which the next one is indexed at once, in milliseconds. */
-const QUIET_MS = 4;
+const IDLE_THRESHOLD_MS = 4;
 
 /** Time without a poll after which the process counts as suspended, so the kernel's watch queue may have overflowed. */
-const STOPPED_MS = 1000;
+const SUSPENSION_THRESHOLD_MS = 1000;
 
 /** Interval between listings as a multiple of one listing's duration, and its upper bounds in milliseconds. */
-const REST_FACTOR = 30;
-const REST_WITHOUT_WATCH_FACTOR = 2;
-const MAX_REST_MS = 120_000;
-const MAX_STALL_REST_MS = 2000;
+const LISTING_INTERVAL_FACTOR = 30;
+const UNWATCHED_LISTING_INTERVAL_FACTOR = 2;
+const MAX_LISTING_INTERVAL_MS = 120_000;
+const MAX_STALLED_LISTING_INTERVAL_MS = 2000;
 
 /** Usual time to list one event, in milliseconds. */
-const LISTING_MS = 0.005;
+const LISTING_MS_PER_EVENT = 0.005;
 
 /** Number of times in a row that the index or the directory may be removed or damaged while it is opened. */
-const MAX_FAILURES = 5;
+const MAX_OPEN_FAILURES = 5;
 
 /** Maximum bytes of this process's events that are kept until their watch events come. */
-const MAX_OWN_BYTES = 4 * 1024 * 1024;
+const MAX_OWN_EVENT_BYTES = 4 * 1024 * 1024;
 
-/** Options of a {@linkcode Follower}. */
+/** Options of a {@linkcode DirectoryFollower}. */
 export interface FollowerOptions extends Pick<ListingOptions, "onProgress"> {
   /** Opens the index. The directory has `events/`. */
   open(): Promise<EventIndex>;
   /** The directory cannot be read any more. */
-  failed(error: unknown): void;
+  onError(error: unknown): void;
 }
 
 /** Follows one directory. */
-export class Follower {
+export class DirectoryFollower {
   /** The index; `undefined` while the directory is missing, or the index cannot be opened. */
   index: EventIndex | undefined;
   /** The last row that has been reported. */
-  head: Head = { epoch: "0", seq: 0 };
+  head: TableHead = { epoch: "0", seq: 0 };
   /** Why new events cannot be indexed; `undefined` if they can. */
-  stall: string | undefined;
+  stallReason: string | undefined;
   /** Without a listener, new rows are not read. */
   listener: TailListener<Offset> | undefined;
-  readonly #bus: string;
+  readonly #busPath: string;
   readonly #options: FollowerOptions;
-  #stop = new AbortController();
+  #abortController = new AbortController();
   #isLive = false;
   #watcher: DirectoryWatcher | undefined;
   /** The directory that is watched, or that has no watch since the system provides none. */
-  #watched: Deno.FileInfo | undefined;
+  #watchedDirectory: Deno.FileInfo | undefined;
   #unwatchedAt = -Infinity;
   /** Whether the index may lack events that the watch does not report. */
   #needsListing = true;
   /** Names from watch events whose files may have been added or removed. */
-  #appeared: string[] = [];
-  #vanished: string[] = [];
+  #addedNames: string[] = [];
+  #removedNames: string[] = [];
   /** The events of this process whose watch events have yet to come, and the bytes added since it was empty. */
-  readonly #own = new Map<string, BusEvent>();
-  #ownBytes = 0;
-  #isFlushDue = false;
+  readonly #ownEvents = new Map<string, BusEvent>();
+  #ownEventBytes = 0;
+  #isFlushScheduled = false;
   #flushedAt = -Infinity;
   #flushing: Promise<void> | undefined;
   /** The running update, and the queued one. */
   #updating: Promise<unknown> = Promise.resolve();
   #nextUpdate: Promise<void> | undefined;
   /** The stamp of the directory at the last listing, and when the next one is due. */
-  #listed = { stamp: "", due: 0 };
+  #lastListing = { stamp: "", due: 0 };
   #listing: Promise<void> | undefined;
-  #timer: Timer | undefined;
-  #timerAt = Infinity;
+  #pollTimer: Timer | undefined;
+  #nextPollAt = Infinity;
 
-  constructor(bus: string, options: FollowerOptions) {
-    this.#bus = bus;
+  constructor(busPath: string, options: FollowerOptions) {
+    this.#busPath = busPath;
     this.#options = options;
   }
 
   /** Whether the follower is live, and either caught up or stalled. */
   get isFollowing(): boolean {
     if (!this.#isLive || this.index === undefined) return false;
-    return this.stall !== undefined || (!this.#needsListing && this.#appeared.length === 0);
+    return this.stallReason !== undefined || (!this.#needsListing && this.#addedNames.length === 0);
   }
 
-  /** Reports new events from the next {@linkcode update} on, until {@linkcode rest}. */
+  /** Reports new events from the next {@linkcode update} on, until {@linkcode pause}. */
   follow(): void {
     this.#isLive = true;
   }
 
   /** Stops watching. The index stays open, and nothing keeps the process running. */
-  rest(): void {
+  pause(): void {
     this.#isLive = false;
-    this.#stop.abort();
-    this.#stop = new AbortController();
+    this.#abortController.abort();
+    this.#abortController = new AbortController();
     this.#nextUpdate = undefined;
-    clearTimeout(this.#timer);
-    this.#timerAt = Infinity;
+    clearTimeout(this.#pollTimer);
+    this.#nextPollAt = Infinity;
     this.#unwatch();
   }
 
   /** Stops, and closes the index. */
   async close(): Promise<void> {
-    this.rest();
+    this.pause();
     await Promise.allSettled([this.#updating, this.#flushing, this.#listing]);
     if (this.#isLive) return;
     this.index?.database.close();
@@ -151,7 +159,7 @@ export class Follower {
    * @throws {BusError} If the directory cannot be read.
    */
   update(): Promise<void> {
-    const { signal } = this.#stop;
+    const { signal } = this.#abortController;
     // The current update may have missed events that the caller has already seen.
     this.#nextUpdate ??= this.#updating.then(() => {
       if (signal.aborted) return;
@@ -163,20 +171,20 @@ export class Follower {
   }
 
   /** Reports an event of this process without waiting for its watch event. */
-  published(event: BusEvent): void {
+  addOwnEvent(event: BusEvent): void {
     if (this.#watcher === undefined) return;
-    if (this.#own.size === 0) this.#ownBytes = 0;
-    if ((this.#ownBytes += queuedBytes(event)) > MAX_OWN_BYTES) {
-      this.#own.clear();
+    if (this.#ownEvents.size === 0) this.#ownEventBytes = 0;
+    if ((this.#ownEventBytes += estimateQueuedBytes(event)) > MAX_OWN_EVENT_BYTES) {
+      this.#ownEvents.clear();
     } else {
-      this.#own.set(event.id, event);
+      this.#ownEvents.set(event.id, event);
     }
     this.#queueName(event.id);
   }
 
   /** Returns an event that this process has published a moment ago, so that its files need not be read back. */
   findOwnEvent(name: string): BusEvent | undefined {
-    return this.#own.get(name);
+    return this.#ownEvents.get(name);
   }
 
   /**
@@ -188,18 +196,18 @@ export class Follower {
     if (index !== this.index) return;
     try {
       this.#prepareRetry(error);
-      this.#pollIn(POLL_MS);
+      this.#schedulePoll(POLL_INTERVAL_MS);
     } catch (failure) {
-      throw this.#failure(failure);
+      throw this.#toBusError(failure);
     }
   }
 
   /** Does what {@linkcode recover} does, but passes a failure to the error callback. */
-  broke(index: EventIndex | undefined, error: unknown): void {
+  recoverOrReport(index: EventIndex | undefined, error: unknown): void {
     try {
       this.recover(index, error);
     } catch (failure) {
-      this.#options.failed(failure);
+      this.#options.onError(failure);
     }
   }
 
@@ -207,56 +215,56 @@ export class Follower {
     for (let failures = 0;; failures++) {
       try {
         await this.#catchUp(signal);
-        this.#setStall(undefined);
+        this.#setStallReason(undefined);
         break;
       } catch (error) {
         if (signal.aborted) return;
-        if (failures === MAX_FAILURES) throw this.#failure(error);
+        if (failures === MAX_OPEN_FAILURES) throw this.#toBusError(error);
         try {
           this.#prepareRetry(error);
-          if (this.stall === undefined) continue;
-          await this.#report();
+          if (this.stallReason === undefined) continue;
+          await this.#emitNewRows();
           break;
         } catch (failure) {
-          if (!isCorrupt(failure)) throw this.#failure(failure);
+          if (!isCorrupt(failure)) throw this.#toBusError(failure);
         }
       }
     }
-    this.#pollIn(this.#watcher === undefined ? POLL_WITHOUT_WATCH_MS : POLL_MS);
+    this.#schedulePoll(this.#watcher === undefined ? UNWATCHED_POLL_INTERVAL_MS : POLL_INTERVAL_MS);
   }
 
   async #catchUp(signal: AbortSignal): Promise<void> {
-    const events = unlessMissing(() => checkPart(this.#bus, "events"));
-    if (events === undefined) return this.#unwatch();
+    const eventsDirectory = ignoreNotFound(() => checkSubdirectory(this.#busPath, "events"));
+    if (eventsDirectory === undefined) return this.#unwatch();
     const index = await this.#openIndex();
-    if (this.#isLive) await this.#watch(events, index);
+    if (this.#isLive) await this.#watch(eventsDirectory, index);
     const options = { signal, onProgress: this.#options.onProgress };
-    while (this.#needsListing || !isFresh(index)) {
+    while (this.#needsListing || !isIndexFresh(index)) {
       const watcher = this.#watcher;
       if (watcher === undefined || this.#needsListing) {
         // A drop from here on needs another listing.
-        watcher?.forgetDrops();
-        await this.#timeListing(() => refresh(index, options));
-        this.#needsListing = watcher?.hasDropped === true;
-        if (this.#needsListing) this.#appeared = [];
+        watcher?.clearOverflow();
+        await this.#runTimedListing(() => refreshIndex(index, options));
+        this.#needsListing = watcher?.hasOverflowed === true;
+        if (this.#needsListing) this.#addedNames = [];
         else await this.#flush();
         break;
       }
-      const now = freshnessNow(this.#bus);
-      await watcher.barrier();
+      const freshness = readFreshness(this.#busPath);
+      await watcher.awaitBarrier();
       signal.throwIfAborted();
       if (this.#needsListing) continue;
       await this.#flush();
-      const vanished = this.#vanished.splice(0);
-      for (let at = 0; at < vanished.length; at += PAGE) {
-        await whenUnlocked(index, () => index.remove(vanished.slice(at, at + PAGE)), signal);
-        if (isTurnOver()) await yieldToEventLoop();
+      const removedNames = this.#removedNames.splice(0);
+      for (let at = 0; at < removedNames.length; at += ROWS_PER_PAGE) {
+        await writeWhenUnlocked(index, () => index.remove(removedNames.slice(at, at + ROWS_PER_PAGE)), signal);
+        if (isTimeSliceOver()) await yieldToEventLoop();
       }
-      if (watcher.isExact) await whenUnlocked(index, () => index.freshness = now, signal);
+      if (watcher.usedBarrierFile) await writeWhenUnlocked(index, () => index.freshness = freshness, signal);
       break;
     }
-    await this.#report();
-    if (this.#needsListing) this.#pollIn(0);
+    await this.#emitNewRows();
+    if (this.#needsListing) this.#schedulePoll(0);
   }
 
   async #openIndex(): Promise<EventIndex> {
@@ -280,30 +288,32 @@ export class Follower {
       this.#unwatch();
       this.index?.database.discard();
       this.index = undefined;
-      this.#setStall(undefined);
+      this.#setStallReason(undefined);
     } else if (isLocked(error)) {
-      this.#setStall(LOCKED);
-    } else if (lacksRoom(error) && !isOutOfFiles(error)) {
-      this.#setStall("its index cannot be written; if the disk is full, make room with ollie prune");
-    } else if (isOutOfFiles(error)) {
-      this.#setStall("this process has too many open files");
+      this.#setStallReason(INDEX_LOCKED_MESSAGE);
+    } else if (isOutOfSpaceError(error) && !isOutOfDescriptors(error)) {
+      this.#setStallReason("its index cannot be written; if the disk is full, make room with ollie prune");
+    } else if (isOutOfDescriptors(error)) {
+      this.#setStallReason("this process has too many open files");
     } else if (!(error instanceof Deno.errors.NotFound)) throw error;
-    this.#listed.due = Math.min(this.#listed.due, performance.now() + MAX_STALL_REST_MS);
+    this.#lastListing.due = Math.min(this.#lastListing.due, performance.now() + MAX_STALLED_LISTING_INTERVAL_MS);
     this.#needsListing = true;
-    this.#appeared = [];
-    this.#vanished = [];
+    this.#addedNames = [];
+    this.#removedNames = [];
   }
 
-  #setStall(reason: string | undefined): void {
-    if (reason !== undefined && reason !== this.stall) warn({ message: `new events in ${this.#bus} wait: ${reason}` });
-    this.stall = reason;
+  #setStallReason(reason: string | undefined): void {
+    if (reason !== undefined && reason !== this.stallReason) {
+      warn({ message: `new events in ${this.#busPath} wait: ${reason}` });
+    }
+    this.stallReason = reason;
   }
 
-  #failure(error: unknown): BusError {
+  #toBusError(error: unknown): BusError {
     const remedy = error instanceof PlantedFileError ? "; remove it" : "";
     return new BusError(
       toErrorCode(error),
-      `cannot subscribe to ${this.#bus}: ${reasonOf(error, this.#bus)}${remedy}`,
+      `cannot subscribe to ${this.#busPath}: ${errorReason(error, this.#busPath)}${remedy}`,
       { cause: error },
     );
   }
@@ -311,64 +321,64 @@ export class Follower {
   // The watch.
 
   /** Watches the directory that the path leads to now. */
-  async #watch(events: Deno.FileInfo, index: EventIndex): Promise<void> {
-    if (this.#watched !== undefined && isSame(events, this.#watched)) return;
+  async #watch(eventsDirectory: Deno.FileInfo, index: EventIndex): Promise<void> {
+    if (this.#watchedDirectory !== undefined && isSameInode(eventsDirectory, this.#watchedDirectory)) return;
     this.#unwatch();
     // A watch receives nothing if it begins before Deno has released the previous one.
-    const rest = this.#unwatchedAt + REWATCH_MS - performance.now();
-    if (rest > 0) await new Promise((resolve) => setTimeout(resolve, rest));
+    const delayMs = this.#unwatchedAt + REWATCH_DELAY_MS - performance.now();
+    if (delayMs > 0) await new Promise((resolve) => setTimeout(resolve, delayMs));
     if (!this.#isLive) return;
     // Changes by other machines cause no watch events.
-    if (isOnNetwork(this.#bus, events)) return void (this.#watched = events);
+    if (isOnNetworkFileSystem(this.#busPath, eventsDirectory)) return void (this.#watchedDirectory = eventsDirectory);
     try {
-      this.#watcher = new DirectoryWatcher(`${this.#bus}/events`, index.database.directory, {
-        appeared: (name) => this.#own.delete(name) || this.#queueName(name),
-        vanished: (name) => this.#vanished.push(name),
-        changed: () => this.#pollIn(BARRIER_PERIOD_MS),
-        dropped: () => this.#requireListing(),
-        ended: () => {
+      this.#watcher = new DirectoryWatcher(`${this.#busPath}/events`, index.database.directory, {
+        onFileAdded: (name) => this.#ownEvents.delete(name) || this.#queueName(name),
+        onFileRemoved: (name) => this.#removedNames.push(name),
+        onChange: () => this.#schedulePoll(BARRIER_INTERVAL_MS),
+        onOverflow: () => this.#requireListing(),
+        onEnd: () => {
           this.#unwatch();
-          this.#pollIn(POLL_WITHOUT_WATCH_MS);
+          this.#schedulePoll(UNWATCHED_POLL_INTERVAL_MS);
         },
       });
     } catch (error) {
       // The system provides no watch, and frequent polls replace it. After some errors, the next poll retries.
-      if (isOutOfFiles(error) || error instanceof Deno.errors.NotFound) return;
+      if (isOutOfDescriptors(error) || error instanceof Deno.errors.NotFound) return;
     }
-    this.#watched = events;
+    this.#watchedDirectory = eventsDirectory;
   }
 
   #unwatch(): void {
     if (this.#watcher !== undefined) this.#unwatchedAt = performance.now();
     this.#watcher?.close();
-    this.#watcher = this.#watched = undefined;
-    this.#listed = { stamp: "", due: 0 };
-    this.#own.clear();
-    this.#appeared = [];
-    this.#vanished = [];
+    this.#watcher = this.#watchedDirectory = undefined;
+    this.#lastListing = { stamp: "", due: 0 };
+    this.#ownEvents.clear();
+    this.#addedNames = [];
+    this.#removedNames = [];
     this.#needsListing = true;
   }
 
   #requireListing(): void {
-    this.#own.clear();
+    this.#ownEvents.clear();
     this.#needsListing = true;
-    this.#appeared = [];
-    this.#vanished = [];
-    this.#pollIn(0);
+    this.#addedNames = [];
+    this.#removedNames = [];
+    this.#schedulePoll(0);
   }
 
   #queueName(name: string): void {
-    this.#appeared.push(name);
-    if (this.#isFlushDue) return;
-    this.#isFlushDue = true;
+    this.#addedNames.push(name);
+    if (this.#isFlushScheduled) return;
+    this.#isFlushScheduled = true;
     // In a burst, all watch events of one macrotask share a transaction.
-    const queue = performance.now() - this.#flushedAt > QUIET_MS ? queueMicrotask : queueMacrotask;
-    queue(() => {
-      this.#isFlushDue = false;
+    const schedule = performance.now() - this.#flushedAt > IDLE_THRESHOLD_MS ? queueMicrotask : queueMacrotask;
+    schedule(() => {
+      this.#isFlushScheduled = false;
       this.#flushedAt = performance.now();
-      this.#detectStoppedProcess();
-      const [{ signal }, { index }] = [this.#stop, this];
-      if (!this.#needsListing) this.#flush().catch((error) => signal.aborted || this.broke(index, error));
+      this.#detectSuspension();
+      const [{ signal }, { index }] = [this.#abortController, this];
+      if (!this.#needsListing) this.#flush().catch((error) => signal.aborted || this.recoverOrReport(index, error));
     });
   }
 
@@ -376,62 +386,66 @@ export class Follower {
   async #flush(): Promise<void> {
     while (this.#flushing !== undefined) await this.#flushing;
     const { index } = this;
-    if (index === undefined || this.#needsListing || this.#appeared.length === 0) return;
-    await (this.#flushing = this.#number(index, this.#stop.signal).finally(() => this.#flushing = undefined));
+    if (index === undefined || this.#needsListing || this.#addedNames.length === 0) return;
+    await (this.#flushing = this.#indexAddedNames(index, this.#abortController.signal).finally(() =>
+      this.#flushing = undefined
+    ));
   }
 
-  async #number(index: EventIndex, signal: AbortSignal): Promise<void> {
-    while (this.#appeared.length > 0 && !this.#needsListing) {
+  async #indexAddedNames(index: EventIndex, signal: AbortSignal): Promise<void> {
+    while (this.#addedNames.length > 0 && !this.#needsListing) {
       index.database.verify();
       const names: string[] = [];
       // If the index has the name, another process has added it, or the file was moved out.
-      for (const name of this.#appeared.splice(0, PAGE)) {
-        (!this.#own.has(name) && index.has(name) ? this.#vanished : names).push(name);
+      for (const name of this.#addedNames.splice(0, ROWS_PER_PAGE)) {
+        (!this.#ownEvents.has(name) && index.has(name) ? this.#removedNames : names).push(name);
       }
-      await addAll(index, names, signal, this.#own);
-      await this.#report();
-      if (isTurnOver()) await yieldToEventLoop();
+      await addToIndex(index, names, signal, this.#ownEvents);
+      await this.#emitNewRows();
+      if (isTimeSliceOver()) await yieldToEventLoop();
     }
   }
 
   /** Reports the rows that any process has added. */
-  async #report(): Promise<void> {
+  async #emitNewRows(): Promise<void> {
     for (let index; (index = this.index) !== undefined; await yieldToEventLoop()) {
       if (this.listener === undefined) return void (this.head = index.head());
       const page = readNewRows(index, this.head);
       if (page === undefined) return;
       this.head = page.reached;
       this.listener.append(page);
-      if (page.entries.length < PAGE) return;
+      if (page.entries.length < ROWS_PER_PAGE) return;
     }
   }
 
   // Polls and listings.
 
-  #pollIn(milliseconds: number): void {
-    const at = performance.now() + milliseconds;
-    if (!this.#isLive || at >= this.#timerAt) return;
-    clearTimeout(this.#timer);
-    this.#timerAt = at;
-    this.#timer = setTimeout(() => {
-      this.#detectStoppedProcess();
-      this.#timerAt = Infinity;
+  #schedulePoll(delayMs: number): void {
+    const at = performance.now() + delayMs;
+    if (!this.#isLive || at >= this.#nextPollAt) return;
+    clearTimeout(this.#pollTimer);
+    this.#nextPollAt = at;
+    this.#pollTimer = setTimeout(() => {
+      this.#detectSuspension();
+      this.#nextPollAt = Infinity;
       this.#poll();
-    }, milliseconds);
+    }, delayMs);
   }
 
-  #detectStoppedProcess(): void {
-    if (performance.now() - this.#timerAt > STOPPED_MS) this.#watcher?.drop();
+  #detectSuspension(): void {
+    if (performance.now() - this.#nextPollAt > SUSPENSION_THRESHOLD_MS) this.#watcher?.reportOverflow();
   }
 
   async #poll(): Promise<void> {
-    const { signal } = this.#stop;
-    const isDue = performance.now() >= this.#listed.due;
-    if ((this.#watcher === undefined || this.stall !== undefined) && !isDue) return this.#pollIn(POLL_WITHOUT_WATCH_MS);
+    const { signal } = this.#abortController;
+    const isDue = performance.now() >= this.#lastListing.due;
+    if ((this.#watcher === undefined || this.stallReason !== undefined) && !isDue) {
+      return this.#schedulePoll(UNWATCHED_POLL_INTERVAL_MS);
+    }
     try {
       await this.update();
     } catch (error) {
-      if (!signal.aborted) this.#options.failed(error);
+      if (!signal.aborted) this.#options.onError(error);
       return;
     }
     if (isDue && !signal.aborted) {
@@ -444,28 +458,31 @@ export class Follower {
     const { index } = this;
     if (index === undefined || this.#watcher === undefined || this.#needsListing) return;
     try {
-      if (this.#listed.stamp !== "" && this.#listed.stamp === freshnessNow(this.#bus).stamp) return;
-      await this.#timeListing(() => list(index, { signal }));
-      await this.#report();
+      if (this.#lastListing.stamp !== "" && this.#lastListing.stamp === readFreshness(this.#busPath).stamp) return;
+      await this.#runTimedListing(() => rescanDirectory(index, { signal }));
+      await this.#emitNewRows();
     } catch (error) {
-      if (!signal.aborted) this.broke(index, error);
+      if (!signal.aborted) this.recoverOrReport(index, error);
     }
   }
 
-  async #timeListing(listing: () => Promise<void>): Promise<void> {
-    const { stamp } = freshnessNow(this.#bus);
-    const began = performance.now();
-    let factor = REST_WITHOUT_WATCH_FACTOR;
-    let took = 0;
+  async #runTimedListing(listing: () => Promise<void>): Promise<void> {
+    const { stamp } = readFreshness(this.#busPath);
+    const startedAt = performance.now();
+    let factor = UNWATCHED_LISTING_INTERVAL_FACTOR;
+    let estimatedMs = 0;
     try {
       await listing();
       if (this.#watcher === undefined) return;
-      factor = REST_FACTOR;
+      factor = LISTING_INTERVAL_FACTOR;
       // The index may have been fresh, so that nothing was listed.
-      took = (this.index?.totals().events ?? 0) * LISTING_MS;
+      estimatedMs = (this.index?.readTotals().events ?? 0) * LISTING_MS_PER_EVENT;
     } finally {
-      const ended = performance.now();
-      this.#listed = { stamp, due: ended + Math.min(MAX_REST_MS, Math.max(took, ended - began) * factor) };
+      const endedAt = performance.now();
+      this.#lastListing = {
+        stamp,
+        due: endedAt + Math.min(MAX_LISTING_INTERVAL_MS, Math.max(estimatedMs, endedAt - startedAt) * factor),
+      };
     }
   }
 }

@@ -7,11 +7,11 @@
  *
  * @module
  */
-import { directoryOf, unlessMissing } from "../../files/paths.ts";
-import { createDirectory, createPath, inheritPermissions } from "../../files/writer.ts";
+import { getParentDirectory, ignoreNotFound } from "../../files/paths.ts";
+import { createDirectories, createDirectory, inheritPermissions } from "../../files/writer.ts";
 
 /** A subdirectory of a bus, or `.` for the bus itself. Check a parent before its children. */
-export type Part =
+export type Subdirectory =
   | "."
   | "events"
   | "tmp"
@@ -28,8 +28,8 @@ export type Part =
   | "work/workers";
 
 /**
- * Size of a directory that {@linkcode fewFilesIn} reads, in bytes: some thousand files, which depends on the file
- * system.
+ * Size of a directory that {@linkcode readSmallDirectory} reads, in bytes: some thousand files, which depends on the
+ * file system.
  */
 const MAX_DIRECTORY_BYTES = 256 * 1024;
 
@@ -37,18 +37,18 @@ const MAX_DIRECTORY_BYTES = 256 * 1024;
  * Time after a change, in milliseconds, in which another change may leave the modification time the same. Some file
  * systems count in steps of two seconds.
  */
-export const SETTLED_MS = 2000;
+export const MTIME_GRANULARITY_MS = 2000;
 
 /**
  * Checks that a subdirectory of a bus is a real directory, and returns its metadata.
  *
- * @param bus the bus's directory
- * @param part the path within the bus
+ * @param busPath the bus's directory
+ * @param subdirectory the path within the bus
  * @throws {Deno.errors.NotFound} If the subdirectory is missing.
  * @throws {Error} If it is a link or another kind of file.
  */
-export function checkPart(bus: string, part: Part): Deno.FileInfo {
-  const path = `${bus}/${part}`;
+export function checkSubdirectory(busPath: string, subdirectory: Subdirectory): Deno.FileInfo {
+  const path = `${busPath}/${subdirectory}`;
   const info = Deno.lstatSync(path);
   if (info.isSymlink) {
     throw new Error(`${path} is a symbolic link, which is not followed; link the bus's directory instead`);
@@ -64,7 +64,7 @@ export function checkPart(bus: string, part: Part): Deno.FileInfo {
  * @param path a directory of a bus, which has been checked
  * @returns its files; none if there are far too many
  */
-export function fewFilesIn(path: string): Deno.DirEntry[] {
+export function readSmallDirectory(path: string): Deno.DirEntry[] {
   // The size of a directory grows with the number of its files.
   return Deno.statSync(path).size > MAX_DIRECTORY_BYTES ? [] : [...Deno.readDirSync(path)];
 }
@@ -72,31 +72,33 @@ export function fewFilesIn(path: string): Deno.DirEntry[] {
 /**
  * Creates a subdirectory of a bus and the directory of the bus, if they are missing.
  *
- * @param bus the bus's directory
- * @param part the path within the bus
+ * @param busPath the bus's directory
+ * @param subdirectory the path within the bus
  * @throws {Error} If another kind of file is in its place.
  */
-export function makePart(bus: string, part: Part): Deno.FileInfo {
-  const existing = unlessMissing(() => checkPart(bus, part));
+export function ensureSubdirectory(busPath: string, subdirectory: Subdirectory): Deno.FileInfo {
+  const existing = ignoreNotFound(() => checkSubdirectory(busPath, subdirectory));
   if (existing !== undefined) return existing;
-  const path = `${bus}/${part}`;
+  const path = `${busPath}/${subdirectory}`;
   try {
-    createPath(bus);
+    createDirectories(busPath);
   } catch (error) {
     if (!(error instanceof Deno.errors.AlreadyExists)) throw error;
     throw new Error(`${path} is not a directory, or is behind a link without a target`);
   }
   // A user who can open a database can lock it for ever.
-  const kind = part === "index" || part === "work" ? "writers' directory" : "directory";
-  const permissions = inheritPermissions(Deno.statSync(directoryOf(path)), kind);
+  const kind = subdirectory === "index" || subdirectory === "work" ? "writers' directory" : "directory";
+  const permissions = inheritPermissions(Deno.statSync(getParentDirectory(path)), kind);
   // A user who may not enter `events/` must not find headers and delayed events either.
-  const events = unlessMissing(() => Deno.lstatSync(`${bus}/events`))?.mode ?? 0o777;
-  const hidden = (~events & 0o011) * 0o7;
-  createDirectory(path, { ...permissions, mode: permissions.mode & ~hidden });
-  return checkPart(bus, part);
+  const eventsMode = ignoreNotFound(() => Deno.lstatSync(`${busPath}/events`))?.mode ?? 0o777;
+  const deniedBits = (~eventsMode & 0o011) * 0o7;
+  createDirectory(path, { ...permissions, mode: permissions.mode & ~deniedBits });
+  return checkSubdirectory(busPath, subdirectory);
 }
 
 /** Whether a publisher is writing an event under a name, or has done so. The sidecar files of that name are its own. */
-export function isNameInUse(bus: string, name: string): boolean {
-  return ["tmp", "events"].some((part) => unlessMissing(() => Deno.lstatSync(`${bus}/${part}/${name}`)) !== undefined);
+export function isNameInUse(busPath: string, name: string): boolean {
+  return ["tmp", "events"].some((subdirectory) =>
+    ignoreNotFound(() => Deno.lstatSync(`${busPath}/${subdirectory}/${name}`)) !== undefined
+  );
 }

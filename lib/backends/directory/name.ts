@@ -21,16 +21,17 @@ export interface EventName {
  * digits. A `/` does not match: with it, a name that another user has written into a file could lead out of the
  * directory.
  */
-const NAME =
+const NAME_PATTERN =
   /^(\d{4}-(?:0[1-9]|1[0-2])-(?:0[1-9]|[12]\d|3[01])T(?:[01]\d|2[0-3]):[0-5]\d:(?:[0-5]\d|60))(?:[,.](\d{1,9}))?(?:\+00:?00|Z)_([^/\0]{0,255})$/;
 
 /** Position of the time zone in a name. */
-const ZONE_AT = "2026-05-08T12:34:56,123456789".length;
+const ZONE_INDEX = "2026-05-08T12:34:56,123456789".length;
 
 /**
- * The spellings of the time zone, which all programs that read names accept. They encode which sidecar files an event may have. So a reader need not search for files that an event does not have.
+ * The spellings of the time zone, which all programs that read names accept. They encode which sidecar files an event
+ * may have. So a reader need not search for files that an event does not have.
  */
-const ZONES = {
+const ZONE_SPELLINGS = {
   /** No other file. */
   published: "+00:00",
   /** A file in `headers/`. Old releases of coreutils spell the zone so, too. */
@@ -40,28 +41,28 @@ const ZONES = {
 } as const;
 
 /** How an event was published, which decides how its name spells the time zone. */
-export type Origin = keyof typeof ZONES;
+export type Origin = keyof typeof ZONE_SPELLINGS;
 
 /**
  * Formats the name of an event.
  *
- * @param moment nanoseconds since 1970-01-01T00:00:00Z
+ * @param timeNs nanoseconds since 1970-01-01T00:00:00Z
  * @param topic a topic that keeps the rules
  * @param origin `"headed"` if the event has headers, and `"linked"` if a link has copied it
  * @returns such as `2026-05-08T12:34:56,123456789+00:00_color`
  */
-export function formatName(moment: bigint, topic: string, origin: Origin = "published"): string {
-  return `${formatTime(moment).replace(".", ",").replace("Z", ZONES[origin])}_${encodeTopic(topic)}`;
+export function formatName(timeNs: bigint, topic: string, origin: Origin = "published"): string {
+  return `${formatTime(timeNs).replace(".", ",").replace("Z", ZONE_SPELLINGS[origin])}_${encodeTopic(topic)}`;
 }
 
 /** Whether a link may have copied an event, by its name. If so, `via/` may have a file that lists its buses. */
-export function isLinked(name: string): boolean {
-  return name.startsWith("Z_", ZONE_AT);
+export function mayHaveVia(name: string): boolean {
+  return name.startsWith("Z_", ZONE_INDEX);
 }
 
 /** Whether `headers/` may have a file with the headers of an event, by its name. */
 export function mayHaveHeaders(name: string): boolean {
-  return name.startsWith("+0000_", ZONE_AT) || isLinked(name);
+  return name.startsWith("+0000_", ZONE_INDEX) || mayHaveVia(name);
 }
 
 /**
@@ -71,7 +72,7 @@ export function mayHaveHeaders(name: string): boolean {
  * @returns `undefined` if it is not the name of an event
  */
 export function parseName(name: string): EventName | undefined {
-  const match = NAME.exec(name);
+  const match = NAME_PATTERN.exec(name);
   if (match === null) return undefined;
   const [, second, fraction = "", topic] = match;
   return { time: `${second}.${fraction.padEnd(9, "0")}Z`, topic: decodeTopic(topic) };
@@ -79,34 +80,34 @@ export function parseName(name: string): EventName | undefined {
 
 /** Whether a name is that of an event. */
 export function isEventName(name: string): boolean {
-  return NAME.test(name);
+  return NAME_PATTERN.test(name);
 }
 
 /** Returns the topic in the name of an event. It takes a tenth of the time of {@linkcode parseName}. */
-export function topicOfName(name: string): string {
+export function parseNameTopic(name: string): string {
   return decodeTopic(name.slice(name.indexOf("_") + 1));
 }
 
 /** Returns the time in the name of an event. */
-export function timeOf(name: string): string {
+export function parseNameTime(name: string): string {
   return parseName(name)?.time ?? "";
 }
 
 /** Whether {@linkcode formatName} would spell a name like this. Such names are ordered by their characters. */
 function isCanonical(name: string): boolean {
-  return name[19] === "," && (name.startsWith("+00:00_", ZONE_AT) || mayHaveHeaders(name));
+  return name[19] === "," && (name.startsWith("+00:00_", ZONE_INDEX) || mayHaveHeaders(name));
 }
 
 /**
  * Returns the key that sorts an event by date: its time, then the whole name. If all names are spelt alike, that is
  * the order of `LC_ALL=C ls`.
  */
-export function keyOf(name: string): string {
-  return isCanonical(name) ? name : `${keyBefore(timeOf(name))}+00:00/${name}`;
+export function toSortKey(name: string): string {
+  return isCanonical(name) ? name : `${toLowerBoundKey(parseNameTime(name))}+00:00/${name}`;
 }
 
 /** Returns the name in a key. It has no `/`, so it cannot lead out of a directory. */
-export function nameOfKey(key: string): string {
+export function sortKeyToName(key: string): string {
   return key.slice(key.lastIndexOf("/") + 1);
 }
 
@@ -115,18 +116,18 @@ export function nameOfKey(key: string): string {
  *
  * @param time such as `2026-05-08T12:34:56.123456789Z`
  */
-export function keyBefore(time: string): string {
+export function toLowerBoundKey(time: string): string {
   return time.replace(".", ",").slice(0, -1);
 }
 
 /** The names as the ids of a table. */
-export const FILE_NAMES: IdFormat = {
+export const FILE_NAME_ID_FORMAT: IdFormat = {
   store: "a directory",
   example: "2026-05-08T12:34:56,123456789+00:00_color",
   isId: isEventName,
-  toKey: keyOf,
-  toId: nameOfKey,
-  parseTime: timeOf,
-  parseTopic: topicOfName,
-  keyBefore,
+  toKey: toSortKey,
+  toId: sortKeyToName,
+  parseTime: parseNameTime,
+  parseTopic: parseNameTopic,
+  toKeyPrefix: toLowerBoundKey,
 };

@@ -5,17 +5,17 @@
  */
 import { BusError } from "../../errors/bus_error.ts";
 import { toErrorCode } from "../../errors/error_code.ts";
-import { unlessMissing } from "../../files/paths.ts";
-import { reasonOf } from "../../runtime/errors.ts";
-import { makePart } from "./layout.ts";
+import { ignoreNotFound } from "../../files/paths.ts";
+import { errorReason } from "../../runtime/errors.ts";
+import { ensureSubdirectory } from "./layout.ts";
 
 /**
  * Whether a directory is a bus.
  *
  * @param path the directory
  */
-export function isBus(path: string): boolean {
-  return unlessMissing(() => Deno.statSync(`${path}/events`))?.isDirectory === true;
+export function isBusDirectory(path: string): boolean {
+  return ignoreNotFound(() => Deno.statSync(`${path}/events`))?.isDirectory === true;
 }
 
 /**
@@ -24,10 +24,12 @@ export function isBus(path: string): boolean {
  * @param path the directory, which is created if it is missing
  * @throws {BusError} If the bus cannot be created.
  */
-export function makeBus(path: string): void {
+export function ensureBusDirectory(path: string): void {
   try {
-    if (!isBus(path)) makePart(path, "events");
+    if (!isBusDirectory(path)) ensureSubdirectory(path, "events");
   } catch (error) {
-    throw new BusError(toErrorCode(error), `cannot make the bus ${path}: ${reasonOf(error, path)}`, { cause: error });
+    throw new BusError(toErrorCode(error), `cannot make the bus ${path}: ${errorReason(error, path)}`, {
+      cause: error,
+    });
   }
 }

@@ -1,42 +1,42 @@
 /**
- * One index of a directory, which subscriptions and one-off queries share. It watches the directory while a subscription
- * needs that.
+ * One index of a directory, which subscriptions and one-off queries share. It watches the directory while a
+ * subscription needs that.
  *
  * @module
  */
-import { RETRY_MS, sleep } from "../../async/timers.ts";
+import { INITIAL_RETRY_DELAY_MS, sleep } from "../../async/timers.ts";
 import type { LogQuery } from "../../bus/subscription/log.ts";
 import { type TailListener, Tails } from "../../bus/subscription/tail.ts";
 import { BusError } from "../../errors/bus_error.ts";
 import { toErrorCode } from "../../errors/error_code.ts";
 import { isCorrupt } from "../../files/sqlite.ts";
-import { reasonOf } from "../../runtime/errors.ts";
-import type { Head } from "../../store/event_table.ts";
+import { errorReason } from "../../runtime/errors.ts";
+import type { TableHead } from "../../store/event_table.ts";
 import type { TableReader } from "../../store/log.ts";
 import type { Offset } from "../../store/position.ts";
-import { Follower, type FollowerOptions } from "./follower.ts";
+import { DirectoryFollower, type FollowerOptions } from "./follower.ts";
 import type { EventIndex } from "./index/event_index.ts";
-import { FILE_NAMES } from "./name.ts";
+import { FILE_NAME_ID_FORMAT } from "./name.ts";
 
 /** Reads a directory through one index. */
 export class DirectoryReader implements TableReader {
   /** The directory. */
   readonly name: string;
   readonly tableName = "its index";
-  readonly ids = FILE_NAMES;
-  readonly follower: Follower;
+  readonly ids = FILE_NAME_ID_FORMAT;
+  readonly follower: DirectoryFollower;
   readonly tails: Tails<Offset> = new Tails((listener, signal) => this.#follow(listener, signal));
-  readonly #queries = new Set<LogQuery>();
-  #questions = 0;
+  readonly #subscriptionQueries = new Set<LogQuery>();
+  #activeIndexQueries = 0;
   #failTail: ((error: unknown) => void) | undefined;
 
   /**
-   * @param bus the directory
+   * @param busPath the directory
    * @param options how to open the index, and the progress callback for listings
    */
-  constructor(bus: string, options: Omit<FollowerOptions, "failed">) {
-    this.name = bus;
-    this.follower = new Follower(bus, { ...options, failed: (error) => this.#failTail?.(error) });
+  constructor(busPath: string, options: Omit<FollowerOptions, "onError">) {
+    this.name = busPath;
+    this.follower = new DirectoryFollower(busPath, { ...options, onError: (error) => this.#failTail?.(error) });
   }
 
   /**
@@ -46,12 +46,12 @@ export class DirectoryReader implements TableReader {
    * @throws {BusError} If the directory cannot be read.
    */
   async add(query: LogQuery, needsUpdate: boolean): Promise<void> {
-    this.#queries.add(query);
+    this.#subscriptionQueries.add(query);
     if (query.isLive) this.follower.follow();
     if (needsUpdate || !this.follower.isFollowing) await this.follower.update();
   }
 
-  get head(): Head {
+  get head(): TableHead {
     return this.follower.head;
   }
 
@@ -63,7 +63,7 @@ export class DirectoryReader implements TableReader {
 
   /** Removes a subscription. */
   delete(query: LogQuery): void {
-    if (this.#queries.delete(query)) this.#restIfUnused();
+    if (this.#subscriptionQueries.delete(query)) this.#pauseIfUnused();
   }
 
   /**
@@ -77,12 +77,12 @@ export class DirectoryReader implements TableReader {
     read: (index: EventIndex) => Result | Promise<Result>,
   ): Promise<Result | undefined> {
     const { follower } = this;
-    for (;; await sleep(RETRY_MS, signal)) {
+    for (;; await sleep(INITIAL_RETRY_DELAY_MS, signal)) {
       signal.throwIfAborted();
       if (follower.index === undefined) await follower.update();
-      const { index, stall } = follower;
+      const { index, stallReason } = follower;
       if (!isLive) this.#checkIndex();
-      if (index === undefined && stall === undefined) return undefined;
+      if (index === undefined && stallReason === undefined) return undefined;
       try {
         if (index !== undefined) return await read(index);
       } catch (error) {
@@ -93,32 +93,32 @@ export class DirectoryReader implements TableReader {
 
   /** @throws {BusError} If the directory exists, but its index cannot be opened at the moment. */
   #checkIndex(): void {
-    const { index, stall } = this.follower;
-    if (index === undefined && stall !== undefined) {
-      throw new BusError("unavailable", `cannot read the events in ${this.name}: ${stall}`);
+    const { index, stallReason } = this.follower;
+    if (index === undefined && stallReason !== undefined) {
+      throw new BusError("unavailable", `cannot read the events in ${this.name}: ${stallReason}`);
     }
   }
 
   /**
    * Updates the index, unless it has stalled, and runs a query. Rebuilds a corrupt index and retries.
    *
-   * @param question receives `undefined` if the directory is missing
+   * @param query receives `undefined` if the directory is missing
    * @throws {BusError} If the directory cannot be read.
    */
-  async ask<Result>(question: (index: EventIndex | undefined) => Result): Promise<Result> {
-    this.#questions++;
+  async queryIndex<Result>(query: (index: EventIndex | undefined) => Result): Promise<Result> {
+    this.#activeIndexQueries++;
     try {
-      for (let damages = 0;; damages++) {
+      for (let corruptions = 0;; corruptions++) {
         await this.follower.update();
         const { index } = this.follower;
         try {
-          return question(index);
+          return query(index);
         } catch (error) {
           if (error instanceof BusError) throw error;
-          if (!isCorrupt(error) || damages === 2) {
+          if (!isCorrupt(error) || corruptions === 2) {
             throw new BusError(
               toErrorCode(error),
-              `cannot read the index of ${this.name}: ${reasonOf(error, this.name)}`,
+              `cannot read the index of ${this.name}: ${errorReason(error, this.name)}`,
               {
                 cause: error,
               },
@@ -128,8 +128,8 @@ export class DirectoryReader implements TableReader {
         }
       }
     } finally {
-      this.#questions--;
-      this.#restIfUnused();
+      this.#activeIndexQueries--;
+      this.#pauseIfUnused();
     }
   }
 
@@ -143,7 +143,7 @@ export class DirectoryReader implements TableReader {
     });
   }
 
-  #restIfUnused(): void {
-    if (this.#queries.size === 0 && this.#questions === 0) this.follower.rest();
+  #pauseIfUnused(): void {
+    if (this.#subscriptionQueries.size === 0 && this.#activeIndexQueries === 0) this.follower.pause();
   }
 }

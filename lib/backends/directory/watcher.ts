@@ -1,112 +1,114 @@
 /**
  * Watches a directory with `Deno.watchFs`, and reports when that may have dropped watch events.
  *
- * Deno sets a flag when its own queue drops some. But the kernel's queue of 16,384 overflows without notice. A barrier detects that: the watcher creates a marker file, whose watch event then comes late or never.
+ * Deno sets a flag when its own queue drops some. But the kernel's queue of 16,384 overflows without notice. A barrier
+ * detects that: the watcher creates a marker file, whose watch event then comes late or never.
  *
  * @module
  */
 import { waitAtMost } from "../../async/timers.ts";
-import { ownText } from "../../encoding/own_text.ts";
+import { copyString } from "../../encoding/copy_string.ts";
 import { watchDirectory } from "../../files/watch_directory.ts";
 import { createDirectory, createFile, inheritPermissions, PRIVATE_FILE } from "../../files/writer.ts";
 import { parseName } from "./name.ts";
 
 /** Time after which a barrier counts as dropped, in milliseconds. */
-const BARRIER_MS = 1000;
+const BARRIER_TIMEOUT_MS = 1000;
 
 /** Typical latency of a watch event, in milliseconds. This wait replaces a barrier whose file cannot be created. */
-const WATCH_MS = 10;
+const WATCH_LATENCY_MS = 10;
 
 /** Callbacks of a {@linkcode DirectoryWatcher}. */
 export interface WatchListener {
   /** An event's file was renamed into the directory or out of it, or was written there and closed. */
-  appeared(name: string): void;
+  onFileAdded(name: string): void;
   /** An event's file was removed. */
-  vanished(name: string): void;
+  onFileRemoved(name: string): void;
   /** Something in the directory has changed. */
-  changed(): void;
+  onChange(): void;
   /** Watch events may have been dropped. */
-  dropped(): void;
+  onOverflow(): void;
   /** No more watch events follow. */
-  ended(): void;
+  onEnd(): void;
 }
 
 /** Watches one directory until it is closed. */
 export class DirectoryWatcher {
-  /** Whether watch events may have been dropped since {@linkcode forgetDrops}. */
-  hasDropped = false;
+  /** Whether watch events may have been dropped since {@linkcode clearOverflow}. */
+  hasOverflowed = false;
   /** Whether the last barrier has passed through the watch. Otherwise a short wait has replaced it. */
-  isExact = false;
+  usedBarrierFile = false;
   readonly #listener: WatchListener;
   readonly #watchers: Deno.FsWatcher[] = [];
   /** The directory of the barriers. All watches of a process share one queue in the kernel. */
-  #barriers: string | undefined;
-  #barrier: { readonly name: string; readonly pass: () => void } | undefined;
+  #barrierDirectory: string | undefined;
+  #pendingBarrier: { readonly name: string; readonly pass: () => void } | undefined;
   /** Files that were created in place or linked, and have not been closed. */
-  readonly #created = new Set<string>();
+  readonly #unclosedFiles = new Set<string>();
   #isClosed = false;
 
   /**
    * Starts watching.
    *
    * @param directory the directory; its subdirectories are not watched
-   * @param index the directory of the index, if it has one
+   * @param indexDirectory the directory of the index, if it has one
    * @param listener receives the watch events
    * @throws {Error} If the system provides no watch. It limits their number for each user.
    */
-  constructor(directory: string, index: string | undefined, listener: WatchListener) {
+  constructor(directory: string, indexDirectory: string | undefined, listener: WatchListener) {
     this.#listener = listener;
-    this.#watch(directory, (event) => this.#take(event));
-    if (index === undefined) return;
+    this.#watch(directory, (event) => this.#handleWatchEvent(event));
+    if (indexDirectory === undefined) return;
     try {
       // Deno opens each file that changes in a watched directory. That would release the locks on the database.
-      const barriers = `${index}/barriers`;
-      createDirectory(barriers, inheritPermissions(Deno.statSync(index), "directory"));
-      if (!Deno.lstatSync(barriers).isDirectory) return;
+      const barrierDirectory = `${indexDirectory}/barriers`;
+      createDirectory(barrierDirectory, inheritPermissions(Deno.statSync(indexDirectory), "directory"));
+      if (!Deno.lstatSync(barrierDirectory).isDirectory) return;
       this.#watch(
-        barriers,
-        ({ paths }) => paths.some((path) => nameIn(path) === this.#barrier?.name) && this.#barrier?.pass(),
+        barrierDirectory,
+        ({ paths }) =>
+          paths.some((path) => copyBasename(path) === this.#pendingBarrier?.name) && this.#pendingBarrier?.pass(),
       );
-      this.#barriers = barriers;
+      this.#barrierDirectory = barrierDirectory;
     } catch {
       // The disk is full, or there are no more watches.
     }
   }
 
   /** Records that a listing begins, which finds the events of dropped watch events. */
-  forgetDrops(): void {
-    this.hasDropped = false;
+  clearOverflow(): void {
+    this.hasOverflowed = false;
   }
 
   /** Records that watch events may have been dropped. */
-  drop(): void {
-    this.hasDropped = true;
-    this.#listener.dropped();
+  reportOverflow(): void {
+    this.hasOverflowed = true;
+    this.#listener.onOverflow();
   }
 
   /** Resolves when all changes up to now have been reported, or reported as dropped. One call at a time. */
-  async barrier(): Promise<void> {
+  async awaitBarrier(): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>();
     let hasPassed = false;
     const name = crypto.randomUUID();
-    this.#barrier = { name, pass: () => (hasPassed = true, resolve()) };
-    this.isExact = this.#touch(name);
-    await waitAtMost(this.isExact ? BARRIER_MS : WATCH_MS, promise);
+    this.#pendingBarrier = { name, pass: () => (hasPassed = true, resolve()) };
+    this.usedBarrierFile = this.#touchBarrierFile(name);
+    await waitAtMost(this.usedBarrierFile ? BARRIER_TIMEOUT_MS : WATCH_LATENCY_MS, promise);
     // The other watch has a queue of its own in Deno, which may be read later in this iteration of the event loop.
     await new Promise((resolve) => setTimeout(resolve));
     if (this.#isClosed) return;
     // The watch has dropped it, or receives nothing at all.
-    if (this.isExact && !hasPassed) return this.#listener.ended();
+    if (this.usedBarrierFile && !hasPassed) return this.#listener.onEnd();
     // A file that is linked into the directory is never closed there.
-    for (const created of this.#created) this.#listener.appeared(created);
-    this.#created.clear();
+    for (const created of this.#unclosedFiles) this.#listener.onFileAdded(created);
+    this.#unclosedFiles.clear();
   }
 
-  #touch(name: string): boolean {
-    if (this.#barriers === undefined) return false;
+  #touchBarrierFile(name: string): boolean {
+    if (this.#barrierDirectory === undefined) return false;
     try {
-      createFile(`${this.#barriers}/${name}`, "", PRIVATE_FILE).close();
-      Deno.removeSync(`${this.#barriers}/${name}`);
+      createFile(`${this.#barrierDirectory}/${name}`, "", PRIVATE_FILE).close();
+      Deno.removeSync(`${this.#barrierDirectory}/${name}`);
       return true;
     } catch {
       return false;
@@ -116,7 +118,7 @@ export class DirectoryWatcher {
   /** Stops watching. No callback follows. */
   close(): void {
     this.#isClosed = true;
-    this.#barrier?.pass();
+    this.#pendingBarrier?.pass();
     for (const watcher of this.#watchers) {
       try {
         watcher.close();
@@ -126,39 +128,39 @@ export class DirectoryWatcher {
     }
   }
 
-  #watch(directory: string, take: (event: Deno.FsEvent) => void): void {
+  #watch(directory: string, onEvent: (event: Deno.FsEvent) => void): void {
     const { watcher, path } = watchDirectory(directory);
     this.#watchers.push(watcher);
-    this.#follow(watcher, path, take);
+    this.#readWatchEvents(watcher, path, onEvent);
   }
 
-  async #follow(watcher: Deno.FsWatcher, path: string, take: (event: Deno.FsEvent) => void): Promise<void> {
+  async #readWatchEvents(watcher: Deno.FsWatcher, path: string, onEvent: (event: Deno.FsEvent) => void): Promise<void> {
     const events = watcher[Symbol.asyncIterator]();
     for (;;) {
       const { value } = await events.next().catch(() => ({ value: undefined }));
       // A watch event that was under way still arrives after close().
       if (this.#isClosed) return;
       // A new directory with the same name may get the same inode, but this watch does not follow it.
-      if (value === undefined || (value.kind === "remove" && value.paths.includes(path))) return this.#listener.ended();
-      take(value);
+      if (value === undefined || (value.kind === "remove" && value.paths.includes(path))) return this.#listener.onEnd();
+      onEvent(value);
     }
   }
 
-  #take({ kind, paths, flag }: Deno.FsEvent): void {
-    if (flag === "rescan") return this.drop();
-    for (const name of paths.map(nameIn)) {
+  #handleWatchEvent({ kind, paths, flag }: Deno.FsEvent): void {
+    if (flag === "rescan") return this.reportOverflow();
+    for (const name of paths.map(copyBasename)) {
       if (parseName(name) === undefined) continue;
       // Deno reports "access" when a writer closes a file. A file that was copied in place is complete only then.
-      if (kind === "rename" || kind === "access") this.#listener.appeared(name);
-      else if (kind === "remove") this.#listener.vanished(name);
-      if (kind === "create") this.#created.add(name);
-      else if (kind !== "modify") this.#created.delete(name);
+      if (kind === "rename" || kind === "access") this.#listener.onFileAdded(name);
+      else if (kind === "remove") this.#listener.onFileRemoved(name);
+      if (kind === "create") this.#unclosedFiles.add(name);
+      else if (kind !== "modify") this.#unclosedFiles.delete(name);
     }
-    this.#listener.changed();
+    this.#listener.onChange();
   }
 }
 
 /** Returns the name at the end of a path. A sliced string would keep the path's 4 KB buffer alive. */
-function nameIn(path: string): string {
-  return ownText(path.slice(path.lastIndexOf("/") + 1));
+function copyBasename(path: string): string {
+  return copyString(path.slice(path.lastIndexOf("/") + 1));
 }

@@ -5,8 +5,8 @@
  */
 import { quoteAddress } from "../../bus/address.ts";
 import { BusError } from "../../errors/bus_error.ts";
-import { percentDecoded } from "../../network/address.ts";
-import { unlessThrown } from "../../runtime/errors.ts";
+import { decodePercentEscapes } from "../../network/address.ts";
+import { tryOrUndefined } from "../../runtime/errors.ts";
 import { denoNetwork } from "./deno_network.ts";
 
 /** The parts of a hub's address. */
@@ -22,7 +22,7 @@ export interface HubAddress {
 }
 
 /** Characters of a WebSocket's subprotocol: the client sends the token as the end of one. */
-const SUBPROTOCOL = /^[\w!#$%&'*+.^`|~-]+$/;
+const SUBPROTOCOL_PATTERN = /^[\w!#$%&'*+.^`|~-]+$/;
 
 /**
  * Parses a hub's address.
@@ -44,21 +44,21 @@ const SUBPROTOCOL = /^[\w!#$%&'*+.^`|~-]+$/;
 export function parseHubAddress(address: string | URL, token?: string, ca?: string): HubAddress {
   // Only a path is relative to the page. Otherwise a host without its scheme would be taken for one.
   const base = /^\.{0,2}\//.test(`${address}`) ? globalThis.location?.href : undefined;
-  const url = unlessThrown(() => new URL(address, base));
-  if (url === undefined) throw notAnAddress(address, "it is not a URL");
+  const url = tryOrUndefined(() => new URL(address, base));
+  if (url === undefined) throw invalidAddressError(address, "it is not a URL");
   url.protocol = url.protocol.replace(/^http/, "ws");
   if (url.protocol !== "ws:" && url.protocol !== "wss:") {
-    throw notAnAddress(address, "its scheme is not ws:, wss:, http: or https:");
+    throw invalidAddressError(address, "its scheme is not ws:, wss:, http: or https:");
   }
-  if (url.hash !== "") throw notAnAddress(address, "a WebSocket's URL cannot have a #");
+  if (url.hash !== "") throw invalidAddressError(address, "a WebSocket's URL cannot have a #");
   // The error does not show the user name: it may be the token.
   if (url.username !== "") {
     throw new BusError("invalid", `a hub has no user names: write a colon before the token`);
   }
-  token ??= url.password === "" ? undefined : percentDecoded(url.password);
+  token ??= url.password === "" ? undefined : decodePercentEscapes(url.password);
   const query = url.search === "" ? {} : { query: url.search };
   url.password = url.search = "";
-  if (token !== undefined && !SUBPROTOCOL.test(token)) {
+  if (token !== undefined && !SUBPROTOCOL_PATTERN.test(token)) {
     throw new BusError(
       "invalid",
       `cannot send the token for ${url.href}: it must have one or more letters, digits or !#$%&'*+-.^_\`|~, and nothing else`,
@@ -72,7 +72,7 @@ export function parseHubAddress(address: string | URL, token?: string, ca?: stri
   return { url: url.href, token, ca, ...query };
 }
 
-function notAnAddress(address: string | URL, reason: string): BusError {
+function invalidAddressError(address: string | URL, reason: string): BusError {
   return new BusError(
     "invalid",
     `${quoteAddress(`${address}`)} is not a hub's address: ${reason}; use ws://HOST:PORT/ or wss://HOST/`,

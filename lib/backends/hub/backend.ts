@@ -5,7 +5,7 @@
  */
 import type { Backend } from "../../bus/backend.ts";
 import { CA_OPTION } from "../../bus/ca_option.ts";
-import { hostsToReach, proxyFor } from "../../network/proxy.ts";
+import { listRequiredHosts, selectProxy } from "../../network/proxy.ts";
 
 /** A hub as a bus, over WebSocket. */
 export const hub: Backend<{ readonly ca?: string }> = {
@@ -27,22 +27,22 @@ machine and the hosts in $NO_PROXY are reached directly.`,
   ],
   async access(address) {
     const { parseHubAddress } = await import("./address.ts");
-    return { hosts: hostsToReach(new URL(parseHubAddress(address).url)) };
+    return { hosts: listRequiredHosts(new URL(parseHubAddress(address).url)) };
   },
   async open(address, { ca }) {
     const { HubBus } = await import("./hub_bus.ts");
     const parsed = (await import("./address.ts")).parseHubAddress(address, undefined, ca);
-    const proxy = tunnelProxyOf(parsed.url);
+    const proxy = findTunnelProxy(parsed.url);
     if (proxy === undefined) return new HubBus(address, { ca });
     // `tunnel.ts` imports an npm package. With a literal specifier, Deno and bundlers would always load it.
     const url = new URL("./tunnel.ts", import.meta.url).href;
-    const { transportThrough }: typeof import("./tunnel.ts") = await import(url);
-    return new HubBus(transportThrough(parsed, proxy));
+    const { createTunnelTransport }: typeof import("./tunnel.ts") = await import(url);
+    return new HubBus(createTunnelTransport(parsed, proxy));
   },
 };
 
 /** Returns the URL of the proxy through which only `tunnel.ts` can reach an address, if there is one. */
-export function tunnelProxyOf(address: string): URL | undefined {
-  const url = /^(ws|http):/i.test(address) && URL.canParse(address) ? proxyFor(new URL(address))?.url : undefined;
+export function findTunnelProxy(address: string): URL | undefined {
+  const url = /^(ws|http):/i.test(address) && URL.canParse(address) ? selectProxy(new URL(address))?.url : undefined;
   return url?.protocol.startsWith("http") ? url : undefined;
 }

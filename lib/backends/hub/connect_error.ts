@@ -6,42 +6,42 @@
  */
 import { BusError } from "../../errors/bus_error.ts";
 import { classifyHttpStatus } from "../../errors/error_code.ts";
-import { UNAUTHORIZED } from "../../hub/protocol/subprotocols.ts";
-import { isTimeout, NO_ANSWER } from "../../network/answer_timeout.ts";
-import { detailOf, messageOf, missingPermission } from "../../runtime/errors.ts";
+import { CLOSE_UNAUTHORIZED } from "../../hub/protocol/subprotocols.ts";
+import { isTimeout, NO_RESPONSE_REASON } from "../../network/response_timeout.ts";
+import { errorMessage, explainPermissionError, formatRootCause } from "../../runtime/errors.ts";
 import type { HubAddress } from "./address.ts";
 import { denoNetwork } from "./deno_network.ts";
 import { TOKEN_REMEDY } from "./http_request.ts";
 
 /** Maximum time for the HTTP server to answer, in milliseconds. */
-const PROBE_MS = 5000;
+const PROBE_TIMEOUT_MS = 5000;
 
 /** The reason if the server answers this client, and the platform does not report why its WebSocket failed. */
-const REFUSED_WEBSOCKET =
+const WEBSOCKET_REFUSED_REASON =
   "the server there answers, but not to a WebSocket: it has too many connections, a proxy in front of it passes on " +
   "no WebSockets, or it is not a hub";
 
 /** Whether the hub refused this client, so that another attempt would fail, too. */
 export function isForbidden({ status, code }: { readonly status?: number; readonly code?: number }): boolean {
-  return status === 401 || status === 403 || code === UNAUTHORIZED;
+  return status === 401 || status === 403 || code === CLOSE_UNAUTHORIZED;
 }
 
-/** A hub has closed a connection with {@linkcode UNAUTHORIZED}. */
-export class RevokedError extends BusError {
+/** A hub has closed a connection with {@linkcode CLOSE_UNAUTHORIZED}. */
+export class TokenRevokedError extends BusError {
   /** The code and the reason that the hub has given. */
   readonly status: { readonly reason: string; readonly code: number };
 
   constructor(hub: string, reason: string) {
     super("forbidden", `${hub} has closed the connection: ${reason}; ask its operator for another token`);
-    this.status = { reason, code: UNAUTHORIZED };
+    this.status = { reason, code: CLOSE_UNAUTHORIZED };
   }
 }
 
 /** The server that a client could not connect to. */
-interface Unreachable {
+interface UnreachableServer {
   /** Its name in errors. */
   readonly name: string;
-  /** Determines the reason, as {@linkcode connectFailureReason} does. */
+  /** Determines the reason, as {@linkcode explainConnectFailure} does. */
   readonly explain?: (reason: string, status: number | undefined) => Promise<string>;
 }
 
@@ -50,20 +50,20 @@ interface Unreachable {
  *
  * @param hub the client's transport
  * @param client the client
- * @param ending how the attempt ended
+ * @param closeInfo how the attempt ended
  */
-export async function connectError(
-  hub: Unreachable,
+export async function diagnoseConnectError(
+  hub: UnreachableServer,
   client: { pause(): void },
-  ending: { readonly opened: boolean; readonly reason: string; readonly status?: number; readonly code?: number },
+  closeInfo: { readonly opened: boolean; readonly reason: string; readonly status?: number; readonly code?: number },
 ): Promise<BusError> {
   client.pause();
-  const { opened, reason, status, code } = ending;
-  if (code === UNAUTHORIZED) return new RevokedError(hub.name, reason);
-  const explained = opened ? undefined : await hub.explain?.(reason, status);
+  const { opened, reason, status, code } = closeInfo;
+  if (code === CLOSE_UNAUTHORIZED) return new TokenRevokedError(hub.name, reason);
+  const explanation = opened ? undefined : await hub.explain?.(reason, status);
   return new BusError(
     status === undefined ? "unavailable" : classifyHttpStatus(status),
-    `cannot connect to ${hub.name}: ${explained ?? reason}`,
+    `cannot connect to ${hub.name}: ${explanation ?? reason}`,
   );
 }
 
@@ -75,30 +75,32 @@ export async function connectError(
  * @param status the HTTP status with which the hub refused the connection, where the platform reports it
  * @returns the reason, as a clause for an error message
  */
-export async function connectFailureReason(
+export async function explainConnectFailure(
   address: HubAddress,
   reason: string,
   status: number | undefined,
 ): Promise<string> {
   // A proxy may refuse a tunnel, and still pass the request below.
-  const known = missingPermission(reason) ?? denoNetwork?.webSocketReason(address.url, reason);
-  if (known !== undefined) return known;
+  const knownReason = explainPermissionError(reason) ?? denoNetwork?.webSocketReason(address.url, reason);
+  if (knownReason !== undefined) return knownReason;
   const proxy = denoNetwork?.proxyName(address.url);
-  let answered: number;
+  let probeStatus: number;
   try {
     // Through a proxy, the status of a WebSocket may be that of the proxy or of the hub.
-    answered = status === undefined || proxy !== undefined ? await statusOf(address) : status;
+    probeStatus = status === undefined || proxy !== undefined ? await fetchAccessStatus(address) : status;
   } catch (error) {
     // Deno's `WebSocket` tries a second time by HTTP/2, and `reason` is only about that attempt. A server without
     // HTTP/2 refuses it before it shows its certificate. So look for a wrong certificate in the error of this request.
-    return await requestFailureReason(address, error, reason);
+    return await explainRequestFailure(address, error, reason);
   }
   // Web servers respond with 400 to plain HTTP on a TLS port.
-  const wrongScheme = answered === 400 ? await reasonOfScheme(address) : undefined;
+  const wrongScheme = probeStatus === 400 ? await detectSchemeMismatch(address) : undefined;
   if (wrongScheme !== undefined) return wrongScheme;
-  const refused = answered === 200 ? status : answered;
-  const refusal = refused === undefined ? REFUSED_WEBSOCKET : refusalReason(refused, address.token);
-  if (proxy === undefined || answered === 401) return refusal;
+  const refusalStatus = probeStatus === 200 ? status : probeStatus;
+  const refusal = refusalStatus === undefined
+    ? WEBSOCKET_REFUSED_REASON
+    : explainUpgradeStatus(refusalStatus, address.token);
+  if (proxy === undefined || probeStatus === 401) return refusal;
   return `${refusal}; if ${proxy} is the cause, use wss://, or add the host to NO_PROXY`;
 }
 
@@ -110,20 +112,20 @@ export async function connectFailureReason(
  * @param reason the platform's message, as a fallback
  * @returns the reason, as a clause for an error message
  */
-export async function requestFailureReason(
+export async function explainRequestFailure(
   address: HubAddress,
   error: unknown,
-  reason: string = detailOf(error),
+  reason: string = formatRootCause(error),
 ): Promise<string> {
   // A further request would take as long again.
-  if (isTimeout(error)) return formatSilence(address);
-  return missingPermission(messageOf(error)) ?? denoNetwork?.requestReason(address.url, error) ??
-    await reasonOfScheme(address) ?? `no hub answers there (${reason})`;
+  if (isTimeout(error)) return formatTimeoutReason(address);
+  return explainPermissionError(errorMessage(error)) ?? denoNetwork?.requestReason(address.url, error) ??
+    await detectSchemeMismatch(address) ?? `no hub answers there (${reason})`;
 }
 
-function formatSilence({ url }: HubAddress): string {
+function formatTimeoutReason({ url }: HubAddress): string {
   const proxy = denoNetwork?.proxyName(url);
-  return proxy === undefined ? NO_ANSWER : `${NO_ANSWER} and of ${proxy}`;
+  return proxy === undefined ? NO_RESPONSE_REASON : `${NO_RESPONSE_REASON} and of ${proxy}`;
 }
 
 /**
@@ -133,7 +135,7 @@ function formatSilence({ url }: HubAddress): string {
  * @param token the token that the client has sent, if any
  * @returns the reason, as a clause for an error message
  */
-export function refusalReason(status: number, token: string | undefined): string {
+export function explainUpgradeStatus(status: number, token: string | undefined): string {
   if (status === 401) {
     return token === undefined
       ? `the hub requires a token, and none was given (401); ${TOKEN_REMEDY}`
@@ -151,10 +153,10 @@ export function refusalReason(status: number, token: string | undefined): string
 }
 
 /** Determines whether the address has the scheme `ws:` for a server with TLS. Sends no token. */
-async function reasonOfScheme({ url, ca }: HubAddress): Promise<string | undefined> {
+async function detectSchemeMismatch({ url, ca }: HubAddress): Promise<string | undefined> {
   if (!url.startsWith("ws:")) return undefined;
   const { href } = new URL(url.replace("ws:", "wss:"));
-  const hasTls = await statusOf({ url: href, token: undefined, ca }).then(
+  const hasTls = await fetchAccessStatus({ url: href, token: undefined, ca }).then(
     () => true,
     (error) => denoNetwork?.certificateProblem(error) !== undefined,
   );
@@ -167,13 +169,13 @@ async function reasonOfScheme({ url, ca }: HubAddress): Promise<string | undefin
  * @param address address of the hub
  * @throws {Error} If there is no answer, or the browser hides it from this page.
  */
-export async function statusOf({ url, token, ca }: HubAddress): Promise<number> {
+export async function fetchAccessStatus({ url, token, ca }: HubAddress): Promise<number> {
   // Behind a proxy, paths outside the hub's URL may lead to another server, which must not get the token.
-  const probe = new URL("access", url.replace("ws", "http"));
-  const response = await (denoNetwork?.fetchByRule ?? fetch)(probe, {
+  const probeUrl = new URL("access", url.replace("ws", "http"));
+  const response = await (denoNetwork?.fetchByRule ?? fetch)(probeUrl, {
     headers: token === undefined ? {} : { authorization: `Bearer ${token}` },
     redirect: "manual",
-    signal: AbortSignal.timeout(PROBE_MS),
+    signal: AbortSignal.timeout(PROBE_TIMEOUT_MS),
   }, ca);
   await response.body?.cancel();
   return response.status;

@@ -4,7 +4,7 @@
  * @module
  */
 import { ERROR_CODE_HEADER, type ErrorCode, parseErrorCode } from "../../errors/error_code.ts";
-import { awaitAnswer, readAnswer } from "../../network/answer_timeout.ts";
+import { awaitResponse, readResponseBody } from "../../network/response_timeout.ts";
 import type { HubAddress } from "./address.ts";
 import { denoNetwork } from "./deno_network.ts";
 
@@ -25,8 +25,10 @@ export interface HubResponse {
 /** The remedy for a missing token. It has no example, since a log removes the login of each address. */
 export const TOKEN_REMEDY = "in the address, write :TOKEN@ before the host";
 
-/** Returns why a hub has refused a request. The hub's remedy for a missing token is a header, which this client sets. */
-export function refusalOf({ status, text, isAnonymous }: HubResponse): string {
+/**
+ * Returns why a hub has refused a request. The hub's remedy for a missing token is a header, which this client sets.
+ */
+export function formatHttpRefusal({ status, text, isAnonymous }: HubResponse): string {
   if (status === 401 && isAnonymous) return `this hub requires a token; ${TOKEN_REMEDY}`;
   return text.trimEnd() || `the answer was ${status}`;
 }
@@ -41,7 +43,7 @@ export function refusalOf({ status, text, isAnonymous }: HubResponse): string {
  * @throws {Error} If the hub cannot be reached.
  * @throws {DOMException} If the hub times out, before or during its response.
  */
-export async function requestTo(
+export async function sendHubRequest(
   { url, token, ca }: HubAddress,
   method: string,
   path: string,
@@ -49,18 +51,18 @@ export async function requestTo(
 ): Promise<HubResponse> {
   const target = new URL(path, url);
   target.protocol = target.protocol === "wss:" ? "https:" : "http:";
-  const abandon = new AbortController();
+  const abortController = new AbortController();
   try {
-    const response = await awaitAnswer((denoNetwork?.fetchByRule ?? fetch)(target, {
+    const response = await awaitResponse((denoNetwork?.fetchByRule ?? fetch)(target, {
       method,
       body,
       headers: token === undefined ? {} : { authorization: `Bearer ${token}` },
       // A WebSocket sends the cookie of `/login` to another origin, too.
       credentials: "include",
       redirect: "manual",
-      signal: abandon.signal,
+      signal: abortController.signal,
     }, ca));
-    const bytes = await readAnswer(response.body);
+    const bytes = await readResponseBody(response.body);
     const code = parseErrorCode(response.headers.get(ERROR_CODE_HEADER));
     return {
       status: response.status,
@@ -70,7 +72,7 @@ export async function requestTo(
       text: new TextDecoder().decode(bytes),
     };
   } catch (error) {
-    abandon.abort();
+    abortController.abort();
     throw error;
   }
 }

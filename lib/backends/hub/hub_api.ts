@@ -5,8 +5,8 @@
  */
 import { BusError } from "../../errors/bus_error.ts";
 import { classifyHttpStatus } from "../../errors/error_code.ts";
-import { reasonOf } from "../../runtime/errors.ts";
-import { type HubResponse, refusalOf } from "./http_request.ts";
+import { errorReason } from "../../runtime/errors.ts";
+import { formatHttpRefusal, type HubResponse } from "./http_request.ts";
 import type { Transport } from "./transport.ts";
 
 /** The requests to one hub about one subject. Each failure is a {@linkcode BusError}. */
@@ -24,27 +24,27 @@ export class HubApi {
   }
 
   /** Sends a request, and parses its response. */
-  async ask<Answer>(method: string, path: string, body?: string): Promise<Answer> {
-    return this.parse(this.#checked(await this.#request(method, path, body)));
+  async requestJson<Result>(method: string, path: string, body?: string): Promise<Result> {
+    return this.parse(this.#checkStatus(await this.#request(method, path, body)));
   }
 
   /** Sends a request. Returns `undefined` if the hub responds with 404. */
-  async find(method: string, path: string): Promise<HubResponse | undefined> {
+  async requestOptional(method: string, path: string): Promise<HubResponse | undefined> {
     const response = await this.#request(method, path);
-    return response.status === 404 ? undefined : this.#checked(response);
+    return response.status === 404 ? undefined : this.#checkStatus(response);
   }
 
   /** Sends a request, and returns its status: one of success, or one of the `expected` others. */
-  async findStatus(method: string, path: string, body: string, expected: readonly number[]): Promise<number> {
+  async requestStatus(method: string, path: string, body: string, expected: readonly number[]): Promise<number> {
     const response = await this.#request(method, path, body);
-    return expected.includes(response.status) ? response.status : this.#checked(response).status;
+    return expected.includes(response.status) ? response.status : this.#checkStatus(response).status;
   }
 
   /** Parses a response. A hub responds with the types of its bus, and without a body for `void`. */
-  parse<Answer>({ text }: HubResponse): Answer {
+  parse<Result>({ text }: HubResponse): Result {
     const { name } = this.#transport;
     try {
-      return text === "" ? undefined as Answer : JSON.parse(text);
+      return text === "" ? undefined as Result : JSON.parse(text);
     } catch (error) {
       throw new BusError("failed", `${name} has answered with a text that is not JSON, so it is not a hub`, {
         cause: error,
@@ -53,23 +53,23 @@ export class HubApi {
   }
 
   async #request(method: string, path: string, body?: string): Promise<HubResponse> {
-    const failure = `cannot ask ${this.#transport.name} for its ${this.#subject}`;
-    let answer;
+    const errorPrefix = `cannot ask ${this.#transport.name} for its ${this.#subject}`;
+    let response;
     try {
-      answer = await this.#transport.request?.(method, path, body);
+      response = await this.#transport.request?.(method, path, body);
     } catch (error) {
-      const reason = await this.#transport.explainRequest?.(error) ?? reasonOf(error);
-      throw new BusError("unavailable", `${failure}: ${reason}`, { cause: error });
+      const reason = await this.#transport.explainRequest?.(error) ?? errorReason(error);
+      throw new BusError("unavailable", `${errorPrefix}: ${reason}`, { cause: error });
     }
-    if (answer === undefined) throw new BusError("unsupported", `${failure}: use the hub's URL`);
-    return answer;
+    if (response === undefined) throw new BusError("unsupported", `${errorPrefix}: use the hub's URL`);
+    return response;
   }
 
-  #checked(response: HubResponse): HubResponse {
+  #checkStatus(response: HubResponse): HubResponse {
     if (response.status >= 200 && response.status <= 299) return response;
     throw new BusError(
       response.code ?? classifyHttpStatus(response.status),
-      `${this.#transport.name}: ${refusalOf(response)}`,
+      `${this.#transport.name}: ${formatHttpRefusal(response)}`,
     );
   }
 }

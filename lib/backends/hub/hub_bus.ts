@@ -9,31 +9,31 @@ import type { Published, Publisher, PublishOptions, SubscribeOptions, Subscripti
 import { type Capabilities, intersectCapabilities, NO_CAPABILITIES } from "../../bus/capabilities.ts";
 import type { DelayedEvents } from "../../bus/delayed.ts";
 import type { Position } from "../../bus/position/position.ts";
-import { checkCapabilities, dueTime } from "../../bus/publish/options.ts";
-import { recurrenceOf } from "../../bus/publish/recurrence.ts";
-import { outageGap } from "../../bus/subscription/live_source.ts";
+import { checkCapabilities, resolveDueTime } from "../../bus/publish/options.ts";
+import { resolveRecurrence } from "../../bus/publish/recurrence.ts";
+import { createOutageGap } from "../../bus/subscription/live_source.ts";
 import { RemoteSubscription } from "../../bus/subscription/remote.ts";
-import type { Arrival } from "../../bus/subscription/subscription.ts";
+import type { EventOrError } from "../../bus/subscription/subscription.ts";
 import { ExactJson } from "../../encoding/json.ts";
 import { BusError, SlowConsumerError } from "../../errors/bus_error.ts";
 import { GapError, UnreadableEventError } from "../../event/errors.ts";
 import { BusEvent } from "../../event/event.ts";
-import { checkedHeaders } from "../../event/headers.ts";
-import { checkedPayload, withinLimit } from "../../event/payload.ts";
+import { normalizeHeaders } from "../../event/headers.ts";
+import { enforcePayloadLimit, validatePayload } from "../../event/payload.ts";
 import { checkTopic, RESERVED_PREFIX } from "../../event/topic.ts";
-import { envelopeOf, withOptions } from "../../hub/protocol/envelope.ts";
-import { formatTime, increasing, systemClock } from "../../time/clock.ts";
+import { appendPublishOptions, formatEnvelope } from "../../hub/protocol/envelope.ts";
+import { createIncreasingClock, formatTime, systemClock } from "../../time/clock.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../work/work.ts";
 import { parseHubAddress } from "./address.ts";
-import { connectError, isForbidden } from "./connect_error.ts";
-import type { Ending } from "./connection.ts";
+import { diagnoseConnectError, isForbidden } from "./connect_error.ts";
+import type { CloseInfo } from "./connection.ts";
 import { HubClient } from "./hub_client.ts";
 import { HubDelayedEvents } from "./hub_delayed_events.ts";
 import { HubGroups } from "./hub_groups.ts";
-import { workAtHub } from "./hub_worker.ts";
+import { startHubWorker } from "./hub_worker.ts";
 import type { HubGap } from "./options.ts";
-import { eventPartsOf, type Received } from "./received.ts";
-import { type Transport, transportTo } from "./transport.ts";
+import { type ReceivedEnvelope, toEventParts } from "./received_envelope.ts";
+import { createUrlTransport, type Transport } from "./transport.ts";
 
 /** The features that the protocol carries. A hub replaces `published-by` with the name of the client's token. */
 const PROTOCOL_CAPABILITIES: Capabilities = {
@@ -46,14 +46,14 @@ const PROTOCOL_CAPABILITIES: Capabilities = {
 };
 
 /** Maximum bytes queued for a subscriber. Beyond it, the subscription disconnects until they have been read. */
-const MAX_AHEAD_BYTES = 4 * 1024 * 1024;
+const MAX_READ_AHEAD_BYTES = 4 * 1024 * 1024;
 /**
  * Default maximum of unacknowledged bytes. It can be large: a caller that waits for the result of `publish` does not
  * get far ahead of the hub.
  */
-const MAX_QUEUE_BYTES = 16 * 1024 * 1024;
+const DEFAULT_MAX_QUEUE_BYTES = 16 * 1024 * 1024;
 
-const clock = increasing(systemClock);
+const clock = createIncreasingClock(systemClock);
 
 /** Options of a {@linkcode HubBus}. */
 export interface HubBusOptions {
@@ -72,8 +72,8 @@ export interface HubBusOptions {
 /**
  * A bus at a hub, such as `ollie hub` serves.
  *
- * Published events are queued while the hub is unreachable. An event that the hub had not acknowledged is sent again. It may
- * be on the bus twice, but is never lost.
+ * Published events are queued while the hub is unreachable. An event that the hub had not acknowledged is sent again.
+ * It may be on the bus twice, but is never lost.
  *
  * A subscription reconnects and resumes without an error. On a hub whose bus stores no events (`mem:`) it cannot
  * resume, and fails with a {@linkcode BusError}. A slow subscriber loses no event and has some MiB in memory at most.
@@ -118,7 +118,7 @@ export class HubBus extends AbstractBus {
   /** The delayed and the recurring events of the hub's bus, as far as the token may subscribe to their topics. */
   readonly later: DelayedEvents;
   #publisher: HubClient | undefined;
-  #closed = false;
+  #isClosed = false;
 
   /**
    * Creates the bus. It connects when it is first used.
@@ -132,8 +132,8 @@ export class HubBus extends AbstractBus {
     super();
     this.#transport = typeof hub === "object" && "connect" in hub
       ? hub
-      : transportTo(parseHubAddress(hub, options.token, options.ca));
-    this.#maxQueueBytes = options.maxQueueBytes ?? MAX_QUEUE_BYTES;
+      : createUrlTransport(parseHubAddress(hub, options.token, options.ca));
+    this.#maxQueueBytes = options.maxQueueBytes ?? DEFAULT_MAX_QUEUE_BYTES;
     this.later = new HubDelayedEvents(this.#transport);
     this.groups = new HubGroups(this.#transport);
   }
@@ -164,7 +164,7 @@ export class HubBus extends AbstractBus {
    * they fail with `unknown-outcome`. `undefined` unless the bus is connected to a server with the extensions.
    */
   get pipeline(): Publisher["pipeline"] {
-    if (!this.#publisher?.isOpen || this.#publisher.isBare) return undefined;
+    if (!this.#publisher?.isOpen || this.#publisher.lacksExtensions) return undefined;
     return (topic, payload, options = {}) => this.#submit(topic, payload, options, true);
   }
 
@@ -177,13 +177,13 @@ export class HubBus extends AbstractBus {
     checkTopic(topic);
     // The server refuses the options that its own bus cannot honour.
     checkCapabilities(topic, options, PROTOCOL_CAPABILITIES);
-    const content = checkedPayload(topic, payload);
-    const envelope = envelopeOf({ topic, payload: content, headers: checkedHeaders(topic, options.headers) });
-    const recurrence = recurrenceOf(topic, options);
-    const due = dueTime(topic, options);
-    return this.#connectedPublisher().publish(
+    const content = validatePayload(topic, payload);
+    const envelope = formatEnvelope({ topic, payload: content, headers: normalizeHeaders(topic, options.headers) });
+    const recurrence = resolveRecurrence(topic, options);
+    const due = resolveDueTime(topic, options);
+    return this.#ensurePublisher().publish(
       topic,
-      withOptions(envelope, { ...options, ...recurrence, due }),
+      appendPublishOptions(envelope, { ...options, ...recurrence, due }),
       isChained,
     );
   }
@@ -194,7 +194,7 @@ export class HubBus extends AbstractBus {
    * @throws {BusError} If the hub cannot report it, or the first connection cannot be made.
    */
   override async identity(): Promise<string> {
-    return await this.#connectedPublisher().identity();
+    return await this.#ensurePublisher().identity();
   }
 
   /** Subscribes, on a connection of its own. */
@@ -203,7 +203,7 @@ export class HubBus extends AbstractBus {
       this.#subscriptions.delete(subscription);
     });
     this.#subscriptions.add(subscription);
-    if (this.#closed) subscription.fail(this.#closedError());
+    if (this.#isClosed) subscription.fail(this.#closedError());
     if (options.signal?.aborted) subscription.end();
     return subscription;
   }
@@ -213,20 +213,24 @@ export class HubBus extends AbstractBus {
    * joins the group again. The `signal` of each job is then aborted, and an answer to it is rejected.
    */
   protected override workOn(group: string, filters: readonly string[] | undefined, options: WorkOptions): Jobs {
-    if (this.#closed) throw this.#closedError();
-    const jobs = workAtHub({ transport: this.#transport, group, filters }, options, () => this.#workers.delete(jobs));
+    if (this.#isClosed) throw this.#closedError();
+    const jobs = startHubWorker(
+      { transport: this.#transport, group, filters },
+      options,
+      () => this.#workers.delete(jobs),
+    );
     this.#workers.add(jobs);
     return jobs;
   }
 
   /** Asks whether the hub is ready, on the connection that publishes. Waits for a hub that is unreachable. */
   override async ping(): Promise<void> {
-    await this.#connectedPublisher().ping();
+    await this.#ensurePublisher().ping();
   }
 
   /** Closes every subscription and cancels every worker. Published events are still sent, for some seconds at most. */
   protected override async closeBackend(): Promise<void> {
-    this.#closed = true;
+    this.#isClosed = true;
     await Promise.all(Array.from([...this.#subscriptions, ...this.#workers], (open) => open.return()));
     await this.#publisher?.close();
   }
@@ -236,18 +240,18 @@ export class HubBus extends AbstractBus {
   }
 
   /** Returns the client that publishes. Connects it first if needed. */
-  #connectedPublisher(): HubClient {
-    if (this.#closed) throw this.#closedError();
+  #ensurePublisher(): HubClient {
+    if (this.#isClosed) throw this.#closedError();
     return this.#publisher ??= this.#connectPublisher();
   }
 
   #connectPublisher(): HubClient {
-    let isKnown = false;
+    let hasConnected = false;
     const client: HubClient = new HubClient(this.#transport, {
-      opened: () => isKnown = true,
-      ended: async (ending) => {
-        if (isKnown && !isForbidden(ending)) return;
-        const error = await connectError(this.#transport, client, ending);
+      onOpen: () => hasConnected = true,
+      onClose: async (closeInfo) => {
+        if (hasConnected && !isForbidden(closeInfo)) return;
+        const error = await diagnoseConnectError(this.#transport, client, closeInfo);
         if (this.#publisher === client) this.#publisher = undefined;
         client.fail(error);
       },
@@ -259,8 +263,8 @@ export class HubBus extends AbstractBus {
 class HubSubscription extends RemoteSubscription {
   readonly #transport: Transport;
   readonly #client: HubClient;
-  readonly #release: () => void;
-  #hasBegun = false;
+  readonly #onRelease: () => void;
+  #hasStarted = false;
   /**
    * Whether it has disconnected because its queue was full, and has received no event since. It connects again once the
    * queue is empty.
@@ -276,78 +280,78 @@ class HubSubscription extends RemoteSubscription {
     super(options);
     const { from, until } = options;
     this.#transport = transport;
-    this.#release = release;
+    this.#onRelease = release;
     this.#client = new HubClient(transport, {
-      event: (topic, received) => this.#receive(topic, received),
-      opened: () => {
-        if (filters.length === 0) this.#beganWithoutFilters(until);
+      onEvent: (topic, received) => this.#receive(topic, received),
+      onOpen: () => {
+        if (filters.length === 0) this.#startWithoutFilters(until);
       },
-      began: () => this.#began(),
-      moved: (position) => this.putPosition(position),
-      finished: () => this.#finish(),
-      ended: (ending) => this.#disconnected(ending),
-      refused: (_filters, reason, code) => this.fail(new BusError(code, `${transport.name}: ${reason}`)),
-      missed: (reason) => this.#missed(reason),
-      gap: (gap) => this.put(gapErrorOf(transport.name, gap), gap.position),
-      error: (reason) => this.put(new UnreadableEventError(`${transport.name}: ${reason}`)),
-    }, { from, until, via: true, parse: parseExactly });
-    for (const filter of filters) this.#client.add(filter);
+      onSubscribed: () => this.#handleStart(),
+      onPosition: (position) => this.enqueuePosition(position),
+      onComplete: () => this.#finish(),
+      onClose: (closeInfo) => this.#handleDisconnect(closeInfo),
+      onRefused: (_filters, reason, code) => this.fail(new BusError(code, `${transport.name}: ${reason}`)),
+      onResumeFailure: (reason) => this.#handleResumeFailure(reason),
+      onGap: (gap) => this.enqueue(toGapError(transport.name, gap), gap.position),
+      error: (reason) => this.enqueue(new UnreadableEventError(`${transport.name}: ${reason}`)),
+    }, { from, until, via: true, parse: parsePreservingNumbers });
+    for (const filter of filters) this.#client.subscribe(filter);
   }
 
-  #began(): void {
-    this.#hasBegun = true;
-    this.begun();
+  #handleStart(): void {
+    this.#hasStarted = true;
+    this.markReady();
   }
 
   /** There is nothing to ask the hub for. */
-  #beganWithoutFilters(until: SubscribeOptions["until"]): void {
-    this.#began();
+  #startWithoutFilters(until: SubscribeOptions["until"]): void {
+    this.#handleStart();
     if (until !== undefined) this.#finish();
   }
 
   /** The hub has sent the last event. */
   #finish(): void {
     this.#client.close();
-    this.putEnd();
+    this.enqueueEnd();
   }
 
-  #receive(topic: string, received: Received): void {
+  #receive(topic: string, received: ReceivedEnvelope): void {
     let event;
     try {
       event = new BusEvent(
-        eventPartsOf(this.#transport.name, topic, received.at === undefined ? dated(received) : received),
+        toEventParts(this.#transport.name, topic, received.at === undefined ? addIdAndTime(received) : received),
       );
     } catch (error) {
       if (!(error instanceof BusError)) throw error;
       return this.fail(error);
     }
     this.#isPaused = false;
-    this.put(withinLimit(this.#transport.name, event), received.position);
+    this.enqueue(enforcePayloadLimit(this.#transport.name, event), received.position);
   }
 
-  protected override put(arrival: Arrival, position?: Position): void {
-    super.put(arrival, position);
-    if (this.aheadBytes <= MAX_AHEAD_BYTES) return;
+  protected override enqueue(arrival: EventOrError, position?: Position): void {
+    super.enqueue(arrival, position);
+    if (this.bufferedBytes <= MAX_READ_AHEAD_BYTES) return;
     // A WebSocket has no backpressure, so the client disconnects.
     this.#isPaused = true;
     this.#client.pause();
   }
 
-  protected override taken(): void {
-    if (this.#isPaused && this.aheadBytes === 0) this.#client.resume();
+  protected override onDequeued(): void {
+    if (this.#isPaused && this.bufferedBytes === 0) this.#client.resume();
   }
 
-  async #disconnected(ending: Ending): Promise<void> {
-    if (this.#hasBegun && !isForbidden(ending)) return;
-    this.fail(await connectError(this.#transport, this.#client, ending));
+  async #handleDisconnect(closeInfo: CloseInfo): Promise<void> {
+    if (this.#hasStarted && !isForbidden(closeInfo)) return;
+    this.fail(await diagnoseConnectError(this.#transport, this.#client, closeInfo));
   }
 
-  #missed(reason: string): void {
-    if (this.#client.isBare && !this.#isPaused) return this.put(outageGap(this.#transport.name));
+  #handleResumeFailure(reason: string): void {
+    if (this.#client.lacksExtensions && !this.#isPaused) return this.enqueue(createOutageGap(this.#transport.name));
     this.fail(
       this.#isPaused
         ? new SlowConsumerError(
-          `this subscriber read too slowly: more than ${MAX_AHEAD_BYTES} bytes were queued for it, and ${this.#transport.name} ` +
+          `this subscriber read too slowly: more than ${MAX_READ_AHEAD_BYTES} bytes were queued for it, and ${this.#transport.name} ` +
             `cannot resume after the last of them (${reason})`,
         )
         : new BusError(
@@ -374,17 +378,17 @@ class HubSubscription extends RemoteSubscription {
   protected override release(): void {
     this.#client.close();
     super.release();
-    this.#release();
+    this.#onRelease();
   }
 }
 
 /** Adds an id and a time to an event from a server without extensions, as other buses without storage do. */
-function dated(received: Received): Received {
+function addIdAndTime(received: ReceivedEnvelope): ReceivedEnvelope {
   const time = formatTime(clock());
   return { ...received, at: `${time}-unmarked`, time };
 }
 
-function gapErrorOf(hub: string, gap: HubGap): GapError {
+function toGapError(hub: string, gap: HubGap): GapError {
   const error = new GapError(hub, gap);
   // A gap that names no event may have another cause than removed events.
   if (gap.until.id === "") error.message = `${hub}: ${gap.reason}`;
@@ -395,10 +399,14 @@ function gapErrorOf(hub: string, gap: HubGap): GapError {
  * Parses an envelope so that its payload can be written again byte for byte. That takes several times as long as
  * `JSON.parse`, so this does it only if the payload may hold a number.
  */
-function parseExactly(text: string): unknown {
-  const said: unknown = JSON.parse(text);
-  if (typeof said !== "object" || said === null || "payload_base64" in said || !("payload" in said)) return said;
-  const isPlain = typeof said.payload === "string" || said.payload === null;
-  const isAnswer = "type" in said && String(said.type).startsWith(RESERVED_PREFIX);
-  return isPlain || isAnswer ? said : { ...said, payload: new ExactJson(text).exact(said.payload, "payload") };
+function parsePreservingNumbers(text: string): unknown {
+  const parsed: unknown = JSON.parse(text);
+  if (typeof parsed !== "object" || parsed === null || "payload_base64" in parsed || !("payload" in parsed)) {
+    return parsed;
+  }
+  const isPlain = typeof parsed.payload === "string" || parsed.payload === null;
+  const isControlMessage = "type" in parsed && String(parsed.type).startsWith(RESERVED_PREFIX);
+  return isPlain || isControlMessage
+    ? parsed
+    : { ...parsed, payload: new ExactJson(text).getExactMember(parsed.payload, "payload") };
 }

@@ -7,37 +7,42 @@
  *
  * @module
  */
-import { retryDelay, waitAtMost } from "../../async/timers.ts";
+import { computeBackoffMs, waitAtMost } from "../../async/timers.ts";
 import type { Published } from "../../bus/bus.ts";
 import { BusError, RefusedEventError } from "../../errors/bus_error.ts";
 import { TopicError } from "../../event/topic.ts";
-import { topicOf } from "../../event/type_and_id.ts";
+import { typeAndIdToTopic } from "../../event/type_and_id.ts";
 import { isControl } from "../../hub/protocol/envelope.ts";
-import { UNAUTHORIZED } from "../../hub/protocol/subprotocols.ts";
+import { CLOSE_UNAUTHORIZED } from "../../hub/protocol/subprotocols.ts";
 import type { Timer } from "../../time/clock.ts";
-import { bareFrameOf, lacks, readBareEvent } from "./bare_server.ts";
-import { RevokedError } from "./connect_error.ts";
-import { ClientConnection, type Ending } from "./connection.ts";
-import { type ClientTiming, type HubClientHandlers, type HubClientOptions, TIMING } from "./options.ts";
+import { TokenRevokedError } from "./connect_error.ts";
+import { ClientConnection, type CloseInfo } from "./connection.ts";
+import { type ClientTiming, DEFAULT_TIMING, type HubClientHandlers, type HubClientOptions } from "./options.ts";
 import { PublishQueue } from "./publish_queue.ts";
-import { type Answer, readAnswer, readReceived, type Received } from "./received.ts";
-import { ClientSubscriptions, type Member, SUBSCRIBE_REF } from "./subscriptions.ts";
+import {
+  type ControlPayload,
+  parseControlPayload,
+  parseReceivedEnvelope,
+  type ReceivedEnvelope,
+} from "./received_envelope.ts";
+import { ClientSubscriptions, type StreamMember, SUBSCRIBE_REF_PREFIX } from "./subscriptions.ts";
 import type { Transport } from "./transport.ts";
+import { formatMissingExtension, parseFoundingEvent, toFoundingFrame } from "./without_extensions.ts";
 
-const MAX_QUEUE_BYTES = 1024 * 1024;
+const DEFAULT_MAX_QUEUE_BYTES = 1024 * 1024;
 /** Close code of a hub that received a frame larger than it accepts. */
-const TOO_LARGE = 1009;
+const CLOSE_MESSAGE_TOO_BIG = 1009;
 /** Close code of a hub that refused a hundred requests within a minute. */
-const TOO_MANY_ERRORS = 1008;
+const CLOSE_TOO_MANY_ERRORS = 1008;
 /** `ref` of an `__identify`. */
 const IDENTIFY_REF = "identify";
 
 /**
  * A client of a hub. It connects at once.
  *
- * {@linkcode add} and {@linkcode remove} change its filters. After a reconnect its subscriptions resume: no event is
- * missed, and none is received twice. Where the hub's bus stores no events the client cannot resume, and calls
- * {@linkcode HubClientHandlers.missed}.
+ * {@linkcode subscribe} and {@linkcode unsubscribe} change its filters. After a reconnect its subscriptions resume: no
+ * event is missed, and none is received twice. Where the hub's bus stores no events the client cannot resume, and calls
+ * {@linkcode HubClientHandlers.onResumeFailure}.
  *
  * At a server without extensions, the client uses only the founding protocol, and refuses all that needs an extension.
  */
@@ -52,15 +57,15 @@ export class HubClient {
   #identity: string | undefined;
   #capabilities: readonly unknown[] | undefined;
   /** Exists while callers wait for the identity. */
-  #identifying: PromiseWithResolvers<string> | undefined;
+  #pendingIdentity: PromiseWithResolvers<string> | undefined;
   #connection: ClientConnection | undefined;
-  #retry: Timer | undefined;
-  #attempts = 0;
+  #reconnectTimer: Timer | undefined;
+  #reconnectAttempts = 0;
   /** Whether the server has answered as a hub does. */
   #isHub = false;
   /** Whether the server has agreed to the extensions, on any connection. */
-  #hasAgreed = false;
-  #paused = false;
+  #hasNegotiatedExtensions = false;
+  #isPaused = false;
   #closing: Promise<void> | undefined;
   #failure: BusError | undefined;
 
@@ -73,8 +78,8 @@ export class HubClient {
     this.#transport = transport;
     this.#handlers = handlers;
     this.#parse = options.parse ?? ((text) => JSON.parse(text));
-    this.#timing = { ...TIMING, idleMs: transport.idleMs ?? TIMING.idleMs, ...options.timing };
-    this.#queue = new PublishQueue(transport.name, options.maxQueueBytes ?? MAX_QUEUE_BYTES);
+    this.#timing = { ...DEFAULT_TIMING, idleMs: transport.idleMs ?? DEFAULT_TIMING.idleMs, ...options.timing };
+    this.#queue = new PublishQueue(transport.name, options.maxQueueBytes ?? DEFAULT_MAX_QUEUE_BYTES);
     this.#subscriptions = new ClientSubscriptions(this, handlers, options);
     this.#connect();
   }
@@ -95,17 +100,17 @@ export class HubClient {
   }
 
   /** Whether it is connected to a server that has not agreed to the extensions. */
-  get isBare(): boolean {
-    return this.#connection?.isBare ?? false;
+  get lacksExtensions(): boolean {
+    return this.#connection?.lacksExtensions ?? false;
   }
 
   /** Adds a subscriber, or a filter for the client's handlers, unless the client has it. */
-  add(member: Member): void {
+  subscribe(member: StreamMember): void {
     if (this.#closing === undefined) this.#subscriptions.add(member);
   }
 
   /** Removes a subscriber or a filter. */
-  remove(member: Member): void {
+  unsubscribe(member: StreamMember): void {
     this.#subscriptions.remove(member);
   }
 
@@ -115,14 +120,14 @@ export class HubClient {
    * @param members by default, all that have no start position of their own
    * @throws {BusError} If the hub refuses one of them, or the client is closed.
    */
-  async settled(members?: readonly Member[]): Promise<void> {
+  async waitUntilSubscribed(members?: readonly StreamMember[]): Promise<void> {
     if (this.#closing !== undefined) throw this.#closedError();
-    await this.#subscriptions.settled(members);
+    await this.#subscriptions.waitUntilSubscribed(members);
   }
 
   /** Whether all filters of the client are active, so that each event is received when it is published. */
   get isLive(): boolean {
-    return this.#subscriptions.areInForce;
+    return this.#subscriptions.areActive;
   }
 
   /** Whether the hub has refused a filter on this connection. */
@@ -134,8 +139,8 @@ export class HubClient {
    * Publishes an event. The client sends events in the order of these calls. It sends an event again if the connection
    * closed before the hub acknowledged it. Such an event may be on the bus twice, but none is lost.
    *
-   * A server without extensions acknowledges nothing. There the client sends each event once, and returns an empty id and time when
-   * the event has left the socket.
+   * A server without extensions acknowledges nothing. There the client sends each event once, and returns an empty id
+   * and time when the event has left the socket.
    *
    * @param topic topic of the event
    * @param envelope envelope of the event, without a `ref`
@@ -157,7 +162,7 @@ export class HubClient {
    * @param payload a JSON value
    * @param ref asks for an answer, which repeats it
    */
-  tell(type: string, payload: unknown, ref?: unknown): void {
+  sendControl(type: string, payload: unknown, ref?: unknown): void {
     this.#connection?.send(JSON.stringify({ type, id: "", payload, ref }));
   }
 
@@ -172,15 +177,15 @@ export class HubClient {
 
   /** The names of the features that the hub last reported with its identity. A bare server has none. */
   get capabilities(): readonly unknown[] | undefined {
-    return this.isBare ? [] : this.#capabilities;
+    return this.lacksExtensions ? [] : this.#capabilities;
   }
 
   #requestIdentity(): Promise<string> {
     if (this.#closing !== undefined) throw this.#closedError();
-    if (this.isBare) throw this.#noIdentityError();
-    if (this.#identifying === undefined) this.tell("__identify", null, IDENTIFY_REF);
-    this.#identifying ??= Promise.withResolvers();
-    return this.#identifying.promise;
+    if (this.lacksExtensions) throw this.#noIdentityError();
+    if (this.#pendingIdentity === undefined) this.sendControl("__identify", null, IDENTIFY_REF);
+    this.#pendingIdentity ??= Promise.withResolvers();
+    return this.#pendingIdentity.promise;
   }
 
   /**
@@ -193,29 +198,29 @@ export class HubClient {
       await this.#requestIdentity();
     } catch (error) {
       // An open connection is the only sign of life of a server without extensions.
-      if (!this.isBare) throw error;
+      if (!this.lacksExtensions) throw error;
     }
   }
 
   #settleIdentity(result: string | BusError): void {
-    if (typeof result === "string") this.#identifying?.resolve(result);
-    else this.#identifying?.reject(result);
-    this.#identifying = undefined;
+    if (typeof result === "string") this.#pendingIdentity?.resolve(result);
+    else this.#pendingIdentity?.reject(result);
+    this.#pendingIdentity = undefined;
   }
 
   // Closing the connection, temporarily or permanently.
 
   /** Closes the connection. The client reconnects when {@linkcode resume} is called. */
   pause(): void {
-    if (this.#paused) return;
-    this.#paused = true;
-    this.#leave();
+    if (this.#isPaused) return;
+    this.#isPaused = true;
+    this.#disconnect();
   }
 
   /** Reconnects after {@linkcode pause}. The subscriptions resume. */
   resume(): void {
-    if (!this.#paused) return;
-    this.#paused = false;
+    if (!this.#isPaused) return;
+    this.#isPaused = false;
     if (this.#failure === undefined) this.#connect();
   }
 
@@ -225,7 +230,7 @@ export class HubClient {
    * @returns when the connection has closed
    */
   close(): Promise<void> {
-    return this.#closing ??= this.#drainAndLeave();
+    return this.#closing ??= this.#drainAndClose();
   }
 
   /**
@@ -235,23 +240,23 @@ export class HubClient {
    */
   fail(error: BusError): void {
     this.#closing ??= Promise.resolve();
-    this.#end(error);
+    this.#terminate(error);
   }
 
-  async #drainAndLeave(): Promise<void> {
+  async #drainAndClose(): Promise<void> {
     this.#subscriptions.fail(this.#closedError());
     // A relay is not notified when a port has closed, so unsubscribe first.
     this.#subscriptions.sync();
-    if (this.#queue.size > 0 && !this.#paused) await waitAtMost(this.#timing.drainMs, this.#queue.drained);
-    await this.#end(this.#closedError());
+    if (this.#queue.size > 0 && !this.#isPaused) await waitAtMost(this.#timing.drainMs, this.#queue.drained);
+    await this.#terminate(this.#closedError());
   }
 
-  #end(error: BusError): Promise<void> | undefined {
+  #terminate(error: BusError): Promise<void> | undefined {
     this.#failure ??= error;
     this.#subscriptions.fail(this.#failure);
     this.#queue.fail(this.#failure);
     this.#settleIdentity(this.#failure);
-    return this.#leave();
+    return this.#disconnect();
   }
 
   #closedError(): BusError {
@@ -259,7 +264,10 @@ export class HubClient {
   }
 
   #noIdentityError(): BusError {
-    return new BusError("unsupported", `cannot identify the bus at ${this.#transport.name}: ${lacks("identity")}`);
+    return new BusError(
+      "unsupported",
+      `cannot identify the bus at ${this.#transport.name}: ${formatMissingExtension("identity")}`,
+    );
   }
 
   // The connection.
@@ -268,66 +276,69 @@ export class HubClient {
     this.#connection = new ClientConnection(
       this.#transport,
       {
-        opened: () => this.#opened(),
-        agreedLate: () => {
-          this.#hasAgreed = true;
-          this.#subscriptions.agreedLate();
-          if (this.#identifying !== undefined) this.tell("__identify", null, IDENTIFY_REF);
+        onOpen: () => this.#handleOpen(),
+        onLateAgreement: () => {
+          this.#hasNegotiatedExtensions = true;
+          this.#subscriptions.handleLateAgreement();
+          if (this.#pendingIdentity !== undefined) this.sendControl("__identify", null, IDENTIFY_REF);
         },
-        received: (text) => this.isBare ? this.#receiveBare(text) : this.#receive(text),
-        ended: (ending) => this.#ended(ending),
+        onMessage: (text) => this.lacksExtensions ? this.#receiveWithoutExtensions(text) : this.#receive(text),
+        onClose: (closeInfo) => this.#handleClose(closeInfo),
       },
       this.#timing,
-      this.#hasAgreed,
+      this.#hasNegotiatedExtensions,
     );
   }
 
-  #opened(): void {
-    if (this.isBare) {
+  #handleOpen(): void {
+    if (this.lacksExtensions) {
       // Reset the backoff now, since this server acknowledges nothing.
-      this.#attempts = 0;
+      this.#reconnectAttempts = 0;
       this.#settleIdentity(this.#noIdentityError());
     } else {
-      this.#hasAgreed = true;
+      this.#hasNegotiatedExtensions = true;
     }
     this.#subscriptions.sync();
-    if (this.#identifying !== undefined) this.tell("__identify", null, IDENTIFY_REF);
-    this.#handlers.opened?.();
+    if (this.#pendingIdentity !== undefined) this.sendControl("__identify", null, IDENTIFY_REF);
+    this.#handlers.onOpen?.();
   }
 
-  #ended(ending: Ending): void {
-    this.#forgetConnection(ending.code === TOO_LARGE);
+  #handleClose(closeInfo: CloseInfo): void {
+    this.#resetConnectionState(closeInfo.code === CLOSE_MESSAGE_TOO_BIG);
     const { name, canReconnect } = this.#transport;
     // With the same token, the hub would refuse the next connection, too.
-    if (!canReconnect || ending.code === UNAUTHORIZED) {
+    if (!canReconnect || closeInfo.code === CLOSE_UNAUTHORIZED) {
       this.fail(
-        canReconnect
-          ? new RevokedError(name, ending.reason)
-          : new BusError("unavailable", `cannot reach the hub over ${name}: ${ending.reason}; open another connection`),
+        canReconnect ? new TokenRevokedError(name, closeInfo.reason) : new BusError(
+          "unavailable",
+          `cannot reach the hub over ${name}: ${closeInfo.reason}; open another connection`,
+        ),
       );
-      this.#handlers.ended?.(ending);
+      this.#handlers.onClose?.(closeInfo);
       return;
     }
-    if (ending.code === TOO_MANY_ERRORS) this.#attempts = Infinity;
+    if (closeInfo.code === CLOSE_TOO_MANY_ERRORS) this.#reconnectAttempts = Infinity;
     const { retryMs, maxRetryMs } = this.#timing;
-    const delayMs = retryDelay(this.#attempts++, retryMs, maxRetryMs);
-    this.#retry = setTimeout(() => this.#connect(), delayMs);
-    this.#handlers.ended?.(ending, delayMs);
+    const delayMs = computeBackoffMs(this.#reconnectAttempts++, retryMs, maxRetryMs);
+    this.#reconnectTimer = setTimeout(() => this.#connect(), delayMs);
+    this.#handlers.onClose?.(closeInfo, delayMs);
   }
 
   /** Closes the connection, or stops waiting for the next attempt. */
-  #leave(): Promise<void> | undefined {
-    clearTimeout(this.#retry);
+  #disconnect(): Promise<void> | undefined {
+    clearTimeout(this.#reconnectTimer);
     const closed = this.#connection?.close();
-    this.#forgetConnection(false);
+    this.#resetConnectionState(false);
     return closed;
   }
 
-  #forgetConnection(wasTooLarge: boolean): void {
+  #resetConnectionState(wasTooLarge: boolean): void {
     this.#connection = undefined;
-    this.#subscriptions.disconnected();
+    this.#subscriptions.handleDisconnect();
     this.#identity = undefined;
-    if (!this.#hasAgreed) this.#queue.abandonSent("the connection closed while it was sent; it may have arrived");
+    if (!this.#hasNegotiatedExtensions) {
+      this.#queue.rejectInFlight("the connection closed while it was sent; it may have arrived");
+    }
     this.#queue.reset(wasTooLarge);
   }
 
@@ -338,12 +349,12 @@ export class HubClient {
   flush(): void {
     const connection = this.#connection;
     if (!connection?.isOpen || !this.#subscriptions.areRequested) return;
-    if (!connection.isBare) return this.#queue.flush((frame) => connection.send(frame));
+    if (!connection.lacksExtensions) return this.#queue.flush((frame) => connection.send(frame));
     this.#queue.flush((envelope, topic, ref) => {
-      const frame = bareFrameOf(this.#transport.name, topic, envelope);
+      const frame = toFoundingFrame(this.#transport.name, topic, envelope);
       if (typeof frame === "string") connection.send(frame);
-      connection.whenSent(() => {
-        this.#queue.answered(ref, typeof frame === "string" ? { id: "", time: "" } : frame);
+      connection.whenDrained(() => {
+        this.#queue.settle(ref, typeof frame === "string" ? { id: "", time: "" } : frame);
         this.flush();
       });
     });
@@ -352,86 +363,88 @@ export class HubClient {
   // Received messages.
 
   #receive(text: string): void {
-    const received = readReceived(text, this.#parse);
+    const received = parseReceivedEnvelope(text, this.#parse);
     if (received === undefined) {
       // This server has answered as a hub, so it is one. Reconnecting would not help: it may send the same again.
-      if (this.#isHub) return this.#error(readAnswer({ reason: "the hub sent a frame that is not an envelope" }));
+      if (this.#isHub) {
+        return this.#handleError(parseControlPayload({ reason: "the hub sent a frame that is not an envelope" }));
+      }
       return this.#connection?.fail("it sent a frame that is not an envelope, so it is not a hub");
     }
-    if (received.type !== "__error") this.#attempts = 0;
-    if (isControl(received)) this.#control(received);
-    else this.#event(received, text);
+    if (received.type !== "__error") this.#reconnectAttempts = 0;
+    if (isControl(received)) this.#handleControl(received);
+    else this.#handleEvent(received, text);
   }
 
-  #receiveBare(text: string): void {
-    const event = readBareEvent(text, this.#parse);
+  #receiveWithoutExtensions(text: string): void {
+    const event = parseFoundingEvent(text, this.#parse);
     if (event === undefined) {
-      return this.#error(readAnswer({ reason: "the server sent a frame that is not an envelope" }));
+      return this.#handleError(parseControlPayload({ reason: "the server sent a frame that is not an envelope" }));
     }
     const { topic, received } = event;
     if (this.#closing === undefined && !isControl(received)) this.#subscriptions.deliver(topic, received, text);
   }
 
-  #control({ type, payload }: Received): void {
+  #handleControl({ type, payload }: ReceivedEnvelope): void {
     this.#isHub = true;
-    const answer = readAnswer(payload);
+    const message = parseControlPayload(payload);
     // The position of a gap holds only once the subscriber has read the gap.
-    if (answer.position !== undefined && type !== "__gap") this.#handlers.moved?.(answer.position);
+    if (message.position !== undefined && type !== "__gap") this.#handlers.onPosition?.(message.position);
     if (type === "__subscribed") {
-      this.#subscriptions.accepted(answer);
+      this.#subscriptions.handleSubscribed(message);
     } else if (type === "__position") {
-      this.#subscriptions.moved(answer);
-      this.#handlers.began?.();
+      this.#subscriptions.updatePosition(message);
+      this.#handlers.onSubscribed?.();
     } else if (type === "__live") {
-      this.#subscriptions.wentLive(answer);
+      this.#subscriptions.handleLive(message);
     } else if (type === "__published") {
-      const { at: id = "", time = "" } = answer;
-      this.#queue.answered(answer.ref, { id, time });
+      const { at: id = "", time = "" } = message;
+      this.#queue.settle(message.ref, { id, time });
       this.flush();
     } else if (type === "__identity") {
-      this.#identity = answer.identity;
-      this.#capabilities = answer.capabilities;
-      if (answer.identity !== undefined) this.#settleIdentity(answer.identity);
+      this.#identity = message.identity;
+      this.#capabilities = message.capabilities;
+      if (message.identity !== undefined) this.#settleIdentity(message.identity);
     } else if (type === "__ended") {
-      this.#handlers.finished?.();
+      this.#handlers.onComplete?.();
     } else if (type === "__gap") {
-      this.#gap(answer);
+      this.#handleGap(message);
     } else if (type === "__error") {
-      this.#error(answer);
+      this.#handleError(message);
     } else {
-      this.#handlers.control?.(type, payload);
+      this.#handlers.onControl?.(type, payload);
     }
   }
 
-  #gap(answer: Answer): void {
-    const { position, after, at: id, time = "", topics, reason } = answer;
+  #handleGap(message: ControlPayload): void {
+    const { position, after, at: id, time = "", topics, reason } = message;
     if (id === undefined || this.#closing !== undefined) return;
-    this.#subscriptions.moved(answer);
-    this.#subscriptions.reportGap(answer);
-    this.#handlers.gap?.({ after, until: { id, time }, topics, position, reason });
+    this.#subscriptions.updatePosition(message);
+    this.#subscriptions.reportGap(message);
+    this.#handlers.onGap?.({ after, until: { id, time }, topics, position, reason });
   }
 
-  #error(answer: Answer): void {
-    const { ref, topic, code, reason, refused } = answer;
+  #handleError(message: ControlPayload): void {
+    const { ref, topic, code, reason, refused } = message;
     const failure = refused
       ? new RefusedEventError(`${this.name}: ${reason}`, { code })
       : new BusError(code, `${this.name}: ${reason}`);
-    if (this.#queue.answered(ref, failure)) return this.flush();
+    if (this.#queue.settle(ref, failure)) return this.flush();
     if (ref === IDENTIFY_REF) return this.#settleIdentity(failure);
-    if (topic !== undefined && String(ref).startsWith(SUBSCRIBE_REF)) {
+    if (topic !== undefined && String(ref).startsWith(SUBSCRIBE_REF_PREFIX)) {
       // If a replay has failed, reconnecting shows whether the cause has passed.
-      if (this.#subscriptions.rejected(answer)) this.#connection?.fail(reason);
+      if (this.#subscriptions.handleSubscribeError(message)) this.#connection?.fail(reason);
       return;
     }
     // A hub reports an event that it cannot read. A relay also reports each reconnect, after which it resumes.
-    if (this.#transport.canReconnect || ref !== undefined) this.#subscriptions.reportGap(answer);
+    if (this.#transport.canReconnect || ref !== undefined) this.#subscriptions.reportGap(message);
     this.#handlers.error?.(reason, ref, refused, code);
   }
 
-  #event(received: Received, text: string): void {
+  #handleEvent(received: ReceivedEnvelope, text: string): void {
     let topic;
     try {
-      topic = topicOf(received);
+      topic = typeAndIdToTopic(received);
     } catch (error) {
       if (!(error instanceof TopicError)) throw error;
       return this.#connection?.fail(`it sent an envelope without a topic: ${error.message}`);

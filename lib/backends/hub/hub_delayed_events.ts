@@ -17,11 +17,11 @@ export class HubDelayedEvents implements DelayedEvents {
   }
 
   async list(): Promise<readonly DelayedEvent[]> {
-    const events = await this.#api.ask<(DelayedEvent & { readonly tz?: string })[]>("GET", "later");
+    const events = await this.#api.requestJson<(DelayedEvent & { readonly tz?: string })[]>("GET", "later");
     return events.map(({ tz, ...event }) => tz === undefined ? event : { ...event, timeZone: tz });
   }
 
   async cancel(id: string): Promise<boolean> {
-    return await this.#api.find("DELETE", `later?${new URLSearchParams({ id })}`) !== undefined;
+    return await this.#api.requestOptional("DELETE", `later?${new URLSearchParams({ id })}`) !== undefined;
   }
 }

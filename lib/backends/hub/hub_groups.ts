@@ -19,7 +19,7 @@ import { HubApi } from "./hub_api.ts";
 import type { Transport } from "./transport.ts";
 
 /** Number of ids in a request. A hub limits the size of its body. */
-const IDS_A_REQUEST = 1000;
+const MAX_IDS_PER_REQUEST = 1000;
 
 /** The work groups of one hub. */
 export class HubGroups implements WorkGroups {
@@ -31,11 +31,11 @@ export class HubGroups implements WorkGroups {
   }
 
   async list(): Promise<readonly GroupStatus[]> {
-    return await this.#api.ask("GET", "work");
+    return await this.#api.requestJson("GET", "work");
   }
 
   /** Lists up to `limit` jobs in some states, the newest first. */
-  newestJobs(group: string, states: readonly JobState[], limit: number): Promise<readonly JobStatus[]> {
+  listNewestJobs(group: string, states: readonly JobState[], limit: number): Promise<readonly JobStatus[]> {
     return this.jobs(group, states, { order: "newest", limit: String(limit) });
   }
 
@@ -44,63 +44,64 @@ export class HubGroups implements WorkGroups {
     if (states?.length === 0) return [];
     const parameters = new URLSearchParams(query);
     for (const state of states ?? []) parameters.append("state", state);
-    return await this.#api.ask("GET", `${formatGroupPath(group)}?${parameters}`);
+    return await this.#api.requestJson("GET", `${formatGroupPath(group)}?${parameters}`);
   }
 
   async job(group: string, id: string): Promise<JobDetails | undefined> {
-    const response = await this.#find(group, "job", id);
+    const response = await this.#fetchJobPart(group, "job", id);
     return response && this.#api.parse<JobDetails>(response);
   }
 
   async payload(group: string, id: string): Promise<Uint8Array | undefined> {
-    return (await this.#find(group, "payload", id))?.bytes;
+    return (await this.#fetchJobPart(group, "payload", id))?.bytes;
   }
 
   async settle(group: string, lease: JobLease, action: LeaseAction): Promise<SettleResult> {
     const { text, reason, ...parameters } = formatJobAction(action);
     const query = new URLSearchParams(parameters);
     const path = `${formatGroupPath(group)}/${formatLeaseToken(lease)}/${action.type}?${query}`;
-    const status = await this.#api.findStatus("POST", path, text ?? reason ?? "", [404, 410]);
+    const status = await this.#api.requestStatus("POST", path, text ?? reason ?? "", [404, 410]);
     return status === 404 ? "lost" : status === 410 ? "cancelled" : "ok";
   }
 
   cancel(group: string, ids: readonly string[]): Promise<number> {
-    return this.#change(`${formatGroupPath(group)}/cancel`, ids);
+    return this.#changeJobs(`${formatGroupPath(group)}/cancel`, ids);
   }
 
   async pause(group: string): Promise<void> {
-    await this.#api.ask("POST", `${formatGroupPath(group)}/pause`);
+    await this.#api.requestJson("POST", `${formatGroupPath(group)}/pause`);
   }
 
   async resume(group: string): Promise<void> {
-    await this.#api.ask("POST", `${formatGroupPath(group)}/resume`);
+    await this.#api.requestJson("POST", `${formatGroupPath(group)}/resume`);
   }
 
   retry(group: string, ids?: readonly string[]): Promise<number> {
-    return this.#change(`${formatGroupPath(group)}/retry`, ids);
+    return this.#changeJobs(`${formatGroupPath(group)}/retry`, ids);
   }
 
   drop(group: string, ids?: readonly string[]): Promise<number> {
-    return this.#change(`${formatGroupPath(group)}/drop`, ids);
+    return this.#changeJobs(`${formatGroupPath(group)}/drop`, ids);
   }
 
   async delete(group: string): Promise<void> {
-    await this.#api.ask("DELETE", formatGroupPath(group));
+    await this.#api.requestJson("DELETE", formatGroupPath(group));
   }
 
-  async #change(path: string, ids: readonly string[] | undefined): Promise<number> {
-    const send = async (body: string) => (await this.#api.ask<{ readonly jobs: number }>("POST", path, body)).jobs;
+  async #changeJobs(path: string, ids: readonly string[] | undefined): Promise<number> {
+    const send = async (body: string) =>
+      (await this.#api.requestJson<{ readonly jobs: number }>("POST", path, body)).jobs;
     if (ids === undefined) return await send("*");
     let count = 0;
-    for (let at = 0; at < ids.length; at += IDS_A_REQUEST) {
-      count += await send(ids.slice(at, at + IDS_A_REQUEST).join("\n"));
+    for (let offset = 0; offset < ids.length; offset += MAX_IDS_PER_REQUEST) {
+      count += await send(ids.slice(offset, offset + MAX_IDS_PER_REQUEST).join("\n"));
     }
     return count;
   }
 
   /** Asks for a part of a job. Returns `undefined` if the hub does not have it. */
-  async #find(group: string, part: "job" | "payload", id: string): Promise<HubResponse | undefined> {
-    return await this.#api.find("GET", `${formatGroupPath(group)}/${part}?${new URLSearchParams({ id })}`);
+  async #fetchJobPart(group: string, part: "job" | "payload", id: string): Promise<HubResponse | undefined> {
+    return await this.#api.requestOptional("GET", `${formatGroupPath(group)}/${part}?${new URLSearchParams({ id })}`);
   }
 }
 

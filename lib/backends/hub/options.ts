@@ -3,15 +3,15 @@
  *
  * @module
  */
-import { MAX_RETRY_MS, RETRY_MS } from "../../async/timers.ts";
+import { INITIAL_RETRY_DELAY_MS, MAX_RETRY_DELAY_MS } from "../../async/timers.ts";
 import type { SubscribeOptions } from "../../bus/bus.ts";
 import type { Position } from "../../bus/position/position.ts";
 import type { BusError } from "../../errors/bus_error.ts";
 import type { ErrorCode } from "../../errors/error_code.ts";
 import type { GapError } from "../../event/errors.ts";
-import { ANSWER_TIMEOUT_MS } from "../../network/answer_timeout.ts";
-import type { ConnectionTiming, Ending } from "./connection.ts";
-import type { Received } from "./received.ts";
+import { RESPONSE_TIMEOUT_MS } from "../../network/response_timeout.ts";
+import type { CloseInfo, ConnectionTimeouts } from "./connection.ts";
+import type { ReceivedEnvelope } from "./received_envelope.ts";
 
 /** A filter with callbacks of its own. It receives its events once and in order, whatever else the client receives. */
 export interface Subscriber {
@@ -28,40 +28,40 @@ export interface Subscriber {
    *
    * @default {false}
    */
-  readonly restarts?: boolean;
+  readonly restartsOnReconnect?: boolean;
   /** An event has been received. `text` is its envelope as the hub sent it. */
-  event(topic: string, received: Received, text: string): void;
+  onEvent(topic: string, received: ReceivedEnvelope, text: string): void;
   /** Events were removed, could not be read, or may have been missed. */
-  gap?(reason: string): void;
+  onGap?(reason: string): void;
   /** The hub has refused the filter, or the client has closed. */
-  fail?(error: BusError): void;
+  onFailure?(error: BusError): void;
 }
 
 /** Callbacks of a client. */
 export interface HubClientHandlers {
   /** An event has been received. `text` is its envelope as the hub sent it. */
-  event?(topic: string, received: Received, text: string): void;
+  onEvent?(topic: string, received: ReceivedEnvelope, text: string): void;
   /** A connection has opened. */
-  opened?(): unknown;
+  onOpen?(): unknown;
   /** Filters that the client has asked for cannot miss an event any more. Their stored events may follow. */
-  began?(): void;
+  onSubscribed?(): void;
   /** The hub has reported a position without an event. It is that of all filters, if they were added together. */
-  moved?(position: Position): void;
+  onPosition?(position: Position): void;
   /**
    * A connection has closed or could not be made.
    *
-   * @param ending the code and the reason
+   * @param closeInfo the code and the reason
    * @param retryMs milliseconds until the client tries again; `undefined` if it does not, and has closed
    */
-  ended?(ending: Ending, retryMs?: number): unknown;
+  onClose?(closeInfo: CloseInfo, retryMs?: number): unknown;
   /** The hub refused some filters. The client asks for them again on the next connection. */
-  refused?(filters: readonly string[], reason: string, code: ErrorCode): void;
+  onRefused?(filters: readonly string[], reason: string, code: ErrorCode): void;
   /** The client could not resume, so it may have missed events. */
-  missed?(reason: string): void;
+  onResumeFailure?(reason: string): void;
   /** Events that the client should have received had been removed. */
-  gap?(gap: HubGap): void;
+  onGap?(gap: HubGap): void;
   /** The hub has sent the last event before {@linkcode HubClientOptions.until}. */
-  finished?(): void;
+  onComplete?(): void;
   /**
    * The hub reported an error that concerns no filter and no event that the client has published.
    *
@@ -71,7 +71,7 @@ export interface HubClientHandlers {
    */
   error?(reason: string, ref?: unknown, isRefused?: boolean, code?: ErrorCode): void;
   /** The hub sent a control message that the client itself does not read. */
-  control?(type: string, payload: unknown): void;
+  onControl?(type: string, payload: unknown): void;
 }
 
 /** A gap, as a hub reports it. */
@@ -117,7 +117,7 @@ export interface HubClientOptions {
 }
 
 /** Timeouts of a client, in milliseconds. */
-export interface ClientTiming extends ConnectionTiming {
+export interface ClientTiming extends ConnectionTimeouts {
   /** Wait before the first attempt to reconnect. It doubles with each further attempt. */
   readonly retryMs: number;
   /** Maximum wait between two attempts. */
@@ -127,12 +127,12 @@ export interface ClientTiming extends ConnectionTiming {
 }
 
 /** The default timeouts. */
-export const TIMING: ClientTiming = {
-  connectMs: ANSWER_TIMEOUT_MS,
-  agreeMs: 1000,
+export const DEFAULT_TIMING: ClientTiming = {
+  connectMs: RESPONSE_TIMEOUT_MS,
+  negotiateMs: 1000,
   idleMs: 15_000,
-  answerMs: ANSWER_TIMEOUT_MS,
-  retryMs: RETRY_MS,
-  maxRetryMs: MAX_RETRY_MS,
+  pongMs: RESPONSE_TIMEOUT_MS,
+  retryMs: INITIAL_RETRY_DELAY_MS,
+  maxRetryMs: MAX_RETRY_DELAY_MS,
   drainMs: 5000,
 };

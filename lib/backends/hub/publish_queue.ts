@@ -8,12 +8,12 @@ import type { Published } from "../../bus/bus.ts";
 import { BusError, RefusedEventError, toUnacknowledgedError } from "../../errors/bus_error.ts";
 
 /** Maximum bytes in flight. They bound the `bufferedAmount` of the socket, and the load of a hub whose bus is slow. */
-const WINDOW_BYTES = 256 * 1024;
+const MAX_IN_FLIGHT_BYTES = 256 * 1024;
 
 const utf8 = new TextEncoder();
 
 /** An event in the queue. */
-interface Unacknowledged {
+interface PendingEvent {
   readonly topic: string;
   readonly frame: string;
   readonly bytes: number;
@@ -24,20 +24,20 @@ interface Unacknowledged {
 
 /** A queue of published events. */
 export class PublishQueue {
-  readonly #hub: string;
+  readonly #hubName: string;
   readonly #maxBytes: number;
   /** By their numbers, in order. The number is the `ref` of the envelope. */
-  readonly #events = new Map<number, Unacknowledged>();
-  #last = 0;
+  readonly #events = new Map<number, PendingEvent>();
+  #lastRef = 0;
   /** Number of the first event that has not been sent on this connection. */
-  #unsent = 1;
+  #nextUnsentRef = 1;
   /** Number of the last event that has been sent on any connection. */
-  #lastSent = 0;
+  #lastSentRef = 0;
   /** Number of the last chained event that has been sent on this connection. */
   #lastChained = 0;
   #bytes = 0;
-  #sentBytes = 0;
-  #oneByOne = false;
+  #inFlightBytes = 0;
+  #sendsOneAtATime = false;
   #drained: PromiseWithResolvers<void> | undefined;
 
   /**
@@ -45,7 +45,7 @@ export class PublishQueue {
    * @param maxBytes maximum bytes of the frames
    */
   constructor(hub: string, maxBytes: number) {
-    this.#hub = hub;
+    this.#hubName = hub;
     this.#maxBytes = maxBytes;
   }
 
@@ -71,23 +71,27 @@ export class PublishQueue {
    * @throws {BusError} If the queue is full.
    */
   add(topic: string, envelope: string, isChained = false): Promise<Published> {
-    const ref = this.#last + 1;
+    const ref = this.#lastRef + 1;
     // The `ref` comes last. There a hub finds it even in an envelope that is too large to parse.
     const frame = `${envelope.slice(0, -1)},"ref":${ref}}`;
     const bytes = utf8.encode(frame).length;
     if (bytes > this.#maxBytes) {
       throw new RefusedEventError(
-        `${this.#failureOf(topic)}: it has ${bytes} bytes, and the queue holds ${this.#maxBytes}; raise maxQueueBytes`,
+        `${
+          this.#formatErrorPrefix(topic)
+        }: it has ${bytes} bytes, and the queue holds ${this.#maxBytes}; raise maxQueueBytes`,
       );
     }
     if (this.#bytes + bytes > this.#maxBytes) {
       throw new BusError(
         "overloaded",
-        `${this.#failureOf(topic)}: the queue is full (${this.size} events, ${this.#bytes} bytes unacknowledged); ` +
+        `${
+          this.#formatErrorPrefix(topic)
+        }: the queue is full (${this.size} events, ${this.#bytes} bytes unacknowledged); ` +
           "publish more slowly or raise maxQueueBytes",
       );
     }
-    this.#last = ref;
+    this.#lastRef = ref;
     this.#bytes += bytes;
     const { promise, resolve, reject } = Promise.withResolvers<Published>();
     this.#events.set(ref, { topic, frame, bytes, isChained, resolve, reject });
@@ -96,13 +100,15 @@ export class PublishQueue {
 
   /** Sends events until the maximum is in flight. */
   flush(send: (frame: string, topic: string, ref: number) => void): void {
-    for (; this.#unsent <= this.#last; this.#unsent++) {
-      const event = this.#events.get(this.#unsent);
+    for (; this.#nextUnsentRef <= this.#lastRef; this.#nextUnsentRef++) {
+      const event = this.#events.get(this.#nextUnsentRef);
       if (event === undefined) continue;
-      if (this.#sentBytes > 0 && (this.#oneByOne || this.#sentBytes + event.bytes > WINDOW_BYTES)) return;
-      this.#sentBytes += event.bytes;
-      this.#lastSent = Math.max(this.#lastSent, this.#unsent);
-      send(event.isChained ? this.#chainFrame(event.frame) : event.frame, event.topic, this.#unsent);
+      if (
+        this.#inFlightBytes > 0 && (this.#sendsOneAtATime || this.#inFlightBytes + event.bytes > MAX_IN_FLIGHT_BYTES)
+      ) return;
+      this.#inFlightBytes += event.bytes;
+      this.#lastSentRef = Math.max(this.#lastSentRef, this.#nextUnsentRef);
+      send(event.isChained ? this.#chainFrame(event.frame) : event.frame, event.topic, this.#nextUnsentRef);
     }
   }
 
@@ -110,17 +116,17 @@ export class PublishQueue {
    * Settles the promise of an event with the hub's acknowledgement or error.
    *
    * @param ref `ref` of the request
-   * @param answer id and time of the event, or the reason for which the hub refused it
+   * @param result id and time of the event, or the reason for which the hub refused it
    * @returns whether the request was an event of this queue
    */
-  answered(ref: unknown, answer: Published | BusError): boolean {
-    if (typeof ref !== "number" || ref >= this.#unsent) return false;
+  settle(ref: unknown, result: Published | BusError): boolean {
+    if (typeof ref !== "number" || ref >= this.#nextUnsentRef) return false;
     const event = this.#events.get(ref);
     if (event === undefined) return false;
-    this.#sentBytes -= event.bytes;
+    this.#inFlightBytes -= event.bytes;
     this.#remove(ref, event);
-    if (answer instanceof BusError) this.#reject(ref, event, answer);
-    else event.resolve(answer);
+    if (result instanceof BusError) this.#reject(ref, event, result);
+    else event.resolve(result);
     return true;
   }
 
@@ -133,16 +139,16 @@ export class PublishQueue {
   reset(wasTooLarge: boolean): void {
     const [first] = this.#events.keys();
     const event = this.#events.get(first);
-    if (event !== undefined && wasTooLarge && this.#sentBytes === event.bytes) {
+    if (event !== undefined && wasTooLarge && this.#inFlightBytes === event.bytes) {
       this.#remove(first, event);
       const reason = `its ${event.bytes} bytes are more than the hub accepts`;
-      this.#reject(first, event, new RefusedEventError(`${this.#failureOf(event.topic)}: ${reason}`));
+      this.#reject(first, event, new RefusedEventError(`${this.#formatErrorPrefix(event.topic)}: ${reason}`));
     }
     this.#abandonChain();
-    this.#oneByOne ||= wasTooLarge;
-    this.#sentBytes = 0;
-    const [next = this.#last + 1] = this.#events.keys();
-    this.#unsent = next;
+    this.#sendsOneAtATime ||= wasTooLarge;
+    this.#inFlightBytes = 0;
+    const [next = this.#lastRef + 1] = this.#events.keys();
+    this.#nextUnsentRef = next;
   }
 
   /**
@@ -150,10 +156,10 @@ export class PublishQueue {
    *
    * @param reason why they may not have arrived, and the remedy
    */
-  abandonSent(reason: string): void {
+  rejectInFlight(reason: string): void {
     for (const [ref, { topic }] of this.#events) {
-      if (ref < this.#unsent) {
-        this.answered(ref, new BusError("unknown-outcome", `${this.#failureOf(topic)}: ${reason}`));
+      if (ref < this.#nextUnsentRef) {
+        this.settle(ref, new BusError("unknown-outcome", `${this.#formatErrorPrefix(topic)}: ${reason}`));
       }
     }
   }
@@ -162,49 +168,49 @@ export class PublishQueue {
   fail(error: BusError): void {
     for (const [ref, event] of this.#events) {
       this.#remove(ref, event);
-      event.reject(ref <= this.#lastSent ? toUnacknowledgedError(error) : error);
+      event.reject(ref <= this.#lastSentRef ? toUnacknowledgedError(error) : error);
     }
   }
 
   /** Adds `follows` to the frame that is sent next. */
   #chainFrame(frame: string): string {
     const follows = this.#events.has(this.#lastChained) ? this.#lastChained : null;
-    this.#lastChained = this.#unsent;
+    this.#lastChained = this.#nextUnsentRef;
     return `{"follows":${follows},${frame.slice(1)}`;
   }
 
   /** Rejects the chained events if several were in flight, since a retransmission could store each of them twice. */
   #abandonChain(): void {
     this.#lastChained = 0;
-    const sent = [...this.#events].filter(([ref, event]) => event.isChained && ref < this.#unsent);
+    const sent = [...this.#events].filter(([ref, event]) => event.isChained && ref < this.#nextUnsentRef);
     if (sent.length <= 1) return;
     const [[ref, { topic }]] = sent;
     const reason = `the connection closed, and this event and the next ${sent.length - 1} may or may not be stored; ` +
       "continue after the last one that is on the bus";
-    this.answered(ref, new BusError("unknown-outcome", `${this.#failureOf(topic)}: ${reason}`));
+    this.settle(ref, new BusError("unknown-outcome", `${this.#formatErrorPrefix(topic)}: ${reason}`));
   }
 
   /** Rejects an event that has been removed, and the events that are chained to it. */
-  #reject(failedRef: number, failed: Unacknowledged, error: BusError): void {
+  #reject(failedRef: number, failed: PendingEvent, error: BusError): void {
     failed.reject(error);
     if (!failed.isChained) return;
     for (const [ref, event] of this.#events) {
       if (ref < failedRef || !event.isChained) continue;
-      if (ref < this.#unsent) this.#sentBytes -= event.bytes;
+      if (ref < this.#nextUnsentRef) this.#inFlightBytes -= event.bytes;
       this.#remove(ref, event);
       event.reject(error);
     }
   }
 
-  #failureOf(topic: string): string {
-    return `cannot publish ${JSON.stringify(topic)} to ${this.#hub}`;
+  #formatErrorPrefix(topic: string): string {
+    return `cannot publish ${JSON.stringify(topic)} to ${this.#hubName}`;
   }
 
-  #remove(ref: number, event: Unacknowledged): void {
+  #remove(ref: number, event: PendingEvent): void {
     this.#events.delete(ref);
     this.#bytes -= event.bytes;
     if (this.size > 0) return;
-    this.#oneByOne = false;
+    this.#sendsOneAtATime = false;
     this.#drained?.resolve();
     this.#drained = undefined;
   }

@@ -8,9 +8,9 @@ import { TOKEN_PROTOCOL_PREFIX } from "../../auth/credentials.ts";
 import { BusError } from "../../errors/bus_error.ts";
 import { BATCH_PROTOCOL, PLAIN_PROTOCOL } from "../../hub/protocol/subprotocols.ts";
 import type { HubAddress } from "./address.ts";
-import { connectFailureReason, requestFailureReason } from "./connect_error.ts";
+import { explainConnectFailure, explainRequestFailure } from "./connect_error.ts";
 import { denoNetwork } from "./deno_network.ts";
-import { type HubResponse, requestTo } from "./http_request.ts";
+import { type HubResponse, sendHubRequest } from "./http_request.ts";
 
 /** A socket between a client and a hub. */
 export type ClientSocket = WebSocket | OtherWebSocket | MessagePort | Worker;
@@ -91,7 +91,7 @@ export interface Transport {
  * @param open returns a WebSocket to a URL that offers some subprotocols; by default, that of the platform
  * @throws {BusError} If the platform has no `WebSocket`.
  */
-export function transportTo(
+export function createUrlTransport(
   address: HubAddress,
   open: (url: string, protocols: string[]) => ClientSocket = (url, protocols) =>
     denoNetwork?.openWebSocket(url, protocols, address.ca) ?? new WebSocket(url, protocols),
@@ -110,19 +110,19 @@ export function transportTo(
     connect: () => open(url + query, protocols),
     // Without its token, the client might be let in as an anonymous one.
     connectWithoutSubprotocol: token === undefined ? () => open(url + query, []) : undefined,
-    explain: (reason, status) => connectFailureReason(address, reason, status),
-    request: (method, path, body) => requestTo(address, method, path, body),
+    explain: (reason, status) => explainConnectFailure(address, reason, status),
+    request: (method, path, body) => sendHubRequest(address, method, path, body),
     // Other runtimes do not report enough, and a browser would log each further attempt as an error.
-    explainRequest: denoNetwork && ((error) => requestFailureReason(address, error)),
+    explainRequest: denoNetwork && ((error) => explainRequestFailure(address, error)),
   };
 }
 
 /** Uses a socket that the program has opened, once. */
-export function transportOver(socket: ClientSocket): Transport {
-  return { name: nameOf(socket), canReconnect: false, connect: () => socket };
+export function createSocketTransport(socket: ClientSocket): Transport {
+  return { name: describeSocket(socket), canReconnect: false, connect: () => socket };
 }
 
-function nameOf(socket: ClientSocket): string {
+function describeSocket(socket: ClientSocket): string {
   if ("send" in socket) return "the given WebSocket";
   return "terminate" in socket ? "the given Worker" : "the given MessagePort";
 }

@@ -7,12 +7,12 @@
 import { Buffer } from "node:buffer";
 import { request } from "node:http";
 import type { Duplex } from "node:stream";
-import { hostOfUrl, withoutBrackets } from "../../network/address.ts";
+import { formatUrlHostPort, stripBrackets } from "../../network/address.ts";
 import { NodeStream } from "../../network/node_stream.ts";
-import { loginOf, proxyRefusal } from "../../network/proxy.ts";
+import { createProxyRefusalError, parseUrlCredentials } from "../../network/proxy.ts";
 import { ws } from "../../network/ws.ts";
 import type { HubAddress } from "./address.ts";
-import { type Transport, transportTo } from "./transport.ts";
+import { createUrlTransport, type Transport } from "./transport.ts";
 
 /**
  * Connects to a hub's address, each time by a new tunnel.
@@ -20,8 +20,8 @@ import { type Transport, transportTo } from "./transport.ts";
  * @param address with the scheme `ws:`
  * @param proxy URL of the proxy, with the scheme `http:` or `https:`
  */
-export function transportThrough(address: HubAddress, proxy: URL): Transport {
-  return transportTo(address, (url, protocols) => {
+export function createTunnelTransport(address: HubAddress, proxy: URL): Transport {
+  return createUrlTransport(address, (url, protocols) => {
     const closed = new AbortController();
     const socket = new ws.WebSocket(url, protocols, {
       perMessageDeflate: false,
@@ -35,10 +35,13 @@ export function transportThrough(address: HubAddress, proxy: URL): Transport {
 }
 
 async function openTunnel({ url, ca }: HubAddress, proxy: URL, signal: AbortSignal): Promise<Duplex> {
-  const target = hostOfUrl(new URL(url));
-  const login = loginOf(proxy);
-  const basic = login && Buffer.from(`${login.username}:${login.password}`).toString("base64");
-  const headers = { host: target, ...basic === undefined ? {} : { "proxy-authorization": `Basic ${basic}` } };
+  const target = formatUrlHostPort(new URL(url));
+  const login = parseUrlCredentials(proxy);
+  const basicCredentials = login && Buffer.from(`${login.username}:${login.password}`).toString("base64");
+  const headers = {
+    host: target,
+    ...basicCredentials === undefined ? {} : { "proxy-authorization": `Basic ${basicCredentials}` },
+  };
   const connection = await connectToProxy(proxy, ca, signal);
   const createConnection = () => new NodeStream(connection);
   return await new Promise((resolve, reject) => {
@@ -46,7 +49,7 @@ async function openTunnel({ url, ca }: HubAddress, proxy: URL, signal: AbortSign
       .on("connect", ({ statusCode }, stream) => {
         if (statusCode === 200) return resolve(stream);
         stream.destroy();
-        reject(proxyRefusal(statusCode));
+        reject(createProxyRefusalError(statusCode));
       })
       .on("error", reject)
       .end();
@@ -55,7 +58,7 @@ async function openTunnel({ url, ca }: HubAddress, proxy: URL, signal: AbortSign
 
 /** `node:https` would trust other certificates than `fetch`, and needs a permission for the environment. */
 async function connectToProxy(proxy: URL, ca: string | undefined, signal: AbortSignal): Promise<Deno.Conn> {
-  const hostname = withoutBrackets(proxy.hostname);
+  const hostname = stripBrackets(proxy.hostname);
   const hasTls = proxy.protocol === "https:";
   const connection = await Deno.connect({ hostname, port: Number(proxy.port || (hasTls ? 443 : 80)), signal });
   connection.setNoDelay();

@@ -4,30 +4,35 @@
  *
  * @module
  */
-import { notifyInTurns, yieldToEventLoop } from "../../async/event_loop.ts";
+import { notifyInBatches, yieldToEventLoop } from "../../async/event_loop.ts";
 import { AbstractBus } from "../../bus/abstract_bus.ts";
 import type { Published, PublishOptions, SubscribeOptions, Subscription } from "../../bus/bus.ts";
 import { type Capabilities, NO_CAPABILITIES } from "../../bus/capabilities.ts";
-import { type DelayedEvent, type DelayedEvents, newDelayedId } from "../../bus/delayed.ts";
-import { newIdentity } from "../../bus/identity.ts";
-import { checkCapabilities, checkedPublishOptions } from "../../bus/publish/options.ts";
-import { cannotRepeat, recurrenceOf, recurringIdOf, scheduleOf } from "../../bus/publish/recurrence.ts";
+import { type DelayedEvent, type DelayedEvents, generateDelayedId } from "../../bus/delayed.ts";
+import { generateIdentity } from "../../bus/identity.ts";
+import { checkCapabilities, normalizePublishOptions } from "../../bus/publish/options.ts";
+import {
+  createRecurrenceError,
+  deriveRecurringId,
+  loadCronSchedule,
+  resolveRecurrence,
+} from "../../bus/publish/recurrence.ts";
 import { Backlog, QueuedEvent, QueuedSubscription } from "../../bus/subscription/queued.ts";
-import { EVENT_BYTES, queuedBytes } from "../../bus/subscription/subscription.ts";
+import { estimateQueuedBytes, EVENT_OVERHEAD_BYTES } from "../../bus/subscription/subscription.ts";
 import { BusError, RefusedEventError } from "../../errors/bus_error.ts";
 import { BusEvent, type EventParts } from "../../event/event.ts";
-import { checkedPayload } from "../../event/payload.ts";
+import { validatePayload } from "../../event/payload.ts";
 import { isRetained } from "../../event/retained.ts";
 import { checkTopic } from "../../event/topic.ts";
 import { compileFilters, FilterTree } from "../../filter/filter.ts";
 import {
   type Clock,
+  createIncreasingClock,
+  formatEpochMs,
   formatTime,
-  increasing,
   MAX_SKEW_MS,
-  millisecondsOf,
+  parseEpochMs,
   systemClock,
-  timeAt,
   type Timer,
 } from "../../time/clock.ts";
 import { StoredGroups } from "../../work/groups.ts";
@@ -77,14 +82,14 @@ export interface MemoryBusOptions {
  * ```
  */
 export class MemoryBus extends AbstractBus {
-  readonly #matching = new FilterTree<QueuedSubscription>();
-  readonly #open = new Set<QueuedSubscription>();
+  readonly #subscriptionsByFilter = new FilterTree<QueuedSubscription>();
+  readonly #subscriptions = new Set<QueuedSubscription>();
   /** The retained events by topic. */
   readonly #retained = new Map<string, BusEvent>();
   #retainedBytes = 0;
   readonly #backlog: Backlog;
   readonly #clock: Clock;
-  readonly #identity = newIdentity();
+  readonly #identity = generateIdentity();
   readonly #host: MemoryHost;
   readonly #workers: Workers;
   /** The work groups. They exist as long as the bus, also without workers. They need `node:sqlite`. */
@@ -92,7 +97,7 @@ export class MemoryBus extends AbstractBus {
   /** The delayed events. They are cancelled when the bus closes. */
   readonly later: DelayedEvents;
   readonly #delayed: MemoryDelayedEvents;
-  #published = 0;
+  #publishedCount = 0;
 
   /**
    * Makes a bus that is separate from all others.
@@ -105,7 +110,7 @@ export class MemoryBus extends AbstractBus {
     this.#host = new MemoryHost(this.#backlog, (topic, payload) => this.publish(topic, payload));
     this.#workers = new Workers(this.#host);
     this.groups = new StoredGroups(this.#host);
-    this.#clock = increasing(options.clock ?? systemClock);
+    this.#clock = createIncreasingClock(options.clock ?? systemClock);
     this.later = this.#delayed = new MemoryDelayedEvents(this.#backlog.maxQueueBytes);
   }
 
@@ -117,9 +122,9 @@ export class MemoryBus extends AbstractBus {
   /** Delivers an event to the subscribers of its topic. They share one copy of the payload. */
   override async publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
     checkTopic(topic);
-    const bytes = checkedPayload(topic, payload);
-    const recurrence = options && recurrenceOf(topic, options);
-    const checked = checkedPublishOptions(topic, options ?? {});
+    const bytes = validatePayload(topic, payload);
+    const recurrence = options && resolveRecurrence(topic, options);
+    const checked = normalizePublishOptions(topic, options ?? {});
     checkCapabilities(topic, checked, this.capabilities);
     const parts = {
       topic,
@@ -128,54 +133,57 @@ export class MemoryBus extends AbstractBus {
       headers: checked.headers,
       originalTime: checked.time,
     };
-    if (isRetained(parts.headers)) this.#checkRoomToRetain(topic, bytes.length);
+    if (isRetained(parts.headers)) this.#checkRetainedLimit(topic, bytes.length);
     if (recurrence !== undefined) {
-      const schedule = await scheduleOf(topic, recurrence);
-      const next = (after: string) => timeAt(schedule.next(millisecondsOf(after)));
-      const id = await recurringIdOf(topic, parts.payload, { ...options, headers: parts.headers, ...recurrence });
-      const event = { id, time: next(formatTime(this.#clock())), topic, ...recurrence };
-      return this.#delayed.add(event, parts, () => this.#deliver(parts), next);
+      const schedule = await loadCronSchedule(topic, recurrence);
+      const nextOccurrence = (after: string) => formatEpochMs(schedule.next(parseEpochMs(after)));
+      const id = await deriveRecurringId(topic, parts.payload, { ...options, headers: parts.headers, ...recurrence });
+      const event = { id, time: nextOccurrence(formatTime(this.#clock())), topic, ...recurrence };
+      return this.#delayed.add(event, parts, () => this.#deliver(parts), nextOccurrence);
     }
     const { due } = checked;
     if (due === undefined) {
       const published = this.#deliver(parts);
       // If a publisher never paused, the subscribers would have no time to read, and lose what they cannot queue.
-      if (this.#backlog.isLong) await yieldToEventLoop();
+      if (this.#backlog.isCongested) await yieldToEventLoop();
       return published;
     }
-    const event = { id: newDelayedId(due), time: due, topic };
+    const event = { id: generateDelayedId(due), time: due, topic };
     return this.#delayed.add(event, parts, () => this.#deliver(parts));
   }
 
   #deliver(parts: Omit<EventParts, "id" | "time">): Published {
-    const event = new BusEvent({ ...parts, id: String(++this.#published), time: formatTime(this.#clock()) });
+    const event = new BusEvent({ ...parts, id: String(++this.#publishedCount), time: formatTime(this.#clock()) });
     if (isRetained(event.headers)) this.#retain(event);
     const queued = new QueuedEvent(event);
-    notifyInTurns(this.#matching.match(event.topic), (subscription, turn) => subscription.deliver(queued, turn));
+    notifyInBatches(
+      this.#subscriptionsByFilter.match(event.topic),
+      (subscription, timeSlice) => subscription.deliver(queued, timeSlice),
+    );
     this.#host.deliver(queued);
     return { id: event.id, time: event.time };
   }
 
-  #checkRoomToRetain(topic: string, length: number): void {
-    const others = this.#retainedBytes - this.#bytesRetainedFor(topic);
-    if (length === 0 || others + length + EVENT_BYTES <= this.#backlog.maxQueueBytes) return;
+  #checkRetainedLimit(topic: string, length: number): void {
+    const otherTopicsBytes = this.#retainedBytes - this.#countRetainedBytes(topic);
+    if (length === 0 || otherTopicsBytes + length + EVENT_OVERHEAD_BYTES <= this.#backlog.maxQueueBytes) return;
     throw new RefusedEventError(
-      `cannot retain ${JSON.stringify(topic)}: other retained events take ${others} bytes; ` +
+      `cannot retain ${JSON.stringify(topic)}: other retained events take ${otherTopicsBytes} bytes; ` +
         "clear some, use a directory, or raise maxQueueBytes",
     );
   }
 
   #retain(event: BusEvent): void {
-    this.#retainedBytes -= this.#bytesRetainedFor(event.topic);
+    this.#retainedBytes -= this.#countRetainedBytes(event.topic);
     this.#retained.delete(event.topic);
     if (event.payload.length === 0) return;
     this.#retained.set(event.topic, event);
-    this.#retainedBytes += queuedBytes(event);
+    this.#retainedBytes += estimateQueuedBytes(event);
   }
 
-  #bytesRetainedFor(topic: string): number {
+  #countRetainedBytes(topic: string): number {
     const event = this.#retained.get(topic);
-    return event === undefined ? 0 : queuedBytes(event);
+    return event === undefined ? 0 : estimateQueuedBytes(event);
   }
 
   /**
@@ -193,11 +201,11 @@ export class MemoryBus extends AbstractBus {
       );
     }
     const subscription = new QueuedSubscription(this.#backlog, options, () => {
-      for (const filter of filters) this.#matching.delete(filter, subscription);
-      this.#open.delete(subscription);
+      for (const filter of filters) this.#subscriptionsByFilter.delete(filter, subscription);
+      this.#subscriptions.delete(subscription);
     });
-    for (const filter of filters) this.#matching.add(filter, subscription);
-    this.#open.add(subscription);
+    for (const filter of filters) this.#subscriptionsByFilter.add(filter, subscription);
+    this.#subscriptions.add(subscription);
     subscription.begin(from === "retained" ? this.#findRetained(filters) : undefined);
     if (options.signal?.aborted) subscription.end();
     return subscription;
@@ -216,7 +224,7 @@ export class MemoryBus extends AbstractBus {
         `cannot begin the group ${group} with stored events: a mem: bus keeps none; begin from now, or use a directory`,
       );
     }
-    this.#host.collect({ name: group, filters: filters ?? [">"] });
+    this.#host.ensureGroup({ name: group, filters: filters ?? [">"] });
     return this.#workers.work(group, filters, options);
   }
 
@@ -230,22 +238,22 @@ export class MemoryBus extends AbstractBus {
     this.#delayed.close();
     await this.#workers.close();
     this.#host.close();
-    for (const subscription of this.#open) subscription.end();
+    for (const subscription of this.#subscriptions) subscription.end();
   }
 }
 
-interface Waiting {
+interface ScheduledEvent {
   event: DelayedEvent;
   readonly parts: Omit<EventParts, "id" | "time">;
   readonly bytes: number;
   readonly publish: () => void;
-  readonly next: ((after: string) => string) | undefined;
+  readonly nextOccurrence: ((after: string) => string) | undefined;
   timer?: Timer;
 }
 
 /** The delayed events of one bus. */
 class MemoryDelayedEvents implements DelayedEvents {
-  readonly #waiting = new Map<string, Waiting>();
+  readonly #scheduled = new Map<string, ScheduledEvent>();
   readonly #maxBytes: number;
   #bytes = 0;
   #isClosed = false;
@@ -261,40 +269,45 @@ class MemoryDelayedEvents implements DelayedEvents {
    * @param event with the time when it is due, in the form of `formatTime`
    * @param parts its payload and its headers
    * @param publish publishes it
-   * @param next returns the first occurrence after a time, if the event recurs
+   * @param nextOccurrence returns the first occurrence after a time, if the event recurs
    * @throws {BusError} If the delayed events would exceed their byte limit.
    */
-  add(event: DelayedEvent, parts: Waiting["parts"], publish: () => void, next?: Waiting["next"]): Published {
+  add(
+    event: DelayedEvent,
+    parts: ScheduledEvent["parts"],
+    publish: () => void,
+    nextOccurrence?: ScheduledEvent["nextOccurrence"],
+  ): Published {
     const { id, time, topic } = event;
-    const bytes = parts.payload.length + EVENT_BYTES;
-    if (this.#bytes + bytes - (this.#waiting.get(id)?.bytes ?? 0) > this.#maxBytes) {
+    const bytes = parts.payload.length + EVENT_OVERHEAD_BYTES;
+    if (this.#bytes + bytes - (this.#scheduled.get(id)?.bytes ?? 0) > this.#maxBytes) {
       throw new BusError(
         "overloaded",
         `cannot publish ${
           JSON.stringify(topic)
-        } later: ${this.#waiting.size} events (${this.#bytes} bytes) wait already; ` +
+        } later: ${this.#scheduled.size} events (${this.#bytes} bytes) wait already; ` +
           "use a directory, or raise maxQueueBytes",
       );
     }
     // The bus may have closed while `croner` loaded. A timer would then keep the process alive for ever.
-    if (this.#isClosed && next !== undefined) throw cannotRepeat(topic, "the bus was closed");
+    if (this.#isClosed && nextOccurrence !== undefined) throw createRecurrenceError(topic, "the bus was closed");
     this.#remove(id);
-    const waiting = { event, parts, bytes, publish, next };
-    this.#waiting.set(id, waiting);
+    const scheduled = { event, parts, bytes, publish, nextOccurrence };
+    this.#scheduled.set(id, scheduled);
     this.#bytes += bytes;
-    this.#await(waiting);
+    this.#publishWhenDue(scheduled);
     return { id, time };
   }
 
   list(): Promise<readonly DelayedEvent[]> {
-    const events = Array.from(this.#waiting.values(), ({ event }) => event);
+    const events = Array.from(this.#scheduled.values(), ({ event }) => event);
     return Promise.resolve(events.sort((a, b) => a.time < b.time ? -1 : a.time > b.time ? 1 : 0));
   }
 
   read(id: string): Promise<EventParts | undefined> {
-    const waiting = this.#waiting.get(id);
-    if (waiting === undefined || waiting.next !== undefined) return Promise.resolve(undefined);
-    return Promise.resolve({ ...waiting.parts, id, time: waiting.event.time });
+    const scheduled = this.#scheduled.get(id);
+    if (scheduled === undefined || scheduled.nextOccurrence !== undefined) return Promise.resolve(undefined);
+    return Promise.resolve({ ...scheduled.parts, id, time: scheduled.event.time });
   }
 
   cancel(id: string): Promise<boolean> {
@@ -304,38 +317,38 @@ class MemoryDelayedEvents implements DelayedEvents {
   /** Cancels all delayed events. */
   close(): void {
     this.#isClosed = true;
-    for (const id of this.#waiting.keys()) this.#remove(id);
+    for (const id of this.#scheduled.keys()) this.#remove(id);
   }
 
-  #await(waiting: Waiting): void {
-    const { event, publish, next } = waiting;
+  #publishWhenDue(scheduled: ScheduledEvent): void {
+    const { event, publish, nextOccurrence } = scheduled;
     // This clock dates the event. `Date.now()` can be a little ahead of it.
     const now = formatTime(systemClock());
     if (now < event.time) {
-      const rest = millisecondsOf(event.time) + 1 - millisecondsOf(now);
+      const remainingMs = parseEpochMs(event.time) + 1 - parseEpochMs(now);
       // A timer does not follow the system's clock, which may be corrected meanwhile.
-      waiting.timer = setTimeout(() => {
-        const time = next?.(timeAt(Date.now()));
-        const isSetBack = time !== undefined && millisecondsOf(event.time) - Date.now() > rest + MAX_SKEW_MS;
-        if (isSetBack) waiting.event = { ...event, time };
-        this.#await(waiting);
-      }, Math.min(rest, MAX_SKEW_MS));
+      scheduled.timer = setTimeout(() => {
+        const time = nextOccurrence?.(formatEpochMs(Date.now()));
+        const isClockSetBack = time !== undefined && parseEpochMs(event.time) - Date.now() > remainingMs + MAX_SKEW_MS;
+        if (isClockSetBack) scheduled.event = { ...event, time };
+        this.#publishWhenDue(scheduled);
+      }, Math.min(remainingMs, MAX_SKEW_MS));
       return;
     }
-    if (next === undefined) {
+    if (nextOccurrence === undefined) {
       this.#remove(event.id);
     } else {
-      waiting.event = { ...event, time: next(now) };
-      this.#await(waiting);
+      scheduled.event = { ...event, time: nextOccurrence(now) };
+      this.#publishWhenDue(scheduled);
     }
     publish();
   }
 
   #remove(id: string): boolean {
-    const waiting = this.#waiting.get(id);
-    if (waiting === undefined) return false;
-    clearTimeout(waiting.timer);
-    this.#bytes -= waiting.bytes;
-    return this.#waiting.delete(id);
+    const scheduled = this.#scheduled.get(id);
+    if (scheduled === undefined) return false;
+    clearTimeout(scheduled.timer);
+    this.#bytes -= scheduled.bytes;
+    return this.#scheduled.delete(id);
   }
 }

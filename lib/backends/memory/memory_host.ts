@@ -10,13 +10,13 @@ import type { BusEvent, EventHead } from "../../event/event.ts";
 import { Sqlite } from "../../files/sqlite.ts";
 import { FilterTree } from "../../filter/filter.ts";
 import type { BudgetedQueue } from "../../runtime/memory_budget.ts";
-import { compileSelector } from "../../work/end_events.ts";
+import { compileSelector } from "../../work/announcements.ts";
 import {
   type EventPage,
+  type GroupCursor,
   type GroupDatabase,
   type GroupHost,
   type GroupListener,
-  type GroupPlace,
   type ProcessLock,
   toGroupError,
 } from "../../work/group_host.ts";
@@ -26,7 +26,7 @@ import { JOB_SCHEMA } from "../../work/job_store.ts";
 const MAX_GROUPS = 1000;
 
 /** Number of events that become jobs at once. */
-const PAGE = 256;
+const PAGE_SIZE = 256;
 
 /** The host of one bus's groups. */
 export class MemoryHost implements GroupHost {
@@ -34,7 +34,7 @@ export class MemoryHost implements GroupHost {
   readonly publish: GroupHost["publish"];
   readonly #backlog: Backlog;
   readonly #groups = new Map<string, GroupEvents>();
-  readonly #matching = new FilterTree<GroupEvents>();
+  readonly #groupsByFilter = new FilterTree<GroupEvents>();
   readonly #locks = new Set<string>();
   #database: GroupDatabase | undefined;
 
@@ -50,7 +50,7 @@ export class MemoryHost implements GroupHost {
   /** Gives an event to the groups of its topic. */
   deliver(event: QueuedEvent<BusEvent>): void {
     if (this.#groups.size === 0) return;
-    for (const group of this.#matching.match(event.arrival.topic)) group.add(event);
+    for (const group of this.#groupsByFilter.match(event.content.topic)) group.add(event);
   }
 
   open(): Promise<GroupDatabase | undefined> {
@@ -58,15 +58,15 @@ export class MemoryHost implements GroupHost {
   }
 
   create(): Promise<GroupDatabase> {
-    return Promise.resolve(this.#created());
+    return Promise.resolve(this.#ensureDatabase());
   }
 
-  #created(): GroupDatabase {
+  #ensureDatabase(): GroupDatabase {
     if (this.#database === undefined) {
       const sql = new Sqlite(":memory:");
       sql.exec(JOB_SCHEMA.join(";"));
       const write: GroupDatabase["write"] = (change) => new Promise((resolve) => resolve(sql.transaction(change)));
-      this.#database = { sql, lacksRoom: false, write };
+      this.#database = { sql, isLowOnSpace: false, write };
     }
     return this.#database;
   }
@@ -82,8 +82,8 @@ export class MemoryHost implements GroupHost {
     return Promise.resolve();
   }
 
-  start(group: Omit<GroupPlace, "position">): string {
-    this.collect(group);
+  createStartPosition(group: Omit<GroupCursor, "position">): string {
+    this.ensureGroup(group);
     return "0";
   }
 
@@ -92,7 +92,7 @@ export class MemoryHost implements GroupHost {
    *
    * @throws {BusError} If there are too many groups, or this runtime has no SQLite.
    */
-  collect(group: Omit<GroupPlace, "position">): void {
+  ensureGroup(group: Omit<GroupCursor, "position">): void {
     const { name, filters } = group;
     if (this.#groups.has(name)) return;
     if (this.#groups.size >= MAX_GROUPS) {
@@ -103,26 +103,26 @@ export class MemoryHost implements GroupHost {
     }
     let database: GroupDatabase;
     try {
-      database = this.#created();
+      database = this.#ensureDatabase();
     } catch (error) {
       throw toGroupError(this, error);
     }
-    const forgetJobs = () => database.sql.run("DELETE FROM jobs WHERE name = ?", name);
-    const events = new GroupEvents(group, this.#backlog, forgetJobs);
+    const deleteJobs = () => database.sql.run("DELETE FROM jobs WHERE name = ?", name);
+    const events = new GroupEvents(group, this.#backlog, deleteJobs);
     this.#groups.set(name, events);
-    for (const filter of filters) this.#matching.add(filter, events);
+    for (const filter of filters) this.#groupsByFilter.add(filter, events);
   }
 
-  after({ name, position }: GroupPlace): EventPage | undefined {
-    return this.#groups.get(name)?.after(Number(position));
+  readNextPage({ name, position }: GroupCursor): EventPage | undefined {
+    return this.#groups.get(name)?.readAfter(Number(position));
   }
 
-  findAfter({ name }: GroupPlace, id: string): EventHead | undefined {
+  findBacklogEvent({ name }: GroupCursor, id: string): EventHead | undefined {
     const event = this.read(name, id);
-    return event && headOf(event);
+    return event && toEventHead(event);
   }
 
-  follow({ name }: GroupPlace, listener: GroupListener, signal: AbortSignal): void {
+  follow({ name }: GroupCursor, listener: GroupListener, signal: AbortSignal): void {
     this.#groups.get(name)?.follow(listener, signal);
   }
 
@@ -139,7 +139,7 @@ export class MemoryHost implements GroupHost {
     if (events === undefined) return;
     if (id !== undefined) return events.delete(id);
     this.#groups.delete(name);
-    for (const filter of events.filters) this.#matching.delete(filter, events);
+    for (const filter of events.filters) this.#groupsByFilter.delete(filter, events);
     events.close();
   }
 
@@ -157,53 +157,56 @@ export class MemoryHost implements GroupHost {
 /** The events of one group. A position is a sequence number in order of arrival. */
 class GroupEvents implements BudgetedQueue {
   readonly filters: readonly string[];
-  heldBytes = 0;
+  bufferedBytes = 0;
   readonly #backlog: Backlog;
   readonly #isSelected: (topic: string) => boolean;
-  readonly #forgetJobs: () => void;
-  readonly #byId = new Map<string, { readonly number: number; readonly queued: QueuedEvent<BusEvent> }>();
-  readonly #byNumber = new Map<number, BusEvent>();
-  #arrived = 0;
+  readonly #deleteJobs: () => void;
+  readonly #byId = new Map<string, { readonly sequence: number; readonly queued: QueuedEvent<BusEvent> }>();
+  readonly #bySequence = new Map<number, BusEvent>();
+  #lastSequence = 0;
   #listener: GroupListener | undefined;
   /** The error of an eviction, kept until a worker can receive it. */
-  #loss: SlowConsumerError | undefined;
+  #unreportedLoss: SlowConsumerError | undefined;
 
-  constructor(group: Omit<GroupPlace, "position">, backlog: Backlog, forgetJobs: () => void) {
+  constructor(group: Omit<GroupCursor, "position">, backlog: Backlog, deleteJobs: () => void) {
     this.filters = group.filters;
     this.#isSelected = compileSelector(group);
     this.#backlog = backlog;
-    this.#forgetJobs = forgetJobs;
+    this.#deleteJobs = deleteJobs;
     backlog.join(this);
   }
 
   add(queued: QueuedEvent<BusEvent>): void {
-    const event = queued.arrival;
+    const event = queued.content;
     if (!this.#isSelected(event.topic)) return;
-    this.#byId.set(event.id, { number: ++this.#arrived, queued });
-    this.#byNumber.set(this.#arrived, event);
-    this.heldBytes += queued.bytes;
+    this.#byId.set(event.id, { sequence: ++this.#lastSequence, queued });
+    this.#bySequence.set(this.#lastSequence, event);
+    this.bufferedBytes += queued.bytes;
     this.#backlog.add(queued);
-    this.#listener?.arrived();
+    this.#listener?.onEvents();
   }
 
-  after(position: number): EventPage | undefined {
-    if (position >= this.#arrived) return undefined;
-    const numbers = Array.from({ length: Math.min(PAGE, this.#arrived - position) }, (_, at) => position + 1 + at);
-    const events = numbers.flatMap((number) => this.#byNumber.get(number) ?? []).map(headOf);
-    return { events, removed: [], position: `${position + numbers.length}` };
+  readAfter(position: number): EventPage | undefined {
+    if (position >= this.#lastSequence) return undefined;
+    const sequences = Array.from(
+      { length: Math.min(PAGE_SIZE, this.#lastSequence - position) },
+      (_, at) => position + 1 + at,
+    );
+    const events = sequences.flatMap((sequence) => this.#bySequence.get(sequence) ?? []).map(toEventHead);
+    return { events, removed: [], position: `${position + sequences.length}` };
   }
 
   read(id: string): BusEvent | undefined {
-    return this.#byId.get(id)?.queued.arrival;
+    return this.#byId.get(id)?.queued.content;
   }
 
   delete(id: string): void {
-    const kept = this.#byId.get(id);
-    if (kept === undefined) return;
+    const entry = this.#byId.get(id);
+    if (entry === undefined) return;
     this.#byId.delete(id);
-    this.#byNumber.delete(kept.number);
-    this.heldBytes -= kept.queued.bytes;
-    this.#backlog.delete(kept.queued);
+    this.#bySequence.delete(entry.sequence);
+    this.bufferedBytes -= entry.queued.bytes;
+    this.#backlog.delete(entry.queued);
   }
 
   follow(listener: GroupListener, signal: AbortSignal): void {
@@ -216,17 +219,17 @@ class GroupEvents implements BudgetedQueue {
     const { size } = this.#byId;
     if (size === 0) return;
     for (const id of this.#byId.keys()) this.delete(id);
-    this.#forgetJobs();
-    this.#loss = new SlowConsumerError(
+    this.#deleteJobs();
+    this.#unreportedLoss = new SlowConsumerError(
       `this work group has lost its ${size} jobs: too many events wait in memory; work faster, or use a bus that stores events`,
     );
     this.#reportLoss();
   }
 
   #reportLoss(): void {
-    if (this.#loss === undefined || this.#listener === undefined) return;
-    this.#listener.failed(this.#loss);
-    this.#loss = undefined;
+    if (this.#unreportedLoss === undefined || this.#listener === undefined) return;
+    this.#listener.onError(this.#unreportedLoss);
+    this.#unreportedLoss = undefined;
   }
 
   close(): void {
@@ -235,6 +238,6 @@ class GroupEvents implements BudgetedQueue {
   }
 }
 
-function headOf({ id, time, topic }: BusEvent): EventHead {
+function toEventHead({ id, time, topic }: BusEvent): EventHead {
   return { id, time, topic };
 }

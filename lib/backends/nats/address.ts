@@ -5,7 +5,7 @@
  */
 import { quoteAddress } from "../../bus/address.ts";
 import { BusError } from "../../errors/bus_error.ts";
-import { percentDecoded } from "../../network/address.ts";
+import { decodePercentEscapes } from "../../network/address.ts";
 
 /** The parts of a NATS bus's address. */
 export interface NatsAddress {
@@ -18,14 +18,14 @@ export interface NatsAddress {
   /** The login, if the address has one. */
   readonly login: Login | undefined;
   /** The address without the login, for messages. */
-  readonly shown: string;
+  readonly redacted: string;
 }
 
 /** A user with a password, or a token. */
 export type Login = { readonly user: string; readonly pass: string } | { readonly token: string };
 
 /** The pattern of an address. The login ends at the last `@`, since it may contain one that is not written as `%40`. */
-const ADDRESS = /^(nats|tls):\/\/(?:(.*)@)?([^/@]*)(?:\/(.*))?$/is;
+const ADDRESS_PATTERN = /^(nats|tls):\/\/(?:(.*)@)?([^/@]*)(?:\/(.*))?$/is;
 
 const DEFAULT_PORT = 4222;
 
@@ -44,24 +44,24 @@ const MAX_PREFIX_BYTES = 200;
  * import { parseNatsAddress } from "./address.ts";
  * import assert from "node:assert/strict";
  *
- * const { servers, prefix, shown } = parseNatsAddress("nats://ollie:secret@a,b:4223/events");
+ * const { servers, prefix, redacted } = parseNatsAddress("nats://ollie:secret@a,b:4223/events");
  * assert.deepEqual(servers, ["a:4222", "b:4223"]);
  * assert.equal(prefix, "events");
- * assert.equal(shown, "nats://a:4222,b:4223/events");
+ * assert.equal(redacted, "nats://a:4222,b:4223/events");
  * ```
  */
 export function parseNatsAddress(address: string): NatsAddress {
-  const [, scheme, login, hosts, prefix = ""] = ADDRESS.exec(mergeUrls(address)) ?? [];
-  if (scheme === undefined) throw notAnAddress(address, "it does not begin with nats:// or tls:// and a host");
+  const [, scheme, login, hosts, prefix = ""] = ADDRESS_PATTERN.exec(mergeUrls(address)) ?? [];
+  if (scheme === undefined) throw createAddressError(address, "it does not begin with nats:// or tls:// and a host");
   // No reason below may show a part of a query, which could be a secret.
   if (/[?#]/.test(hosts + prefix) || /[?&]\w+=.*@/s.test(address)) {
-    throw notAnAddress(address, "it takes no query; its login must stand after //, as USER:PASSWORD@");
+    throw createAddressError(address, "it takes no query; its login must stand after //, as USER:PASSWORD@");
   }
-  const servers = hosts.split(",").map((host) => serverOf(host) ?? "");
-  if (servers.includes("")) throw notAnAddress(address, `${JSON.stringify(hosts)} is not a list of hosts`);
-  if (prefix === "") throw notAnAddress(address, "it has no prefix for its subjects");
+  const servers = hosts.split(",").map((host) => parseServer(host) ?? "");
+  if (servers.includes("")) throw createAddressError(address, `${JSON.stringify(hosts)} is not a list of hosts`);
+  if (prefix === "") throw createAddressError(address, "it has no prefix for its subjects");
   if (!isPrefix(prefix)) {
-    throw notAnAddress(
+    throw createAddressError(
       address,
       `${
         JSON.stringify(prefix)
@@ -73,49 +73,51 @@ export function parseNatsAddress(address: string): NatsAddress {
     servers,
     tls: scheme.toLowerCase() === "tls",
     prefix,
-    login: login === undefined ? undefined : loginOf(login),
-    shown: `${scheme.toLowerCase()}://${servers.join(",")}/${prefix}`,
+    login: login === undefined ? undefined : parseLogin(login),
+    redacted: `${scheme.toLowerCase()}://${servers.join(",")}/${prefix}`,
   };
 }
 
 /** Rewrites a list of URLs as one URL with a list of hosts. */
 function mergeUrls(address: string): string {
-  const urls = address.split(/,(?=(?:nats|tls):\/\/)/i).map((url) => ADDRESS.exec(url) ?? []);
+  const urls = address.split(/,(?=(?:nats|tls):\/\/)/i).map((url) => ADDRESS_PATTERN.exec(url) ?? []);
   const [[, scheme, login], ...others] = urls;
   if (scheme === undefined || others.length === 0) return address;
   const prefixes = new Set(urls.flatMap(([, , , , prefix]) => prefix ? [prefix] : []));
   const isUniform = others.every(([, otherScheme, otherLogin = login]) =>
     otherScheme === scheme && otherLogin === login
   );
-  if (!isUniform || prefixes.size > 1) throw notAnAddress(address, "its URLs differ in their scheme, login or prefix");
+  if (!isUniform || prefixes.size > 1) {
+    throw createAddressError(address, "its URLs differ in their scheme, login or prefix");
+  }
   const hosts = urls.map(([, , , hosts]) => hosts).join(",");
   const [prefix = ""] = prefixes;
   return `${scheme}://${login === undefined ? "" : `${login}@`}${hosts}/${prefix}`;
 }
 
 /** Returns `HOST:PORT`; `undefined` if the text is not a host with or without a port. */
-function serverOf(host: string): string | undefined {
+function parseServer(host: string): string | undefined {
   const [, name, digits = String(DEFAULT_PORT)] = /^([\w.-]+|\[[0-9a-f:.]+\])(?::(\d+))?$/i.exec(host) ?? [];
   const port = Number(digits);
   return name === undefined || port < 1 || port > 65_535 ? undefined : `${name}:${port}`;
 }
 
 function isPrefix(text: string): boolean {
-  const words = text.split(".");
+  const tokens = text.split(".");
   // deno-lint-ignore no-control-regex
   if (/[\s\0-\x1f\x7f-\x9f/]/.test(text) || /^[$_]/.test(text) || !text.isWellFormed()) return false;
-  return words.every((word) => word !== "" && !/[*>]/.test(word)) &&
+  return tokens.every((token) => token !== "" && !/[*>]/.test(token)) &&
     new TextEncoder().encode(text).length <= MAX_PREFIX_BYTES;
 }
 
-function loginOf(text: string): Login {
+function parseLogin(text: string): Login {
   const [, user, pass] = /^([^:]*)(?::(.*))?$/s.exec(text) ?? [];
   return pass === undefined
-    ? { token: percentDecoded(user) }
-    : { user: percentDecoded(user), pass: percentDecoded(pass) };
+    ? { token: decodePercentEscapes(user) }
+    : { user: decodePercentEscapes(user), pass: decodePercentEscapes(pass) };
 }
 
-function notAnAddress(address: string, reason: string): BusError {
+function createAddressError(address: string, reason: string): BusError {
   return new BusError(
     "invalid",
     `${quoteAddress(address)} is not the address of a NATS bus: ${reason}; write nats://HOST:PORT/PREFIX`,

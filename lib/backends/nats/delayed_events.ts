@@ -15,35 +15,41 @@
  * @module
  */
 import type { Published, PublishOptions } from "../../bus/bus.ts";
-import { byDueTime, type DelayedEvent, type DelayedEvents, newDelayedId, parseDueTime } from "../../bus/delayed.ts";
 import {
-  cannotRepeat,
+  compareByDueTime,
+  type DelayedEvent,
+  type DelayedEvents,
+  generateDelayedId,
+  parseDueTime,
+} from "../../bus/delayed.ts";
+import {
+  createRecurrenceError,
+  deriveRecurringId,
   isRecurringId,
+  loadCronSchedule,
   type Recurrence,
-  recurringIdOf,
-  scheduleOf,
 } from "../../bus/publish/recurrence.ts";
 import { BusError, RefusedEventError } from "../../errors/bus_error.ts";
 import { isRetained } from "../../event/retained.ts";
-import { millisecondsOf, timeAt } from "../../time/clock.ts";
-import { encodeHeaders, type HeaderLine, headersOfStored, valueOf } from "./headers.ts";
+import { formatEpochMs, parseEpochMs } from "../../time/clock.ts";
+import { encodeHeaders, findHeaderValue, type HeaderLine, parseStoredHeaders } from "./headers.ts";
 import { RetentionPolicy, type StreamConfig } from "./library.ts";
 import type { NatsRetainedEvents } from "./retained_events.ts";
 import { SideStream } from "./stream/side_stream.ts";
 import type { Stream } from "./stream/stream.ts";
-import { subjectOf, topicOfSubject } from "./subject.ts";
+import { subjectToTopic, topicToSubject } from "./subject.ts";
 
 /** The first release 2.x with cron expressions, and with a work queue as a reliable source. */
-const MIN_RELEASE = 14;
+const MIN_MINOR_VERSION = 14;
 
-const SCHEDULE = "Nats-Schedule";
-const TARGET = "Nats-Schedule-Target";
-const TIME_ZONE = "Nats-Schedule-Time-Zone";
+const SCHEDULE_HEADER = "Nats-Schedule";
+const TARGET_HEADER = "Nats-Schedule-Target";
+const TIME_ZONE_HEADER = "Nats-Schedule-Time-Zone";
 /** The expression as its publisher wrote it. */
-const CRON = "Ollie-Cron";
+const CRON_HEADER = "Ollie-Cron";
 
 /** The server counts nanoseconds in 64 bits, so a much later time would overflow into the past. */
-const LATEST_DUE = "2262-01-01T00:00:00.000000000Z";
+const MAX_DUE_TIME = "2262-01-01T00:00:00.000000000Z";
 
 /**
  * Time before an event is due from which it cannot be cancelled, in milliseconds. The server confirms the removal of a
@@ -55,7 +61,7 @@ const CANCEL_MARGIN_MS = 250;
 const SERVER_HEADER_BYTES = 300;
 
 /** Whether a schedule publishes the event itself, or the copy of a retained event. */
-type Kind = "event" | "copy";
+type ScheduleKind = "event" | "copy";
 
 /** An event whose options have been checked. */
 export interface NewEvent {
@@ -66,89 +72,103 @@ export interface NewEvent {
 
 /** The delayed events of one bus. */
 export class NatsDelayedEvents implements DelayedEvents {
-  readonly #bus: Stream;
-  readonly #side: SideStream;
+  readonly #busStream: Stream;
+  readonly #sideStream: SideStream;
   readonly #retained: NatsRetainedEvents;
-  readonly #adding = new Set<Promise<Published>>();
+  readonly #pendingAdds = new Set<Promise<Published>>();
   /** The running checks of the sources. Events that are added at the same time share one, and stay in order. */
-  readonly #sourcing = new Map<Kind, Promise<StreamConfig>>();
+  readonly #pendingSourceChecks = new Map<ScheduleKind, Promise<StreamConfig>>();
 
   /**
-   * @param bus the stream of the bus
+   * @param busStream the stream of the bus
    * @param retained the retained events of the bus
    */
-  constructor(bus: Stream, retained: NatsRetainedEvents) {
-    this.#bus = bus;
-    this.#side = new SideStream(bus, "later", { retention: RetentionPolicy.Workqueue, allow_msg_schedules: true });
+  constructor(busStream: Stream, retained: NatsRetainedEvents) {
+    this.#busStream = busStream;
+    this.#sideStream = new SideStream(busStream, "later", {
+      retention: RetentionPolicy.Workqueue,
+      allow_msg_schedules: true,
+    });
     this.#retained = retained;
   }
 
   /** Whether the server is new enough to schedule events. */
   get isSupported(): boolean {
-    return this.#bus.hasRelease(MIN_RELEASE);
+    return this.#busStream.hasMinorVersion(MIN_MINOR_VERSION);
   }
 
   /**
    * Adds an event. A recurring one replaces the one with the same id.
    *
-   * @param when a time in the form of `formatTime`, or a recurrence
+   * @param dueOrRecurrence a time in the form of `formatTime`, or a recurrence
    * @throws {RefusedEventError} If the server is too old, or cannot express the recurrence.
    * @throws {BusError} If the server refuses the event, or does not answer.
    */
-  async add(event: NewEvent, when: string | Recurrence): Promise<Published> {
-    const action = `publish ${JSON.stringify(event.topic)} ${typeof when === "string" ? "later" : "repeatedly"}`;
+  async add(event: NewEvent, dueOrRecurrence: string | Recurrence): Promise<Published> {
+    const action = `publish ${JSON.stringify(event.topic)} ${
+      typeof dueOrRecurrence === "string" ? "later" : "repeatedly"
+    }`;
     if (!this.isSupported) {
-      const { address, nats } = this.#bus.connection;
+      const { address, nats } = this.#busStream.connection;
       throw new RefusedEventError(
-        `cannot ${action}: ${address} runs NATS ${nats.info?.version}; use NATS 2.${MIN_RELEASE} or later`,
+        `cannot ${action}: ${address} runs NATS ${nats.info?.version}; use NATS 2.${MIN_MINOR_VERSION} or later`,
         { code: "unsupported" },
       );
     }
-    const adding = this.#bus.attempt(action, () => {
-      return typeof when === "string" ? this.#addDelayed(event, when) : this.#addRecurring(event, when);
+    const adding = this.#busStream.requestOnce(action, () => {
+      return typeof dueOrRecurrence === "string"
+        ? this.#addDelayed(event, dueOrRecurrence)
+        : this.#addRecurring(event, dueOrRecurrence);
     });
-    this.#adding.add(adding);
-    return await adding.finally(() => this.#adding.delete(adding));
+    this.#pendingAdds.add(adding);
+    return await adding.finally(() => this.#pendingAdds.delete(adding));
   }
 
   async #addDelayed(event: NewEvent, due: string): Promise<Published> {
-    const id = newDelayedId(due);
-    await this.#store(id, event, [[SCHEDULE, `@at ${due < LATEST_DUE ? due : LATEST_DUE}`]]);
+    const id = generateDelayedId(due);
+    await this.#store(id, event, [[SCHEDULE_HEADER, `@at ${due < MAX_DUE_TIME ? due : MAX_DUE_TIME}`]]);
     return { id, time: due };
   }
 
   async #addRecurring(event: NewEvent, recurrence: Recurrence): Promise<Published> {
     const { topic, payload, options } = event;
     const { cron, timeZone } = recurrence;
-    const schedule = await scheduleOf(topic, recurrence);
+    const schedule = await loadCronSchedule(topic, recurrence);
     const pattern = schedule.toPlainExpression();
     if (pattern === undefined) {
-      throw cannotRepeat(
+      throw createRecurrenceError(
         topic,
         `NATS cannot express the days of ${JSON.stringify(cron)}; leave out L, W and #, and write * for DAY or WEEKDAY`,
       );
     }
-    const id = await recurringIdOf(topic, payload, { ...options, ...recurrence });
-    const stream = await this.#store(id, event, [[SCHEDULE, pattern], [TIME_ZONE, timeZone], [CRON, cron]]);
+    const id = await deriveRecurringId(topic, payload, { ...options, ...recurrence });
+    const stream = await this.#store(id, event, [[SCHEDULE_HEADER, pattern], [TIME_ZONE_HEADER, timeZone], [
+      CRON_HEADER,
+      cron,
+    ]]);
     // The event may have replaced a retained one.
     if (!isRetained(options.headers)) await this.#remove(stream, "copy", id);
-    return { id, time: timeAt(schedule.next(Date.now())) };
+    return { id, time: formatEpochMs(schedule.next(Date.now())) };
   }
 
   /** Stores the schedules of an event, and returns their stream. */
-  async #store(id: string, { topic, payload, options }: NewEvent, timing: readonly HeaderLine[]): Promise<Stream> {
+  async #store(
+    id: string,
+    { topic, payload, options }: NewEvent,
+    scheduleHeaders: readonly HeaderLine[],
+  ): Promise<Stream> {
     const { via, headers } = options;
-    const { prefix } = this.#side;
-    const subject = subjectOf(this.#bus.prefix, topic);
-    const side = await this.#side.open(true);
-    const storeSchedule = (kind: Kind, target: string) => {
-      const reserved: HeaderLine[] = [...timing, [TARGET, `${prefix}.due.${kind}.${target}`]];
+    const { prefix } = this.#sideStream;
+    const subject = topicToSubject(this.#busStream.prefix, topic);
+    const side = await this.#sideStream.open(true);
+    const storeSchedule = (kind: ScheduleKind, target: string) => {
+      const reserved: HeaderLine[] = [...scheduleHeaders, [TARGET_HEADER, `${prefix}.due.${kind}.${target}`]];
       return side.publisher.publish(`${prefix}.schedule.${kind}.${id}.${subject}`, payload, { via, headers }, reserved);
     };
 
     // When the event is due, no publisher is there to receive a refusal.
-    const { max_msg_size: maxBytes } = await this.#ensureSource("event", side.stream, this.#bus);
-    const headerBytes = encodeHeaders(id, { via, headers }, timing).length + SERVER_HEADER_BYTES +
+    const { max_msg_size: maxBytes } = await this.#ensureSource("event", side.stream, this.#busStream);
+    const headerBytes = encodeHeaders(id, { via, headers }, scheduleHeaders).length + SERVER_HEADER_BYTES +
       4 * prefix.length + 2 * new TextEncoder().encode(subject).length;
     if (maxBytes > 0 && payload.length + headerBytes > maxBytes) {
       throw new RefusedEventError(
@@ -163,56 +183,62 @@ export class NatsDelayedEvents implements DelayedEvents {
   }
 
   /** Configures a stream to source the due messages of a kind, and returns its configuration. */
-  #ensureSource(kind: Kind, source: Stream, target: Stream): Promise<StreamConfig> {
-    const sourcing = this.#sourcing.get(kind) ??
-      addSource(target, source.name, `${source.prefix}.due.${kind}.>`).finally(() => this.#sourcing.delete(kind));
-    this.#sourcing.set(kind, sourcing);
-    return sourcing;
+  #ensureSource(kind: ScheduleKind, source: Stream, target: Stream): Promise<StreamConfig> {
+    const sourceCheck = this.#pendingSourceChecks.get(kind) ??
+      addSource(target, source.name, `${source.prefix}.due.${kind}.>`).finally(() =>
+        this.#pendingSourceChecks.delete(kind)
+      );
+    this.#pendingSourceChecks.set(kind, sourceCheck);
+    return sourceCheck;
   }
 
   list(): Promise<readonly DelayedEvent[]> {
-    return this.#bus.attempt("list the delayed events", async () => {
-      const stream = (await this.#side.open(false))?.stream;
+    return this.#busStream.requestOnce("list the delayed events", async () => {
+      const stream = (await this.#sideStream.open(false))?.stream;
       if (stream === undefined) return [];
       // The server lists subjects without reading the messages.
-      const { state } = await stream.manager.streams.info(stream.name, { subjects_filter: this.#filter("event", "*") });
-      const events = await Promise.all(Object.keys(state.subjects ?? {}).map((one) => this.#describe(stream, one)));
-      return events.filter((event) => event !== undefined).sort(byDueTime);
+      const { state } = await stream.manager.streams.info(stream.name, {
+        subjects_filter: this.#formatSubjectFilter("event", "*"),
+      });
+      const events = await Promise.all(
+        Object.keys(state.subjects ?? {}).map((subject) => this.#readSchedule(stream, subject)),
+      );
+      return events.filter((event) => event !== undefined).sort(compareByDueTime);
     });
   }
 
   /** Returns the event of a schedule; `undefined` if it was cancelled meanwhile, or is not one of Ollie. */
-  async #describe(stream: Stream, subject: string): Promise<DelayedEvent | undefined> {
+  async #readSchedule(stream: Stream, subject: string): Promise<DelayedEvent | undefined> {
     const prefix = `${stream.prefix}.schedule.event.`;
     const [id] = subject.slice(prefix.length).split(".", 1);
-    const topic = topicOfSubject(`${prefix}${id}.${this.#bus.prefix}`, subject);
+    const topic = subjectToTopic(`${prefix}${id}.${this.#busStream.prefix}`, subject);
     const due = parseDueTime(id);
     if (due !== undefined) return { id, time: due, topic };
-    const message = await stream.inTurn(() =>
+    const message = await stream.withReadSlot(() =>
       stream.manager.streams.getMessage(stream.name, { last_by_subj: subject })
     );
-    const lines = message === null ? [] : headersOfStored(message);
-    const cron = valueOf(lines, CRON);
-    const timeZone = valueOf(lines, TIME_ZONE);
+    const lines = message === null ? [] : parseStoredHeaders(message);
+    const cron = findHeaderValue(lines, CRON_HEADER);
+    const timeZone = findHeaderValue(lines, TIME_ZONE_HEADER);
     if (cron === undefined || timeZone === undefined) return undefined;
-    const schedule = await scheduleOf(topic, { cron, timeZone });
-    return { id, time: timeAt(schedule.next(Date.now())), topic, cron, timeZone };
+    const schedule = await loadCronSchedule(topic, { cron, timeZone });
+    return { id, time: formatEpochMs(schedule.next(Date.now())), topic, cron, timeZone };
   }
 
   cancel(id: string): Promise<boolean> {
-    return this.#bus.attempt(`cancel ${id}`, async () => {
+    return this.#busStream.requestOnce(`cancel ${id}`, async () => {
       const due = parseDueTime(id);
       // Refuse any other text, since one such as `*` would match other events.
       if (due === undefined && !isRecurringId(id)) return false;
-      const stream = (await this.#side.open(false))?.stream;
+      const stream = (await this.#sideStream.open(false))?.stream;
       if (stream === undefined) return false;
       if (due === undefined) return await this.#remove(stream, "*", id);
 
-      const began = performance.now();
+      const startedAt = performance.now();
       const { ts: serverTime } = await stream.manager.streams.info(stream.name);
-      const leftMs = millisecondsOf(due) - Date.parse(`${serverTime}`);
-      if (leftMs < CANCEL_MARGIN_MS || !await this.#remove(stream, "*", id)) return false;
-      if (performance.now() - began < leftMs) return true;
+      const remainingMs = parseEpochMs(due) - Date.parse(`${serverTime}`);
+      if (remainingMs < CANCEL_MARGIN_MS || !await this.#remove(stream, "*", id)) return false;
+      if (performance.now() - startedAt < remainingMs) return true;
       throw new BusError(
         "unknown-outcome",
         `cannot cancel ${id} for certain: it became due meanwhile; check whether the bus has it`,
@@ -221,24 +247,24 @@ export class NatsDelayedEvents implements DelayedEvents {
   }
 
   /** Removes schedules. Returns whether there were any. */
-  async #remove({ manager, name }: Stream, kind: Kind | "*", id: string): Promise<boolean> {
-    const { purged } = await manager.streams.purge(name, { filter: this.#filter(kind, id) });
+  async #remove({ manager, name }: Stream, kind: ScheduleKind | "*", id: string): Promise<boolean> {
+    const { purged } = await manager.streams.purge(name, { filter: this.#formatSubjectFilter(kind, id) });
     return purged > 0;
   }
 
   /** Returns the subject that matches schedules of this bus. Several buses may share a stream. */
-  #filter(kind: Kind | "*", id: string): string {
-    return `${this.#side.prefix}.schedule.${kind}.${id}.${this.#bus.prefix}.>`;
+  #formatSubjectFilter(kind: ScheduleKind | "*", id: string): string {
+    return `${this.#sideStream.prefix}.schedule.${kind}.${id}.${this.#busStream.prefix}.>`;
   }
 
   /** Resolves when the server has answered for the events that are being added. */
-  async settled(): Promise<void> {
-    await Promise.allSettled(this.#adding);
+  async waitUntilIdle(): Promise<void> {
+    await Promise.allSettled(this.#pendingAdds);
   }
 
   /** Closes the stream. */
   close(): void {
-    this.#side.close();
+    this.#sideStream.close();
   }
 }
 

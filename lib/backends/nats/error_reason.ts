@@ -4,9 +4,9 @@
  * @module
  */
 import { type ErrorCode, toErrorCode } from "../../errors/error_code.ts";
-import { NO_ANSWER } from "../../network/answer_timeout.ts";
-import { certificateProblem } from "../../network/certificates.ts";
-import { reasonOf } from "../../runtime/errors.ts";
+import { explainCertificateError } from "../../network/certificates.ts";
+import { NO_RESPONSE_REASON } from "../../network/response_timeout.ts";
+import { errorReason } from "../../runtime/errors.ts";
 import { errors, JetStreamApiError } from "./library.ts";
 
 /**
@@ -14,15 +14,15 @@ import { errors, JetStreamApiError } from "./library.ts";
  *
  * @param error the value that was thrown
  */
-export function natsReason(error: unknown): string {
+export function describeNatsError(error: unknown): string {
   if (error instanceof errors.AuthorizationError) return "it refuses this login, or requires one";
   if (error instanceof errors.UserAuthenticationExpiredError) return "the credentials have expired";
   if (error instanceof errors.TimeoutError) return "it does not answer";
   if (error instanceof Deno.errors.NotCapable) return "Deno does not allow it: it takes --allow-net";
-  const reason = reasonOf(error);
+  const reason = errorReason(error);
   if (reason === "unable to parse credentials") return "the credentials are not in the format of a credentials file";
   if (reason === "server does not support 'tls'") return "it does not speak TLS; if that is intended, write nats://";
-  return certificateProblem(error) ?? reason;
+  return explainCertificateError(error) ?? reason;
 }
 
 /** Whether the server does not permit something. The client wraps such an error if it is the answer to a request. */
@@ -35,14 +35,14 @@ export function isForbidden(error: unknown): boolean {
  *
  * @param error the value that was thrown
  */
-export function jetStreamReason(error: unknown): string {
-  if (error instanceof errors.TimeoutError) return NO_ANSWER;
-  return isWithoutJetStream(error) ? "the server has no JetStream; start it with -js" : natsReason(error);
+export function describeJetStreamError(error: unknown): string {
+  if (error instanceof errors.TimeoutError) return NO_RESPONSE_REASON;
+  return isJetStreamDisabled(error) ? "the server has no JetStream; start it with -js" : describeNatsError(error);
 }
 
 /** Whether a request has failed because the server or the account has no JetStream. */
-export function isWithoutJetStream(error: unknown): boolean {
-  return /jetstream (is )?not enabled/i.test(reasonOf(error));
+export function isJetStreamDisabled(error: unknown): boolean {
+  return /jetstream (is )?not enabled/i.test(errorReason(error));
 }
 
 /** Finds the code for an error of the NATS client. */
@@ -50,8 +50,8 @@ export function classifyNatsError(error: unknown): ErrorCode {
   const isLoginRefused = error instanceof errors.AuthorizationError ||
     error instanceof errors.UserAuthenticationExpiredError;
   if (isLoginRefused || isForbidden(error)) return "forbidden";
-  if (isWithoutJetStream(error)) return "unsupported";
-  const isPermanent = error instanceof Deno.errors.NotCapable || certificateProblem(error) !== undefined ||
+  if (isJetStreamDisabled(error)) return "unsupported";
+  const isPermanent = error instanceof Deno.errors.NotCapable || explainCertificateError(error) !== undefined ||
     (error instanceof JetStreamApiError && error.status !== 503);
   return toErrorCode(error, isPermanent ? "failed" : "unavailable");
 }

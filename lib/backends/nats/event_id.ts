@@ -4,7 +4,8 @@
  *
  * A position is such an id, with the sequence 0 before the first event. After a received event, `@` and the time of the
  * event follow. The time shows whether the server has lost the event and given its number to another one. `~` and
- * a sequence may follow last. No event up to that sequence matches the subscriber's filters, so their removal is not a gap.
+ * a sequence may follow last. No event up to that sequence matches the subscriber's filters, so their removal is not a
+ * gap.
  *
  * @module
  */
@@ -13,13 +14,13 @@ import { BusError } from "../../errors/bus_error.ts";
 import type { EventKey } from "../../event/event.ts";
 import { formatTime } from "../../time/clock.ts";
 
-const EVENT_ID = /^(\d{1,16})-([0-9a-z]{1,16})$/;
+const EVENT_ID_PATTERN = /^(\d{1,16})-([0-9a-z]{1,16})$/;
 
 /** The parts of an event's id. */
 export interface EventIdParts {
   /** The number of the event in its stream. */
   readonly sequence: number;
-  /** The id of the stream, from {@linkcode streamIdOf}. */
+  /** The id of the stream, from {@linkcode toStreamId}. */
   readonly streamId: string;
 }
 
@@ -38,7 +39,7 @@ export function formatEventId({ sequence, streamId }: EventIdParts): string {
 
 /** Whether a text has the form of an event's id. */
 export function isEventId(text: string): boolean {
-  return EVENT_ID.test(text);
+  return EVENT_ID_PATTERN.test(text);
 }
 
 /**
@@ -47,7 +48,7 @@ export function isEventId(text: string): boolean {
  * @throws {BusError} If the text is not the id of an event in a stream.
  */
 export function parseEventId(id: string): EventIdParts {
-  const [, digits, streamId] = EVENT_ID.exec(id) ?? [];
+  const [, digits, streamId] = EVENT_ID_PATTERN.exec(id) ?? [];
   if (digits === undefined) {
     throw new BusError(
       "invalid",
@@ -62,17 +63,17 @@ export function parseEventId(id: string): EventIdParts {
  *
  * @param created when the stream was created, as the server writes it
  */
-export function streamIdOf(created: string): string {
-  return nanosecondsOf(created).toString(36);
+export function toStreamId(created: string): string {
+  return parseServerTime(created).toString(36);
 }
 
 /** Returns the offset at a sequence whose event the subscriber has not received. */
-export function offsetAt(streamId: string, sequence: number): Offset {
+export function createOffset(streamId: string, sequence: number): Offset {
   return { sequence, streamId, time: undefined, passed: sequence };
 }
 
 /** Returns the offset after a received event. */
-export function offsetAfterEvent({ id, time }: EventKey): Offset {
+export function toEventOffset({ id, time }: EventKey): Offset {
   const hyphen = id.indexOf("-");
   const sequence = Number(id.slice(0, hyphen));
   return { sequence, streamId: id.slice(hyphen + 1), time, passed: sequence };
@@ -101,8 +102,8 @@ export function parsePosition(position: Position): Offset {
  * @param text such as `2026-05-08T12:34:56.1234Z`
  * @returns such as `2026-05-08T12:34:56.123400000Z`
  */
-export function normalTime(text: string): string {
-  return formatTime(nanosecondsOf(text));
+export function normalizeServerTime(text: string): string {
+  return formatTime(parseServerTime(text));
 }
 
 /**
@@ -110,7 +111,7 @@ export function normalTime(text: string): string {
  *
  * @returns nanoseconds since 1970-01-01T00:00:00Z; 0 for an earlier time, which a server writes for "never"
  */
-export function nanosecondsOf(text: string): bigint {
+export function parseServerTime(text: string): bigint {
   const [, second, fraction = "", zone] = /^([^.]+?)(?:\.(\d+))?(Z|[+-]\d\d:\d\d)$/.exec(text) ?? [];
   const milliseconds = Math.max(0, Date.parse(`${second}${zone}`) || 0);
   return BigInt(milliseconds) * 1_000_000n + BigInt(fraction.padEnd(9, "0").slice(0, 9) || 0);

@@ -22,28 +22,28 @@ import { parseVia } from "../../bus/identity.ts";
 import { RefusedEventError } from "../../errors/bus_error.ts";
 import type { EventHeaders } from "../../event/event.ts";
 import { isHeaders, MAX_HEADER_CHARACTERS } from "../../event/headers.ts";
-import { millisecondsOf } from "../../time/clock.ts";
+import { parseEpochMs } from "../../time/clock.ts";
 import { type Msg, type MsgHdrs, MsgImpl, type StoredMsg } from "./library.ts";
 
 /** The header by which a stream recognizes a repeated event. */
-const MESSAGE_ID = "Nats-Msg-Id";
+const MESSAGE_ID_HEADER = "Nats-Msg-Id";
 /** The server stores a message only if the last one of its subject has this number. */
-export const EXPECTED = "Nats-Expected-Last-Subject-Sequence";
+export const EXPECTED_SEQUENCE_HEADER = "Nats-Expected-Last-Subject-Sequence";
 /** In the copy of a retained event: the id and the time of that event. */
-export const ORIGINAL = "Ollie-Original";
-const TIME = "Ollie-Time";
-const VIA = "Ollie-Via";
+export const ORIGINAL_HEADER = "Ollie-Original";
+const TIME_HEADER = "Ollie-Time";
+const VIA_HEADER = "Ollie-Via";
 /** The names that are not those of an event's headers. */
-const RESERVED = /^(nats|ollie)-/i;
+const RESERVED_NAME_PATTERN = /^(nats|ollie)-/i;
 
-const SHEET_BYTES = 8192;
+const SLAB_BYTES = 8192;
 
 const utf8 = new TextEncoder();
 
 /** The value of `Ollie-Time`. */
-const TIMES = /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{9}Z)(?: (\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{9}Z))?$/;
+const TIME_HEADER_PATTERN = /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{9}Z)(?: (\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{9}Z))?$/;
 /** A message id of Ollie's publishers, such as `2026-05-08T12:34:56.123456789Z-k3x9q2`. */
-const DATED_ID = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{9}Z-./;
+const DATED_ID_PATTERN = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{9}Z-./;
 const TIME_LENGTH = "2026-05-08T12:34:56.123456789Z".length;
 
 /** The headers of a message that concern its event. */
@@ -71,13 +71,15 @@ export function encodeHeaders(
   { time, originalTime, via, headers }: MessageHeaders,
   reserved: readonly HeaderLine[] = [],
 ): Uint8Array {
-  let text = `NATS/1.0\r\n${MESSAGE_ID}: ${messageId}\r\n`;
-  if (time !== undefined) text += `${TIME}: ${originalTime === undefined ? time : `${time} ${originalTime}`}\r\n`;
-  if (via !== undefined) text += `${VIA}: ${via.join(" ")}\r\n`;
+  let text = `NATS/1.0\r\n${MESSAGE_ID_HEADER}: ${messageId}\r\n`;
+  if (time !== undefined) {
+    text += `${TIME_HEADER}: ${originalTime === undefined ? time : `${time} ${originalTime}`}\r\n`;
+  }
+  if (via !== undefined) text += `${VIA_HEADER}: ${via.join(" ")}\r\n`;
   for (const [name, value] of reserved) text += `${name}: ${value}\r\n`;
-  if (headers === undefined && reserved.length === 0) return asciiBytes(`${text}\r\n`);
+  if (headers === undefined && reserved.length === 0) return encodeAscii(`${text}\r\n`);
   for (const [name, value] of Object.entries(headers ?? {})) {
-    if (RESERVED.test(name)) {
+    if (RESERVED_NAME_PATTERN.test(name)) {
       throw new RefusedEventError(
         `cannot publish the header ${name} to NATS: nats- and ollie- begin reserved names; give it another name`,
       );
@@ -89,11 +91,11 @@ export function encodeHeaders(
 
 /** Returns encoded headers with further ones of NATS, in ASCII. */
 export function appendHeaders(encoded: Uint8Array, lines: readonly HeaderLine[]): Uint8Array {
-  const kept = encoded.subarray(0, -"\r\n".length);
-  let text = " ".repeat(kept.length);
+  const existing = encoded.subarray(0, -"\r\n".length);
+  let text = " ".repeat(existing.length);
   for (const [name, value] of lines) text += `${name}: ${value}\r\n`;
-  const bytes = asciiBytes(`${text}\r\n`);
-  bytes.set(kept);
+  const bytes = encodeAscii(`${text}\r\n`);
+  bytes.set(existing);
   return bytes;
 }
 
@@ -102,7 +104,7 @@ export function appendHeaders(encoded: Uint8Array, lines: readonly HeaderLine[])
  *
  * @param deduplicationId the id that the publisher uses in each run
  */
-export function repeatableMessageId(deduplicationId: string): string {
+export function encodeDeduplicationId(deduplicationId: string): string {
   return encodeURIComponent(deduplicationId.toWellFormed());
 }
 
@@ -110,20 +112,20 @@ export function repeatableMessageId(deduplicationId: string): string {
  * Wraps encoded headers for the NATS client, which only calls their `encode()`. Its own headers take three times as
  * long to create.
  */
-export function asHeaders(bytes: Uint8Array): MsgHdrs {
+export function toMsgHdrs(bytes: Uint8Array): MsgHdrs {
   return { encode: () => bytes } as unknown as MsgHdrs;
 }
 
 /** Memory for the next few headers. Allocating an array for each would take longer than filling it. */
-let sheet = new Uint8Array(0);
-let written = 0;
+let slab = new Uint8Array(0);
+let slabOffset = 0;
 
-function asciiBytes(text: string): Uint8Array {
-  if (written + text.length > sheet.length) {
-    sheet = new Uint8Array(Math.max(SHEET_BYTES, text.length));
-    written = 0;
+function encodeAscii(text: string): Uint8Array {
+  if (slabOffset + text.length > slab.length) {
+    slab = new Uint8Array(Math.max(SLAB_BYTES, text.length));
+    slabOffset = 0;
   }
-  const bytes = sheet.subarray(written, written += text.length);
+  const bytes = slab.subarray(slabOffset, slabOffset += text.length);
   for (let at = 0; at < text.length; at++) bytes[at] = text.charCodeAt(at);
   return bytes;
 }
@@ -140,34 +142,35 @@ export interface ReceivedHeaders extends MessageHeaders {
  * @param lines all headers of the message
  */
 export function readHeaders(lines: readonly HeaderLine[]): ReceivedHeaders {
-  let messageId, times, via, own: HeaderLine[] | undefined;
+  let messageId, times, via, eventLines: HeaderLine[] | undefined;
   for (const line of lines) {
     const [name, value] = line;
-    if (name === MESSAGE_ID) messageId ??= value;
-    else if (name === VIA) via ??= value;
-    else if (name === TIME) times ??= value;
-    else if (!RESERVED.test(name)) (own ??= []).push(line);
+    if (name === MESSAGE_ID_HEADER) messageId ??= value;
+    else if (name === VIA_HEADER) via ??= value;
+    else if (name === TIME_HEADER) times ??= value;
+    else if (!RESERVED_NAME_PATTERN.test(name)) (eventLines ??= []).push(line);
   }
-  const isDated = messageId !== undefined && DATED_ID.test(messageId) && isTime(messageId.slice(0, TIME_LENGTH));
-  const [, time, originalTime] = TIMES.exec(times ?? "") ?? [];
+  const isDated = messageId !== undefined && DATED_ID_PATTERN.test(messageId) &&
+    isTime(messageId.slice(0, TIME_LENGTH));
+  const [, time, originalTime] = TIME_HEADER_PATTERN.exec(times ?? "") ?? [];
   return {
     messageId: isDated ? messageId : undefined,
     time: isDated ? messageId?.slice(0, TIME_LENGTH) : isTime(time) ? time : undefined,
     originalTime: isTime(originalTime) ? originalTime : undefined,
     via: via === undefined ? undefined : parseVia(via),
-    headers: own && eventHeaders(own),
+    headers: eventLines && toEventHeaders(eventLines),
   };
 }
 
 /** The second that was checked last. Most events are from the same one. */
-let lastSecond = "";
+let lastValidSecond = "";
 
 /** Whether a text of the right form is a time. Another program may write the 99th month. */
 function isTime(text: string | undefined): boolean {
   if (text === undefined) return false;
   const second = text.slice(0, "2026-05-08T12:34:56".length);
-  if (second !== lastSecond && !(millisecondsOf(text) >= 0)) return false;
-  lastSecond = second;
+  if (second !== lastValidSecond && !(parseEpochMs(text) >= 0)) return false;
+  lastValidSecond = second;
   return true;
 }
 
@@ -175,21 +178,21 @@ function isTime(text: string | undefined): boolean {
  * Returns the headers of an event. To NATS, `Content-Type` and `content-type` are two names. Headers that no event can
  * have are left out, and so are all if they are too long together.
  */
-function eventHeaders(own: readonly HeaderLine[]): EventHeaders | undefined {
-  const found = new Map<string, string[]>();
+function toEventHeaders(eventLines: readonly HeaderLine[]): EventHeaders | undefined {
+  const valuesByName = new Map<string, string[]>();
   let characters = 0;
-  for (const [name, value] of own) {
+  for (const [name, value] of eventLines) {
     const key = name.toLowerCase();
     if (!isHeaders({ [key]: value })) continue;
     characters += name.length + value.length;
     // Stop early, since a message may have a megabyte of headers.
     if (characters > MAX_HEADER_CHARACTERS) return undefined;
-    const values = found.get(key);
-    if (values === undefined) found.set(key, [value]);
+    const values = valuesByName.get(key);
+    if (values === undefined) valuesByName.set(key, [value]);
     else values.push(value);
   }
-  const headers = Object.fromEntries(Array.from(found, ([name, values]) => [name, values.join(", ")]));
-  return found.size > 0 && isHeaders(headers) ? headers : undefined;
+  const headers = Object.fromEntries(Array.from(valuesByName, ([name, values]) => [name, values.join(", ")]));
+  return valuesByName.size > 0 && isHeaders(headers) ? headers : undefined;
 }
 
 // Reads the headers of a message in NATS' format. The NATS client would do this, too. But it looks for each name among
@@ -201,7 +204,7 @@ export type HeaderLine = readonly [name: string, value: string];
 const decoder = new TextDecoder();
 
 /** Returns the first value of a header. */
-export function valueOf(lines: readonly HeaderLine[], header: string): string | undefined {
+export function findHeaderValue(lines: readonly HeaderLine[], header: string): string | undefined {
   return lines.find(([name]) => name === header)?.[1];
 }
 
@@ -210,7 +213,7 @@ export function valueOf(lines: readonly HeaderLine[], header: string): string | 
  *
  * @param message the message, as the client creates it
  */
-export function headersOf(message: Msg): HeaderLine[] {
+export function parseMessageHeaders(message: Msg): HeaderLine[] {
   // Number of bytes of the headers; negative if there are none.
   const length = message instanceof MsgImpl ? message._msg.hdr : 0;
   return length > 0 && message instanceof MsgImpl ? parseHeaders(message._rdata.subarray(0, length)) : [];
@@ -221,7 +224,7 @@ export function headersOf(message: Msg): HeaderLine[] {
  *
  * @param message the message, as the client creates it
  */
-export function headersOfStored(message: StoredMsg): HeaderLine[] {
+export function parseStoredHeaders(message: StoredMsg): HeaderLine[] {
   // The client's type lacks the server's answer, which has the headers in base64.
   const { smr } = message as StoredMsg & { readonly smr: { readonly message: { readonly hdrs?: string } } };
   return parseHeaders(Uint8Array.fromBase64(smr.message.hdrs ?? ""));

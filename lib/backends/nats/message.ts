@@ -4,13 +4,20 @@
  *
  * @module
  */
-import { BusEvent, unmarkedId } from "../../event/event.ts";
+import { BusEvent, createFallbackId } from "../../event/event.ts";
 import { type Clock, formatTime } from "../../time/clock.ts";
-import { formatEventId, normalTime } from "./event_id.ts";
-import { type HeaderLine, headersOf, headersOfStored, ORIGINAL, readHeaders, valueOf } from "./headers.ts";
+import { formatEventId, normalizeServerTime } from "./event_id.ts";
+import {
+  findHeaderValue,
+  type HeaderLine,
+  ORIGINAL_HEADER,
+  parseMessageHeaders,
+  parseStoredHeaders,
+  readHeaders,
+} from "./headers.ts";
 import type { Msg } from "./library.ts";
 import type { Stream } from "./stream/stream.ts";
-import { topicOfSubject } from "./subject.ts";
+import { subjectToTopic } from "./subject.ts";
 
 /** The subjects of the copies of retained events begin with this. A copy has the id and the time of its event. */
 const RETAINED_PREFIX = "_ollie.retained.";
@@ -20,7 +27,7 @@ export interface StreamMessage {
   /** Its number in the stream. */
   readonly sequence: number;
   /** Its number among the events that the consumer has delivered, from 1. */
-  readonly delivered: number;
+  readonly consumerSequence: number;
   /** How many times the consumer has delivered this event, from 1. */
   readonly deliveries: number;
   /** Number of events that the consumer had yet to deliver after it. */
@@ -37,19 +44,19 @@ export interface StreamMessage {
 export function readMessage(stream: Stream, message: Msg): StreamMessage | undefined {
   // $JS.ACK.STREAM.CONSUMER.DELIVERIES.SEQUENCE.DELIVERED.TIME.PENDING, or with DOMAIN.ACCOUNT before STREAM and more
   // at the end.
-  const words = message.reply?.split(".") ?? [];
-  if (words[1] !== "ACK") return undefined;
-  const at = words.length === 9 ? 5 : 7;
-  const sequence = Number(words[at]);
+  const tokens = message.reply?.split(".") ?? [];
+  if (tokens[1] !== "ACK") return undefined;
+  const sequenceIndex = tokens.length === 9 ? 5 : 7;
+  const sequence = Number(tokens[sequenceIndex]);
   return {
     sequence,
-    delivered: Number(words[at + 1]),
-    deliveries: Number(words[at - 1]),
-    pending: Number(words[at + 3]),
-    event: eventOf(stream, message, {
-      lines: headersOf(message),
+    consumerSequence: Number(tokens[sequenceIndex + 1]),
+    deliveries: Number(tokens[sequenceIndex - 1]),
+    pending: Number(tokens[sequenceIndex + 3]),
+    event: toEvent(stream, message, {
+      lines: parseMessageHeaders(message),
       sequence,
-      stored: () => formatTime(BigInt(words[at + 2])),
+      getStoredTime: () => formatTime(BigInt(tokens[sequenceIndex + 2])),
     }),
   };
 }
@@ -63,34 +70,34 @@ export function readMessage(stream: Stream, message: Msg): StreamMessage | undef
  * @returns `undefined` if there is none
  * @throws {Error} If the request fails.
  */
-export async function storedEvent(
+export async function fetchStoredEvent(
   stream: Stream,
   query: { readonly seq: number; readonly next_by_subj?: string } | { readonly last_by_subj: string },
 ): Promise<BusEvent | undefined> {
   const message = await stream.manager.streams.getMessage(stream.name, query);
   if (message === null) return undefined;
   const { seq, timestamp } = message;
-  const lines = headersOfStored(message);
-  return eventOf(stream, message, { lines, sequence: seq, stored: () => normalTime(timestamp) });
+  const lines = parseStoredHeaders(message);
+  return toEvent(stream, message, { lines, sequence: seq, getStoredTime: () => normalizeServerTime(timestamp) });
 }
 
 /** Returns the event of a message. If its publisher has not dated it, the time when it was stored counts. */
-function eventOf(
+function toEvent(
   stream: Stream,
   message: Pick<Msg, "data" | "subject">,
-  { lines, sequence, stored }: {
+  { lines, sequence, getStoredTime }: {
     readonly lines: readonly HeaderLine[];
     readonly sequence: number;
-    readonly stored: () => string;
+    readonly getStoredTime: () => string;
   },
 ): BusEvent {
-  const { time: ownTime = stored(), originalTime, via, headers } = readHeaders(lines);
-  const original = stream.prefix.startsWith(RETAINED_PREFIX) ? valueOf(lines, ORIGINAL) : undefined;
-  const [id = formatEventId({ sequence, streamId: stream.id }), time = ownTime] = original?.split(" ") ?? [];
+  const { time: messageTime = getStoredTime(), originalTime, via, headers } = readHeaders(lines);
+  const original = stream.prefix.startsWith(RETAINED_PREFIX) ? findHeaderValue(lines, ORIGINAL_HEADER) : undefined;
+  const [id = formatEventId({ sequence, streamId: stream.id }), time = messageTime] = original?.split(" ") ?? [];
   return new BusEvent({
     id,
     time,
-    topic: topicOfSubject(stream.prefix, message.subject),
+    topic: subjectToTopic(stream.prefix, message.subject),
     payload: message.data,
     originalTime,
     via,
@@ -105,11 +112,13 @@ function eventOf(
  * @param clock never returns the same time twice
  */
 export function readLiveMessage(prefix: string, message: Msg, clock: Clock): BusEvent {
-  const { messageId, time = formatTime(clock()), originalTime, via, headers } = readHeaders(headersOf(message));
+  const { messageId, time = formatTime(clock()), originalTime, via, headers } = readHeaders(
+    parseMessageHeaders(message),
+  );
   return new BusEvent({
-    id: messageId ?? unmarkedId(time),
+    id: messageId ?? createFallbackId(time),
     time,
-    topic: topicOfSubject(prefix, message.subject),
+    topic: subjectToTopic(prefix, message.subject),
     payload: message.data,
     originalTime,
     via,

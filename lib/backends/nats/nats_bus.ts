@@ -12,24 +12,24 @@ import { AbstractBus } from "../../bus/abstract_bus.ts";
 import type { Published, Publisher, PublishOptions, Selection, SubscribeOptions, Subscription } from "../../bus/bus.ts";
 import type { Capabilities } from "../../bus/capabilities.ts";
 import type { DelayedEvents } from "../../bus/delayed.ts";
-import { identityOf } from "../../bus/identity.ts";
-import { checkCapabilities, checkedPublishOptions } from "../../bus/publish/options.ts";
-import { recurrenceOf } from "../../bus/publish/recurrence.ts";
+import { deriveIdentity } from "../../bus/identity.ts";
+import { checkCapabilities, normalizePublishOptions } from "../../bus/publish/options.ts";
+import { resolveRecurrence } from "../../bus/publish/recurrence.ts";
 import { LiveSubscriptions } from "../../bus/subscription/live_source.ts";
 import type { LogQuery } from "../../bus/subscription/log.ts";
 import { LogSubscription } from "../../bus/subscription/log_subscription.ts";
 import { Backlog } from "../../bus/subscription/queued.ts";
-import type { PulledSubscription } from "../../bus/subscription/subscription.ts";
+import type { PullSubscription } from "../../bus/subscription/subscription.ts";
 import { BusError, RefusedEventError } from "../../errors/bus_error.ts";
-import { checkedPayload } from "../../event/payload.ts";
+import { validatePayload } from "../../event/payload.ts";
 import { checkTopic } from "../../event/topic.ts";
-import { awaitAnswer } from "../../network/answer_timeout.ts";
+import { awaitResponse } from "../../network/response_timeout.ts";
 import type { Pruned, PruneOptions } from "../../store/retention/pruning.ts";
 import type { RetainOptions } from "../../store/retention/retention.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../work/work.ts";
 import { type NatsAddress, parseNatsAddress } from "./address.ts";
 import { NatsDelayedEvents } from "./delayed_events.ts";
-import { classifyNatsError, natsReason } from "./error_reason.ts";
+import { classifyNatsError, describeNatsError } from "./error_reason.ts";
 import { type Offset, parsePosition } from "./event_id.ts";
 import { SharedSubscription } from "./live/shared_subscription.ts";
 import { SubscriptionBarrier } from "./live/subscription_barrier.ts";
@@ -39,26 +39,26 @@ import { NatsRetainedEvents } from "./retained_events.ts";
 import { ServerConnection } from "./server_connection.ts";
 import { NatsLog } from "./stream/log.ts";
 import { limitStream, purgeStream } from "./stream/retention.ts";
-import { type NoStream, searchStream } from "./stream/search.ts";
+import { findStreamName, type NoStream } from "./stream/search.ts";
 import { type SelectionSource, type StreamSource, StreamSources } from "./stream/sources.ts";
 import { requestStreamInfo, Stream } from "./stream/stream.ts";
-import { subjectOf } from "./subject.ts";
+import { topicToSubject } from "./subject.ts";
 import { JobRecords } from "./work/job_records.ts";
 import { type GroupSource, NatsGroups } from "./work/nats_groups.ts";
-import { workOnNats } from "./work/nats_worker.ts";
+import { startNatsWorker } from "./work/nats_worker.ts";
 
 /** Maximum time for published events to arrive when the bus is closed, in milliseconds. */
-const CLOSE_MS = 5000;
+const CLOSE_TIMEOUT_MS = 5000;
 
-const UNNAMED: NoStream = {
+const STREAM_NOT_NAMED: NoStream = {
   kind: "unnamed",
   explanation: "its options name no stream; name one, or use NatsBus.open, which searches for it",
 };
 
 /** The parts of a connected bus. */
-type Connected = WithStream | WithoutStream;
+type Session = JetStreamSession | CoreSession;
 
-interface WithStream extends GroupSource {
+interface JetStreamSession extends GroupSource {
   readonly connection: ServerConnection;
   readonly publisher: NatsPublisher;
   readonly retained: NatsRetainedEvents;
@@ -66,7 +66,7 @@ interface WithStream extends GroupSource {
   readonly sources: StreamSources;
 }
 
-interface WithoutStream {
+interface CoreSession {
   readonly connection: ServerConnection;
   readonly publisher: NatsPublisher;
   readonly stream?: undefined;
@@ -80,8 +80,8 @@ interface WithoutStream {
  * after the time for which the stream recognizes events.
  *
  * With a stream, a subscription resumes when NATS is back, and a slow one loses nothing. Without
- * one, a subscription loses the events that are published while NATS is unreachable, and reports a gap. A slow one ends with a
- * `SlowConsumerError`.
+ * one, a subscription loses the events that are published while NATS is unreachable, and reports a gap. A slow one ends
+ * with a `SlowConsumerError`.
  *
  * @example
  * ```ts
@@ -101,8 +101,8 @@ export class NatsBus extends AbstractBus {
   readonly #address: NatsAddress;
   readonly #options: NatsOptions;
   readonly #backlog: Backlog;
-  readonly #subscriptions = new Set<PulledSubscription>();
-  readonly #live: LiveSubscriptions<Connected>;
+  readonly #subscriptions = new Set<PullSubscription>();
+  readonly #live: LiveSubscriptions<Session>;
   readonly #workers = new Set<Jobs>();
   /** Connections to each server of a cluster; `undefined` if there is one server, or no selection. */
   #barrier: SubscriptionBarrier | undefined;
@@ -110,11 +110,11 @@ export class NatsBus extends AbstractBus {
   #streamName: string | undefined;
   /** Why the bus has no stream; `undefined` if it has one. */
   #noStream: NoStream | undefined;
-  #connecting: Promise<Connected> | undefined;
-  #connected: Connected | undefined;
+  #connecting: Promise<Session> | undefined;
+  #session: Session | undefined;
   /** The identity, and the name that it was computed from. */
-  #identity: { readonly name: string; readonly made: Promise<string> } | undefined;
-  #closed = false;
+  #identity: { readonly name: string; readonly value: Promise<string> } | undefined;
+  #isClosed = false;
 
   /**
    * Does not connect yet. The bus has a stream only if the options have `stream` or `createStream`.
@@ -129,15 +129,15 @@ export class NatsBus extends AbstractBus {
     this.#options = options;
     this.#backlog = new Backlog(options.maxQueueBytes);
     this.#live = new LiveSubscriptions(this.#backlog, {
-      connect: (purpose) => purpose === "selection" ? this.#connectToCluster() : this.#connected ?? this.#connect(),
+      connect: (purpose) => purpose === "selection" ? this.#connectToCluster() : this.#session ?? this.#connect(),
       openSource: ({ connection }, onEnd) => new SharedSubscription(connection, this.#address.prefix, onEnd),
     });
     this.#streamName = options.stream;
-    if (options.stream === undefined && !options.createStream) this.#noStream = UNNAMED;
-    const delayed = async () => (await this.#connectToStream("use the delayed events")).delayed;
+    if (options.stream === undefined && !options.createStream) this.#noStream = STREAM_NOT_NAMED;
+    const connectDelayed = async () => (await this.#connectToStream("use the delayed events")).delayed;
     this.#later = {
-      list: async () => await (await delayed()).list(),
-      cancel: async (id) => await (await delayed()).cancel(id),
+      list: async () => await (await connectDelayed()).list(),
+      cancel: async (id) => await (await connectDelayed()).cancel(id),
     };
   }
 
@@ -151,7 +151,7 @@ export class NatsBus extends AbstractBus {
    */
   static async open(address: string, options: NatsOptions = {}): Promise<NatsBus> {
     const bus = new NatsBus(address, options);
-    if (bus.#noStream === UNNAMED) {
+    if (bus.#noStream === STREAM_NOT_NAMED) {
       bus.#noStream = undefined;
       await bus.#connect();
     }
@@ -168,7 +168,9 @@ export class NatsBus extends AbstractBus {
     return this.#hasStream ? this.#later : undefined;
   }
 
-  /** Subscribes to live events by filters that change. With a stream, it returns all events with their first segments. */
+  /**
+   * Subscribes to live events by filters that change. With a stream, it returns all events with their first segments.
+   */
   override select(options: SubscribeOptions = {}): Selection {
     if (!this.#hasStream) return this.#live.select(options);
     let source: SelectionSource | undefined;
@@ -196,11 +198,11 @@ export class NatsBus extends AbstractBus {
       publishedBy: true,
       deduplication: hasStream,
       longDeduplication: false,
-      scheduling: this.#connected?.stream === undefined ? hasStream : this.#connected.delayed.isSupported,
+      scheduling: this.#session?.stream === undefined ? hasStream : this.#session.delayed.isSupported,
       sync: false,
       work: hasStream,
       select: true,
-      missingStream: isMissing ? { address: this.#address.shown, reason: noStream.explanation } : undefined,
+      missingStream: isMissing ? { address: this.#address.redacted, reason: noStream.explanation } : undefined,
     };
   }
 
@@ -209,7 +211,7 @@ export class NatsBus extends AbstractBus {
   }
 
   #explainNoStream(): string {
-    return `${this.#address.shown} keeps no events, since ${this.#noStream?.explanation}`;
+    return `${this.#address.redacted} keeps no events, since ${this.#noStream?.explanation}`;
   }
 
   /**
@@ -220,8 +222,8 @@ export class NatsBus extends AbstractBus {
    * @throws {TypeError} If the payload is neither a string nor a `Uint8Array`.
    * @throws {RefusedEventError} If the payload is longer than 10 MiB, or than the server accepts, or a header cannot be
    * sent.
-   * @throws {BusError} If NATS refuses the event, cannot be reached at first, or is unreachable for too long, or if the queue
-   * is full.
+   * @throws {BusError} If NATS refuses the event, cannot be reached at first, or is unreachable for too long, or if the
+   * queue is full.
    */
   override publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
     try {
@@ -231,9 +233,11 @@ export class NatsBus extends AbstractBus {
     }
   }
 
-  /** Publishes one event of a series that must stop at its first error; `undefined` until the server's limits are known. */
+  /**
+   * Publishes one event of a series that must stop at its first error; `undefined` until the server's limits are known.
+   */
   get enqueue(): Publisher["enqueue"] {
-    return this.#connected && ((topic, payload, options) => this.#submit(topic, payload, options, true));
+    return this.#session && ((topic, payload, options) => this.#submit(topic, payload, options, true));
   }
 
   #submit(
@@ -243,26 +247,28 @@ export class NatsBus extends AbstractBus {
     isChained: boolean,
   ): Promise<Published> {
     checkTopic(topic);
-    const bytes = checkedPayload(topic, payload);
-    const recurrence = options && recurrenceOf(topic, options);
-    const checked = options && checkedPublishOptions(topic, options);
+    const bytes = validatePayload(topic, payload);
+    const recurrence = options && resolveRecurrence(topic, options);
+    const checkedOptions = options && normalizePublishOptions(topic, options);
     // A scheduled event is refused below, where the error can name the server's version or the missing stream.
-    if (checked !== undefined) checkCapabilities(topic, checked, { ...this.capabilities, scheduling: true });
-    const when = recurrence ?? checked?.due;
-    if (when !== undefined) {
+    if (checkedOptions !== undefined) {
+      checkCapabilities(topic, checkedOptions, { ...this.capabilities, scheduling: true });
+    }
+    const dueOrRecurrence = recurrence ?? checkedOptions?.due;
+    if (dueOrRecurrence !== undefined) {
       return this.#connectToStream(
         `publish ${JSON.stringify(topic)} later`,
         (message) => new RefusedEventError(message, { code: "unsupported" }),
       )
-        .then(({ delayed }) => delayed.add({ topic, payload: bytes, options: { ...checked } }, when));
+        .then(({ delayed }) => delayed.add({ topic, payload: bytes, options: { ...checkedOptions } }, dueOrRecurrence));
     }
-    const subject = subjectOf(this.#address.prefix, topic);
-    const publish = (connected: Connected) =>
-      (connected.stream === undefined ? connected.publisher : connected.retained).publish(subject, bytes, {
-        ...checked,
+    const subject = topicToSubject(this.#address.prefix, topic);
+    const publish = (session: Session) =>
+      (session.stream === undefined ? session.publisher : session.retained).publish(subject, bytes, {
+        ...checkedOptions,
         isChained,
       });
-    return this.#connected === undefined ? this.#connect().then(publish) : publish(this.#connected);
+    return this.#session === undefined ? this.#connect().then(publish) : publish(this.#session);
   }
 
   /**
@@ -273,7 +279,7 @@ export class NatsBus extends AbstractBus {
    */
   async setRetention(options: RetainOptions): Promise<void> {
     const { stream } = await this.#connectToStream("limit the events");
-    await stream.attempt("limit the events", () => limitStream(stream, options));
+    await stream.requestOnce("limit the events", () => limitStream(stream, options));
   }
 
   /**
@@ -284,7 +290,7 @@ export class NatsBus extends AbstractBus {
    */
   async prune(options: PruneOptions): Promise<Pruned> {
     const { stream } = await this.#connectToStream("prune the events");
-    return await stream.attempt("prune the events", () => purgeStream(stream, options));
+    return await stream.requestOnce("prune the events", () => purgeStream(stream, options));
   }
 
   /**
@@ -308,7 +314,7 @@ export class NatsBus extends AbstractBus {
    */
   protected override workOn(group: string, filters: readonly string[] | undefined, options: WorkOptions): Jobs {
     const connect = () => this.#connectToStream(`work on the group ${group}`);
-    const jobs = workOnNats(connect, { group, filters, options }, () => this.#workers.delete(jobs));
+    const jobs = startNatsWorker(connect, { group, filters, options }, () => this.#workers.delete(jobs));
     this.#workers.add(jobs);
     return jobs;
   }
@@ -320,58 +326,58 @@ export class NatsBus extends AbstractBus {
    * @throws {BusError} If NATS cannot be reached at first.
    */
   override async identity(): Promise<string> {
-    const { connection, stream } = this.#connected ?? await this.#connect();
-    const where = stream === undefined ? connection.serverName : JSON.stringify([stream.name, stream.id]);
-    const name = `nats ${where} ${this.#address.prefix}`;
-    if (this.#identity?.name !== name) this.#identity = { name, made: identityOf(name) };
-    return await this.#identity.made;
+    const { connection, stream } = this.#session ?? await this.#connect();
+    const scope = stream === undefined ? connection.serverName : JSON.stringify([stream.name, stream.id]);
+    const name = `nats ${scope} ${this.#address.prefix}`;
+    if (this.#identity?.name !== name) this.#identity = { name, value: deriveIdentity(name) };
+    return await this.#identity.value;
   }
 
   /** Requests the state of the stream; without one, pings the server. */
   override async ping(): Promise<void> {
-    const { connection, stream } = this.#connected ?? await this.#connect();
-    const failure = `cannot use ${this.#address.shown}`;
-    if (!connection.isUp) {
-      throw new BusError("unavailable", `${failure}: the connection is lost; check the servers of NATS`);
+    const { connection, stream } = this.#session ?? await this.#connect();
+    const errorPrefix = `cannot use ${this.#address.redacted}`;
+    if (!connection.isConnected) {
+      throw new BusError("unavailable", `${errorPrefix}: the connection is lost; check the servers of NATS`);
     }
     try {
-      await (stream === undefined ? awaitAnswer(connection.nats.flush()) : stream.info());
+      await (stream === undefined ? awaitResponse(connection.nats.flush()) : stream.fetchState());
     } catch (error) {
-      throw new BusError(classifyNatsError(error), `${failure}: ${natsReason(error)}`, { cause: error });
+      throw new BusError(classifyNatsError(error), `${errorPrefix}: ${describeNatsError(error)}`, { cause: error });
     }
   }
 
   /** Ends all subscriptions. Published events have some seconds to arrive. */
   protected override async closeBackend(): Promise<void> {
-    if (this.#closed) return;
-    this.#closed = true;
+    if (this.#isClosed) return;
+    this.#isClosed = true;
     for (const subscription of this.#subscriptions) subscription.end();
     this.#live.close();
     await Promise.all(Array.from(this.#workers, (jobs) => jobs.return()));
     await this.#connecting?.catch(() => {});
     await this.#barrier?.close();
-    const connected = this.#connected;
-    this.#connected = undefined;
-    if (connected === undefined) return;
-    const stored = connected.stream === undefined ? undefined : connected;
-    const senders = [connected.publisher, stored?.delayed, stored?.retained];
-    await waitAtMost(CLOSE_MS, Promise.all(senders.map((sender) => sender?.settled())));
+    const session = this.#session;
+    this.#session = undefined;
+    if (session === undefined) return;
+    const jetStream = session.stream === undefined ? undefined : session;
+    const senders = [session.publisher, jetStream?.delayed, jetStream?.retained];
+    await waitAtMost(CLOSE_TIMEOUT_MS, Promise.all(senders.map((sender) => sender?.waitUntilIdle())));
     for (const sender of senders) sender?.close();
-    stored?.records.close();
-    await connected.connection.close();
+    jetStream?.records.close();
+    await session.connection.close();
   }
 
   /** Connects for a selection, whose filters apply only when all named servers know them. */
-  async #connectToCluster(): Promise<Connected> {
-    const connected = await this.#connect();
+  async #connectToCluster(): Promise<Session> {
+    const session = await this.#connect();
     const { servers } = this.#address;
-    if (servers.length === 1) return connected;
+    if (servers.length === 1) return session;
     const barrier = this.#barrier ??= new SubscriptionBarrier(servers.map((server) => () => {
       return ServerConnection.open({ ...this.#address, servers: [server] }, this.#options, true);
     }));
     await barrier.ready;
-    connected.connection.spread = () => barrier.learn(connected.connection);
-    return connected;
+    session.connection.waitForPropagation = () => barrier.waitForPropagation(session.connection);
+    return session;
   }
 
   #subscribeToStream(
@@ -385,13 +391,13 @@ export class NatsBus extends AbstractBus {
       filters,
       options,
       open: (query) => {
-        const open = ({ stream, retained, sources, publisher: { last: published } }: WithStream) => {
+        const open = ({ stream, retained, sources, publisher: { lastAcknowledged: published } }: JetStreamSession) => {
           const toLog = (source: StreamSource) => new NatsLog(query, { ...source, stream, retained, published });
           const source = openSource(sources, query);
           return source instanceof Promise ? source.then(toLog) : toLog(source);
         };
         const action = from === "retained" ? "read the retained events" : "replay events";
-        return this.#connected?.stream === undefined ? this.#connectToStream(action).then(open) : open(this.#connected);
+        return this.#session?.stream === undefined ? this.#connectToStream(action).then(open) : open(this.#session);
       },
       onEnd: () => this.#subscriptions.delete(subscription),
     });
@@ -403,15 +409,17 @@ export class NatsBus extends AbstractBus {
   async #connectToStream(
     action: string,
     toError = (message: string) => new BusError("unsupported", message),
-  ): Promise<WithStream> {
-    const connected = this.#connected ?? await this.#connect();
-    if (connected.stream !== undefined) return connected;
-    const restart = this.#noStream?.kind === "missing" ? ", and restart the programs that run without it" : "";
-    throw toError(`cannot ${action}: ${this.#explainNoStream()}${restart}`);
+  ): Promise<JetStreamSession> {
+    const session = this.#session ?? await this.#connect();
+    if (session.stream !== undefined) return session;
+    const restartHint = this.#noStream?.kind === "missing" ? ", and restart the programs that run without it" : "";
+    throw toError(`cannot ${action}: ${this.#explainNoStream()}${restartHint}`);
   }
 
-  #connect(): Promise<Connected> {
-    if (this.#closed) return Promise.reject(new BusError("closed", `the bus at ${this.#address.shown} was closed`));
+  #connect(): Promise<Session> {
+    if (this.#isClosed) {
+      return Promise.reject(new BusError("closed", `the bus at ${this.#address.redacted} was closed`));
+    }
     this.#connecting ??= this.#open().catch((error) => {
       // The next call tries again.
       this.#connecting = undefined;
@@ -420,16 +428,18 @@ export class NatsBus extends AbstractBus {
     return this.#connecting;
   }
 
-  async #open(): Promise<Connected> {
+  async #open(): Promise<Session> {
     const connection = await ServerConnection.open(this.#address, this.#options);
     try {
       const found = this.#noStream ?? await this.#openStream(connection);
-      this.#connected = found instanceof Stream ? this.#withStream(found) : this.#withoutStream(connection, found);
-      const lost = () => {
-        this.#connected = this.#connecting = undefined;
+      this.#session = found instanceof Stream
+        ? this.#createJetStreamSession(found)
+        : this.#createCoreSession(connection, found);
+      const onLost = () => {
+        this.#session = this.#connecting = undefined;
       };
-      connection.add({ lost });
-      return this.#connected;
+      connection.addListener({ onLost });
+      return this.#session;
     } catch (error) {
       await connection.close();
       throw error;
@@ -438,25 +448,27 @@ export class NatsBus extends AbstractBus {
 
   /** Opens the stream that the options name, or else the one that stores the prefix, or else creates one. */
   async #openStream(connection: ServerConnection): Promise<Stream | NoStream> {
-    const { prefix, shown } = this.#address;
+    const { prefix, redacted } = this.#address;
     const { createStream: create = false, replicas } = this.#options;
-    let name = this.#streamName ?? await searchStream(connection, prefix);
+    let name = this.#streamName ?? await findStreamName(connection, prefix);
     if (typeof name !== "string") {
       if (!create && replicas === undefined) return name;
-      if (!create) throw new BusError("invalid", `cannot use ${shown} with ${replicas} replicas: ${name.explanation}`);
+      if (!create) {
+        throw new BusError("invalid", `cannot use ${redacted} with ${replicas} replicas: ${name.explanation}`);
+      }
       if (name.kind === "taken") {
-        throw new BusError("invalid", `cannot create a stream for ${shown}: ${name.explanation}`);
+        throw new BusError("invalid", `cannot create a stream for ${redacted}: ${name.explanation}`);
       }
       // The name of a stream is that of a directory, and a word of subjects.
       name = prefix.replace(/[.\\]/g, "_");
     }
     const stream = await Stream.open(connection, prefix, { name, create, replicas });
-    connection.monitor((nats) => requestStreamInfo(nats, stream.name));
+    connection.monitorHealth((nats) => requestStreamInfo(nats, stream.name));
     this.#streamName = name;
     return stream;
   }
 
-  #withStream(stream: Stream): WithStream {
+  #createJetStreamSession(stream: Stream): JetStreamSession {
     const { connection } = stream;
     const publisher = new NatsPublisher(connection, stream, this.#backlog.maxQueueBytes);
     const retained = new NatsRetainedEvents(stream, publisher);
@@ -465,7 +477,7 @@ export class NatsBus extends AbstractBus {
     return { connection, stream, publisher, retained, delayed, sources, records: new JobRecords(stream) };
   }
 
-  #withoutStream(connection: ServerConnection, noStream: NoStream): WithoutStream {
+  #createCoreSession(connection: ServerConnection, noStream: NoStream): CoreSession {
     this.#noStream = noStream;
     return { connection, publisher: new NatsPublisher(connection, undefined, this.#backlog.maxQueueBytes) };
   }

@@ -3,7 +3,8 @@
  * separate stream has a copy of the last retained event of each subject. Several buses may share a stream, so the topic
  * of a copy begins with the prefix of its bus.
  *
- * The copies of several publishers can arrive in any order. So a copy names its event, and replaces only an earlier one.
+ * The copies of several publishers can arrive in any order. So a copy names its event, and replaces only an earlier
+ * one.
  *
  * @module
  */
@@ -16,20 +17,20 @@ import { BusError } from "../../errors/bus_error.ts";
 import { toErrorCode } from "../../errors/error_code.ts";
 import { BusEvent } from "../../event/event.ts";
 import { isRetained } from "../../event/retained.ts";
-import { PUBLISH_TIMEOUT_MS } from "../../network/answer_timeout.ts";
-import { messageOf } from "../../runtime/errors.ts";
-import { millisecondsOf, timeAt } from "../../time/clock.ts";
+import { PUBLISH_TIMEOUT_MS } from "../../network/response_timeout.ts";
+import { errorMessage } from "../../runtime/errors.ts";
+import { formatEpochMs, parseEpochMs } from "../../time/clock.ts";
 import { formatEventId, isEventId, parseEventId } from "./event_id.ts";
-import { EXPECTED, headersOfStored, ORIGINAL, valueOf } from "./headers.ts";
+import { EXPECTED_SEQUENCE_HEADER, findHeaderValue, ORIGINAL_HEADER, parseStoredHeaders } from "./headers.ts";
 import type { NatsPublisher } from "./publisher.ts";
 import { findLatest } from "./stream/latest.ts";
 import { StreamReplay } from "./stream/replay.ts";
 import { type OpenSideStream, SideStream } from "./stream/side_stream.ts";
 import type { Stream } from "./stream/stream.ts";
-import { subjectOf, topicOfSubject } from "./subject.ts";
+import { subjectToTopic, topicToSubject } from "./subject.ts";
 
 /** Assumed maximum time from a retained event to its copy, in milliseconds. */
-const COPY_MS = 5000;
+const MAX_COPY_DELAY_MS = 5000;
 
 /** A retained event that the stream of the bus has stored. */
 interface Original extends Published {
@@ -39,22 +40,25 @@ interface Original extends Published {
 
 /** Publishes the events of one bus, and keeps the retained ones. */
 export class NatsRetainedEvents {
-  readonly #bus: Stream;
+  readonly #busStream: Stream;
   readonly #publisher: NatsPublisher;
-  readonly #side: SideStream;
+  readonly #sideStream: SideStream;
   /** Resolves when the retained events so far have their copies. */
-  #copied: Promise<unknown> = Promise.resolve();
+  #pendingCopies: Promise<unknown> = Promise.resolve();
   /** The subjects whose copies are being stored. Of a subject's queued events, only the last needs a copy. */
-  readonly #storing = new Map<string, { readonly turns: SingleFlight; last: Original; callers: number }>();
+  readonly #writesBySubject = new Map<
+    string,
+    { readonly singleFlight: SingleFlight; last: Original; callers: number }
+  >();
 
   /**
-   * @param bus the stream of the bus
+   * @param busStream the stream of the bus
    * @param publisher the publisher of this stream
    */
-  constructor(bus: Stream, publisher: NatsPublisher) {
-    this.#bus = bus;
+  constructor(busStream: Stream, publisher: NatsPublisher) {
+    this.#busStream = busStream;
     this.#publisher = publisher;
-    this.#side = new SideStream(bus, "retained");
+    this.#sideStream = new SideStream(busStream, "retained");
   }
 
   /** Does what {@linkcode NatsPublisher.publish} does. If the event is retained, it then stores the copy. */
@@ -62,20 +66,20 @@ export class NatsRetainedEvents {
     const publishing = this.#publisher.publish(subject, payload, options);
     if (!isRetained(options.headers)) return publishing;
     const copying = this.#copy(publishing, subject, payload, options);
-    this.#copied = Promise.allSettled([this.#copied, copying]).then(() => {});
+    this.#pendingCopies = Promise.allSettled([this.#pendingCopies, copying]).then(() => {});
     return copying;
   }
 
   async #copy(publishing: Promise<Published>, subject: string, payload: Uint8Array, options: PublishOptions) {
-    const opening = this.#side.open(true);
+    const opening = this.#sideStream.open(true);
     await Promise.allSettled([publishing, opening]);
     const published = await publishing;
-    const copy = this.#toCopySubject(topicOfSubject(this.#bus.prefix, subject));
+    const copy = this.#toCopySubject(subjectToTopic(this.#busStream.prefix, subject));
     try {
-      await this.#storeInTurn(await opening, copy, { ...published, payload, options });
+      await this.#storeCoalesced(await opening, copy, { ...published, payload, options });
       return published;
     } catch (error) {
-      throw new BusError("unknown-outcome", `published ${published.id}, but cannot retain it: ${messageOf(error)}`, {
+      throw new BusError("unknown-outcome", `published ${published.id}, but cannot retain it: ${errorMessage(error)}`, {
         cause: error,
       });
     }
@@ -83,36 +87,43 @@ export class NatsRetainedEvents {
 
   /** Returns where the copy of a topic's event belongs. Creates that stream if it is missing. */
   async locateCopy(topic: string): Promise<{ readonly stream: Stream; readonly subject: string }> {
-    const { stream } = await this.#side.open(true);
+    const { stream } = await this.#sideStream.open(true);
     return { stream, subject: this.#toCopySubject(topic) };
   }
 
   #toCopySubject(topic: string): string {
-    return subjectOf(this.#side.prefix, `${this.#bus.prefix}.${topic}`);
+    return topicToSubject(this.#sideStream.prefix, `${this.#busStream.prefix}.${topic}`);
   }
 
-  async #storeInTurn(side: OpenSideStream, subject: string, original: Original): Promise<void> {
-    const storing = this.#storing.get(subject) ?? { turns: new SingleFlight(), last: original, callers: 0 };
-    this.#storing.set(subject, storing);
-    if (replaces(original.id, storing.last.id)) storing.last = original;
-    storing.callers++;
+  async #storeCoalesced(side: OpenSideStream, subject: string, original: Original): Promise<void> {
+    const writes = this.#writesBySubject.get(subject) ??
+      { singleFlight: new SingleFlight(), last: original, callers: 0 };
+    this.#writesBySubject.set(subject, writes);
+    if (isNewerId(original.id, writes.last.id)) writes.last = original;
+    writes.callers++;
     try {
-      await storing.turns.get(subject, () => this.#store(side, subject, storing.last));
+      await writes.singleFlight.runShared(subject, () => this.#store(side, subject, writes.last));
     } finally {
-      if (--storing.callers === 0) this.#storing.delete(subject);
+      if (--writes.callers === 0) this.#writesBySubject.delete(subject);
     }
   }
 
   /** Stores the copy of an event, unless its subject has the copy of a later one. */
   async #store({ stream, publisher }: OpenSideStream, subject: string, { id, time, payload, options }: Original) {
-    const until = performance.now() + PUBLISH_TIMEOUT_MS;
-    const ask = <Answer>(request: () => Promise<Answer>) => stream.insist(request, () => performance.now() < until);
+    const deadline = performance.now() + PUBLISH_TIMEOUT_MS;
+    const requestWithRetry = <Result>(request: () => Promise<Result>) =>
+      stream.requestWithRetry(request, () => performance.now() < deadline);
     for (;;) {
-      const last = await ask(() => stream.manager.streams.getMessage(stream.name, { last_by_subj: subject }));
-      const [other] = ((last && valueOf(headersOfStored(last), ORIGINAL)) ?? "").split(" ");
+      const last = await requestWithRetry(() =>
+        stream.manager.streams.getMessage(stream.name, { last_by_subj: subject })
+      );
+      const [otherId] = ((last && findHeaderValue(parseStoredHeaders(last), ORIGINAL_HEADER)) ?? "").split(" ");
       // After a power cut, the stream of the bus may lack that event, and use earlier numbers again.
-      if (!replaces(id, other) && parseEventId(other).sequence <= (await ask(() => this.#bus.info())).last) return;
-      const reserved = [[ORIGINAL, `${id} ${time}`], [EXPECTED, `${last?.seq ?? 0}`]] as const;
+      if (
+        !isNewerId(id, otherId) &&
+        parseEventId(otherId).sequence <= (await requestWithRetry(() => this.#busStream.fetchState())).last
+      ) return;
+      const reserved = [[ORIGINAL_HEADER, `${id} ${time}`], [EXPECTED_SEQUENCE_HEADER, `${last?.seq ?? 0}`]] as const;
       try {
         await publisher.publish(
           subject,
@@ -130,34 +141,38 @@ export class NatsRetainedEvents {
   /**
    * Reads the retained events.
    *
-   * @param upTo the sequence after which a live subscription continues in the stream of the bus
+   * @param maxSequence the sequence after which a live subscription continues in the stream of the bus
    */
-  async *read(query: LogQuery, upTo: number): AsyncGenerator<Page<undefined>> {
-    const recent = query.isLive ? await this.#findRecent(query, upTo) : new Map<string, BusEvent>();
-    const last = formatEventId({ sequence: upTo, streamId: this.#bus.id });
-    const comesLive = ({ id }: BusEvent) => query.isLive && id.endsWith(`-${this.#bus.id}`) && replaces(id, last);
+  async *read(query: LogQuery, maxSequence: number): AsyncGenerator<Page<undefined>> {
+    const recent = query.isLive ? await this.#findRecent(query, maxSequence) : new Map<string, BusEvent>();
+    const last = formatEventId({ sequence: maxSequence, streamId: this.#busStream.id });
+    const arrivesLive = ({ id }: BusEvent) =>
+      query.isLive && id.endsWith(`-${this.#busStream.id}`) && isNewerId(id, last);
     for await (const copies of this.#readCopies(query)) {
-      yield toPage(copies.filter((copy) => !recent.has(copy.topic) && !comesLive(copy)));
+      yield toPage(copies.filter((copy) => !recent.has(copy.topic) && !arrivesLive(copy)));
     }
     yield toPage([...recent.values()]);
   }
 
   /** Returns the retained events whose copies may be in flight, by topic. A live subscriber would never get them. */
-  async #findRecent({ filters, signal }: LogQuery, upTo: number): Promise<Map<string, BusEvent>> {
-    const bus = this.#bus;
-    const { lastTime } = await bus.insist(() => bus.info(), () => !signal.aborted);
-    const since = timeAt(Math.max(0, millisecondsOf(lastTime) - COPY_MS));
+  async #findRecent({ filters, signal }: LogQuery, maxSequence: number): Promise<Map<string, BusEvent>> {
+    const busStream = this.#busStream;
+    const { lastTime } = await busStream.requestWithRetry(() => busStream.fetchState(), () => !signal.aborted);
+    const since = formatEpochMs(Math.max(0, parseEpochMs(lastTime) - MAX_COPY_DELAY_MS));
     const recent = new Map<string, BusEvent>();
-    for await (const events of new StreamReplay(bus, bus.subjectsOf(filters), { since }, { signal }).events(upTo)) {
+    for await (
+      const events of new StreamReplay(busStream, busStream.toFilterSubjects(filters), { since }, { signal })
+        .readEvents(maxSequence)
+    ) {
       for (const event of events) if (isRetained(event.headers)) recent.set(event.topic, event);
     }
     return recent;
   }
 
   async *#readCopies({ filters, signal }: LogQuery): AsyncGenerator<BusEvent[]> {
-    const stream = (await this.#side.open(false))?.stream;
+    const stream = (await this.#sideStream.open(false))?.stream;
     if (stream === undefined) return;
-    const prefix = `${this.#bus.prefix}.`;
+    const prefix = `${this.#busStream.prefix}.`;
     const prefixed = filters.map((filter) => prefix + (filter === "*" ? ">" : filter));
     for await (const copies of (await findLatest(stream, { filters: prefixed, isLive: false, signal })).batches) {
       yield copies.filter(({ topic }) => topic.startsWith(prefix))
@@ -166,13 +181,13 @@ export class NatsRetainedEvents {
   }
 
   /** Resolves when the server has stored all copies. */
-  async settled(): Promise<void> {
-    await this.#copied;
+  async waitUntilIdle(): Promise<void> {
+    await this.#pendingCopies;
   }
 
   /** Closes the stream. */
   close(): void {
-    this.#side.close();
+    this.#sideStream.close();
   }
 }
 
@@ -183,8 +198,8 @@ function toPage(events: readonly BusEvent[]): Page<undefined> {
 }
 
 /** Whether an event is later than another. The events of a replaced stream are all earlier. */
-function replaces(id: string, other: string): boolean {
-  if (!isEventId(other)) return true;
-  const [own, earlier] = [id, other].map(parseEventId);
-  return own.streamId !== earlier.streamId || own.sequence > earlier.sequence;
+function isNewerId(id: string, otherId: string): boolean {
+  if (!isEventId(otherId)) return true;
+  const [candidate, existing] = [id, otherId].map(parseEventId);
+  return candidate.streamId !== existing.streamId || candidate.sequence > existing.sequence;
 }

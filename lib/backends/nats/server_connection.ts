@@ -6,41 +6,41 @@
  */
 import { sleep, waitAtMost } from "../../async/timers.ts";
 import { BusError } from "../../errors/bus_error.ts";
-import { ANSWER_TIMEOUT_MS, NO_ANSWER } from "../../network/answer_timeout.ts";
+import { NO_RESPONSE_REASON, RESPONSE_TIMEOUT_MS } from "../../network/response_timeout.ts";
 import type { NatsAddress } from "./address.ts";
 import { isUnavailable } from "./cluster.ts";
-import { classifyNatsError, natsReason } from "./error_reason.ts";
+import { classifyNatsError, describeNatsError } from "./error_reason.ts";
 import { type ConnectionOptions, credsAuthenticator, errors, type NatsConnection, type Server } from "./library.ts";
 import type { NatsOptions } from "./options.ts";
 import { connect, DenoTransport } from "./transport.ts";
 
 /** Maximum time for connecting to one server, in milliseconds. It leaves time for another server of the address. */
-const CONNECT_MS = ANSWER_TIMEOUT_MS / 2;
+const CONNECT_TIMEOUT_MS = RESPONSE_TIMEOUT_MS / 2;
 /** Time between two attempts to reconnect, in milliseconds, and its maximum random addition. */
-const RETRY_MS = 250;
+const RETRY_DELAY_MS = 250;
 /** Time between two pings, in milliseconds. The connection is lost after two pings without an answer. */
-const PING_MS = 10_000;
+const PING_INTERVAL_MS = 10_000;
 /** Time between two health checks of a cluster's node, and the timeout of one, in milliseconds. */
-const PROBE_MS = 2000;
+const HEALTH_CHECK_INTERVAL_MS = 2000;
 
 /**
  * The server's error for a subscription beyond the limit of the server or the account. It does not name the subject.
  */
-const TOO_MANY = /maximum subscriptions exceeded/i;
+const SUBSCRIPTION_LIMIT_PATTERN = /maximum subscriptions exceeded/i;
 
 /** An idempotent request to JetStream, which can be sent on the connection to any node. */
-type JetStreamRequest<Answer = unknown> = (nats: NatsConnection) => Promise<Answer>;
+type JetStreamRequest<Result = unknown> = (nats: NatsConnection) => Promise<Result>;
 
 /** Callbacks of a {@linkcode ServerConnection}. */
 export interface ConnectionListener {
   /** The connection is lost, and reconnects. */
-  down?(): void;
+  onDisconnect?(): void;
   /** It has reconnected. */
-  up?(): void;
+  onReconnect?(): void;
   /** It is lost, and does not reconnect. */
-  lost(error: BusError): void;
+  onLost(error: BusError): void;
   /** The server has refused a subscription, because the connection has as many as it may have. */
-  full?(): void;
+  onSubscriptionLimit?(): void;
 }
 
 /** A connection to a server or a cluster. */
@@ -53,15 +53,15 @@ export class ServerConnection {
    * Resolves when the other servers of a cluster know the subscriptions, too; `undefined` if no part of the bus needs
    * to know that.
    */
-  spread: (() => Promise<void>) | undefined;
+  waitForPropagation: (() => Promise<void>) | undefined;
   readonly #listeners = new Set<ConnectionListener>();
-  #isUp = true;
-  #upSince = Date.now();
+  #isConnected = true;
+  #connectedAt = Date.now();
   readonly #closed = new AbortController();
-  readonly #seeds: readonly string[];
+  readonly #seedServers: readonly string[];
   readonly #connectTo: (node: string) => Promise<NatsConnection>;
   /** The nodes that the cluster announced when one last joined. A node that is cut off withdraws its peers. */
-  #announced: readonly string[];
+  #announcedNodes: readonly string[];
   #failover: Promise<void> | undefined;
   /** The node for the next attempt to reconnect. Otherwise, the client tries them round-robin. */
   #nextNode: string | undefined;
@@ -72,12 +72,12 @@ export class ServerConnection {
     connectTo: (node: string) => Promise<NatsConnection>,
   ) {
     this.nats = nats;
-    this.address = address.shown;
-    this.#seeds = address.servers;
+    this.address = address.redacted;
+    this.#seedServers = address.servers;
     this.#connectTo = connectTo;
-    this.#announced = nats.info?.connect_urls ?? [];
-    this.#watch();
-    nats.closed().then((error) => this.#lost(error));
+    this.#announcedNodes = nats.info?.connect_urls ?? [];
+    this.#watchStatus();
+    nats.closed().then((error) => this.#handleClosed(error));
   }
 
   /**
@@ -85,24 +85,24 @@ export class ServerConnection {
    *
    * @param address the servers, and the login
    * @param security the credentials, and further certificates to trust
-   * @param isFixed whether to connect only to the named servers, and not to others of their cluster
+   * @param usesOnlySeeds whether to connect only to the named servers, and not to others of their cluster
    * @throws {BusError} If none of the servers accepts the connection.
    */
   static async open(
     address: NatsAddress,
     { credentials, ca }: Pick<NatsOptions, "credentials" | "ca"> = {},
-    isFixed = false,
+    usesOnlySeeds = false,
   ): Promise<ServerConnection> {
     const options: ConnectionOptions = {
       servers: [...address.servers],
       name: "ollie",
-      timeout: CONNECT_MS,
+      timeout: CONNECT_TIMEOUT_MS,
       maxReconnectAttempts: -1,
-      reconnectTimeWait: RETRY_MS,
-      reconnectJitter: RETRY_MS,
-      reconnectJitterTLS: RETRY_MS,
-      pingInterval: PING_MS,
-      ignoreClusterUpdates: isFixed,
+      reconnectTimeWait: RETRY_DELAY_MS,
+      reconnectJitter: RETRY_DELAY_MS,
+      reconnectJitterTLS: RETRY_DELAY_MS,
+      pingInterval: PING_INTERVAL_MS,
+      ignoreClusterUpdates: usesOnlySeeds,
       // Recording a stack for each request takes longer than the request.
       noAsyncTraces: true,
       ...address.tls ? { tls: {} } : {},
@@ -112,7 +112,13 @@ export class ServerConnection {
     const createTransport = () => new DenoTransport(ca);
     const connectTo = (node: string) =>
       connect(
-        { ...options, servers: [node], timeout: PROBE_MS, reconnect: false, ignoreClusterUpdates: true },
+        {
+          ...options,
+          servers: [node],
+          timeout: HEALTH_CHECK_INTERVAL_MS,
+          reconnect: false,
+          ignoreClusterUpdates: true,
+        },
         createTransport,
       );
     let connection: ServerConnection | undefined;
@@ -122,19 +128,21 @@ export class ServerConnection {
       const nats = await connect({ ...options, reconnectToServer }, createTransport);
       return connection = new ServerConnection(nats, address, connectTo);
     } catch (error) {
-      const reason = error instanceof errors.TimeoutError ? NO_ANSWER : natsReason(error);
-      throw new BusError(classifyNatsError(error), `cannot connect to ${address.shown}: ${reason}`, { cause: error });
+      const reason = error instanceof errors.TimeoutError ? NO_RESPONSE_REASON : describeNatsError(error);
+      throw new BusError(classifyNatsError(error), `cannot connect to ${address.redacted}: ${reason}`, {
+        cause: error,
+      });
     }
   }
 
   /** Whether it is connected, as far as is known. */
-  get isUp(): boolean {
-    return this.#isUp;
+  get isConnected(): boolean {
+    return this.#isConnected;
   }
 
   /** When it has connected last, in milliseconds since 1970. */
-  get upSince(): number {
-    return this.#upSince;
+  get connectedAt(): number {
+    return this.#connectedAt;
   }
 
   /** Maximum size of a message with its headers, in bytes. */
@@ -156,10 +164,10 @@ export class ServerConnection {
    * Sends a request that opens a stream. In a cluster, it waits for an election and tries other nodes. NATS 2.9
    * sometimes drops a request if several clients begin at once, so it is retried there, too.
    */
-  async askJetStream<Answer>(request: JetStreamRequest<Answer>): Promise<Answer> {
+  async requestJetStream<Result>(request: JetStreamRequest<Result>): Promise<Result> {
     const mayRecover = this.hasJetStream && (this.isClustered || this.nats.info?.version.startsWith("2.9."));
     // The last refusal must reach a command before its own timeout hides the reason.
-    const deadline = performance.now() + ANSWER_TIMEOUT_MS - PROBE_MS;
+    const deadline = performance.now() + RESPONSE_TIMEOUT_MS - HEALTH_CHECK_INTERVAL_MS;
     for (;;) {
       try {
         return await request(this.nats);
@@ -167,25 +175,28 @@ export class ServerConnection {
         if (!mayRecover || !isUnavailable(error) || performance.now() > deadline) throw error;
       }
       if (this.isClustered) await this.#failOver(request);
-      await sleep(RETRY_MS);
+      await sleep(RETRY_DELAY_MS);
     }
   }
 
   /** Checks the node of a cluster with a request until the connection closes, and fails over when it gets no answer. */
-  async monitor(request: JetStreamRequest): Promise<void> {
+  async monitorHealth(request: JetStreamRequest): Promise<void> {
     if (!this.isClustered) return;
     const { signal } = this.#closed;
     for (let failures = 0;;) {
-      await sleep(failures === 0 ? PROBE_MS : RETRY_MS, signal);
+      await sleep(failures === 0 ? HEALTH_CHECK_INTERVAL_MS : RETRY_DELAY_MS, signal);
       if (signal.aborted) return;
-      failures = await isAnswered(request(this.nats)) ? 0 : failures + 1;
+      failures = await respondsInTime(request(this.nats)) ? 0 : failures + 1;
       if (failures > 1) await this.#failOver(request);
     }
   }
 
-  /** Moves to a node that answers a request. During an election none does, and an unchecked reconnect could pick the failed node. */
+  /**
+   * Moves to a node that answers a request. During an election none does, and an unchecked reconnect could pick the
+   * failed node.
+   */
   #failOver(request: JetStreamRequest): Promise<void> {
-    const nodes = [...new Set([...this.#seeds, ...this.#announced])];
+    const nodes = [...new Set([...this.#seedServers, ...this.#announcedNodes])];
     return this.#failover ??= this.#findHealthyNode(nodes, request).then(async (node) => {
       if (node === undefined || this.nats.isClosed()) return;
       this.nats.setServers(nodes);
@@ -204,12 +215,12 @@ export class ServerConnection {
   #findHealthyNode(nodes: readonly string[], request: JetStreamRequest): Promise<string | undefined> {
     const { promise, resolve } = Promise.withResolvers<string | undefined>();
     const probeCurrent = async () => {
-      if (await isAnswered(request(this.nats))) resolve(undefined);
+      if (await respondsInTime(request(this.nats))) resolve(undefined);
     };
     const probe = async (node: string) => {
       const nats = await this.#connectTo(node);
       const isCurrent = nats.info?.server_id === this.nats.info?.server_id;
-      if (await isAnswered(request(nats))) resolve(isCurrent ? undefined : node);
+      if (await respondsInTime(request(nats))) resolve(isCurrent ? undefined : node);
       await nats.close();
     };
     Promise.allSettled([probeCurrent(), ...nodes.map(probe)]).then(() => resolve(undefined));
@@ -223,12 +234,12 @@ export class ServerConnection {
   }
 
   /** Adds a listener. */
-  add(listener: ConnectionListener): void {
+  addListener(listener: ConnectionListener): void {
     this.#listeners.add(listener);
   }
 
   /** Removes a listener. */
-  delete(listener: ConnectionListener): void {
+  removeListener(listener: ConnectionListener): void {
     this.#listeners.delete(listener);
   }
 
@@ -239,40 +250,47 @@ export class ServerConnection {
     await this.nats.close();
   }
 
-  async #watch(): Promise<void> {
+  async #watchStatus(): Promise<void> {
     for await (const status of this.nats.status()) {
       const { type } = status;
-      if (type === "error" && TOO_MANY.test(status.error.message)) {
-        for (const listener of this.#listeners) listener.full?.();
+      if (type === "error" && SUBSCRIPTION_LIMIT_PATTERN.test(status.error.message)) {
+        for (const listener of this.#listeners) listener.onSubscriptionLimit?.();
       } else if (type === "update" && status.added?.length) {
-        this.#announced = this.nats.info?.connect_urls ?? this.#announced;
+        this.#announcedNodes = this.nats.info?.connect_urls ?? this.#announcedNodes;
       } else if (type === "disconnect") {
-        this.#isUp = false;
-        for (const listener of this.#listeners) listener.down?.();
+        this.#isConnected = false;
+        for (const listener of this.#listeners) listener.onDisconnect?.();
       } else if (type === "reconnect") {
-        this.#isUp = true;
-        this.#upSince = Date.now();
-        for (const listener of this.#listeners) listener.up?.();
+        this.#isConnected = true;
+        this.#connectedAt = Date.now();
+        for (const listener of this.#listeners) listener.onReconnect?.();
       }
     }
   }
 
   /** The client does not reconnect after it was refused twice, for example because its credentials have expired. */
-  #lost(error: Error | void): void {
+  #handleClosed(error: Error | void): void {
     if (this.#closed.signal.aborted) return;
     this.#closed.abort();
-    this.#isUp = false;
-    const why = error === undefined ? "" : `: ${natsReason(error)}`;
-    const lost = new BusError(classifyNatsError(error), `the connection to ${this.address} has closed${why}`, {
-      cause: error,
-    });
-    for (const listener of this.#listeners) listener.lost(lost);
+    this.#isConnected = false;
+    const reasonSuffix = error === undefined ? "" : `: ${describeNatsError(error)}`;
+    const closeError = new BusError(
+      classifyNatsError(error),
+      `the connection to ${this.address} has closed${reasonSuffix}`,
+      {
+        cause: error,
+      },
+    );
+    for (const listener of this.#listeners) listener.onLost(closeError);
   }
 }
 
 /** Whether a cluster answers in time. A refusal is an answer, too. */
-async function isAnswered(request: Promise<unknown>): Promise<boolean> {
+async function respondsInTime(request: Promise<unknown>): Promise<boolean> {
   let isAvailable = false;
-  await waitAtMost(PROBE_MS, request.then(() => isAvailable = true, (error) => isAvailable = !isUnavailable(error)));
+  await waitAtMost(
+    HEALTH_CHECK_INTERVAL_MS,
+    request.then(() => isAvailable = true, (error) => isAvailable = !isUnavailable(error)),
+  );
   return isAvailable;
 }

@@ -8,10 +8,10 @@
 
 /** Characters that a subject cannot contain, or that have another meaning there. `%` begins an escape. */
 // deno-lint-ignore no-control-regex
-const NOT_IN_SUBJECT = /[%*>\s\0-\x1f\x7f-\x9f]/g;
+const ESCAPED_CHARACTERS = /[%*>\s\0-\x1f\x7f-\x9f]/g;
 
 /** The pattern of nearly all topics. They need no escapes. */
-const PLAIN = /^[\w.:-]+$/;
+const PLAIN_TOPIC_PATTERN = /^[\w.:-]+$/;
 
 /**
  * Maximum length of a subject to subscribe to, in bytes. A server closes the connection after a line of more than 4096
@@ -23,7 +23,7 @@ const MAX_SUBJECT_BYTES = 1000;
 const MAX_SUBJECTS = 16;
 
 /** Maximum number of filters that are compared with each other. The time grows with the square. */
-const MAX_COMPARED = 256;
+const MAX_COMPARED_FILTERS = 256;
 
 const utf8 = new TextEncoder();
 
@@ -35,14 +35,14 @@ const utf8 = new TextEncoder();
  *
  * @example
  * ```ts
- * import { subjectOf } from "./subject.ts";
+ * import { topicToSubject } from "./subject.ts";
  * import assert from "node:assert/strict";
  *
- * assert.equal(subjectOf("ollie", "rate.50%"), "ollie.rate.50%25");
+ * assert.equal(topicToSubject("ollie", "rate.50%"), "ollie.rate.50%25");
  * ```
  */
-export function subjectOf(prefix: string, topic: string): string {
-  return `${prefix}.${encoded(topic)}`;
+export function topicToSubject(prefix: string, topic: string): string {
+  return `${prefix}.${escapeSubject(topic)}`;
 }
 
 /**
@@ -51,11 +51,11 @@ export function subjectOf(prefix: string, topic: string): string {
  * @param prefix the prefix of the bus's subjects
  * @param subject a subject that begins with the prefix and a dot
  */
-export function topicOfSubject(prefix: string, subject: string): string {
-  const rest = subject.slice(prefix.length + 1);
-  if (!rest.includes("%")) return rest;
-  // Decode only the escapes that subjectOf() writes. Other programs may use similar text.
-  return rest.replace(/%(25|2A|3E)/g, (_, hex) => String.fromCharCode(parseInt(hex, 16)));
+export function subjectToTopic(prefix: string, subject: string): string {
+  const escapedTopic = subject.slice(prefix.length + 1);
+  if (!escapedTopic.includes("%")) return escapedTopic;
+  // Decode only the escapes that topicToSubject() writes. Other programs may use similar text.
+  return escapedTopic.replace(/%(25|2A|3E)/g, (_, hex) => String.fromCharCode(parseInt(hex, 16)));
 }
 
 /**
@@ -63,16 +63,18 @@ export function topicOfSubject(prefix: string, subject: string): string {
  *
  * @param prefix the prefix of the bus's subjects
  * @param filters valid filters
- * @param atMost maximum number of subjects
+ * @param maxSubjects maximum number of subjects
  */
-export function subjectsOf(prefix: string, filters: readonly string[], atMost = MAX_SUBJECTS): string[] {
-  const every = `${prefix}.>`;
-  const all = new Set(filters.map((filter) => subjectOfFilter(prefix, filter)));
-  if (all.size > MAX_COMPARED) return [every];
+export function filtersToSubjects(prefix: string, filters: readonly string[], maxSubjects = MAX_SUBJECTS): string[] {
+  const catchAll = `${prefix}.>`;
+  const candidates = new Set(filters.map((filter) => filterToSubject(prefix, filter)));
+  if (candidates.size > MAX_COMPARED_FILTERS) return [catchAll];
   // An event must not arrive twice, and a server refuses overlapping subjects of a consumer.
-  const subjects = [...all].filter((subject) => ![...all].some((wide) => wide !== subject && covers(wide, subject)));
-  const clash = subjects.some((one, at) => subjects.slice(at + 1).some((other) => overlap(one, other)));
-  return clash || subjects.length > atMost ? [every] : subjects;
+  const subjects = [...candidates].filter((subject) =>
+    ![...candidates].some((wide) => wide !== subject && coversSubject(wide, subject))
+  );
+  const hasOverlap = subjects.some((one, at) => subjects.slice(at + 1).some((other) => subjectsOverlap(one, other)));
+  return hasOverlap || subjects.length > maxSubjects ? [catchAll] : subjects;
 }
 
 /**
@@ -81,12 +83,12 @@ export function subjectsOf(prefix: string, filters: readonly string[], atMost = 
  * @param prefix the prefix of the bus's subjects
  * @param filter a valid filter
  */
-export function subjectOfFilter(prefix: string, filter: string): string {
+export function filterToSubject(prefix: string, filter: string): string {
   if (filter === "*") return `${prefix}.>`;
   const tokens = filter.split(".").map((segment, at, { length }) => {
     // A subject cannot select ids. The subscription drops the events that do not match.
     if (segment === "*" || (segment.length > 2 && segment.endsWith(":*"))) return "*";
-    return segment === ">" && at === length - 1 ? ">" : encoded(segment);
+    return segment === ">" && at === length - 1 ? ">" : escapeSubject(segment);
   });
   const subject = `${prefix}.${tokens.join(".")}`;
   return utf8.encode(subject).length > MAX_SUBJECT_BYTES ? `${prefix}.>` : subject;
@@ -98,7 +100,7 @@ export function subjectOfFilter(prefix: string, filter: string): string {
  * @param wide a subject with or without wildcards
  * @param narrow another one
  */
-export function covers(wide: string, narrow: string): boolean {
+export function coversSubject(wide: string, narrow: string): boolean {
   const tokens = narrow.split(".");
   const patterns = wide.split(".");
   for (const [at, pattern] of patterns.entries()) {
@@ -110,7 +112,7 @@ export function covers(wide: string, narrow: string): boolean {
 }
 
 /** Whether an event can have both subjects. */
-function overlap(one: string, other: string): boolean {
+function subjectsOverlap(one: string, other: string): boolean {
   const tokens = other.split(".");
   const patterns = one.split(".");
   for (const [at, pattern] of patterns.entries()) {
@@ -121,18 +123,18 @@ function overlap(one: string, other: string): boolean {
   return patterns.length === tokens.length;
 }
 
-function encoded(text: string): string {
-  if (PLAIN.test(text)) return text;
+function escapeSubject(text: string): string {
+  if (PLAIN_TOPIC_PATTERN.test(text)) return text;
   // The server reads each lone surrogate as U+FFFD, and refuses a consumer whose subjects are then equal.
   return text.toWellFormed().replace(
-    NOT_IN_SUBJECT,
+    ESCAPED_CHARACTERS,
     (character) =>
       Array.from(utf8.encode(character), (byte) => `%${byte.toString(16).toUpperCase().padStart(2, "0")}`).join(""),
   );
 }
 
 /** Returns a name of at most 13 letters and digits. */
-export function randomName(): string {
+export function createRandomName(): string {
   const [high, low] = crypto.getRandomValues(new Uint32Array(2));
   return ((BigInt(high) << 32n) | BigInt(low)).toString(36);
 }

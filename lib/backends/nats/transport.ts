@@ -8,8 +8,8 @@
  * @module
  */
 import { waitAtMost } from "../../async/timers.ts";
-import { concatenated } from "../../encoding/bytes.ts";
-import { closeStream } from "../../network/input.ts";
+import { concatBytes } from "../../encoding/bytes.ts";
+import { closeStream } from "../../network/byte_stream.ts";
 import {
   checkOptions,
   type ConnectionOptions,
@@ -25,9 +25,9 @@ import {
 /** Maximum bytes of one read. An event in memory may keep the whole chunk. */
 const CHUNK_BYTES = 16 * 1024;
 /** Maximum time for sending the last frames when a connection is closed, in milliseconds. */
-const CLOSE_MS = 500;
+const CLOSE_TIMEOUT_MS = 500;
 /** The first line from a server. */
-const INFO = /^INFO\s+([^\r\n]+)\r\n/;
+const INFO_LINE_PATTERN = /^INFO\s+([^\r\n]+)\r\n/;
 /** Maximum length of that line in bytes. It lists all servers of a cluster. */
 const MAX_INFO_BYTES = 1024 * 1024;
 
@@ -51,8 +51,8 @@ export class DenoTransport implements Transport {
   #isEncrypted = false;
   #isClosed = false;
   /** Chunks that were read while connecting. The client reads them first. */
-  #read: Uint8Array[] = [];
-  #frames: Uint8Array[] = [];
+  #handshakeChunks: Uint8Array[] = [];
+  #outgoingFrames: Uint8Array[] = [];
   #sending: Promise<void> | undefined;
   #isConnected = false;
   readonly #caCerts: string[];
@@ -73,14 +73,14 @@ export class DenoTransport implements Transport {
   async connect({ hostname, port }: Server, options: ConnectionOptions): Promise<void> {
     try {
       const connection = await Deno.connect({ hostname, port });
-      this.#keep(connection);
+      this.#adoptConnection(connection);
       connection.setNoDelay();
       const info = await this.#readInfo();
       // The client's own check. Its rule is to encrypt whenever the server supports it.
       checkOptions(info as Parameters<typeof checkOptions>[0], options);
       if (info.tls_required || info.tls_available) {
         const encrypted = await Deno.startTls(connection, { hostname, caCerts: this.#caCerts });
-        this.#keep(encrypted);
+        this.#adoptConnection(encrypted);
         await encrypted.handshake();
         this.#isEncrypted = true;
       }
@@ -93,7 +93,7 @@ export class DenoTransport implements Transport {
 
   async *[Symbol.asyncIterator](): AsyncIterableIterator<Uint8Array> {
     try {
-      yield* this.#read.splice(0);
+      yield* this.#handshakeChunks.splice(0);
       for (let chunk; (chunk = await this.#readChunk()) !== undefined;) yield chunk;
     } catch (error) {
       this.#end(error instanceof Error ? error : undefined);
@@ -105,12 +105,12 @@ export class DenoTransport implements Transport {
 
   send(frame: Uint8Array): void {
     if (this.#isClosed) return;
-    this.#frames.push(frame);
+    this.#outgoingFrames.push(frame);
     this.#sending ??= this.#sendAll();
   }
 
   async close(error?: Error): Promise<void> {
-    if (error === undefined && this.#sending !== undefined) await waitAtMost(CLOSE_MS, this.#sending);
+    if (error === undefined && this.#sending !== undefined) await waitAtMost(CLOSE_TIMEOUT_MS, this.#sending);
     this.#end(error);
   }
 
@@ -130,7 +130,7 @@ export class DenoTransport implements Transport {
   }
 
   /** Stores the connection, unless this was closed meanwhile. */
-  #keep(connection: Deno.Conn): void {
+  #adoptConnection(connection: Deno.Conn): void {
     if (this.#isClosed) {
       connection.close();
       throw new Error("the attempt was cancelled");
@@ -142,12 +142,12 @@ export class DenoTransport implements Transport {
     for (let length = 0; length < MAX_INFO_BYTES;) {
       const chunk = await this.#readChunk();
       if (chunk === undefined) throw new Error("the server has closed the connection");
-      this.#read.push(chunk);
+      this.#handshakeChunks.push(chunk);
       length += chunk.length;
-      const said = new TextDecoder().decode(concatenated(this.#read));
-      const [, json] = INFO.exec(said) ?? [];
+      const received = new TextDecoder().decode(concatBytes(this.#handshakeChunks));
+      const [, json] = INFO_LINE_PATTERN.exec(received) ?? [];
       if (json !== undefined) return JSON.parse(json);
-      if (said.length >= 4 && !said.startsWith("INFO")) break;
+      if (received.length >= 4 && !received.startsWith("INFO")) break;
     }
     throw new Error("it is not a NATS server");
   }
@@ -160,8 +160,8 @@ export class DenoTransport implements Transport {
 
   async #sendAll(): Promise<void> {
     try {
-      while (this.#frames.length > 0) {
-        const bytes = concatenated(this.#frames.splice(0));
+      while (this.#outgoingFrames.length > 0) {
+        const bytes = concatBytes(this.#outgoingFrames.splice(0));
         for (let sent = 0; sent < bytes.length && this.#connection !== undefined;) {
           sent += await this.#connection.write(bytes.subarray(sent));
         }
@@ -192,15 +192,15 @@ export class DenoTransport implements Transport {
  * lists the releases of the client that have this step.
  *
  * @param options options of the client
- * @param newTransport creates a transport; called for each attempt to connect
+ * @param createTransport creates a transport; called for each attempt to connect
  * @throws {Error} If no server can be reached.
  */
-export async function connect(options: ConnectionOptions, newTransport: () => Transport): Promise<NatsConnection> {
+export async function connect(options: ConnectionOptions, createTransport: () => Transport): Promise<NatsConnection> {
   // The constructor is private, since the client chooses the transport itself. With `resolve: false`, the transport
   // looks up host names. The process may have set a function for that, which is not for this connection.
   const connection: NatsConnectionImpl = Reflect.construct(NatsConnectionImpl, [{ ...options, resolve: false }]);
   const handler = new ProtocolHandler(connection.options, connection);
-  Object.defineProperty(handler, "prepare", { value: () => prepare(handler, newTransport()) });
+  Object.defineProperty(handler, "prepare", { value: () => prepare(handler, createTransport()) });
   await handler.dialLoop();
   connection.protocol = handler;
   return connection;
@@ -211,15 +211,15 @@ function prepare(handler: ProtocolHandler, transport: Transport): Deferred<void>
   handler.transport?.discard();
   handler.info = undefined;
   handler.resetOutbound();
-  const answered = deferred<void>();
+  const firstPong = deferred<void>();
   // The promise may be rejected before the client awaits it.
-  answered.catch(() => {});
-  handler.pongs.unshift(answered);
-  handler.connectError = (error) => answered.reject(error);
+  firstPong.catch(() => {});
+  handler.pongs.unshift(firstPong);
+  handler.connectError = (error) => firstPong.reject(error);
   handler.transport = transport;
   transport.closed().then(async () => {
     handler.connected = false;
     if (!handler.isClosed()) await handler.disconnected(transport.closeError ?? handler.lastError);
   });
-  return answered;
+  return firstPong;
 }

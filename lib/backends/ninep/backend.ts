@@ -4,7 +4,7 @@
  * @module
  */
 import type { Backend } from "../../bus/backend.ts";
-import { hostAndPort } from "../../network/address.ts";
+import { joinHostPort } from "../../network/address.ts";
 
 /** The files of a 9P server as a bus. */
 export const ninep: Backend = {
@@ -27,7 +27,7 @@ authentication here: every client that can connect can read and publish.`,
     const server = parseNinepAddress(address);
     return server.transport === "unix"
       ? { sockets: [server.path] }
-      : { hosts: [hostAndPort(server.hostname, server.port)] };
+      : { hosts: [joinHostPort(server.hostname, server.port)] };
   },
   open: async (address) => new (await import("./ninep_bus.ts")).NinepBus(address),
 };

@@ -4,17 +4,17 @@
  * @module
  */
 import { BusError } from "../../errors/bus_error.ts";
-import { ANSWER_TIMEOUT_MS, NO_ANSWER } from "../../network/answer_timeout.ts";
-import type { ByteStream } from "../../network/input.ts";
+import type { ByteStream } from "../../network/byte_stream.ts";
+import { NO_RESPONSE_REASON, RESPONSE_TIMEOUT_MS } from "../../network/response_timeout.ts";
 import {
   ConnectionLostError,
-  connectTo,
+  connectToServer,
   formatNinepAddress,
   type NinepAddress,
   parseNinepAddress,
 } from "../../ninep/protocol/address.ts";
 import { decodeMessage, decodeStats } from "../../ninep/protocol/codec.ts";
-import { CODES_ANAME, NinepError, parseRerror, refusal } from "../../ninep/protocol/error.ts";
+import { CODES_ANAME, createStandardError, NinepError, parseRerror } from "../../ninep/protocol/error.ts";
 import { FrameReader, FrameWriter } from "../../ninep/protocol/frames.ts";
 import {
   type Fields,
@@ -23,7 +23,6 @@ import {
   MAXWELEM,
   type Message,
   type MessageName,
-  type MessageOf,
   NOFID,
   NOTAG,
   ORDWR,
@@ -31,33 +30,34 @@ import {
   OTRUNC,
   OWRITE,
   type Stat,
+  type TypedMessage,
 } from "../../ninep/protocol/message.ts";
 import type { Timer } from "../../time/clock.ts";
 
 /** The mode in which to open a file. `"overwrite"` empties it first. */
-export type OpenFor = "read" | "write" | "overwrite" | "readwrite";
+export type FileAccessMode = "read" | "write" | "overwrite" | "readwrite";
 
-type Request = Extract<MessageName, `T${string}`>;
-type ReplyTo<Name extends Request> = Name extends `T${infer Rest}` ? MessageOf<Extract<MessageName, `R${Rest}`>>
+type RequestName = Extract<MessageName, `T${string}`>;
+type ReplyTo<Name extends RequestName> = Name extends `T${infer Rest}` ? TypedMessage<Extract<MessageName, `R${Rest}`>>
   : never;
 
 /** A request that waits for its reply. */
-interface Pending {
+interface PendingRequest {
   readonly resolve: (reply: Message) => void;
   readonly reject: (error: unknown) => void;
   /** Whether a Tflush is in flight. The tag is in use until it is answered. */
-  flushing: boolean;
+  isFlushing: boolean;
 }
 
 /** Interval between liveness checks, in milliseconds. */
-const LOOK_MS = 10_000;
+const HEARTBEAT_INTERVAL_MS = 10_000;
 /** Number of consecutive liveness checks without a byte from the server after which the connection is lost. */
-const MAX_SILENT_LOOKS = 3;
+const MAX_MISSED_HEARTBEATS = 3;
 
-const MESSAGE_BYTES = 1024 * 1024;
-const ROOT = 0;
-const SPARE_TAGS = 4096;
-const MODES: Readonly<Record<OpenFor, number>> = {
+const MAX_MESSAGE_BYTES = 1024 * 1024;
+const ROOT_FID = 0;
+const RESERVED_TAGS = 4096;
+const MODES: Readonly<Record<FileAccessMode, number>> = {
   read: OREAD,
   write: OWRITE,
   overwrite: OWRITE | OTRUNC,
@@ -71,27 +71,27 @@ const MODES: Readonly<Record<OpenFor, number>> = {
  */
 export class NinepClient implements AsyncDisposable {
   readonly #stream: ByteStream;
-  readonly #where: string;
+  readonly #serverAddress: string;
   readonly #frames: FrameReader;
   readonly #output: FrameWriter;
-  readonly #pending = new Map<number, Pending>();
-  #iounit = MESSAGE_BYTES - IOHDRSZ;
+  readonly #pending = new Map<number, PendingRequest>();
+  #iounit = MAX_MESSAGE_BYTES - IOHDRSZ;
   #nextTag = 0;
-  #nextFid = ROOT + 1;
-  #ended: BusError | undefined;
+  #nextFid = ROOT_FID + 1;
+  #closeError: BusError | undefined;
   #reading: Promise<void> | undefined;
   /** Whether the server has sent anything since the last liveness check. */
-  #isHeard = false;
-  #looks: Timer | undefined;
+  #hasReceivedData = false;
+  #heartbeatTimer: Timer | undefined;
   readonly #signal: AbortSignal | undefined;
-  readonly #abort = () => this.#end(undefined, "closed");
+  readonly #abort = () => this.#close(undefined, "closed");
 
-  private constructor(stream: ByteStream, where: string, signal: AbortSignal | undefined) {
+  private constructor(stream: ByteStream, serverAddress: string, signal: AbortSignal | undefined) {
     this.#stream = stream;
-    this.#where = where;
+    this.#serverAddress = serverAddress;
     this.#signal = signal;
-    this.#frames = new FrameReader(stream, MESSAGE_BYTES);
-    this.#output = new FrameWriter(stream, (error) => this.#lose(error));
+    this.#frames = new FrameReader(stream, MAX_MESSAGE_BYTES);
+    this.#output = new FrameWriter(stream, (error) => this.#closeAsLost(error));
   }
 
   /**
@@ -99,7 +99,7 @@ export class NinepClient implements AsyncDisposable {
    *
    * @param address `unix:PATH` or `tcp:HOST:PORT`
    * @param signal closes the connection when aborted, also before the server has answered
-   * @param connectMs maximum time for the server to answer, in milliseconds
+   * @param timeoutMs maximum time for the server to answer, in milliseconds
    * @throws {ConnectionLostError} If no server answers, or it closes the connection.
    * @throws {BusError} If the server does not speak 9P2000.
    *
@@ -118,29 +118,32 @@ export class NinepClient implements AsyncDisposable {
   static async connect(
     address: string | NinepAddress,
     signal?: AbortSignal,
-    connectMs = ANSWER_TIMEOUT_MS,
+    timeoutMs = RESPONSE_TIMEOUT_MS,
   ): Promise<NinepClient> {
     const parsed = typeof address === "string" ? parseNinepAddress(address) : address;
-    const client = new NinepClient(await connectTo(parsed), formatNinepAddress(parsed), signal);
-    client.#reading = client.#read();
-    if (signal?.aborted) client.#end(undefined, "closed");
+    const client = new NinepClient(await connectToServer(parsed), formatNinepAddress(parsed), signal);
+    client.#reading = client.#readReplies();
+    if (signal?.aborted) client.#close(undefined, "closed");
     else signal?.addEventListener("abort", client.#abort);
-    const timer = setTimeout(() => client.#lose(NO_ANSWER), connectMs);
+    const timer = setTimeout(() => client.#closeAsLost(NO_RESPONSE_REASON), timeoutMs);
     try {
-      const { msize, version } = await client.#call("Tversion", { msize: MESSAGE_BYTES, version: "9P2000" });
+      const { msize, version } = await client.#call("Tversion", { msize: MAX_MESSAGE_BYTES, version: "9P2000" });
       if (version !== "9P2000") {
-        throw new BusError("unsupported", `${client.#where} does not speak 9P2000, but ${JSON.stringify(version)}`);
+        throw new BusError(
+          "unsupported",
+          `${client.#serverAddress} does not speak 9P2000, but ${JSON.stringify(version)}`,
+        );
       }
-      if (msize > MESSAGE_BYTES || msize <= IOHDRSZ) {
+      if (msize > MAX_MESSAGE_BYTES || msize <= IOHDRSZ) {
         throw new BusError(
           "failed",
-          `${client.#where} answered with messages of ${msize} bytes, which is not between ${
+          `${client.#serverAddress} answered with messages of ${msize} bytes, which is not between ${
             IOHDRSZ + 1
-          } and ${MESSAGE_BYTES}`,
+          } and ${MAX_MESSAGE_BYTES}`,
         );
       }
       client.#iounit = msize - IOHDRSZ;
-      const attach = (aname: string) => client.#call("Tattach", { fid: ROOT, afid: NOFID, uname: "ollie", aname });
+      const attach = (aname: string) => client.#call("Tattach", { fid: ROOT_FID, afid: NOFID, uname: "ollie", aname });
       // The server of another program has no such tree.
       await attach(CODES_ANAME).catch((error) => error instanceof NinepError ? attach("") : Promise.reject(error));
       return client;
@@ -156,17 +159,17 @@ export class NinepClient implements AsyncDisposable {
    * Closes the connection once the server does not answer any more. A broken network reports nothing, so a read would
    * wait for ever. The server must answer a request while others wait, as Ollie's does.
    *
-   * @param lookMs a third of the time after which a silent server is lost, in milliseconds
+   * @param intervalMs a third of the time after which a silent server is lost, in milliseconds
    */
-  watch(lookMs = LOOK_MS): void {
-    if (this.#ended !== undefined) return;
-    let silent = 0;
-    this.#looks = setInterval(() => {
-      silent = this.#isHeard ? 0 : silent + 1;
-      this.#isHeard = false;
-      if (silent === MAX_SILENT_LOOKS) this.#lose(NO_ANSWER);
-      else if (silent === 1) this.#call("Tstat", { fid: ROOT }).catch(() => {});
-    }, lookMs);
+  startHeartbeat(intervalMs = HEARTBEAT_INTERVAL_MS): void {
+    if (this.#closeError !== undefined) return;
+    let missedHeartbeats = 0;
+    this.#heartbeatTimer = setInterval(() => {
+      missedHeartbeats = this.#hasReceivedData ? 0 : missedHeartbeats + 1;
+      this.#hasReceivedData = false;
+      if (missedHeartbeats === MAX_MISSED_HEARTBEATS) this.#closeAsLost(NO_RESPONSE_REASON);
+      else if (missedHeartbeats === 1) this.#call("Tstat", { fid: ROOT_FID }).catch(() => {});
+    }, intervalMs);
   }
 
   /**
@@ -176,12 +179,12 @@ export class NinepClient implements AsyncDisposable {
    * @param mode how to open it
    * @throws {NinepError} If the server refuses.
    */
-  async open(path: string, mode: OpenFor): Promise<RemoteFile> {
+  async open(path: string, mode: FileAccessMode): Promise<RemoteFile> {
     const fid = await this.#walk(path);
     try {
       const { iounit } = await this.#call("Topen", { fid, mode: MODES[mode] });
-      const most = iounit === 0 ? this.#iounit : Math.min(iounit, this.#iounit);
-      return new RemoteFile(most, (type, fields, signal) =>
+      const limit = iounit === 0 ? this.#iounit : Math.min(iounit, this.#iounit);
+      return new RemoteFile(limit, (type, fields, signal) =>
         // The fid and the others are all fields of the request, which TypeScript cannot infer for a generic type.
         this.#call(type, { fid, ...fields } as unknown as Fields<typeof type>, signal));
     } catch (error) {
@@ -227,25 +230,25 @@ export class NinepClient implements AsyncDisposable {
   }
 
   /** Whether the connection has closed. Every request then fails. */
-  get ended(): boolean {
-    return this.#ended !== undefined;
+  get isClosed(): boolean {
+    return this.#closeError !== undefined;
   }
 
   /** Closes the connection. Unanswered requests reject. */
   async [Symbol.asyncDispose](): Promise<void> {
-    this.#end(undefined, "closed");
+    this.#close(undefined, "closed");
     await this.#reading;
   }
 
   async #walk(path: string): Promise<number> {
     const names = path.split("/").filter((name) => name !== "" && name !== ".");
     const newfid = this.#nextFid++;
-    let fid = ROOT;
+    let fid = ROOT_FID;
     do {
       const wname = names.splice(0, MAXWELEM);
       try {
         const { wqid } = await this.#call("Twalk", { fid, newfid, wname });
-        if (wqid.length < wname.length) throw refusal("missing");
+        if (wqid.length < wname.length) throw createStandardError("missing");
       } catch (error) {
         if (fid === newfid) await this.#clunk(fid);
         throw error;
@@ -266,17 +269,21 @@ export class NinepClient implements AsyncDisposable {
    * @param signal cancels the request at the server. The promise then rejects with the signal's reason, unless the
    * server has answered first
    */
-  async #call<Name extends Request>(type: Name, fields: Fields<Name>, signal?: AbortSignal): Promise<ReplyTo<Name>> {
+  async #call<Name extends RequestName>(
+    type: Name,
+    fields: Fields<Name>,
+    signal?: AbortSignal,
+  ): Promise<ReplyTo<Name>> {
     signal?.throwIfAborted();
-    const tag = type === "Tversion" ? NOTAG : this.#freeTag(type);
+    const tag = type === "Tversion" ? NOTAG : this.#allocateTag(type);
     const abort = () => this.#flush(tag, signal?.reason);
     // A type and its fields make a message, which TypeScript cannot infer for a generic type.
-    const replied = this.#send(tag, { type, tag, ...fields } as MessageOf<Name> & Message);
+    const replied = this.#send(tag, { type, tag, ...fields } as TypedMessage<Name> & Message);
     signal?.addEventListener("abort", abort);
     try {
       const reply = await replied;
       if (reply.type === "Rerror") throw parseRerror(reply.ename, reply.errno);
-      if (reply.type !== `R${type.slice(1)}`) throw this.#end(`it answered ${type} with ${reply.type}`);
+      if (reply.type !== `R${type.slice(1)}`) throw this.#close(`it answered ${type} with ${reply.type}`);
       // The line before has checked the type.
       return reply as ReplyTo<Name>;
     } finally {
@@ -286,19 +293,19 @@ export class NinepClient implements AsyncDisposable {
 
   // deno-lint-ignore require-await -- so that what it throws is a rejection
   async #send(tag: number, message: Message): Promise<Message> {
-    if (this.#ended !== undefined) throw this.#ended;
+    if (this.#closeError !== undefined) throw this.#closeError;
     // Send it first: this throws if a name is too long, and then no reply will come.
     this.#output.send(message);
     const { promise, resolve, reject } = Promise.withResolvers<Message>();
-    this.#pending.set(tag, { resolve, reject, flushing: false });
+    this.#pending.set(tag, { resolve, reject, isFlushing: false });
     return promise;
   }
 
   /** Cancels a request at the server. An answer that comes before Rflush counts. */
   async #flush(tag: number, reason: unknown): Promise<void> {
     const pending = this.#pending.get(tag);
-    if (pending === undefined || pending.flushing) return;
-    pending.flushing = true;
+    if (pending === undefined || pending.isFlushing) return;
+    pending.isFlushing = true;
     try {
       await this.#call("Tflush", { oldtag: tag });
     } catch {
@@ -309,13 +316,13 @@ export class NinepClient implements AsyncDisposable {
     pending.reject(reason);
   }
 
-  #freeTag(type: Request): number {
+  #allocateTag(type: RequestName): number {
     // Reserve tags for Tflush and Tclunk, which free other tags.
-    const most = type === "Tflush" || type === "Tclunk" ? NOTAG : NOTAG - SPARE_TAGS;
-    if (this.#pending.size >= most) {
+    const limit = type === "Tflush" || type === "Tclunk" ? NOTAG : NOTAG - RESERVED_TAGS;
+    if (this.#pending.size >= limit) {
       throw new BusError(
         "overloaded",
-        `too many requests: ${most} wait for ${this.#where}; send more when it has answered`,
+        `too many requests: ${limit} wait for ${this.#serverAddress}; send more when it has answered`,
       );
     }
     for (;;) {
@@ -325,50 +332,50 @@ export class NinepClient implements AsyncDisposable {
     }
   }
 
-  async #read(): Promise<void> {
+  async #readReplies(): Promise<void> {
     try {
       while (await this.#frames.fill()) {
-        this.#isHeard = true;
+        this.#hasReceivedData = true;
         for (let frame; (frame = this.#frames.take()) !== undefined;) this.#receive(decodeMessage(frame, "9P2000"));
       }
-      this.#lose("it hung up");
+      this.#closeAsLost("it hung up");
     } catch (error) {
-      if (error instanceof FrameError) this.#end(error);
-      else this.#lose(error);
+      if (error instanceof FrameError) this.#close(error);
+      else this.#closeAsLost(error);
     }
   }
 
   #receive(message: Message): void {
     const pending = this.#pending.get(message.tag);
     if (pending === undefined) {
-      this.#end(`it sent ${message.type} without a request`);
+      this.#close(`it sent ${message.type} without a request`);
       return;
     }
-    if (!pending.flushing) this.#pending.delete(message.tag);
+    if (!pending.isFlushing) this.#pending.delete(message.tag);
     // The next frame overwrites this one.
     pending.resolve(message.type === "Rread" ? { ...message, data: message.data.slice() } : message);
   }
 
   /** Closes a connection that was lost. Another attempt may succeed. */
-  #lose(cause: unknown): void {
-    this.#end(cause, "unavailable");
+  #closeAsLost(cause: unknown): void {
+    this.#close(cause, "unavailable");
   }
 
   /** Closes the connection, and returns the error with which unanswered and later requests reject. */
-  #end(cause: unknown, code: "closed" | "unavailable" | "failed" = "failed"): BusError {
-    if (this.#ended !== undefined) return this.#ended;
-    const why = code === "closed" ? "was closed" : `ended: ${cause instanceof Error ? cause.message : cause}`;
-    const message = `the connection to ${this.#where} ${why}`;
-    this.#ended = code === "unavailable"
+  #close(cause: unknown, code: "closed" | "unavailable" | "failed" = "failed"): BusError {
+    if (this.#closeError !== undefined) return this.#closeError;
+    const description = code === "closed" ? "was closed" : `ended: ${cause instanceof Error ? cause.message : cause}`;
+    const message = `the connection to ${this.#serverAddress} ${description}`;
+    this.#closeError = code === "unavailable"
       ? new ConnectionLostError(message, { cause })
       : new BusError(code, message, { cause });
-    for (const { reject } of this.#pending.values()) reject(this.#ended);
+    for (const { reject } of this.#pending.values()) reject(this.#closeError);
     this.#pending.clear();
-    clearInterval(this.#looks);
+    clearInterval(this.#heartbeatTimer);
     // The signal may outlive many connections.
     this.#signal?.removeEventListener("abort", this.#abort);
     this.#stream.close();
-    return this.#ended;
+    return this.#closeError;
   }
 }
 
@@ -394,7 +401,7 @@ export interface RemoteReadOptions {
 }
 
 /** Sends a request about the fid of a {@linkcode RemoteFile}. */
-type CallAbout = <Name extends "Tread" | "Twrite" | "Tclunk">(
+type FidCall = <Name extends "Tread" | "Twrite" | "Tclunk">(
   type: Name,
   fields: Omit<Fields<Name>, "fid">,
   signal?: AbortSignal,
@@ -404,13 +411,13 @@ type CallAbout = <Name extends "Tread" | "Twrite" | "Tclunk">(
 export class RemoteFile implements AsyncDisposable {
   /** Maximum bytes of one read or write. */
   readonly iounit: number;
-  readonly #call: CallAbout;
+  readonly #call: FidCall;
 
   /**
    * @param iounit maximum bytes of one read or write
    * @param call sends a request about the file
    */
-  constructor(iounit: number, call: CallAbout) {
+  constructor(iounit: number, call: FidCall) {
     this.iounit = iounit;
     this.#call = call;
   }
@@ -423,10 +430,10 @@ export class RemoteFile implements AsyncDisposable {
    * @throws {NinepError} If the server refuses.
    */
   async read({ offset = 0n, count = this.iounit, signal }: RemoteReadOptions = {}): Promise<Uint8Array> {
-    const most = Math.min(count, this.iounit);
-    const { data } = await this.#call("Tread", { offset, count: most }, signal);
-    if (data.length > most) {
-      throw new BusError("failed", `the server sent ${data.length} bytes in answer to a read of ${most}`);
+    const limit = Math.min(count, this.iounit);
+    const { data } = await this.#call("Tread", { offset, count: limit }, signal);
+    if (data.length > limit) {
+      throw new BusError("failed", `the server sent ${data.length} bytes in answer to a read of ${limit}`);
     }
     return data;
   }
@@ -439,15 +446,15 @@ export class RemoteFile implements AsyncDisposable {
    * @throws {NinepError} If the server refuses.
    */
   async write(data: Uint8Array, offset = 0n): Promise<void> {
-    let done = 0;
+    let written = 0;
     do {
-      const piece = data.subarray(done, done + this.iounit);
-      const { count } = await this.#call("Twrite", { offset: offset + BigInt(done), data: piece });
-      if (count > piece.length || (count === 0 && piece.length > 0)) {
-        throw new BusError("failed", `the server reported a write of ${count} bytes where ${piece.length} were sent`);
+      const chunk = data.subarray(written, written + this.iounit);
+      const { count } = await this.#call("Twrite", { offset: offset + BigInt(written), data: chunk });
+      if (count > chunk.length || (count === 0 && chunk.length > 0)) {
+        throw new BusError("failed", `the server reported a write of ${count} bytes where ${chunk.length} were sent`);
       }
-      done += count;
-    } while (done < data.length);
+      written += count;
+    } while (written < data.length);
   }
 
   /**

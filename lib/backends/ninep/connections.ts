@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { retryDelay, sleep } from "../../async/timers.ts";
+import { computeBackoffMs, sleep } from "../../async/timers.ts";
 import { ConnectionLostError } from "../../ninep/protocol/address.ts";
 import { ServerEndingError } from "../../ninep/protocol/error.ts";
 import { NinepClient, type RemoteFile } from "./client.ts";
@@ -16,13 +16,13 @@ export interface NinepConnection {
 }
 
 /** One connection at a time. */
-export class Connections {
+export class ConnectionManager {
   readonly #address: string;
   readonly #signal: AbortSignal;
   #connecting: Promise<NinepConnection> | undefined;
   #connected: NinepConnection | undefined;
   /** Whether there has been a connection. Then the bus retries while the server is unreachable. */
-  #isKnown = false;
+  #hasConnected = false;
   #attempts = 0;
   /** When the last connection was lost or could not be made, on the clock of `performance.now()`. */
   #failedAt = -Infinity;
@@ -37,8 +37,8 @@ export class Connections {
   }
 
   /** Whether a server that was reached before is unreachable, as far as this process knows. */
-  get isAway(): boolean {
-    return this.#isKnown && (this.#connected === undefined || this.#connected.client.ended);
+  get isDisconnected(): boolean {
+    return this.#hasConnected && (this.#connected === undefined || this.#connected.client.isClosed);
   }
 
   /**
@@ -49,7 +49,7 @@ export class Connections {
    */
   async get(): Promise<NinepConnection> {
     this.#signal.throwIfAborted();
-    if (this.#connected?.client.ended) this.#forget(this.#connected);
+    if (this.#connected?.client.isClosed) this.#discardConnection(this.#connected);
     const connecting = this.#connecting ??= this.#connect();
     try {
       return await connecting;
@@ -60,7 +60,7 @@ export class Connections {
   }
 
   /** Resets the reconnect backoff after a successful request. */
-  worked(): void {
+  resetBackoff(): void {
     this.#attempts = 0;
   }
 
@@ -70,11 +70,11 @@ export class Connections {
    * @param error why it failed
    * @param connection the connection that it failed on; `undefined` if there was none
    */
-  isLost(error: unknown, connection: NinepConnection | undefined): boolean {
-    const isEnding = error instanceof ServerEndingError;
-    if (!isEnding && !(error instanceof ConnectionLostError)) return false;
-    if (connection !== undefined) this.#forget(connection);
-    return this.#isKnown && !this.#signal.aborted;
+  shouldReconnect(error: unknown, connection: NinepConnection | undefined): boolean {
+    const isShuttingDown = error instanceof ServerEndingError;
+    if (!isShuttingDown && !(error instanceof ConnectionLostError)) return false;
+    if (connection !== undefined) this.#discardConnection(connection);
+    return this.#hasConnected && !this.#signal.aborted;
   }
 
   /** Closes the connection. The caller has aborted the signal before. */
@@ -84,7 +84,7 @@ export class Connections {
   }
 
   /** Sends no more requests on a connection. A server that is stopping closes it after its last answers. */
-  #forget(connection: NinepConnection): void {
+  #discardConnection(connection: NinepConnection): void {
     if (this.#connected !== connection) return;
     this.#connected = this.#connecting = undefined;
     this.#failedAt = performance.now();
@@ -92,18 +92,18 @@ export class Connections {
 
   async #connect(): Promise<NinepConnection> {
     for (;;) {
-      const delay = this.#isKnown ? this.#failedAt + retryDelay(this.#attempts++) - performance.now() : 0;
+      const delay = this.#hasConnected ? this.#failedAt + computeBackoffMs(this.#attempts++) - performance.now() : 0;
       if (delay > 0) await sleep(delay, this.#signal);
       this.#signal.throwIfAborted();
       try {
         const client = await NinepClient.connect(this.#address, this.#signal);
-        client.watch();
-        this.#isKnown = true;
+        client.startHeartbeat();
+        this.#hasConnected = true;
         return this.#connected = { client, pub: undefined, identity: undefined };
       } catch (error) {
         this.#failedAt = performance.now();
-        if (this.isLost(error, undefined)) continue;
-        this.#isKnown = false;
+        if (this.shouldReconnect(error, undefined)) continue;
+        this.#hasConnected = false;
         throw error;
       }
     }

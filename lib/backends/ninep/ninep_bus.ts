@@ -8,20 +8,20 @@ import { AbstractBus } from "../../bus/abstract_bus.ts";
 import type { Published, PublishOptions, SubscribeOptions, Subscription } from "../../bus/bus.ts";
 import { type Capabilities, intersectCapabilities, NO_CAPABILITIES } from "../../bus/capabilities.ts";
 import { isIdentity } from "../../bus/identity.ts";
-import { checkCapabilities, dueTime } from "../../bus/publish/options.ts";
-import { recurrenceOf } from "../../bus/publish/recurrence.ts";
+import { checkCapabilities, resolveDueTime } from "../../bus/publish/options.ts";
+import { resolveRecurrence } from "../../bus/publish/recurrence.ts";
 import { BusError, RefusedEventError, toUnacknowledgedError } from "../../errors/bus_error.ts";
 import { toErrorCode } from "../../errors/error_code.ts";
-import { checkedHeaders } from "../../event/headers.ts";
-import { checkedPayload } from "../../event/payload.ts";
+import { normalizeHeaders } from "../../event/headers.ts";
+import { validatePayload } from "../../event/payload.ts";
 import { checkTopic } from "../../event/topic.ts";
 import { parseNinepAddress } from "../../ninep/protocol/address.ts";
 import { toBusError } from "../../ninep/protocol/bus_error.ts";
 import { NinepError, ServerEndingError } from "../../ninep/protocol/error.ts";
 import { isOption } from "../../ninep/protocol/request.ts";
 import type { NinepClient } from "./client.ts";
-import { Connections, type NinepConnection } from "./connections.ts";
-import { recordOf } from "./record.ts";
+import { ConnectionManager, type NinepConnection } from "./connections.ts";
+import { parseRecord } from "./record.ts";
 import { NinepSubscription } from "./subscription.ts";
 
 /** The features that the protocol carries. */
@@ -38,9 +38,9 @@ const PROTOCOL_CAPABILITIES: Capabilities = {
  * Number of reads of a subscription that wait at the server, so that it can send the next events at once. A connection
  * has at most 65,535 unanswered requests. So where there are many subscriptions, each has fewer reads.
  */
-const READS = 16;
-const FEW_READS = 2;
-const MANY_SUBSCRIPTIONS = 1000;
+const READS_IN_FLIGHT = 16;
+const REDUCED_READS_IN_FLIGHT = 2;
+const REDUCED_READS_THRESHOLD = 1000;
 /** Maximum bytes of events that wait to be published while the server is unreachable. */
 const MAX_QUEUE_BYTES = 16 * 1024 * 1024;
 
@@ -79,7 +79,7 @@ export class NinepBus extends AbstractBus {
   readonly #address: string;
   readonly #subscriptions = new Set<NinepSubscription>();
   readonly #closed = new AbortController();
-  readonly #connections: Connections;
+  readonly #connections: ConnectionManager;
   /** Resolves when the server has answered for all earlier events. */
   #publishing: Promise<unknown> = Promise.resolve();
   /** Bytes of the queued and in-flight events. */
@@ -96,7 +96,7 @@ export class NinepBus extends AbstractBus {
     super();
     parseNinepAddress(address);
     this.#address = address;
-    this.#connections = new Connections(address, this.#closed.signal);
+    this.#connections = new ConnectionManager(address, this.#closed.signal);
   }
 
   /** The features of the server's bus that the protocol carries, as of the last `ping` or `identity`. */
@@ -105,8 +105,8 @@ export class NinepBus extends AbstractBus {
   }
 
   /**
-   * Publishes one event. Resolves when the server has answered. If the server was reached before and is unreachable, waits for
-   * it.
+   * Publishes one event. Resolves when the server has answered. If the server was reached before and is unreachable,
+   * waits for it.
    *
    * @throws {TopicError} If the topic breaks a rule.
    * @throws {TypeError} If the payload is neither a string nor a `Uint8Array`.
@@ -118,15 +118,17 @@ export class NinepBus extends AbstractBus {
     checkTopic(topic);
     // The server refuses the options that its own bus cannot honour.
     checkCapabilities(topic, options, PROTOCOL_CAPABILITIES);
-    const payload_base64 = checkedPayload(topic, payload).toBase64();
+    const payload_base64 = validatePayload(topic, payload).toBase64();
     const { via, time, deduplicationId: deduplication_id } = options;
-    const headers = checkedHeaders(topic, options.headers);
-    const { cron, timeZone: tz } = recurrenceOf(topic, options) ?? {};
-    const due = dueTime(topic, options);
+    const headers = normalizeHeaders(topic, options.headers);
+    const { cron, timeZone: tz } = resolveRecurrence(topic, options) ?? {};
+    const due = resolveDueTime(topic, options);
     const line = utf8.encode(
       `${JSON.stringify({ topic, payload_base64, via, headers, time, deduplication_id, due, cron, tz })}\n`,
     );
-    if (this.#connections.isAway && this.#queuedBytes > 0 && this.#queuedBytes + line.length > MAX_QUEUE_BYTES) {
+    if (
+      this.#connections.isDisconnected && this.#queuedBytes > 0 && this.#queuedBytes + line.length > MAX_QUEUE_BYTES
+    ) {
       throw new BusError(
         "overloaded",
         `cannot publish to ${this.#address}: the server is away and ${this.#queuedBytes} bytes wait for it; publish later`,
@@ -147,18 +149,20 @@ export class NinepBus extends AbstractBus {
    * @throws {BusError} If the server would take one of the filters for something else.
    */
   protected override subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
-    const odd = filters.find((filter) => /\s/.test(filter) || isOption(filter));
-    if (odd !== undefined) {
+    const unsupportedFilter = filters.find((filter) => /\s/.test(filter) || isOption(filter));
+    if (unsupportedFilter !== undefined) {
       throw new BusError(
         "invalid",
-        `the filter ${JSON.stringify(odd)} cannot be sent to a 9P server: white space separates filters there, ` +
+        `the filter ${
+          JSON.stringify(unsupportedFilter)
+        } cannot be sent to a 9P server: white space separates filters there, ` +
           "and words such as after= and since= begin options",
       );
     }
     const subscription = new NinepSubscription({
       filters,
       options,
-      reads: this.#subscriptions.size < MANY_SUBSCRIPTIONS ? READS : FEW_READS,
+      readsInFlight: this.#subscriptions.size < REDUCED_READS_THRESHOLD ? READS_IN_FLIGHT : REDUCED_READS_IN_FLIGHT,
       address: this.#address,
       connections: this.#connections,
       release: () => this.#subscriptions.delete(subscription),
@@ -179,12 +183,13 @@ export class NinepBus extends AbstractBus {
   }
 
   /**
-   * Returns the identity of the bus that the server serves. If the server was reached before and is unreachable, waits for it.
+   * Returns the identity of the bus that the server serves. If the server was reached before and is unreachable, waits
+   * for it.
    *
    * @throws {BusError} If the server was never reached and cannot be, or does not report the identity.
    */
   override async identity(): Promise<string> {
-    return await this.#retried(async (connection) => {
+    return await this.#runWithReconnect(async (connection) => {
       connection.identity ??= this.#readIdentity(connection.client).catch((error) => {
         connection.identity = undefined;
         throw error;
@@ -195,7 +200,7 @@ export class NinepBus extends AbstractBus {
 
   /** Reads the file `id` again, for which the server pings its own bus. Retries while the server is unreachable. */
   override async ping(): Promise<void> {
-    await this.#retried(({ client }) => this.#readIdentity(client));
+    await this.#runWithReconnect(({ client }) => this.#readIdentity(client));
   }
 
   /** Cancels all subscriptions, and closes the connection. */
@@ -206,23 +211,23 @@ export class NinepBus extends AbstractBus {
   }
 
   /** Runs a repeatable operation, and retries it after each lost connection. */
-  async #retried<Result>(work: (connection: NinepConnection) => Promise<Result>): Promise<Result> {
+  async #runWithReconnect<Result>(operation: (connection: NinepConnection) => Promise<Result>): Promise<Result> {
     for (;;) {
       let connection: NinepConnection | undefined;
       try {
         connection = await this.#connections.get();
-        const result = await work(connection);
-        this.#connections.worked();
+        const result = await operation(connection);
+        this.#connections.resetBackoff();
         return result;
       } catch (error) {
-        if (!this.#connections.isLost(error, connection)) throw toBusError(error, this.#address);
+        if (!this.#connections.shouldReconnect(error, connection)) throw toBusError(error, this.#address);
       }
     }
   }
 
   /** Reads the identity, and updates the capabilities. */
   async #readIdentity(client: NinepClient): Promise<string> {
-    const unknown = `${this.#address} does not report the identity of its bus`;
+    const noIdentityMessage = `${this.#address} does not report the identity of its bus`;
     try {
       const identity = await readLine(client, "id");
       if (isIdentity(identity)) {
@@ -232,15 +237,15 @@ export class NinepBus extends AbstractBus {
       }
     } catch (error) {
       if (!(error instanceof NinepError) || error instanceof ServerEndingError) throw error;
-      throw new BusError(toErrorCode(error), `${unknown}: ${error.message}`, { cause: error });
+      throw new BusError(toErrorCode(error), `${noIdentityMessage}: ${error.message}`, { cause: error });
     }
-    throw new BusError("failed", unknown);
+    throw new BusError("failed", noIdentityMessage);
   }
 
   #publishLine(line: Uint8Array): Promise<Published> {
     let unansweredWrites = 0;
-    return this.#retried(async (connection) => {
-      const refused = new AbortController();
+    return this.#runWithReconnect(async (connection) => {
+      const readController = new AbortController();
       try {
         connection.pub ??= connection.client.open("pub.json", "readwrite").catch((error) => {
           connection.pub = undefined;
@@ -248,22 +253,22 @@ export class NinepBus extends AbstractBus {
         });
         const pub = await connection.pub;
         // Send both requests at once, so that they take one round trip. A refused line has no answer to read.
-        const published = pub.read({ signal: refused.signal });
+        const published = pub.read({ signal: readController.signal });
         published.catch(() => {});
         unansweredWrites++;
         await pub.write(line).catch((error) => {
           if (error instanceof NinepError) unansweredWrites--;
           throw error;
         });
-        const { id, time } = recordOf(await published, ["id", "time"], this.#address);
+        const { id, time } = parseRecord(await published, ["id", "time"], this.#address);
         return { id, time };
       } catch (error) {
-        refused.abort();
+        readController.abort();
         throw error;
       }
     }).catch((error) => {
-      const isUnknown = unansweredWrites > 0 && !(error instanceof RefusedEventError);
-      throw isUnknown ? toUnacknowledgedError(error) : error;
+      const isOutcomeUnknown = unansweredWrites > 0 && !(error instanceof RefusedEventError);
+      throw isOutcomeUnknown ? toUnacknowledgedError(error) : error;
     });
   }
 }

@@ -9,7 +9,7 @@ import { parseBase64 } from "../../encoding/base64.ts";
 import { BusError } from "../../errors/bus_error.ts";
 import { BusEvent } from "../../event/event.ts";
 import { isHeaders } from "../../event/headers.ts";
-import { unlessThrown } from "../../runtime/errors.ts";
+import { tryOrUndefined } from "../../runtime/errors.ts";
 
 /** The members that each event has. */
 const EVENT_KEYS = ["id", "time", "topic", "payload_base64"] as const;
@@ -24,13 +24,13 @@ const utf8 = new TextDecoder();
  * @param address the server, for the error
  * @throws {BusError} If one of them is missing.
  */
-export function recordOf<Key extends string>(
+export function parseRecord<Key extends string>(
   line: Uint8Array,
   keys: readonly Key[],
   address: string,
 ): Record<Key, string> & Readonly<Record<string, unknown>> {
   // Text that is not JSON has no members.
-  const record: Readonly<Record<string, unknown>> | null = unlessThrown(() => JSON.parse(utf8.decode(line))) ?? null;
+  const record: Readonly<Record<string, unknown>> | null = tryOrUndefined(() => JSON.parse(utf8.decode(line))) ?? null;
   const missing = keys.find((key) => typeof record?.[key] !== "string");
   if (missing !== undefined) {
     throw new BusError("failed", `${address} sent a line without "${missing}": it is not a bus of Ollie`);
@@ -47,8 +47,8 @@ export function recordOf<Key extends string>(
  * @returns the event, and the position after it, if the bus keeps events
  * @throws {BusError} If it is not an event.
  */
-export function eventIn(line: Uint8Array, address: string): { event: BusEvent; position?: Position } {
-  const record = recordOf(line, EVENT_KEYS, address);
+export function parseEventRecord(line: Uint8Array, address: string): { event: BusEvent; position?: Position } {
+  const record = parseRecord(line, EVENT_KEYS, address);
   const { id, time, original_time, topic, payload_base64, via, headers, position } = record;
   const payload = parseBase64(payload_base64);
   if (payload === undefined) {
@@ -57,13 +57,13 @@ export function eventIn(line: Uint8Array, address: string): { event: BusEvent; p
   const event = new BusEvent({
     id,
     time,
-    originalTime: asText(original_time),
+    originalTime: toOptionalString(original_time),
     topic,
     payload,
     via: isVia(via) ? via : undefined,
     headers: isHeaders(headers) ? headers : undefined,
   });
-  return { event, position: asText(position) };
+  return { event, position: toOptionalString(position) };
 }
 
 /**
@@ -75,13 +75,13 @@ export function eventIn(line: Uint8Array, address: string): { event: BusEvent; p
  * @throws {BusError} If it is not a JSON object.
  */
 export function parseBounds(line: Uint8Array, address: string): { position?: Position; end?: Position } {
-  const record = recordOf(line, [], address);
+  const record = parseRecord(line, [], address);
   if (typeof record === "object" && record !== null) {
-    return { position: asText(record.position), end: asText(record.end) };
+    return { position: toOptionalString(record.position), end: toOptionalString(record.end) };
   }
   throw new BusError("failed", `${address} sent a line that is not a position: it is not a bus of Ollie`);
 }
 
-function asText(member: unknown): string | undefined {
+function toOptionalString(member: unknown): string | undefined {
   return typeof member === "string" ? member : undefined;
 }

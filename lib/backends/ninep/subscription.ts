@@ -7,23 +7,23 @@ import type { SubscribeOptions } from "../../bus/bus.ts";
 import type { Position, StartPosition } from "../../bus/position/position.ts";
 import { formatStart } from "../../bus/subscription/period.ts";
 import { RemoteSubscription } from "../../bus/subscription/remote.ts";
-import type { Arrival } from "../../bus/subscription/subscription.ts";
-import { concatenated } from "../../encoding/bytes.ts";
+import type { EventOrError } from "../../bus/subscription/subscription.ts";
+import { concatBytes } from "../../encoding/bytes.ts";
 import { BusError } from "../../errors/bus_error.ts";
 import { GapError, UnreadableEventError } from "../../event/errors.ts";
-import { withinLimit } from "../../event/payload.ts";
+import { enforcePayloadLimit } from "../../event/payload.ts";
 import { parseGap, toBusError } from "../../ninep/protocol/bus_error.ts";
 import { NinepError } from "../../ninep/protocol/error.ts";
 import type { RemoteFile } from "./client.ts";
-import type { Connections, NinepConnection } from "./connections.ts";
-import { eventIn, parseBounds } from "./record.ts";
+import type { ConnectionManager, NinepConnection } from "./connections.ts";
+import { parseBounds, parseEventRecord } from "./record.ts";
 
 /** Maximum bytes of a line from a server. */
 const MAX_LINE_BYTES = 256 * 1024 * 1024;
 /** Maximum bytes of events that wait for the subscriber. While there are more, the subscription does not read. */
-const MAX_AHEAD_BYTES = 1024 * 1024;
+const MAX_PREFETCH_BYTES = 1024 * 1024;
 /** Maximum number of reads for the line with the position where the events begin. */
-const MAX_PIECES = 16;
+const MAX_BOUNDS_READS = 16;
 const NEWLINE = 10;
 
 const utf8 = new TextEncoder();
@@ -35,11 +35,11 @@ export interface NinepSubscriptionOptions {
   /** Options of all subscriptions. */
   readonly options: SubscribeOptions;
   /** Number of reads that wait at the server. */
-  readonly reads: number;
+  readonly readsInFlight: number;
   /** The address of the server. */
   readonly address: string;
   /** Connects to the server. */
-  readonly connections: Connections;
+  readonly connections: ConnectionManager;
   /** Is called once, when the subscription ends. */
   readonly release: () => void;
 }
@@ -55,7 +55,7 @@ class LineBuffer {
     this.#parts.push(part);
     this.bytes += part.length;
     if (part.at(-1) !== NEWLINE) return undefined;
-    const line = concatenated(this.#parts);
+    const line = concatBytes(this.#parts);
     this.clear();
     return line;
   }
@@ -70,12 +70,12 @@ class LineBuffer {
 export class NinepSubscription extends RemoteSubscription {
   readonly #options: NinepSubscriptionOptions;
   /** The position after all that the server has sent. */
-  #received: Position | undefined;
+  #receivedPosition: Position | undefined;
   /** The end of the stored events when the subscription began, if the server has reported it. */
-  #end: Position | undefined;
+  #endPosition: Position | undefined;
   /** The retained events that the server has sent. They have no positions, so they come again after a reconnect. */
-  readonly #retained = new Set<string>();
-  #hasRoom = Promise.withResolvers<void>();
+  readonly #seenRetained = new Set<string>();
+  #drained = Promise.withResolvers<void>();
   readonly #released = Promise.withResolvers<void>();
   /** It is `"started"` once a server has accepted the request. No event may be missed from then on. */
   #state: "starting" | "started" | "released" = "starting";
@@ -90,11 +90,11 @@ export class NinepSubscription extends RemoteSubscription {
 
   /** Reads events, on one connection after another, until the subscription ends. */
   async follow(): Promise<void> {
-    while (this.#state !== "released" && await this.#followOnce());
+    while (this.#state !== "released" && await this.#readFromConnection());
   }
 
   /** Opens the file, asks for the events, and reads them. Returns whether to resume on another connection. */
-  async #followOnce(): Promise<boolean> {
+  async #readFromConnection(): Promise<boolean> {
     const { connections, address } = this.#options;
     let connection: NinepConnection | undefined;
     let file: RemoteFile | undefined;
@@ -103,12 +103,12 @@ export class NinepSubscription extends RemoteSubscription {
       connection = await connections.get();
       if (this.#state === "released") return false;
       file = await connection.client.open("event.json", "readwrite");
-      await this.#request(file);
+      await this.#sendRequest(file);
       isAccepted = true;
-      connections.worked();
+      connections.resetBackoff();
       await this.#readEvents(file);
     } catch (error) {
-      const isLost = connections.isLost(error, connection);
+      const isLost = connections.shouldReconnect(error, connection);
       if (isLost && (this.#state === "starting" || this.#canResume)) return true;
       const isResuming = this.#state === "started" && (isLost || !isAccepted);
       // Report it before closing the file, which may take the server a while.
@@ -121,8 +121,8 @@ export class NinepSubscription extends RemoteSubscription {
   /** Without a position, a reconnect repeats the request. With `from: "now"`, that would miss events. */
   get #canResume(): boolean {
     const { from = "now", until } = this.#options.options;
-    if (this.#received !== undefined) return true;
-    return from === "retained" ? this.#end !== undefined || until === "now" : from !== "now";
+    if (this.#receivedPosition !== undefined) return true;
+    return from === "retained" ? this.#endPosition !== undefined || until === "now" : from !== "now";
   }
 
   #toResumeError(error: unknown): unknown {
@@ -134,41 +134,41 @@ export class NinepSubscription extends RemoteSubscription {
   }
 
   /** Requests the first events, or those after the received ones. */
-  async #request(file: RemoteFile): Promise<void> {
+  async #sendRequest(file: RemoteFile): Promise<void> {
     const { filters, address, options: { from = "now", until } } = this.#options;
     const words = [...filters, "payload=base64"];
-    words.push(...formatStartWords(this.#received === undefined ? from : { after: this.#received }));
+    words.push(...formatStartWords(this.#receivedPosition === undefined ? from : { after: this.#receivedPosition }));
     if (until !== undefined) words.push(`until=${until === "now" ? until : until.before}`);
-    if (this.#end !== undefined) words.push(`end=${this.#end}`);
+    if (this.#endPosition !== undefined) words.push(`end=${this.#endPosition}`);
     await writeRequest(file, [...words, "tell=position"].join(" "));
     // The server sends the position once no later event can be missed.
     const { position, end } = parseBounds(await readLine(file), address);
-    this.#end = end;
+    this.#endPosition = end;
     if (position !== undefined) {
-      this.#received = position;
-      this.putPosition(position);
+      this.#receivedPosition = position;
+      this.enqueuePosition(position);
     }
     if (this.#state === "starting") this.#state = "started";
-    this.begun();
+    this.markReady();
   }
 
   /** Keeps several reads in flight, until the last event or the end of the subscription. */
   async #readEvents(file: RemoteFile): Promise<void> {
     if (this.#state === "released") return;
-    const { reads, options: { from = "now", until } } = this.#options;
+    const { readsInFlight, options: { from = "now", until } } = this.#options;
     // This period is empty. If it were resumed after its position, it would have the events of the outage.
-    if (from === "now" && until === "now") return this.putEnd();
+    if (from === "now" && until === "now") return this.enqueueEnd();
     this.#file = file;
     const buffer = new LineBuffer();
-    const reading = Array.from({ length: reads }, () => this.#readLoop(file, buffer));
+    const reading = Array.from({ length: readsInFlight }, () => this.#readLoop(file, buffer));
     await Promise.race([Promise.all(reading), this.#released.promise]);
   }
 
   async #readLoop(file: RemoteFile, buffer: LineBuffer): Promise<void> {
     const { address } = this.#options;
     while (file === this.#file) {
-      if (this.aheadBytes > MAX_AHEAD_BYTES) {
-        await this.#hasRoom.promise;
+      if (this.bufferedBytes > MAX_PREFETCH_BYTES) {
+        await this.#drained.promise;
         continue;
       }
       try {
@@ -183,7 +183,7 @@ export class NinepSubscription extends RemoteSubscription {
         // The server may have dropped the rest of a long event.
         buffer.clear();
         const gap = error instanceof NinepError ? parseGap(error.message, address) : undefined;
-        if (file === this.#file) this.#put(failure, gap?.position);
+        if (file === this.#file) this.#enqueueArrival(failure, gap?.position);
       }
     }
   }
@@ -193,38 +193,38 @@ export class NinepSubscription extends RemoteSubscription {
     if (data.length === 0) {
       if (until === undefined || buffer.bytes > 0) throw new BusError("unavailable", `${address} has no more events`);
       this.#file = undefined;
-      return this.putEnd();
+      return this.enqueueEnd();
     }
     if (buffer.bytes + data.length > MAX_LINE_BYTES) {
       throw new BusError("failed", `${address} sent a line that does not end: it is not a bus of Ollie`);
     }
     const line = buffer.add(data);
     if (line === undefined) return;
-    const { event, position } = eventIn(line, address);
+    const { event, position } = parseEventRecord(line, address);
     if (position === undefined && from === "retained" && this.#canResume) {
       const key = `${event.id} ${event.time}`;
-      if (this.#retained.has(key)) return;
-      this.#retained.add(key);
+      if (this.#seenRetained.has(key)) return;
+      this.#seenRetained.add(key);
     }
-    this.#put(withinLimit(address, event), position);
+    this.#enqueueArrival(enforcePayloadLimit(address, event), position);
   }
 
-  #put(arrival: Arrival, position: Position | undefined): void {
-    this.#received = position ?? this.#received;
-    this.put(arrival, position);
+  #enqueueArrival(arrival: EventOrError, position: Position | undefined): void {
+    this.#receivedPosition = position ?? this.#receivedPosition;
+    this.enqueue(arrival, position);
   }
 
-  protected override taken(): void {
-    if (this.aheadBytes > MAX_AHEAD_BYTES) return;
-    this.#hasRoom.resolve();
-    this.#hasRoom = Promise.withResolvers();
+  protected override onDequeued(): void {
+    if (this.bufferedBytes > MAX_PREFETCH_BYTES) return;
+    this.#drained.resolve();
+    this.#drained = Promise.withResolvers();
   }
 
   protected override release(): void {
     this.#state = "released";
     this.#file = undefined;
     this.#released.resolve();
-    this.#hasRoom.resolve();
+    this.#drained.resolve();
     super.release();
     this.#options.release();
   }
@@ -251,7 +251,7 @@ async function writeRequest(file: RemoteFile, request: string): Promise<void> {
 
 /** Reads the next line, which is short. */
 async function readLine(file: RemoteFile): Promise<Uint8Array> {
-  const pieces = [];
-  do pieces.push(await file.read()); while (pieces.length < MAX_PIECES && pieces.at(-1)?.at(-1) !== NEWLINE);
-  return concatenated(pieces);
+  const chunks = [];
+  do chunks.push(await file.read()); while (chunks.length < MAX_BOUNDS_READS && chunks.at(-1)?.at(-1) !== NEWLINE);
+  return concatBytes(chunks);
 }

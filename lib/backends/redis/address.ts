@@ -14,7 +14,7 @@
  */
 import { quoteAddress } from "../../bus/address.ts";
 import { BusError } from "../../errors/bus_error.ts";
-import { hostAndPort, percentDecoded } from "../../network/address.ts";
+import { decodePercentEscapes, joinHostPort } from "../../network/address.ts";
 
 /** A server on the network. An IPv6 address has no brackets. */
 export interface Host {
@@ -40,25 +40,29 @@ export interface RedisAddress {
   /** The login, if the address has one. Without a user, it is that of the user `default`. */
   readonly login: { readonly username: string; readonly password: string } | undefined;
   /** The address without the login, for messages. */
-  readonly shown: string;
+  readonly redacted: string;
 }
 
 /** The forms of an address, as errors show them. */
-export const FORMS = {
+export const ADDRESS_TEMPLATES = {
   server: "redis://HOST:PORT/KEY",
   sentinel: "redis+sentinel://HOST:PORT/NAME/KEY",
   unix: "redis+unix:///PATH?key=KEY",
 };
 
 /** Returns the form in which an address with the same kind of server names a stream. */
-export function formOf({ servers, primary }: RedisAddress): string {
-  return primary !== undefined ? FORMS.sentinel : "path" in servers[0] ? FORMS.unix : FORMS.server;
+export function findAddressTemplate({ servers, primary }: RedisAddress): string {
+  return primary !== undefined
+    ? ADDRESS_TEMPLATES.sentinel
+    : "path" in servers[0]
+    ? ADDRESS_TEMPLATES.unix
+    : ADDRESS_TEMPLATES.server;
 }
 
 /** The pattern of an address. The login ends at the last `@`, since it may contain one that is not written as `%40`. */
-const ADDRESS = /^(rediss?(?:\+sentinel)?|redis\+unix):\/\/(?:(.*)@)?([^/]*)(.*)$/is;
-const HOST = /^(?:([\w.-]+)|\[([0-9a-f:.]+)\])(?::(\d+))?$/i;
-const DATABASE_AND_KEY = /^\/?(?:(\d+)(?:\/|$))?(.*)$/s;
+const ADDRESS_PATTERN = /^(rediss?(?:\+sentinel)?|redis\+unix):\/\/(?:(.*)@)?([^/]*)(.*)$/is;
+const HOST_PATTERN = /^(?:([\w.-]+)|\[([0-9a-f:.]+)\])(?::(\d+))?$/i;
+const DATABASE_AND_KEY_PATTERN = /^\/?(?:(\d+)(?:\/|$))?(.*)$/s;
 
 const DEFAULT_PORT = 6379;
 const SENTINEL_PORT = 26_379;
@@ -67,14 +71,14 @@ const SENTINEL_PORT = 26_379;
  * Keys that need no quotes in a shell or in `redis-cli`. Braces would choose the server of a cluster by a part of the
  * key.
  */
-const KEY = /^[\w.:-]{1,200}$/;
+const KEY_PATTERN = /^[\w.:-]{1,200}$/;
 
 /** The parts that each form writes in its own way. The database and the key are empty if they are missing. */
-interface Place extends Pick<RedisAddress, "servers" | "primary"> {
+interface ServerLocation extends Pick<RedisAddress, "servers" | "primary"> {
   readonly database: string;
   readonly key: string;
   /** The address after the login. */
-  readonly shown: string;
+  readonly redacted: string;
 }
 
 /**
@@ -88,29 +92,31 @@ interface Place extends Pick<RedisAddress, "servers" | "primary"> {
  * import { parseRedisAddress } from "./address.ts";
  * import assert from "node:assert/strict";
  *
- * const { database, key, shown } = parseRedisAddress("redis://:secret@localhost/2/events");
- * assert.deepEqual([database, key, shown], [2, "events", "redis://localhost:6379/2/events"]);
+ * const { database, key, redacted } = parseRedisAddress("redis://:secret@localhost/2/events");
+ * assert.deepEqual([database, key, redacted], [2, "events", "redis://localhost:6379/2/events"]);
  * ```
  */
 export function parseRedisAddress(address: string): RedisAddress {
-  const [, written = "", login, hosts, path] = ADDRESS.exec(address) ?? [];
-  const scheme = written.toLowerCase();
+  const [, rawScheme = "", login, hosts, path] = ADDRESS_PATTERN.exec(address) ?? [];
+  const scheme = rawScheme.toLowerCase();
   const form = /^[^:]*sentinel/i.test(address) ? "sentinel" : /^[^:]*(unix|socket)/i.test(address) ? "unix" : "server";
-  const refuse = (reason: string): never => {
+  const throwInvalid = (reason: string): never => {
     throw new BusError(
       "invalid",
-      `${quoteAddress(address)} is not the address of a Redis bus: ${reason}; write ${FORMS[form]}`,
+      `${quoteAddress(address)} is not the address of a Redis bus: ${reason}; write ${ADDRESS_TEMPLATES[form]}`,
     );
   };
-  if (scheme === "") refuse("it does not begin with a scheme of Redis and //");
+  if (scheme === "") throwInvalid("it does not begin with a scheme of Redis and //");
   // Other clients take a password after the question mark. No reason below may show a part of it.
   if (/[?&]pass\w*=/i.test(address) || (form !== "unix" && /[?#]/.test(hosts + path))) {
-    refuse("it takes no such query; its login must stand after //, as USER:PASSWORD@");
+    throwInvalid("it takes no such query; its login must stand after //, as USER:PASSWORD@");
   }
-  const place = form === "unix" ? socketPlace(hosts, path, refuse) : hostPlace(form, hosts, path, refuse);
-  const { servers, primary, database, key, shown } = place;
-  if (key !== "" && !KEY.test(key)) {
-    refuse(
+  const location = form === "unix"
+    ? parseSocketLocation(hosts, path, throwInvalid)
+    : parseHostLocation(form, hosts, path, throwInvalid);
+  const { servers, primary, database, key, redacted } = location;
+  if (key !== "" && !KEY_PATTERN.test(key)) {
+    throwInvalid(
       `${JSON.stringify(key)} is not the key of a stream: ` +
         "a key has up to 200 letters, digits, and characters of _ . : -",
     );
@@ -121,42 +127,47 @@ export function parseRedisAddress(address: string): RedisAddress {
     tls: scheme.startsWith("rediss"),
     database: Number(database),
     key: key === "" ? undefined : key,
-    login: login === undefined ? undefined : loginOf(login),
-    shown: `${scheme}://${shown}`,
+    login: login === undefined ? undefined : parseLogin(login),
+    redacted: `${scheme}://${redacted}`,
   };
 }
 
 /** Returns `HOST:PORT`, or the path of a socket. */
-export function nameOfServer(server: Endpoint): string {
-  return "path" in server ? server.path : hostAndPort(server.host, server.port);
+export function formatEndpoint(server: Endpoint): string {
+  return "path" in server ? server.path : joinHostPort(server.host, server.port);
 }
 
-function hostPlace(form: keyof typeof FORMS, hosts: string, path: string, refuse: (reason: string) => never): Place {
+function parseHostLocation(
+  form: keyof typeof ADDRESS_TEMPLATES,
+  hosts: string,
+  path: string,
+  throwInvalid: (reason: string) => never,
+): ServerLocation {
   const isSentinel = form === "sentinel";
   const servers = hosts.split(",").map((text) => {
-    const [, name, ipv6, digits] = HOST.exec(text) ?? refuse("it has no valid host");
+    const [, name, ipv6, digits] = HOST_PATTERN.exec(text) ?? throwInvalid("it has no valid host");
     const port = Number(digits ?? (isSentinel ? SENTINEL_PORT : DEFAULT_PORT));
-    return port >= 1 && port <= 65_535 ? { host: name ?? ipv6, port } : refuse(`${digits} is not a port`);
+    return port >= 1 && port <= 65_535 ? { host: name ?? ipv6, port } : throwInvalid(`${digits} is not a port`);
   });
   const [, primary, rest] = isSentinel
-    ? /^\/([^/]+)(.*)$/s.exec(path) ?? refuse("it lacks the name that the Sentinels have for the primary server")
+    ? /^\/([^/]+)(.*)$/s.exec(path) ?? throwInvalid("it lacks the name that the Sentinels have for the primary server")
     : [path, undefined, path];
-  const [, database = "", key = ""] = DATABASE_AND_KEY.exec(rest) ?? [];
-  const shown = [servers.map(nameOfServer).join(","), primary, database, key].filter(Boolean).join("/");
-  return { servers, primary, database, key, shown };
+  const [, database = "", key = ""] = DATABASE_AND_KEY_PATTERN.exec(rest) ?? [];
+  const redacted = [servers.map(formatEndpoint).join(","), primary, database, key].filter(Boolean).join("/");
+  return { servers, primary, database, key, redacted };
 }
 
-function socketPlace(hosts: string, rest: string, refuse: (reason: string) => never): Place {
+function parseSocketLocation(hosts: string, rest: string, throwInvalid: (reason: string) => never): ServerLocation {
   const [path, query] = rest.split(/\?(.*)/s);
-  if (hosts !== "" || path.length < 2) refuse("it has no absolute path of a socket");
-  const { db: database = "", key = "", ...others } = Object.fromEntries(new URLSearchParams(query));
-  if (Object.keys(others).length > 0) refuse("it may have only the parameters db and key");
-  if (!/^\d*$/.test(database)) refuse(`${JSON.stringify(database)} is not the number of a database`);
-  return { servers: [{ path: percentDecoded(path) }], primary: undefined, database, key, shown: rest };
+  if (hosts !== "" || path.length < 2) throwInvalid("it has no absolute path of a socket");
+  const { db: database = "", key = "", ...unknownParameters } = Object.fromEntries(new URLSearchParams(query));
+  if (Object.keys(unknownParameters).length > 0) throwInvalid("it may have only the parameters db and key");
+  if (!/^\d*$/.test(database)) throwInvalid(`${JSON.stringify(database)} is not the number of a database`);
+  return { servers: [{ path: decodePercentEscapes(path) }], primary: undefined, database, key, redacted: rest };
 }
 
 /** Reads `USER:PASSWORD`, or a password alone. */
-function loginOf(text: string): RedisAddress["login"] {
+function parseLogin(text: string): RedisAddress["login"] {
   const [, user, password] = /^(?:([^:]*):)?(.*)$/s.exec(text) ?? [];
-  return { username: percentDecoded(user ?? "") || "default", password: percentDecoded(password) };
+  return { username: decodePercentEscapes(user ?? "") || "default", password: decodePercentEscapes(password) };
 }

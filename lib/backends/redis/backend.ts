@@ -48,9 +48,9 @@ Yoga's event target.`,
     ],
   ],
   async access(address) {
-    const { nameOfServer, parseRedisAddress } = await import("./address.ts");
+    const { formatEndpoint, parseRedisAddress } = await import("./address.ts");
     const { servers } = parseRedisAddress(address);
-    const names = servers.map(nameOfServer);
+    const names = servers.map(formatEndpoint);
     return "path" in servers[0] ? { sockets: names } : { hosts: names, discoversHosts: true };
   },
   async open(address, options) {

@@ -5,9 +5,9 @@
  */
 import { BusError } from "../../errors/bus_error.ts";
 import type { ErrorCode } from "../../errors/error_code.ts";
-import { SILENCE_REMEDY } from "../../network/answer_timeout.ts";
-import { certificateProblem, isAnsweredWithoutTls } from "../../network/certificates.ts";
-import { causesOf, messageOf, reasonOf, withoutPermission } from "../../runtime/errors.ts";
+import { explainCertificateError, isNonTlsResponse } from "../../network/certificates.ts";
+import { NO_RESPONSE_REMEDY } from "../../network/response_timeout.ts";
+import { errorMessage, errorReason, formatCauseChain, formatMissingPermission } from "../../runtime/errors.ts";
 import type { RedisAddress } from "./address.ts";
 import { ErrorReply } from "./library.ts";
 
@@ -21,13 +21,14 @@ export class ConnectionLostError extends Error {
  * Replies of a server that is starting, stopping, busy or full of clients, waits for its replicas, or is moving the key
  * to another server. The same command succeeds later, or at another server.
  */
-const TRANSIENT = /^(LOADING|BUSY|TRYAGAIN|CLUSTERDOWN|MASTERDOWN|NOREPLICAS|UNBLOCKED|ERR max number of clients)\b/;
+const TRANSIENT_REPLY =
+  /^(LOADING|BUSY|TRYAGAIN|CLUSTERDOWN|MASTERDOWN|NOREPLICAS|UNBLOCKED|ERR max number of clients)\b/;
 
 /** Replies to a user without a right. A script does not report this by its code, and Valkey has another text. */
-export const FORBIDDEN = /^(NOPERM|ERR The user executing the script can't|ERR ACL failure in script)/;
+export const FORBIDDEN_REPLY = /^(NOPERM|ERR The user executing the script can't|ERR ACL failure in script)/;
 
-const CLOSED = "it has closed the connection";
-const SILENT = "it does not answer";
+const CLOSED_REASON = "it has closed the connection";
+const TIMEOUT_REASON = "it does not answer";
 
 /** Errors of the library and of sockets, each in plain words. */
 const NETWORK_REASONS: readonly (readonly [error: RegExp, reason: string])[] = [
@@ -36,14 +37,14 @@ const NETWORK_REASONS: readonly (readonly [error: RegExp, reason: string])[] = [
   [/ENOTDIR/, "there is no such socket; a key follows its path as ?key=KEY"],
   [/EACCES/, "permission denied"],
   [/ENOTFOUND|EAI_AGAIN/, "its host name is not known"],
-  [/ECONNRESET|EPIPE|Socket closed unexpectedly/, CLOSED],
-  [/ETIMEDOUT|Connection timeout|Socket timeout/, SILENT],
+  [/ECONNRESET|EPIPE|Socket closed unexpectedly/, CLOSED_REASON],
+  [/ETIMEDOUT|Connection timeout|Socket timeout/, TIMEOUT_REASON],
   [/Unknown RESP type/, "it is not a Redis server"],
   [/no valid master node/, "the Sentinels report that the primary server is down"],
 ];
 
-/** Whether the server has refused a command with such a reply. The error is one of {@linkcode failureOf}. */
-export function isRefusal(error: unknown, reply: RegExp): boolean {
+/** Whether the server has refused a command with such a reply. The error is one of {@linkcode classifyError}. */
+export function isErrorReply(error: unknown, reply: RegExp): boolean {
   return error instanceof BusError && error.cause instanceof ErrorReply && reply.test(error.cause.message);
 }
 
@@ -54,23 +55,27 @@ export function isRefusal(error: unknown, reply: RegExp): boolean {
  * @param address the bus
  * @returns a {@linkcode BusError} if another attempt would fail, too
  */
-export function failureOf(error: unknown, address: RedisAddress): BusError | ConnectionLostError {
+export function classifyError(error: unknown, address: RedisAddress): BusError | ConnectionLostError {
   if (error instanceof BusError || error instanceof ConnectionLostError) return error;
   if (error instanceof ErrorReply) {
     // A server repeats the arguments of a command that it does not know: a script, a payload or a password.
     error.message = error.message.replace(/, with args beginning with.*/s, "");
-    if (TRANSIENT.test(error.message)) return new ConnectionLostError(error.message);
-    return new BusError(classifyReply(error.message), `${address.shown} ${replyReason(error.message, address)}`, {
-      cause: error,
-    });
+    if (TRANSIENT_REPLY.test(error.message)) return new ConnectionLostError(error.message);
+    return new BusError(
+      classifyReply(error.message),
+      `${address.redacted} ${describeErrorReply(error.message, address)}`,
+      {
+        cause: error,
+      },
+    );
   }
-  const [, refusedHost] = /^getaddrinfo EPERM (.+)/.exec(messageOf(error)) ?? [];
+  const [, refusedHost] = /^getaddrinfo EPERM (.+)/.exec(errorMessage(error)) ?? [];
   if (error instanceof Deno.errors.NotCapable || refusedHost !== undefined) {
-    const reason = refusedHost === undefined ? reasonOf(error) : withoutPermission("net", refusedHost);
-    return new BusError("failed", `cannot connect to ${address.shown}: ${reason}`, { cause: error });
+    const reason = refusedHost === undefined ? errorReason(error) : formatMissingPermission("net", refusedHost);
+    return new BusError("failed", `cannot connect to ${address.redacted}: ${reason}`, { cause: error });
   }
-  const [, reason] = NETWORK_REASONS.find(([pattern]) => pattern.test(causesOf(error))) ?? [];
-  return new ConnectionLostError(certificateProblem(error) ?? reason ?? reasonOf(error), { cause: error });
+  const [, reason] = NETWORK_REASONS.find(([pattern]) => pattern.test(formatCauseChain(error))) ?? [];
+  return new ConnectionLostError(explainCertificateError(error) ?? reason ?? errorReason(error), { cause: error });
 }
 
 /**
@@ -79,17 +84,17 @@ export function failureOf(error: unknown, address: RedisAddress): BusError | Con
  */
 export function suggestRemedy({ message, cause }: ConnectionLostError, { tls, servers }: RedisAddress): string {
   const isTcp = servers.every((server) => "host" in server);
-  if (message === SILENT && !(isTcp && tls)) return `; ${SILENCE_REMEDY}`;
+  if (message === TIMEOUT_REASON && !(isTcp && tls)) return `; ${NO_RESPONSE_REMEDY}`;
   if (!isTcp) return "";
-  if (!tls) return message === CLOSED ? "; if it requires TLS, write rediss in place of redis" : "";
-  const mayBePlain = message === SILENT || isAnsweredWithoutTls(cause);
+  if (!tls) return message === CLOSED_REASON ? "; if it requires TLS, write rediss in place of redis" : "";
+  const mayBePlain = message === TIMEOUT_REASON || isNonTlsResponse(cause);
   return mayBePlain ? "; if it does not speak TLS, write redis in place of rediss" : "";
 }
 
 /** Returns why a server has refused a command, as the rest of a sentence that begins with its address. */
-function replyReason(message: string, { key = "" }: RedisAddress): string {
+function describeErrorReply(message: string, { key = "" }: RedisAddress): string {
   if (/unknown command .HELLO/i.test(message)) return "is too old; use Redis 7 or later, or Valkey";
-  switch (FORBIDDEN.test(message) ? "NOPERM" : message.split(" ")[0]) {
+  switch (FORBIDDEN_REPLY.test(message) ? "NOPERM" : message.split(" ")[0]) {
     case "WRONGPASS":
       return "refuses this login: the user or the password is wrong";
     case "NOAUTH":
@@ -110,6 +115,6 @@ function replyReason(message: string, { key = "" }: RedisAddress): string {
 
 /** Finds the code for an error reply of the server. */
 function classifyReply(reply: string): ErrorCode {
-  if (FORBIDDEN.test(reply) || /^(WRONGPASS|NOAUTH)\b/.test(reply)) return "forbidden";
+  if (FORBIDDEN_REPLY.test(reply) || /^(WRONGPASS|NOAUTH)\b/.test(reply)) return "forbidden";
   return reply.startsWith("ERR unknown command") ? "unsupported" : "failed";
 }

@@ -7,23 +7,23 @@ import { waitAtMost } from "../../async/timers.ts";
 import { AbstractBus } from "../../bus/abstract_bus.ts";
 import type { Published, Publisher, PublishOptions, Selection, SubscribeOptions, Subscription } from "../../bus/bus.ts";
 import { type Capabilities, formatMissingStream, NO_CAPABILITIES } from "../../bus/capabilities.ts";
-import { identityOf, newIdentity } from "../../bus/identity.ts";
-import { checkCapabilities, checkedPublishOptions } from "../../bus/publish/options.ts";
+import { deriveIdentity, generateIdentity } from "../../bus/identity.ts";
+import { checkCapabilities, normalizePublishOptions } from "../../bus/publish/options.ts";
 import { LiveSubscriptions } from "../../bus/subscription/live_source.ts";
 import { LogSubscription } from "../../bus/subscription/log_subscription.ts";
 import { Backlog } from "../../bus/subscription/queued.ts";
-import type { PulledSubscription } from "../../bus/subscription/subscription.ts";
+import type { PullSubscription } from "../../bus/subscription/subscription.ts";
 import { Tails } from "../../bus/subscription/tail.ts";
 import { BusError } from "../../errors/bus_error.ts";
-import { checkedPayload } from "../../event/payload.ts";
+import { validatePayload } from "../../event/payload.ts";
 import { checkTopic } from "../../event/topic.ts";
-import { formOf, parseRedisAddress, type RedisAddress } from "./address.ts";
+import { findAddressTemplate, parseRedisAddress, type RedisAddress } from "./address.ts";
 import { ChannelPublisher } from "./channels/publisher.ts";
 import { ChannelReader } from "./channels/reader.ts";
-import { FORBIDDEN, isRefusal } from "./errors.ts";
+import { FORBIDDEN_REPLY, isErrorReply } from "./errors.ts";
 import type { RedisOptions } from "./options.ts";
 import { RedisServer } from "./redis_server.ts";
-import { textOf } from "./reply.ts";
+import { replyToText } from "./reply.ts";
 import { BEFORE_FIRST, checkEventId } from "./stream/id.ts";
 import { StreamKeys } from "./stream/keys.ts";
 import { followStream, RedisLog } from "./stream/log.ts";
@@ -41,7 +41,7 @@ const STREAM_CAPABILITIES: Capabilities = {
 };
 
 /** Maximum time for published events to arrive when the bus is closed, in milliseconds. */
-const CLOSE_MS = 5000;
+const CLOSE_TIMEOUT_MS = 5000;
 
 /** The parts of a bus with a stream. */
 interface StreamParts {
@@ -53,9 +53,9 @@ interface StreamParts {
 /**
  * A bus on Redis or Valkey. It has no work groups and no delayed events.
  *
- * While the server is unreachable, published events are queued for up to 30 seconds. An event whose acknowledgement was lost
- * is sent again, and the server recognizes it. Subscriptions resume when the server is back, and report a gap if it has
- * lost events.
+ * While the server is unreachable, published events are queued for up to 30 seconds. An event whose acknowledgement was
+ * lost is sent again, and the server recognizes it. Subscriptions resume when the server is back, and report a gap if
+ * it has lost events.
  *
  * Without a stream, subscriptions lose the events that are published while their connection is lost, and report a gap.
  * Subscribers may receive an event twice if its acknowledgement was lost.
@@ -78,7 +78,7 @@ export class RedisBus extends AbstractBus {
   readonly #server: RedisServer;
   readonly #stream: StreamParts | undefined;
   readonly #publisher: RedisPublisher | ChannelPublisher;
-  readonly #subscriptions = new Set<PulledSubscription>();
+  readonly #subscriptions = new Set<PullSubscription>();
   readonly #channels: LiveSubscriptions<void>;
   #hasConnected = false;
   #connected: Promise<void> | undefined;
@@ -99,16 +99,19 @@ export class RedisBus extends AbstractBus {
     const backlog = new Backlog(options.maxQueueBytes);
     this.#channels = new LiveSubscriptions(backlog, {
       connect: () => this.#connect(),
-      openSource: (_, onEnd) => new ChannelReader(this.#server.another(), onEnd),
+      openSource: (_, onEnd) => new ChannelReader(this.#server.duplicate(), onEnd),
     });
-    const { key, shown } = this.#address;
+    const { key, redacted } = this.#address;
     const { keepEvents, channels = false } = options;
     if (key === undefined) {
       if (keepEvents !== undefined || channels) {
-        throw new BusError("invalid", `--keep-events and --channels need a stream, and ${shown} names none; add /KEY`);
+        throw new BusError(
+          "invalid",
+          `--keep-events and --channels need a stream, and ${redacted} names none; add /KEY`,
+        );
       }
-      const reason = `it has only channels; name a stream, as in ${formOf(this.#address)}`;
-      this.#capabilities = { ...NO_CAPABILITIES, select: true, missingStream: { address: shown, reason } };
+      const reason = `it has only channels; name a stream, as in ${findAddressTemplate(this.#address)}`;
+      this.#capabilities = { ...NO_CAPABILITIES, select: true, missingStream: { address: redacted, reason } };
       this.#publisher = new ChannelPublisher(this.#server, backlog.maxQueueBytes);
       return;
     }
@@ -120,7 +123,9 @@ export class RedisBus extends AbstractBus {
       channels,
       retention,
     });
-    const tails = new Tails<string>((listener, signal) => followStream(this.#server.another(), keys, listener, signal));
+    const tails = new Tails<string>((listener, signal) =>
+      followStream(this.#server.duplicate(), keys, listener, signal)
+    );
     this.#stream = { keys, publisher, tails };
   }
 
@@ -140,8 +145,8 @@ export class RedisBus extends AbstractBus {
    * @throws {TopicError} If the topic breaks a rule.
    * @throws {TypeError} If the payload is neither a string nor a `Uint8Array`.
    * @throws {RefusedEventError} If the event is delayed or longer than 10 MiB, or a channel cannot carry it.
-   * @throws {BusError} If Redis refuses the event, cannot be reached at first, or is unreachable for too long, or if the queue
-   * is full.
+   * @throws {BusError} If Redis refuses the event, cannot be reached at first, or is unreachable for too long, or if
+   * the queue is full.
    */
   override async publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
     return await this.#submit(topic, payload, options, false);
@@ -163,10 +168,10 @@ export class RedisBus extends AbstractBus {
     isChained: boolean,
   ): Promise<Published> {
     checkTopic(topic);
-    const bytes = checkedPayload(topic, payload);
-    const checked = options && checkedPublishOptions(topic, options);
-    if (checked !== undefined) checkCapabilities(topic, checked, this.#capabilities);
-    const publish = () => this.#publisher.publish(topic, bytes, { ...checked, isChained });
+    const bytes = validatePayload(topic, payload);
+    const checkedOptions = options && normalizePublishOptions(topic, options);
+    if (checkedOptions !== undefined) checkCapabilities(topic, checkedOptions, this.#capabilities);
+    const publish = () => this.#publisher.publish(topic, bytes, { ...checkedOptions, isChained });
     if (this.#hasConnected && !this.#isClosed) return publish();
     return this.#connect().then(() => {
       this.#hasConnected = true;
@@ -201,15 +206,15 @@ export class RedisBus extends AbstractBus {
     // It is not kept here, since the server may lose it together with the events.
     return await this.#server.request(async (connection) => {
       if (this.#stream === undefined) {
-        const [, run] = /run_id:(\S+)/.exec(textOf(await connection.send(["INFO", "server"]))) ?? [];
-        return await identityOf(`redis ${run}`);
+        const [, runId] = /run_id:(\S+)/.exec(replyToText(await connection.send(["INFO", "server"]))) ?? [];
+        return await deriveIdentity(`redis ${runId}`);
       }
       const { identity } = this.#stream.keys;
-      const [, found] = await Promise.all([
-        connection.send(["SET", identity, newIdentity(), "NX"]),
+      const [, storedIdentity] = await Promise.all([
+        connection.send(["SET", identity, generateIdentity(), "NX"]),
         connection.send(["GET", identity]),
       ]);
-      return textOf(found);
+      return replyToText(storedIdentity);
     });
   }
 
@@ -220,7 +225,7 @@ export class RedisBus extends AbstractBus {
     const probe = this.#stream === undefined ? ["PING"] : ["DEL", this.#stream.keys.probe];
     await this.#server.request((connection) => connection.send(probe)).catch((error) => {
       // A login may lack the right, as one that only subscribes does. The server has answered all the same.
-      if (!isRefusal(error, FORBIDDEN)) throw error;
+      if (!isErrorReply(error, FORBIDDEN_REPLY)) throw error;
     });
   }
 
@@ -231,8 +236,8 @@ export class RedisBus extends AbstractBus {
     if (this.#connected !== undefined) {
       // Events that were published before this call are in the queue from here on.
       await this.#connected.catch(() => {});
-      closing = this.#publisher.settled().then(() => this.#stream?.publisher.close()).catch(() => {});
-      await waitAtMost(CLOSE_MS, closing);
+      closing = this.#publisher.waitUntilIdle().then(() => this.#stream?.publisher.close()).catch(() => {});
+      await waitAtMost(CLOSE_TIMEOUT_MS, closing);
     }
     this.#isClosed = true;
     for (const subscription of this.#subscriptions) subscription.end();
@@ -246,7 +251,7 @@ export class RedisBus extends AbstractBus {
     { keys, publisher, tails }: StreamParts,
     filters: readonly string[],
     options: SubscribeOptions,
-  ): PulledSubscription {
+  ): PullSubscription {
     const { from } = options;
     if (typeof from === "object" && "after" in from) checkEventId(from.after);
     const subscription: LogSubscription<string> = new LogSubscription({
@@ -254,7 +259,7 @@ export class RedisBus extends AbstractBus {
       options,
       open: async (query) => {
         await this.#connect();
-        return new RedisLog(query, { server: this.#server, keys, tails, published: publisher.last ?? BEFORE_FIRST });
+        return new RedisLog(query, { server: this.#server, keys, tails, published: publisher.lastId ?? BEFORE_FIRST });
       },
       onEnd: () => this.#subscriptions.delete(subscription),
     });
@@ -263,7 +268,9 @@ export class RedisBus extends AbstractBus {
   }
 
   #connect(): Promise<void> {
-    if (this.#isClosed) return Promise.reject(new BusError("closed", `the bus at ${this.#address.shown} was closed`));
+    if (this.#isClosed) {
+      return Promise.reject(new BusError("closed", `the bus at ${this.#address.redacted} was closed`));
+    }
     return this.#connected ??= this.#server.connect().catch((error) => {
       // The next call tries again.
       this.#connected = undefined;

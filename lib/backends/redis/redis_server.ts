@@ -6,21 +6,21 @@
  */
 import { Buffer } from "node:buffer";
 import { once } from "node:events";
-import { RETRY_MS, retryDelay, sleep } from "../../async/timers.ts";
+import { computeBackoffMs, INITIAL_RETRY_DELAY_MS, sleep } from "../../async/timers.ts";
 import { BusError } from "../../errors/bus_error.ts";
 import type { RedisAddress } from "./address.ts";
-import { ConnectionLostError, failureOf, isRefusal, suggestRemedy } from "./errors.ts";
+import { classifyError, ConnectionLostError, isErrorReply, suggestRemedy } from "./errors.ts";
 import type { Reply } from "./reply.ts";
-import { type Route, SILENCE_MS, type Topology } from "./topology.ts";
+import { type Route, SOCKET_TIMEOUT_MS, type Topology } from "./topology.ts";
 
 /**
  * Maximum wait before the next attempt to connect, in milliseconds. After an outage, events are late for as long, and
  * channels lose them.
  */
-const MAX_RETRY_MS = 1000;
+const MAX_RECONNECT_DELAY_MS = 1000;
 
 /** Time after which a request fails if the server is unreachable, in milliseconds. */
-const REQUEST_MS = 5000;
+const REQUEST_TIMEOUT_MS = 5000;
 
 /** An argument of a command. Text is sent as UTF-8. */
 export type Argument = string | number | Uint8Array;
@@ -34,7 +34,7 @@ export class RedisServer {
   #connection: RedisConnection | undefined;
   /** Number of connections that have failed since a command has succeeded. */
   #failures = 0;
-  #trouble: ConnectionLostError | undefined;
+  #lastError: ConnectionLostError | undefined;
   #openedAt = 0;
   /**
    * Whether it has been a primary server. If it becomes a replica, another server replaces it, and soon has its
@@ -50,13 +50,13 @@ export class RedisServer {
   }
 
   /** Returns the same server with a connection of its own, for blocking commands. */
-  another(): RedisServer {
+  duplicate(): RedisServer {
     return new RedisServer(this.#topology);
   }
 
   /** Why the last command has failed; `undefined` if it has succeeded. */
-  get trouble(): Error | undefined {
-    return this.#trouble;
+  get lastError(): Error | undefined {
+    return this.#lastError;
   }
 
   /**
@@ -68,50 +68,50 @@ export class RedisServer {
     try {
       await (this.#connecting ??= this.#open());
     } catch (error) {
-      throw this.#failure(error);
+      throw this.#toBusError(error);
     }
   }
 
   /**
    * Runs commands, and runs them again on another connection if this one is lost.
    *
-   * @param work runs the commands on a connection; it also gets the number of attempts before this one. Commands that
-   * change something must recognize that they have been run. A server closes the connection if an answer is too long
-   * for its `client-output-buffer-limit`, so a reader then has to ask for less
-   * @param isWanted whether to try again
+   * @param operation runs the commands on a connection; it also gets the number of attempts before this one. Commands
+   * that change something must recognize that they have been run. A server closes the connection if an answer is too
+   * long for its `client-output-buffer-limit`, so a reader then has to ask for less
+   * @param shouldRetry whether to try again
    * @throws {BusError} If the server refuses a command, or the caller stops the retries.
    */
-  async run<Result>(
-    work: (connection: RedisConnection, attempts: number) => Promise<Result>,
-    isWanted: () => boolean = () => true,
+  async runWithRetry<Result>(
+    operation: (connection: RedisConnection, attempts: number) => Promise<Result>,
+    shouldRetry: () => boolean = () => true,
   ): Promise<Result> {
     for (let attempts = 0;;) {
       let connection;
       try {
         connection = await (this.#connecting ??= this.#open());
-        const result = await work(connection, attempts++);
+        const result = await operation(connection, attempts++);
         this.#failures = 0;
-        this.#trouble = undefined;
+        this.#lastError = undefined;
         return result;
       } catch (error) {
-        const isLost = error instanceof ConnectionLostError || (this.#wasPrimary && isRefusal(error, /^READONLY/));
-        if (error instanceof ConnectionLostError) this.#trouble = error;
+        const isLost = error instanceof ConnectionLostError || (this.#wasPrimary && isErrorReply(error, /^READONLY/));
+        if (error instanceof ConnectionLostError) this.#lastError = error;
         if (isLost && connection !== undefined) this.#drop(connection);
-        if (this.#closed.signal.aborted || !isLost || !isWanted()) throw this.#failure(error);
+        if (this.#closed.signal.aborted || !isLost || !shouldRetry()) throw this.#toBusError(error);
       }
     }
   }
 
   /**
-   * Runs commands whose result a user waits for. Unlike {@linkcode run}, it gives up if the server is unreachable for some
-   * seconds.
+   * Runs commands whose result a user waits for. Unlike {@linkcode runWithRetry}, it gives up if the server is
+   * unreachable for some seconds.
    *
-   * @param work as {@linkcode run} takes it
+   * @param operation as {@linkcode runWithRetry} takes it
    * @throws {BusError} If the server refuses a command, or is unreachable.
    */
-  async request<Result>(work: (connection: RedisConnection) => Promise<Result>): Promise<Result> {
-    const until = performance.now() + REQUEST_MS;
-    return await this.run(work, () => performance.now() < until);
+  async request<Result>(operation: (connection: RedisConnection) => Promise<Result>): Promise<Result> {
+    const deadline = performance.now() + REQUEST_TIMEOUT_MS;
+    return await this.runWithRetry(operation, () => performance.now() < deadline);
   }
 
   /** Closes the connection. */
@@ -123,7 +123,10 @@ export class RedisServer {
   async #open(): Promise<RedisConnection> {
     try {
       if (this.#failures > 0) {
-        await sleep(retryDelay(this.#failures - 1, RETRY_MS, MAX_RETRY_MS), this.#closed.signal);
+        await sleep(
+          computeBackoffMs(this.#failures - 1, INITIAL_RETRY_DELAY_MS, MAX_RECONNECT_DELAY_MS),
+          this.#closed.signal,
+        );
       }
       if (this.#closed.signal.aborted) throw new ConnectionLostError("the bus was closed");
       this.#connection = await RedisConnection.open(this.#topology);
@@ -142,16 +145,18 @@ export class RedisServer {
     connection.close();
     if (connection !== this.#connection) return;
     this.#connection = this.#connecting = undefined;
-    this.#failures = Date.now() - this.#openedAt > MAX_RETRY_MS ? 1 : this.#failures + 1;
+    this.#failures = Date.now() - this.#openedAt > MAX_RECONNECT_DELAY_MS ? 1 : this.#failures + 1;
   }
 
-  #failure(error: unknown): unknown {
-    const { shown } = this.address;
-    if (this.#closed.signal.aborted) return new BusError("closed", `the bus at ${shown} was closed`, { cause: error });
+  #toBusError(error: unknown): unknown {
+    const { redacted } = this.address;
+    if (this.#closed.signal.aborted) {
+      return new BusError("closed", `the bus at ${redacted} was closed`, { cause: error });
+    }
     if (!(error instanceof ConnectionLostError)) return error;
     return new BusError(
       "unavailable",
-      `cannot connect to ${shown}: ${error.message}${suggestRemedy(error, this.address)}`,
+      `cannot connect to ${redacted}: ${error.message}${suggestRemedy(error, this.address)}`,
       {
         cause: error,
       },
@@ -160,31 +165,31 @@ export class RedisServer {
 }
 
 /**
- * Returns how many entries to ask for in an attempt of {@linkcode RedisServer.run}.
+ * Returns how many entries to ask for in an attempt of {@linkcode RedisServer.runWithRetry}.
  *
  * @param count number of entries in the first attempt
  * @param attempts number of attempts before this one
  */
-export function countInAttempt(count: number, attempts: number): number {
+export function reduceCountOnRetry(count: number, attempts: number): number {
   return Math.ceil(count / 4 ** attempts);
 }
 
-/** One connection of the library, until it is lost. Its errors are those of `failureOf`. */
+/** One connection of the library, until it is lost. Its errors are those of `classifyError`. */
 export class RedisConnection {
   /** The library's clients. Use them through {@linkcode call}, which converts their errors. */
   readonly route: Route;
   readonly #address: RedisAddress;
   /** Is aborted, with the reason, when the connection is lost. */
-  readonly #life: AbortController;
-  #unanswered = 0;
+  readonly #lossController: AbortController;
+  #inFlightCount = 0;
   /** Since when commands have waited without any reply, on the clock of `performance.now()`. */
   #waitingSince = 0;
-  readonly #held: (() => void)[] = [];
+  readonly #deferredCalls: (() => void)[] = [];
 
-  private constructor(address: RedisAddress, route: Route, life: AbortController) {
+  private constructor(address: RedisAddress, route: Route, lossController: AbortController) {
     this.#address = address;
     this.route = route;
-    this.#life = life;
+    this.#lossController = lossController;
   }
 
   /**
@@ -196,26 +201,26 @@ export class RedisConnection {
   static async open(topology: Topology): Promise<RedisConnection> {
     const { address } = topology;
     const clients = new DisposableStack();
-    const life = new AbortController();
-    life.signal.onabort = () => clients.dispose();
-    const lose = (error: unknown) => life.abort(failureOf(error, address));
+    const lossController = new AbortController();
+    lossController.signal.onabort = () => clients.dispose();
+    const onLost = (error: unknown) => lossController.abort(classifyError(error, address));
     try {
-      return new RedisConnection(address, await topology.connect(clients, lose), life);
+      return new RedisConnection(address, await topology.connect(clients, onLost), lossController);
     } catch (error) {
-      lose(error);
-      throw life.signal.reason;
+      onLost(error);
+      throw lossController.signal.reason;
     }
   }
 
   /** Rejects with a {@linkcode ConnectionLostError} when the connection is lost. */
-  async lost(): Promise<never> {
-    if (!this.#life.signal.aborted) await once(this.#life.signal, "abort");
-    throw this.#life.signal.reason;
+  async rejectWhenLost(): Promise<never> {
+    if (!this.#lossController.signal.aborted) await once(this.#lossController.signal, "abort");
+    throw this.#lossController.signal.reason;
   }
 
   /** Sends a command, without waiting for the replies to earlier ones. */
   send(command: readonly Argument[]): Promise<Reply> {
-    return this.call(({ send }) => send(command.map(libraryArgument)));
+    return this.call(({ send }) => send(command.map(toClientArgument)));
   }
 
   /**
@@ -226,30 +231,30 @@ export class RedisConnection {
    */
   async call<Result>(request: (route: Route) => Promise<Result>): Promise<Result> {
     // The library would keep a subscription waiting for ever.
-    this.#life.signal.throwIfAborted();
+    this.#lossController.signal.throwIfAborted();
     // Each write resets the socket's idle timeout, and the kernel accepts writes to a dead server. So
     // further commands wait for a reply, which lets the timeout fire.
-    if (this.#unanswered > 0 && performance.now() - this.#waitingSince > SILENCE_MS / 2) {
-      return new Promise((resolve) => this.#held.push(() => resolve(this.call(request))));
+    if (this.#inFlightCount > 0 && performance.now() - this.#waitingSince > SOCKET_TIMEOUT_MS / 2) {
+      return new Promise((resolve) => this.#deferredCalls.push(() => resolve(this.call(request))));
     }
-    if (this.#unanswered++ === 0) this.#waitingSince = performance.now();
+    if (this.#inFlightCount++ === 0) this.#waitingSince = performance.now();
     try {
       return await request(this.route);
     } catch (error) {
-      throw this.#life.signal.reason ?? failureOf(error, this.#address);
+      throw this.#lossController.signal.reason ?? classifyError(error, this.#address);
     } finally {
-      this.#unanswered--;
+      this.#inFlightCount--;
       this.#waitingSince = performance.now();
-      for (const send of this.#held.splice(0)) send();
+      for (const send of this.#deferredCalls.splice(0)) send();
     }
   }
 
   /** Closes the connection. Commands without a reply fail. */
   close(): void {
-    this.#life.abort(new ConnectionLostError("the connection was closed"));
+    this.#lossController.abort(new ConnectionLostError("the connection was closed"));
   }
 }
 
-function libraryArgument(value: Argument): string | Buffer {
+function toClientArgument(value: Argument): string | Buffer {
   return value instanceof Uint8Array ? Buffer.from(value.buffer, value.byteOffset, value.length) : `${value}`;
 }

@@ -11,9 +11,9 @@ import { Buffer } from "node:buffer";
 import { type ConnectionOptions, createSecureContext } from "node:tls";
 import { BusError } from "../../errors/bus_error.ts";
 import { isIpAddress } from "../../network/address.ts";
-import { ANSWER_TIMEOUT_MS } from "../../network/answer_timeout.ts";
-import { type Endpoint, FORMS, type Host, nameOfServer, type RedisAddress } from "./address.ts";
-import { ConnectionLostError, failureOf, isRefusal } from "./errors.ts";
+import { RESPONSE_TIMEOUT_MS } from "../../network/response_timeout.ts";
+import { ADDRESS_TEMPLATES, type Endpoint, formatEndpoint, type Host, type RedisAddress } from "./address.ts";
+import { classifyError, ConnectionLostError, isErrorReply } from "./errors.ts";
 import {
   createClient,
   createCluster,
@@ -25,13 +25,13 @@ import {
 import type { Reply } from "./reply.ts";
 
 /** Time without traffic after which a connection counts as lost, in milliseconds. It leaves time for a failover. */
-export const SILENCE_MS: number = 0.6 * ANSWER_TIMEOUT_MS;
+export const SOCKET_TIMEOUT_MS: number = 0.6 * RESPONSE_TIMEOUT_MS;
 /** Time between the pings that keep a healthy connection from timing out, in milliseconds. */
-const PING_MS = 2000;
+const PING_INTERVAL_MS = 2000;
 /** Time between two polls of the Sentinels, in milliseconds. They also report a failover at once. */
-const SCAN_MS = 10_000;
+const SENTINEL_SCAN_INTERVAL_MS = 10_000;
 /** The oldest release that records the newest removed event of a stream. */
-const OLDEST_VERSION = 7;
+const MIN_MAJOR_VERSION = 7;
 
 /** Makes replies as {@linkcode Reply} describes them. A command has no deadline, since a long one may take minutes. */
 const COMMAND_OPTIONS = { typeMapping: { [RESP_TYPES.BLOB_STRING]: Buffer, [RESP_TYPES.MAP]: Array }, timeout: 0 };
@@ -46,10 +46,10 @@ export interface Route {
   send(command: (string | Buffer)[]): Promise<Reply>;
 }
 
-type Lose = (error: unknown) => void;
+type LossHandler = (error: unknown) => void;
 
 /** A server that has accepted the login. */
-interface Greeted {
+interface ConnectedNode {
   readonly server: Endpoint;
   readonly client: RedisClientType;
   readonly login: RedisAddress["login"];
@@ -64,7 +64,7 @@ export class Topology {
   readonly address: RedisAddress;
   readonly #ca: string | undefined;
   /** The servers to use for discovery, beginning with the last one that responded. */
-  #guides: readonly Endpoint[];
+  #seeds: readonly Endpoint[];
 
   /**
    * @param address the address of the bus
@@ -73,7 +73,7 @@ export class Topology {
   constructor(address: RedisAddress, ca?: string) {
     this.address = address;
     this.#ca = ca;
-    this.#guides = address.servers;
+    this.#seeds = address.servers;
   }
 
   /**
@@ -81,65 +81,69 @@ export class Topology {
    * single Sentinel may be cut off from the primary server.
    *
    * @param clients takes ownership of the clients, also if this fails
-   * @param lose is called when they no longer lead to the server of the bus
-   * @throws {Error} If it fails. `failureOf` explains the error.
+   * @param onLost is called when they no longer lead to the server of the bus
+   * @throws {Error} If it fails. `classifyError` explains the error.
    */
-  async connect(clients: DisposableStack, lose: Lose): Promise<Route> {
-    const toAsk = byName(this.#guides);
-    let unreachable: unknown, failure: unknown;
-    for (const server of toAsk.values()) {
-      let guide;
+  async connect(clients: DisposableStack, onLost: LossHandler): Promise<Route> {
+    const candidates = indexByName(this.#seeds);
+    let connectError: unknown, routeError: unknown;
+    for (const server of candidates.values()) {
+      let seed;
       try {
-        const greeted = await this.#greetGuide(server, clients);
-        await this.#checkMode(greeted);
-        this.#guides = [...byName([server, ...this.address.servers, ...await this.#peersOf(greeted)]).values()];
-        for (const [name, peer] of byName(this.#guides)) toAsk.set(name, peer);
-        return await this.#route(guide = greeted, clients, lose);
+        const connectedNode = await this.#connectToSeed(server, clients);
+        await this.#checkMode(connectedNode);
+        this.#seeds = [
+          ...indexByName([server, ...this.address.servers, ...await this.#listPeers(connectedNode)]).values(),
+        ];
+        for (const [name, peer] of indexByName(this.#seeds)) candidates.set(name, peer);
+        return await this.#openRoute(seed = connectedNode, clients, onLost);
       } catch (error) {
-        if (guide === undefined) unreachable ??= failureOf(error, this.address);
-        else failure ??= error;
+        if (seed === undefined) connectError ??= classifyError(error, this.address);
+        else routeError ??= error;
       }
     }
-    throw failure ?? unreachable;
+    throw routeError ?? connectError;
   }
 
-  async #route(guide: Greeted, clients: DisposableStack, lose: Lose): Promise<Route> {
-    if (guide.mode === "sentinel") {
-      const primary = await this.#greet(await this.#watchPrimary(guide, clients, lose), clients);
+  async #openRoute(seed: ConnectedNode, clients: DisposableStack, onLost: LossHandler): Promise<Route> {
+    if (seed.mode === "sentinel") {
+      const primary = await this.#connectToNode(await this.#watchPrimary(seed, clients, onLost), clients);
       if (!primary.isPrimary) throw new ConnectionLostError("the Sentinels name a server that is a replica");
-      return routeTo(primary, lose);
+      return createDirectRoute(primary, onLost);
     }
     // Each server of a cluster has all channels.
     const { key } = this.address;
-    return guide.mode === "cluster" && key !== undefined
-      ? this.#routeInCluster(guide, key, clients, lose)
-      : routeTo(guide, lose);
+    return seed.mode === "cluster" && key !== undefined
+      ? this.#openClusterRoute(seed, key, clients, onLost)
+      : createDirectRoute(seed, onLost);
   }
 
-  async #greetGuide(server: Endpoint, clients: DisposableStack): Promise<Greeted> {
+  async #connectToSeed(server: Endpoint, clients: DisposableStack): Promise<ConnectedNode> {
     try {
-      return await this.#greet(server, clients);
+      return await this.#connectToNode(server, clients);
     } catch (error) {
-      if (this.address.primary === undefined || !isRefusal(failureOf(error, this.address), /^WRONGPASS/)) throw error;
+      if (this.address.primary === undefined || !isErrorReply(classifyError(error, this.address), /^WRONGPASS/)) {
+        throw error;
+      }
       // Sentinels often have no users of their own.
-      return await this.#greet(server, clients, { login: undefined }).catch(() => Promise.reject(error));
+      return await this.#connectToNode(server, clients, { login: undefined }).catch(() => Promise.reject(error));
     }
   }
 
-  async #greet(
+  async #connectToNode(
     server: Endpoint,
     clients: DisposableStack,
     { login }: Pick<RedisAddress, "login"> = this.address,
-  ): Promise<Greeted> {
-    const client: RedisClientType = createClient(this.#options(server, login));
+  ): Promise<ConnectedNode> {
+    const client: RedisClientType = createClient(this.#createClientOptions(server, login));
     clients.defer(() => client.destroy());
     // The library also reports each error where it matters: to the command, or as the event `terminated`.
     await client.on("error", () => {}).connect();
     const { version, mode, role } = await client.hello();
-    if (parseInt(`${version}`) < OLDEST_VERSION && `${mode}` !== "sentinel") {
+    if (parseInt(`${version}`) < MIN_MAJOR_VERSION && `${mode}` !== "sentinel") {
       throw new BusError(
         "unsupported",
-        `cannot use ${this.address.shown}: it is Redis ${version}; use Redis 7 or later, or Valkey`,
+        `cannot use ${this.address.redacted}: it is Redis ${version}; use Redis 7 or later, or Valkey`,
       );
     }
     // A Sentinel has no databases.
@@ -148,87 +152,98 @@ export class Topology {
   }
 
   /** Refuses a server of another kind than the address specifies. */
-  async #checkMode({ server, client, mode }: Greeted): Promise<void> {
-    const { shown, primary, servers, tls, database, key } = this.address;
-    const refuse = (reason: string) =>
-      new BusError("conflict", `cannot use ${shown}: ${nameOfServer(server)} ${reason}`);
+  async #checkMode({ server, client, mode }: ConnectedNode): Promise<void> {
+    const { redacted, primary, servers, tls, database, key } = this.address;
+    const createError = (reason: string) =>
+      new BusError("conflict", `cannot use ${redacted}: ${formatEndpoint(server)} ${reason}`);
     if (mode !== "sentinel") {
-      if (primary !== undefined) throw refuse(`is not a Sentinel; name a Sentinel, or write ${FORMS.server}`);
-      if (mode !== "cluster" && servers.length > 1) throw refuse("is not in a cluster; name only one server");
+      if (primary !== undefined) {
+        throw createError(`is not a Sentinel; name a Sentinel, or write ${ADDRESS_TEMPLATES.server}`);
+      }
+      if (mode !== "cluster" && servers.length > 1) throw createError("is not in a cluster; name only one server");
       return;
     }
     const names = (await client.sendCommand<{ name: string }[]>(["SENTINEL", "MASTERS"])).map(({ name }) => name);
     if (primary !== undefined && names.includes(primary)) return;
-    const start = `${tls ? "rediss" : "redis"}+sentinel://${servers.map(nameOfServer).join(",")}`;
-    const addresses = names.map((name) => [start, name, database, key].filter(Boolean).join("/"));
+    const addressPrefix = `${tls ? "rediss" : "redis"}+sentinel://${servers.map(formatEndpoint).join(",")}`;
+    const addresses = names.map((name) => [addressPrefix, name, database, key].filter(Boolean).join("/"));
     const remedy = names.length > 0 ? `write ${addresses.join(" or ")}` : "add a server with SENTINEL MONITOR";
-    throw refuse(`${primary === undefined ? "is a Sentinel" : `knows no primary server named ${primary}`}; ${remedy}`);
+    throw createError(
+      `${primary === undefined ? "is a Sentinel" : `knows no primary server named ${primary}`}; ${remedy}`,
+    );
   }
 
   /** Returns the other Sentinels, or the servers of the cluster. */
-  async #peersOf(guide: Greeted): Promise<readonly Host[]> {
-    if (guide.mode === "sentinel") {
+  async #listPeers(seed: ConnectedNode): Promise<readonly Host[]> {
+    if (seed.mode === "sentinel") {
       const command = ["SENTINEL", "SENTINELS", this.address.primary ?? ""];
-      const sentinels = await guide.client.sendCommand<{ ip: string; port: string }[]>(command);
+      const sentinels = await seed.client.sendCommand<{ ip: string; port: string }[]>(command);
       return sentinels.map(({ ip, port }) => ({ host: ip, port: Number(port) }));
     }
-    if (guide.mode !== "cluster") return [];
+    if (seed.mode !== "cluster") return [];
     // A user of channels needs no right to this command.
-    const slots = await guide.client.clusterSlots().catch(() => []);
-    return slots.flatMap(({ master, replicas }) => [master, ...replicas]).map((node) => nodeBeside(guide, node));
+    const slots = await seed.client.clusterSlots().catch(() => []);
+    return slots.flatMap(({ master, replicas }) => [master, ...replicas]).map((node) => resolveNodeHost(seed, node));
   }
 
   /** Returns the primary server, and calls `lose` when the Sentinels choose another one. */
-  async #watchPrimary(guide: Greeted, clients: DisposableStack, lose: Lose): Promise<Host> {
-    guide.client.destroy();
+  async #watchPrimary(seed: ConnectedNode, clients: DisposableStack, onLost: LossHandler): Promise<Host> {
+    seed.client.destroy();
     const sentinel = createSentinel({
       name: this.address.primary ?? "",
-      sentinelRootNodes: this.#guides.filter((server) => "host" in server),
-      sentinelClientOptions: this.#options(guide.server, guide.login),
+      sentinelRootNodes: this.#seeds.filter((server) => "host" in server),
+      sentinelClientOptions: this.#createClientOptions(seed.server, seed.login),
       // The library only watches. Its own clients would repeat a command on the next primary server, unnoticed.
       masterPoolSize: 0,
       maxCommandRediscovers: 0,
-      scanInterval: SCAN_MS,
+      scanInterval: SENTINEL_SCAN_INTERVAL_MS,
     });
     clients.defer(() => void sentinel.destroy());
-    const first = Promise.withResolvers<Host>();
+    const firstPrimary = Promise.withResolvers<Host>();
     sentinel.on("topology-change", async ({ type, node }: { readonly type: string; readonly node: Host }) => {
       if (type !== "MASTER_CHANGE") return;
-      first.resolve(node);
-      if (nameOfServer(node) === nameOfServer(await first.promise)) return;
-      lose(new ConnectionLostError("the Sentinels have chosen another primary server"));
+      firstPrimary.resolve(node);
+      if (formatEndpoint(node) === formatEndpoint(await firstPrimary.promise)) return;
+      onLost(new ConnectionLostError("the Sentinels have chosen another primary server"));
     });
     await connectOrExplain(sentinel);
-    return await first.promise;
+    return await firstPrimary.promise;
   }
 
-  async #routeInCluster(guide: Greeted, key: string, clients: DisposableStack, lose: Lose): Promise<Route> {
-    guide.client.destroy();
-    const { socket, ...defaults } = this.#options(guide.server, guide.login);
+  async #openClusterRoute(
+    seed: ConnectedNode,
+    key: string,
+    clients: DisposableStack,
+    onLost: LossHandler,
+  ): Promise<Route> {
+    seed.client.destroy();
+    const { socket, ...defaults } = this.#createClientOptions(seed.server, seed.login);
     const cluster = createCluster({
       rootNodes: [{ socket }],
       defaults: { ...defaults, socket, database: this.address.database },
       minimizeConnections: true,
       nodeAddressMap(address) {
         const [, host, port] = /^(.*):(\d+)$/.exec(address) ?? [];
-        return withServerName(nodeBeside(guide, { host, port: Number(port) }));
+        return withServerName(resolveNodeHost(seed, { host, port: Number(port) }));
       },
     });
     clients.defer(() => cluster.destroy());
     // An error in reply to a ping does not end the connection.
-    await connectOrExplain(cluster.on("node-error", (error) => error instanceof ErrorReply || lose(error)));
+    await connectOrExplain(cluster.on("node-error", (error) => error instanceof ErrorReply || onLost(error)));
     const send = (command: (string | Buffer)[]) => cluster.sendCommand<Reply>(key, false, command, COMMAND_OPTIONS);
-    return { client: guide.client, isPrimary: true, send };
+    return { client: seed.client, isPrimary: true, send };
   }
 
-  #options(server: Endpoint, login: RedisAddress["login"]) {
-    const security = this.address.tls ? { ...trusting(this.#ca), tls: true } as const : { tls: false } as const;
-    const place = "host" in server ? withServerName(server) : server;
+  #createClientOptions(server: Endpoint, login: RedisAddress["login"]) {
+    const security = this.address.tls
+      ? { ...createTrustOptions(this.#ca), tls: true } as const
+      : { tls: false } as const;
+    const endpoint = "host" in server ? withServerName(server) : server;
     return {
       ...login,
       name: "ollie",
-      socket: { ...place, ...security, reconnectStrategy: false, socketTimeout: SILENCE_MS },
-      pingInterval: PING_MS,
+      socket: { ...endpoint, ...security, reconnectStrategy: false, socketTimeout: SOCKET_TIMEOUT_MS },
+      pingInterval: PING_INTERVAL_MS,
       disableClientInfo: true,
       // With these notifications, the library reads the environment, which takes a permission.
       maintNotifications: "disabled",
@@ -236,23 +251,28 @@ export class Topology {
   }
 }
 
-function byName(servers: readonly Endpoint[]): Map<string, Endpoint> {
-  return new Map(servers.map((server) => [nameOfServer(server), server]));
+function indexByName(servers: readonly Endpoint[]): Map<string, Endpoint> {
+  return new Map(servers.map((server) => [formatEndpoint(server), server]));
 }
 
-function routeTo({ client, isPrimary }: Greeted, lose: Lose): Route {
-  client.on("terminated", lose);
+function createDirectRoute({ client, isPrimary }: ConnectedNode, onLost: LossHandler): Route {
+  client.on("terminated", onLost);
   return { client, isPrimary, send: (command) => client.sendCommand<Reply>(command, COMMAND_OPTIONS) };
 }
 
-/** Returns the address of a cluster's server. If the cluster hides the host, it is that of the server that was asked. */
-function nodeBeside({ server }: Greeted, { host, port }: { readonly host: unknown; readonly port: unknown }): Host {
+/**
+ * Returns the address of a cluster's server. If the cluster hides the host, it is that of the server that was asked.
+ */
+function resolveNodeHost(
+  { server }: ConnectedNode,
+  { host, port }: { readonly host: unknown; readonly port: unknown },
+): Host {
   const isHidden = ["", "null", "?"].includes(`${host}`);
   return { host: isHidden && "host" in server ? server.host : `${host}`, port: Number(port) };
 }
 
 /** Returns the options of `node:tls` that add certificates to the trusted ones. */
-function trusting(ca: string | undefined): Pick<ConnectionOptions, "secureContext"> {
+function createTrustOptions(ca: string | undefined): Pick<ConnectionOptions, "secureContext"> {
   if (ca === undefined) return {};
   // The option `ca` replaces the trusted certificates, and to list these takes a permission.
   const secureContext = createSecureContext();

@@ -5,9 +5,9 @@
  * @module
  */
 import type { Published } from "../../bus/bus.ts";
-import { EVENT_BYTES } from "../../bus/subscription/subscription.ts";
+import { EVENT_OVERHEAD_BYTES } from "../../bus/subscription/subscription.ts";
 import { BusError } from "../../errors/bus_error.ts";
-import { PUBLISH_TIMEOUT_MS } from "../../network/answer_timeout.ts";
+import { PUBLISH_TIMEOUT_MS } from "../../network/response_timeout.ts";
 import type { Timer } from "../../time/clock.ts";
 import { ConnectionLostError } from "./errors.ts";
 import type { RedisServer } from "./redis_server.ts";
@@ -16,7 +16,7 @@ import type { RedisServer } from "./redis_server.ts";
 export interface UnacknowledgedEvent {
   readonly bytes: number;
   /** When it times out, on the clock of `performance.now()`. */
-  readonly until: number;
+  readonly deadline: number;
   /** The result for the caller that has published it. */
   readonly result: PromiseWithResolvers<Published>;
 }
@@ -25,24 +25,24 @@ export interface UnacknowledgedEvent {
 export class UnacknowledgedEvents {
   readonly #server: RedisServer;
   readonly #maxBytes: number;
-  readonly #patienceMs: number;
+  readonly #ackTimeoutMs: number;
   /** In the order in which they were published, which is that of their deadlines. */
   readonly #events = new Set<UnacknowledgedEvent>();
   /** The events that fail if one of them does. */
   readonly #chained = new Set<UnacknowledgedEvent>();
   #bytes = 0;
   #timer: Timer | undefined;
-  #settled = Promise.withResolvers<void>();
+  #idle = Promise.withResolvers<void>();
 
   /**
    * @param server the server
    * @param maxBytes maximum bytes; each event counts as its payload and 256 bytes
-   * @param patienceMs maximum time until an event is acknowledged, in milliseconds
+   * @param ackTimeoutMs maximum time until an event is acknowledged, in milliseconds
    */
-  constructor(server: RedisServer, maxBytes: number, patienceMs = PUBLISH_TIMEOUT_MS) {
+  constructor(server: RedisServer, maxBytes: number, ackTimeoutMs = PUBLISH_TIMEOUT_MS) {
     this.#server = server;
     this.#maxBytes = maxBytes;
-    this.#patienceMs = patienceMs;
+    this.#ackTimeoutMs = ackTimeoutMs;
   }
 
   /**
@@ -53,19 +53,23 @@ export class UnacknowledgedEvents {
    * @throws {BusError} If the queue is full.
    */
   add({ length }: Uint8Array, isChained = false): UnacknowledgedEvent {
-    const bytes = length + EVENT_BYTES;
+    const bytes = length + EVENT_OVERHEAD_BYTES;
     if (this.#events.size > 0 && this.#bytes + bytes > this.#maxBytes) {
       throw new BusError(
         "overloaded",
-        `cannot publish to ${this.#server.address.shown}: the queue is full (${this.#events.size} events, ` +
+        `cannot publish to ${this.#server.address.redacted}: the queue is full (${this.#events.size} events, ` +
           `${this.#bytes} bytes unacknowledged); publish more slowly or raise maxQueueBytes`,
       );
     }
-    const event = { bytes, until: performance.now() + this.#patienceMs, result: Promise.withResolvers<Published>() };
+    const event = {
+      bytes,
+      deadline: performance.now() + this.#ackTimeoutMs,
+      result: Promise.withResolvers<Published>(),
+    };
     this.#events.add(event);
     if (isChained) this.#chained.add(event);
     this.#bytes += bytes;
-    this.#timer ??= setTimeout(this.#look, this.#patienceMs);
+    this.#timer ??= setTimeout(this.#rejectExpired, this.#ackTimeoutMs);
     return event;
   }
 
@@ -82,15 +86,15 @@ export class UnacknowledgedEvents {
   /** An event could not be published. */
   reject(event: UnacknowledgedEvent, error: unknown): void {
     const cause = error instanceof BusError ? error.cause : undefined;
-    const failure = cause instanceof ConnectionLostError ? this.#failure(cause) : error;
+    const failure = cause instanceof ConnectionLostError ? this.#createUnacknowledgedError(cause) : error;
     for (const failed of this.#chained.has(event) ? this.#chained : [event]) {
       if (this.#delete(failed)) failed.result.reject(failure);
     }
   }
 
   /** Resolves when the queue is empty. */
-  async settled(): Promise<void> {
-    if (this.#events.size > 0) await this.#settled.promise;
+  async waitUntilIdle(): Promise<void> {
+    if (this.#events.size > 0) await this.#idle.promise;
   }
 
   #delete(event: UnacknowledgedEvent): boolean {
@@ -100,28 +104,28 @@ export class UnacknowledgedEvents {
     if (this.#events.size > 0) return true;
     clearTimeout(this.#timer);
     this.#timer = undefined;
-    this.#settled.resolve();
-    this.#settled = Promise.withResolvers();
+    this.#idle.resolve();
+    this.#idle = Promise.withResolvers();
     return true;
   }
 
   /** Rejects the events that have waited for too long. */
-  readonly #look = (): void => {
+  readonly #rejectExpired = (): void => {
     this.#timer = undefined;
     for (const event of this.#events) {
-      const rest = event.until - performance.now();
-      if (rest > 0) {
-        this.#timer = setTimeout(this.#look, rest);
+      const remainingMs = event.deadline - performance.now();
+      if (remainingMs > 0) {
+        this.#timer = setTimeout(this.#rejectExpired, remainingMs);
         return;
       }
-      this.reject(event, this.#failure(this.#server.trouble));
+      this.reject(event, this.#createUnacknowledgedError(this.#server.lastError));
     }
   };
 
-  #failure(cause: Error | undefined): BusError {
+  #createUnacknowledgedError(cause: Error | undefined): BusError {
     return new BusError(
       "unknown-outcome",
-      `${this.#server.address.shown} has not acknowledged the event: ${cause?.message ?? "it does not answer"}; ` +
+      `${this.#server.address.redacted} has not acknowledged the event: ${cause?.message ?? "it does not answer"}; ` +
         "the server may or may not have received it",
       { cause },
     );

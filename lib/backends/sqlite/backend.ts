@@ -28,7 +28,7 @@ It keeps all events until ollie prune or the --retention of a server removes the
   ],
   access(address) {
     const path = parseDatabasePath(address);
-    return { files: ["", "-wal", "-shm", "-run"].map((ending) => path + ending) };
+    return { files: ["", "-wal", "-shm", "-run"].map((suffix) => path + suffix) };
   },
   open: async (address, { sync }) =>
     new (await import("./sqlite_bus.ts")).SqliteBus(parseDatabasePath(address), { sync }),
@@ -42,12 +42,14 @@ It keeps all events until ollie prune or the --retention of a server removes the
  */
 export function parseDatabasePath(address: string): string {
   const path = address.slice("sqlite:".length);
-  const refuse = (remedy: string) =>
+  const createAddressError = (remedy: string) =>
     new BusError("invalid", `${quoteAddress(address)} is not the address of a database: ${remedy}`);
-  if (path === ":memory:") throw refuse("for a bus in memory, write mem:");
-  if (path.startsWith("~/")) throw refuse("the shell leaves ~ as it is there; write $HOME in its place");
-  if (/\?\w+=/.test(path)) throw refuse("it takes no options; write sqlite:FILE alone");
+  if (path === ":memory:") throw createAddressError("for a bus in memory, write mem:");
+  if (path.startsWith("~/")) throw createAddressError("the shell leaves ~ as it is there; write $HOME in its place");
+  if (/\?\w+=/.test(path)) throw createAddressError("it takes no options; write sqlite:FILE alone");
   // Other programs disagree on whether sqlite:///bus.db is in the root.
-  if (path === "" || path.startsWith("//")) throw refuse("write sqlite:bus.db, or sqlite:/var/lib/ollie/bus.db");
+  if (path === "" || path.startsWith("//")) {
+    throw createAddressError("write sqlite:bus.db, or sqlite:/var/lib/ollie/bus.db");
+  }
   return path;
 }

@@ -12,17 +12,17 @@ import { APPLICATION_ID } from "./schema.ts";
 export const MAX_WAL_BYTES = 16 * 1024 * 1024;
 
 /** Maximum time for which a checkpoint waits for the transactions of other connections, in milliseconds. */
-const BUSY_MS = 100;
+const BUSY_TIMEOUT_MS = 100;
 
 /** The settings of a connection that writes. */
 export const WRITER_PRAGMAS = `PRAGMA synchronous = NORMAL; PRAGMA checkpoint_fullfsync = ON;
   PRAGMA wal_autocheckpoint = 0; PRAGMA journal_size_limit = ${MAX_WAL_BYTES}`;
 
 /**
- * The thread's source is a string, since a sandboxed server may load no module. The first commit after a checkpoint syncs the
- * header of the WAL, so the thread makes that commit, too.
+ * The thread's source is a string, since a sandboxed server may load no module. The first commit after a checkpoint
+ * syncs the header of the WAL, so the thread makes that commit, too.
  */
-const THREAD = `
+const THREAD_SOURCE = `
   const { DatabaseSync } = require("node:sqlite");
   const { parentPort, workerData: { path, pragmas } } = require("node:worker_threads");
   parentPort.on("message", (mode) => {
@@ -39,7 +39,7 @@ const THREAD = `
   });`;
 
 /** The result of a checkpoint. */
-interface Checkpoint {
+interface CheckpointResult {
   /** Whether SQLite has reported an error, as on a full disk. A transaction of another connection causes none. */
   readonly hasFailed: boolean;
 }
@@ -47,7 +47,7 @@ interface Checkpoint {
 /** The thread of one connection. It starts at its first use, and does not keep the process running. */
 export class Checkpointer implements Disposable {
   /** The current checkpoint. It holds the lock, so writers wait for it. */
-  running: Promise<Checkpoint> | undefined;
+  running: Promise<CheckpointResult> | undefined;
   readonly #path: string;
   #thread: Worker | undefined;
 
@@ -60,14 +60,14 @@ export class Checkpointer implements Disposable {
    *
    * @param mode `TRUNCATE` also frees its disk space. Syncs are faster in a file that keeps its blocks
    */
-  run(mode: "RESTART" | "TRUNCATE"): Promise<Checkpoint> {
+  run(mode: "RESTART" | "TRUNCATE"): Promise<CheckpointResult> {
     return this.running ??= this.#request(mode).finally(() => this.running = undefined);
   }
 
-  async #request(mode: string): Promise<Checkpoint> {
+  async #request(mode: string): Promise<CheckpointResult> {
     const [{ Worker }, { default: events }] = await Promise.all([import("node:worker_threads"), import("node:events")]);
-    const workerData = { path: this.#path, pragmas: `PRAGMA busy_timeout = ${BUSY_MS}; ${WRITER_PRAGMAS}` };
-    const thread = this.#thread ??= new Worker(THREAD, { eval: true, env: {}, workerData });
+    const workerData = { path: this.#path, pragmas: `PRAGMA busy_timeout = ${BUSY_TIMEOUT_MS}; ${WRITER_PRAGMAS}` };
+    const thread = this.#thread ??= new Worker(THREAD_SOURCE, { eval: true, env: {}, workerData });
     thread.ref();
     thread.postMessage(mode);
     try {

@@ -12,25 +12,26 @@ import { SingleFlight } from "../../async/single_flight.ts";
 import { sleep } from "../../async/timers.ts";
 import { writeAllSync } from "../../encoding/bytes.ts";
 import type { ErrorCode } from "../../errors/error_code.ts";
-import { isSame, openPlain } from "../../files/plain_file.ts";
-import { isCorrupt, isLocked, lacksRoom, Sqlite } from "../../files/sqlite.ts";
-import { hasCode, reasonOf, unlessThrown, warn } from "../../runtime/errors.ts";
+import { isSameInode, openRegularFile } from "../../files/regular_file.ts";
+import { isCorrupt, isLocked, isOutOfSpaceError, Sqlite } from "../../files/sqlite.ts";
+import { errorReason, hasCode, tryOrUndefined, warn } from "../../runtime/errors.ts";
 import type { GroupDatabase } from "../../work/group_host.ts";
 import { Checkpointer, MAX_WAL_BYTES, WRITER_PRAGMAS } from "./checkpointer.ts";
-import { checkSchema, describeError, findFile, prepareFiles, prepareRunDirectory } from "./files.ts";
+import { checkSchema, describeError, lstatIfExists, prepareFiles, prepareRunDirectory } from "./files.ts";
 import { DatabaseTable, PAGE_BYTES } from "./schema.ts";
 
 /**
- * The reserved bytes that each kind of transaction must leave for the kinds listed after it. Prune can only remove events whose jobs have ended.
+ * The reserved bytes that each kind of transaction must leave for the kinds listed after it. Prune can only remove
+ * events whose jobs have ended.
  */
-const SPARE_BYTES = { publish: 1024 * 1024, work: 512 * 1024, prune: 0 } as const;
+const HEADROOM_BYTES = { publish: 1024 * 1024, work: 512 * 1024, prune: 0 } as const;
 
 /** Bytes by which the reserve grows at once. */
 const RESERVE_STEP_BYTES = 64 * 1024;
 
 /** Maximum time to wait for the lock, and the time between two attempts of a worker on a full disk, in milliseconds. */
 const LOCK_TIMEOUT_MS = 10_000;
-const ROOM_RETRY_MS = 500;
+const DISK_FULL_RETRY_MS = 500;
 
 /**
  * Number of retries of prune on a full disk. Its checkpoint does nothing while a refused publisher runs another one.
@@ -38,7 +39,7 @@ const ROOM_RETRY_MS = 500;
 const PRUNE_RETRIES = 8;
 
 /** Time for which the disk counts as full after a failed transaction, in milliseconds. */
-const FULL_MS = 5000;
+const DISK_FULL_WINDOW_MS = 5000;
 
 /** The open files of a connection that may write. SQLite holds no lock on any of them. */
 type SideFiles = Readonly<Record<"wal" | "commit" | "lock" | "reserve", Deno.FsFile>>;
@@ -53,15 +54,15 @@ export class Connection implements GroupDatabase, Disposable {
   readonly isReadOnly: boolean;
   readonly #file: Deno.FileInfo;
   readonly #wal: Deno.FileInfo;
-  readonly #held: DisposableStack;
+  readonly #resources: DisposableStack;
   readonly #checkpointer: Checkpointer;
   readonly #syncs = new SingleFlight();
   /** The files, or the reason why this connection may not write. */
   #writeAccess: SideFiles | Error;
   /** The size of the WAL after the last checkpoint. It is over the limit if a reader has prevented that. */
-  #walBytesLeft = 0;
+  #walBytesAfterCheckpoint = 0;
   /** When a worker or prune last found the disk full, on the clock of `performance.now()`. */
-  #fullAt = -Infinity;
+  #diskFullAt = -Infinity;
 
   /** @param create whether to create a missing database */
   static open(path: string, create: boolean): Promise<Connection> {
@@ -69,16 +70,16 @@ export class Connection implements GroupDatabase, Disposable {
   }
 
   private constructor(path: string) {
-    using held = new DisposableStack();
-    const connect = (readOnly: boolean) => held.adopt(new Sqlite(path, { readOnly }), (sql) => sql.close());
+    using resources = new DisposableStack();
+    const connect = (readOnly: boolean) => resources.adopt(new Sqlite(path, { readOnly }), (sql) => sql.close());
     this.path = path;
     this.#file = Deno.lstatSync(path);
     // SQLite names no reason if it cannot open a file.
-    this.#wal = held.use(openPlain(`${path}-wal`)).statSync();
+    this.#wal = resources.use(openRegularFile(`${path}-wal`)).statSync();
     // This connection cannot change a file that is refused. It closes last, so SQLite does not remove the side files.
     const reader = connect(true);
     checkSchema(reader);
-    this.#writeAccess = openSideFiles(path, held);
+    this.#writeAccess = openSideFiles(path, resources);
     this.isReadOnly = this.#writeAccess instanceof Error;
     this.sql = this.isReadOnly ? reader : connect(false);
     if (this.sql !== reader) {
@@ -88,25 +89,25 @@ export class Connection implements GroupDatabase, Disposable {
     }
     this.sql.exec("PRAGMA cache_size = -16000; PRAGMA temp_store = MEMORY");
     this.table = new DatabaseTable(this.sql);
-    this.#checkpointer = held.use(new Checkpointer(path));
+    this.#checkpointer = resources.use(new Checkpointer(path));
     // A program may exit without closing its bus.
     const close = () => this[Symbol.dispose]();
     globalThis.addEventListener("unload", close);
-    held.defer(() => globalThis.removeEventListener("unload", close));
-    this.#held = held.move();
+    resources.defer(() => globalThis.removeEventListener("unload", close));
+    this.#resources = resources.move();
   }
 
   /** Why this connection may not write; otherwise `undefined`. */
-  get refusal(): Error | undefined {
+  get writeError(): Error | undefined {
     return this.#writeAccess instanceof Error ? this.#writeAccess : undefined;
   }
 
-  get lacksRoom(): boolean {
-    return performance.now() - this.#fullAt < FULL_MS;
+  get isLowOnSpace(): boolean {
+    return performance.now() - this.#diskFullAt < DISK_FULL_WINDOW_MS;
   }
 
   /** Stops all writes if an error shows that the file is damaged, also the checkpoint at the end. */
-  protectIfDamaged(error: unknown): void {
+  stopWritesIfCorrupt(error: unknown): void {
     if (isCorrupt(error) && error instanceof Error) this.#writeAccess = error;
   }
 
@@ -117,7 +118,7 @@ export class Connection implements GroupDatabase, Disposable {
 
   /** Whether the file or its WAL has been removed or replaced. */
   get isRemoved(): boolean {
-    return unlessThrown(() => this.checkFiles()) === undefined;
+    return tryOrUndefined(() => this.checkFiles()) === undefined;
   }
 
   /**
@@ -126,8 +127,8 @@ export class Connection implements GroupDatabase, Disposable {
    * @throws {Error} If one of them has been removed or replaced. A commit would then be lost.
    */
   checkFiles(): { readonly fileBytes: number; readonly walBytes: number } {
-    const [file, wal] = [findFile(this.path), findFile(`${this.path}-wal`)];
-    if (file?.size && isSame(file, this.#file) && wal && isSame(wal, this.#wal)) {
+    const [file, wal] = [lstatIfExists(this.path), lstatIfExists(`${this.path}-wal`)];
+    if (file?.size && isSameInode(file, this.#file) && wal && isSameInode(wal, this.#wal)) {
       return { fileBytes: file.size, walBytes: wal.size };
     }
     throw new Error("its files were removed or replaced while they were open; start this program again");
@@ -138,15 +139,15 @@ export class Connection implements GroupDatabase, Disposable {
    *
    * @param change may be called several times
    */
-  async transact<Result>(kind: keyof typeof SPARE_BYTES, change: () => Result): Promise<Result> {
+  async transact<Result>(kind: keyof typeof HEADROOM_BYTES, change: () => Result): Promise<Result> {
     for (let retries = 0;; retries++) {
       try {
         return await retryWhileLocked(() => this.#commit(kind, change, retries > 0));
       } catch (error) {
-        if (!lacksRoom(error) || retries === (kind === "prune" ? PRUNE_RETRIES : 1)) throw error;
-        if (kind !== "publish") this.#fullAt = performance.now();
+        if (!isOutOfSpaceError(error) || retries === (kind === "prune" ? PRUNE_RETRIES : 1)) throw error;
+        if (kind !== "publish") this.#diskFullAt = performance.now();
         if (retries > 0) await sleep(retries);
-        await this.releaseRoom(kind);
+        await this.reclaimSpace(kind);
       }
     }
   }
@@ -157,34 +158,37 @@ export class Connection implements GroupDatabase, Disposable {
       try {
         return await this.transact("work", change);
       } catch (error) {
-        if (!isLocked(error) && !lacksRoom(error)) throw error;
+        if (!isLocked(error) && !isOutOfSpaceError(error)) throw error;
         if (attempt === 1) warn({ message: `the work groups of sqlite:${this.path} wait: ${describeError(error)}` });
-        await sleep(ROOM_RETRY_MS);
+        await sleep(DISK_FULL_RETRY_MS);
       }
     }
   }
 
-  async #commit<Result>(kind: keyof typeof SPARE_BYTES, change: () => Result, isFull: boolean): Promise<Result> {
+  async #commit<Result>(kind: keyof typeof HEADROOM_BYTES, change: () => Result, isFull: boolean): Promise<Result> {
     await this.#checkpointer.running;
     const { reserve } = this.#sideFiles;
     const { fileBytes, walBytes } = this.checkFiles();
-    if (walBytes > MAX_WAL_BYTES && (walBytes < this.#walBytesLeft || walBytes > 1.25 * this.#walBytesLeft)) {
+    if (
+      walBytes > MAX_WAL_BYTES &&
+      (walBytes < this.#walBytesAfterCheckpoint || walBytes > 1.25 * this.#walBytesAfterCheckpoint)
+    ) {
       await this.#restartWal();
       return await this.#commit(kind, change, isFull);
     }
     const commit = () =>
       this.sql.transaction(() => {
         const result = change();
-        const growth = Math.max(0, this.sql.pragma("page_count") * PAGE_BYTES - fileBytes);
-        growReserve(reserve, growth + SPARE_BYTES[kind]);
+        const growth = Math.max(0, this.sql.readPragma("page_count") * PAGE_BYTES - fileBytes);
+        growReserve(reserve, growth + HEADROOM_BYTES[kind]);
         // Publishers refill the reserve, but not while this transaction holds the lock.
-        if (isFull) shrinkReserve(reserve, growth + SPARE_BYTES[kind]);
+        if (isFull) shrinkReserve(reserve, growth + HEADROOM_BYTES[kind]);
         return result;
       });
     try {
       return kind === "work" || this.table.hasEpoch ? commit() : this.sql.withFullSync(commit);
     } catch (error) {
-      this.protectIfDamaged(error);
+      this.stopWritesIfCorrupt(error);
       throw error;
     }
   }
@@ -192,20 +196,20 @@ export class Connection implements GroupDatabase, Disposable {
   async #restartWal(): Promise<void> {
     await this.#checkpointer.run("RESTART");
     const { walBytes } = this.checkFiles();
-    const isLong = (bytes: number) => bytes > 4 * MAX_WAL_BYTES;
-    if (isLong(walBytes) && !isLong(this.#walBytesLeft)) {
+    const isOversized = (bytes: number) => bytes > 4 * MAX_WAL_BYTES;
+    if (isOversized(walBytes) && !isOversized(this.#walBytesAfterCheckpoint)) {
       warn({ message: `${this.path}-wal grows: another program keeps a transaction open; end it, or let it finish` });
     }
-    this.#walBytesLeft = walBytes > MAX_WAL_BYTES ? walBytes : 0;
-    if (this.#walBytesLeft === 0) shrinkReserve(this.#sideFiles.reserve, MAX_WAL_BYTES);
+    this.#walBytesAfterCheckpoint = walBytes > MAX_WAL_BYTES ? walBytes : 0;
+    if (this.#walBytesAfterCheckpoint === 0) shrinkReserve(this.#sideFiles.reserve, MAX_WAL_BYTES);
   }
 
   /**
    * Checkpoints and truncates the WAL. Also frees the part of the reserve that a kind of transaction may use.
    */
-  async releaseRoom(kind: keyof typeof SPARE_BYTES): Promise<void> {
+  async reclaimSpace(kind: keyof typeof HEADROOM_BYTES): Promise<void> {
     await this.#checkpointer.running;
-    shrinkReserve(this.#sideFiles.reserve, SPARE_BYTES[kind]);
+    shrinkReserve(this.#sideFiles.reserve, HEADROOM_BYTES[kind]);
     const { hasFailed } = await this.#checkpointer.run("TRUNCATE");
     if (!hasFailed) return;
     // Another writer has taken the released space. The next transaction refills the reserve from the space of the WAL.
@@ -215,10 +219,12 @@ export class Connection implements GroupDatabase, Disposable {
 
   /** Resolves when the transactions so far would survive a power cut. Calls during one sync share the next one. */
   sync(): Promise<void> {
-    return this.#syncs.get("", async () => {
+    return this.#syncs.runShared("", async () => {
       await this.#sideFiles.wal.syncData().catch((cause) => {
         // The system may have dropped a part of the WAL. No later commit could then be recovered.
-        const reason = `the disk has failed to sync (${reasonOf(cause)}), so the last events may or may not be stored`;
+        const reason = `the disk has failed to sync (${
+          errorReason(cause)
+        }), so the last events may or may not be stored`;
         this.#writeAccess = new Error(`${reason}; check the disk, and start this program again`, { cause });
         // The caller wraps it in a `BusError`, which names the database and keeps this code.
         throw Object.assign(this.#writeAccess, { code: "unknown-outcome" satisfies ErrorCode });
@@ -227,42 +233,42 @@ export class Connection implements GroupDatabase, Disposable {
   }
 
   /** Wakes the subscribers of other processes. A watch of the WAL would report a commit before they can see it. */
-  notify(): void {
+  notifySubscribers(): void {
     // A failure only delays subscribers, since they also poll.
-    unlessThrown(() => this.#sideFiles.commit.truncateSync());
+    tryOrUndefined(() => this.#sideFiles.commit.truncateSync());
   }
 
   /** Closes the connection. The last one empties the WAL, so that the file alone holds the bus. */
   [Symbol.dispose](): void {
-    using _held = this.#held;
+    using _resources = this.#resources;
     const files = this.#writeAccess;
     this.#writeAccess = new Error("the bus was closed");
     if (files instanceof Error || this.isRemoved) return;
     files.lock.unlockSync();
     if (!files.lock.tryLockSync(true)) return;
-    shrinkReserve(files.reserve, SPARE_BYTES.publish);
-    this.sql.attempt("PRAGMA wal_checkpoint(TRUNCATE)");
+    shrinkReserve(files.reserve, HEADROOM_BYTES.publish);
+    this.sql.tryExec("PRAGMA wal_checkpoint(TRUNCATE)");
   }
 }
 
 /** Repeats a step while another process has the lock, up to the timeout. */
-export async function retryWhileLocked<Result>(step: () => Result | Promise<Result>): Promise<Result> {
+export async function retryWhileLocked<Result>(operation: () => Result | Promise<Result>): Promise<Result> {
   // Add up the waits. A clock would also count the time for which this process was stopped.
-  for (let waited = 0;;) {
+  for (let waitedMs = 0;;) {
     try {
-      return await step();
+      return await operation();
     } catch (error) {
-      if (!isLocked(error) || waited > LOCK_TIMEOUT_MS) throw error;
+      if (!isLocked(error) || waitedMs > LOCK_TIMEOUT_MS) throw error;
     }
-    const wait = Math.min(1 + waited / 200, 20);
-    await sleep(wait);
-    waited += wait;
+    const delayMs = Math.min(1 + waitedMs / 200, 20);
+    await sleep(delayMs);
+    waitedMs += delayMs;
   }
 }
 
 /** Returns the files of a writer, or the reason why this process may only read. */
-function openSideFiles(path: string, held: DisposableStack): SideFiles | Error {
-  const open = (ending: string) => held.use(openPlain(path + ending, { read: true, write: true }));
+function openSideFiles(path: string, resources: DisposableStack): SideFiles | Error {
+  const open = (suffix: string) => resources.use(openRegularFile(path + suffix, { read: true, write: true }));
   try {
     const wal = open("-wal");
     prepareRunDirectory(path);

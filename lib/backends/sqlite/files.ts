@@ -1,5 +1,6 @@
 /**
- * Creates and checks the files of a database. The file cannot be rebuilt, so an invalid one is refused and left unchanged.
+ * Creates and checks the files of a database. The file cannot be rebuilt, so an invalid one is refused and left
+ * unchanged.
  *
  * ```
  * FILE                the database
@@ -15,36 +16,36 @@
  *
  * @module
  */
-import { newIdentity } from "../../bus/identity.ts";
+import { generateIdentity } from "../../bus/identity.ts";
 import { BusError } from "../../errors/bus_error.ts";
 import { toErrorCode } from "../../errors/error_code.ts";
-import { isOnNetwork } from "../../files/network_file_system.ts";
-import { directoryOf, unlessMissing } from "../../files/paths.ts";
-import { NotPlainError, openPlain } from "../../files/plain_file.ts";
-import { CorruptDatabaseError, isCorrupt, isLocked, lacksRoom, Sqlite } from "../../files/sqlite.ts";
+import { isOnNetworkFileSystem } from "../../files/network_file_system.ts";
+import { getParentDirectory, ignoreNotFound } from "../../files/paths.ts";
+import { NotRegularFileError, openRegularFile } from "../../files/regular_file.ts";
+import { CorruptDatabaseError, isCorrupt, isLocked, isOutOfSpaceError, Sqlite } from "../../files/sqlite.ts";
 import {
   copyPermissions,
   createDirectory,
   createFile,
   createLockFile,
-  discard,
+  generateTemporaryPath,
   GROUP_WRITE,
   inheritPermissions,
   isGranted,
   PRIVATE_FILE,
-  STICKY,
+  removeQuietly,
+  STICKY_BIT,
   syncParent,
-  temporaryPath,
   tryLinkFile,
 } from "../../files/writer.ts";
-import { messageOf, reasonOf } from "../../runtime/errors.ts";
+import { errorMessage, errorReason } from "../../runtime/errors.ts";
 import { APPLICATION_ID, DATABASE_SCHEMA, PAGE_BYTES, SCHEMA_VERSION } from "./schema.ts";
 
 /** The header string, and the offset of the application id. See https://sqlite.org/fileformat.html, section 1.3. */
 const MAGIC = "SQLite format 3\0";
-const APPLICATION_ID_AT = 68;
+const APPLICATION_ID_OFFSET = 68;
 
-const FOREIGN = "it is the database of another program; name another file";
+const FOREIGN_DATABASE_MESSAGE = "it is the database of another program; name another file";
 
 /**
  * Checks a database, and creates its side files.
@@ -52,23 +53,23 @@ const FOREIGN = "it is the database of another program; name another file";
  * @param create whether to create a missing database
  * @returns its path without symbolic links
  */
-export function prepareFiles(named: string, create: boolean): string {
-  const given = Deno.build.os === "windows" ? named.replaceAll("\\", "/") : named;
-  if (create) createDatabase(given);
-  const path = Deno.realPathSync(given);
+export function prepareFiles(requestedPath: string, create: boolean): string {
+  const normalizedPath = Deno.build.os === "windows" ? requestedPath.replaceAll("\\", "/") : requestedPath;
+  if (create) createDatabase(normalizedPath);
+  const path = Deno.realPathSync(normalizedPath);
   const file = Deno.lstatSync(path);
-  if (!file.isFile) throw new NotPlainError(file);
-  checkLocal(path, file);
+  if (!file.isFile) throw new NotRegularFileError(file);
+  checkLocalFileSystem(path, file);
   // SQLite would take an empty file for a new database, and delete its WAL.
   if (file.size === 0) throw new Error("the file is empty; restore it from a backup, or remove it to begin a new bus");
   // A bus has no rollback journal. SQLite would roll back one that another user has forged.
-  const hasJournal = isGranted("read", `${path}-journal`) && findFile(`${path}-journal`) !== undefined;
+  const hasJournal = isGranted("read", `${path}-journal`) && lstatIfExists(`${path}-journal`) !== undefined;
   if (hasJournal) throw new Error(`another program has left a journal; check and remove ${path}-journal`);
   // Without this file no connection is open, so closing a descriptor of the database releases no lock.
-  if (findFile(`${path}-shm`) === undefined) checkHeader(path);
-  for (const ending of ["-wal", "-shm"]) {
-    createLockFile(path + ending, copyPermissions(file));
-    checkSideFile(path + ending, file, "isFile");
+  if (lstatIfExists(`${path}-shm`) === undefined) checkHeader(path);
+  for (const suffix of ["-wal", "-shm"]) {
+    createLockFile(path + suffix, copyPermissions(file));
+    checkSideFile(path + suffix, file, "isFile");
   }
   return path;
 }
@@ -90,37 +91,39 @@ export function prepareRunDirectory(path: string): void {
 /** Builds a missing database under another name. So no process opens one without tables, even after a power cut. */
 function createDatabase(path: string): void {
   // Check the WAL first, since another process may create both files meanwhile.
-  const hasWal = Boolean(findFile(`${path}-wal`)?.size);
-  if (findFile(path) !== undefined) return;
+  const hasWal = Boolean(lstatIfExists(`${path}-wal`)?.size);
+  if (lstatIfExists(path) !== undefined) return;
   if (hasWal) throw new Error(`the file is missing, but its log is left; restore the file, or remove ${path}-wal`);
-  const parent = unlessMissing(() => Deno.statSync(directoryOf(path)));
-  if (parent === undefined) throw new Error(`its directory is missing; create ${directoryOf(path)}`);
-  checkLocal(directoryOf(path), parent);
+  const parent = ignoreNotFound(() => Deno.statSync(getParentDirectory(path)));
+  if (parent === undefined) throw new Error(`its directory is missing; create ${getParentDirectory(path)}`);
+  checkLocalFileSystem(getParentDirectory(path), parent);
   // Each user who can open a database can lock it. The users of a directory such as /tmp do not trust each other.
-  const permissions = ((parent.mode ?? 0) & STICKY) === 0 ? inheritPermissions(parent, "writers' file") : PRIVATE_FILE;
-  const temporary = temporaryPath(path);
+  const permissions = ((parent.mode ?? 0) & STICKY_BIT) === 0
+    ? inheritPermissions(parent, "writers' file")
+    : PRIVATE_FILE;
+  const temporary = generateTemporaryPath(path);
   try {
     createFile(temporary, "", permissions).close();
-    using opened = new DisposableStack();
-    const connection = opened.adopt(new Sqlite(Deno.realPathSync(temporary)), (sql) => sql.close());
+    using resources = new DisposableStack();
+    const connection = resources.adopt(new Sqlite(Deno.realPathSync(temporary)), (sql) => sql.close());
     connection.exec(`PRAGMA journal_mode = MEMORY; PRAGMA page_size = ${PAGE_BYTES}; PRAGMA auto_vacuum = INCREMENTAL;
       BEGIN; PRAGMA application_id = ${APPLICATION_ID}; PRAGMA user_version = ${SCHEMA_VERSION};
       ${
       DATABASE_SCHEMA.join(";")
-    }; INSERT INTO identity VALUES ('${newIdentity()}'); COMMIT; PRAGMA journal_mode = WAL`);
-    opened.dispose();
+    }; INSERT INTO identity VALUES ('${generateIdentity()}'); COMMIT; PRAGMA journal_mode = WAL`);
+    resources.dispose();
     // Another process may have been faster.
-    if (!tryLinkFile(temporary, path) && findFile(path) === undefined) {
+    if (!tryLinkFile(temporary, path) && lstatIfExists(path) === undefined) {
       throw new Error("its file system has no hard links; create the bus on another one, and copy the file here");
     }
   } finally {
-    discard(temporary);
+    removeQuietly(temporary);
   }
   syncParent(path);
 }
 
-function checkLocal(path: string, info: Deno.FileInfo): void {
-  if (!path.startsWith("\\\\") && !isOnNetwork(path, info)) return;
+function checkLocalFileSystem(path: string, info: Deno.FileInfo): void {
+  if (!path.startsWith("\\\\") && !isOnNetworkFileSystem(path, info)) return;
   throw new Error(
     "it is on a network file system, where the locks of SQLite do not hold; " +
       "run ollie hub on the machine that has the disk, and use its URL",
@@ -129,15 +132,17 @@ function checkLocal(path: string, info: Deno.FileInfo): void {
 
 /** Checks a database before it gets side files. Those of a user who may only read it would lock out its owner. */
 function checkHeader(path: string): void {
-  using file = openPlain(path);
-  const header = new Uint8Array(APPLICATION_ID_AT + 4);
+  using file = openRegularFile(path);
+  const header = new Uint8Array(APPLICATION_ID_OFFSET + 4);
   file.readSync(header);
   if (!new TextDecoder().decode(header).startsWith(MAGIC)) throw new CorruptDatabaseError("file is not a database");
-  if (new DataView(header.buffer).getUint32(APPLICATION_ID_AT) !== APPLICATION_ID) throw new Error(FOREIGN);
+  if (new DataView(header.buffer).getUint32(APPLICATION_ID_OFFSET) !== APPLICATION_ID) {
+    throw new Error(FOREIGN_DATABASE_MESSAGE);
+  }
   try {
-    openPlain(path, { write: true }).close();
+    openRegularFile(path, { write: true }).close();
   } catch (cause) {
-    const reason = `the files beside it are missing, and only a writer can create them (${reasonOf(cause)})`;
+    const reason = `the files beside it are missing, and only a writer can create them (${errorReason(cause)})`;
     throw new Error(`${reason}; let its owner run ollie stat on it, or use a copy`, { cause });
   }
 }
@@ -146,41 +151,41 @@ function checkHeader(path: string): void {
 function checkSideFile(path: string, database: Deno.FileInfo, kind: "isFile" | "isDirectory"): void {
   const info = Deno.lstatSync(path);
   if (!info[kind]) throw new Error(`a link or another kind of file is in the place of ${path}; remove it`);
-  const writers = database.mode ?? 0;
-  const isOfWriter = info.uid === database.uid || info.uid === 0 || (writers & 0o002) !== 0 ||
-    ((writers & GROUP_WRITE) !== 0 && info.gid === database.gid);
-  if (!isOfWriter) {
+  const databaseMode = database.mode ?? 0;
+  const isOwnedByWriter = info.uid === database.uid || info.uid === 0 || (databaseMode & 0o002) !== 0 ||
+    ((databaseMode & GROUP_WRITE) !== 0 && info.gid === database.gid);
+  if (!isOwnedByWriter) {
     throw new Error(`the user ${info.uid}, who may not write the database, owns ${path}; change its owner`);
   }
 }
 
 /** Checks that a database has the tables of this version of Ollie. It may have others, such as a user's own views. */
 export function checkSchema(sql: Sqlite): void {
-  if (sql.pragma("application_id") !== APPLICATION_ID) throw new Error(FOREIGN);
-  const version = sql.pragma("user_version");
+  if (sql.readPragma("application_id") !== APPLICATION_ID) throw new Error(FOREIGN_DATABASE_MESSAGE);
+  const version = sql.readPragma("user_version");
   if (version > SCHEMA_VERSION) {
     throw new Error(`its schema has version ${version}, and this Ollie knows version ${SCHEMA_VERSION}; upgrade Ollie`);
   }
-  const found = sql.schema();
-  if (!DATABASE_SCHEMA.every((statement) => found.includes(statement))) {
+  const actualSchema = sql.readSchema();
+  if (!DATABASE_SCHEMA.every((statement) => actualSchema.includes(statement))) {
     throw new CorruptDatabaseError("its tables were changed");
   }
 }
 
 /** Stats a file without following a link; `undefined` if it is missing. */
-export function findFile(path: string): Deno.FileInfo | undefined {
-  return unlessMissing(() => Deno.lstatSync(path));
+export function lstatIfExists(path: string): Deno.FileInfo | undefined {
+  return ignoreNotFound(() => Deno.lstatSync(path));
 }
 
 /** Returns the reason of an error of a database, with its remedy. */
 export function describeError(error: unknown): string {
-  if (isCorrupt(error)) return `it is damaged, or not a bus (${messageOf(error)}); restore it from a backup`;
+  if (isCorrupt(error)) return `it is damaged, or not a bus (${errorMessage(error)}); restore it from a backup`;
   if (isLocked(error)) return "another process holds its lock; if that process is stopped, continue or kill it";
-  if (lacksRoom(error)) return `${reasonOf(error)}; if the disk is full, make room with ollie prune`;
+  if (isOutOfSpaceError(error)) return `${errorReason(error)}; if the disk is full, make room with ollie prune`;
   if (error instanceof Deno.errors.PermissionDenied) {
     return "permission denied; check the owner and the mode of the file, of its directory, and of the files beside it";
   }
-  return reasonOf(error);
+  return errorReason(error);
 }
 
 /**

@@ -4,13 +4,13 @@
  * @module
  */
 import { sleep } from "../../async/timers.ts";
-import { lacksRoom } from "../../files/sqlite.ts";
+import { isOutOfSpaceError } from "../../files/sqlite.ts";
 import type { EventTable, Row } from "../../store/event_table.ts";
 import {
   type Pruned,
   type PruneOptions,
+  Pruner,
   type PruneRun,
-  Pruning,
   type RunOptions,
 } from "../../store/retention/pruning.ts";
 import {
@@ -19,10 +19,10 @@ import {
   RetentionLoop,
   type RetentionTarget,
 } from "../../store/retention/retention.ts";
-import { listRules, type Rule, SLICE } from "../../store/retention/rules.ts";
+import { listRules, PRUNE_BATCH_SIZE, type Rule } from "../../store/retention/rules.ts";
 import { compileUnfinished } from "../../store/work/unfinished_events.ts";
 import { Connection } from "./connection.ts";
-import { describeError, findFile, toBusError } from "./files.ts";
+import { describeError, lstatIfExists, toBusError } from "./files.ts";
 import { removeExpiredKeys } from "./writer.ts";
 
 /** Maximum bytes that one transaction removes. SQLite reads each page that it frees. */
@@ -32,18 +32,18 @@ const MAX_REMOVED_BYTES = 8 * 1024 * 1024;
 const VACUUM_PAGES = 32;
 
 /** The free pages that a server keeps for new events: a share of all pages, and a minimum. */
-const KEPT_FREE_SHARE = 0.25;
-const MIN_KEPT_FREE_PAGES = 256;
+const FREE_PAGE_RATIO = 0.25;
+const MIN_FREE_PAGES = 256;
 
 /**
  * A run works three times as long as it has waited for publishers, so that it removes events faster than they come. It
  * blocks the event loop meanwhile, so a time slice has a maximum, in milliseconds.
  */
-const WORK_FACTOR = 3;
+const WORK_TO_WAIT_RATIO = 3;
 const MAX_SLICE_MS = 50;
 
 /** Number of the newest epochs that stay, also without events. Each `ollie pub` begins one, of about 40 bytes. */
-const KEPT_EPOCHS = 100_000;
+const MIN_RETAINED_EPOCHS = 100_000;
 
 /**
  * Removes old events from a database, as `ollie prune` does, and shrinks its file.
@@ -106,11 +106,11 @@ class DatabaseTarget implements RetentionTarget {
   }
 
   exists(): boolean {
-    return findFile(this.#path) !== undefined;
+    return lstatIfExists(this.#path) !== undefined;
   }
 
   readVersion(): number | undefined {
-    return this.#connection?.sql.pragma("data_version");
+    return this.#connection?.sql.readPragma("data_version");
   }
 
   async prune(rules: readonly Rule[], options: RunOptions): Promise<PruneRun> {
@@ -128,12 +128,12 @@ class DatabaseTarget implements RetentionTarget {
 }
 
 /** One run over one database. */
-class DatabasePruning extends Pruning {
+class DatabasePruning extends Pruner {
   /** More than a publisher's transaction adds, since the two alternate in holding the lock. */
-  protected override readonly maxSliceRows = 4096;
+  protected override readonly maxBatchRows = 4096;
   readonly #connection: Connection;
   /** When the time slice ends, on the clock of `performance.now()`. */
-  #sliceEnd = 0;
+  #timeSliceEnd = 0;
 
   constructor(connection: Connection, options: RunOptions) {
     super(options);
@@ -144,9 +144,9 @@ class DatabasePruning extends Pruning {
     const { table, sql } = this.#connection;
     await this.applyRules(table, rules);
     if (this.options.dryRun) return;
-    while (table.hasOldTopics) await this.#write(() => table.forgetOldTopics());
+    while (table.hasTooManyEmptyTopics) await this.#write(() => table.mergeEmptyTopics());
     if (!this.options.isQuick) {
-      while (await this.#write(() => removeExpiredKeys(sql, SLICE)));
+      while (await this.#write(() => removeExpiredKeys(sql, PRUNE_BATCH_SIZE)));
       await this.#removeEmptyEpochs();
     }
     await this.#vacuum();
@@ -156,29 +156,29 @@ class DatabasePruning extends Pruning {
     return Promise.resolve(compileUnfinished(table.database, table));
   }
 
-  protected async removeSlice(slice: readonly Row[], table: EventTable, total: number | undefined): Promise<void> {
+  protected async removeBatch(slice: readonly Row[], table: EventTable, total: number | undefined): Promise<void> {
     const removeHalves = async () => {
-      await this.removeSlice(slice.slice(0, slice.length >> 1), table, total);
-      await this.removeSlice(slice.slice(slice.length >> 1), table, total);
+      await this.removeBatch(slice.slice(0, slice.length >> 1), table, total);
+      await this.removeBatch(slice.slice(slice.length >> 1), table, total);
     };
     const isLarge = slice.reduce((sum, { bytes }) => sum + bytes, 0) > MAX_REMOVED_BYTES;
     if (isLarge && slice.length > 1) return await removeHalves();
     const remove = () => {
       const ids = slice.map(({ id }) => id);
-      const removal = table.head().seq + 1;
-      table.takeNumbers(() => removal);
+      const removalSeq = table.head().seq + 1;
+      table.allocateSeqs(() => removalSeq);
       const sql = "DELETE FROM keys WHERE id IN (SELECT value FROM json_each(?)) AND +window = 'days'";
       table.database.run(sql, JSON.stringify(ids));
-      return table.markRemoved(ids, removal);
+      return table.markRemoved(ids, removalSeq);
     };
     try {
       for (const bytes of this.options.dryRun ? slice.map(({ bytes }) => bytes) : await this.#write(remove)) {
         this.removed.events++;
         this.removed.bytes += bytes;
       }
-      this.options.onProgress?.({ doing: "removing", done: this.removed.events, total });
+      this.options.onProgress?.({ phase: "removing", done: this.removed.events, total });
     } catch (error) {
-      if (!lacksRoom(error) || slice.length === 1) throw error;
+      if (!isOutOfSpaceError(error) || slice.length === 1) throw error;
       await removeHalves();
     }
   }
@@ -188,52 +188,57 @@ class DatabasePruning extends Pruning {
     const { sql } = this.#connection;
     const select = `SELECT first, NOT EXISTS (SELECT 1 FROM log WHERE seq >= own.first
         AND seq < (SELECT min(first) FROM epochs WHERE first > own.first)) AS isEmpty
-      FROM epochs AS own WHERE first < ? ORDER BY first DESC LIMIT ${SLICE}`;
-    let end = sql.get<{ first: number }>(`SELECT first FROM epochs ORDER BY first DESC LIMIT 1 OFFSET ${KEPT_EPOCHS}`);
+      FROM epochs AS own WHERE first < ? ORDER BY first DESC LIMIT ${PRUNE_BATCH_SIZE}`;
+    let end = sql.get<{ first: number }>(
+      `SELECT first FROM epochs ORDER BY first DESC LIMIT 1 OFFSET ${MIN_RETAINED_EPOCHS}`,
+    );
     while (end !== undefined) {
       const epochs = sql.all<{ first: number; isEmpty: number }>(select, end.first);
       const empty = epochs.filter(({ isEmpty }) => isEmpty);
       await this.#write(() => empty.forEach(({ first }) => sql.run("DELETE FROM epochs WHERE first = ?", first)));
-      end = epochs[SLICE - 1];
+      end = epochs[PRUNE_BATCH_SIZE - 1];
     }
   }
 
   /** Shrinks the file. The frequent runs of a server leave some free pages, unless the disk is full. */
   async #vacuum(): Promise<void> {
-    const { sql, lacksRoom } = this.#connection;
-    const kept = Math.max(MIN_KEPT_FREE_PAGES, sql.pragma("page_count") * KEPT_FREE_SHARE);
-    const free = sql.pragma("freelist_count");
-    if (free <= (this.options.isQuick && !lacksRoom ? kept : 0)) return;
-    for (let done = 0; done < free; done += VACUUM_PAGES) {
+    const { sql, isLowOnSpace } = this.#connection;
+    const allowedFreePages = Math.max(MIN_FREE_PAGES, sql.readPragma("page_count") * FREE_PAGE_RATIO);
+    const freePages = sql.readPragma("freelist_count");
+    if (freePages <= (this.options.isQuick && !isLowOnSpace ? allowedFreePages : 0)) return;
+    for (let done = 0; done < freePages; done += VACUUM_PAGES) {
       // The statement frees one page for each row that is read.
       await this.#write(() => sql.all(`PRAGMA incremental_vacuum(${VACUUM_PAGES})`));
     }
-    await this.timeSlice.waiting(this.#connection.releaseRoom("publish"));
+    await this.timeSlice.awaitUntimed(this.#connection.reclaimSpace("publish"));
   }
 
   /** Sleeps, so that the publishers of other processes can take the lock, too. */
-  protected override async rest(): Promise<void> {
-    const began = performance.now();
-    if (began < this.#sliceEnd) return;
-    await this.timeSlice.waiting(sleep(1));
-    this.#extendSlice(began);
+  protected override async yieldIfExpired(): Promise<void> {
+    const startedAt = performance.now();
+    if (startedAt < this.#timeSliceEnd) return;
+    await this.timeSlice.awaitUntimed(sleep(1));
+    this.#extendTimeSlice(startedAt);
   }
 
-  #extendSlice(waitedSince: number): void {
+  #extendTimeSlice(waitedSince: number): void {
     const now = performance.now();
-    this.#sliceEnd = Math.max(this.#sliceEnd, now + Math.min(MAX_SLICE_MS, WORK_FACTOR * (now - waitedSince)));
+    this.#timeSliceEnd = Math.max(
+      this.#timeSliceEnd,
+      now + Math.min(MAX_SLICE_MS, WORK_TO_WAIT_RATIO * (now - waitedSince)),
+    );
   }
 
   async #write<Result>(change: () => Result): Promise<Result> {
     this.options.signal?.throwIfAborted();
-    await this.rest();
-    const before = this.timeSlice.worked;
-    const began = performance.now();
+    await this.yieldIfExpired();
+    const workedMsBefore = this.timeSlice.busyMs;
+    const startedAt = performance.now();
     const result = await this.#connection.transact("prune", () => {
-      this.#extendSlice(began);
+      this.#extendTimeSlice(startedAt);
       return change();
     });
-    this.removing += this.timeSlice.worked - before;
+    this.removalMs += this.timeSlice.busyMs - workedMsBefore;
     return result;
   }
 }

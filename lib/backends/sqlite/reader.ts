@@ -15,15 +15,15 @@ import type { BusEvent, EventHead } from "../../event/event.ts";
 import { encodeTopic } from "../../event/topic.ts";
 import { isLocked } from "../../files/sqlite.ts";
 import { watchDirectory } from "../../files/watch_directory.ts";
-import { unlessThrown } from "../../runtime/errors.ts";
+import { tryOrUndefined } from "../../runtime/errors.ts";
 import { TableCatalog } from "../../store/catalog.ts";
-import type { EventTable, Head, Row } from "../../store/event_table.ts";
+import { SharedEventCache } from "../../store/event_cache.ts";
+import type { EventTable, Row, TableHead } from "../../store/event_table.ts";
 import { type LoadEvent, readNewRows, type TableReader } from "../../store/log.ts";
 import type { Offset } from "../../store/position.ts";
-import { SharedEvents } from "../../store/shared_events.ts";
 import { type Connection, retryWhileLocked } from "./connection.ts";
 import { describeError, toBusError } from "./files.ts";
-import { type DatabaseTable, IDS } from "./schema.ts";
+import { DATABASE_ID_FORMAT, type DatabaseTable } from "./schema.ts";
 
 /** Time between two polls in milliseconds. They find the commit of a killed publisher, and replace a missing watch. */
 const POLL_INTERVAL_MS = 500;
@@ -35,11 +35,11 @@ const WATCH_DELAY_MS = 20;
 export class DatabaseReader implements TableReader {
   readonly name: string;
   readonly tableName = "the database";
-  readonly ids = IDS;
+  readonly ids = DATABASE_ID_FORMAT;
   readonly tails: Tails<Offset> = new Tails((listener, signal) => this.#follow(listener, signal));
-  head: Head = { epoch: "0", seq: 0 };
+  head: TableHead = { epoch: "0", seq: 0 };
   readonly #connection: Connection;
-  readonly #large = new SharedEvents((row) => this.#connection.table.load(row) ?? "gone");
+  readonly #largeEvents = new SharedEventCache((row) => this.#connection.table.load(row) ?? "gone");
   #tail: { readonly listener: TailListener<Offset>; readonly wakeup: Wakeup } | undefined;
 
   constructor(name: string, connection: Connection) {
@@ -54,11 +54,11 @@ export class DatabaseReader implements TableReader {
 
   readonly load: LoadEvent = (row) => {
     try {
-      return row.payload ? this.#connection.table.load(row) ?? "gone" : this.#large.load(row);
+      return row.payload ? this.#connection.table.load(row) ?? "gone" : this.#largeEvents.load(row);
     } catch (cause) {
       if (isLocked(cause)) return "later";
-      this.#connection.protectIfDamaged(cause);
-      const event = { id: row.id, time: IDS.parseTime(row.id), topic: row.topic ?? "" };
+      this.#connection.stopWritesIfCorrupt(cause);
+      const event = { id: row.id, time: DATABASE_ID_FORMAT.parseTime(row.id), topic: row.topic ?? "" };
       const message = `cannot read the event ${JSON.stringify(row.id)} in ${this.name}: ${describeError(cause)}`;
       throw new UnreadableEventError(message, { cause, event });
     }
@@ -86,7 +86,7 @@ export class DatabaseReader implements TableReader {
         return read(this.#connection.table);
       });
     } catch (error) {
-      this.#connection.protectIfDamaged(error);
+      this.#connection.stopWritesIfCorrupt(error);
       throw toBusError(`read the events in ${this.name}`, error);
     }
   }
@@ -99,7 +99,7 @@ export class DatabaseReader implements TableReader {
       wakeup.notify();
     });
     listener.start(this.head);
-    const poll = setInterval(() => wakeup.notify(), POLL_INTERVAL_MS);
+    const pollTimer = setInterval(() => wakeup.notify(), POLL_INTERVAL_MS);
     // Without a watch, the polls remain.
     watchCommits(this.#connection.path, wakeup, signal).catch(() => {});
     try {
@@ -110,7 +110,7 @@ export class DatabaseReader implements TableReader {
         checkedAt = performance.now();
       }
     } finally {
-      clearInterval(poll);
+      clearInterval(pollTimer);
     }
   }
 }
@@ -120,7 +120,7 @@ async function watchCommits(path: string, wakeup: Wakeup, signal: AbortSignal): 
   await sleep(WATCH_DELAY_MS, signal);
   if (signal.aborted) return;
   const { watcher } = watchDirectory(`${path}-run`);
-  signal.addEventListener("abort", () => unlessThrown(() => watcher.close()));
+  signal.addEventListener("abort", () => tryOrUndefined(() => watcher.close()));
   wakeup.notify();
   for await (const _ of watcher) wakeup.notify();
 }
@@ -137,31 +137,31 @@ export class DatabaseCatalog extends TableCatalog {
   }
 
   /** Runs a query, and retries while the database is locked. */
-  async ask<Result>(question: (table: DatabaseTable) => Result): Promise<Result> {
+  async queryTable<Result>(query: (table: DatabaseTable) => Result): Promise<Result> {
     try {
       const { table } = await this.#connect();
-      return await retryWhileLocked(() => question(table));
+      return await retryWhileLocked(() => query(table));
     } catch (error) {
       throw this.wrapError(error);
     }
   }
 
   async find(name: string): Promise<CatalogEntry | undefined> {
-    const row = await this.ask((table) => table.find(name.slice(name.lastIndexOf("_") + 1)));
+    const row = await this.queryTable((table) => table.find(name.slice(name.lastIndexOf("_") + 1)));
     const entry = row && this.toEntry(row);
     return entry?.name === name ? entry : undefined;
   }
 
   read({ id }: EventHead): Promise<BusEvent | undefined> {
-    return this.ask((table) => table.load(table.find(id)));
+    return this.queryTable((table) => table.load(table.find(id)));
   }
 
   protected open(): Promise<EventTable> {
-    return this.ask((table) => table);
+    return this.queryTable((table) => table);
   }
 
   protected toEntry({ id, topic = "", bytes }: Row): CatalogEntry {
-    const time = IDS.parseTime(id);
+    const time = DATABASE_ID_FORMAT.parseTime(id);
     return { id, time, topic, bytes, name: `${time}_${encodeTopic(topic)}_${id}` };
   }
 

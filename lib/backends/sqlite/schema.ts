@@ -6,14 +6,14 @@
 import { BusEvent } from "../../event/event.ts";
 import type { Sqlite } from "../../files/sqlite.ts";
 import {
-  type Content,
   EventTable,
   type IdFormat,
   LOG_SCHEMA,
   parseMetadata,
   type Row,
+  type RowContent,
 } from "../../store/event_table.ts";
-import { MAX_SKEW_MS, millisecondsOf, timeAt } from "../../time/clock.ts";
+import { formatEpochMs, MAX_SKEW_MS, parseEpochMs } from "../../time/clock.ts";
 import { JOB_SCHEMA } from "../../work/job_store.ts";
 
 /** `Olli` in ASCII, in the header of the file. See https://sqlite.org/pragma.html#pragma_application_id. */
@@ -50,25 +50,25 @@ export const DATABASE_SCHEMA: readonly string[] = [
     FROM log JOIN topics ON topics.id = log.topic WHERE removed = 0 ORDER BY seq`,
 ];
 
-const ID = /^\d{23}Z(?:-[0-9a-z]{8,11})?$/;
+const ID_PATTERN = /^\d{23}Z(?:-[0-9a-z]{8,11})?$/;
 
 /** An id is the digits of its time and a Z, and is its own key. The table has each key three times, so it is short. */
-export const IDS: IdFormat = {
+export const DATABASE_ID_FORMAT: IdFormat = {
   store: "a database",
   example: "20260508123456123456789Z",
-  isId: (text) => ID.test(text),
+  isId: (text) => ID_PATTERN.test(text),
   toKey: (id) => id,
   toId: (key) => key,
   parseTime(id) {
     const day = `${id.slice(0, 4)}-${id.slice(4, 6)}-${id.slice(6, 8)}`;
     return `${day}T${id.slice(8, 10)}:${id.slice(10, 12)}:${id.slice(12, 14)}.${id.slice(14, 23)}Z`;
   },
-  keyBefore: (time) => time.replace(/\D/g, ""),
+  toKeyPrefix: (time) => time.replace(/\D/g, ""),
 };
 
 /** Returns the id of an event that this bus has dated. */
 export function formatId(time: string): string {
-  return `${IDS.keyBefore(time)}Z`;
+  return `${DATABASE_ID_FORMAT.toKeyPrefix(time)}Z`;
 }
 
 /** Returns the id of a copy from another bus. It keeps its time, which other events may have, too. */
@@ -84,15 +84,15 @@ export function isCopyId(id: string): boolean {
 /** The events of a database. Their rows hold the payloads. */
 export class DatabaseTable extends EventTable {
   constructor(sql: Sqlite) {
-    super(sql, IDS);
+    super(sql, DATABASE_ID_FORMAT);
   }
 
   findFutureKey(): string {
-    return IDS.keyBefore(timeAt(Date.now() + MAX_SKEW_MS));
+    return DATABASE_ID_FORMAT.toKeyPrefix(formatEpochMs(Date.now() + MAX_SKEW_MS));
   }
 
   readTimes(id: string): ReturnType<EventTable["readTimes"]> {
-    const time = isCopyId(id) ? this.find(id)?.stamp ?? undefined : millisecondsOf(IDS.parseTime(id));
+    const time = isCopyId(id) ? this.find(id)?.stamp ?? undefined : parseEpochMs(DATABASE_ID_FORMAT.parseTime(id));
     return { written: time, arrived: time };
   }
 
@@ -101,9 +101,9 @@ export class DatabaseTable extends EventTable {
     if (row?.topic === undefined) return undefined;
     const { id, topic } = row;
     const sql = "SELECT metadata, payload FROM log WHERE seq = ?";
-    const content = row.payload ? row : this.database.get<Content>(sql, row.seq);
+    const content = row.payload ? row : this.database.get<RowContent>(sql, row.seq);
     if (!content?.payload) return undefined;
     const { headers, via } = parseMetadata(content.metadata);
-    return new BusEvent({ id, time: IDS.parseTime(id), topic, payload: content.payload, headers, via });
+    return new BusEvent({ id, time: DATABASE_ID_FORMAT.parseTime(id), topic, payload: content.payload, headers, via });
   }
 }

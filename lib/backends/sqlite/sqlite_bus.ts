@@ -10,11 +10,11 @@ import { type Capabilities, FILE_CAPABILITIES } from "../../bus/capabilities.ts"
 import type { BusSummary, EventCatalog } from "../../bus/catalog.ts";
 import type { DelayedEvents } from "../../bus/delayed.ts";
 import { isIdentity } from "../../bus/identity.ts";
-import { checkedPublishOptions } from "../../bus/publish/options.ts";
-import { recurrenceOf } from "../../bus/publish/recurrence.ts";
+import { normalizePublishOptions } from "../../bus/publish/options.ts";
+import { resolveRecurrence } from "../../bus/publish/recurrence.ts";
 import { LogSubscription } from "../../bus/subscription/log_subscription.ts";
 import type { BusEvent, EventHead } from "../../event/event.ts";
-import { checkedPayload } from "../../event/payload.ts";
+import { validatePayload } from "../../event/payload.ts";
 import { checkTopic } from "../../event/topic.ts";
 import { CorruptDatabaseError } from "../../files/sqlite.ts";
 import { warn } from "../../runtime/errors.ts";
@@ -29,7 +29,7 @@ import { Connection } from "./connection.ts";
 import { DatabaseDelayedEvents } from "./delayed_events.ts";
 import { describeError, toBusError } from "./files.ts";
 import { DatabaseCatalog, DatabaseReader } from "./reader.ts";
-import { type DatabaseTable, IDS } from "./schema.ts";
+import { DATABASE_ID_FORMAT, type DatabaseTable } from "./schema.ts";
 import { type Batch, Writer } from "./writer.ts";
 
 /** Options of a {@linkcode SqliteBus}. */
@@ -75,7 +75,7 @@ export class SqliteBus extends AbstractBus {
   #connection: Promise<Connection> | undefined;
   #reader: DatabaseReader | undefined;
   /** Stops publishing the delayed events. */
-  #schedule: AbortController | undefined;
+  #schedulerController: AbortController | undefined;
   #isServed = false;
 
   /**
@@ -127,11 +127,11 @@ export class SqliteBus extends AbstractBus {
   }
 
   /** Publishes one event of a series that must stop at its first error. It throws at once if it refuses the event. */
-  enqueue(topic: string, payload: Uint8Array | string, given: PublishOptions = {}): Promise<Published> {
+  enqueue(topic: string, payload: Uint8Array | string, rawOptions: PublishOptions = {}): Promise<Published> {
     checkTopic(topic);
-    const bytes = checkedPayload(topic, payload);
-    const recurrence = recurrenceOf(topic, given);
-    const options = checkedPublishOptions(topic, given);
+    const bytes = validatePayload(topic, payload);
+    const recurrence = resolveRecurrence(topic, rawOptions);
+    const options = normalizePublishOptions(topic, rawOptions);
     const { headers, via, due, time, sync = this.#sync } = options;
     // The caller may change its bytes before they are written.
     const event = { topic, payload: bytes === payload ? new Uint8Array(bytes) : bytes, headers, via };
@@ -151,7 +151,9 @@ export class SqliteBus extends AbstractBus {
    */
   protected override subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
     const { from, signal, resumable: isResumable = false } = options;
-    if (typeof from === "object" && "after" in from && !IDS.isId(from.after)) parsePosition(from.after, IDS);
+    if (typeof from === "object" && "after" in from && !DATABASE_ID_FORMAT.isId(from.after)) {
+      parsePosition(from.after, DATABASE_ID_FORMAT);
+    }
     const subscription: LogSubscription<Offset> = new LogSubscription({
       filters,
       options,
@@ -164,12 +166,12 @@ export class SqliteBus extends AbstractBus {
       },
       onEnd: () => {
         this.#subscriptions.delete(subscription);
-        this.#updateSchedule();
+        this.#updateScheduler();
       },
     });
     this.#subscriptions.add(subscription);
     if (signal?.aborted) subscription.end();
-    this.#updateSchedule();
+    this.#updateScheduler();
     return subscription;
   }
 
@@ -178,20 +180,20 @@ export class SqliteBus extends AbstractBus {
    * delayed events until the bus is closed.
    */
   async serve(): Promise<void> {
-    const { refusal } = await this.#connect();
+    const { writeError } = await this.#connect();
     // On a full disk, the server must still start and prune.
-    if (refusal === undefined) await this.#writer.write(() => {}, 0, false).catch(warn);
+    if (writeError === undefined) await this.#writer.write(() => {}, 0, false).catch(warn);
     this.#isServed = true;
-    this.#updateSchedule();
+    this.#updateScheduler();
   }
 
-  #updateSchedule(): void {
+  #updateScheduler(): void {
     if (!this.#isServed && this.#subscriptions.size === 0) {
-      this.#schedule?.abort();
-      this.#schedule = undefined;
-    } else if (this.#schedule === undefined) {
-      this.#schedule = new AbortController();
-      this.#track(this.#delayed.schedule(this.#schedule.signal));
+      this.#schedulerController?.abort();
+      this.#schedulerController = undefined;
+    } else if (this.#schedulerController === undefined) {
+      this.#schedulerController = new AbortController();
+      this.#track(this.#delayed.runScheduler(this.#schedulerController.signal));
     }
   }
 
@@ -208,12 +210,12 @@ export class SqliteBus extends AbstractBus {
 
   /** Counts the stored events by topic, as `ollie topics` does. */
   summary(): Promise<BusSummary> {
-    return this.#catalog.ask((table) => table.summary());
+    return this.#catalog.queryTable((table) => table.summary());
   }
 
   /** Returns the identity, which the file has had since it was created. */
   override identity(): Promise<string> {
-    return this.#catalog.ask(({ database }) => {
+    return this.#catalog.queryTable(({ database }) => {
       const { id } = database.get<{ id: string }>("SELECT id FROM identity") ?? {};
       if (!isIdentity(id)) throw new CorruptDatabaseError("it has no identity");
       return id;
@@ -225,7 +227,7 @@ export class SqliteBus extends AbstractBus {
     const connection = await this.#connect();
     try {
       connection.checkFiles();
-      if (!connection.isReadOnly && connection.refusal !== undefined) throw connection.refusal;
+      if (!connection.isReadOnly && connection.writeError !== undefined) throw connection.writeError;
     } catch (error) {
       throw toBusError(`use ${this.#name}`, error);
     }
@@ -237,7 +239,7 @@ export class SqliteBus extends AbstractBus {
     await this.#workers.close();
     this.#isServed = false;
     for (const subscription of this.#subscriptions) subscription.end();
-    this.#updateSchedule();
+    this.#updateScheduler();
     await Promise.allSettled(this.#tasks);
     await this.#writer.running;
     const connection = this.#connection;
@@ -256,7 +258,7 @@ class DatabaseHost extends TableHost implements GroupHost {
   readonly #connect: () => Promise<Connection>;
 
   constructor(name: string, connect: () => Promise<Connection>, bus: Bus) {
-    super(IDS);
+    super(DATABASE_ID_FORMAT);
     this.name = name;
     this.#connect = connect;
     this.publish = bus.publish.bind(bus);
@@ -276,21 +278,23 @@ class DatabaseHost extends TableHost implements GroupHost {
   }
 
   read(_group: string, id: string): BusEvent | undefined {
-    return this.ask((table) => table.load(table.find(id)));
+    return this.queryTable((table) => table.load(table.find(id)));
   }
 
-  protected ask<Result>(question: (table: DatabaseTable) => Result): Result | undefined {
-    return this.database && question(this.database.table);
+  protected queryTable<Result>(query: (table: DatabaseTable) => Result): Result | undefined {
+    return this.database && query(this.database.table);
   }
 
   protected findHead(id: string): EventHead | undefined {
-    const topic = this.ask((table) => table.find(id))?.topic;
-    return topic === undefined ? undefined : { id, time: IDS.parseTime(id), topic };
+    const topic = this.queryTable((table) => table.find(id))?.topic;
+    return topic === undefined ? undefined : { id, time: DATABASE_ID_FORMAT.parseTime(id), topic };
   }
 
   protected checkLockDirectory(): string {
-    const run = `${this.database?.path}-run`;
-    if ([run, `${run}/workers`].every((path) => Deno.lstatSync(path).isDirectory)) return run;
-    throw new Error(`a link or another kind of file is in the place of ${run}/workers; remove it`);
+    const runDirectory = `${this.database?.path}-run`;
+    if ([runDirectory, `${runDirectory}/workers`].every((path) => Deno.lstatSync(path).isDirectory)) {
+      return runDirectory;
+    }
+    throw new Error(`a link or another kind of file is in the place of ${runDirectory}/workers; remove it`);
   }
 }

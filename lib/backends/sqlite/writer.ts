@@ -7,20 +7,20 @@
 import { queueMacrotask } from "../../async/event_loop.ts";
 import { Queue } from "../../async/queue.ts";
 import type { Published, PublishOptions } from "../../bus/bus.ts";
-import { WINDOW_SECONDS } from "../../bus/publish/options.ts";
+import { DEDUPLICATION_WINDOW_SECONDS } from "../../bus/publish/options.ts";
 import { isRetained } from "../../event/retained.ts";
 import { encodeTopic } from "../../event/topic.ts";
 import type { Sqlite } from "../../files/sqlite.ts";
 import { formatMetadata, type Metadata, type NewRow } from "../../store/event_table.ts";
 import { formatTime, MAX_SKEW_MS, systemClock } from "../../time/clock.ts";
-import { momentOf } from "../../time/parse.ts";
+import { parseEpochNs } from "../../time/parse.ts";
 import type { Connection } from "./connection.ts";
 import { toBusError } from "./files.ts";
-import { type DatabaseTable, formatCopyId, formatId, IDS, isCopyId } from "./schema.ts";
+import { DATABASE_ID_FORMAT, type DatabaseTable, formatCopyId, formatId, isCopyId } from "./schema.ts";
 
 /** Maximum number of changes in a transaction, and the bytes after which it takes no more. It blocks the event loop. */
-const MAX_CHANGES = 1000;
-const MAX_BYTES = 1024 * 1024;
+const MAX_TRANSACTION_CHANGES = 1000;
+const MAX_TRANSACTION_BYTES = 1024 * 1024;
 
 /** An event whose parts have been checked. */
 export interface NewEvent extends Metadata {
@@ -49,7 +49,7 @@ export interface WriterOptions {
 /** The writer of one bus. */
 export class Writer {
   readonly #options: WriterOptions;
-  readonly #waiting = new Queue<Change>();
+  readonly #pendingChanges = new Queue<Change>();
   /** The loop that commits, while changes wait. */
   running: Promise<void> | undefined;
 
@@ -70,13 +70,13 @@ export class Writer {
         const result = change(batch);
         return () => resolve(result);
       };
-      this.#waiting.push({ apply, reject, bytes, sync });
+      this.#pendingChanges.push({ apply, reject, bytes, sync });
       this.running ??= this.#commitAll();
     });
   }
 
   async #commitAll(): Promise<void> {
-    while (this.#waiting.size > 0) {
+    while (this.#pendingChanges.size > 0) {
       // The callers that have just got their results can then join this transaction.
       await new Promise<void>(queueMacrotask);
       const changes = this.#takeChanges();
@@ -85,7 +85,7 @@ export class Writer {
       } catch (error) {
         const failure = toBusError(`publish to ${this.#options.name}`, error);
         for (const { reject } of changes) reject(failure);
-        for (let change; (change = this.#waiting.shift()) !== undefined;) change.reject(failure);
+        for (let change; (change = this.#pendingChanges.shift()) !== undefined;) change.reject(failure);
       }
     }
     this.running = undefined;
@@ -93,8 +93,8 @@ export class Writer {
 
   #takeChanges(): Change[] {
     const changes: Change[] = [];
-    for (let bytes = 0; bytes < MAX_BYTES && changes.length < MAX_CHANGES;) {
-      const change = this.#waiting.shift();
+    for (let bytes = 0; bytes < MAX_TRANSACTION_BYTES && changes.length < MAX_TRANSACTION_CHANGES;) {
+      const change = this.#pendingChanges.shift();
       if (change === undefined) break;
       changes.push(change);
       bytes += change.bytes;
@@ -104,16 +104,16 @@ export class Writer {
 
   async #commit(changes: readonly Change[]): Promise<void> {
     const connection = await this.#options.connect();
-    const reports = await connection.transact("publish", () => {
+    const resolvers = await connection.transact("publish", () => {
       const batch = new Batch(connection.table);
-      const reports = changes.map(({ apply }) => apply(batch));
+      const resolvers = changes.map(({ apply }) => apply(batch));
       batch.finish();
-      return reports;
+      return resolvers;
     });
     if (changes.some(({ sync }) => sync)) await connection.sync();
-    connection.notify();
+    connection.notifySubscribers();
     this.#options.onCommit();
-    for (const report of reports) report();
+    for (const resolve of resolvers) resolve();
   }
 }
 
@@ -125,7 +125,7 @@ export class Batch {
   readonly #rows: NewRow[] = [];
   #seq: number;
   /** The time of the next event, in nanoseconds since 1970. */
-  #moment = systemClock();
+  #nextTimeNs = systemClock();
   /** No stored key is higher. */
   readonly #maxKey: string;
   #addedIdempotencyKeys = 0;
@@ -140,16 +140,17 @@ export class Batch {
       ) ?? {};
     this.#seq = seq ?? 0;
     this.#maxKey = maxKey ?? "";
-    // The clocks of processes differ by a millisecond. Times still rise with the sequence numbers, unless a clock was wrong.
-    if (lastKey && !isCopyId(lastKey) && lastKey >= IDS.keyBefore(formatTime(this.#moment))) {
-      if (lastKey < table.findFutureKey()) this.#moment = momentOf(IDS.parseTime(lastKey)) + 1n;
+    // The clocks of processes differ by a millisecond. Times still rise with the sequence numbers, unless a clock was
+    // wrong.
+    if (lastKey && !isCopyId(lastKey) && lastKey >= DATABASE_ID_FORMAT.toKeyPrefix(formatTime(this.#nextTimeNs))) {
+      if (lastKey < table.findFutureKey()) this.#nextTimeNs = parseEpochNs(DATABASE_ID_FORMAT.parseTime(lastKey)) + 1n;
     }
   }
 
   /** Adds an event with the current time. */
   append(event: NewEvent): Published {
     for (;;) {
-      const time = formatTime(this.#moment++);
+      const time = formatTime(this.#nextTimeNs++);
       const id = formatId(time);
       if (id <= this.#maxKey && this.#table.findSeq(id) !== undefined) continue;
       this.#addRow(event, id, null);
@@ -159,9 +160,9 @@ export class Batch {
 
   /** Adds an event with the time of its original, unless one with the same time, topic and payload is stored. */
   appendCopy(event: NewEvent, time: string): Published {
-    const key = IDS.keyBefore(time);
+    const key = DATABASE_ID_FORMAT.toKeyPrefix(time);
     if (this.#rows.some((row) => row.key.startsWith(key))) this.#table.insert(this.#rows.splice(0));
-    const same = this.sql.get<{ key: string }>(
+    const duplicate = this.sql.get<{ key: string }>(
       `SELECT key FROM log INDEXED BY by_topic_and_key
        WHERE topic = (SELECT id FROM topics WHERE name = ?) AND key BETWEEN ? AND ? AND payload = ?`,
       encodeTopic(event.topic),
@@ -169,7 +170,7 @@ export class Batch {
       `${key}~`,
       event.payload,
     );
-    if (same !== undefined) return { id: same.key, time };
+    if (duplicate !== undefined) return { id: duplicate.key, time };
     const id = formatCopyId(time, this.#seq + 1);
     this.#addRow(event, id, Date.now());
     return { id, time };
@@ -180,7 +181,7 @@ export class Batch {
     const { deduplicationId, deduplicationWindow: window = "minutes" } = options;
     if (deduplicationId === undefined) return publish();
     const sql = "SELECT id, time FROM keys WHERE name = ? AND window = ? AND added BETWEEN ? AND ?";
-    const first = this.sql.get<Published>(sql, deduplicationId, window, ...findWindow(window));
+    const first = this.sql.get<Published>(sql, deduplicationId, window, ...computeWindowBounds(window));
     if (first !== undefined) return { id: first.id, time: first.time };
     const { id, time } = publish();
     this.sql.run("INSERT OR REPLACE INTO keys VALUES (?, ?, ?, ?, ?)", deduplicationId, window, id, time, Date.now());
@@ -191,8 +192,9 @@ export class Batch {
   /** Stores the events. */
   finish(): void {
     this.#table.insert(this.#rows);
-    // The first transaction of a connection blocks for its sync. It always allocates a sequence number, to begin the epoch.
-    this.#table.takeNumbers((last) => this.#seq > last || this.#table.hasEpoch ? this.#seq : last + 1);
+    // The first transaction of a connection blocks for its sync. It always allocates a sequence number, to begin the
+    // epoch.
+    this.#table.allocateSeqs((last) => this.#seq > last || this.#table.hasEpoch ? this.#seq : last + 1);
     if (this.#addedIdempotencyKeys > 0) removeExpiredKeys(this.sql, 2 * this.#addedIdempotencyKeys);
   }
 
@@ -204,8 +206,8 @@ export class Batch {
 }
 
 /** Returns the times between which an unexpired key was added. A later time is from a wrong clock. */
-function findWindow(window: keyof typeof WINDOW_SECONDS): [earliest: number, latest: number] {
-  return [Date.now() - WINDOW_SECONDS[window] * 1000, Date.now() + MAX_SKEW_MS];
+function computeWindowBounds(window: keyof typeof DEDUPLICATION_WINDOW_SECONDS): [earliest: number, latest: number] {
+  return [Date.now() - DEDUPLICATION_WINDOW_SECONDS[window] * 1000, Date.now() + MAX_SKEW_MS];
 }
 
 /** Removes some expired idempotency keys, in a transaction. Returns whether there were any. */
@@ -214,5 +216,5 @@ export function removeExpiredKeys(sql: Sqlite, limit: number): boolean {
     UNION ALL SELECT name FROM keys WHERE window = ?1 AND added > ?3 LIMIT ?4 + 0`;
   const remove = `DELETE FROM keys WHERE +window = ?1 AND name IN (${expired}) RETURNING 1`;
   const windows = ["minutes", "days"] as const;
-  return windows.flatMap((window) => sql.all(remove, window, ...findWindow(window), limit)).length > 0;
+  return windows.flatMap((window) => sql.all(remove, window, ...computeWindowBounds(window), limit)).length > 0;
 }

@@ -41,32 +41,32 @@ export interface Cursor extends Disposable {
 
 /** The content of a cursor, independent of where it is stored. */
 export class CursorState {
-  #reached: PositionRecord | undefined;
-  readonly #events = new Map<string, EventRecord>();
+  #committed: PositionRecord | undefined;
+  readonly #ackedOutOfOrder = new Map<string, EventRecord>();
 
   /** The position where a subscription resumes; `undefined` if the cursor is new. */
-  get reached(): PositionRecord | undefined {
-    return this.#reached;
+  get committed(): PositionRecord | undefined {
+    return this.#committed;
   }
 
   /** Whether an event after the position has been handled. */
   has({ id, time }: EventKey): boolean {
     // After a power cut, NATS gives the ids of lost events to new ones.
-    return this.#events.get(id)?.time === time;
+    return this.#ackedOutOfOrder.get(id)?.time === time;
   }
 
   /** Applies a record. */
   add(record: CursorRecord): void {
-    if ("position" in record) this.#reached = record;
-    else this.#events.set(record.id, record);
+    if ("position" in record) this.#committed = record;
+    else this.#ackedOutOfOrder.set(record.id, record);
   }
 
   /** Forgets the events that the position has passed. Returns the records that are still needed. */
   compact(): CursorRecord[] {
-    if (this.#reached === undefined) return [];
-    for (const { id, number } of this.#events.values()) {
-      if (number <= this.#reached.number) this.#events.delete(id);
+    if (this.#committed === undefined) return [];
+    for (const { id, number } of this.#ackedOutOfOrder.values()) {
+      if (number <= this.#committed.number) this.#ackedOutOfOrder.delete(id);
     }
-    return [this.#reached, ...this.#events.values()];
+    return [this.#committed, ...this.#ackedOutOfOrder.values()];
   }
 }

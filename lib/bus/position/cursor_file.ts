@@ -19,23 +19,23 @@ import { writeAllSync } from "../../encoding/bytes.ts";
 import { BusError } from "../../errors/bus_error.ts";
 import { toErrorCode } from "../../errors/error_code.ts";
 import { openLocked, readLocked, writeLocked } from "../../files/locked_file.ts";
-import { followOwnLink } from "../../files/own_link.ts";
-import { directoryOf, unlessMissing } from "../../files/paths.ts";
+import { getParentDirectory, ignoreNotFound } from "../../files/paths.ts";
+import { resolveTrustedSymlink } from "../../files/trusted_symlink.ts";
 import {
   copyPermissions,
   inheritPermissions,
   isGranted,
   type Permissions,
   PRIVATE_FILE,
-  STICKY,
+  STICKY_BIT,
 } from "../../files/writer.ts";
-import { reasonOf } from "../../runtime/errors.ts";
+import { errorReason } from "../../runtime/errors.ts";
 import { type Cursor, type CursorRecord, CursorState } from "./cursor.ts";
 
 const HEADER = "ollie cursor 2";
 
 /** The file is replaced when the appended lines outnumber the old ones by more than this. */
-const SPARE_LINES = 1000;
+const COMPACTION_SLACK_LINES = 1000;
 
 /** The initial value of the checksum, 32-bit FNV-1a. */
 const CHECKSUM_BASIS = 0x811c9dc5;
@@ -50,8 +50,8 @@ export class CursorFile implements Cursor {
   #file: Deno.FsFile | undefined;
   #checksum = CHECKSUM_BASIS;
   /** Number of records in the file when it was last replaced, and number of lines that have been appended since. */
-  #kept = 0;
-  #appended = 0;
+  #compactedLines = 0;
+  #appendedLines = 0;
 
   private constructor(path: string) {
     this.#path = path;
@@ -66,14 +66,14 @@ export class CursorFile implements Cursor {
   static async open(path: string): Promise<CursorFile> {
     let cursor = new CursorFile(path);
     try {
-      cursor = new CursorFile(followOwnLink(path));
+      cursor = new CursorFile(resolveTrustedSymlink(path));
       using file = await openLocked(cursor.#path);
       if (file !== undefined) {
         cursor.#load(readLocked(file));
-        cursor.#write("replace");
+        cursor.#rewrite("replace");
       }
     } catch (error) {
-      throw cursor.#failure(error);
+      throw cursor.#wrapError(error);
     }
     return cursor;
   }
@@ -81,15 +81,15 @@ export class CursorFile implements Cursor {
   record(record: CursorRecord): void {
     this.state.add(record);
     try {
-      if (this.#file === undefined) this.#write("create");
-      else if (this.#appended > SPARE_LINES + this.#kept) this.#write("replace");
-      else writeAllSync(this.#file, this.#line(JSON.stringify(record)));
-      this.#appended++;
+      if (this.#file === undefined) this.#rewrite("create");
+      else if (this.#appendedLines > COMPACTION_SLACK_LINES + this.#compactedLines) this.#rewrite("replace");
+      else writeAllSync(this.#file, this.#formatNextLine(JSON.stringify(record)));
+      this.#appendedLines++;
     } catch (error) {
       // The file may have a part of the line, and the next checksum counts all of it. So the next change replaces the
       // file.
-      this.#appended = Infinity;
-      throw this.#failure(error);
+      this.#appendedLines = Infinity;
+      throw this.#wrapError(error);
     }
   }
 
@@ -99,10 +99,10 @@ export class CursorFile implements Cursor {
     this.#file = undefined;
   }
 
-  #failure(error: unknown): BusError {
+  #wrapError(error: unknown): BusError {
     return new BusError(
       toErrorCode(error),
-      `cannot use the cursor ${this.#path}: ${reasonOf(error, directoryOf(this.#path))}`,
+      `cannot use the cursor ${this.#path}: ${errorReason(error, getParentDirectory(this.#path))}`,
       {
         cause: error,
       },
@@ -120,18 +120,18 @@ export class CursorFile implements Cursor {
       if (record === undefined) break;
       this.state.add(record);
     }
-    if (this.state.reached === undefined) throw new Error(`it is damaged: it has no valid position; ${REMEDY}`);
+    if (this.state.committed === undefined) throw new Error(`it is damaged: it has no valid position; ${REMEDY}`);
   }
 
   /** Parses a line; `undefined` if its checksum is wrong. */
   #parse(line: string): CursorRecord | undefined {
     const json = line.slice(9);
     // A line with the right checksum was written by this class, which writes nothing but records.
-    return this.#line(json) === `${line}\n` ? JSON.parse(json) : undefined;
+    return this.#formatNextLine(json) === `${line}\n` ? JSON.parse(json) : undefined;
   }
 
   /** Formats a record as the file's next line. */
-  #line(json: string): string {
+  #formatNextLine(json: string): string {
     for (let i = 0; i < json.length; i++) {
       this.#checksum = Math.imul(this.#checksum ^ json.charCodeAt(i), 0x01000193);
     }
@@ -139,13 +139,13 @@ export class CursorFile implements Cursor {
   }
 
   /** Writes a file with only the records that are still needed. */
-  #write(how: "create" | "replace"): void {
+  #rewrite(mode: "create" | "replace"): void {
     const records = this.state.compact();
     this.#checksum = CHECKSUM_BASIS;
-    this.#appended = 0;
-    this.#kept = records.length;
-    const text = `${HEADER}\n${records.map((record) => this.#line(JSON.stringify(record))).join("")}`;
-    const file = writeLocked(this.#path, text, choosePermissions(this.#path), how);
+    this.#appendedLines = 0;
+    this.#compactedLines = records.length;
+    const text = `${HEADER}\n${records.map((record) => this.#formatNextLine(JSON.stringify(record))).join("")}`;
+    const file = writeLocked(this.#path, text, choosePermissions(this.#path), mode);
     this.#file?.close();
     this.#file = file;
   }
@@ -153,10 +153,10 @@ export class CursorFile implements Cursor {
 
 /** A cursor keeps its permissions. A new one is for the users who could replace it. */
 function choosePermissions(path: string): Permissions {
-  const old = unlessMissing(() => Deno.lstatSync(path));
+  const old = ignoreNotFound(() => Deno.lstatSync(path));
   if (old !== undefined) return copyPermissions(old);
-  const parent = directoryOf(path);
-  const directory = isGranted("read", parent) ? unlessMissing(() => Deno.statSync(parent)) : undefined;
-  if (directory === undefined || ((directory.mode ?? 0) & STICKY) !== 0) return PRIVATE_FILE;
+  const parent = getParentDirectory(path);
+  const directory = isGranted("read", parent) ? ignoreNotFound(() => Deno.statSync(parent)) : undefined;
+  if (directory === undefined || ((directory.mode ?? 0) & STICKY_BIT) !== 0) return PRIVATE_FILE;
   return inheritPermissions(directory, "writers' file");
 }

@@ -6,7 +6,7 @@
 import { SingleFlight } from "../../async/single_flight.ts";
 import { BusError } from "../../errors/bus_error.ts";
 import { toErrorCode } from "../../errors/error_code.ts";
-import { messageOf } from "../../runtime/errors.ts";
+import { errorMessage } from "../../runtime/errors.ts";
 import { type Cursor, type CursorRecord, CursorState } from "./cursor.ts";
 
 /**
@@ -43,7 +43,7 @@ export class StoredCursor implements Cursor {
       const text = await store.load();
       if (text !== undefined) cursor.#load(text);
     } catch (error) {
-      throw new BusError(toErrorCode(error), `cannot read the cursor from its store: ${messageOf(error)}`, {
+      throw new BusError(toErrorCode(error), `cannot read the cursor from its store: ${errorMessage(error)}`, {
         cause: error,
       });
     }
@@ -52,7 +52,7 @@ export class StoredCursor implements Cursor {
 
   record(record: CursorRecord): Promise<void> {
     this.state.add(record);
-    return this.#saves.get("", () => this.#save());
+    return this.#saves.runShared("", () => this.#save());
   }
 
   /** Does nothing: the caller owns the store. */
@@ -70,7 +70,7 @@ export class StoredCursor implements Cursor {
     try {
       await this.#store.save(JSON.stringify(this.state.compact()));
     } catch (error) {
-      throw new BusError(toErrorCode(error), `cannot save the cursor in its store: ${messageOf(error)}`, {
+      throw new BusError(toErrorCode(error), `cannot save the cursor in its store: ${errorMessage(error)}`, {
         cause: error,
       });
     }

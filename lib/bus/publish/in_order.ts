@@ -6,7 +6,7 @@
 import type { Published, Publisher, PublishOptions } from "../bus.ts";
 
 /** Maximum number of events in flight. */
-const BATCH = 256;
+const MAX_IN_FLIGHT = 256;
 
 /** The options of an event, and how it was submitted. */
 export interface QueueOptions extends PublishOptions {
@@ -43,7 +43,7 @@ export async function* publishInOrder(
       // Only the first error is awaited.
       publishing.catch(() => {});
       // A sliding window could add an event after a failure that has yet to be reported.
-      if (inFlight.push(publishing) === BATCH) yield* inFlight.splice(0);
+      if (inFlight.push(publishing) === MAX_IN_FLIGHT) yield* inFlight.splice(0);
     }
   } finally {
     yield* inFlight;

@@ -5,11 +5,11 @@
  * @module
  */
 import { parseBase64 } from "../../encoding/base64.ts";
-import { parsePlainJson, textOfMember } from "../../encoding/json.ts";
+import { extractRawMember, parsePlainJson } from "../../encoding/json.ts";
 import { isHeaders } from "../../event/headers.ts";
-import { payloadOfJson } from "../../event/readable_payload.ts";
-import { messageOf } from "../../runtime/errors.ts";
-import { canonicalTime, parseDue } from "../../time/parse.ts";
+import { jsonToPayload } from "../../event/readable_payload.ts";
+import { errorMessage } from "../../runtime/errors.ts";
+import { normalizeTime, parseDue } from "../../time/parse.ts";
 import type { PublishOptions } from "../bus.ts";
 import { isVia, MAX_HOPS } from "../identity.ts";
 import { isDeduplicationId, MAX_DEDUPLICATION_CHARACTERS } from "./options.ts";
@@ -27,7 +27,7 @@ export class EventLineError extends Error {
   override name = "EventLineError";
 }
 
-const EXPECTED = 'an event is {"topic": ..., "payload": ...}, or has "payload_base64" in place of "payload"';
+const FORMAT_HINT = 'an event is {"topic": ..., "payload": ...}, or has "payload_base64" in place of "payload"';
 
 /**
  * Parses a line. Members that it does not know, such as the `id` on another bus, are ignored.
@@ -37,17 +37,17 @@ const EXPECTED = 'an event is {"topic": ..., "payload": ...}, or has "payload_ba
  * @throws {EventLineError} If the line is not JSON, or a member is missing or wrong.
  */
 export function parseEventLine(line: string): EventLine {
-  let said: unknown;
+  let parsed: unknown;
   try {
-    said = parsePlainJson(line);
+    parsed = parsePlainJson(line);
   } catch (error) {
-    throw new EventLineError(`this is not JSON, or too complex: ${EXPECTED}`, { cause: messageOf(error) });
+    throw new EventLineError(`this is not JSON, or too complex: ${FORMAT_HINT}`, { cause: errorMessage(error) });
   }
-  const members = typeof said === "object" && said !== null ? said as Readonly<Record<string, unknown>> : {};
+  const members = typeof parsed === "object" && parsed !== null ? parsed as Readonly<Record<string, unknown>> : {};
   const { topic, payload, payload_base64, via, headers, time, original_time = time, deduplication_id, due } = members;
-  if (typeof topic !== "string") throw new EventLineError(`the topic is missing: ${EXPECTED}`);
+  if (typeof topic !== "string") throw new EventLineError(`the topic is missing: ${FORMAT_HINT}`);
   if (payload_base64 === undefined && !("payload" in members)) {
-    throw new EventLineError(`the payload is missing: ${EXPECTED}`);
+    throw new EventLineError(`the payload is missing: ${FORMAT_HINT}`);
   }
   if (via !== undefined && !isVia(via)) {
     throw new EventLineError(`via takes a list of identities of buses, ${MAX_HOPS} at most`);
@@ -58,7 +58,7 @@ export function parseEventLine(line: string): EventLine {
   if (deduplication_id !== undefined && !isDeduplicationId(deduplication_id)) {
     throw new EventLineError(`deduplication_id takes a text of 1 to ${MAX_DEDUPLICATION_CHARACTERS} characters`);
   }
-  const content = payload_base64 === undefined ? payloadIn(line, payload) : parseBase64(payload_base64);
+  const content = payload_base64 === undefined ? extractPayload(line, payload) : parseBase64(payload_base64);
   if (content === undefined) throw new EventLineError("payload_base64 is not base64");
   return {
     topic,
@@ -67,11 +67,11 @@ export function parseEventLine(line: string): EventLine {
     ...headers === undefined ? {} : { headers },
     ...original_time === undefined
       ? {}
-      : { time: timeIn(original_time, original_time === time ? "time" : "original_time") },
+      : { time: parseTimeMember(original_time, original_time === time ? "time" : "original_time") },
     ...deduplication_id === undefined ? {} : { deduplicationId: deduplication_id },
-    ...due === undefined ? {} : { due: dueIn(due) },
-    ...members.cron === undefined ? {} : { cron: textIn(members.cron, "cron", "0 3 * * *") },
-    ...members.tz === undefined ? {} : { timeZone: textIn(members.tz, "tz", "Europe/Berlin") },
+    ...due === undefined ? {} : { due: parseDueMember(due) },
+    ...members.cron === undefined ? {} : { cron: parseStringMember(members.cron, "cron", "0 3 * * *") },
+    ...members.tz === undefined ? {} : { timeZone: parseStringMember(members.tz, "tz", "Europe/Berlin") },
   };
 }
 
@@ -79,22 +79,22 @@ export function parseEventLine(line: string): EventLine {
  * Returns the payload. If it is JSON other than a string, it has the same characters as in the line, white space
  * included.
  */
-function payloadIn(line: string, value: unknown): string {
-  return (typeof value === "string" ? undefined : textOfMember(line, "payload")) ?? payloadOfJson(value);
+function extractPayload(line: string, value: unknown): string {
+  return (typeof value === "string" ? undefined : extractRawMember(line, "payload")) ?? jsonToPayload(value);
 }
 
-function timeIn(text: unknown, name: string): string {
-  const time = typeof text === "string" ? canonicalTime(text) : undefined;
+function parseTimeMember(text: unknown, name: string): string {
+  const time = typeof text === "string" ? normalizeTime(text) : undefined;
   if (time !== undefined) return time;
   throw new EventLineError(`${name} takes a time such as 2026-12-01T08:00:00Z, not ${JSON.stringify(text)}`);
 }
 
-function textIn(value: unknown, name: string, example: string): string {
+function parseStringMember(value: unknown, name: string, example: string): string {
   if (typeof value === "string") return value;
   throw new EventLineError(`${name} takes a text such as "${example}", not ${JSON.stringify(value)}`);
 }
 
-function dueIn(text: unknown): string {
+function parseDueMember(text: unknown): string {
   const due = typeof text === "string" ? parseDue(text) : undefined;
   if (due !== undefined) return due;
   throw new EventLineError(`due takes a time, or a length of time such as 10m, not ${JSON.stringify(text)}`);

@@ -4,9 +4,9 @@
  * @module
  */
 import { RefusedEventError } from "../../errors/bus_error.ts";
-import { checkedHeaders } from "../../event/headers.ts";
-import { timeAt } from "../../time/clock.ts";
-import { canonicalTime } from "../../time/parse.ts";
+import { normalizeHeaders } from "../../event/headers.ts";
+import { formatEpochMs } from "../../time/clock.ts";
+import { normalizeTime } from "../../time/parse.ts";
 import type { PublishOptions } from "../bus.ts";
 import type { Capabilities } from "../capabilities.ts";
 
@@ -19,21 +19,26 @@ import type { Capabilities } from "../capabilities.ts";
  * passed
  * @throws {RefusedEventError} If a header cannot be sent, or a time is invalid.
  */
-export function checkedPublishOptions(topic: string, options: PublishOptions): PublishOptions {
+export function normalizePublishOptions(topic: string, options: PublishOptions): PublishOptions {
   const { headers, time, due } = options;
   if (headers === undefined && time === undefined && due === undefined) return options;
-  const originalTime = time === undefined ? undefined : canonicalTime(time);
+  const originalTime = time === undefined ? undefined : normalizeTime(time);
   if (time !== undefined && originalTime === undefined) {
     throw new RefusedEventError(`cannot publish ${JSON.stringify(topic)}: ${JSON.stringify(time)} is not a time`);
   }
-  return { ...options, headers: checkedHeaders(topic, headers), time: originalTime, due: dueTime(topic, options) };
+  return {
+    ...options,
+    headers: normalizeHeaders(topic, headers),
+    time: originalTime,
+    due: resolveDueTime(topic, options),
+  };
 }
 
 /**
  * Time in which an event with a deduplication id is published once, in seconds. Two minutes are the default of
  * JetStream, too. Senders of webhooks retry for a little more than three days.
  */
-export const WINDOW_SECONDS = { minutes: 120, days: 4 * 24 * 60 * 60 } as const;
+export const DEDUPLICATION_WINDOW_SECONDS = { minutes: 120, days: 4 * 24 * 60 * 60 } as const;
 
 /** Maximum characters. A bus may keep the text for minutes, or as a header of the event. */
 export const MAX_DEDUPLICATION_CHARACTERS = 1000;
@@ -56,20 +61,21 @@ export function isDeduplicationId(value: unknown): value is string {
  * @returns in the form of `formatTime`; `undefined` if the event is to be published now
  * @throws {RefusedEventError} If `due` is not a time, or another option does not go with it.
  */
-export function dueTime(topic: string, { due, time, deduplicationId }: PublishOptions): string | undefined {
+export function resolveDueTime(topic: string, { due, time, deduplicationId }: PublishOptions): string | undefined {
   if (due === undefined) return undefined;
-  const refused = (reason: string) => new RefusedEventError(`cannot publish ${JSON.stringify(topic)} later: ${reason}`);
+  const createError = (reason: string) =>
+    new RefusedEventError(`cannot publish ${JSON.stringify(topic)} later: ${reason}`);
   if (time !== undefined) {
-    throw refused('the option "time" is for copies of earlier events; leave out one of due and time');
+    throw createError('the option "time" is for copies of earlier events; leave out one of due and time');
   }
   if (deduplicationId !== undefined) {
-    throw refused("a deduplication id is remembered for two minutes only; leave out the id or the due time");
+    throw createError("a deduplication id is remembered for two minutes only; leave out the id or the due time");
   }
-  const canonical = canonicalTime(due);
+  const canonical = normalizeTime(due);
   if (canonical === undefined) {
-    throw refused(`${JSON.stringify(due)} is not a time; write one such as 2026-12-24T18:00Z`);
+    throw createError(`${JSON.stringify(due)} is not a time; write one such as 2026-12-24T18:00Z`);
   }
-  return canonical > timeAt(Date.now()) ? canonical : undefined;
+  return canonical > formatEpochMs(Date.now()) ? canonical : undefined;
 }
 
 /**

@@ -6,7 +6,7 @@
  */
 import { RefusedEventError } from "../../errors/bus_error.ts";
 import type { CronSchedule } from "../../time/cron.ts";
-import { localTimeZone } from "../../time/parse.ts";
+import { getLocalTimeZone } from "../../time/parse.ts";
 import type { PublishOptions } from "../bus.ts";
 
 /** When an event recurs. */
@@ -18,24 +18,30 @@ export interface Recurrence {
 }
 
 /**
- * Returns when an event recurs. {@linkcode scheduleOf} checks the expression and the zone.
+ * Returns when an event recurs. {@linkcode loadCronSchedule} checks the expression and the zone.
  *
  * @param topic the event's topic, for the error
  * @param options of the event
  * @returns `undefined` if it does not recur
  * @throws {RefusedEventError} If the options do not go together, or the local time zone is needed and unknown.
  */
-export function recurrenceOf(topic: string, { cron, timeZone, due, time }: PublishOptions): Recurrence | undefined {
+export function resolveRecurrence(
+  topic: string,
+  { cron, timeZone, due, time }: PublishOptions,
+): Recurrence | undefined {
   if (cron === undefined) {
     if (timeZone === undefined) return undefined;
-    throw cannotRepeat(topic, "it has a time zone but no cron expression; add one, or leave out the zone");
+    throw createRecurrenceError(topic, "it has a time zone but no cron expression; add one, or leave out the zone");
   }
   if (due !== undefined || time !== undefined) {
-    throw cannotRepeat(topic, `the cron expression sets its times; leave out "${due === undefined ? "time" : "due"}"`);
+    throw createRecurrenceError(
+      topic,
+      `the cron expression sets its times; leave out "${due === undefined ? "time" : "due"}"`,
+    );
   }
-  const zone = timeZone ?? localTimeZone();
+  const zone = timeZone ?? getLocalTimeZone();
   if (zone === undefined) {
-    throw cannotRepeat(topic, "the local time zone is unknown; name a zone, such as Europe/Berlin or UTC");
+    throw createRecurrenceError(topic, "the local time zone is unknown; name a zone, such as Europe/Berlin or UTC");
   }
   return { cron: cron.trim().replace(/\s+/g, " "), timeZone: zone };
 }
@@ -47,7 +53,7 @@ export function recurrenceOf(topic: string, { cron, timeZone, due, time }: Publi
  * @param recurrence of the event
  * @throws {RefusedEventError} If the expression or the zone is invalid, or the expression never occurs.
  */
-export async function scheduleOf(topic: string, { cron, timeZone }: Recurrence): Promise<CronSchedule> {
+export async function loadCronSchedule(topic: string, { cron, timeZone }: Recurrence): Promise<CronSchedule> {
   // If the name stood in the import, Deno and bundlers would always load the package.
   const { CronSchedule }: typeof import("../../time/cron.ts") = await import(
     new URL("../../time/cron.ts", import.meta.url).href
@@ -55,12 +61,12 @@ export async function scheduleOf(topic: string, { cron, timeZone }: Recurrence):
   try {
     return new CronSchedule(cron, timeZone);
   } catch (error) {
-    throw error instanceof RangeError ? cannotRepeat(topic, error.message) : error;
+    throw error instanceof RangeError ? createRecurrenceError(topic, error.message) : error;
   }
 }
 
 /** Returns the error for a recurring event that a bus refuses. */
-export function cannotRepeat(topic: string, reason: string): RefusedEventError {
+export function createRecurrenceError(topic: string, reason: string): RefusedEventError {
   return new RefusedEventError(`cannot publish ${JSON.stringify(topic)} repeatedly: ${reason}`);
 }
 
@@ -72,12 +78,15 @@ export function cannotRepeat(topic: string, reason: string): RefusedEventError {
  * @param payload of the event
  * @param options of the event, which have been checked, with its recurrence
  */
-export function recurringIdOf(
+export function deriveRecurringId(
   topic: string,
   payload: Uint8Array,
   { cron, timeZone, headers = {}, deduplicationId }: PublishOptions & Recurrence,
 ): Promise<string> {
-  return keyedIdOf(topic, deduplicationId ?? [cron, timeZone, Object.entries(headers).sort(), payload.toBase64()]);
+  return hashRecurringKey(
+    topic,
+    deduplicationId ?? [cron, timeZone, Object.entries(headers).sort(), payload.toBase64()],
+  );
 }
 
 /**
@@ -86,7 +95,7 @@ export function recurringIdOf(
  * @param topic the event's topic
  * @param key its `deduplicationId`, or else the parts that identify it
  */
-export async function keyedIdOf(topic: string, key: string | readonly unknown[]): Promise<string> {
+export async function hashRecurringKey(topic: string, key: string | readonly unknown[]): Promise<string> {
   const hash = await crypto.subtle.digest("SHA-256", new TextEncoder().encode(JSON.stringify([topic, key])));
   return `cron-${new Uint8Array(hash, 0, 10).toHex()}`;
 }

@@ -12,18 +12,18 @@ import { BusError } from "../../errors/bus_error.ts";
 import { GapError, OversizedEventError, UnreadableEventError } from "../../event/errors.ts";
 import { BusEvent, type EventKey } from "../../event/event.ts";
 import { warn } from "../../runtime/errors.ts";
-import { MAX_TIMER_MS, millisecondsOf, type Timer } from "../../time/clock.ts";
+import { MAX_TIMER_MS, parseEpochMs, type Timer } from "../../time/clock.ts";
 import type { SubscribeOptions, Subscription } from "../bus.ts";
 import type { Cursor, CursorRecord } from "../position/cursor.ts";
 import type { CursorStore } from "../position/cursor_store.ts";
 import type { Position } from "../position/position.ts";
-import { REJECT } from "./subscription.ts";
+import { REJECT_ON_LOSS } from "./subscription.ts";
 
 /**
  * Number of later events after which a cursor passes an unreadable event. Until then, the cursor names each of them,
  * and each run tries the event again.
  */
-const MAX_AFTER_UNREADABLE = 10_000;
+const MAX_EVENTS_AFTER_UNREADABLE = 10_000;
 
 /** Options of a {@linkcode DurableSubscription}. */
 export type DurableOptions = SubscribeOptions & { readonly cursor: string | CursorStore };
@@ -49,7 +49,7 @@ class DurableEvent extends BusEvent {
 }
 
 /** An event or a gap that the bus has returned. */
-interface Returned {
+interface InFlightEntry {
   /** The position after it. */
   readonly position: Position | undefined;
   /** The number of the event in the cursor. A gap has that of the event before it. */
@@ -70,28 +70,28 @@ export class DurableSubscription implements Subscription {
   /** The cursor, until it is closed. */
   #cursor: Cursor | undefined;
   /** The last change of the cursor. It is saved after all changes before it. */
-  #saved: void | Promise<void> = undefined;
+  #lastSave: void | Promise<void> = undefined;
   #subscription: Subscription | undefined;
   /** The events and gaps after the position of the cursor. */
-  readonly #returned = new Queue<Returned>();
+  readonly #inFlight = new Queue<InFlightEntry>();
   /** The events among them that the subscriber has yet to acknowledge, by their ids. */
-  readonly #unhandled = new Map<string, Returned>();
+  readonly #unacknowledged = new Map<string, InFlightEntry>();
   /** The events among them that could not be read. The subscriber need not acknowledge these. */
-  readonly #unreadable = new Map<string, Returned>();
+  readonly #unreadable = new Map<string, InFlightEntry>();
   /** The number of the last returned event. */
-  #number = 0;
+  #lastEventNumber = 0;
   /** The events that the following calls of `next()` acknowledge, one each. */
   readonly #toAcknowledge = new Queue<BusEvent>();
   /** Resolves when the last call of `next()` has been answered. */
-  #answered = Promise.resolve();
+  #previousRead = Promise.resolve();
   #isCancelled = false;
   /** Whether there are no more events. */
   #hasEnded = false;
   /**
-   * The time from which on the subscriber wants no events. It is not passed to the bus, since its position would pass such an
-   * event, and the next run would miss it.
+   * The time from which on the subscriber wants no events. It is not passed to the bus, since its position would pass
+   * such an event, and the next run would miss it.
    */
-  readonly #before: string | undefined;
+  readonly #endTime: string | undefined;
   #endTimer: Timer | undefined;
   /** Once that time has come: subscribes to the stored events that are left. */
   #subscribeToRest: (() => Subscription) | undefined;
@@ -103,7 +103,7 @@ export class DurableSubscription implements Subscription {
    * @param subscribe subscribes to the bus without a cursor
    */
   constructor(options: DurableOptions, subscribe: (options: SubscribeOptions) => Subscription) {
-    this.#before = typeof options.until === "object" ? options.until.before : undefined;
+    this.#endTime = typeof options.until === "object" ? options.until.before : undefined;
     this.#isManual = options.ack === "manual";
     this.#onGap = options.onGap ?? warn;
     this.#onUnreadable = options.onUnreadable ?? warn;
@@ -123,12 +123,12 @@ export class DurableSubscription implements Subscription {
 
   async next(): Promise<IteratorResult<BusEvent, undefined>> {
     // One call at a time: the position of the subscription belongs to the event that it returned last.
-    const before = this.#answered;
+    const previousRead = this.#previousRead;
     const { promise, resolve } = Promise.withResolvers<void>();
-    this.#answered = promise;
+    this.#previousRead = promise;
     try {
       await this.#acknowledgeNext();
-      await before;
+      await previousRead;
       const subscription = await this.#opened;
       const value = subscription && await this.#take();
       if (value === undefined) return { done: true, value };
@@ -136,7 +136,7 @@ export class DurableSubscription implements Subscription {
       if (!this.#isManual) this.#toAcknowledge.push(event);
       return { done: false, value: event };
     } finally {
-      resolve(before);
+      resolve(previousRead);
     }
   }
 
@@ -164,10 +164,10 @@ export class DurableSubscription implements Subscription {
         if (this.#subscribeToRest === undefined || this.#isCancelled) break;
         this.#subscription = this.#subscribeToRest();
         this.#subscribeToRest = undefined;
-      } else if (this.#before !== undefined && event.time >= this.#before) {
+      } else if (this.#endTime !== undefined && event.time >= this.#endTime) {
         // It stays unhandled, for the next run.
-        this.#returned.push({ position: undefined, number: ++this.#number, isHandled: false });
-      } else if (this.#track(event, this.#unhandled)) return event;
+        this.#inFlight.push({ position: undefined, number: ++this.#lastEventNumber, isHandled: false });
+      } else if (this.#track(event, this.#unacknowledged)) return event;
     }
     await this.#end();
     return undefined;
@@ -177,7 +177,7 @@ export class DurableSubscription implements Subscription {
   async #report(error: unknown): Promise<void> {
     if (error instanceof GapError) {
       this.#onGap(error);
-      this.#returned.push({ position: this.position, number: this.#number, isHandled: true });
+      this.#inFlight.push({ position: this.position, number: this.#lastEventNumber, isHandled: true });
       await this.#save(this.#advance());
     } else if (error instanceof UnreadableEventError) {
       if (error.event !== undefined && !this.#track(error.event, this.#unreadable)) return;
@@ -191,28 +191,30 @@ export class DurableSubscription implements Subscription {
     }
   }
 
-  /** Queues the event that the bus has just returned. Adds it to `pendingById` and returns true unless it is handled. */
-  #track(event: EventKey, waiting: Map<string, Returned>): boolean {
+  /**
+   * Queues the event that the bus has just returned. Adds it to `pendingById` and returns true unless it is handled.
+   */
+  #track(event: EventKey, pendingById: Map<string, InFlightEntry>): boolean {
     const isHandled = this.#cursor?.state.has(event) ?? false;
-    const returned = { position: this.position, number: ++this.#number, isHandled };
-    this.#returned.push(returned);
+    const entry = { position: this.position, number: ++this.#lastEventNumber, isHandled };
+    this.#inFlight.push(entry);
     if (isHandled) return false;
     // A bus that does not recognize a position redelivers events. The acknowledgement then counts for the later one.
-    const earlier = waiting.get(event.id);
+    const earlier = pendingById.get(event.id);
     if (earlier !== undefined) earlier.isHandled = true;
-    waiting.set(event.id, returned);
+    pendingById.set(event.id, entry);
     return true;
   }
 
   /** Dequeues the handled events and gaps at the front. Returns the position after them, if there are any. */
   #advance(): CursorRecord | undefined {
-    for (const [id, returned] of this.#unreadable) {
-      if (this.#number - returned.number < MAX_AFTER_UNREADABLE) break;
-      returned.isHandled = true;
+    for (const [id, entry] of this.#unreadable) {
+      if (this.#lastEventNumber - entry.number < MAX_EVENTS_AFTER_UNREADABLE) break;
+      entry.isHandled = true;
       this.#unreadable.delete(id);
     }
-    let last: Returned | undefined;
-    while (this.#returned.first?.isHandled) last = this.#returned.shift();
+    let last: InFlightEntry | undefined;
+    while (this.#inFlight.first?.isHandled) last = this.#inFlight.shift();
     return last?.position === undefined ? undefined : { position: last.position, number: last.number };
   }
 
@@ -221,17 +223,20 @@ export class DurableSubscription implements Subscription {
       const reason = "its subscription has ended; acknowledge events before you cancel it";
       throw new BusError("invalid", `cannot acknowledge the event ${JSON.stringify(id)}: ${reason}`);
     }
-    const returned = this.#unhandled.get(id) ?? this.#unreadable.get(id);
-    this.#unhandled.delete(id);
+    const entry = this.#unacknowledged.get(id) ?? this.#unreadable.get(id);
+    this.#unacknowledged.delete(id);
     this.#unreadable.delete(id);
-    if (returned === undefined) {
+    if (entry === undefined) {
       // The event is acknowledged already, but the cursor may have failed to store that.
-      await this.#save(this.#cursor.state.reached);
+      await this.#save(this.#cursor.state.committed);
     } else {
-      returned.isHandled = true;
+      entry.isHandled = true;
       const reached = this.#advance();
-      const isAhead = returned.number >= (this.#returned.first?.number ?? Infinity);
-      await Promise.all([this.#save(reached), this.#save(isAhead ? { id, time, number: returned.number } : undefined)]);
+      const isOutOfOrder = entry.number >= (this.#inFlight.first?.number ?? Infinity);
+      await Promise.all([
+        this.#save(reached),
+        this.#save(isOutOfOrder ? { id, time, number: entry.number } : undefined),
+      ]);
     }
     if (this.#hasEnded) await this.#end();
   }
@@ -256,7 +261,7 @@ export class DurableSubscription implements Subscription {
 
   async #save(record: CursorRecord | undefined): Promise<void> {
     if (this.#cursor === undefined || record === undefined) return;
-    await (this.#saved = this.#cursor.record(record));
+    await (this.#lastSave = this.#cursor.record(record));
   }
 
   /**
@@ -266,7 +271,7 @@ export class DurableSubscription implements Subscription {
   async #end(): Promise<void> {
     this.#hasEnded = true;
     clearTimeout(this.#endTimer);
-    if (this.#unhandled.size === 0) await this.#close();
+    if (this.#unacknowledged.size === 0) await this.#close();
   }
 
   /** Closes the cursor once it is saved, so that another subscription can open it. */
@@ -275,13 +280,13 @@ export class DurableSubscription implements Subscription {
     const cursor = this.#cursor;
     this.#cursor = undefined;
     // The caller of ack() receives the error.
-    await Promise.allSettled([this.#saved]);
+    await Promise.allSettled([this.#lastSave]);
     cursor?.[Symbol.dispose]();
     this.#closed.resolve();
   }
 
   get #remainingMs(): number {
-    return this.#before === undefined ? 0 : millisecondsOf(this.#before) + 1 - Date.now();
+    return this.#endTime === undefined ? 0 : parseEpochMs(this.#endTime) + 1 - Date.now();
   }
 
   /** Replaces the live subscription by one to the remaining stored events when the end has come. */
@@ -304,20 +309,20 @@ export class DurableSubscription implements Subscription {
     const cursor = await openCursor(options.cursor);
     this.#cursor = cursor;
     if (this.#isCancelled) return undefined;
-    const { reached } = cursor.state;
-    this.#number = reached?.number ?? 0;
+    const { committed } = cursor.state;
+    this.#lastEventNumber = committed?.number ?? 0;
     try {
-      const start = reached === undefined ? from : { after: reached.position };
-      const common = { signal, resumable: true, ...REJECT };
+      const start = committed === undefined ? from : { after: committed.position };
+      const sharedOptions = { signal, resumable: true, ...REJECT_ON_LOSS };
       const endsLater = this.#remainingMs > 0;
       const endsNow = until !== undefined && !endsLater;
-      const subscription = subscribe({ ...common, from: start, until: endsNow ? "now" : undefined });
+      const subscription = subscribe({ ...sharedOptions, from: start, until: endsNow ? "now" : undefined });
       this.#subscription = subscription;
       await subscription.ready;
       if (endsLater) {
-        this.#scheduleEnd(() => subscribe({ ...common, from: { after: this.position ?? "" }, until: "now" }));
+        this.#scheduleEnd(() => subscribe({ ...sharedOptions, from: { after: this.position ?? "" }, until: "now" }));
       }
-      if (reached === undefined) await this.#saveStart(subscription.position, signal);
+      if (committed === undefined) await this.#saveStart(subscription.position, signal);
       return subscription;
     } catch (error) {
       await this.#subscription?.return();
@@ -339,16 +344,17 @@ export class DurableSubscription implements Subscription {
 }
 
 /**
- * Refuses a start position that skips earlier events. A cursor records that all events up to a position have been handled.
+ * Refuses a start position that skips earlier events. A cursor records that all events up to a position have been
+ * handled.
  */
 function checkStartPosition(from: NonNullable<SubscribeOptions["from"]>): void {
   const isPerTopic = from === "latest" || from === "retained";
   const isLast = typeof from === "object" && "last" in from;
   if (!isPerTopic && !isLast) return;
-  const asked = isLast ? `the last ${from.last} events` : `the ${from} event of each topic`;
+  const description = isLast ? `the last ${from.last} events` : `the ${from} event of each topic`;
   throw new BusError(
     "invalid",
-    `cannot begin a cursor with ${asked}: a cursor covers all events up to a position; leave the cursor out, or begin with "start", "now" or a time`,
+    `cannot begin a cursor with ${description}: a cursor covers all events up to a position; leave the cursor out, or begin with "start", "now" or a time`,
   );
 }
 

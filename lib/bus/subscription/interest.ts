@@ -10,18 +10,18 @@ import type { Timer } from "../../time/clock.ts";
  * How long the bus keeps a name after its last reader has left, in milliseconds. Clients that reconnect want the same
  * names again.
  */
-const UNUSED_MS = 10_000;
+const UNUSED_TTL_MS = 10_000;
 
 /** Maximum number of such names. Each answer to a request has a name that is used once. */
-const MAX_UNUSED = 1000;
+const MAX_UNUSED_NAMES = 1000;
 
 /** Time until a busy backend is asked again to drop a name, in milliseconds. */
-const BUSY_MS = 10;
+const BUSY_RETRY_DELAY_MS = 10;
 
 /** The state of the server subscription to one name. */
-export interface Wanted {
+export interface InterestEntry {
   /** Number of its readers; 0 while it waits to be dropped. */
-  readers: number;
+  refCount: number;
   /** Resolves when the server sends its events, and rejects if the server refuses it; `undefined` once they come. */
   started: Promise<void> | undefined;
   /** The error with which the server has refused it; `undefined` if it has not. */
@@ -33,17 +33,17 @@ export interface Wanted {
  *
  * @typeParam Entry the backend's state for a name
  */
-export abstract class Interest<Entry extends Wanted> {
+export abstract class Interest<Entry extends InterestEntry> {
   /** The names with an active or pending subscription. */
-  protected readonly wanted = new Map<string, Entry>();
-  readonly #unusedMs: number;
+  protected readonly entries = new Map<string, Entry>();
+  readonly #unusedTtlMs: number;
   /** The names without readers, each with the time to drop it. The next one comes first. */
   readonly #unused = new Map<string, number>();
   #timer: Timer | undefined;
 
   /** @param unusedMs how long to keep a name without readers, in milliseconds */
-  constructor(unusedMs = UNUSED_MS) {
-    this.#unusedMs = unusedMs;
+  constructor(unusedMs = UNUSED_TTL_MS) {
+    this.#unusedTtlMs = unusedMs;
   }
 
   /**
@@ -53,22 +53,22 @@ export abstract class Interest<Entry extends Wanted> {
    * `undefined` if that is so already
    * @throws {BusError} If the server refuses it.
    */
-  want(name: string): Promise<void> | undefined {
-    const wanted = this.wanted.get(name) ?? this.#add(name);
+  acquire(name: string): Promise<void> | undefined {
+    const entry = this.entries.get(name) ?? this.#add(name);
     this.#unused.delete(name);
-    wanted.readers++;
-    return wanted.started;
+    entry.refCount++;
+    return entry.started;
   }
 
   /** Removes a reader of a name. */
-  unwant(name: string): void {
-    const wanted = this.wanted.get(name);
-    if (wanted === undefined || --wanted.readers > 0) return;
+  release(name: string): void {
+    const entry = this.entries.get(name);
+    if (entry === undefined || --entry.refCount > 0) return;
     // Do not cache a refusal: the permissions may change.
-    if (wanted.refusal !== undefined) return this.dropUnused(name);
-    this.keep(name);
+    if (entry.refusal !== undefined) return this.dropUnused(name);
+    this.scheduleDrop(name);
     const [oldest] = this.#unused.keys();
-    if (this.#unused.size > MAX_UNUSED && !this.isBusy) this.dropUnused(oldest);
+    if (this.#unused.size > MAX_UNUSED_NAMES && !this.isBusy) this.dropUnused(oldest);
   }
 
   /** Stops the expiry timer. */
@@ -79,7 +79,7 @@ export abstract class Interest<Entry extends Wanted> {
   /** Subscribes to a name. */
   protected abstract add(name: string): Entry;
 
-  /** Drops a name without readers, by {@linkcode forget}, or keeps it for a while by {@linkcode keep}. */
+  /** Drops a name without readers, by {@linkcode deleteEntry}, or keeps it for a while by {@linkcode scheduleDrop}. */
   protected abstract dropUnused(name: string): void;
 
   /** Whether the backend is too busy to unsubscribe now. */
@@ -88,32 +88,32 @@ export abstract class Interest<Entry extends Wanted> {
   }
 
   /** Starts or restarts the expiry time of an unused name. */
-  protected keep(name: string): void {
+  protected scheduleDrop(name: string): void {
     this.#unused.delete(name);
-    this.#unused.set(name, performance.now() + this.#unusedMs);
-    this.#timer ??= setTimeout(this.#dropOld, this.#unusedMs);
+    this.#unused.set(name, performance.now() + this.#unusedTtlMs);
+    this.#timer ??= setTimeout(this.#dropExpired, this.#unusedTtlMs);
   }
 
   /** Removes and returns the entry of a name. */
-  protected forget(name: string): Entry | undefined {
-    const wanted = this.wanted.get(name);
-    this.wanted.delete(name);
+  protected deleteEntry(name: string): Entry | undefined {
+    const entry = this.entries.get(name);
+    this.entries.delete(name);
     this.#unused.delete(name);
-    return wanted;
+    return entry;
   }
 
   #add(name: string): Entry {
-    const wanted = this.add(name);
-    this.wanted.set(name, wanted);
-    wanted.started?.then(() => wanted.started = undefined, (error) => wanted.refusal = error);
-    return wanted;
+    const entry = this.add(name);
+    this.entries.set(name, entry);
+    entry.started?.then(() => entry.started = undefined, (error) => entry.refusal = error);
+    return entry;
   }
 
-  readonly #dropOld = () => {
-    for (const [name, due] of this.#unused) {
-      const rest = this.isBusy ? BUSY_MS : due - performance.now();
-      if (rest > 0) {
-        this.#timer = setTimeout(this.#dropOld, rest);
+  readonly #dropExpired = () => {
+    for (const [name, expiresAt] of this.#unused) {
+      const remainingMs = this.isBusy ? BUSY_RETRY_DELAY_MS : expiresAt - performance.now();
+      if (remainingMs > 0) {
+        this.#timer = setTimeout(this.#dropExpired, remainingMs);
         return;
       }
       this.dropUnused(name);

@@ -4,10 +4,10 @@
  *
  * @module
  */
-import { notifyInTurns } from "../../async/event_loop.ts";
+import { notifyInBatches } from "../../async/event_loop.ts";
 import { GapError, type UnreadableEventError } from "../../event/errors.ts";
-import { type BusEvent, unmarkedId } from "../../event/event.ts";
-import { withinLimit } from "../../event/payload.ts";
+import { type BusEvent, createFallbackId } from "../../event/event.ts";
+import { enforcePayloadLimit } from "../../event/payload.ts";
 import { formatTime, systemClock } from "../../time/clock.ts";
 import type { Selection, SubscribeOptions, Subscription } from "../bus.ts";
 import { type Backlog, QueuedEvent, QueuedSubscription } from "./queued.ts";
@@ -40,7 +40,7 @@ export abstract class LiveSource {
   async join(reader: QueuedSubscription, filters: readonly string[]): Promise<void> {
     this.add(reader, filters);
     try {
-      await Promise.all(filters.map((filter) => this.want(filter)));
+      await Promise.all(filters.map((filter) => this.addInterest(filter)));
     } catch (error) {
       // The caller may never read the subscription, which would keep the events of its other filters.
       this.leave(reader, filters);
@@ -57,7 +57,7 @@ export abstract class LiveSource {
   leave(reader: QueuedSubscription, filters: readonly string[]): void {
     if (!this.#readers.delete(reader, filters) || this.#hasEnded) return;
     if (this.#readers.isEmpty) return this.#end();
-    for (const filter of filters) this.unwant(filter);
+    for (const filter of filters) this.removeInterest(filter);
   }
 
   /**
@@ -67,12 +67,17 @@ export abstract class LiveSource {
    * so already
    * @throws {BusError} If the server refuses the filter.
    */
-  abstract want(filter: string): Promise<void> | undefined;
+  abstract addInterest(filter: string): Promise<void> | undefined;
 
-  /** Undoes one call of {@linkcode want}. Events still come for some seconds, in case the filter is added again. */
-  abstract unwant(filter: string): void;
+  /**
+   * Undoes one call of {@linkcode addInterest}. Events still come for some seconds, in case the filter is added again.
+   */
+  abstract removeInterest(filter: string): void;
 
-  /** Resolves if the server permits every filter that a selection may add. Otherwise, each client of a hub would fail later. */
+  /**
+   * Resolves if the server permits every filter that a selection may add. Otherwise, each client of a hub would fail
+   * later.
+   */
   abstract checkAccess(): Promise<unknown>;
 
   /** Releases what the source holds. Called once, when it ends. */
@@ -86,14 +91,14 @@ export abstract class LiveSource {
 
   /** Delivers an event to the readers whose filters match. */
   protected deliver(event: BusEvent): void {
-    const given = new QueuedEvent(withinLimit(this.#address, event));
-    notifyInTurns(this.#readers.match(event.topic), (reader, turn) => reader.deliver(given, turn));
+    const queued = new QueuedEvent(enforcePayloadLimit(this.#address, event));
+    notifyInBatches(this.#readers.match(event.topic), (reader, timeSlice) => reader.deliver(queued, timeSlice));
   }
 
   /** Reports an event that cannot be delivered to the readers whose filters match its topic. */
   protected reportUnreadable(topic: string, error: UnreadableEventError): void {
-    const given = new QueuedEvent(error);
-    notifyInTurns(this.#readers.match(topic), (reader, turn) => reader.deliver(given, turn));
+    const queued = new QueuedEvent(error);
+    notifyInBatches(this.#readers.match(topic), (reader, timeSlice) => reader.deliver(queued, timeSlice));
   }
 
   /**
@@ -102,8 +107,8 @@ export abstract class LiveSource {
    * @param cause what the server did
    */
   protected reportGap(cause?: string): void {
-    const gap = new QueuedEvent(outageGap(this.#address, cause));
-    notifyInTurns(this.#readers, (reader, turn) => reader.deliver(gap, turn));
+    const gap = new QueuedEvent(createOutageGap(this.#address, cause));
+    notifyInBatches(this.#readers, (reader, timeSlice) => reader.deliver(gap, timeSlice));
   }
 
   #end(): void {
@@ -120,9 +125,9 @@ export abstract class LiveSource {
  * @param address the address of the bus
  * @param cause what the server did
  */
-export function outageGap(address: string, cause = "was away"): GapError {
+export function createOutageGap(address: string, cause = "was away"): GapError {
   const time = formatTime(systemClock());
-  const gap = new GapError(address, { after: undefined, until: { id: unmarkedId(time), time } });
+  const gap = new GapError(address, { after: undefined, until: { id: createFallbackId(time), time } });
   gap.message = `${address} ${cause}, and events that were published meanwhile are lost: only a stream keeps them`;
   return gap;
 }
@@ -144,11 +149,11 @@ export class LiveSelection extends QueuedSubscription implements Selection {
   }
 
   add(filter: string): Promise<void> | undefined {
-    return this.#source?.want(filter);
+    return this.#source?.addInterest(filter);
   }
 
   delete(filter: string): void {
-    this.#source?.unwant(filter);
+    this.#source?.removeInterest(filter);
   }
 }
 
@@ -164,8 +169,8 @@ export interface LiveBackend<Connection> {
 export class LiveSubscriptions<Connection> {
   readonly #backend: LiveBackend<Connection>;
   readonly #backlog: Backlog;
-  readonly #open = new Set<QueuedSubscription>();
-  #shared: LiveSource | undefined;
+  readonly #subscriptions = new Set<QueuedSubscription>();
+  #sharedSource: LiveSource | undefined;
 
   constructor(backlog: Backlog, backend: LiveBackend<Connection>) {
     this.#backlog = backlog;
@@ -175,11 +180,11 @@ export class LiveSubscriptions<Connection> {
   subscribe(filters: readonly string[], options: SubscribeOptions): Subscription {
     let source: LiveSource | undefined;
     const subscription = new QueuedSubscription(this.#backlog, options, () => {
-      this.#open.delete(subscription);
+      this.#subscriptions.delete(subscription);
       source?.leave(subscription, filters);
     });
     this.#begin(subscription, "subscription", (connection) => {
-      source = this.#shared ??= this.#backend.openSource(connection, () => this.#shared = undefined);
+      source = this.#sharedSource ??= this.#backend.openSource(connection, () => this.#sharedSource = undefined);
       return source.join(subscription, filters);
     });
     return subscription;
@@ -187,7 +192,7 @@ export class LiveSubscriptions<Connection> {
 
   readonly select = (options: SubscribeOptions = {}): Selection => {
     const selection = new LiveSelection(this.#backlog, options, () => {
-      this.#open.delete(selection);
+      this.#subscriptions.delete(selection);
       selection.leave();
     });
     this.#begin(selection, "selection", (connection) => {
@@ -200,7 +205,7 @@ export class LiveSubscriptions<Connection> {
 
   /** Ends all of them. */
   close(): void {
-    for (const subscription of this.#open) subscription.end();
+    for (const subscription of this.#subscriptions) subscription.end();
   }
 
   /** Begins a subscription when the bus is connected, unless it has ended by then. */
@@ -209,11 +214,11 @@ export class LiveSubscriptions<Connection> {
     purpose: "subscription" | "selection",
     join: (connection: Connection) => Promise<unknown>,
   ): Promise<void> {
-    this.#open.add(subscription);
+    this.#subscriptions.add(subscription);
     try {
       const connecting = this.#backend.connect(purpose);
       const connection = connecting instanceof Promise ? await connecting : connecting;
-      if (!this.#open.has(subscription)) return;
+      if (!this.#subscriptions.has(subscription)) return;
       await join(connection);
       subscription.begin();
     } catch (error) {

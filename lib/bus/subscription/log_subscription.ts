@@ -4,18 +4,18 @@
  *
  * @module
  */
-import { isTurnOver, yieldToEventLoop } from "../../async/event_loop.ts";
+import { isTimeSliceOver, yieldToEventLoop } from "../../async/event_loop.ts";
 import { Queue } from "../../async/queue.ts";
-import { RETRY_MS, sleep } from "../../async/timers.ts";
+import { INITIAL_RETRY_DELAY_MS, sleep } from "../../async/timers.ts";
 import { GapError, UnreadableEventError } from "../../event/errors.ts";
 import { BusEvent } from "../../event/event.ts";
-import { withinLimit } from "../../event/payload.ts";
+import { enforcePayloadLimit } from "../../event/payload.ts";
 import { compileFilters } from "../../filter/filter.ts";
 import type { SubscribeOptions } from "../bus.ts";
 import type { Position } from "../position/position.ts";
 import type { Log, LogQuery, Snapshot } from "./log.ts";
 import type { EventReference, Page } from "./page.ts";
-import { type Arrival, PulledSubscription } from "./subscription.ts";
+import { type EventOrError, PullSubscription } from "./subscription.ts";
 import type { QueuedEntry, TailReader, Tails } from "./tail.ts";
 
 /** A log with its source of live events, which all subscriptions of the bus share. */
@@ -36,7 +36,7 @@ export interface LogSubscriptionOptions<Offset> {
 class StoredEntries<Offset> {
   readonly queue = new Queue<QueuedEntry<Offset | undefined>>();
   /** The offset after the last of them. */
-  reached: Offset | undefined;
+  endOffset: Offset | undefined;
 
   get first(): QueuedEntry<Offset | undefined> | undefined {
     return this.queue.first;
@@ -44,17 +44,17 @@ class StoredEntries<Offset> {
 
   /** The offset after the entries that have been taken. */
   get offset(): Offset | undefined {
-    return this.queue.first === undefined ? this.reached : this.queue.first.before;
+    return this.queue.first === undefined ? this.endOffset : this.queue.first.before;
   }
 
   add({ entries, reached }: Page<Offset | undefined>, matches: LogQuery["matches"]): void {
     for (const { offset, content } of entries) {
       const topic = content instanceof GapError ? undefined : content?.topic;
-      const isWanted = content !== undefined && (topic === undefined || matches(topic));
-      if (isWanted) this.queue.push({ before: this.reached, content });
-      this.reached = offset;
+      const isMatch = content !== undefined && (topic === undefined || matches(topic));
+      if (isMatch) this.queue.push({ before: this.endOffset, content });
+      this.endOffset = offset;
     }
-    this.reached = reached;
+    this.endOffset = reached;
   }
 
   shift(): void {
@@ -70,7 +70,7 @@ interface PendingGap<Offset> {
 }
 
 /** Reads the events of a log. */
-export class LogSubscription<Offset> extends PulledSubscription {
+export class LogSubscription<Offset> extends PullSubscription {
   readonly #query: LogQuery;
   readonly #onEnd: (query: LogQuery) => void;
   readonly #stop = new AbortController();
@@ -80,8 +80,10 @@ export class LogSubscription<Offset> extends PulledSubscription {
   /** Where the subscriber's next entry comes from. */
   #source: StoredEntries<Offset> | TailReader<Offset> = this.#stored;
   /** The condition that blocks the read loop. It is checked whenever the subscriber asks for an event. */
-  #awaited: { isMet(): boolean; resolve(): void } | undefined;
-  /** Resolves when the subscriber may take entries again, after a yield to the event loop or the retry delay of a load. */
+  #waitCondition: { isMet(): boolean; resolve(): void } | undefined;
+  /**
+   * Resolves when the subscriber may take entries again, after a yield to the event loop or the retry delay of a load.
+   */
   #pause: Promise<void> | undefined;
   #gap: PendingGap<Offset> | undefined;
   #lastEventId: string | undefined;
@@ -96,16 +98,16 @@ export class LogSubscription<Offset> extends PulledSubscription {
       matches: compileFilters(filters),
       from,
       before: typeof until === "object" ? until.before : undefined,
-      isLive: !this.isPast,
+      isLive: !this.isPastEndTime,
       signal: this.#stop.signal,
     };
     if (options.signal?.aborted) return;
-    this.#read(open).catch((error) => this.#stop.signal.aborted || this.fail(error));
+    this.#runReadLoop(open).catch((error) => this.#stop.signal.aborted || this.fail(error));
   }
 
   // The read loop.
 
-  async #read(open: LogSubscriptionOptions<Offset>["open"]): Promise<void> {
+  async #runReadLoop(open: LogSubscriptionOptions<Offset>["open"]): Promise<void> {
     const { filters, isLive, signal } = this.#query;
     const opening = open(this.#query);
     const log = this.#log = opening instanceof Promise ? await opening : opening;
@@ -115,18 +117,18 @@ export class LogSubscription<Offset> extends PulledSubscription {
     signal.throwIfAborted();
     let { after, afterEventId, snapshot } = await log.locate(head);
     signal.throwIfAborted();
-    this.#stored.reached = snapshot === undefined ? after : snapshot.before;
+    this.#stored.endOffset = snapshot === undefined ? after : snapshot.before;
     this.#lastEventId = afterEventId;
-    this.begun();
+    this.markReady();
     if (snapshot !== undefined) await this.#deliverPages(snapshot.pages);
 
     if (tail !== undefined) {
-      this.#stored.reached ??= after;
+      this.#stored.endOffset ??= after;
       do {
         const { hasDropped } = tail;
         after = await this.#deliverPages(log.scan(after, tail.attach(), hasDropped)) ?? after;
         after = await this.#followTail(tail, after);
-      } while (!this.isPast);
+      } while (!this.isPastEndTime);
       // The tail may lack events that were published a moment before the end.
       tail.close();
       head = await log.head();
@@ -158,17 +160,17 @@ export class LogSubscription<Offset> extends PulledSubscription {
     if (queue.size > 0) await this.#waitForSubscriber(() => queue.size === 0);
     tail.follow(after);
     this.#source = tail;
-    await this.#waitForSubscriber(() => tail.first === undefined && (tail.state === "detached" || this.isPast));
+    await this.#waitForSubscriber(() => tail.first === undefined && (tail.state === "detached" || this.isPastEndTime));
     tail.evict();
     this.#source = this.#stored;
-    return this.#stored.reached = tail.offset;
+    return this.#stored.endOffset = tail.offset;
   }
 
   /** Offers the queued entries, and resolves when a call of `next()` leaves a condition true. */
   async #waitForSubscriber(isMet: () => boolean): Promise<void> {
     this.#stop.signal.throwIfAborted();
     await new Promise<void>((resolve) => {
-      this.#awaited = { isMet, resolve };
+      this.#waitCondition = { isMet, resolve };
       this.wake();
     });
     this.#stop.signal.throwIfAborted();
@@ -192,31 +194,31 @@ export class LogSubscription<Offset> extends PulledSubscription {
 
   protected take(): BusEvent | undefined {
     if (this.#stop.signal.aborted) return undefined;
-    const arrival = this.#takeArrival();
-    if (this.#awaited?.isMet()) {
-      this.#awaited.resolve();
-      this.#awaited = undefined;
+    const delivery = this.#takeDelivery();
+    if (this.#waitCondition?.isMet()) {
+      this.#waitCondition.resolve();
+      this.#waitCondition = undefined;
     }
-    if (arrival instanceof Error) throw arrival;
-    if (arrival !== undefined) this.#lastEventId = arrival.id;
-    return arrival;
+    if (delivery instanceof Error) throw delivery;
+    if (delivery !== undefined) this.#lastEventId = delivery.id;
+    return delivery;
   }
 
-  #takeArrival(): Arrival | undefined {
+  #takeDelivery(): EventOrError | undefined {
     const source = this.#source;
     for (let entry; this.#pause === undefined && (entry = source.first) !== undefined;) {
-      const arrival = this.#load(entry);
-      if (arrival === "later") {
-        this.#pauseUntil(sleep(RETRY_MS, this.#stop.signal));
-      } else if (arrival === undefined) {
+      const delivery = this.#load(entry);
+      if (delivery === "later") {
+        this.#pauseUntil(sleep(INITIAL_RETRY_DELAY_MS, this.#stop.signal));
+      } else if (delivery === undefined) {
         source.shift();
-        if (isTurnOver()) this.#pauseUntil(yieldToEventLoop());
+        if (isTimeSliceOver()) this.#pauseUntil(yieldToEventLoop());
       } else if (this.#gap !== undefined) {
         // The entry stays in the queue, since the gap comes first.
         return this.#takeGap();
       } else {
         source.shift();
-        return arrival;
+        return delivery;
       }
     }
     const isIdle = this.#pause === undefined && (this.#isComplete || this.#tail?.state === "following");
@@ -224,10 +226,10 @@ export class LogSubscription<Offset> extends PulledSubscription {
   }
 
   /** Returns what the subscriber gets for an entry; `undefined` to skip it. Adds a removed event to the gap. */
-  #load({ before, content }: QueuedEntry<Offset | undefined>): Arrival | "later" | undefined {
+  #load({ before, content }: QueuedEntry<Offset | undefined>): EventOrError | "later" | undefined {
     if (content instanceof GapError) return content;
     if (this.#query.before !== undefined && content.time >= this.#query.before) return undefined;
-    if (content instanceof BusEvent) return withinLimit(this.#log?.name ?? "", content);
+    if (content instanceof BusEvent) return enforcePayloadLimit(this.#log?.name ?? "", content);
     let loaded;
     try {
       loaded = content.isRemoved ? "gone" : this.#log?.load?.(content);
@@ -247,11 +249,11 @@ export class LogSubscription<Offset> extends PulledSubscription {
     if (this.#gap === undefined) return undefined;
     const { last: { id, time }, topics } = this.#gap;
     this.#gap = undefined;
-    const known = [...topics].filter((topic) => topic !== undefined);
+    const knownTopics = [...topics].filter((topic) => topic !== undefined);
     return new GapError(this.#log?.name ?? "", {
       after: this.#lastEventId,
       until: { id, time },
-      topics: known.length === topics.size ? known : undefined,
+      topics: knownTopics.length === topics.size ? knownTopics : undefined,
     });
   }
 
@@ -272,9 +274,9 @@ export class LogSubscription<Offset> extends PulledSubscription {
     if (this.#stop.signal.aborted) return;
     this.#stop.abort();
     this.#tail?.close();
-    this.#stored.reached = this.#stored.offset;
+    this.#stored.endOffset = this.#stored.offset;
     this.#stored.queue.clear();
-    this.#awaited?.resolve();
+    this.#waitCondition?.resolve();
     this.#onEnd(this.#query);
   }
 }

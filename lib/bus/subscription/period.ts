@@ -11,7 +11,7 @@ import type { StartPosition } from "../position/position.ts";
 /** The options that say where a subscription begins. A request has one of them at most. */
 export const START_OPTIONS = ["after", "replay", "since"] as const;
 
-const TIMES = "a length of time such as 10m, or a time";
+const TIME_HINT = "a length of time such as 10m, or a time";
 
 /** The options of a request, as an interface has them. */
 export interface PeriodOptions {
@@ -42,8 +42,8 @@ export function parsePeriod(options: PeriodOptions): Pick<SubscribeOptions, "fro
   };
   const after = get("after");
   const replay = parse("replay", parseReplay, "all, latest, retained or a number of events");
-  const since = parse("since", parseTime, TIMES);
-  const until = parse("until", (text) => text === "now" ? text : parseTime(text), `now, ${TIMES}`);
+  const since = parse("since", parseTime, TIME_HINT);
+  const until = parse("until", (text) => text === "now" ? text : parseTime(text), `now, ${TIME_HINT}`);
   return {
     from: after !== undefined ? { after } : since !== undefined ? { since } : replay,
     until: until === undefined || until === "now" ? until : { before: until },

@@ -8,34 +8,40 @@ import { Queue } from "../../async/queue.ts";
 import { SlowConsumerError } from "../../errors/bus_error.ts";
 import { BusEvent } from "../../event/event.ts";
 import { type BudgetedQueue, QueueBudget, type SharedItem } from "../../runtime/memory_budget.ts";
-import { type Arrival, EVENT_BYTES, PulledSubscription, queuedBytes, type ReaderOptions } from "./subscription.ts";
+import {
+  estimateQueuedBytes,
+  EVENT_OVERHEAD_BYTES,
+  type EventOrError,
+  PullSubscription,
+  type ReaderOptions,
+} from "./subscription.ts";
 
 /** Default maximum of the bytes queued for one subscriber. */
 const MAX_QUEUE_BYTES = 16 * 1024 * 1024;
 
 /** All queues together may have this many times the maximum bytes of one queue. */
-const QUEUES = 16;
+const TOTAL_BUDGET_FACTOR = 16;
 
 /** Approximate memory of a queue slot, in bytes. Thousands of queues can have the same event. */
-const PLACE_BYTES = 32;
+const QUEUE_SLOT_BYTES = 32;
 
 /**
  * An event as it is queued. Several queues can have it.
  *
  * @typeParam Content an event, or the error that is reported in its place
  */
-export class QueuedEvent<Content extends Arrival = Arrival> {
+export class QueuedEvent<Content extends EventOrError = EventOrError> {
   /** The event or the error. */
-  readonly arrival: Content;
+  readonly content: Content;
   /** Estimated memory: the payload and a fixed overhead. */
   readonly bytes: number;
   /** Number of queues that have it. The backlog counts them. */
   queues = 0;
 
-  /** @param arrival the event or the error */
-  constructor(arrival: Content) {
-    this.arrival = arrival;
-    this.bytes = queuedBytes(arrival);
+  /** @param content the event or the error */
+  constructor(content: Content) {
+    this.content = content;
+    this.bytes = estimateQueuedBytes(content);
   }
 }
 
@@ -50,12 +56,12 @@ export class Backlog extends QueueBudget {
 
   /** @param maxQueueBytes maximum bytes queued for one subscriber. All events together may have 16 times as many */
   constructor(maxQueueBytes = MAX_QUEUE_BYTES) {
-    super({ placeBytes: PLACE_BYTES });
+    super({ slotBytes: QUEUE_SLOT_BYTES });
     this.maxQueueBytes = maxQueueBytes;
   }
 
   /** Whether so many events wait that one of the queues may soon be full. */
-  get isLong(): boolean {
+  get isCongested(): boolean {
     return this.bytes > this.maxQueueBytes / 4;
   }
 
@@ -73,7 +79,7 @@ export class Backlog extends QueueBudget {
   override add(event: SharedItem): void {
     const before = this.bytes;
     super.add(event);
-    const max = QUEUES * this.maxQueueBytes;
+    const max = TOTAL_BUDGET_FACTOR * this.maxQueueBytes;
     // The bus may be delivering the event to other queues at this moment.
     if (before <= max && this.bytes > max) queueMicrotask(() => this.shrink(this.#queues, max));
   }
@@ -83,10 +89,10 @@ export class Backlog extends QueueBudget {
  * Number of queued events that a subscriber will soon read. Later ones stay longer, so their payloads are copied if
  * they would keep a larger buffer in memory.
  */
-const FEW_EVENTS = 1024;
+const COPY_PAYLOAD_THRESHOLD = 1024;
 
 /** A subscription with a queue in memory. */
-export class QueuedSubscription extends PulledSubscription implements BudgetedQueue {
+export class QueuedSubscription extends PullSubscription implements BudgetedQueue {
   readonly #queue = new Queue<QueuedEvent>();
   readonly #backlog: Backlog;
   readonly #detach: () => void;
@@ -106,7 +112,7 @@ export class QueuedSubscription extends PulledSubscription implements BudgetedQu
     backlog.join(this);
   }
 
-  get heldBytes(): number {
+  get bufferedBytes(): number {
     return this.#bytes;
   }
 
@@ -117,29 +123,29 @@ export class QueuedSubscription extends PulledSubscription implements BudgetedQu
    */
   begin(snapshot?: readonly BusEvent[]): void {
     this.#snapshot = snapshot?.values();
-    this.begun();
+    this.markReady();
   }
 
   /**
    * Queues an event, or the error that is reported in its place.
    *
    * @param event the event or the error
-   * @param turn resolves when the subscription may return it; `undefined` means at once
+   * @param timeSlice resolves when the subscription may return it; `undefined` means at once
    */
-  deliver(event: QueuedEvent, turn?: Promise<void>): void {
-    const { arrival, bytes } = event;
+  deliver(event: QueuedEvent, timeSlice?: Promise<void>): void {
+    const { content, bytes } = event;
     // An event that exceeds the limit by itself is delivered when no other is queued.
     if (this.#queue.size > 0 && this.#bytes + bytes > this.#backlog.maxQueueBytes) {
       return this.#overflow(
         `its queue is full (${this.#queue.size} events, ${this.#bytes} bytes), and it has missed the events after ${this.#lastId}`,
       );
     }
-    if (!(arrival instanceof Error)) this.#lastId = arrival.id;
-    const queued = this.#queue.size < FEW_EVENTS ? event : withOwnPayload(event);
+    if (!(content instanceof Error)) this.#lastId = content.id;
+    const queued = this.#queue.size < COPY_PAYLOAD_THRESHOLD ? event : detachPayload(event);
     this.#bytes += bytes;
     this.#queue.push(queued);
     this.#backlog.add(queued);
-    this.wakeIn(turn);
+    this.scheduleWake(timeSlice);
   }
 
   evict(): void {
@@ -174,8 +180,8 @@ export class QueuedSubscription extends PulledSubscription implements BudgetedQu
     if (next === undefined) return undefined;
     this.#bytes -= next.bytes;
     this.#backlog.delete(next);
-    if (next.arrival instanceof Error) throw next.arrival;
-    return next.arrival;
+    if (next.content instanceof Error) throw next.content;
+    return next.content;
   }
 
   protected release(): void {
@@ -185,10 +191,10 @@ export class QueuedSubscription extends PulledSubscription implements BudgetedQu
 }
 
 /** Copies the payload if it is a small part of a larger buffer, which it would keep in memory. */
-function withOwnPayload(event: QueuedEvent): QueuedEvent {
-  const { arrival } = event;
-  if (arrival instanceof Error || arrival.payload.buffer.byteLength <= arrival.payload.length + EVENT_BYTES) {
+function detachPayload(event: QueuedEvent): QueuedEvent {
+  const { content } = event;
+  if (content instanceof Error || content.payload.buffer.byteLength <= content.payload.length + EVENT_OVERHEAD_BYTES) {
     return event;
   }
-  return new QueuedEvent(new BusEvent({ ...arrival, payload: new Uint8Array(arrival.payload) }));
+  return new QueuedEvent(new BusEvent({ ...content, payload: new Uint8Array(content.payload) }));
 }

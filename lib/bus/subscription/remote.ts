@@ -7,24 +7,24 @@
 import { Queue } from "../../async/queue.ts";
 import type { BusEvent } from "../../event/event.ts";
 import type { Position } from "../position/position.ts";
-import { type Arrival, PulledSubscription, queuedBytes } from "./subscription.ts";
+import { estimateQueuedBytes, type EventOrError, PullSubscription } from "./subscription.ts";
 
-interface Queued {
-  readonly arrival: Arrival;
+interface BufferedDelivery {
+  readonly delivery: EventOrError;
   position: Position | undefined;
 }
 
 /** A queue of the events that a server has sent. */
-export abstract class RemoteSubscription extends PulledSubscription {
-  readonly #ahead = new Queue<Queued>();
+export abstract class RemoteSubscription extends PullSubscription {
+  readonly #buffer = new Queue<BufferedDelivery>();
   /** Whether the server has sent the last event. */
-  #isWhole = false;
-  #aheadBytes = 0;
+  #isComplete = false;
+  #bufferedBytes = 0;
   #position: Position | undefined;
 
   /** Bytes of the events that wait for the subscriber. */
-  protected get aheadBytes(): number {
-    return this.#aheadBytes;
+  protected get bufferedBytes(): number {
+    return this.#bufferedBytes;
   }
 
   /** The server may have further events, which are not known here. */
@@ -41,21 +41,21 @@ export abstract class RemoteSubscription extends PulledSubscription {
    *
    * @param position the position after it; without one, the position before it still holds
    */
-  protected put(arrival: Arrival, position?: Position): void {
-    this.#aheadBytes += queuedBytes(arrival);
-    this.#ahead.push({ arrival, position });
+  protected enqueue(delivery: EventOrError, position?: Position): void {
+    this.#bufferedBytes += estimateQueuedBytes(delivery);
+    this.#buffer.push({ delivery, position });
     this.wake();
   }
 
   /** Adds a position that the server has sent without an event. It holds once the events before it have been taken. */
-  protected putPosition(position: Position): void {
-    if (this.#ahead.last === undefined) this.#position = position;
-    else this.#ahead.last.position = position;
+  protected enqueuePosition(position: Position): void {
+    if (this.#buffer.last === undefined) this.#position = position;
+    else this.#buffer.last.position = position;
   }
 
   /** Records that the server has sent the last event of the subscription. */
-  protected putEnd(): void {
-    this.#isWhole = true;
+  protected enqueueEnd(): void {
+    this.#isComplete = true;
     this.wake();
   }
 
@@ -65,24 +65,24 @@ export abstract class RemoteSubscription extends PulledSubscription {
   }
 
   protected take(): BusEvent | undefined {
-    const next = this.#ahead.shift();
+    const next = this.#buffer.shift();
     if (next === undefined) {
-      if (this.#isWhole) this.end();
+      if (this.#isComplete) this.end();
       return undefined;
     }
-    const { arrival, position } = next;
+    const { delivery, position } = next;
     this.#position = position ?? this.#position;
-    this.#aheadBytes -= queuedBytes(arrival);
-    this.taken();
-    if (arrival instanceof Error) throw arrival;
-    return arrival;
+    this.#bufferedBytes -= estimateQueuedBytes(delivery);
+    this.onDequeued();
+    if (delivery instanceof Error) throw delivery;
+    return delivery;
   }
 
   /** Is called when the subscriber has taken an event, so that flow control can request more. */
-  protected abstract taken(): void;
+  protected abstract onDequeued(): void;
 
   protected release(): void {
-    this.#ahead.clear();
-    this.#aheadBytes = 0;
+    this.#buffer.clear();
+    this.#bufferedBytes = 0;
   }
 }

@@ -21,9 +21,9 @@ export class SharedReaders<Reader> implements Iterable<Reader> {
   /** The filters of all events that they share. */
   readonly filters: readonly string[];
   readonly #readers = new Set<Reader>();
-  readonly #matching = new FilterTree<Reader>();
+  readonly #readersByFilter = new FilterTree<Reader>();
   /** The readers of the last event. The next event often has the same topic. */
-  #last: { readonly topic: string; readonly readers: ReadonlySet<Reader> } | undefined;
+  #lastMatch: { readonly topic: string; readonly readers: ReadonlySet<Reader> } | undefined;
 
   /** @param filters the filters of the events that the readers share `@default those of all events` */
   constructor(filters: readonly string[] = [">"]) {
@@ -49,21 +49,21 @@ export class SharedReaders<Reader> implements Iterable<Reader> {
   /** Adds a reader of the events that match some filters. */
   add(reader: Reader, filters: readonly string[]): void {
     this.#readers.add(reader);
-    this.#last = undefined;
-    for (const filter of filters) this.#matching.add(filter, reader);
+    this.#lastMatch = undefined;
+    for (const filter of filters) this.#readersByFilter.add(filter, reader);
   }
 
   /** Removes a reader. Returns whether it was there. */
   delete(reader: Reader, filters: readonly string[]): boolean {
-    this.#last = undefined;
-    for (const filter of filters) this.#matching.delete(filter, reader);
+    this.#lastMatch = undefined;
+    for (const filter of filters) this.#readersByFilter.delete(filter, reader);
     return this.#readers.delete(reader);
   }
 
   /** Returns the readers of a topic. */
   match(topic: string): ReadonlySet<Reader> {
-    if (this.#last?.topic !== topic) this.#last = { topic, readers: this.#matching.match(topic) };
-    return this.#last.readers;
+    if (this.#lastMatch?.topic !== topic) this.#lastMatch = { topic, readers: this.#readersByFilter.match(topic) };
+    return this.#lastMatch.readers;
   }
 
   /** Iterates over a copy, since a callback may remove a reader. */

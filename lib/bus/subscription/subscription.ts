@@ -8,26 +8,26 @@ import type { BusError } from "../../errors/bus_error.ts";
 import { GapError, UnreadableEventError } from "../../event/errors.ts";
 import type { BusEvent, EventKey } from "../../event/event.ts";
 import { warn } from "../../runtime/errors.ts";
-import { formatTime, MAX_TIMER_MS, millisecondsOf, systemClock, type Timer } from "../../time/clock.ts";
+import { formatTime, MAX_TIMER_MS, parseEpochMs, systemClock, type Timer } from "../../time/clock.ts";
 import type { SubscribeOptions, Subscription } from "../bus.ts";
 import type { Position } from "../position/position.ts";
 
 /** An event, or the error that is reported in its place. */
-export type Arrival = BusEvent | UnreadableEventError | GapError;
+export type EventOrError = BusEvent | UnreadableEventError | GapError;
 
 /** Approximate memory of a queued event besides its payload, in bytes. */
-export const EVENT_BYTES = 256;
+export const EVENT_OVERHEAD_BYTES = 256;
 
 /**
  * Returns the approximate memory of an event in a queue, in bytes.
  *
- * @param arrival an event, or the error that is reported in its place
+ * @param delivery an event, or the error that is reported in its place
  */
-export function queuedBytes(arrival: Arrival): number {
-  return (arrival instanceof Error ? 0 : arrival.payload.length) + EVENT_BYTES;
+export function estimateQueuedBytes(delivery: EventOrError): number {
+  return (delivery instanceof Error ? 0 : delivery.payload.length) + EVENT_OVERHEAD_BYTES;
 }
 
-interface Reader {
+interface PendingRead {
   resolve(result: IteratorResult<BusEvent, undefined>): void;
   reject(error: unknown): void;
 }
@@ -36,7 +36,7 @@ interface Reader {
 export type ReaderOptions = Pick<SubscribeOptions, "signal" | "onGap" | "onUnreadable" | "until">;
 
 /** Callbacks that make `next()` reject with each gap and each unreadable event. The next call continues after it. */
-export const REJECT: Required<Pick<ReaderOptions, "onGap" | "onUnreadable">> = {
+export const REJECT_ON_LOSS: Required<Pick<ReaderOptions, "onGap" | "onUnreadable">> = {
   onGap: rethrow,
   onUnreadable: rethrow,
 };
@@ -46,20 +46,20 @@ function rethrow(error: BusError): never {
 }
 
 /** A subscription that is read by pulling: it takes an event from the backend when a subscriber asks for one. */
-export abstract class PulledSubscription implements Subscription {
+export abstract class PullSubscription implements Subscription {
   /** Whether the subscription has begun or failed to; `undefined` until then. */
   #startResult: "begun" | { readonly error: unknown } | undefined;
   /** Made when it is first read: there may be tens of thousands of subscriptions, and few callers read it. */
   #ready: PromiseWithResolvers<void> | undefined;
-  #waiting: Reader[] = [];
+  #pendingReads: PendingRead[] = [];
   /** Whether the waiting calls will be answered in a later time slice. */
-  #isWaking = false;
+  #isWakeScheduled = false;
   #ended = false;
   #failure: { readonly error: unknown } | undefined;
   readonly #onGap: (gap: GapError) => void;
   readonly #onUnreadable: (error: UnreadableEventError) => void;
   readonly #signal: AbortSignal | undefined;
-  readonly #abort: (() => void) | undefined;
+  readonly #onAbort: (() => void) | undefined;
   readonly #until: SubscribeOptions["until"];
   #untilTimer: Timer | undefined;
 
@@ -73,8 +73,8 @@ export abstract class PulledSubscription implements Subscription {
     this.#onUnreadable = onUnreadable;
     if (signal === undefined) return;
     this.#signal = signal;
-    this.#abort = () => this.end();
-    signal.addEventListener("abort", this.#abort, { once: true });
+    this.#onAbort = () => this.end();
+    signal.addEventListener("abort", this.#onAbort, { once: true });
   }
 
   get ready(): Promise<void> {
@@ -112,7 +112,7 @@ export abstract class PulledSubscription implements Subscription {
   }
 
   /** Whether `until` excludes all events that are published from now on. */
-  protected get isPast(): boolean {
+  protected get isPastEndTime(): boolean {
     return this.#until === "now" || (this.#until !== undefined && formatTime(systemClock()) >= this.#until.before);
   }
 
@@ -131,7 +131,7 @@ export abstract class PulledSubscription implements Subscription {
         const event = this.take();
         const until = this.#until;
         if (until === undefined) return event;
-        if (event === undefined && this.#isOver()) this.end();
+        if (event === undefined && this.#shouldEnd()) this.end();
         if (event === undefined || until === "now" || event.time < until.before) return event;
       } catch (error) {
         if (error instanceof GapError) this.#onGap(error);
@@ -142,24 +142,24 @@ export abstract class PulledSubscription implements Subscription {
   }
 
   /** Whether `until` ends the subscription now that the backend returns no event. */
-  #isOver(): boolean {
-    return this.isPast && this.#startResult !== undefined && this.#failure === undefined && this.isDrained;
+  #shouldEnd(): boolean {
+    return this.isPastEndTime && this.#startResult !== undefined && this.#failure === undefined && this.isDrained;
   }
 
   /** Wakes the waiting calls at the time of `until`. */
   #scheduleEnd(): void {
     if (typeof this.#until !== "object" || this.#ended) return;
-    if (this.isPast) return this.wake();
-    // `Date.now()` can be a little ahead of the clock of `isPast`.
-    const rest = Math.max(1, millisecondsOf(this.#until.before) + 1 - Date.now());
-    this.#untilTimer = setTimeout(() => this.#scheduleEnd(), Math.min(rest, MAX_TIMER_MS));
+    if (this.isPastEndTime) return this.wake();
+    // `Date.now()` can be a little ahead of the clock of `isPastEndTime`.
+    const remainingMs = Math.max(1, parseEpochMs(this.#until.before) + 1 - Date.now());
+    this.#untilTimer = setTimeout(() => this.#scheduleEnd(), Math.min(remainingMs, MAX_TIMER_MS));
   }
 
   /** Releases the subscription's resources in its backend. Called once, when it ends. */
   protected abstract release(): void;
 
   /** Records that the subscription has begun: no event can be missed from here on. */
-  protected begun(): void {
+  protected markReady(): void {
     this.#startResult ??= "begun";
     this.#settleReady();
     this.wake();
@@ -167,7 +167,7 @@ export abstract class PulledSubscription implements Subscription {
   }
 
   get caughtUp(): boolean | undefined {
-    return this.#waiting.length > 0 && !this.#isWaking && this.#startResult !== undefined;
+    return this.#pendingReads.length > 0 && !this.#isWakeScheduled && this.#startResult !== undefined;
   }
 
   /** A backend that keeps events overrides it. */
@@ -177,7 +177,7 @@ export abstract class PulledSubscription implements Subscription {
 
   next(): Promise<IteratorResult<BusEvent, undefined>> {
     // Fast path: with a backlog, the call need not be queued.
-    if (this.#waiting.length === 0 && !this.#ended) {
+    if (this.#pendingReads.length === 0 && !this.#ended) {
       try {
         const value = this.#takeNext();
         if (value !== undefined) return Promise.resolve({ done: false, value });
@@ -186,30 +186,30 @@ export abstract class PulledSubscription implements Subscription {
       }
     }
     return new Promise((resolve, reject) => {
-      this.#waiting.push({ resolve, reject });
+      this.#pendingReads.push({ resolve, reject });
       this.wake();
     });
   }
 
   /** Answers the waiting calls of `next()`, as far as there are events. The backend calls it when there may be more. */
   wake(): void {
-    this.#isWaking = false;
-    for (let reader; (reader = this.#waiting.shift()) !== undefined;) {
+    this.#isWakeScheduled = false;
+    for (let pendingRead; (pendingRead = this.#pendingReads.shift()) !== undefined;) {
       try {
         const value = this.#ended ? undefined : this.#takeNext();
         if (value !== undefined) {
-          reader.resolve({ done: false, value });
+          pendingRead.resolve({ done: false, value });
         } else if (this.#failure !== undefined) {
-          reader.reject(this.#failure.error);
+          pendingRead.reject(this.#failure.error);
           this.end();
         } else if (this.#ended) {
-          reader.resolve({ done: true, value: undefined });
+          pendingRead.resolve({ done: true, value: undefined });
         } else {
-          this.#waiting.unshift(reader);
+          this.#pendingReads.unshift(pendingRead);
           return;
         }
       } catch (error) {
-        reader.reject(error);
+        pendingRead.reject(error);
       }
     }
   }
@@ -217,13 +217,13 @@ export abstract class PulledSubscription implements Subscription {
   /**
    * Does what {@linkcode wake} does, but in a given time slice.
    *
-   * @param turn resolves when the time slice begins; `undefined` means at once
+   * @param timeSlice resolves when the time slice begins; `undefined` means at once
    */
-  wakeIn(turn: Promise<void> | undefined): void {
-    if (turn === undefined) return this.wake();
-    if (this.#isWaking || this.#waiting.length === 0) return;
-    this.#isWaking = true;
-    turn.then(() => this.wake());
+  scheduleWake(timeSlice: Promise<void> | undefined): void {
+    if (timeSlice === undefined) return this.wake();
+    if (this.#isWakeScheduled || this.#pendingReads.length === 0) return;
+    this.#isWakeScheduled = true;
+    timeSlice.then(() => this.wake());
   }
 
   /** Ends the subscription with an error. `next()` first returns the events that can still be taken, then rejects. */
@@ -242,7 +242,7 @@ export abstract class PulledSubscription implements Subscription {
     this.#failure = undefined;
     this.#startResult ??= "begun";
     this.#settleReady();
-    if (this.#abort !== undefined) this.#signal?.removeEventListener("abort", this.#abort);
+    if (this.#onAbort !== undefined) this.#signal?.removeEventListener("abort", this.#onAbort);
     clearTimeout(this.#untilTimer);
     this.release();
     this.wake();

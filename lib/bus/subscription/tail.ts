@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { notifyInTurns } from "../../async/event_loop.ts";
+import { notifyInBatches } from "../../async/event_loop.ts";
 import { Queue } from "../../async/queue.ts";
 import { GapError } from "../../event/errors.ts";
 import { BusEvent } from "../../event/event.ts";
@@ -13,7 +13,7 @@ import type { BudgetedQueue, SharedItem } from "../../runtime/memory_budget.ts";
 import type { Entry, Page } from "./page.ts";
 import { Backlog } from "./queued.ts";
 import { MAX_COMPARED_FILTERS, SharedReaders } from "./shared_readers.ts";
-import { EVENT_BYTES, queuedBytes } from "./subscription.ts";
+import { estimateQueuedBytes, EVENT_OVERHEAD_BYTES } from "./subscription.ts";
 
 /** Maximum bytes queued for one subscription, unless a single event is longer. */
 const MAX_QUEUE_BYTES = 4 * 1024 * 1024;
@@ -34,7 +34,7 @@ export interface TailListener<Offset> {
  *
  * @param filters the events that are needed; others may follow, too
  */
-export type Follow<Offset> = (
+export type FollowLog<Offset> = (
   listener: TailListener<Offset>,
   signal: AbortSignal,
   filters: readonly string[],
@@ -60,13 +60,13 @@ interface TailEntry<Offset> extends QueuedEntry<Offset>, SharedItem {
 /** The subscription of a {@linkcode TailReader}. */
 export interface TailSubscriber {
   /** There may be an entry. `timeSlice` resolves when the subscription may return it; `undefined` means at once. */
-  wakeIn(turn: Promise<void> | undefined): void;
+  scheduleWake(timeSlice: Promise<void> | undefined): void;
   fail(error: unknown): void;
 }
 
 /** The tails of one log. Each runs while it has readers. */
 export class Tails<Offset> {
-  readonly #follow: Follow<Offset>;
+  readonly #follow: FollowLog<Offset>;
   readonly #filtersAtServer: boolean;
   readonly #running = new Set<Tail<Offset>>();
   readonly #backlog = new Backlog(MAX_QUEUE_BYTES);
@@ -75,7 +75,7 @@ export class Tails<Offset> {
    * @param follow follows the log
    * @param options `filtersAtServer` if it is cheaper to follow some filters than all events
    */
-  constructor(follow: Follow<Offset>, { filtersAtServer = false } = {}) {
+  constructor(follow: FollowLog<Offset>, { filtersAtServer = false } = {}) {
     this.#follow = follow;
     this.#filtersAtServer = filtersAtServer;
   }
@@ -106,7 +106,7 @@ class Tail<Offset> implements TailListener<Offset> {
   readonly #stop = new AbortController();
   readonly #onStop: () => void;
 
-  constructor(follow: Follow<Offset>, filters: readonly string[], backlog: Backlog, onStop: () => void) {
+  constructor(follow: FollowLog<Offset>, filters: readonly string[], backlog: Backlog, onStop: () => void) {
     this.backlog = backlog;
     this.readers = new SharedReaders(filters);
     this.#onStop = onStop;
@@ -130,7 +130,7 @@ class Tail<Offset> implements TailListener<Offset> {
       const readers = topic === undefined ? new Set(this.readers) : this.readers.match(topic);
       if (readers.size === 0) continue;
       const entry = toTailEntry(before, offset, content);
-      notifyInTurns(readers, (reader, turn) => reader.push(entry, turn));
+      notifyInBatches(readers, (reader, timeSlice) => reader.push(entry, timeSlice));
     }
     this.reached = reached;
   }
@@ -148,10 +148,10 @@ function toTailEntry<Offset>(
   offset: Offset,
   content: QueuedEntry<Offset>["content"],
 ): TailEntry<Offset> {
-  if (!(content instanceof BusEvent)) return { before, offset, content, bytes: EVENT_BYTES, queues: 0 };
+  if (!(content instanceof BusEvent)) return { before, offset, content, bytes: EVENT_OVERHEAD_BYTES, queues: 0 };
   // The payload is a part of a chunk from the server. A subscriber may keep it for long, and the whole chunk with it.
   const event = new BusEvent({ ...content, payload: new Uint8Array(content.payload) });
-  return { before, offset, content: event, bytes: queuedBytes(event), queues: 0 };
+  return { before, offset, content: event, bytes: estimateQueuedBytes(event), queues: 0 };
 }
 
 /**
@@ -165,7 +165,7 @@ export class TailReader<Offset> implements BudgetedQueue {
   state: "detached" | "attached" | "following" = "detached";
   /** Whether it has dropped entries since it was last attached. */
   hasDropped = false;
-  heldBytes = 0;
+  bufferedBytes = 0;
   readonly subscriber: TailSubscriber;
   readonly #tail: Tail<Offset>;
   readonly #filters: readonly string[];
@@ -190,9 +190,9 @@ export class TailReader<Offset> implements BudgetedQueue {
 
   /** The offset after the entries that the subscription has taken, once it has begun to follow. */
   get offset(): Offset {
-    const shared = this.#queue.first?.before ?? this.#tail.reached;
-    if (this.#ownOffset === undefined) return shared;
-    return this.state === "detached" || this.#isAfter(shared) ? this.#ownOffset : shared;
+    const tailOffset = this.#queue.first?.before ?? this.#tail.reached;
+    if (this.#ownOffset === undefined) return tailOffset;
+    return this.state === "detached" || this.#isAfter(tailOffset) ? this.#ownOffset : tailOffset;
   }
 
   /** Whether the subscription has taken exactly the entries that the tail has; `undefined` if the tail is filtered. */
@@ -224,26 +224,26 @@ export class TailReader<Offset> implements BudgetedQueue {
   }
 
   /** Queues an entry of the tail. */
-  push(entry: TailEntry<Offset>, turn: Promise<void> | undefined): void {
+  push(entry: TailEntry<Offset>, timeSlice: Promise<void> | undefined): void {
     if (this.state === "detached") return;
     if (entry.content instanceof GapError) {
       // A gap applies to a subscription that is where the tail is. Any other finds its own gap in the log.
       if (this.state === "attached" || this.#isAfter(entry.before)) return this.#detach(this.#ownOffset, true);
     } else if (this.#hasRead(entry)) return;
-    if (this.#queue.size > 0 && this.heldBytes + entry.bytes > MAX_QUEUE_BYTES) return this.evict();
+    if (this.#queue.size > 0 && this.bufferedBytes + entry.bytes > MAX_QUEUE_BYTES) return this.evict();
     this.#queue.push(entry);
-    this.heldBytes += entry.bytes;
+    this.bufferedBytes += entry.bytes;
     this.#tail.backlog.add(entry);
     if (this.state === "attached") return;
     this.#ownOffset = undefined;
-    this.subscriber.wakeIn(turn);
+    this.subscriber.scheduleWake(timeSlice);
   }
 
   /** Removes the first entry. */
   shift(): void {
     const entry = this.#queue.shift();
     if (entry === undefined) return;
-    this.heldBytes -= entry.bytes;
+    this.bufferedBytes -= entry.bytes;
     this.#tail.backlog.delete(entry);
   }
 
@@ -264,7 +264,7 @@ export class TailReader<Offset> implements BudgetedQueue {
     this.hasDropped = hasDropped;
     this.#ownOffset = offset;
     while (this.#queue.size > 0) this.shift();
-    this.subscriber.wakeIn(Promise.resolve());
+    this.subscriber.scheduleWake(Promise.resolve());
   }
 
   #hasRead({ offset }: TailEntry<Offset>): boolean {

@@ -4,10 +4,10 @@
  * @module
  */
 import { type HubAddress, parseHubAddress } from "../../backends/hub/address.ts";
-import { requestFailureReason } from "../../backends/hub/connect_error.ts";
-import { type HubResponse, refusalOf, requestTo } from "../../backends/hub/http_request.ts";
+import { explainRequestFailure } from "../../backends/hub/connect_error.ts";
+import { formatHttpRefusal, type HubResponse, sendHubRequest } from "../../backends/hub/http_request.ts";
 import { findBackend } from "../../backends/registry.ts";
-import { withoutSecrets } from "../../bus/address.ts";
+import { redactSecrets } from "../../bus/address.ts";
 import { CA_OPTION } from "../../bus/ca_option.ts";
 import { formatPortableJson } from "../../encoding/json.ts";
 import { BusError } from "../../errors/bus_error.ts";
@@ -15,13 +15,13 @@ import { classifyHttpStatus, type ErrorCode } from "../../errors/error_code.ts";
 import type { ConnectionStatus } from "../../server/connection_status.ts";
 import { formatDuration } from "../../time/duration.ts";
 import { UsageError } from "../errors.ts";
-import { checkOperands, formatOptions, HELP_OPTION, parseArgs } from "../options/args.ts";
+import { checkOperands, createFormatOptions, HELP_OPTION, parseArgs } from "../options/args.ts";
 import { readBusOptions } from "../options/backend.ts";
-import { busAddress } from "../options/bus.ts";
+import { parseBusOperand } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
-import { printAnswer } from "../output/stdout.ts";
-import { type Columns, tableInColumns, tableWithTabs, watchText } from "../output/terminal.ts";
-import { keepPermissions, permissionsFor } from "../sandbox/permissions.ts";
+import { printResult } from "../output/stdout.ts";
+import { type Columns, formatAlignedTable, formatTsv, watchText } from "../output/terminal.ts";
+import { dropPermissionsExcept, listRequiredPermissions } from "../sandbox/permissions.ts";
 
 const COLUMNS: Columns = {
   ID: "text",
@@ -35,7 +35,7 @@ const COLUMNS: Columns = {
 
 const options = {
   watch: { short: "w", help: "show a table that follows changes, until Ctrl-C" },
-  ...formatOptions("an object for each client, on a line"),
+  ...createFormatOptions("an object for each client, on a line"),
   ca: { value: CA_OPTION.value, help: CA_OPTION.help },
   ...HELP_OPTION,
 } as const;
@@ -68,11 +68,11 @@ sub=__presence, which hides the addresses. A client that polls is listed until t
 export async function run(args: readonly string[]): Promise<number> {
   const { values, operands } = parseArgs(options, args);
   checkOperands(operands, 1);
-  const address = busAddress(operands[0]);
+  const address = parseBusOperand(operands[0]);
   const backend = findBackend(address);
   if (backend.name !== "hub") {
     throw new UsageError(
-      `cannot list the clients of ${withoutSecrets(address)}: only a hub knows them; write ws://HOST:PORT`,
+      `cannot list the clients of ${redactSecrets(address)}: only a hub knows them; write ws://HOST:PORT`,
     );
   }
   if (values.watch && (values.json || !Deno.stdout.isTerminal())) {
@@ -80,32 +80,34 @@ export async function run(args: readonly string[]): Promise<number> {
   }
   const { ca } = await readBusOptions(address, values.ca === undefined ? {} : { ca: values.ca });
   const hub = parseHubAddress(address, undefined, ca);
-  keepPermissions(...permissionsFor(await backend.access(address)));
-  if (values.watch) return await watchText(async () => clientTable(await clientsOf(hub), Date.now(), true));
-  const clients = await clientsOf(hub);
-  await printAnswer(
+  dropPermissionsExcept(...listRequiredPermissions(await backend.access(address)));
+  if (values.watch) return await watchText(async () => formatClientTable(await fetchClients(hub), Date.now(), true));
+  const clients = await fetchClients(hub);
+  await printResult(
     values.json
       ? clients.map((client) => `${formatPortableJson(client)}\n`).join("")
-      : clientTable(clients, Date.now(), Deno.stdout.isTerminal()),
+      : formatClientTable(clients, Date.now(), Deno.stdout.isTerminal()),
   );
   return 0;
 }
 
 /** Asks a hub for its clients. */
-async function clientsOf(hub: HubAddress): Promise<readonly ConnectionStatus[]> {
-  const refusal = (code: ErrorCode, reason: string, cause?: unknown) =>
+async function fetchClients(hub: HubAddress): Promise<readonly ConnectionStatus[]> {
+  const createError = (code: ErrorCode, reason: string, cause?: unknown) =>
     new BusError(code, `cannot list the clients of ${hub.url}: ${reason}`, { cause });
-  let answer: HubResponse;
+  let response: HubResponse;
   try {
-    answer = await requestTo(hub, "GET", "connections", undefined);
+    response = await sendHubRequest(hub, "GET", "connections", undefined);
   } catch (error) {
-    throw refusal("unavailable", await requestFailureReason(hub, error), error);
+    throw createError("unavailable", await explainRequestFailure(hub, error), error);
   }
-  if (answer.status !== 200) throw refusal(answer.code ?? classifyHttpStatus(answer.status), refusalOf(answer));
+  if (response.status !== 200) {
+    throw createError(response.code ?? classifyHttpStatus(response.status), formatHttpRefusal(response));
+  }
   try {
-    return JSON.parse(answer.text);
+    return JSON.parse(response.text);
   } catch (error) {
-    throw refusal("failed", "the answer is not JSON, so this is not a hub", error);
+    throw createError("failed", "the answer is not JSON, so this is not a hub", error);
   }
 }
 
@@ -114,15 +116,15 @@ async function clientsOf(hub: HubAddress): Promise<readonly ConnectionStatus[]> 
  *
  * @param clients the clients
  * @param now the present time, in milliseconds since 1970
- * @param isShown whether a person sees them on a terminal
+ * @param isTerminal whether a person sees them on a terminal
  */
-export function clientTable(clients: readonly ConnectionStatus[], now: number, isShown: boolean): string {
+export function formatClientTable(clients: readonly ConnectionStatus[], now: number, isTerminal: boolean): string {
   const rows = clients.map(({ id, kind, name = "", address = "", since, behindMs, filters, groups }) => {
-    const wanted = [...filters, ...groups.map((group) => `work:${group}`)].join(" ");
-    const [connected, behind] = isShown
+    const subscriptions = [...filters, ...groups.map((group) => `work:${group}`)].join(" ");
+    const [connected, behind] = isTerminal
       ? [formatDuration(now - Date.parse(since)), behindMs === 0 ? "" : formatDuration(behindMs)]
       : [since, `${behindMs}`];
-    return [id, kind, name, address, connected, behind, wanted];
+    return [id, kind, name, address, connected, behind, subscriptions];
   });
-  return isShown ? tableInColumns(COLUMNS, rows) : tableWithTabs(rows);
+  return isTerminal ? formatAlignedTable(COLUMNS, rows) : formatTsv(rows);
 }

@@ -6,7 +6,7 @@
 import { HELP_OPTION } from "../options/args.ts";
 import { parseBusArgs } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
-import { onlyBus } from "../options/filters.ts";
+import { parseSoleBusOperand } from "../options/filters.ts";
 import { printEvents } from "../output/event_printer.ts";
 import { options as all } from "./sub.ts";
 
@@ -54,7 +54,7 @@ BUS is a directory, a database, or another address whose bus keeps events (defau
  * @returns the exit status
  */
 export async function run(args: readonly string[]): Promise<number> {
-  const { values, given, operands } = await parseBusArgs(options, args);
-  const address = onlyBus("ollie events", operands);
-  return await printEvents("ollie events", address, given, { ...values, all: true, endsLines: true });
+  const { values, backendFlags, operands } = await parseBusArgs(options, args);
+  const address = parseSoleBusOperand("ollie events", operands);
+  return await printEvents("ollie events", address, backendFlags, { ...values, all: true, endsLines: true });
 }

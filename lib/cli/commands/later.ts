@@ -4,22 +4,22 @@
  * @module
  */
 import { DirectoryBus } from "../../backends/directory/directory_bus.ts";
-import { type DelayedEvent, type DelayedEvents, jsonOfDelayed } from "../../bus/delayed.ts";
-import { keyedIdOf } from "../../bus/publish/recurrence.ts";
-import { wordOfTopic } from "../../event/topic.ts";
+import { type DelayedEvent, type DelayedEvents, formatDelayedJson } from "../../bus/delayed.ts";
+import { hashRecurringKey } from "../../bus/publish/recurrence.ts";
+import { sanitizeTopic } from "../../event/topic.ts";
 import { UsageError } from "../errors.ts";
 import { splitAction } from "../options/action.ts";
-import { formatOptions, HELP_OPTION } from "../options/args.ts";
-import { busAddress, findBus, parseBusArgs } from "../options/bus.ts";
+import { createFormatOptions, HELP_OPTION } from "../options/args.ts";
+import { parseBusArgs, parseBusOperand, resolveBus } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
 import { requireBus } from "../options/missing_bus.ts";
 import { logLine } from "../output/failure.ts";
-import { printAnswer } from "../output/stdout.ts";
-import { type Columns, tableInColumns, tableWithTabs } from "../output/terminal.ts";
-import { keepPermissions } from "../sandbox/permissions.ts";
+import { printResult } from "../output/stdout.ts";
+import { type Columns, formatAlignedTable, formatTsv } from "../output/terminal.ts";
+import { dropPermissionsExcept } from "../sandbox/permissions.ts";
 
 const options = {
-  ...formatOptions("an object for each event, on a line, with id, time and topic, and cron and tz if it recurs"),
+  ...createFormatOptions("an object for each event, on a line, with id, time and topic, and cron and tz if it recurs"),
   ...HELP_OPTION,
 } as const;
 
@@ -57,14 +57,14 @@ expression and its time zone. If the output is not a terminal, tabs separate the
  * @returns the exit status
  */
 export async function run(args: readonly string[]): Promise<number> {
-  const { values, given, operands } = await parseBusArgs(options, args);
+  const { values, backendFlags, operands } = await parseBusArgs(options, args);
   const [action, [operand, ...ids]] = splitAction(ACTIONS, operands);
   const isCancelling = action === "cancel";
   if (isCancelling && ids.length === 0) throw new UsageError("name the events to cancel: cancel BUS ID...");
   if (!isCancelling && ids.length > 0) throw new UsageError(`unexpected argument ${JSON.stringify(ids[0])}`);
-  const address = busAddress(operand);
-  const found = await findBus(address, given);
-  await using bus = found.path === undefined ? found.bus : new DirectoryBus(found.path);
+  const address = parseBusOperand(operand);
+  const resolved = await resolveBus(address, backendFlags);
+  await using bus = resolved.path === undefined ? resolved.bus : new DirectoryBus(resolved.path);
   if (bus.later === undefined) {
     throw new UsageError(
       `cannot list the delayed events of ${address}: it is not a directory, a database, a hub, or NATS with a stream; ` +
@@ -72,20 +72,20 @@ export async function run(args: readonly string[]): Promise<number> {
     );
   }
   // NATS lists a recurring event with the module for cron expressions, which loads on demand.
-  keepPermissions("read", ...found.permissions);
-  requireBus(found);
+  dropPermissionsExcept("read", ...resolved.permissions);
+  requireBus(resolved);
 
   if (!isCancelling) {
-    const events = (await bus.later.list()).map((event) => ({ ...event, topic: wordOfTopic(event.topic) }));
-    await printAnswer(values.json ? jsonLines(events) : table(events, Deno.stdout.isTerminal()));
+    const events = (await bus.later.list()).map((event) => ({ ...event, topic: sanitizeTopic(event.topic) }));
+    await printResult(values.json ? formatJsonLines(events) : formatTable(events, Deno.stdout.isTerminal()));
     return 0;
   }
   let status = 0;
   for (const id of ids) {
     if (await bus.later.cancel(id)) continue;
-    const keyed = await idsWithKey(bus.later, id);
-    if (keyed.length === 1 && await bus.later.cancel(keyed[0])) continue;
-    const reason = keyed.length > 1 ? "several topics have this key" : "it is not a delayed event, or not any more";
+    const keyedIds = await findIdsByKey(bus.later, id);
+    if (keyedIds.length === 1 && await bus.later.cancel(keyedIds[0])) continue;
+    const reason = keyedIds.length > 1 ? "several topics have this key" : "it is not a delayed event, or not any more";
     logLine("ollie later", `cannot cancel ${id}: ${reason}; ollie later ${address} lists the ids`);
     status = 1;
   }
@@ -93,22 +93,22 @@ export async function run(args: readonly string[]): Promise<number> {
 }
 
 /** Finds the recurring events that were published with a key. A bus keeps only the hash of topic and key. */
-async function idsWithKey(later: DelayedEvents, key: string): Promise<string[]> {
+async function findIdsByKey(later: DelayedEvents, key: string): Promise<string[]> {
   const ids = [];
   for (const { id, topic, cron } of await later.list()) {
-    if (cron !== undefined && id === await keyedIdOf(topic, key)) ids.push(id);
+    if (cron !== undefined && id === await hashRecurringKey(topic, key)) ids.push(id);
   }
   return ids;
 }
 
-function jsonLines(events: readonly DelayedEvent[]): string {
-  return events.map((event) => `${jsonOfDelayed(event)}\n`).join("");
+function formatJsonLines(events: readonly DelayedEvent[]): string {
+  return events.map((event) => `${formatDelayedJson(event)}\n`).join("");
 }
 
-function table(events: readonly DelayedEvent[], isShown: boolean): string {
+function formatTable(events: readonly DelayedEvent[], isTerminal: boolean): string {
   const hasRecurring = events.some(({ cron }) => cron !== undefined);
   const rows = events.map(({ id, time, topic, cron = "", timeZone = "" }) => {
     return hasRecurring ? [time, topic, id, cron, timeZone] : [time, topic, id];
   });
-  return isShown ? tableInColumns(hasRecurring ? RECURRING_COLUMNS : COLUMNS, rows) : tableWithTabs(rows);
+  return isTerminal ? formatAlignedTable(hasRecurring ? RECURRING_COLUMNS : COLUMNS, rows) : formatTsv(rows);
 }

@@ -4,23 +4,23 @@
  * @module
  */
 import { hasIdentity } from "../../backends/directory/identity.ts";
-import { isBus } from "../../backends/directory/presence.ts";
+import { isBusDirectory } from "../../backends/directory/presence.ts";
 import { openBus } from "../../backends/open.ts";
 import { findBackend, locateBus } from "../../backends/registry.ts";
 import { formatMissingStream } from "../../bus/capabilities.ts";
 import { link } from "../../link/link.ts";
-import { unlessThrown } from "../../runtime/errors.ts";
+import { tryOrUndefined } from "../../runtime/errors.ts";
 import { UsageError } from "../errors.ts";
 import { checkOperands, HELP_OPTION, parseArgs } from "../options/args.ts";
-import { backendOptionsOf, checkShared, readLinkOptions } from "../options/backend.ts";
-import { busAddress } from "../options/bus.ts";
+import { checkShared, getBackendOptions, readLinkOptions } from "../options/backend.ts";
+import { parseBusOperand } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
 import { FILTER_OPTION, parseFilters } from "../options/filters.ts";
-import { noteMissingBus } from "../options/missing_bus.ts";
+import { warnIfBusMissing } from "../options/missing_bus.ts";
 import { NO_SYNC_OPTION, parseSync } from "../options/sync.ts";
 import { logLine } from "../output/failure.ts";
-import { keepPermissions, permissionsFor } from "../sandbox/permissions.ts";
-import { firstSignal, INTERRUPTED } from "../signals.ts";
+import { dropPermissionsExcept, listRequiredPermissions } from "../sandbox/permissions.ts";
+import { EXIT_INTERRUPTED, waitForSignal } from "../signals.ts";
 
 const options = {
   event: { ...FILTER_OPTION, help: "copy only matching events; repeat it to match several" },
@@ -68,52 +68,52 @@ Links may form a circle: an event carries the buses that it has been on, and oll
  * @returns the exit status
  */
 export async function run(args: readonly string[]): Promise<number> {
-  const { values, given, operands } = parseArgs(options, args, backendOptionsOf(command));
+  const { values, backendFlags, operands } = parseArgs(options, args, getBackendOptions(command));
   checkOperands(operands, 2);
   if (operands.length < 2) throw new UsageError("name two buses: FROM TO");
-  const [from, to] = operands.map((operand) => busAddress(operand));
+  const [from, to] = operands.map((operand) => parseBusOperand(operand));
   checkShared(from);
   checkShared(to);
   if (from === to) throw new UsageError(`cannot link ${from} to itself: name two buses`);
   const filter = parseFilters(values.event);
   if (values.cursor === "") throw new UsageError("--cursor needs the name of a file");
   const sync = parseSync(values, locateBus(to));
-  const [fromOptions, toOptions] = await readLinkOptions(from, to, given);
+  const [fromOptions, toOptions] = await readLinkOptions(from, to, backendFlags);
   const stop = new AbortController();
-  const signalled = firstSignal().then((signal) => stop.abort(signal));
-  const exitStatus = () => stop.signal.reason === "SIGINT" ? INTERRUPTED : 0;
+  const signalled = waitForSignal().then((signal) => stop.abort(signal));
+  const getExitStatus = () => stop.signal.reason === "SIGINT" ? EXIT_INTERRUPTED : 0;
   // To open a bus on NATS waits for its server.
   const opening = Promise.all([openBus(from, fromOptions), openBus(to, { ...toOptions, sync })]);
   const buses = await Promise.race([opening, signalled]);
-  if (buses === undefined) return exitStatus();
+  if (buses === undefined) return getExitStatus();
   const { path, database } = locateBus(from);
-  noteMissingBus("ollie link", { database });
+  warnIfBusMissing("ollie link", { database });
   const source = { bus: buses[0], name: from, ...path === undefined ? {} : { exists: () => mayExist(path) } };
   const target = { bus: buses[1], name: to };
-  keepPermissions(
-    ...permissionsFor(await findBackend(from).access(from)),
-    ...permissionsFor(await findBackend(to).access(to)),
+  dropPermissionsExcept(
+    ...listRequiredPermissions(await findBackend(from).access(from)),
+    ...listRequiredPermissions(await findBackend(to).access(to)),
     ...values.cursor === undefined ? [] : ["read", "write"] as const,
   );
 
-  await using running = await link(source, target, {
+  await using activeLink = await link(source, target, {
     filter,
     cursor: values.cursor,
     signal: stop.signal,
     log: (message) => logLine("ollie link", message),
   });
   if (!stop.signal.aborted) {
-    noteMissingBus("ollie link", { path });
+    warnIfBusMissing("ollie link", { path });
     logLine("ollie link", `copying from ${from} to ${to}`);
     const warning = formatMissingStream(target.bus.capabilities);
     if (warning !== undefined) logLine("ollie link", warning);
   }
-  await running.finished;
-  return exitStatus();
+  await activeLink.finished;
+  return getExitStatus();
 }
 
 /** Whether a directory has a bus, or may have one. */
 function mayExist(path: string): boolean {
   // After a failure, reading its identity will fail, too, and report why.
-  return unlessThrown(() => isBus(path) || hasIdentity(path)) ?? true;
+  return tryOrUndefined(() => isBusDirectory(path) || hasIdentity(path)) ?? true;
 }

@@ -7,7 +7,7 @@ import { parseArgs } from "../options/args.ts";
 import { BACKEND_OPTIONS } from "../options/backend.ts";
 import type { Command } from "../options/command.ts";
 import { parseListenPort } from "../options/network.ts";
-import { useLogFormat } from "../output/log.ts";
+import { setLogFormat } from "../output/log.ts";
 import { prepareServer, runServer, SERVER_OPTIONS } from "../sandbox/server.ts";
 
 /** Its command line, for help, completions and the manual. */
@@ -37,7 +37,7 @@ of each topic, as from mosquitto_pub -r or ollie pub --retain. With --tokens, a 
  */
 export async function run(args: readonly string[]): Promise<number> {
   const parsed = parseArgs(SERVER_OPTIONS, args, BACKEND_OPTIONS);
-  useLogFormat(parsed.values.log);
+  setLogFormat(parsed.values.log);
   const address = parseListenPort("--listen", parsed.values.listen ?? "1883");
   return await runServer(await prepareServer("ollie mqtt", parsed, [{ protocol: "MQTT", ...address }]));
 }

@@ -5,27 +5,27 @@
  */
 import { ninep } from "../../backends/ninep/backend.ts";
 import { NinepClient, type RemoteFile } from "../../backends/ninep/client.ts";
-import { printable, printablePieces } from "../../encoding/printable.ts";
+import { createChunkEscaper, toPrintable } from "../../encoding/printable.ts";
 import { BusError } from "../../errors/bus_error.ts";
 import { toErrorCode } from "../../errors/error_code.ts";
 import { parseGap } from "../../ninep/protocol/bus_error.ts";
 import { NinepError } from "../../ninep/protocol/error.ts";
 import { DMDIR, type Stat } from "../../ninep/protocol/message.ts";
 import { FILE_NAMES } from "../../ninep/tree/file_names.ts";
-import { reasonOf } from "../../runtime/errors.ts";
+import { errorReason } from "../../runtime/errors.ts";
 import { CommandError, UsageError } from "../errors.ts";
-import { inputLines, inputPieces, readInput } from "../input.ts";
-import { checkOperands, HELP_OPTION, listed, parseArgs, parseWord } from "../options/args.ts";
+import { readInput, readInputChunks, readInputLines } from "../input.ts";
+import { checkOperands, formatList, HELP_OPTION, parseArgs, parseChoice } from "../options/args.ts";
 import { BUS_VARIABLE } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
-import { optionalVariable } from "../options/environment.ts";
-import { wildcardHint } from "../options/filters.ts";
+import { readOptionalEnv } from "../options/environment.ts";
+import { explainForeignWildcard } from "../options/filters.ts";
 import { parseServerAddress } from "../options/network.ts";
 import { logLine } from "../output/failure.ts";
-import { readerGone } from "../output/reader_gone.ts";
 import { print } from "../output/stdout.ts";
-import { keepPermissions } from "../sandbox/permissions.ts";
-import { INTERRUPTED, onSignal } from "../signals.ts";
+import { waitForStdoutClose } from "../output/stdout_close.ts";
+import { dropPermissionsExcept } from "../sandbox/permissions.ts";
+import { EXIT_INTERRUPTED, onSignal } from "../signals.ts";
 
 const options = {
   address: {
@@ -37,7 +37,7 @@ const options = {
   ...HELP_OPTION,
 } as const;
 
-const ACTION_WORDS = {
+const ACTION_HELP = {
   read: "print it to its end, or as it comes",
   write: "write standard input into it",
   rdwr: "print one event or job, then write a line of standard input, and so on",
@@ -46,13 +46,13 @@ const ACTION_WORDS = {
   ls: "list a directory (default: the root)",
   stat: "print its attributes",
 } as const;
-type ActionWord = keyof typeof ACTION_WORDS;
+type ActionName = keyof typeof ACTION_HELP;
 
 /** Its command line, for help, completions and the manual. */
 export const command: Command = {
   name: "9p",
   operands: [
-    { value: "ACTION", words: ACTION_WORDS },
+    { value: "ACTION", words: ACTION_HELP },
     { value: "PATH", optional: true, suggestions: FILE_NAMES },
   ],
   description: "Use a file of a 9P server, such as ollie serve9p.",
@@ -73,7 +73,7 @@ type OnMissed = (error: NinepError) => void;
 /** An action on a file. */
 type Action = (client: NinepClient, path: string, onMissed: OnMissed) => Promise<void>;
 
-const ACTIONS: Readonly<Record<ActionWord, Action>> = {
+const ACTIONS: Readonly<Record<ActionName, Action>> = {
   read: async (client, path, onMissed) => {
     if (isDirectory(await client.stat(path))) {
       throw new CommandError(`cannot read ${path}: it is a directory; ollie 9p ls ${path} lists it`);
@@ -84,44 +84,44 @@ const ACTIONS: Readonly<Record<ActionWord, Action>> = {
   write: async (client, path) => {
     const file = await client.open(path, "overwrite");
     let offset = 0n;
-    for await (const piece of inputPieces()) {
-      await file.write(piece, offset);
-      offset += BigInt(piece.length);
+    for await (const chunk of readInputChunks()) {
+      await file.write(chunk, offset);
+      offset += BigInt(chunk.length);
     }
     // The server publishes an unfinished last line only now, which can fail.
     await file.close();
   },
   rdwr: async (client, path) => {
     await using file = await client.open(path, "readwrite");
-    const lines = inputLines();
-    const show = shownPieces();
+    const lines = readInputLines();
+    const escapeChunk = createOutputEscaper();
     for (;;) {
       // A job may be longer than a read. Its last byte is a newline.
       for (let offset = 0n, end = false; !end;) {
-        const data = await interruptible((signal) => file.read({ offset, signal }));
-        await print(show(data));
+        const data = await runInterruptibly((signal) => file.read({ offset, signal }));
+        await print(escapeChunk(data));
         offset += BigInt(data.length);
         end = data.length < file.iounit || data.at(-1) === NEWLINE;
       }
       const { value: line, done } = await lines.next();
       if (done) return;
-      await ask(file, line);
+      await writeRequest(file, line);
     }
   },
   rdwrs: async (client, path, onMissed) => {
     await using file = await client.open(path, "readwrite");
     const request = await readInput();
-    if (/(^|\/)event(\.json)?$/.test(path)) noteWildcards(request);
-    await ask(file, request);
+    if (/(^|\/)event(\.json)?$/.test(path)) warnOfForeignWildcards(request);
+    await writeRequest(file, request);
     await printAll(file, onMissed);
   },
   ls: async (client, path) => {
     const stat = await client.stat(path);
     const stats = isDirectory(stat) ? await client.list(path) : [stat];
     const names = stats.map((file) => `${file.name}${isDirectory(file) ? "/" : ""}\n`);
-    await print(shownText(names.sort().join("")));
+    await print(escapeForTerminal(names.sort().join("")));
   },
-  stat: async (client, path) => print(shownText(`${describe(await client.stat(path))}\n`)),
+  stat: async (client, path) => print(escapeForTerminal(`${formatStat(await client.stat(path))}\n`)),
 };
 
 /**
@@ -133,17 +133,17 @@ const ACTIONS: Readonly<Record<ActionWord, Action>> = {
 export async function run(args: readonly string[]): Promise<number> {
   const { values, operands } = parseArgs(options, args);
   checkOperands(operands, 2);
-  if (operands.length === 0) throw new UsageError(`name an action: ${listed(Object.keys(ACTIONS), "or")}`);
-  const action = parseWord(ACTION_WORDS, operands[0], "ACTION");
+  if (operands.length === 0) throw new UsageError(`name an action: ${formatList(Object.keys(ACTIONS), "or")}`);
+  const action = parseChoice(ACTION_HELP, operands[0], "ACTION");
   const path = operands[1] ?? (action === "ls" ? "/" : undefined);
   if (path === undefined) throw new UsageError(`name the file: ollie 9p ${action} PATH`);
-  const address = values.address ?? (addressInEnvironment() || readBusAddress());
+  const address = values.address ?? (readAddressVariable() || readBusAddress());
   if (address === undefined || address === "") {
     throw new UsageError("name the server: --address unix:PATH or tcp:HOST:PORT, or set OLLIE_9P");
   }
   const server = parseServerAddress(address);
-  const leaving = readerGone();
-  keepPermissions("read", "write", "net");
+  const stdoutClosed = waitForStdoutClose();
+  dropPermissionsExcept("read", "write", "net");
 
   await using client = await NinepClient.connect(server);
   try {
@@ -153,10 +153,10 @@ export async function run(args: readonly string[]): Promise<number> {
       status = 1;
     });
     // The server receives the written bytes whether or not standard output has a reader.
-    await (action === "write" ? done : Promise.race([done, leaving]));
+    await (action === "write" ? done : Promise.race([done, stdoutClosed]));
     return status;
   } catch (error) {
-    if (error instanceof DOMException && error.name === "AbortError") return INTERRUPTED;
+    if (error instanceof DOMException && error.name === "AbortError") return EXIT_INTERRUPTED;
     // The reader has closed the pipe, as `head` does.
     if (error instanceof Deno.errors.BrokenPipe) return 0;
     if (!(error instanceof NinepError)) throw error;
@@ -167,43 +167,43 @@ export async function run(args: readonly string[]): Promise<number> {
 
 /** Returns `$OLLIE_BUS`, if that bus is a 9P server. */
 function readBusAddress(): string | undefined {
-  const address = optionalVariable(BUS_VARIABLE);
+  const address = readOptionalEnv(BUS_VARIABLE);
   return address !== undefined && ninep.pattern.test(address) ? address : undefined;
 }
 
-function addressInEnvironment(): string | undefined {
+function readAddressVariable(): string | undefined {
   try {
     return Deno.env.get("OLLIE_9P");
   } catch (error) {
-    throw new CommandError(`cannot read the server's address from OLLIE_9P: ${reasonOf(error)}`, {
+    throw new CommandError(`cannot read the server's address from OLLIE_9P: ${errorReason(error)}`, {
       cause: error,
     });
   }
 }
 
 /**
- * Runs an operation that may block indefinitely. SIGINT aborts its `AbortSignal`, so that the client cancels its request at the
- * server.
+ * Runs an operation that may block indefinitely. SIGINT aborts its `AbortSignal`, so that the client cancels its
+ * request at the server.
  */
-async function interruptible<Result>(work: (signal: AbortSignal) => Promise<Result>): Promise<Result> {
+async function runInterruptibly<Result>(operation: (signal: AbortSignal) => Promise<Result>): Promise<Result> {
   const interrupted = new AbortController();
-  using listening = onSignal("SIGINT", () => {
+  using listener = onSignal("SIGINT", () => {
     interrupted.abort();
     // The next signal has its usual effect, since the server may not answer.
-    listening[Symbol.dispose]();
+    listener[Symbol.dispose]();
   });
-  return await work(interrupted.signal);
+  return await operation(interrupted.signal);
 }
 
 /** Warns of the wildcards of other programs in a request for events. The server gets the request as it is. */
-function noteWildcards(request: Uint8Array): void {
-  for (const hint of new TextDecoder().decode(request).split(/\s+/).map(wildcardHint)) {
+function warnOfForeignWildcards(request: Uint8Array): void {
+  for (const hint of new TextDecoder().decode(request).split(/\s+/).map(explainForeignWildcard)) {
     if (hint !== undefined) logLine("ollie 9p", hint);
   }
 }
 
 /** Writes a request in one piece. Otherwise, the server would take the parts of a filter for two filters. */
-async function ask(file: RemoteFile, request: Uint8Array): Promise<void> {
+async function writeRequest(file: RemoteFile, request: Uint8Array): Promise<void> {
   if (request.length > file.iounit) {
     throw new CommandError(
       `cannot write ${request.length} bytes at once: the server accepts ${file.iounit}; write less`,
@@ -214,37 +214,37 @@ async function ask(file: RemoteFile, request: Uint8Array): Promise<void> {
 
 /** Prints a file to its end. */
 async function printAll(file: RemoteFile, onMissed: OnMissed): Promise<void> {
-  const show = shownPieces();
-  await interruptible(async (signal) => {
+  const escapeChunk = createOutputEscaper();
+  await runInterruptibly(async (signal) => {
     let lastMissed: string | undefined;
     for (let offset = 0n;;) {
       const data = await file.read({ offset, signal }).catch((error) => {
         // A file that repeats an error does not continue.
-        if (!isMissed(error) || error.message === lastMissed) throw error;
+        if (!isMissedEventError(error) || error.message === lastMissed) throw error;
         lastMissed = error.message;
         onMissed(error);
       });
       if (data === undefined) continue;
       if (data.length === 0) return;
-      await print(show(data));
+      await print(escapeChunk(data));
       offset += BigInt(data.length);
     }
   });
 }
 
-function isMissed(error: unknown): error is NinepError {
+function isMissedEventError(error: unknown): error is NinepError {
   return error instanceof NinepError &&
     (error.code === "unreadable" || parseGap(error.message, "") !== undefined);
 }
 
 /** Returns a function that escapes control characters in the pieces of a file, if they go to a terminal. */
-function shownPieces(): (piece: Uint8Array) => Uint8Array {
-  return Deno.stdout.isTerminal() ? printablePieces() : (piece) => piece;
+function createOutputEscaper(): (chunk: Uint8Array) => Uint8Array {
+  return Deno.stdout.isTerminal() ? createChunkEscaper() : (chunk) => chunk;
 }
 
 /** Escapes control characters in a text of the server, if it goes to a terminal. */
-function shownText(text: string): string {
-  return Deno.stdout.isTerminal() ? printable(text) : text;
+function escapeForTerminal(text: string): string {
+  return Deno.stdout.isTerminal() ? toPrintable(text) : text;
 }
 
 function isDirectory({ mode }: Stat): boolean {
@@ -252,12 +252,12 @@ function isDirectory({ mode }: Stat): boolean {
 }
 
 /** Formats the attributes of a file on a line, as `ls -l` does. */
-function describe({ mode, name, uid, gid, length, mtime, qid }: Stat): string {
+function formatStat({ mode, name, uid, gid, length, mtime, qid }: Stat): string {
   const date = new Date(mtime * 1000).toISOString();
-  return `${permissions(mode)} ${uid} ${gid} ${length} ${date} ${name} (qid ${qid.path} version ${qid.version})`;
+  return `${formatMode(mode)} ${uid} ${gid} ${length} ${date} ${name} (qid ${qid.path} version ${qid.version})`;
 }
 
-function permissions(mode: number): string {
+function formatMode(mode: number): string {
   const bits = [...(mode & 0o777).toString(2).padStart(9, "0")];
   return ((mode & DMDIR) === 0 ? "-" : "d") + bits.map((bit, i) => bit === "1" ? "rwx"[i % 3] : "-").join("");
 }

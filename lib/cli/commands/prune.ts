@@ -10,15 +10,15 @@ import { prune as pruneDatabase } from "../../backends/sqlite/prune.ts";
 import type { Pruned, PruneOptions } from "../../store/retention/pruning.ts";
 import { hasLimit } from "../../store/retention/rules.ts";
 import { UsageError } from "../errors.ts";
-import { checkOperands, type GivenOptions, HELP_OPTION } from "../options/args.ts";
-import { findBus, parseBusArgs, resolveAddress } from "../options/bus.ts";
+import { type BackendFlags, checkOperands, HELP_OPTION } from "../options/args.ts";
+import { parseBusArgs, resolveAddress, resolveBus } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
 import { FILTER_OPTION, parseFilters } from "../options/filters.ts";
-import { parseLimits, PRUNED_BACKENDS } from "../options/limits.ts";
+import { parseLimits, PRUNABLE_BACKENDS } from "../options/limits.ts";
 import { print } from "../output/stdout.ts";
 import { ProgressBar } from "../output/terminal.ts";
-import { keepPermissions } from "../sandbox/permissions.ts";
-import { firstSignal, INTERRUPTED } from "../signals.ts";
+import { dropPermissionsExcept } from "../sandbox/permissions.ts";
+import { EXIT_INTERRUPTED, waitForSignal } from "../signals.ts";
 
 const options = {
   event: { ...FILTER_OPTION, help: "count and remove only the events that match FILTER; can be repeated" },
@@ -38,7 +38,7 @@ const options = {
 /** Its command line, for help, completions and the manual. */
 export const command: Command = {
   name: "prune",
-  operands: [{ value: "BUS", backends: PRUNED_BACKENDS }],
+  operands: [{ value: "BUS", backends: PRUNABLE_BACKENDS }],
   description:
     `Remove old events from a directory, a database or NATS: those beyond any of the limits. Give one limit at
 least. Files in a directory's tmp/ that are more than an hour old are removed, too: killed writers have left them there.
@@ -67,11 +67,11 @@ On most disks, each event of a directory takes 4 KB or more. So where payloads a
  * @returns the exit status
  */
 export async function run(args: readonly string[]): Promise<number> {
-  const { values, given, operands } = await parseBusArgs(options, args);
+  const { values, backendFlags, operands } = await parseBusArgs(options, args);
   checkOperands(operands, 1);
   const [address] = operands;
   if (address === undefined) throw new UsageError("name the bus: ollie prune BUS");
-  if (!PRUNED_BACKENDS.includes(findBackend(address).name)) {
+  if (!PRUNABLE_BACKENDS.includes(findBackend(address).name)) {
     throw new UsageError(`cannot prune ${address}: it is not a directory, a database or NATS`);
   }
   const limits = parseLimits(values);
@@ -81,45 +81,47 @@ export async function run(args: readonly string[]): Promise<number> {
 
   const dryRun = values["dry-run"];
   const stop = new AbortController();
-  firstSignal().then((signal) => stop.abort(signal));
+  waitForSignal().then((signal) => stop.abort(signal));
   let pruned: Pruned;
   {
     using bar = new ProgressBar();
-    pruned = await pruneBus(resolveAddress(address), given, {
+    pruned = await pruneBus(resolveAddress(address), backendFlags, {
       ...limits,
       filter,
       keepLatest,
       force: values.force,
       dryRun,
       signal: stop.signal,
-      onProgress: ({ doing, done, total }) => bar.show(doing, done, total),
+      onProgress: ({ phase, done, total }) => bar.show(phase, done, total),
     });
   }
-  await print(`${sentence(pruned, dryRun)}\n`);
+  await print(`${formatSummary(pruned, dryRun)}\n`);
   if (!stop.signal.aborted) return 0;
-  return stop.signal.reason === "SIGINT" ? INTERRUPTED : 1;
+  return stop.signal.reason === "SIGINT" ? EXIT_INTERRUPTED : 1;
 }
 
-async function pruneBus(address: string, given: GivenOptions, options: PruneOptions): Promise<Pruned> {
-  const found = await findBus(address, given);
-  keepPermissions(...found.permissions);
-  if (found.path !== undefined) return await pruneDirectory(found.path, options);
-  await using bus = found.bus;
+async function pruneBus(address: string, backendFlags: BackendFlags, options: PruneOptions): Promise<Pruned> {
+  const resolved = await resolveBus(address, backendFlags);
+  dropPermissionsExcept(...resolved.permissions);
+  if (resolved.path !== undefined) return await pruneDirectory(resolved.path, options);
+  await using bus = resolved.bus;
   const { database } = locateBus(address);
   // Only NATS is left. A check with instanceof would load its client for the other backends, too.
   return await (database === undefined ? (bus as NatsBus).prune(options) : pruneDatabase(database, options));
 }
 
-function sentence({ events, bytes, orphans, ahead, unfinished, retained }: Pruned, dryRun: boolean): string {
-  const left = orphans === 0 ? "" : `, and ${things(orphans, "file")} left in tmp/`;
-  const staying = (count: number, kind: string) =>
-    count === 0 ? "" : `; ${things(count, "event")} ${kind} ${count === 1 ? "stays" : "stay"}`;
-  return `${dryRun ? "would remove" : "removed"} ${things(events, "event")} (${things(bytes, "byte")})${left}` +
-    staying(ahead, "dated in the future") +
-    staying(unfinished, "that work groups have not finished") +
-    staying(retained, "published with --retain");
+function formatSummary({ events, bytes, orphans, ahead, unfinished, retained }: Pruned, dryRun: boolean): string {
+  const orphanClause = orphans === 0 ? "" : `, and ${pluralize(orphans, "file")} left in tmp/`;
+  const formatKept = (count: number, kind: string) =>
+    count === 0 ? "" : `; ${pluralize(count, "event")} ${kind} ${count === 1 ? "stays" : "stay"}`;
+  return `${dryRun ? "would remove" : "removed"} ${pluralize(events, "event")} (${
+    pluralize(bytes, "byte")
+  })${orphanClause}` +
+    formatKept(ahead, "dated in the future") +
+    formatKept(unfinished, "that work groups have not finished") +
+    formatKept(retained, "published with --retain");
 }
 
-function things(count: number, thing: string): string {
-  return `${count} ${thing}${count === 1 ? "" : "s"}`;
+function pluralize(count: number, noun: string): string {
+  return `${count} ${noun}${count === 1 ? "" : "s"}`;
 }

@@ -10,14 +10,14 @@ import { checkTopic } from "../../event/topic.ts";
 import { UsageError } from "../errors.ts";
 import { readInput } from "../input.ts";
 import { HELP_OPTION } from "../options/args.ts";
-import { findBus, parseBusArgs } from "../options/bus.ts";
+import { parseBusArgs, resolveBus } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
 import { parseTimeout } from "../options/quantity.ts";
 import { logLine } from "../output/failure.ts";
-import { printAnswer } from "../output/stdout.ts";
-import { TerminalNote } from "../output/terminal.ts";
-import { keepPermissions } from "../sandbox/permissions.ts";
-import { headersOf, noteInput, targetOf } from "./pub/mod.ts";
+import { printResult } from "../output/stdout.ts";
+import { TerminalHint } from "../output/terminal.ts";
+import { dropPermissionsExcept } from "../sandbox/permissions.ts";
+import { parseHeaders, parseTargetAddress, printStdinHint } from "./pub/mod.ts";
 
 const options = {
   topic: { short: "t", value: "TOPIC", help: "publish under TOPIC; with it, BUS can be left out" },
@@ -58,24 +58,26 @@ with status 1.`,
  * @returns the exit status
  */
 export async function run(args: readonly string[]): Promise<number> {
-  const { values, given, operands } = await parseBusArgs(options, args);
-  const address = targetOf("ollie request", operands, values);
+  const { values, backendFlags, operands } = await parseBusArgs(options, args);
+  const address = parseTargetAddress("ollie request", operands, values);
   const topic = operands[1] ?? values.topic;
   if (topic === undefined) throw new UsageError("name the bus and the topic: BUS TOPIC, or -t TOPIC");
   checkTopic(topic);
   const { timeout = "30s" } = values;
   const timeoutMs = parseTimeout(timeout, "--timeout");
-  const headers = headersOf(values.header);
-  const found = await findBus(address, given, { isOneShot: true });
-  await using bus = found.path === undefined ? found.bus : new DirectoryBus(found.path);
-  keepPermissions(...found.permissions);
+  const headers = parseHeaders(values.header);
+  const resolved = await resolveBus(address, backendFlags, { isOneShot: true });
+  await using bus = resolved.path === undefined ? resolved.bus : new DirectoryBus(resolved.path);
+  dropPermissionsExcept(...resolved.permissions);
 
-  if (values.data === undefined) noteInput("ollie request");
+  if (values.data === undefined) printStdinHint("ollie request");
   const payload = values.data ?? await readInput();
   try {
-    using _waiting = new TerminalNote("ollie request").soon(`waiting for an answer, for at most ${timeout}`);
-    const answer = await bus.request(topic, payload, { timeoutMs, headers });
-    await printAnswer(answer.payload);
+    using _waitingNotice = new TerminalHint("ollie request").showAfterDelay(
+      `waiting for an answer, for at most ${timeout}`,
+    );
+    const response = await bus.request(topic, payload, { timeoutMs, headers });
+    await printResult(response.payload);
     return 0;
   } catch (error) {
     if (!(error instanceof RequestError && error.isTimeout)) throw error;

@@ -11,7 +11,7 @@ import { RETENTION_OPTION } from "../options/limits.ts";
 import { parseListen, parseMode } from "../options/network.ts";
 import { parseCount } from "../options/quantity.ts";
 import { NO_SYNC_OPTION } from "../options/sync.ts";
-import { LOG_OPTION, useLogFormat } from "../output/log.ts";
+import { LOG_OPTION, setLogFormat } from "../output/log.ts";
 import { prepareServer, runServer } from "../sandbox/server.ts";
 
 const options = {
@@ -68,7 +68,7 @@ authentication here: every client that can connect can read, publish and take jo
 export async function run(args: readonly string[]): Promise<number> {
   const parsed = parseArgs(options, args, BACKEND_OPTIONS);
   const { values } = parsed;
-  useLogFormat(values.log);
+  setLogFormat(values.log);
   if (values.debug && values.log === "json") throw new UsageError("--debug prints text: leave out --log json");
   if (values.listen.length === 0) {
     throw new UsageError("name an address to listen at: --listen unix:PATH or tcp:HOST:PORT");

@@ -3,25 +3,25 @@
  *
  * @module
  */
-import { directoryIdentity, hasIdentity } from "../../backends/directory/identity.ts";
-import { type KnownCursor, knownCursors } from "../../backends/directory/known_cursors.ts";
+import { hasIdentity, readOrCreateIdentity } from "../../backends/directory/identity.ts";
+import { listRecordedCursors, type RecordedCursor } from "../../backends/directory/recorded_cursors.ts";
 import { findBackend } from "../../backends/registry.ts";
-import { withoutSecrets } from "../../bus/address.ts";
+import { redactSecrets } from "../../bus/address.ts";
 import { formatPortableJson } from "../../encoding/json.ts";
-import { printable } from "../../encoding/printable.ts";
+import { toPrintable } from "../../encoding/printable.ts";
 import { BusError } from "../../errors/bus_error.ts";
-import { checkOperands, formatOptions, HELP_OPTION, parseArgs } from "../options/args.ts";
-import { BACKEND_OPTIONS, findAnyBus, type FoundBus } from "../options/backend.ts";
-import { busAddress } from "../options/bus.ts";
+import { checkOperands, createFormatOptions, HELP_OPTION, parseArgs } from "../options/args.ts";
+import { BACKEND_OPTIONS, resolveAnyBus, type ResolvedBus } from "../options/backend.ts";
+import { parseBusOperand } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
 import { requireBus } from "../options/missing_bus.ts";
-import { countOnBus, EventCounts, summarize } from "../output/event_counts.ts";
+import { countByReplay, EventCounts, readSummary } from "../output/event_counts.ts";
 import { logLine } from "../output/failure.ts";
-import { printAnswer } from "../output/stdout.ts";
-import { keepPermissions } from "../sandbox/permissions.ts";
+import { printResult } from "../output/stdout.ts";
+import { dropPermissionsExcept } from "../sandbox/permissions.ts";
 
 const options = {
-  ...formatOptions("an object with the same members, on a line"),
+  ...createFormatOptions("an object with the same members, on a line"),
   ...HELP_OPTION,
 } as const;
 
@@ -43,7 +43,7 @@ all of its events for this.`,
 };
 
 /** The members of a description, in their order. Unknown ones are `undefined`. */
-type Description = Readonly<Record<string, string | number | readonly KnownCursor[] | undefined>>;
+type Description = Readonly<Record<string, string | number | readonly RecordedCursor[] | undefined>>;
 
 /**
  * Runs `ollie stat`.
@@ -52,38 +52,38 @@ type Description = Readonly<Record<string, string | number | readonly KnownCurso
  * @returns the exit status
  */
 export async function run(args: readonly string[]): Promise<number> {
-  const { values, given, operands } = parseArgs(options, args, BACKEND_OPTIONS);
+  const { values, backendFlags, operands } = parseArgs(options, args, BACKEND_OPTIONS);
   checkOperands(operands, 1);
-  const address = busAddress(operands[0]);
-  const found = await findAnyBus(address, given, { isOneShot: true });
-  keepPermissions(...found.permissions);
+  const address = parseBusOperand(operands[0]);
+  const resolved = await resolveAnyBus(address, backendFlags, { isOneShot: true });
+  dropPermissionsExcept(...resolved.permissions);
   let status = 0;
   const onMissing = (error: BusError) => {
     logLine("ollie stat", error.message);
     status = 1;
   };
   // A bus that keeps no events still has an identity.
-  const reported = (error: unknown) => {
+  const reportBusError = (error: unknown) => {
     if (!(error instanceof BusError)) throw error;
     onMissing(error);
     return undefined;
   };
-  requireBus(found);
-  const summary = await summarize(found);
+  requireBus(resolved);
+  const summary = await readSummary(resolved);
   const description: Description = {
-    bus: withoutSecrets(address),
+    bus: redactSecrets(address),
     kind: findBackend(address).name,
-    identity: await readIdentity(found),
+    identity: await readIdentity(resolved),
     ...describeCounts(
-      summary === undefined && found.path === undefined
-        ? await countOnBus(found.bus, [">"], onMissing).catch(reported)
+      summary === undefined && resolved.path === undefined
+        ? await countByReplay(resolved.bus, [">"], onMissing).catch(reportBusError)
         : new EventCounts(summary?.topics),
     ),
     pruned: summary?.pruned,
-    cursors: found.path === undefined ? undefined : knownCursors(found.path),
+    cursors: resolved.path === undefined ? undefined : listRecordedCursors(resolved.path),
   };
   const lines = Object.entries(description).flatMap(([name, value]) => formatMember(name, value));
-  await printAnswer(values.json ? `${formatPortableJson(description)}\n` : lines.join(""));
+  await printResult(values.json ? `${formatPortableJson(description)}\n` : lines.join(""));
   return status;
 }
 
@@ -91,13 +91,13 @@ export async function run(args: readonly string[]): Promise<number> {
 function formatMember(name: string, value: Description[string]): string[] {
   if (value === undefined) return [];
   if (typeof value !== "object") return [`${name.padEnd(9)} ${value}\n`];
-  return value.map(({ path, changed }) => `cursor    ${changed} ${printable(path)}\n`);
+  return value.map(({ path, changed }) => `cursor    ${changed} ${toPrintable(path)}\n`);
 }
 
-function readIdentity(found: FoundBus): Promise<string> | string | undefined {
-  if (found.path === undefined) return found.bus.identity();
+function readIdentity(resolved: ResolvedBus): Promise<string> | string | undefined {
+  if (resolved.path === undefined) return resolved.bus.identity();
   // Do not create the identity, as the first request for it would.
-  return hasIdentity(found.path) ? directoryIdentity(found.path) : undefined;
+  return hasIdentity(resolved.path) ? readOrCreateIdentity(resolved.path) : undefined;
 }
 
 function describeCounts(counts: EventCounts | undefined): Description {

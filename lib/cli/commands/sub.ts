@@ -6,7 +6,7 @@
 import { HELP_OPTION, JSON_OPTION } from "../options/args.ts";
 import { parseBusArgs } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
-import { FILTER_OPTION, onlyBus } from "../options/filters.ts";
+import { FILTER_OPTION, parseSoleBusOperand } from "../options/filters.ts";
 import { printEvents } from "../output/event_printer.ts";
 import { FORMATS } from "../output/event_writer.ts";
 
@@ -96,7 +96,7 @@ a directory.`,
  * @returns the exit status
  */
 export async function run(args: readonly string[]): Promise<number> {
-  const { values, given, operands } = await parseBusArgs(options, args);
+  const { values, backendFlags, operands } = await parseBusArgs(options, args);
   // Like inotify-sub, it waits for a bus in the current directory.
-  return await printEvents("ollie sub", onlyBus("ollie sub", operands, "."), given, values);
+  return await printEvents("ollie sub", parseSoleBusOperand("ollie sub", operands, "."), backendFlags, values);
 }

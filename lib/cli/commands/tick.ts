@@ -4,15 +4,15 @@
  * @module
  */
 import { DuePublisher } from "../../backends/directory/delayed/due_publisher.ts";
-import { messageOf } from "../../runtime/errors.ts";
+import { errorMessage } from "../../runtime/errors.ts";
 import { UsageError } from "../errors.ts";
 import { checkOperands, HELP_OPTION } from "../options/args.ts";
-import { busAddress, findBus, parseBusArgs } from "../options/bus.ts";
+import { parseBusArgs, parseBusOperand, resolveBus } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
 import { requireBus } from "../options/missing_bus.ts";
 import { logLine } from "../output/failure.ts";
-import { printAnswer } from "../output/stdout.ts";
-import { keepPermissions } from "../sandbox/permissions.ts";
+import { printResult } from "../output/stdout.ts";
+import { dropPermissionsExcept } from "../sandbox/permissions.ts";
 
 const options = {
   verbose: { short: "v", help: "print each published event's id" },
@@ -42,13 +42,13 @@ processes may run it at once: each event is published once.`,
  * @returns the exit status
  */
 export async function run(args: readonly string[]): Promise<number> {
-  const { values, given, operands } = await parseBusArgs(options, args);
+  const { values, backendFlags, operands } = await parseBusArgs(options, args);
   checkOperands(operands, 1);
-  const address = busAddress(operands[0]);
-  const found = await findBus(address, given);
-  requireBus(found);
-  if (found.path === undefined) {
-    await using bus = found.bus;
+  const address = parseBusOperand(operands[0]);
+  const resolved = await resolveBus(address, backendFlags);
+  requireBus(resolved);
+  if (resolved.path === undefined) {
+    await using bus = resolved.bus;
     const { later } = bus;
     if (later?.publishDue === undefined) {
       throw new UsageError(
@@ -56,26 +56,26 @@ export async function run(args: readonly string[]): Promise<number> {
           "name one of these, since a hub, a 9P server and NATS publish their own",
       );
     }
-    keepPermissions(...found.permissions);
+    dropPermissionsExcept(...resolved.permissions);
     const ids = await later.publishDue();
-    if (values.verbose) await printAnswer(idLines(ids));
+    if (values.verbose) await printResult(formatIdLines(ids));
     return 0;
   }
-  const { path } = found;
-  keepPermissions("read", "write");
+  const { path } = resolved;
+  dropPermissionsExcept("read", "write");
 
   const published: string[] = [];
   let status = 0;
   const onFailure = (error: unknown) => {
-    logLine("ollie tick", messageOf(error));
+    logLine("ollie tick", errorMessage(error));
     status = 1;
   };
   await using publisher = new DuePublisher(path, { onPublished: (id) => void published.push(id), onFailure });
   await publisher.publishDue(await publisher.delayed.list(onFailure));
-  if (values.verbose) await printAnswer(idLines(published));
+  if (values.verbose) await printResult(formatIdLines(published));
   return status;
 }
 
-function idLines(ids: readonly string[]): string {
+function formatIdLines(ids: readonly string[]): string {
   return ids.map((id) => `${id}\n`).join("");
 }

@@ -5,20 +5,20 @@
  */
 import { addToken, listTokens, revokeTokens } from "../../auth/token_file.ts";
 import { type TokenLine, TokensError } from "../../auth/tokens.ts";
-import { resolveParents } from "../../files/paths.ts";
-import { reasonOf } from "../../runtime/errors.ts";
-import { millisecondsOf } from "../../time/clock.ts";
+import { resolveParentSegments } from "../../files/paths.ts";
+import { errorReason } from "../../runtime/errors.ts";
+import { parseEpochMs } from "../../time/clock.ts";
 import { CommandError, UsageError } from "../errors.ts";
-import { checkOperands, formatOptions, HELP_OPTION, parseArgs, parseWord } from "../options/args.ts";
+import { checkOperands, createFormatOptions, HELP_OPTION, parseArgs, parseChoice } from "../options/args.ts";
 import type { Command, OptionValues } from "../options/command.ts";
 import { readOptionFile } from "../options/file.ts";
-import { parseFilter, TOPIC_NAMES } from "../options/filters.ts";
+import { parseFilter, TOPIC_ALIASES } from "../options/filters.ts";
 import { parseAge } from "../options/quantity.ts";
-import { parseMoment } from "../options/time.ts";
+import { parseTimeOption } from "../options/time.ts";
 import { logLine } from "../output/failure.ts";
-import { printAnswer } from "../output/stdout.ts";
-import { type Columns, tableInColumns, tableWithTabs } from "../output/terminal.ts";
-import { keepPermissions } from "../sandbox/permissions.ts";
+import { printResult } from "../output/stdout.ts";
+import { type Columns, formatAlignedTable, formatTsv } from "../output/terminal.ts";
+import { dropPermissionsExcept } from "../sandbox/permissions.ts";
 
 const ACTIONS = {
   add: "create a token for NAME, and print it",
@@ -27,7 +27,7 @@ const ACTIONS = {
 } as const;
 
 const options = {
-  topics: { aliases: TOPIC_NAMES, value: "FILTER", many: true, help: "allow both --pub and --sub" },
+  topics: { aliases: TOPIC_ALIASES, value: "FILTER", many: true, help: "allow both --pub and --sub" },
   pub: { value: "FILTER", many: true, help: "allow to publish events that match FILTER" },
   sub: { value: "FILTER", many: true, help: "allow to receive events that match FILTER" },
   groups: { value: "GROUP", many: true, help: "allow jobs of the work group GROUP; * means all groups" },
@@ -41,7 +41,7 @@ const options = {
     value: "TIME",
     help: "let the token expire at TIME, such as 90d (from now); or 2027-12-24T18:00Z",
   },
-  ...formatOptions("an object for each token of list, on a line, with id, name, permissions, signed and expires"),
+  ...createFormatOptions("an object for each token of list, on a line, with id, name, permissions, signed and expires"),
   ...HELP_OPTION,
 } as const;
 
@@ -77,24 +77,24 @@ secret into the file of tokens.`,
  */
 export async function run(args: readonly string[]): Promise<number> {
   const { values, operands } = parseArgs(options, args);
-  const [word, path, name] = operands;
-  if (word === undefined) throw new UsageError("name an action: add FILE NAME, list FILE or revoke FILE NAME");
-  const action = parseWord(ACTIONS, word, "ACTION");
+  const [actionName, path, name] = operands;
+  if (actionName === undefined) throw new UsageError("name an action: add FILE NAME, list FILE or revoke FILE NAME");
+  const action = parseChoice(ACTIONS, actionName, "ACTION");
   if (path === undefined) throw new UsageError(`name the file: ${action} FILE`);
-  const file = resolveParents(path);
+  const file = resolveParentSegments(path);
   checkOperands(operands, action === "list" ? 2 : 3);
-  const words = wordsOf(values);
+  const words = formatPermissions(values);
   const secretFiles = values["secret-file"];
   if (action !== "add" && words.length + secretFiles.length > 0) {
     throw new UsageError(`the options for permissions go with add, not ${action}`);
   }
   if (values.json && action !== "list") throw new UsageError(`--json goes with list, not ${action}`);
-  keepPermissions("read", "write");
+  dropPermissionsExcept("read", "write");
 
   if (action === "list") {
     const text = await readOptionFile("FILE", file);
-    const tokens = await attempt(file, () => listTokens(text));
-    await printAnswer(values.json ? jsonLines(tokens) : table(tokens, Deno.stdout.isTerminal()));
+    const tokens = await withFileErrors(file, () => listTokens(text));
+    await printResult(values.json ? formatJsonLines(tokens) : formatTable(tokens, Deno.stdout.isTerminal()));
     return 0;
   }
   if (name === undefined) throw new UsageError(`name the client: ${action} FILE NAME`);
@@ -103,17 +103,17 @@ export async function run(args: readonly string[]): Promise<number> {
       const secret = await readOptionFile("--secret-file", path);
       words.push(`secret=${encodeURIComponent(secret.trim())}`);
     }
-    await printAnswer(`${await attempt(file, () => addToken(file, name, words))}\n`);
+    await printResult(`${await withFileErrors(file, () => addToken(file, name, words))}\n`);
     return 0;
   }
-  const revoked = await attempt(file, () => revokeTokens(file, name));
+  const revoked = await withFileErrors(file, () => revokeTokens(file, name));
   if (revoked.length > 0) return 0;
   logLine("ollie token", `cannot revoke ${name}: ${file} has no such name or id; ollie token list ${file} shows all`);
   return 1;
 }
 
 /** Formats the options as fields of a line in the token file. */
-function wordsOf({ topics, pub, sub, groups, link, expires }: OptionValues<typeof options>): string[] {
+function formatPermissions({ topics, pub, sub, groups, link, expires }: OptionValues<typeof options>): string[] {
   return [
     ...[...topics, ...pub].map((filter) => `pub=${parseFilter(filter)}`),
     ...[...topics, ...sub].map((filter) => `sub=${parseFilter(filter)}`),
@@ -126,44 +126,50 @@ function wordsOf({ topics, pub, sub, groups, link, expires }: OptionValues<typeo
 function parseExpires(text: string): string {
   const milliseconds = /^[\d.]+[a-z]+$/.test(text)
     ? Date.now() + parseAge(text, "--expires")
-    : millisecondsOf(parseMoment(text, "--expires", "90d (from now)"));
+    : parseEpochMs(parseTimeOption(text, "--expires", "90d (from now)"));
   if (milliseconds <= Date.now()) {
     throw new UsageError(
       `--expires takes a time in the future, such as 90d or 2027-12-24T18:00Z, not ${JSON.stringify(text)}`,
     );
   }
-  return secondOf(milliseconds);
+  return formatIsoSeconds(milliseconds);
 }
 
 /** Changes or reads a file, and names it in errors. */
-async function attempt<Result>(file: string, action: () => Result | Promise<Result>): Promise<Result> {
+async function withFileErrors<Result>(file: string, action: () => Result | Promise<Result>): Promise<Result> {
   try {
     return await action();
   } catch (error) {
     if (error instanceof TokensError) throw new CommandError(`${file}: ${error.message}`);
-    throw new CommandError(`cannot change ${file}: ${reasonOf(error)}`, { cause: error });
+    throw new CommandError(`cannot change ${file}: ${errorReason(error)}`, { cause: error });
   }
 }
 
-function jsonLines(tokens: readonly TokenLine[]): string {
+function formatJsonLines(tokens: readonly TokenLine[]): string {
   return tokens.map(({ id, access: { name, expires, mustSign: signed = false }, permissions }) => {
-    const token = { id, name, permissions, signed, expires: expires === undefined ? undefined : secondOf(expires) };
+    const token = {
+      id,
+      name,
+      permissions,
+      signed,
+      expires: expires === undefined ? undefined : formatIsoSeconds(expires),
+    };
     return `${JSON.stringify(token)}\n`;
   }).join("");
 }
 
-function table(tokens: readonly TokenLine[], isShown: boolean): string {
+function formatTable(tokens: readonly TokenLine[], isTerminal: boolean): string {
   const rows = tokens.map(({ id, access: { name = "", expires, mustSign }, permissions }) => {
     return [
       id,
       name,
       permissions.length === 0 ? "everything" : `${permissions.join(" ")}${mustSign ? " (signed)" : ""}`,
-      expires === undefined ? "never" : `${secondOf(expires)}${expires > Date.now() ? "" : " (expired)"}`,
+      expires === undefined ? "never" : `${formatIsoSeconds(expires)}${expires > Date.now() ? "" : " (expired)"}`,
     ];
   });
-  return isShown ? tableInColumns(COLUMNS, rows) : tableWithTabs(rows);
+  return isTerminal ? formatAlignedTable(COLUMNS, rows) : formatTsv(rows);
 }
 
-function secondOf(milliseconds: number): string {
+function formatIsoSeconds(milliseconds: number): string {
   return new Date(milliseconds).toISOString().replace(/\.\d+Z$/, "Z");
 }

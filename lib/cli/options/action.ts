@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { parseWord } from "./args.ts";
+import { parseChoice } from "./args.ts";
 import { mayBeBus } from "./bus.ts";
-import type { Words } from "./command.ts";
+import type { Choices } from "./command.ts";
 
 /**
  * Separates the action from the other operands.
@@ -14,11 +14,11 @@ import type { Words } from "./command.ts";
  * @param operands of the subcommand
  * @throws {UsageError} If the first operand is neither an action nor a bus. The error names the actions.
  */
-export function splitAction<Actions extends Words>(
+export function splitAction<Actions extends Choices>(
   actions: Actions,
   operands: readonly string[],
 ): [action: keyof Actions & string | undefined, rest: readonly string[]] {
   const [first, ...rest] = operands;
   const isAction = first !== undefined && (Object.hasOwn(actions, first) || !mayBeBus(first));
-  return isAction ? [parseWord(actions, first, "ACTION"), rest] : [undefined, operands];
+  return isAction ? [parseChoice(actions, first, "ACTION"), rest] : [undefined, operands];
 }

@@ -6,9 +6,9 @@
  *
  * @module
  */
-import { resolveParents } from "../../files/paths.ts";
+import { resolveParentSegments } from "../../files/paths.ts";
 import { HelpRequest, UsageError } from "../errors.ts";
-import type { Command, Option, OptionTable, OptionValues, Words } from "./command.ts";
+import type { Choices, Command, Option, OptionTable, OptionValues } from "./command.ts";
 
 /** The option of every subcommand. */
 export const HELP_OPTION = { help: { short: "h", help: "show this help" } } as const satisfies OptionTable;
@@ -21,7 +21,7 @@ export const JSON_OPTION = { json: { wordOf: "format", help: "use --format json"
  *
  * @param json what the subcommand prints in JSON
  */
-export function formatOptions(json: string) {
+export function createFormatOptions(json: string) {
   const words = { text: "lines for people", json };
   return {
     format: { short: "f", value: "FORMAT", words, help: "print text or json (default: text)" },
@@ -36,7 +36,7 @@ export function formatOptions(json: string) {
  * @param option the option
  * @returns such as `-d` and `--data`
  */
-export function namesOf(long: string, { short, aliases = [] }: Option): string[] {
+export function listOptionNames(long: string, { short, aliases = [] }: Option): string[] {
   return [...short === undefined ? [] : [`-${short}`], `--${long}`, ...aliases];
 }
 
@@ -44,21 +44,21 @@ export function namesOf(long: string, { short, aliases = [] }: Option): string[]
  * Finds an option by any of its names.
  *
  * @param table the options
- * @param spelt such as `-d` or `--data`
+ * @param spelling such as `-d` or `--data`
  */
-export function findOption(table: OptionTable, spelt: string): [long: string, option: Option] | undefined {
-  return Object.entries(table).find(([long, option]) => namesOf(long, option).includes(spelt));
+export function findOption(table: OptionTable, spelling: string): [long: string, option: Option] | undefined {
+  return Object.entries(table).find(([long, option]) => listOptionNames(long, option).includes(spelling));
 }
 
 /** The given options of backends, by their long names. */
-export type GivenOptions = Readonly<Record<string, boolean | string | readonly string[] | undefined>>;
+export type BackendFlags = Readonly<Record<string, boolean | string | readonly string[] | undefined>>;
 
 /** The parts of a command line. */
 export interface ParsedArgs<Table extends OptionTable> {
   /** Values of the subcommand's own options. */
   readonly values: OptionValues<Table>;
   /** Values of the given options of backends. */
-  readonly given: GivenOptions;
+  readonly backendFlags: BackendFlags;
   /** The other arguments, in their order. */
   readonly operands: string[];
 }
@@ -80,46 +80,48 @@ export function parseArgs<const Table extends OptionTable>(
 ): ParsedArgs<Table> {
   const all: OptionTable = { ...others, ...table };
   const values: Record<string, boolean | string | string[] | undefined> = {};
-  const given: typeof values = {};
+  const backendFlags: typeof values = {};
   for (const [name, option] of Object.entries(table)) {
     values[name] = option.many ? [] : option.value === undefined ? false : undefined;
   }
   const operands: string[] = [];
   const rest = args.values();
 
-  function set(name: string, option: Option, spelt: string, attached: string | undefined): void {
-    const found = Object.hasOwn(table, name) ? values : given;
+  function setOption(name: string, option: Option, spelling: string, inlineValue: string | undefined): void {
+    const found = Object.hasOwn(table, name) ? values : backendFlags;
     if (option.value === undefined) {
-      if (attached !== undefined) throw new UsageError(`${spelt} takes no value, but was given ${quoted(attached)}`);
+      if (inlineValue !== undefined) {
+        throw new UsageError(`${spelling} takes no value, but was given ${quote(inlineValue)}`);
+      }
       found[name] = true;
       return;
     }
-    const text = attached ?? rest.next().value;
-    if (text === undefined) throw new UsageError(`${spelt} needs a value: ${spelt} ${option.value}`);
-    const value = option.value === "FILE" || option.value === "DIR" ? resolveParents(text) : text;
-    if (option.words !== undefined && !option.takesOthers) parseWord(option.words, value, spelt);
-    const held = found[name];
-    if (Array.isArray(held)) held.push(value);
-    else if (held === undefined) found[name] = value;
-    else throw new UsageError(`${spelt} was given twice: it takes one ${option.value}`);
+    const text = inlineValue ?? rest.next().value;
+    if (text === undefined) throw new UsageError(`${spelling} needs a value: ${spelling} ${option.value}`);
+    const value = option.value === "FILE" || option.value === "DIR" ? resolveParentSegments(text) : text;
+    if (option.words !== undefined && !option.takesOthers) parseChoice(option.words, value, spelling);
+    const previous = found[name];
+    if (Array.isArray(previous)) previous.push(value);
+    else if (previous === undefined) found[name] = value;
+    else throw new UsageError(`${spelling} was given twice: it takes one ${option.value}`);
   }
 
   for (const arg of rest) {
     if (arg === "--") {
       operands.push(...rest);
     } else if (arg.startsWith("--")) {
-      const [spelt, ...attached] = arg.split("=");
-      const found = findOption(all, spelt);
-      if (found === undefined) throw unknownOption(spelt, all);
-      set(...found, spelt, attached.length > 0 ? attached.join("=") : undefined);
+      const [spelling, ...inlineValue] = arg.split("=");
+      const found = findOption(all, spelling);
+      if (found === undefined) throw createUnknownOptionError(spelling, all);
+      setOption(...found, spelling, inlineValue.length > 0 ? inlineValue.join("=") : undefined);
     } else if (arg.startsWith("-") && arg !== "-") {
-      for (let at = 1; at < arg.length; at++) {
-        const found = findOption(all, `-${arg[at]}`);
-        if (found === undefined) throw unknownOption(at === 1 ? arg : `-${arg[at]}`, all);
+      for (let index = 1; index < arg.length; index++) {
+        const found = findOption(all, `-${arg[index]}`);
+        if (found === undefined) throw createUnknownOptionError(index === 1 ? arg : `-${arg[index]}`, all);
         const [name, option] = found;
-        const attached = arg.slice(at + 1);
-        const takesRest = option.value !== undefined && attached !== "";
-        set(name, option, `-${arg[at]}`, takesRest ? attached : undefined);
+        const inlineValue = arg.slice(index + 1);
+        const takesRest = option.value !== undefined && inlineValue !== "";
+        setOption(name, option, `-${arg[index]}`, takesRest ? inlineValue : undefined);
         if (takesRest) break;
       }
     } else {
@@ -134,47 +136,52 @@ export function parseArgs<const Table extends OptionTable>(
     values[word] = values[wordOf] === word;
   }
   // Other programs read `-h HOST`. The help would make that mistake succeed.
-  if (values.help && args.some((arg, at) => args[at - 1] === "-h" && operands.includes(arg))) {
-    throw new UsageError(`-h shows the help, and takes no value; ${habitHint("--host", all)}`);
+  if (values.help && args.some((arg, index) => args[index - 1] === "-h" && operands.includes(arg))) {
+    throw new UsageError(`-h shows the help, and takes no value; ${suggestEquivalent("--host", all)}`);
   }
   if (values.help) throw new HelpRequest();
   // The loops above have given each name a value of the type in the table, and only valid words.
-  return { values: values as OptionValues<Table>, given, operands };
+  return { values: values as OptionValues<Table>, backendFlags, operands };
 }
 
-function unknownOption(spelt: string, table: OptionTable): UsageError {
-  const names = Object.entries(table).flatMap(([long, option]) => namesOf(long, option));
-  const near = nearest(spelt.startsWith("--") ? spelt : `-${spelt}`, names.filter((name) => name.startsWith("--")));
-  const hint = habitHint(spelt, table) ?? (near === undefined ? undefined : `did you mean ${near}?`);
-  return new UsageError(`unknown option ${spelt}${hint === undefined ? "" : `; ${hint}`}`);
+function createUnknownOptionError(spelling: string, table: OptionTable): UsageError {
+  const names = Object.entries(table).flatMap(([long, option]) => listOptionNames(long, option));
+  const suggestion = findClosestMatch(
+    spelling.startsWith("--") ? spelling : `-${spelling}`,
+    names.filter((name) => name.startsWith("--")),
+  );
+  const hint = suggestEquivalent(spelling, table) ??
+    (suggestion === undefined ? undefined : `did you mean ${suggestion}?`);
+  return new UsageError(`unknown option ${spelling}${hint === undefined ? "" : `; ${hint}`}`);
 }
 
 /** Options of other programs, such as `nats`: their counterparts, and what to do in a subcommand without one. */
-const HABITS: readonly (readonly [foreign: readonly string[], own: readonly string[], otherwise?: string])[] = [
+const FOREIGN_OPTIONS: readonly (readonly [foreign: readonly string[], own: readonly string[], otherwise?: string])[] =
   [
-    ["--host", "-p", "--port", "-s", "--server", "-L", "--url"],
-    ["listen", "address"],
-    "name a server by its address in the place of BUS, such as ws://HOST:PORT or nats://HOST:PORT",
-  ],
-  [
-    ["-u", "--user", "--username", "-P", "--password", "--token"],
-    ["tokens"],
-    "in the address, write :TOKEN@ or USER:PASSWORD@ before the host",
-  ],
-  [["--queue"], ["group"], "to share events among processes, use ollie work -g GROUP"],
-  [["-m", "--message"], ["data"]],
-  [["-C"], ["count"]],
-  [["-F", "--raw"], ["format"]],
-  [["-H"], ["header"]],
-  [["--retain"], ["retention"]],
-  // The nearest option would do the opposite.
-  [["--sync"], [], "leave it out: a directory is synced by default"],
-];
+    [
+      ["--host", "-p", "--port", "-s", "--server", "-L", "--url"],
+      ["listen", "address"],
+      "name a server by its address in the place of BUS, such as ws://HOST:PORT or nats://HOST:PORT",
+    ],
+    [
+      ["-u", "--user", "--username", "-P", "--password", "--token"],
+      ["tokens"],
+      "in the address, write :TOKEN@ or USER:PASSWORD@ before the host",
+    ],
+    [["--queue"], ["group"], "to share events among processes, use ollie work -g GROUP"],
+    [["-m", "--message"], ["data"]],
+    [["-C"], ["count"]],
+    [["-F", "--raw"], ["format"]],
+    [["-H"], ["header"]],
+    [["--retain"], ["retention"]],
+    // The nearest option would do the opposite.
+    [["--sync"], [], "leave it out: a directory is synced by default"],
+  ];
 
-function habitHint(spelt: string, table: OptionTable): string | undefined {
-  const [, own = [], otherwise] = HABITS.find(([foreign]) => foreign.includes(spelt)) ?? [];
-  const name = own.find((name) => Object.hasOwn(table, name));
-  return name === undefined ? otherwise : `write ${namesOf(name, table[name])[0]} ${table[name].value}`;
+function suggestEquivalent(spelling: string, table: OptionTable): string | undefined {
+  const [, equivalents = [], fallbackHint] = FOREIGN_OPTIONS.find(([foreign]) => foreign.includes(spelling)) ?? [];
+  const name = equivalents.find((name) => Object.hasOwn(table, name));
+  return name === undefined ? fallbackHint : `write ${listOptionNames(name, table[name])[0]} ${table[name].value}`;
 }
 
 /**
@@ -184,13 +191,13 @@ function habitHint(spelt: string, table: OptionTable): string | undefined {
  * @returns the exit status
  */
 export async function printHelp(command: Command): Promise<number> {
-  const { commandHelp } = await import("../output/help.ts");
-  const { printAnswer } = await import("../output/stdout.ts");
+  const { formatCommandHelp } = await import("../output/help.ts");
+  const { printResult } = await import("../output/stdout.ts");
   // Load the descriptions of all backends only for the help.
   const backends: typeof import("../../backends/registry.ts") = await import(
     new URL("../../backends/registry.ts", import.meta.url).href
   );
-  await printAnswer(`${commandHelp(command, backends.BACKENDS, Deno.stdout)}\n`);
+  await printResult(`${formatCommandHelp(command, backends.BACKENDS, Deno.stdout)}\n`);
   return 0;
 }
 
@@ -199,16 +206,18 @@ export async function printHelp(command: Command): Promise<number> {
  *
  * @param words all words
  * @param text the argument
- * @param what the option, or the placeholder of the operand, for the error
+ * @param label the option, or the placeholder of the operand, for the error
  * @throws {UsageError} If it is none of them. The error suggests the nearest word.
  */
-export function parseWord<Choice extends Words>(words: Choice, text: string, what: string): keyof Choice & string {
+export function parseChoice<Choice extends Choices>(words: Choice, text: string, label: string): keyof Choice & string {
   // The condition has checked that it is one of the words.
   if (Object.hasOwn(words, text)) return text as keyof Choice & string;
   const all = Object.keys(words);
-  const near = nearest(text, all);
+  const suggestion = findClosestMatch(text, all);
   throw new UsageError(
-    `${what} must be ${listed(all, "or")}, not ${quoted(text)}${near === undefined ? "" : `; did you mean ${near}?`}`,
+    `${label} must be ${formatList(all, "or")}, not ${quote(text)}${
+      suggestion === undefined ? "" : `; did you mean ${suggestion}?`
+    }`,
   );
 }
 
@@ -218,7 +227,7 @@ export function parseWord<Choice extends Words>(words: Choice, text: string, wha
  * @param words at least one
  * @param last the word between the last two
  */
-export function listed(words: readonly string[], last: "and" | "or"): string {
+export function formatList(words: readonly string[], last: "and" | "or"): string {
   const [end, ...others] = words.toReversed();
   return others.length === 0 ? end : `${others.toReversed().join(", ")} ${last} ${end}`;
 }
@@ -227,31 +236,34 @@ export function listed(words: readonly string[], last: "and" | "or"): string {
  * Refuses operands beyond those that a subcommand takes.
  *
  * @param operands the operands
- * @param most the maximum number
+ * @param maxCount the maximum number
  * @param hint what the user may have meant
  * @throws {UsageError} If there are more.
  */
-export function checkOperands(operands: readonly string[], most: number, hint?: string): void {
-  if (operands.length <= most) return;
-  throw new UsageError(`unexpected argument ${quoted(operands[most])}${hint === undefined ? "" : `: ${hint}`}`);
+export function checkOperands(operands: readonly string[], maxCount: number, hint?: string): void {
+  if (operands.length <= maxCount) return;
+  throw new UsageError(`unexpected argument ${quote(operands[maxCount])}${hint === undefined ? "" : `: ${hint}`}`);
 }
 
 /** Returns a text in quotes, on one line. */
-function quoted(text: string): string {
+function quote(text: string): string {
   return JSON.stringify(text);
 }
 
 /**
  * Finds the name that a user probably meant.
  *
- * @param typed the misspelt name
+ * @param input the misspelt name
  * @param names all names
  * @returns the nearest name; `undefined` if none is near
  */
-export function nearest(typed: string, names: readonly string[]): string | undefined {
-  const small = typed.toLowerCase();
+export function findClosestMatch(input: string, names: readonly string[]): string | undefined {
+  const lowercase = input.toLowerCase();
   const [best] = names
-    .map((name) => ({ name, distance: small !== "" && name.startsWith(small) ? 0 : editDistance(small, name) }))
+    .map((name) => ({
+      name,
+      distance: lowercase !== "" && name.startsWith(lowercase) ? 0 : editDistance(lowercase, name),
+    }))
     .filter(({ name, distance }) => distance <= Math.max(1, Math.floor(name.replace(/^-+/, "").length / 3)))
     .sort((a, b) => a.distance - b.distance);
   return best?.name;

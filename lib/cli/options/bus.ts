@@ -5,29 +5,34 @@
  * @module
  */
 import { isPath, quoteAddress } from "../../bus/address.ts";
-import { resolveParents, unlessMissing } from "../../files/paths.ts";
+import { ignoreNotFound, resolveParentSegments } from "../../files/paths.ts";
 import { UsageError } from "../errors.ts";
-import { findOption, type GivenOptions, parseArgs, type ParsedArgs } from "./args.ts";
-import type { BusUse, FoundBus } from "./backend.ts";
+import { type BackendFlags, findOption, parseArgs, type ParsedArgs } from "./args.ts";
+import type { ResolveBusOptions, ResolvedBus } from "./backend.ts";
 import type { OptionTable } from "./command.ts";
-import { optionalVariable } from "./environment.ts";
+import { readOptionalEnv } from "./environment.ts";
 
 /** The variable with the default address of a bus. */
 export const BUS_VARIABLE = "OLLIE_BUS";
 
-/** Options of {@linkcode busAddress}. */
-export interface BusOperand {
+/** Options of {@linkcode parseBusOperand}. */
+export interface BusOperandOptions {
   /** The address if neither the operand nor the variable names one. `@default {".", if that is a bus}` */
-  readonly otherwise?: string;
+  readonly defaultAddress?: string;
   /** The remedy if the operand is not meant as a bus, such as `for a topic, write -e color`. */
-  readonly instead?: string;
+  readonly hint?: string;
 }
 
 /** `HOST:PORT` without a scheme. It may have a login before it, and a path after it. */
-const SERVER = /^(?!(?:dir|sqlite|unix|tcp)[:!]|\w+:\/\/)(?:\/\/)?(?:[^/]*@)?([^/@]*):(\d+)(?:[/?]|$)/;
+const HOST_AND_PORT = /^(?!(?:dir|sqlite|unix|tcp)[:!]|\w+:\/\/)(?:\/\/)?(?:[^/]*@)?([^/@]*):(\d+)(?:[/?]|$)/;
 
 /** The addresses of the servers that usually have these ports. Any other port is taken for that of a hub. */
-const SCHEMES: Readonly<Record<string, string>> = { 564: "tcp:", 5640: "tcp:", 4222: "nats://", 6379: "redis://" };
+const SCHEMES_BY_PORT: Readonly<Record<string, string>> = {
+  564: "tcp:",
+  5640: "tcp:",
+  4222: "nats://",
+  6379: "redis://",
+};
 
 /**
  * Returns the address of the bus that a command line names.
@@ -39,48 +44,52 @@ const SCHEMES: Readonly<Record<string, string>> = { 564: "tcp:", 5640: "tcp:", 4
  * @param options of the subcommand
  * @throws {UsageError} If there is no bus to use, or the argument was probably meant as something else.
  */
-export function busAddress(operand: string | undefined, { otherwise, instead }: BusOperand = {}): string {
-  const address = resolveAddress(operand ?? optionalVariable(BUS_VARIABLE) ?? otherwise ?? currentBus());
-  const refused = (reason: string) =>
+export function parseBusOperand(operand: string | undefined, { defaultAddress, hint }: BusOperandOptions = {}): string {
+  const address = resolveAddress(operand ?? readOptionalEnv(BUS_VARIABLE) ?? defaultAddress ?? requireCurrentBus());
+  const createError = (reason: string) =>
     new UsageError(
       `cannot use ${quoteAddress(address)}${operand === undefined ? ` of $${BUS_VARIABLE}` : ""} as a bus: ${reason}`,
     );
-  if (isPath(address) && /\.(?:db|sqlite3?)$/i.test(address) && isMissing(address)) {
-    throw refused(`a database needs its prefix; write ${shellWord(`sqlite:${address}`)}`);
+  if (isPath(address) && /\.(?:db|sqlite3?)$/i.test(address) && isMissingDirectory(address)) {
+    throw createError(`a database needs its prefix; write ${quoteShellWord(`sqlite:${address}`)}`);
   }
-  const isRooted = /^(?:[a-z]:)?[/\\](?!\/)/i.test(address);
-  if (isRooted || address === "") return address;
-  const [, host, port] = SERVER.exec(address) ?? [];
-  if (port !== undefined && isMissing(address)) {
-    throw refused(`a server needs a scheme; write ${SCHEMES[port] ?? "ws://"}${host || "127.0.0.1"}:${port}`);
+  const isAbsolute = /^(?:[a-z]:)?[/\\](?!\/)/i.test(address);
+  if (isAbsolute || address === "") return address;
+  const [, host, port] = HOST_AND_PORT.exec(address) ?? [];
+  if (port !== undefined && isMissingDirectory(address)) {
+    throw createError(
+      `a server needs a scheme; write ${SCHEMES_BY_PORT[port] ?? "ws://"}${host || "127.0.0.1"}:${port}`,
+    );
   }
   // No message may show a part of a login, which a space would cut off.
   if (!isPath(address)) {
     return address.replace(/(?<=:\/\/).*[@?].*/s, (rest) => rest.replace(/\s/g, encodeURIComponent));
   }
   // In `//example.com/a`, the first directory is probably a host.
-  const first = address.replace(/(?<=[^/])[/\\].*/s, "");
-  if (!isMissing(first) || isLink(first)) return address;
+  const firstSegment = address.replace(/(?<=[^/])[/\\].*/s, "");
+  if (!isMissingDirectory(firstSegment) || isSymlink(firstSegment)) return address;
   // The remedies would repeat a login or a query, or have a host in a path.
-  if (/^\/|@|[?#]./.test(address)) throw refused("there is no such directory; for a new directory, begin with ./");
-  const other = instead === undefined || operand === undefined ? "" : `${instead}; `;
-  throw refused(`there is no such directory; ${other}for a new directory, write ${shellWord(`./${address}`)}`);
+  if (/^\/|@|[?#]./.test(address)) throw createError("there is no such directory; for a new directory, begin with ./");
+  const hintClause = hint === undefined || operand === undefined ? "" : `${hint}; `;
+  throw createError(
+    `there is no such directory; ${hintClause}for a new directory, write ${quoteShellWord(`./${address}`)}`,
+  );
 }
 
-/** Applies {@linkcode resolveParents} to the path in an address, if it has one. */
+/** Applies {@linkcode resolveParentSegments} to the path in an address, if it has one. */
 export function resolveAddress(address: string): string {
   return isPath(address)
-    ? resolveParents(address)
-    : address.replace(/(?<=^(?:dir:|sqlite:|unix[:!])).+/s, resolveParents);
+    ? resolveParentSegments(address)
+    : address.replace(/(?<=^(?:dir:|sqlite:|unix[:!])).+/s, resolveParentSegments);
 }
 
-function currentBus(): string {
-  if (!isMissing("events")) return ".";
+function requireCurrentBus(): string {
+  if (!isMissingDirectory("events")) return ".";
   throw new UsageError(`the current directory is not a bus: name one, such as /tmp/a, or set $${BUS_VARIABLE}`);
 }
 
 /** Whether there is certainly no directory at a path. Opening the bus reports other failures. */
-function isMissing(path: string): boolean {
+function isMissingDirectory(path: string): boolean {
   try {
     return !Deno.statSync(path).isDirectory;
   } catch (error) {
@@ -88,13 +97,13 @@ function isMissing(path: string): boolean {
   }
 }
 
-function isLink(path: string): boolean {
-  return unlessMissing(() => Deno.lstatSync(path))?.isSymlink === true;
+function isSymlink(path: string): boolean {
+  return ignoreNotFound(() => Deno.lstatSync(path))?.isSymlink === true;
 }
 
 /** Whether an operand may be a bus, at a position where it is otherwise an action or an id. */
 export function mayBeBus(operand: string): boolean {
-  return !isPath(operand) || operand.includes("/") || !isMissing(operand);
+  return !isPath(operand) || operand.includes("/") || !isMissingDirectory(operand);
 }
 
 /** Whether an operand is a bus, at a position where a topic or a payload may also have a colon or a slash. */
@@ -103,7 +112,7 @@ export function looksLikeBus(operand: string): boolean {
 }
 
 /** Returns a text as one word of a shell, for a command line that an error suggests. */
-export function shellWord(text: string): string {
+export function quoteShellWord(text: string): string {
   return /^[\w%+,./:=@-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }
 
@@ -118,21 +127,27 @@ export async function parseBusArgs<const Table extends OptionTable>(
   table: Table,
   args: readonly string[],
 ): Promise<ParsedArgs<Table>> {
-  const isOwn = (arg: string) => !/^--./.test(arg) || findOption(table, arg.split("=")[0]) !== undefined;
-  return parseArgs(table, args, args.every(isOwn) ? {} : (await loadBackendOptions()).BACKEND_OPTIONS);
+  const isSubcommandArg = (arg: string) => !/^--./.test(arg) || findOption(table, arg.split("=")[0]) !== undefined;
+  return parseArgs(table, args, args.every(isSubcommandArg) ? {} : (await loadBackendOptions()).BACKEND_OPTIONS);
 }
 
 /**
  * Finds the BUS of a command line.
  *
  * @param address the bus's address
- * @param given options of its backend
+ * @param backendFlags options of its backend
  * @throws {UsageError} If the options do not go with the address, or no other process could open the bus.
  * @throws {BusError} If it is not an address of a bus.
  */
-export async function findBus(address: string, given: GivenOptions, use?: BusUse): Promise<FoundBus> {
-  if (isPath(address) && Object.keys(given).length === 0) return { path: address, permissions: ["read", "write"] };
-  return await (await loadBackendOptions()).findAnyBus(address, given, use);
+export async function resolveBus(
+  address: string,
+  backendFlags: BackendFlags,
+  usage?: ResolveBusOptions,
+): Promise<ResolvedBus> {
+  if (isPath(address) && Object.keys(backendFlags).length === 0) {
+    return { path: address, permissions: ["read", "write"] };
+  }
+  return await (await loadBackendOptions()).resolveAnyBus(address, backendFlags, usage);
 }
 
 function loadBackendOptions(): Promise<typeof import("./backend.ts")> {

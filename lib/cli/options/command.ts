@@ -8,10 +8,10 @@
 import type { Backend } from "../../bus/backend.ts";
 
 /** Words to choose from, each with its meaning. */
-export type Words = Readonly<Record<string, string>>;
+export type Choices = Readonly<Record<string, string>>;
 
 /** The value of an option, or an operand. */
-export interface Value {
+export interface ValueSpec {
   /**
    * Its placeholder in the help. Some placeholders select completions: files for `FILE`, directories for `DIR`, and
    * directories and the schemes of other addresses for `BUS`, `FROM` and `TO`.
@@ -23,13 +23,13 @@ export interface Value {
    */
   readonly backends?: readonly string[];
   /** The only words that it may be. */
-  readonly words?: Words;
+  readonly words?: Choices;
   /** Further completions. */
   readonly suggestions?: readonly string[];
 }
 
 /** One option. Its long name is its key in the table. An option without a `value` takes none. */
-export interface Option extends Partial<Value> {
+export interface Option extends Partial<ValueSpec> {
   /** The one-letter name. */
   readonly short?: string;
   /** Further names, with their dashes, such as `-t` and `--topic`. */
@@ -54,13 +54,13 @@ export type OptionTable = Readonly<Record<string, Option>>;
 export type OptionValues<Table extends OptionTable> = {
   readonly [Name in keyof Table]: Table[Name] extends { many: true } ? readonly string[]
     : Table[Name] extends { takesOthers: true } ? string | undefined
-    : Table[Name] extends { words: infer Choice extends Words } ? keyof Choice & string | undefined
+    : Table[Name] extends { words: infer Choice extends Choices } ? keyof Choice & string | undefined
     : Table[Name] extends { value: string } ? string | undefined
     : boolean;
 };
 
 /** An argument that is not an option. */
-export interface Operand extends Value {
+export interface Operand extends ValueSpec {
   /** Whether it may be missing, with all that follow it. */
   readonly optional?: true;
   /**
@@ -75,7 +75,7 @@ export interface Operand extends Value {
  *
  * @param operand of a subcommand
  */
-export function isBus({ value }: Operand): boolean {
+export function isBusOperand({ value }: Operand): boolean {
   return value === "BUS" || value === "FROM" || value === "TO";
 }
 
@@ -85,8 +85,8 @@ export function isBus({ value }: Operand): boolean {
  * @param value of an option or an operand
  * @param backend the backend
  */
-export function mayName(value: Value, { name, isShared }: Pick<Backend, "name" | "isShared">): boolean {
-  return value.backends?.includes(name) ?? (isBus(value) && isShared);
+export function acceptsBackend(value: ValueSpec, { name, isShared }: Pick<Backend, "name" | "isShared">): boolean {
+  return value.backends?.includes(name) ?? (isBusOperand(value) && isShared);
 }
 
 /** A subcommand, as its help describes it. */
@@ -141,7 +141,7 @@ export interface DescribedCommand extends Command {
  *
  * @param subcommands all subcommands
  */
-export async function describeAll(subcommands: Subcommands): Promise<readonly DescribedCommand[]> {
+export async function loadCommands(subcommands: Subcommands): Promise<readonly DescribedCommand[]> {
   return await Promise.all(
     Object.values(subcommands).map(async ({ summary, load }) => ({ ...(await load()).command, summary })),
   );

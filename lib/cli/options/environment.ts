@@ -11,7 +11,7 @@
  * @param name name of the variable
  * @returns `undefined` if it is unset or empty
  */
-export function optionalVariable(name: string): string | undefined {
+export function readOptionalEnv(name: string): string | undefined {
   const mayRead = Deno.permissions.querySync({ name: "env", variable: name }).state === "granted";
   return mayRead ? Deno.env.get(name) || undefined : undefined;
 }
@@ -23,6 +23,6 @@ export function optionalVariable(name: string): string | undefined {
  * @returns the text, if it has the form of W3C's Trace Context, such as
  * `00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01`
  */
-export function traceOf(text: string | undefined): string | undefined {
+export function parseTraceparent(text: string | undefined): string | undefined {
   return /^[\da-f]{2}-[\da-f]{32}-[\da-f]{16}-[\da-f]{2}$/.test(text ?? "") ? text : undefined;
 }

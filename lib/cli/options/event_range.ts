@@ -7,7 +7,7 @@ import type { SubscribeOptions } from "../../bus/bus.ts";
 import { formatTime, systemClock } from "../../time/clock.ts";
 import { UsageError } from "../errors.ts";
 import { parseCount } from "./quantity.ts";
-import { parsePast } from "./time.ts";
+import { parsePastTimeOption } from "./time.ts";
 
 /** The given options that select events. `ollie events` lacks the last four. */
 export interface RangeOptions {
@@ -49,9 +49,9 @@ export interface EventRange {
 export function parseRange(options: RangeOptions): EventRange {
   const { monitor, latest, retained, last, since, until, cursor, speed } = options;
   const from = parseStartPosition(options);
-  const end = until === undefined || until === "now" ? until : { before: parsePast(until, "--until") };
+  const end = until === undefined || until === "now" ? until : { before: parsePastTimeOption(until, "--until") };
   if (typeof from === "object" && "since" in from && typeof end === "object" && end.before < from.since) {
-    refuse(`--since ${since}`, `--until ${until}`, "the period ends before it begins; swap them");
+    throwConflict(`--since ${since}`, `--until ${until}`, "the period ends before it begins; swap them");
   }
   const isPeriod = latest || last !== undefined || since !== undefined;
   const isAll = options.all ||
@@ -64,18 +64,18 @@ export function parseRange(options: RangeOptions): EventRange {
   const isPast = end === "now" || (end !== undefined && end.before <= formatTime(systemClock()));
   const isStored = isAll || isPast;
 
-  if (options.all && monitor) refuse("--all", "--monitor", "--all exits after the stored events");
+  if (options.all && monitor) throwConflict("--all", "--monitor", "--all exits after the stored events");
   if (options.new && isStored && cursor === undefined) {
-    refuse("--new", options.all ? "--all" : "an --until in the past", "--new leaves out the stored events");
+    throwConflict("--new", options.all ? "--all" : "an --until in the past", "--new leaves out the stored events");
   }
-  const state = latest ? "--latest" : retained ? "--retained" : undefined;
-  if (cursor !== undefined && (state !== undefined || last !== undefined)) {
-    refuse(state ?? "--last", "--cursor", "a cursor resumes after the events that have been printed");
+  const snapshotFlag = latest ? "--latest" : retained ? "--retained" : undefined;
+  if (cursor !== undefined && (snapshotFlag !== undefined || last !== undefined)) {
+    throwConflict(snapshotFlag ?? "--last", "--cursor", "a cursor resumes after the events that have been printed");
   }
-  if (state !== undefined && end !== undefined) {
-    refuse(state, "--until", `${state} prints the last events that there are now`);
+  if (snapshotFlag !== undefined && end !== undefined) {
+    throwConflict(snapshotFlag, "--until", `${snapshotFlag} prints the last events that there are now`);
   }
-  if (speed !== undefined && options.new) refuse("--speed", "--new", "--speed replays stored events");
+  if (speed !== undefined && options.new) throwConflict("--speed", "--new", "--speed replays stored events");
   if (speed !== undefined && count === 1) {
     throw new UsageError("--speed needs several events: add --all, or --monitor to continue with live ones");
   }
@@ -91,7 +91,7 @@ export function parseRange(options: RangeOptions): EventRange {
 /** Reads the option for the first event. */
 function parseStartPosition(options: RangeOptions): SubscribeOptions["from"] {
   const { historic, latest, retained, last, since, after } = options;
-  const given = [
+  const startFlags = [
     historic && "--historic",
     options.new && "--new",
     latest && "--latest",
@@ -100,17 +100,17 @@ function parseStartPosition(options: RangeOptions): SubscribeOptions["from"] {
     since !== undefined && "--since",
     after !== undefined && "--after",
   ];
-  const [first, second] = given.filter((name) => typeof name === "string");
-  if (second !== undefined) refuse(first, second, "events have one start");
+  const [first, second] = startFlags.filter((name) => typeof name === "string");
+  if (second !== undefined) throwConflict(first, second, "events have one start");
   if (historic) return "start";
   if (options.new) return "now";
   if (latest) return "latest";
   if (retained) return "retained";
   if (last !== undefined) return { last: parseCount(last, "--last") };
   if (after !== undefined) return { after };
-  return since === undefined ? undefined : { since: parsePast(since, "--since") };
+  return since === undefined ? undefined : { since: parsePastTimeOption(since, "--since") };
 }
 
-function refuse(one: string, other: string, reason: string): never {
+function throwConflict(one: string, other: string, reason: string): never {
   throw new UsageError(`${one} and ${other} do not go together: ${reason}`);
 }

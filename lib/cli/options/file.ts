@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { reasonOf } from "../../runtime/errors.ts";
+import { errorReason } from "../../runtime/errors.ts";
 import { CommandError } from "../errors.ts";
 
 /**
@@ -17,6 +17,6 @@ export async function readOptionFile(option: string, path: string): Promise<stri
   try {
     return await Deno.readTextFile(path);
   } catch (error) {
-    throw new CommandError(`cannot read ${option} ${path}: ${reasonOf(error)}`, { cause: error });
+    throw new CommandError(`cannot read ${option} ${path}: ${errorReason(error)}`, { cause: error });
   }
 }

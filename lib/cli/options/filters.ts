@@ -6,19 +6,19 @@
  *
  * @module
  */
-import { filterList } from "../../filter/filter.ts";
+import { toFilterList } from "../../filter/filter.ts";
 import { UsageError } from "../errors.ts";
 import { checkOperands } from "./args.ts";
-import { busAddress, looksLikeBus, shellWord } from "./bus.ts";
+import { looksLikeBus, parseBusOperand, quoteShellWord } from "./bus.ts";
 import type { Option } from "./command.ts";
 
 /** The names of `ollie pub --topic`, which `mosquitto_sub` has for its filters, too. */
-export const TOPIC_NAMES = ["-t", "--topic"] as const;
+export const TOPIC_ALIASES = ["-t", "--topic"] as const;
 
 /** `--event`, without its help. */
 export const FILTER_OPTION = {
   short: "e",
-  aliases: TOPIC_NAMES,
+  aliases: TOPIC_ALIASES,
   value: "FILTER",
   many: true,
 } as const satisfies Partial<Option>;
@@ -32,7 +32,7 @@ export const FILTER_OPTION = {
  * @throws {FilterError} If one of them is invalid.
  */
 export function parseFilters(texts: readonly string[]): readonly string[] {
-  return filterList(texts.length === 0 ? ">" : texts.map(parseFilter));
+  return toFilterList(texts.length === 0 ? ">" : texts.map(parseFilter));
 }
 
 /**
@@ -42,7 +42,7 @@ export function parseFilters(texts: readonly string[]): readonly string[] {
  * @throws {UsageError} If it has a wildcard of another program.
  */
 export function parseFilter(text: string): string {
-  const hint = wildcardHint(text.replace(/^\\+/, ""));
+  const hint = explainForeignWildcard(text.replace(/^\\+/, ""));
   if (hint === undefined) return text;
   if (text.startsWith("\\")) return text.slice(1);
   throw new UsageError(`${hint}, or '\\${text}' for a topic of that name`);
@@ -54,32 +54,37 @@ export function parseFilter(text: string): string {
  * @param filter any text
  * @returns the mistake and the right filter; `undefined` if there is no such wildcard
  */
-export function wildcardHint(filter: string): string | undefined {
-  const mistake = (wildcard: string) => `in the filter ${JSON.stringify(filter)}, ${wildcard} is not a wildcard`;
+export function explainForeignWildcard(filter: string): string | undefined {
+  const describeMistake = (wildcard: string) =>
+    `in the filter ${JSON.stringify(filter)}, ${wildcard} is not a wildcard`;
   const levels = filter.split(/[./]/);
-  const ofMqtt = levels.find((level) => level === "+" || level === "#");
-  if (ofMqtt !== undefined) {
+  const mqttWildcard = levels.find((level) => level === "+" || level === "#");
+  if (mqttWildcard !== undefined) {
     // As `ollie mqtt` does, write an empty level as `%`.
-    const segments = levels.map((level, at) =>
-      level === "#" && at === levels.length - 1 ? ">" : level === "#" || level === "+" ? "*" : level || "%"
+    const segments = levels.map((level, index) =>
+      level === "#" && index === levels.length - 1 ? ">" : level === "#" || level === "+" ? "*" : level || "%"
     );
-    return `${mistake(ofMqtt)}: topics have dots, * is one segment and > is the rest; write '${segments.join(".")}'`;
+    return `${describeMistake(mqttWildcard)}: topics have dots, * is one segment and > is the rest; write '${
+      segments.join(".")
+    }'`;
   }
   if (!/[^.:]\*|\*[^.]/.test(filter)) return undefined;
-  return `${mistake("*")}: it is one only as a whole segment, or after a colon; write a filter such as 'color.*'`;
+  return `${
+    describeMistake("*")
+  }: it is one only as a whole segment, or after a colon; write a filter such as 'color.*'`;
 }
 
 /**
  * Returns the address of the BUS. Refuses a topic beside it or in its place, where `nats sub` has one.
  *
- * @param who the program and subcommand
+ * @param commandName the program and subcommand
  * @param operands its operands, of which it takes one
- * @param otherwise the address if neither an operand nor the variable names one
+ * @param defaultAddress the address if neither an operand nor the variable names one
  * @throws {UsageError} If an operand is not a bus. The message has the right command line.
  */
-export function onlyBus(who: string, operands: readonly string[], otherwise?: string): string {
+export function parseSoleBusOperand(commandName: string, operands: readonly string[], defaultAddress?: string): string {
   const bus = operands.find(looksLikeBus) ?? operands[0] ?? "";
-  const topics = operands.toSpliced(operands.indexOf(bus), 1).map((topic) => `-t ${shellWord(topic)}`);
-  checkOperands(operands, 1, `to choose topics, write ${who} ${topics.join(" ")} ${shellWord(bus)}`);
-  return busAddress(operands[0], { otherwise, instead: `for a topic, write -t ${shellWord(bus)}` });
+  const topics = operands.toSpliced(operands.indexOf(bus), 1).map((topic) => `-t ${quoteShellWord(topic)}`);
+  checkOperands(operands, 1, `to choose topics, write ${commandName} ${topics.join(" ")} ${quoteShellWord(bus)}`);
+  return parseBusOperand(operands[0], { defaultAddress, hint: `for a topic, write -t ${quoteShellWord(bus)}` });
 }

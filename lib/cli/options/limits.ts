@@ -11,33 +11,33 @@ import { parseFilters } from "./filters.ts";
 import { parseAge, parseBytes, parseCount } from "./quantity.ts";
 
 /** Limits as the user typed them. */
-export interface LimitTexts {
+export interface LimitFlags {
   readonly "older-than"?: string;
   readonly keep?: string;
   readonly "max-bytes"?: string;
 }
 
 /** The backends that take limits. */
-export const PRUNED_BACKENDS: readonly string[] = ["directory", "sqlite", "nats"];
+export const PRUNABLE_BACKENDS: readonly string[] = ["directory", "sqlite", "nats"];
 
 /** The only word without a value in a rule. */
 const KEEP_LATEST = "keep-latest";
 
-const NAMES = ["older-than", "keep", "max-bytes"] as const satisfies readonly (keyof LimitTexts)[];
+const LIMIT_NAMES = ["older-than", "keep", "max-bytes"] as const satisfies readonly (keyof LimitFlags)[];
 
 /**
  * Reads limits.
  *
  * @param texts the given limits
- * @param before the text before the name of a limit in errors, such as the dashes of an option
+ * @param errorPrefix the text before the name of a limit in errors, such as the dashes of an option
  * @throws {UsageError} If one of them is not a limit.
  */
-export function parseLimits(texts: LimitTexts, before = "--"): PruneLimits {
+export function parseLimits(texts: LimitFlags, errorPrefix = "--"): PruneLimits {
   const { "older-than": olderThan, keep, "max-bytes": maxBytes } = texts;
   return {
-    olderThanMs: olderThan === undefined ? undefined : parseAge(olderThan, `${before}older-than`),
-    keep: keep === undefined ? undefined : parseCount(keep, `${before}keep`),
-    maxBytes: maxBytes === undefined ? undefined : parseBytes(maxBytes, `${before}max-bytes`),
+    olderThanMs: olderThan === undefined ? undefined : parseAge(olderThan, `${errorPrefix}older-than`),
+    keep: keep === undefined ? undefined : parseCount(keep, `${errorPrefix}keep`),
+    maxBytes: maxBytes === undefined ? undefined : parseBytes(maxBytes, `${errorPrefix}max-bytes`),
   };
 }
 
@@ -61,7 +61,7 @@ export const RETENTION_OPTION = {
  */
 export function parseRetention(texts: readonly string[], address: string): PruneRule[] {
   if (texts.length === 0) return [];
-  if (!PRUNED_BACKENDS.includes(findBackend(address).name)) {
+  if (!PRUNABLE_BACKENDS.includes(findBackend(address).name)) {
     throw new UsageError(`--retention needs a directory, a database or NATS, not ${address}`);
   }
   const rules = texts.map(parseRule);
@@ -77,20 +77,22 @@ export function parseRetention(texts: readonly string[], address: string): Prune
 }
 
 function parseRule(text: string): PruneRule {
-  const limits: { -readonly [Name in keyof LimitTexts]: LimitTexts[Name] } = {};
+  const limits: { -readonly [Name in keyof LimitFlags]: LimitFlags[Name] } = {};
   const filters: string[] = [];
   let keepLatest = false;
   for (const word of text.split(/(?<!\\),/)) {
-    const [, typed, value] = /^([^=]*)=(.*)$/s.exec(word) ?? [];
-    const name = NAMES.find((name) => name === typed);
-    if (typed === "topic") filters.push(value.replaceAll("\\,", ","));
+    const [, key, value] = /^([^=]*)=(.*)$/s.exec(word) ?? [];
+    const name = LIMIT_NAMES.find((name) => name === key);
+    if (key === "topic") filters.push(value.replaceAll("\\,", ","));
     else if (word === KEEP_LATEST && !keepLatest) keepLatest = true;
     else if (name !== undefined && limits[name] === undefined) limits[name] = value;
     else {
-      const comma = filters.length === 0 ? "" : "; repeat topic= for several filters, and write a comma in one as \\,";
+      const commaHint = filters.length === 0
+        ? ""
+        : "; repeat topic= for several filters, and write a comma in one as \\,";
       throw new UsageError(
         "--retention takes limits such as older-than=7d,keep=100000,max-bytes=1G, each once at most, " +
-          `and topic=FILTER; not ${JSON.stringify(text)}${comma}`,
+          `and topic=FILTER; not ${JSON.stringify(text)}${commaHint}`,
       );
     }
   }

@@ -4,7 +4,7 @@
  * @module
  */
 import { type NinepAddress, parseNinepAddress } from "../../ninep/protocol/address.ts";
-import { messageOf } from "../../runtime/errors.ts";
+import { errorMessage } from "../../runtime/errors.ts";
 import { UsageError } from "../errors.ts";
 
 /** A host and a port. An IPv6 address has no brackets. */
@@ -88,6 +88,6 @@ export function parseServerAddress(text: string): NinepAddress {
   try {
     return parseNinepAddress(text);
   } catch (error) {
-    throw new UsageError(messageOf(error));
+    throw new UsageError(errorMessage(error));
   }
 }

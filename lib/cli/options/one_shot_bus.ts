@@ -1,17 +1,18 @@
 /**
  * A server's bus, for a subcommand that asks once and exits. A bus reconnects and repeats its requests for as long as
- * its server is unreachable, which suits `ollie sub` and `ollie work`. A script that runs `ollie pub` needs an error instead.
+ * its server is unreachable, which suits `ollie sub` and `ollie work`. A script that runs `ollie pub` needs an error
+ * instead.
  *
  * @module
  */
 import { AbstractBus } from "../../bus/abstract_bus.ts";
-import { withoutSecrets } from "../../bus/address.ts";
+import { redactSecrets } from "../../bus/address.ts";
 import type { Bus, Published, PublishOptions, SubscribeOptions, Subscription } from "../../bus/bus.ts";
 import type { Capabilities } from "../../bus/capabilities.ts";
-import { trySubscribe } from "../../bus/subscription/trial.ts";
+import { trySubscribe } from "../../bus/subscription/probe.ts";
 import { BusError, toUnacknowledgedError } from "../../errors/bus_error.ts";
-import { ANSWER_TIMEOUT_MS, awaitAnswer, isTimeout, NO_ANSWER } from "../../network/answer_timeout.ts";
-import { timeAt } from "../../time/clock.ts";
+import { awaitResponse, isTimeout, NO_RESPONSE_REASON, RESPONSE_TIMEOUT_MS } from "../../network/response_timeout.ts";
+import { formatEpochMs } from "../../time/clock.ts";
 
 /** Payload bytes that extend the deadline by one timeout, to allow for a slow network. */
 const BYTES_PER_TIMEOUT = 256 * 1024;
@@ -23,7 +24,7 @@ export class OneShotBus extends AbstractBus {
   readonly #bus: Bus;
   readonly #address: string;
   readonly #reopen: () => Promise<Bus>;
-  #isSilent = false;
+  #hasTimedOut = false;
 
   /**
    * @param bus the bus of a server, which closes with this one
@@ -34,7 +35,7 @@ export class OneShotBus extends AbstractBus {
     super();
     this.#reopen = reopen;
     this.#bus = bus;
-    this.#address = withoutSecrets(address);
+    this.#address = redactSecrets(address);
     this.later = bus.later;
     this.groups = bus.groups;
   }
@@ -44,55 +45,58 @@ export class OneShotBus extends AbstractBus {
   }
 
   publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
-    let bytes = payload.length;
-    return this.#limit(
+    let remainingBytes = payload.length;
+    return this.#withTimeout(
       "publish to",
       this.#bus.publish(topic, payload, options),
-      () => (bytes -= BYTES_PER_TIMEOUT) > 0,
+      () => (remainingBytes -= BYTES_PER_TIMEOUT) > 0,
     ).catch((error) => {
-      throw error instanceof BusError && this.#isSilent && isTimeout(error.cause)
+      throw error instanceof BusError && this.#hasTimedOut && isTimeout(error.cause)
         ? toUnacknowledgedError(error)
         : error;
     });
   }
 
   identity(): Promise<string> {
-    return this.#limit("identify", this.#bus.identity());
+    return this.#withTimeout("identify", this.#bus.identity());
   }
 
   override ping(): Promise<void> {
-    return this.#limit("ping", this.#bus.ping());
+    return this.#withTimeout("ping", this.#bus.ping());
   }
 
   protected async closeBackend(): Promise<void> {
-    await this.#unlessSilent(this.#bus.close());
+    await this.#awaitCleanup(this.#bus.close());
   }
 
   protected subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
     const events = this.#bus.subscribe(filters, { ...options, cursor: undefined, ack: undefined });
     const { until } = options;
-    const isStored = until === "now" || (until !== undefined && until.before <= timeAt(Date.now()));
-    const limit = async <Answer>(answer: Promise<Answer>) => {
+    const isStored = until === "now" || (until !== undefined && until.before <= formatEpochMs(Date.now()));
+    const withProgressTimeout = async <Result>(response: Promise<Result>) => {
       // A bus may search through many events that do not match.
       let { position } = events;
       // A large event on a slow network shows no progress until it is complete. So ask on another connection.
-      let probes = 0;
-      const probing = setInterval(() => this.#probe(filters).then((isUp) => probes += +isUp), ANSWER_TIMEOUT_MS / 2);
+      let successfulProbes = 0;
+      const probeTimer = setInterval(
+        () => this.#probe(filters).then((isUp) => successfulProbes += +isUp),
+        RESPONSE_TIMEOUT_MS / 2,
+      );
       const isAlive = () => {
-        const hasProgress = position !== events.position || probes > 0;
-        [position, probes] = [events.position, 0];
+        const hasProgress = position !== events.position || successfulProbes > 0;
+        [position, successfulProbes] = [events.position, 0];
         return hasProgress;
       };
       try {
-        return await this.#limit("read the events of", answer, isAlive);
+        return await this.#withTimeout("read the events of", response, isAlive);
       } finally {
-        clearInterval(probing);
+        clearInterval(probeTimer);
       }
     };
     let ready: Promise<void> | undefined;
     const subscription: Subscription = {
       get ready() {
-        return ready ??= limit(events.ready);
+        return ready ??= withProgressTimeout(events.ready);
       },
       get position() {
         return events.position;
@@ -103,15 +107,15 @@ export class OneShotBus extends AbstractBus {
       next: async () => {
         const result = events.next();
         // Most events have arrived with earlier ones. Timers for each of them would almost double the CPU time.
-        return isStored ? await Promise.race([result, undefined]) ?? await limit(result) : await result;
+        return isStored ? await Promise.race([result, undefined]) ?? await withProgressTimeout(result) : await result;
       },
       ack: (event) => events.ack(event),
       return: async () => {
-        await this.#unlessSilent(events.return());
+        await this.#awaitCleanup(events.return());
         return { done: true, value: undefined };
       },
       [Symbol.asyncIterator]: () => subscription,
-      [Symbol.asyncDispose]: () => this.#unlessSilent(events.return()),
+      [Symbol.asyncDispose]: () => this.#awaitCleanup(events.return()),
     };
     return subscription;
   }
@@ -121,8 +125,8 @@ export class OneShotBus extends AbstractBus {
     const bus = await this.#reopen().catch(() => undefined);
     if (bus === undefined) return false;
     try {
-      const trial = trySubscribe(bus, filters, { from: { since: timeAt(Date.now()) }, until: "now" });
-      return (await awaitAnswer(trial)).refusal === undefined;
+      const trial = trySubscribe(bus, filters, { from: { since: formatEpochMs(Date.now()) }, until: "now" });
+      return (await awaitResponse(trial)).refusal === undefined;
     } catch {
       return false;
     } finally {
@@ -131,22 +135,22 @@ export class OneShotBus extends AbstractBus {
   }
 
   /** @param isAlive called at each timeout; true restarts the timer */
-  async #limit<Answer>(action: string, answer: Promise<Answer>, isAlive?: () => boolean) {
+  async #withTimeout<Result>(action: string, response: Promise<Result>, isAlive?: () => boolean) {
     for (;;) {
       try {
-        return await awaitAnswer(answer);
+        return await awaitResponse(response);
       } catch (error) {
         if (!isTimeout(error)) throw error;
         if (isAlive?.()) continue;
-        this.#isSilent = true;
-        throw new BusError("unavailable", `cannot ${action} ${this.#address}: ${NO_ANSWER}`, { cause: error });
+        this.#hasTimedOut = true;
+        throw new BusError("unavailable", `cannot ${action} ${this.#address}: ${NO_RESPONSE_REASON}`, { cause: error });
       }
     }
   }
 
   /** Waits for a cleanup, unless it would wait for the server again. */
-  async #unlessSilent(cleanup: Promise<unknown>): Promise<void> {
-    if (this.#isSilent) cleanup.catch(() => {});
+  async #awaitCleanup(cleanup: Promise<unknown>): Promise<void> {
+    if (this.#hasTimedOut) cleanup.catch(() => {});
     else await cleanup;
   }
 }

@@ -11,14 +11,14 @@ import { UsageError } from "../errors.ts";
  *
  * @param text such as `10`
  * @param option the option, for the error
- * @param least the smallest number that it takes
+ * @param minimum the smallest number that it takes
  * @returns a whole number
  * @throws {UsageError} If the text is not one, or the number is too small.
  */
-export function parseCount(text: string, option: string, least = 1): number {
+export function parseCount(text: string, option: string, minimum = 1): number {
   const count = /^\d+$/.test(text) ? Number(text) : -1;
-  if (!Number.isSafeInteger(count) || count < least) {
-    throw new UsageError(`${option} takes a whole number from ${least}, not ${JSON.stringify(text)}`);
+  if (!Number.isSafeInteger(count) || count < minimum) {
+    throw new UsageError(`${option} takes a whole number from ${minimum}, not ${JSON.stringify(text)}`);
   }
   return count;
 }
@@ -92,13 +92,13 @@ export function parseTimeout(text: string, option: string): number {
   return parseDurationUpTo(MAX_TIMER_DAYS, text, option);
 }
 
-function parseDurationUpTo(days: number, text: string, option: string): number {
+function parseDurationUpTo(maxDays: number, text: string, option: string): number {
   const milliseconds = parseDurationText(text)?.milliseconds;
   if (milliseconds === undefined) {
     throw new UsageError(`${option} takes a duration such as 500ms, 5s, 2m or 1h, not ${JSON.stringify(text)}`);
   }
-  if (milliseconds > days * DAY_MS) {
-    throw new UsageError(`${option} takes at most ${days}d, not ${JSON.stringify(text)}`);
+  if (milliseconds > maxDays * DAY_MS) {
+    throw new UsageError(`${option} takes at most ${maxDays}d, not ${JSON.stringify(text)}`);
   }
   return milliseconds;
 }

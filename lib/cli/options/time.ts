@@ -5,47 +5,51 @@
  * @module
  */
 import { formatTime } from "../../time/clock.ts";
-import { localTimeZone, parseAgo } from "../../time/parse.ts";
+import { getLocalTimeZone, parseTimeAgo } from "../../time/parse.ts";
 import { UsageError } from "../errors.ts";
 
 /** A date, then an optional time of day, offset and zone. `Temporal` checks their ranges. */
-const TIME = /^\d{4}-\d\d-\d\d([T ]\d\d:\d\d[\d:.,]*(Z|[+-][\d:]+)?)?(\[.+\])?$/;
+const TIME_PATTERN = /^\d{4}-\d\d-\d\d([T ]\d\d:\d\d[\d:.,]*(Z|[+-][\d:]+)?)?(\[.+\])?$/;
 
 /**
  * Reads a time.
  *
  * @param text such as `2026-12-24T18:00`, which is local, `2026-12-24T18:00Z`, or `2026-12-24T18:00[Europe/Berlin]`
  * @param option the option, for the error
- * @param others the other forms that the option takes, for the error
+ * @param otherForms the other forms that the option takes, for the error
  * @returns in the form of `formatTime`
  * @throws {UsageError} If the text is not a time, there is no such time, or the local time zone is needed and unknown.
  */
-export function parseMoment(text: string, option: string, others = "2026-12-24T18:00Z"): string {
-  const [matched, timeOfDay, offset, zone] = TIME.exec(text) ?? [];
+export function parseTimeOption(text: string, option: string, otherForms = "2026-12-24T18:00Z"): string {
+  const [matched, timeOfDay, offset, zone] = TIME_PATTERN.exec(text) ?? [];
   if (matched === undefined) {
-    throw new UsageError(`${option} takes a time such as 2026-12-24T18:00 or ${others}, not ${JSON.stringify(text)}`);
+    throw new UsageError(
+      `${option} takes a time such as 2026-12-24T18:00 or ${otherForms}, not ${JSON.stringify(text)}`,
+    );
   }
-  const refused = (reason: string) => new UsageError(`cannot use ${option} ${JSON.stringify(text)}: ${reason}`);
-  const local = offset === undefined && zone === undefined ? localTimeZone() : "UTC";
-  if (local === undefined) {
-    throw refused("the local time zone is unknown; set TZ to a name such as Europe/Berlin, or write 2026-12-24T18:00Z");
+  const createError = (reason: string) => new UsageError(`cannot use ${option} ${JSON.stringify(text)}: ${reason}`);
+  const localZone = offset === undefined && zone === undefined ? getLocalTimeZone() : "UTC";
+  if (localZone === undefined) {
+    throw createError(
+      "the local time zone is unknown; set TZ to a name such as Europe/Berlin, or write 2026-12-24T18:00Z",
+    );
   }
   let time;
   try {
     time = offset !== undefined && zone === undefined
       ? Temporal.Instant.from(text).toZonedDateTimeISO("UTC")
-      : Temporal.ZonedDateTime.from(zone === undefined ? `${text}[${local}]` : text);
+      : Temporal.ZonedDateTime.from(zone === undefined ? `${text}[${localZone}]` : text);
   } catch (error) {
     if (!(error instanceof RangeError)) throw error;
-    throw refused(
+    throw createError(
       `there is no such time; check the date and the time of day${zone === undefined ? "" : ", and the zone"}`,
     );
   }
   if (timeOfDay !== undefined && offset === undefined && !time.toPlainDateTime().equals(text)) {
-    throw refused(`the clocks of ${time.timeZoneId} skip that time; write an earlier or a later one`);
+    throw createError(`the clocks of ${time.timeZoneId} skip that time; write an earlier or a later one`);
   }
   if (time.epochNanoseconds < 0n || time.withTimeZone("UTC").year > 9999) {
-    throw refused("events have times from 1970 to 9999; check the year");
+    throw createError("events have times from 1970 to 9999; check the year");
   }
   return formatTime(time.epochNanoseconds);
 }
@@ -53,11 +57,11 @@ export function parseMoment(text: string, option: string, others = "2026-12-24T1
 /**
  * Reads a time, or how long ago it was.
  *
- * @param text such as `10m`, or as {@linkcode parseMoment} takes it
+ * @param text such as `10m`, or as {@linkcode parseTimeOption} takes it
  * @param option the option, for the error
  * @returns in the form of `formatTime`
- * @throws {UsageError} As {@linkcode parseMoment} does.
+ * @throws {UsageError} As {@linkcode parseTimeOption} does.
  */
-export function parsePast(text: string, option: string): string {
-  return parseAgo(text) ?? parseMoment(text, option, "10m (ago)");
+export function parsePastTimeOption(text: string, option: string): string {
+  return parseTimeAgo(text) ?? parseTimeOption(text, option, "10m (ago)");
 }

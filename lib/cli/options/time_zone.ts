@@ -9,47 +9,48 @@
  * @see https://man7.org/linux/man-pages/man3/tzset.3.html
  * @module
  */
-import { unlessThrown } from "../../runtime/errors.ts";
+import { tryOrUndefined } from "../../runtime/errors.ts";
 import { UNKNOWN_ZONE } from "../../time/parse.ts";
 
-const LOCAL_TIME = "/etc/localtime";
-const ZONES = "/usr/share/zoneinfo";
+const LOCALTIME_PATH = "/etc/localtime";
+const ZONEINFO_DIRECTORY = "/usr/share/zoneinfo";
 
 /** The last line of a zone file: the name and the offset of standard time, then those of daylight saving time. */
-const FOOTER = /\n(?:<.+?>|[A-Z]+)([-+\d:]+)(<.+?>|[A-Z]+)?([-+\d:]+)?.*\n$/;
+const TZIF_FOOTER = /\n(?:<.+?>|[A-Z]+)([-+\d:]+)(<.+?>|[A-Z]+)?([-+\d:]+)?.*\n$/;
 
 /**
  * Sets `$TZ` to the name of the local zone, for all threads. If the zone has no name, local times are refused from then
  * on. Call it before the process drops its permissions, and not in one that starts programs.
  */
-export function settleTimeZone(): void {
+export function initTimeZone(): void {
   if (Deno.permissions.querySync({ name: "env", variable: "TZ" }).state !== "granted") return;
   const zone = Deno.env.get("TZ")?.replace(/^:/, "");
-  if (zone !== undefined && zone !== LOCAL_TIME) return Deno.env.set("TZ", nameOf(zone) ?? UNKNOWN_ZONE);
+  if (zone !== undefined && zone !== LOCALTIME_PATH) return Deno.env.set("TZ", resolveZoneName(zone) ?? UNKNOWN_ZONE);
   // Without the variable, the runtime finds a name itself.
   if (zone !== undefined) Deno.env.delete("TZ");
-  const local = readZoneFile(LOCAL_TIME);
-  if (local === undefined || hasOffsets(Temporal.Now.timeZoneId(), local)) return;
+  const localZoneData = readZoneFile(LOCALTIME_PATH);
+  if (localZoneData === undefined || hasOffsets(Temporal.Now.timeZoneId(), localZoneData)) return;
   // The name that the mount covers has the same file, too, but other offsets.
-  const isLocal = (name: string) => readZoneFile(`${ZONES}/${name}`) === local && hasOffsets(name, local);
+  const isLocal = (name: string) =>
+    readZoneFile(`${ZONEINFO_DIRECTORY}/${name}`) === localZoneData && hasOffsets(name, localZoneData);
   const name = ["UTC", ...Intl.supportedValuesOf("timeZone")].find(isLocal);
   // The first name may be a link to the usual one, as Arctic/Longyearbyen is to Europe/Berlin.
-  Deno.env.set("TZ", name === undefined ? UNKNOWN_ZONE : nameOfFile(`${ZONES}/${name}`) ?? name);
+  Deno.env.set("TZ", name === undefined ? UNKNOWN_ZONE : resolveZoneFileName(`${ZONEINFO_DIRECTORY}/${name}`) ?? name);
 }
 
 /** Returns the bytes of a zone file, one character for each; `undefined` if it cannot be read. */
 function readZoneFile(path: string): string | undefined {
   if (Deno.permissions.querySync({ name: "read", path }).state !== "granted") return undefined;
-  return unlessThrown(() => String.fromCharCode(...Deno.readFileSync(path)));
+  return tryOrUndefined(() => String.fromCharCode(...Deno.readFileSync(path)));
 }
 
 /** Whether the runtime's zone of a name has the offsets of a zone file. */
 function hasOffsets(name: string, file: string): boolean {
-  const [, standard, daylightName, daylight] = FOOTER.exec(file) ?? [];
+  const [, standard, daylightName, daylight] = TZIF_FOOTER.exec(file) ?? [];
   if (standard === undefined) return true;
   const offsets = [parseOffset(standard)];
   if (daylightName !== undefined) offsets.push(daylight === undefined ? offsets[0] - 60 : parseOffset(daylight));
-  if (nameOf(name) === undefined) return false;
+  if (resolveZoneName(name) === undefined) return false;
   const nextYear = new Date().getUTCFullYear() + 1;
   const winterAndSummer = ["01", "07"].map((month) => Temporal.Instant.from(`${nextYear}-${month}-01T00:00Z`));
   const actual = winterAndSummer.map((instant) => instant.toZonedDateTimeISO(name).offsetNanoseconds / -60e9);
@@ -62,16 +63,17 @@ function parseOffset(text: string): number {
   return (text.startsWith("-") ? -1 : 1) * (60 * hours + minutes);
 }
 
-function nameOf(zone: string): string | undefined {
+function resolveZoneName(zone: string): string | undefined {
   if (zone === "") return "UTC";
-  if (zone.startsWith("/")) return nameOfFile(zone);
+  if (zone.startsWith("/")) return resolveZoneFileName(zone);
   // The zones in Etc have the sign of POSIX: JST-9 is Etc/GMT-9.
   const [, sign, hours] = /^[A-Z]{3,}([+-]?)(\d\d?)$/.exec(zone) ?? [];
   if (hours !== undefined) return `Etc/GMT${sign || "+"}${Number(hours)}`;
-  // The runtime would read other rules, such as IST-5:30, as UTC, and BST as Bangladesh's time. `Temporal` refuses them.
-  return unlessThrown(() => Temporal.Now.zonedDateTimeISO(zone.replace(/^posix\//, "")).timeZoneId);
+  // The runtime would read other rules, such as IST-5:30, as UTC, and BST as Bangladesh's time. `Temporal` refuses
+  // them.
+  return tryOrUndefined(() => Temporal.Now.zonedDateTimeISO(zone.replace(/^posix\//, "")).timeZoneId);
 }
 
-function nameOfFile(path: string): string | undefined {
-  return unlessThrown(() => /\/zoneinfo\/(.+)$/.exec(Deno.realPathSync(path))?.[1]);
+function resolveZoneFileName(path: string): string | undefined {
+  return tryOrUndefined(() => /\/zoneinfo\/(.+)$/.exec(Deno.realPathSync(path))?.[1]);
 }

@@ -9,7 +9,7 @@ import type { BusSummary, TopicCount } from "../../bus/catalog.ts";
 import type { BusError } from "../../errors/bus_error.ts";
 import { OversizedEventError } from "../../event/errors.ts";
 import type { EventHead } from "../../event/event.ts";
-import type { FoundBus } from "../options/backend.ts";
+import type { ResolvedBus } from "../options/backend.ts";
 import { ProgressBar } from "./terminal.ts";
 
 /** Counts of the events of one topic, or of several together. */
@@ -70,7 +70,7 @@ export class EventCounts {
  * @param onMissing receives each gap, and each event that cannot be read
  * @throws {BusError} If the bus keeps no events, or cannot be reached.
  */
-export async function countOnBus(
+export async function countByReplay(
   bus: Bus,
   filters: readonly string[],
   onMissing: (error: BusError) => void,
@@ -78,7 +78,11 @@ export async function countOnBus(
   const counts = new EventCounts();
   using bar = new ProgressBar();
   let done = 0;
-  await using events = bus.subscribe(filters, { from: "start", until: "now", ...countingErrors(counts, onMissing) });
+  await using events = bus.subscribe(filters, {
+    from: "start",
+    until: "now",
+    ...createErrorCallbacks(counts, onMissing),
+  });
   for await (const event of events) {
     counts.add(event, event.payload.length);
     bar.show("counting", ++done, undefined);
@@ -92,7 +96,7 @@ export async function countOnBus(
  * @param counts where to count it
  * @param onMissing receives the other errors
  */
-export function countingErrors(counts: EventCounts, onMissing: (error: BusError) => void) {
+export function createErrorCallbacks(counts: EventCounts, onMissing: (error: BusError) => void) {
   return {
     onGap: onMissing,
     onUnreadable: (error: BusError) => {
@@ -103,9 +107,9 @@ export function countingErrors(counts: EventCounts, onMissing: (error: BusError)
 }
 
 /** Asks a directory or a database for its counts. Returns `undefined` for another bus. */
-export async function summarize(found: FoundBus): Promise<BusSummary | undefined> {
-  if (found.path === undefined) return await found.bus.summary?.();
+export async function readSummary(resolved: ResolvedBus): Promise<BusSummary | undefined> {
+  if (resolved.path === undefined) return await resolved.bus.summary?.();
   using bar = new ProgressBar();
-  await using bus = new DirectoryBus(found.path, { onProgress: bar.show.bind(bar) });
+  await using bus = new DirectoryBus(resolved.path, { onProgress: bar.show.bind(bar) });
   return await bus.summary();
 }

@@ -5,24 +5,24 @@
  */
 import { DirectoryBus } from "../../backends/directory/directory_bus.ts";
 import type { Subscription } from "../../bus/bus.ts";
-import { inOneLine, printable } from "../../encoding/printable.ts";
+import { toPrintable, toSingleLine } from "../../encoding/printable.ts";
 import type { BusError } from "../../errors/bus_error.ts";
 import { OversizedEventError } from "../../event/errors.ts";
 import type { BusEvent, EventHead } from "../../event/event.ts";
 import { UsageError } from "../errors.ts";
-import type { GivenOptions } from "../options/args.ts";
-import { findBus } from "../options/bus.ts";
+import type { BackendFlags } from "../options/args.ts";
+import { resolveBus } from "../options/bus.ts";
 import { parseRange, type RangeOptions } from "../options/event_range.ts";
 import { parseFilters } from "../options/filters.ts";
-import { noteMissingBus, requireBus } from "../options/missing_bus.ts";
+import { requireBus, warnIfBusMissing } from "../options/missing_bus.ts";
 import { parseTimeout } from "../options/quantity.ts";
-import { keepPermissions } from "../sandbox/permissions.ts";
-import { type EventWriter, eventWriter } from "./event_writer.ts";
+import { dropPermissionsExcept } from "../sandbox/permissions.ts";
+import { createEventWriter, type EventWriter } from "./event_writer.ts";
 import { logLine, printError } from "./failure.ts";
-import { readerGone } from "./reader_gone.ts";
 import type { ReplayPace } from "./replay_pace.ts";
-import { Output } from "./stdout.ts";
-import { ProgressBar, TerminalNote } from "./terminal.ts";
+import { BufferedStdout } from "./stdout.ts";
+import { waitForStdoutClose } from "./stdout_close.ts";
+import { ProgressBar, TerminalHint } from "./terminal.ts";
 
 /** The given options. `ollie events` lacks the last two. */
 export interface PrintOptions extends RangeOptions {
@@ -38,23 +38,23 @@ export interface PrintOptions extends RangeOptions {
 
 const MONITOR_HINT = "-m prints all, and follows new ones";
 
-const MISSED = 1;
-const TIMED_OUT = 124;
-const GRACE_MS = 200;
+const EXIT_MISSED_EVENTS = 1;
+const EXIT_TIMEOUT = 124;
+const FLUSH_GRACE_MS = 200;
 
 /**
  * Prints events.
  *
- * @param who the program and subcommand, for messages
+ * @param commandName the program and subcommand, for messages
  * @param address the bus's address
- * @param given options of its backend
+ * @param backendFlags options of its backend
  * @param values the subcommand's own options
  * @returns the exit status
  */
 export async function printEvents(
-  who: string,
+  commandName: string,
   address: string,
-  given: GivenOptions,
+  backendFlags: BackendFlags,
   values: PrintOptions,
 ): Promise<number> {
   const filters = parseFilters(values.event);
@@ -62,29 +62,32 @@ export async function printEvents(
   const { from, until, count, isStored } = parseRange(values);
   const timeout = values.timeout === undefined ? undefined : parseTimeout(values.timeout, "--timeout");
   const stop = new AbortController();
-  const output = new Output(() => stop.abort());
+  const output = new BufferedStdout(() => stop.abort());
   // These may load modules or a library, for which the process still has the permissions here.
   const pace = values.speed === undefined ? undefined : await loadPace(values.speed);
-  const reportReady = values["ready-fd"] === undefined ? () => {} : await loadReady(values["ready-fd"]);
-  const leaving = readerGone();
-  const timeUp = timeout === undefined ? new Promise<never>(() => {}) : abortAfter(timeout, stop);
+  const reportReady = values["ready-fd"] === undefined ? () => {} : await loadReadyNotifier(values["ready-fd"]);
+  const stdoutClosed = waitForStdoutClose();
+  const timedOut = timeout === undefined ? new Promise<never>(() => {}) : abortAfter(timeout, stop);
   // To open a bus on NATS waits for its server.
-  const found = await Promise.race([findBus(address, given, { isOneShot: isStored && timeout === undefined }), timeUp]);
-  if (typeof found === "number") return found;
-  const { path, database } = found;
-  const writer = await eventWriter(output, { ...values, path });
+  const resolved = await Promise.race([
+    resolveBus(address, backendFlags, { isOneShot: isStored && timeout === undefined }),
+    timedOut,
+  ]);
+  if (typeof resolved === "number") return resolved;
+  const { path, database } = resolved;
+  const writer = await createEventWriter(output, { ...values, path });
   const bar = new ProgressBar();
-  let isBeginning = true;
-  const onProgress: ProgressBar["show"] = (...progress) => void (isBeginning && bar.show(...progress));
-  const bus = found.path === undefined ? found.bus : new DirectoryBus(found.path, { onProgress });
-  keepPermissions(...found.permissions, ...values.cursor === undefined ? [] : ["read", "write"] as const);
-  if (isStored) requireBus(found);
-  noteMissingBus(who, { database });
+  let isStarting = true;
+  const onProgress: ProgressBar["show"] = (...progress) => void (isStarting && bar.show(...progress));
+  const bus = resolved.path === undefined ? resolved.bus : new DirectoryBus(resolved.path, { onProgress });
+  dropPermissionsExcept(...resolved.permissions, ...values.cursor === undefined ? [] : ["read", "write"] as const);
+  if (isStored) requireBus(resolved);
+  warnIfBusMissing(commandName, { database });
 
-  let complete = true;
+  let isComplete = true;
   const onMissing = (error: BusError) => {
-    logLine(who, error.message);
-    complete = false;
+    logLine(commandName, error.message);
+    isComplete = false;
   };
   const subscription = bus.subscribe(filters, {
     from: from ?? ((path ?? database) === undefined ? "now" : "start"),
@@ -93,22 +96,22 @@ export async function printEvents(
     signal: stop.signal,
     onGap: onMissing,
     onUnreadable: (error) => {
-      if (writer.takesAnyLength && error instanceof OversizedEventError) throw error;
+      if (writer.supportsOversized && error instanceof OversizedEventError) throw error;
       onMissing(error);
     },
   });
   await subscription.ready.finally(() => {
-    isBeginning = false;
+    isStarting = false;
     bar[Symbol.dispose]();
   });
-  noteMissingBus(who, { path });
-  if (values.verbose) logLine(who, `subscribed to ${address}`);
+  warnIfBusMissing(commandName, { path });
+  if (values.verbose) logLine(commandName, `subscribed to ${address}`);
   if (!stop.signal.aborted) reportReady();
   const isSingle = count === 1 && values.count === undefined;
-  const note = isStored ? undefined : new TerminalNote(who);
-  const waiting = isSingle ? `the first event on ${address}; ${MONITOR_HINT}` : `events on ${address}`;
-  const printing = print(subscription, {
-    onIdle: () => note?.soon(`waiting for ${waiting}`),
+  const note = isStored ? undefined : new TerminalHint(commandName);
+  const waitDescription = isSingle ? `the first event on ${address}; ${MONITOR_HINT}` : `events on ${address}`;
+  const printing = runPrintLoop(subscription, {
+    onIdle: () => note?.showAfterDelay(`waiting for ${waitDescription}`),
     count,
     output,
     writer,
@@ -117,10 +120,10 @@ export async function printEvents(
     isDurable: values.cursor !== undefined,
     verbose: values.verbose,
   });
-  const status = await Promise.race([printing, timeUp, leaving.then(() => 0)]);
-  if (isSingle && status === 0) note?.now(`that was the first event; ${MONITOR_HINT}`);
+  const status = await Promise.race([printing, timedOut, stdoutClosed.then(() => 0)]);
+  if (isSingle && status === 0) note?.show(`that was the first event; ${MONITOR_HINT}`);
   // The exit status must report missing events, however the subcommand ended.
-  return complete ? status : MISSED;
+  return isComplete ? status : EXIT_MISSED_EVENTS;
 }
 
 /** Aborts the subscription when the time is up. Returns the exit status a moment later. */
@@ -129,7 +132,7 @@ function abortAfter(milliseconds: number, stop: AbortController): Promise<number
     setTimeout(() => {
       stop.abort();
       // Events that came in time may still be written, but a slow reader must not delay the exit for long.
-      setTimeout(() => resolve(TIMED_OUT), GRACE_MS);
+      setTimeout(() => resolve(EXIT_TIMEOUT), FLUSH_GRACE_MS);
     }, milliseconds);
   });
 }
@@ -141,18 +144,18 @@ async function loadPace(speed: string): Promise<ReplayPace | undefined> {
   return ReplayPace.parse(speed, "--speed");
 }
 
-async function loadReady(descriptor: string): Promise<() => void> {
-  const { readyDescriptor }: typeof import("./ready_descriptor.ts") = await import(
+async function loadReadyNotifier(descriptor: string): Promise<() => void> {
+  const { createReadyNotifier }: typeof import("./ready_descriptor.ts") = await import(
     new URL("./ready_descriptor.ts", import.meta.url).href
   );
-  return readyDescriptor(descriptor, "--ready-fd");
+  return createReadyNotifier(descriptor, "--ready-fd");
 }
 
-/** Options of {@linkcode print}. */
-interface Printing {
+/** Options of {@linkcode runPrintLoop}. */
+interface PrintLoopOptions {
   /** Number of events to print. */
   readonly count: number;
-  readonly output: Output;
+  readonly output: BufferedStdout;
   readonly writer: EventWriter;
   /** Called when the next event has not arrived yet. The result is disposed when it arrives. */
   readonly onIdle: () => Disposable | undefined;
@@ -166,25 +169,25 @@ interface Printing {
 }
 
 /** Prints events until it has printed `count` of them or the subscription ends. Returns the exit status. */
-async function print(subscription: Subscription, printing: Printing): Promise<number> {
+async function runPrintLoop(subscription: Subscription, printing: PrintLoopOptions): Promise<number> {
   const { count, output, writer, onIdle, pace, signal, isDurable, verbose } = printing;
   let printed = 0;
   try {
     while (printed < count) {
       const next = nextEvent(subscription);
-      if (!await isAtHand(next)) {
-        output.start();
+      if (!await isSettled(next)) {
+        output.startFlush();
         using _idle = onIdle();
         await next;
       }
       const event = await next;
       if (event === undefined) break;
-      if (pace !== undefined && pace.delayBefore(event.time) > 0) {
-        output.start();
-        await pace.until(event.time, signal);
+      if (pace !== undefined && pace.computeDelay(event.time) > 0) {
+        output.startFlush();
+        await pace.waitUntilDue(event.time, signal);
         if (signal.aborted) break;
       }
-      if (verbose) printError(inOneLine(Deno.stderr.isTerminal() ? printable(event.id) : event.id));
+      if (verbose) printError(toSingleLine(Deno.stderr.isTerminal() ? toPrintable(event.id) : event.id));
       await writer.write(event);
       if (isDurable) {
         // Record the event after the flush. A kill in between repeats the event but does not lose it.
@@ -199,16 +202,16 @@ async function print(subscription: Subscription, printing: Printing): Promise<nu
     if (error instanceof Deno.errors.BrokenPipe) return 0;
     throw error;
   }
-  return printed < count && signal.aborted ? TIMED_OUT : 0;
+  return printed < count && signal.aborted ? EXIT_TIMEOUT : 0;
 }
 
 /** Whether a promise has settled. Then there is a backlog, and printed events can wait to be written together. */
-async function isAtHand(promise: Promise<unknown>): Promise<boolean> {
-  let kept = false;
-  promise.then(() => kept = true, () => kept = true);
+async function isSettled(promise: Promise<unknown>): Promise<boolean> {
+  let hasSettled = false;
+  promise.then(() => hasSettled = true, () => hasSettled = true);
   // An event in memory or in a file needs this many microtask ticks.
-  for (let turn = 0; turn < 4; turn++) await undefined;
-  return kept;
+  for (let tick = 0; tick < 4; tick++) await undefined;
+  return hasSettled;
 }
 
 /** Waits for the next event. An event that is too long for memory is returned without its payload. */

@@ -5,40 +5,40 @@
  */
 import type { BusEvent } from "../../event/event.ts";
 import { escapeTerminators } from "../../event/text.ts";
-import { wordOfTopic } from "../../event/topic.ts";
+import { sanitizeTopic } from "../../event/topic.ts";
 import { UsageError } from "../errors.ts";
-import { listed } from "../options/args.ts";
+import { formatList } from "../options/args.ts";
 
 const utf8 = new TextEncoder();
 const NEWLINE = 10;
 
 /** Members of an event that a template can name. */
-const MEMBERS: Readonly<Record<string, (event: BusEvent) => Uint8Array>> = {
+const FIELD_GETTERS: Readonly<Record<string, (event: BusEvent) => Uint8Array>> = {
   id: ({ id }) => utf8.encode(id),
   time: ({ time }) => utf8.encode(time),
-  topic: ({ topic }) => utf8.encode(wordOfTopic(topic)),
+  topic: ({ topic }) => utf8.encode(sanitizeTopic(topic)),
   // `echo` adds a newline to its text. The template decides where lines end.
   payload: ({ payload }) => payload.at(-1) === NEWLINE ? payload.subarray(0, -1) : payload,
 };
 
-const HEADER = "headers.";
+const HEADER_PREFIX = "headers.";
 
 const ESCAPES: Readonly<Record<string, string>> = { n: "\n", t: "\t", "0": "\0", "\\": "\\", "{": "{" };
 
 /** An escape, the name of a member in braces, or plain text. Any other backslash or `{` is an error. */
-const PART = /\\(?<escaped>[^])|\{(?<name>[^{}]*)\}|(?<text>[^\\{]+)|(?<wrong>[^])/g;
+const TOKEN_PATTERN = /\\(?<escaped>[^])|\{(?<name>[^{}]*)\}|(?<text>[^\\{]+)|(?<wrong>[^])/g;
 
 /** A template that has been parsed. */
 export interface EventTemplate {
   /** Whether the template itself ends in a newline or a NUL character, so that none has to follow an event. */
-  readonly hasEnd: boolean;
+  readonly hasTerminator: boolean;
   /**
    * Formats an event.
    *
    * @param event any event
-   * @param shown escapes a part of the event for the output
+   * @param sanitize escapes a part of the event for the output
    */
-  format(event: BusEvent, shown: (bytes: Uint8Array) => Uint8Array): Uint8Array[];
+  format(event: BusEvent, sanitize: (bytes: Uint8Array) => Uint8Array): Uint8Array[];
 }
 
 /**
@@ -54,39 +54,39 @@ export interface EventTemplate {
  */
 export function parseTemplate(text: string, option: string, endsInNul = false): EventTemplate {
   const parts: (Uint8Array | ((event: BusEvent) => Uint8Array))[] = [];
-  let end = "";
-  for (const { groups: { escaped, name, text: plain, wrong } = {} } of text.matchAll(PART)) {
+  let trailingLiteral = "";
+  for (const { groups: { escaped, name, text: plain, wrong: invalid } = {} } of text.matchAll(TOKEN_PATTERN)) {
     if (name !== undefined) {
-      parts.push(memberOf(name, option));
-      end = "";
+      parts.push(createFieldGetter(name, option));
+      trailingLiteral = "";
       continue;
     }
-    if (wrong === "{") throw new UsageError(`${option}: a { has no }; write \\{ for a brace`);
-    const found = plain ?? (escaped === undefined ? undefined : ESCAPES[escaped]);
-    if (found === undefined) {
+    if (invalid === "{") throw new UsageError(`${option}: a { has no }; write \\{ for a brace`);
+    const literal = plain ?? (escaped === undefined ? undefined : ESCAPES[escaped]);
+    if (literal === undefined) {
       throw new UsageError(
         `${option}: there is no \\${escaped ?? ""}; there are ${
-          listed(Object.keys(ESCAPES).map((key) => `\\${key}`), "and")
+          formatList(Object.keys(ESCAPES).map((key) => `\\${key}`), "and")
         }`,
       );
     }
-    parts.push(utf8.encode(found));
-    end = found;
+    parts.push(utf8.encode(literal));
+    trailingLiteral = literal;
   }
-  const terminator = endsInNul || end.endsWith("\0") ? "nul" : "line";
+  const terminator = endsInNul || trailingLiteral.endsWith("\0") ? "nul" : "line";
   return {
-    hasEnd: /[\n\0]$/.test(end),
-    format: (event, shown) =>
-      parts.map((part) => part instanceof Uint8Array ? part : shown(escapeTerminators(part(event), terminator))),
+    hasTerminator: /[\n\0]$/.test(trailingLiteral),
+    format: (event, sanitize) =>
+      parts.map((part) => part instanceof Uint8Array ? part : sanitize(escapeTerminators(part(event), terminator))),
   };
 }
 
-function memberOf(name: string, option: string): (event: BusEvent) => Uint8Array {
-  if (Object.hasOwn(MEMBERS, name)) return MEMBERS[name];
-  if (name.startsWith(HEADER) && name.length > HEADER.length) {
-    const header = name.slice(HEADER.length).toLowerCase();
+function createFieldGetter(name: string, option: string): (event: BusEvent) => Uint8Array {
+  if (Object.hasOwn(FIELD_GETTERS, name)) return FIELD_GETTERS[name];
+  if (name.startsWith(HEADER_PREFIX) && name.length > HEADER_PREFIX.length) {
+    const header = name.slice(HEADER_PREFIX.length).toLowerCase();
     return ({ headers = {} }) => utf8.encode(Object.hasOwn(headers, header) ? headers[header] : "");
   }
-  const names = [...Object.keys(MEMBERS), `${HEADER}NAME`].map((each) => `{${each}}`);
-  throw new UsageError(`${option}: there is no {${name}}; there are ${listed(names, "and")}`);
+  const names = [...Object.keys(FIELD_GETTERS), `${HEADER_PREFIX}NAME`].map((field) => `{${field}}`);
+  throw new UsageError(`${option}: there is no {${name}}; there are ${formatList(names, "and")}`);
 }

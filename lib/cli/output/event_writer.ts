@@ -3,14 +3,14 @@
  *
  * @module
  */
-import { payloadPieces } from "../../backends/directory/event_files.ts";
-import { printableBytes } from "../../encoding/printable.ts";
+import { readPayloadChunks } from "../../backends/directory/event_files.ts";
+import { toPrintableBytes } from "../../encoding/printable.ts";
 import type { BusEvent, EventHead } from "../../event/event.ts";
-import { jsonOf } from "../../event/json.ts";
+import { encodeEventJson } from "../../event/json.ts";
 import { formatEventText } from "../../event/text.ts";
 import { UsageError } from "../errors.ts";
-import { listed, nearest } from "../options/args.ts";
-import type { Output } from "./stdout.ts";
+import { findClosestMatch, formatList } from "../options/args.ts";
+import type { BufferedStdout } from "./stdout.ts";
 
 /** The formats that have a name. */
 export const FORMATS = {
@@ -30,10 +30,10 @@ export interface EventWriter {
   /** Writes an event. If it was too long for memory, it has no payload, and is copied from its file. */
   write(event: BusEvent | EventHead): Promise<void>;
   /** Whether the writer can write an event that is too long for memory. */
-  readonly takesAnyLength: boolean;
+  readonly supportsOversized: boolean;
 }
 
-/** Options of {@linkcode eventWriter}. */
+/** Options of {@linkcode createEventWriter}. */
 interface WriterOptions {
   /** The `--format`. */
   readonly format: string | undefined;
@@ -52,39 +52,40 @@ interface WriterOptions {
  * @param options of the writer
  * @throws {UsageError} If there is no such format.
  */
-export async function eventWriter(
-  output: Output,
+export async function createEventWriter(
+  output: BufferedStdout,
   { format, null: nul, endsLines, path }: WriterOptions,
 ): Promise<EventWriter> {
   // A terminal would obey control characters. Only `-f raw` asks for them.
-  const isShown = Deno.stdout.isTerminal() && format !== "raw";
-  const shown = isShown ? printableBytes : (bytes: Uint8Array) => bytes;
-  const end = Uint8Array.of(nul ? 0 : NEWLINE);
-  const isLine = format === undefined && (isShown || endsLines);
-  const endAfter = (last: Uint8Array | undefined) => nul || (isLine && last?.at(-1) !== NEWLINE) ? [end] : [];
+  const escapesControls = Deno.stdout.isTerminal() && format !== "raw";
+  const sanitize = escapesControls ? toPrintableBytes : (bytes: Uint8Array) => bytes;
+  const terminator = Uint8Array.of(nul ? 0 : NEWLINE);
+  const isLine = format === undefined && (escapesControls || endsLines);
+  const getTerminator = (lastChunk: Uint8Array | undefined) =>
+    nul || (isLine && lastChunk?.at(-1) !== NEWLINE) ? [terminator] : [];
   const isRaw = format === undefined || format === "raw";
-  const formatted: Formatter = isRaw
-    ? ({ payload }) => [shown(payload), ...endAfter(payload)]
-    : await formatterOf(format, { nul, end, shown });
-  const directory = isRaw && !isShown ? path : undefined;
+  const formatEvent: Formatter = isRaw
+    ? ({ payload }) => [sanitize(payload), ...getTerminator(payload)]
+    : await createFormatter(format, { nul, terminator, sanitize });
+  const directory = isRaw && !escapesControls ? path : undefined;
   return {
-    takesAnyLength: directory !== undefined,
+    supportsOversized: directory !== undefined,
     async write(event) {
-      if ("payload" in event) return await output.add(...formatted(event));
+      if ("payload" in event) return await output.add(...formatEvent(event));
       if (directory === undefined) return;
-      let last: Uint8Array | undefined;
-      for (last of payloadPieces(directory, event.id)) await output.add(last);
-      await output.add(...endAfter(last));
+      let lastChunk: Uint8Array | undefined;
+      for (lastChunk of readPayloadChunks(directory, event.id)) await output.add(lastChunk);
+      await output.add(...getTerminator(lastChunk));
     },
   };
 }
 
-async function formatterOf(
+async function createFormatter(
   format: string,
-  { nul, end, shown }: {
+  { nul, terminator, sanitize }: {
     readonly nul: boolean;
-    readonly end: Uint8Array;
-    readonly shown: (bytes: Uint8Array) => Uint8Array;
+    readonly terminator: Uint8Array;
+    readonly sanitize: (bytes: Uint8Array) => Uint8Array;
   },
 ): Promise<Formatter> {
   // Any text with a brace is a template.
@@ -93,24 +94,27 @@ async function formatterOf(
       new URL("./event_template.ts", import.meta.url).href
     );
     const template = parseTemplate(format, "--format", nul);
-    return (event) => nul || !template.hasEnd ? [...template.format(event, shown), end] : template.format(event, shown);
+    return (event) =>
+      nul || !template.hasTerminator
+        ? [...template.format(event, sanitize), terminator]
+        : template.format(event, sanitize);
   }
   switch (format) {
     case "text":
-      return (event) => [shown(formatEventText(event, nul ? "nul" : "line")), end];
+      return (event) => [sanitize(formatEventText(event, nul ? "nul" : "line")), terminator];
     case "json":
-      return (event) => [jsonOf(event), end];
+      return (event) => [encodeEventJson(event), terminator];
     default:
-      throw unknownFormat(format);
+      throw createUnknownFormatError(format);
   }
 }
 
-function unknownFormat(format: string): UsageError {
+function createUnknownFormatError(format: string): UsageError {
   const names = Object.keys(FORMATS);
-  const near = nearest(format, names);
+  const suggestion = findClosestMatch(format, names);
   return new UsageError(
-    `--format takes ${listed(names, "or")}, or a template such as '{time} {payload}', not ${JSON.stringify(format)}${
-      near === undefined ? "" : `; did you mean ${near}?`
-    }`,
+    `--format takes ${formatList(names, "or")}, or a template such as '{time} {payload}', not ${
+      JSON.stringify(format)
+    }${suggestion === undefined ? "" : `; did you mean ${suggestion}?`}`,
   );
 }

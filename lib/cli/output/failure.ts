@@ -3,39 +3,40 @@
  *
  * @module
  */
-import { withoutSecrets } from "../../bus/address.ts";
-import { printable } from "../../encoding/printable.ts";
+import { redactSecrets } from "../../bus/address.ts";
+import { toPrintable } from "../../encoding/printable.ts";
 import { BusError } from "../../errors/bus_error.ts";
 import { ERROR_CODES, toErrorCode } from "../../errors/error_code.ts";
 import { TopicError } from "../../event/topic.ts";
 import { FilterError } from "../../filter/filter_error.ts";
-import { missingPermission } from "../../runtime/errors.ts";
+import { explainPermissionError } from "../../runtime/errors.ts";
 import { CommandError, UsageError } from "../errors.ts";
 
 /** The directory of the program, which loads its modules on request. */
-const OWN_DIRECTORY = new URL("../../..", import.meta.url).pathname;
+const INSTALL_DIRECTORY = new URL("../../..", import.meta.url).pathname;
 
 /** Exit status of a wrong command line. */
-const USAGE = 2;
+const EXIT_USAGE = 2;
 
 /**
  * Reports an error on standard error.
  *
- * @param who the program and subcommand, such as `ollie pub`
+ * @param commandName the program and subcommand, such as `ollie pub`
  * @param error what was thrown
  * @returns the exit status: 2 if the command line was wrong, else that of the error's code
  */
-export function reportFailure(who: string, error: unknown): number {
+export function reportFailure(commandName: string, error: unknown): number {
   if (error instanceof UsageError || error instanceof TopicError || error instanceof FilterError) {
-    logLine(who, `${error.message} (${who} --help explains)`, { level: "error" });
-    return USAGE;
+    logLine(commandName, `${error.message} (${commandName} --help explains)`, { level: "error" });
+    return EXIT_USAGE;
   }
-  const missing = error instanceof Error ? missingPermission(error.message, OWN_DIRECTORY) : undefined;
-  if (error instanceof BusError || error instanceof CommandError) logLine(who, error.message, { level: "error" });
-  // Errors of a bus already name missing permissions. The remaining ones are about modules of ollie.
-  else if (missing !== undefined) logLine(who, `cannot load a part of ollie: ${missing}`, { level: "error" });
+  const missing = error instanceof Error ? explainPermissionError(error.message, INSTALL_DIRECTORY) : undefined;
+  if (error instanceof BusError || error instanceof CommandError) {
+    logLine(commandName, error.message, { level: "error" });
+  } // Errors of a bus already name missing permissions. The remaining ones are about modules of ollie.
+  else if (missing !== undefined) logLine(commandName, `cannot load a part of ollie: ${missing}`, { level: "error" });
   // Any other error is a bug in ollie, and the stack helps to find it.
-  else logLine(who, `internal error: ${error instanceof Error ? error.stack : error}`, { level: "error" });
+  else logLine(commandName, `internal error: ${error instanceof Error ? error.stack : error}`, { level: "error" });
   return ERROR_CODES[toErrorCode(error)].exit;
 }
 
@@ -47,33 +48,33 @@ export interface LogDetails {
   readonly [name: string]: string | number | undefined;
 }
 
-type LogWriter = (who: string, message: string, details: LogDetails) => void;
+type LogWriter = (commandName: string, message: string, details: LogDetails) => void;
 
-let write: LogWriter = writeLine;
+let writeLog: LogWriter = writeLine;
 
 /** Sets the function that writes all further messages of this thread. */
-export function logWith(writer: LogWriter): void {
-  write = writer;
+export function setLogWriter(writer: LogWriter): void {
+  writeLog = writer;
 }
 
 /**
  * Writes a message on standard error. Removes the secrets in its addresses, and escapes control characters for a
  * terminal.
  *
- * @param who the program and subcommand
+ * @param commandName the program and subcommand
  * @param message a sentence
  * @param details its level and structured fields
  */
-export function logLine(who: string, message: string, details: LogDetails = {}): void {
-  write(who, message, details);
+export function logLine(commandName: string, message: string, details: LogDetails = {}): void {
+  writeLog(commandName, message, details);
 }
 
-function writeLine(who: string, message: string, { level = "info" }: LogDetails): void {
+function writeLine(commandName: string, message: string, { level = "info" }: LogDetails): void {
   // Red would make a line such as "listening on …" look like a failure, so those are bold.
   const style = level === "info" ? 1 : 31;
-  const marked = Deno.stderr.isTerminal() && !Deno.noColor ? `\x1b[${style}m${who}:\x1b[0m` : `${who}:`;
+  const prefix = Deno.stderr.isTerminal() && !Deno.noColor ? `\x1b[${style}m${commandName}:\x1b[0m` : `${commandName}:`;
   // A message may quote a client or a publisher. Its further lines must not pass for messages of their own.
-  printError(`${marked} ${printable(withoutSecrets(message)).replace(/\n(?! )/g, "\n  ")}`);
+  printError(`${prefix} ${toPrintable(redactSecrets(message)).replace(/\n(?! )/g, "\n  ")}`);
 }
 
 /**

@@ -6,17 +6,17 @@
  */
 import type { Backend } from "../../bus/backend.ts";
 import {
+  acceptsBackend,
+  type Choices,
   type Command,
-  isBus,
-  mayName,
+  isBusOperand,
   type Operand,
   type Option,
   type OptionTable,
   type Subcommands,
-  type Words,
 } from "../options/command.ts";
 
-const WIDTH = 80;
+const LINE_WIDTH = 80;
 /** Column of the explanation of an option. */
 const EXPLANATION_COLUMN = 27;
 /** Maximum number of lines for a subcommand, without the empty line that `printHelp` adds. */
@@ -24,7 +24,7 @@ const MAX_LINES = 38;
 /** Maximum number of examples for a subcommand. */
 const MAX_EXAMPLES = 3;
 /** The command that shows the manual. */
-const MANUAL = "ollie manual | man -l -";
+const MANUAL_COMMAND = "ollie manual | man -l -";
 
 /** The stream that shows the help: standard output, or standard error after a mistake. */
 export type HelpStream = Pick<typeof Deno.stdout, "isTerminal">;
@@ -37,21 +37,21 @@ export type HelpStream = Pick<typeof Deno.stdout, "isTerminal">;
  * @param stream where the help is shown
  * @returns the output of `ollie SUBCOMMAND --help`
  */
-export function commandHelp(command: Command, backends: readonly Backend[], stream: HelpStream): string {
-  const heading = headingFor(stream);
+export function formatCommandHelp(command: Command, backends: readonly Backend[], stream: HelpStream): string {
+  const heading = createHeadingStyler(stream);
   const choices = command.operands.flatMap(({ value, words }) =>
-    words === undefined ? [] : [`${heading(`${value}:`)}\n${wordLines(words)}`]
+    words === undefined ? [] : [`${heading(`${value}:`)}\n${formatChoices(words)}`]
   );
   const [purpose] = splitParagraphs(command.description);
   const before = [
-    `${heading("Usage:")} ollie ${command.name} [OPTIONS] ${usageOf(command.operands)}`.trimEnd() + "\n",
-    `${heading("Examples:")}\n${exampleLines(command.examples.slice(0, MAX_EXAMPLES))}`,
-    indented(purpose, 0),
+    `${heading("Usage:")} ollie ${command.name} [OPTIONS] ${formatOperands(command.operands)}`.trimEnd() + "\n",
+    `${heading("Examples:")}\n${formatExamples(command.examples.slice(0, MAX_EXAMPLES))}`,
+    wrapAndIndent(purpose, 0),
     ...choices,
     `${heading("Options:")}\n`,
   ].join("\n");
-  const after = `\n${references(command.operands.filter(isBus), backends)}`;
-  return before + briefOptions(command.options, MAX_LINES - countLines(before + after)) + after;
+  const after = `\n${formatFooter(command.operands.filter(isBusOperand), backends)}`;
+  return before + formatBriefOptions(command.options, MAX_LINES - countLines(before + after)) + after;
 }
 
 function countLines(text: string): number {
@@ -65,34 +65,36 @@ function countLines(text: string): number {
  * @param stream where the help is shown
  * @returns the output of `ollie help NAME`
  */
-export function backendHelp(backend: Backend, stream: HelpStream): string {
-  const heading = headingFor(stream);
+export function formatBackendHelp(backend: Backend, stream: HelpStream): string {
+  const heading = createHeadingStyler(stream);
   const options = Object.values(backend.options).map(({ flag, value, help }) => [flag, { value, help }] as const);
   return [
     `${heading("BUS:")} ${backend.addresses.join("\n  or ")}\n`,
-    indented(`This is ${backend.summary}.`, 0),
-    ...splitParagraphs(backend.description).map((paragraph) => indented(paragraph, 0)),
-    ...options.length === 0 ? [] : [`${heading("Options:")}\n${optionLines(Object.fromEntries(options))}`],
-    `${heading("Examples:")}\n${exampleLines(backend.examples)}`,
+    wrapAndIndent(`This is ${backend.summary}.`, 0),
+    ...splitParagraphs(backend.description).map((paragraph) => wrapAndIndent(paragraph, 0)),
+    ...options.length === 0 ? [] : [`${heading("Options:")}\n${formatOptionLines(Object.fromEntries(options))}`],
+    `${heading("Examples:")}\n${formatExamples(backend.examples)}`,
   ].join("\n");
 }
 
 /** Lists an address of each backend and the default of a BUS, and names further help. */
-function references(buses: readonly Operand[], backends: readonly Backend[]): string {
+function formatFooter(buses: readonly Operand[], backends: readonly Backend[]): string {
   const [bus] = buses;
-  if (bus === undefined) return `More: ${MANUAL}\n`;
-  const taken = backends.filter((backend) => mayName(bus, backend) || bus.suggestions?.includes(backend.addresses[0]));
-  const shown = taken.map(({ addresses }) => addresses[0]);
-  const fallback = shown.includes("mem:") ? "mem:" : ".";
+  if (bus === undefined) return `More: ${MANUAL_COMMAND}\n`;
+  const accepted = backends.filter((backend) =>
+    acceptsBackend(bus, backend) || bus.suggestions?.includes(backend.addresses[0])
+  );
+  const visible = accepted.map(({ addresses }) => addresses[0]);
+  const fallback = visible.includes("mem:") ? "mem:" : ".";
   const value = bus.optional
     ? `BUS (default: $OLLIE_BUS, or ${fallback})`
     : buses.map(({ value }) => value).join(" and ");
-  return indented(`${value}: ${shown.join(", ")}`, 0) +
-    `More: ollie help ${taken.at(-1)?.name} (a kind of BUS), ${MANUAL} (everything)\n`;
+  return wrapAndIndent(`${value}: ${visible.join(", ")}`, 0) +
+    `More: ollie help ${accepted.at(-1)?.name} (a kind of BUS), ${MANUAL_COMMAND} (everything)\n`;
 }
 
-function exampleLines(examples: Command["examples"]): string {
-  return examples.map(([typed, effect]) => `  ${typed}\n${indented(effect, 6)}`).join("");
+function formatExamples(examples: Command["examples"]): string {
+  return examples.map(([commandLine, effect]) => `  ${commandLine}\n${wrapAndIndent(effect, 6)}`).join("");
 }
 
 /**
@@ -101,71 +103,74 @@ function exampleLines(examples: Command["examples"]): string {
  * @param operands in their order
  * @returns such as `[BUS [TOPIC]]`
  */
-export function usageOf(operands: readonly Operand[]): string {
+export function formatOperands(operands: readonly Operand[]): string {
   const [first, ...others] = operands;
   if (first === undefined) return "";
-  if (first.skippable) return `[${first.value}] ${usageOf(others)}`.trimEnd();
-  const all = `${first.value} ${usageOf(others)}`.trimEnd();
+  if (first.skippable) return `[${first.value}] ${formatOperands(others)}`.trimEnd();
+  const all = `${first.value} ${formatOperands(others)}`.trimEnd();
   return first.optional ? `[${all}]` : all;
 }
 
 /** Headings are bold on a terminal, unless `NO_COLOR` is set. */
-function headingFor(stream: HelpStream): (text: string) => string {
+function createHeadingStyler(stream: HelpStream): (text: string) => string {
   return stream.isTerminal() && !Deno.noColor ? (text) => `\x1b[1m${text}\x1b[0m` : (text) => text;
 }
 
-function indented(text: string, columns: number): string {
-  return wrapText(text, WIDTH - columns).map((line) => `${" ".repeat(columns)}${line}\n`).join("");
+function wrapAndIndent(text: string, columns: number): string {
+  return wrapText(text, LINE_WIDTH - columns).map((line) => `${" ".repeat(columns)}${line}\n`).join("");
 }
 
 /** Lists options, each with the first clause of its help. Those beyond a number of lines are only named. */
-function briefOptions(table: OptionTable, maxLines: number): string {
+function formatBriefOptions(table: OptionTable, maxLines: number): string {
   const options = Object.entries(table);
-  const lines = options.map(([name, option]) => beside(`  ${spelt(name, option)}`, brief(option), EXPLANATION_COLUMN));
-  for (let shown = lines.length;; shown--) {
-    const others = options.slice(shown).filter(([name]) => name !== "help").map(([name, { value }]) =>
+  const lines = options.map(([name, option]) =>
+    formatDefinition(`  ${formatOptionNames(name, option)}`, summarizeOption(option), EXPLANATION_COLUMN)
+  );
+  for (let visible = lines.length;; visible--) {
+    const others = options.slice(visible).filter(([name]) => name !== "help").map(([name, { value }]) =>
       `--${name}${value === undefined ? "" : ` ${value}`}`
     );
-    const text = lines.slice(0, shown).join("") + (others.length === 0 ? "" : indented(`and ${others.join(", ")}`, 2));
-    if (shown === 0 || countLines(text) <= maxLines) return text;
+    const text = lines.slice(0, visible).join("") +
+      (others.length === 0 ? "" : wrapAndIndent(`and ${others.join(", ")}`, 2));
+    if (visible === 0 || countLines(text) <= maxLines) return text;
   }
 }
 
 /** Returns the first clause of an option's help, with its words, its default and its aliases. */
-function brief({ help, words, aliases }: Option): string {
+function summarizeOption({ help, words, aliases }: Option): string {
   const [clause] = help.split("; ");
   const [fallback = ""] = / \(default: [^()]*\)/.exec(help) ?? [];
   const choices = Object.keys(words ?? {}).filter((word) => !clause.includes(word));
   const text = choices.length === 0 ? clause : `${clause}: ${choices.join(", ")}`;
-  const also = aliases === undefined ? "" : ` (also ${aliases.join(", ")})`;
-  return (text.includes(fallback) ? text : text + fallback) + also;
+  const aliasNote = aliases === undefined ? "" : ` (also ${aliases.join(", ")})`;
+  return (text.includes(fallback) ? text : text + fallback) + aliasNote;
 }
 
 /** Returns the names of an option, and the placeholder of its value. */
-function spelt(name: string, { short, value }: Option): string {
+function formatOptionNames(name: string, { short, value }: Option): string {
   return `${short === undefined ? "   " : `-${short},`} --${name}${value === undefined ? "" : ` ${value}`}`;
 }
 
-function optionLines(table: OptionTable): string {
+function formatOptionLines(table: OptionTable): string {
   return Object.entries(table)
-    .map(([name, option]) => beside(`  ${spelt(name, option)}`, option.help, EXPLANATION_COLUMN))
+    .map(([name, option]) => formatDefinition(`  ${formatOptionNames(name, option)}`, option.help, EXPLANATION_COLUMN))
     .join("");
 }
 
-function wordLines(words: Words): string {
-  const column = columnAfter(Object.keys(words));
-  return Object.entries(words).map(([word, meaning]) => beside(`  ${word}`, meaning, column)).join("");
+function formatChoices(words: Choices): string {
+  const column = computeExplanationColumn(Object.keys(words));
+  return Object.entries(words).map(([word, meaning]) => formatDefinition(`  ${word}`, meaning, column)).join("");
 }
 
 /** Returns the column for explanations beside indented words. */
-function columnAfter(words: readonly string[]): number {
+function computeExplanationColumn(words: readonly string[]): number {
   return Math.max(...words.map((word) => word.length)) + 5;
 }
 
 /** Writes an explanation beside a term, or below if the term is too long. */
-function beside(what: string, explanation: string, column: number): string {
-  const lines = indented(explanation, column);
-  return what.length + 2 <= column ? what + lines.slice(what.length) : `${what}\n${lines}`;
+function formatDefinition(term: string, explanation: string, column: number): string {
+  const lines = wrapAndIndent(explanation, column);
+  return term.length + 2 <= column ? term + lines.slice(term.length) : `${term}\n${lines}`;
 }
 
 /**
@@ -175,11 +180,12 @@ function beside(what: string, explanation: string, column: number): string {
  * @param stream where the help is shown
  * @returns the output of `ollie --help`
  */
-export function overview(subcommands: Subcommands, stream: HelpStream): string {
-  const heading = headingFor(stream);
-  const column = columnAfter(Object.keys(subcommands));
-  const groups = Object.entries(subcommands).map(([name, { heading: begun, summary }]) =>
-    (begun === undefined ? "" : `\n${heading(`${begun}:`)}\n`) + beside(`  ${name}`, summary, column)
+export function formatOverview(subcommands: Subcommands, stream: HelpStream): string {
+  const heading = createHeadingStyler(stream);
+  const column = computeExplanationColumn(Object.keys(subcommands));
+  const groups = Object.entries(subcommands).map(([name, { heading: groupHeading, summary }]) =>
+    (groupHeading === undefined ? "" : `\n${heading(`${groupHeading}:`)}\n`) +
+    formatDefinition(`  ${name}`, summary, column)
   );
   return [
     `${heading("Usage:")} ollie SUBCOMMAND [OPTIONS] [ARGUMENTS]\n`,
@@ -188,7 +194,7 @@ export function overview(subcommands: Subcommands, stream: HelpStream): string {
     heading("Examples:"),
     "  echo red | ollie pub /tmp/a color   # publish an event",
     "  ollie sub -m /tmp/a                 # print the stored events, then new ones\n",
-    `More: ollie SUBCOMMAND --help, ${MANUAL}, ollie --version`,
+    `More: ollie SUBCOMMAND --help, ${MANUAL_COMMAND}, ollie --version`,
   ].join("\n");
 }
 

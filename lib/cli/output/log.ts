@@ -3,11 +3,11 @@
  *
  * @module
  */
-import { withoutSecrets } from "../../bus/address.ts";
-import { safeJson } from "../../event/json.ts";
-import { timeAt } from "../../time/clock.ts";
+import { redactSecrets } from "../../bus/address.ts";
+import { encodeTerminalSafeJson } from "../../event/json.ts";
+import { formatEpochMs } from "../../time/clock.ts";
 import type { OptionTable } from "../options/command.ts";
-import { type LogDetails, logWith, printError } from "./failure.ts";
+import { type LogDetails, printError, setLogWriter } from "./failure.ts";
 
 /** `--log` of the servers. */
 export const LOG_OPTION = {
@@ -31,11 +31,11 @@ export type LogFormat = keyof typeof LOG_OPTION.log.words;
  *
  * @param format as the user has chosen it, if at all
  */
-export function useLogFormat(format: LogFormat | undefined): void {
-  if (format === "json") logWith(writeJson);
+export function setLogFormat(format: LogFormat | undefined): void {
+  if (format === "json") setLogWriter(writeJson);
 }
 
 function writeJson(program: string, message: string, { level = "info", ...details }: LogDetails): void {
-  const entry = { time: timeAt(Date.now()), level, program, message: withoutSecrets(message), ...details };
-  printError(new TextDecoder().decode(safeJson(JSON.stringify(entry))));
+  const entry = { time: formatEpochMs(Date.now()), level, program, message: redactSecrets(message), ...details };
+  printError(new TextDecoder().decode(encodeTerminalSafeJson(JSON.stringify(entry))));
 }

@@ -2,12 +2,13 @@
  * Reports on a file descriptor that a subcommand is ready, as service supervisors and shell scripts expect: writes a
  * line, then closes the descriptor.
  *
- * Deno opens `/dev/fd/N` only for programs with all permissions. So this calls the C library, as `stdout_close.ts` does.
+ * Deno opens `/dev/fd/N` only for programs with all permissions. So this calls the C library, as `stdout_close.ts`
+ * does.
  *
  * @module
  */
-import { reasonOf } from "../../runtime/errors.ts";
-import { LIBRARY } from "../../runtime/libc.ts";
+import { errorReason } from "../../runtime/errors.ts";
+import { LIBC_PATH } from "../../runtime/libc.ts";
 import { CommandError, UsageError } from "../errors.ts";
 
 /** The command of fcntl(2) that returns the flags of a descriptor. */
@@ -27,7 +28,7 @@ const STDERR = 2;
  * @throws {UsageError} If the process was not started with such a descriptor.
  * @throws {CommandError} If the process cannot write to it.
  */
-export function readyDescriptor(text: string, option: string): () => void {
+export function createReadyNotifier(text: string, option: string): () => void {
   if (Deno.build.os !== "linux") {
     throw new CommandError(
       `cannot use ${option}: it needs Linux; elsewhere, --verbose prints a line on standard error`,
@@ -54,12 +55,12 @@ export function readyDescriptor(text: string, option: string): () => void {
 
 function openLibrary(option: string) {
   try {
-    return Deno.dlopen(LIBRARY, {
+    return Deno.dlopen(LIBC_PATH, {
       fcntl: { parameters: ["i32", "i32"], result: "i32" },
       write: { parameters: ["i32", "buffer", "usize"], result: "isize" },
       close: { parameters: ["i32"], result: "i32" },
     }).symbols;
   } catch (error) {
-    throw new CommandError(`cannot use ${option}: ${reasonOf(error)}`, { cause: error });
+    throw new CommandError(`cannot use ${option}: ${errorReason(error)}`, { cause: error });
   }
 }

@@ -4,14 +4,14 @@
  * @module
  */
 import { sleep } from "../../async/timers.ts";
-import { MAX_TIMER_MS, millisecondsOf } from "../../time/clock.ts";
+import { MAX_TIMER_MS, parseEpochMs } from "../../time/clock.ts";
 import { UsageError } from "../errors.ts";
 
 /** When to print each event. */
 export class ReplayPace {
   readonly #speed: number;
   /** The time of the first event, and when it was printed: milliseconds of two clocks. */
-  #first: { readonly time: number; readonly printed: number } | undefined;
+  #first: { readonly time: number; readonly printedAt: number } | undefined;
 
   /** @param speed how many times as fast as they happened */
   constructor(speed: number) {
@@ -40,11 +40,11 @@ export class ReplayPace {
    * @param time the event's time
    * @returns milliseconds; 0 or less if the event is due, or has no time
    */
-  delayBefore(time: string): number {
-    const happened = millisecondsOf(time);
-    if (Number.isNaN(happened)) return 0;
-    this.#first ??= { time: happened, printed: performance.now() };
-    return this.#first.printed + (happened - this.#first.time) / this.#speed - performance.now();
+  computeDelay(time: string): number {
+    const eventTimeMs = parseEpochMs(time);
+    if (Number.isNaN(eventTimeMs)) return 0;
+    this.#first ??= { time: eventTimeMs, printedAt: performance.now() };
+    return this.#first.printedAt + (eventTimeMs - this.#first.time) / this.#speed - performance.now();
   }
 
   /**
@@ -53,8 +53,8 @@ export class ReplayPace {
    * @param time the event's time
    * @param signal ends the wait at once
    */
-  async until(time: string, signal: AbortSignal): Promise<void> {
-    for (let delay; !signal.aborted && (delay = this.delayBefore(time)) > 0;) {
+  async waitUntilDue(time: string, signal: AbortSignal): Promise<void> {
+    for (let delay; !signal.aborted && (delay = this.computeDelay(time)) > 0;) {
       await sleep(Math.min(delay, MAX_TIMER_MS), signal);
     }
   }

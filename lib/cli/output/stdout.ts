@@ -4,25 +4,27 @@
  * @module
  */
 import { sleep } from "../../async/timers.ts";
-import { concatenated } from "../../encoding/bytes.ts";
-import { reasonOf } from "../../runtime/errors.ts";
+import { concatBytes } from "../../encoding/bytes.ts";
+import { errorReason } from "../../runtime/errors.ts";
 import { CommandError } from "../errors.ts";
 
 /** Buffer size that triggers a flush. */
 const HIGH_WATER_BYTES = 64 * 1024;
 
 /** Delay before another write to a full pipe, in milliseconds. */
-const RETRY_MS = 10;
+const RETRY_DELAY_MS = 10;
 
 /** Collects bytes, and writes them together. */
-export class Output {
+export class BufferedStdout {
   readonly #onFailure: () => void;
-  #waiting: Uint8Array[] = [];
-  #bytes = 0;
+  #chunks: Uint8Array[] = [];
+  #bufferedBytes = 0;
   #writing: Promise<void> | undefined;
   #failure: { readonly error: Error } | undefined;
 
-  /** @param onFailure called as soon as a write fails, so that the caller need not wait for the next event to detect it */
+  /**
+   * @param onFailure called as soon as a write fails, so that the caller need not wait for the next event to detect it
+   */
   constructor(onFailure: () => void) {
     this.#onFailure = onFailure;
   }
@@ -35,15 +37,15 @@ export class Output {
    */
   async add(...parts: readonly Uint8Array[]): Promise<void> {
     for (const part of parts) {
-      this.#waiting.push(part);
-      this.#bytes += part.length;
+      this.#chunks.push(part);
+      this.#bufferedBytes += part.length;
     }
-    if (this.#bytes >= HIGH_WATER_BYTES) await this.flush();
+    if (this.#bufferedBytes >= HIGH_WATER_BYTES) await this.flush();
   }
 
   /** Begins to write all collected bytes. */
-  start(): void {
-    if (this.#bytes > 0) this.#writing ??= this.#writeAll();
+  startFlush(): void {
+    if (this.#bufferedBytes > 0) this.#writing ??= this.#writeAll();
   }
 
   /**
@@ -53,25 +55,25 @@ export class Output {
    * @throws {CommandError} If it cannot be written.
    */
   async flush(): Promise<void> {
-    this.start();
+    this.startFlush();
     await this.#writing;
     if (this.#failure !== undefined) throw this.#failure.error;
   }
 
   async #writeAll(): Promise<void> {
     try {
-      while (this.#bytes > 0) {
-        const chunk = concatenated(this.#waiting);
-        this.#waiting = [];
-        this.#bytes = 0;
+      while (this.#bufferedBytes > 0) {
+        const chunk = concatBytes(this.#chunks);
+        this.#chunks = [];
+        this.#bufferedBytes = 0;
         await writeAll(Deno.stdout, chunk);
       }
     } catch (error) {
-      const closed = error instanceof Deno.errors.BrokenPipe;
+      const isBrokenPipe = error instanceof Deno.errors.BrokenPipe;
       this.#failure = {
-        error: closed
+        error: isBrokenPipe
           ? error
-          : new CommandError(`cannot write to standard output: ${reasonOf(error)}`, { cause: error }),
+          : new CommandError(`cannot write to standard output: ${errorReason(error)}`, { cause: error }),
       };
       this.#onFailure();
     } finally {
@@ -88,7 +90,7 @@ export class Output {
  * @throws {CommandError} If it cannot be written.
  */
 export async function print(content: Uint8Array | string): Promise<void> {
-  const output = new Output(() => {});
+  const output = new BufferedStdout(() => {});
   await output.add(typeof content === "string" ? new TextEncoder().encode(content) : content);
   await output.flush();
 }
@@ -99,7 +101,7 @@ export async function print(content: Uint8Array | string): Promise<void> {
  * @param content bytes, or text that is written as UTF-8
  * @throws {CommandError} If it cannot be written.
  */
-export async function printAnswer(content: Uint8Array | string): Promise<void> {
+export async function printResult(content: Uint8Array | string): Promise<void> {
   try {
     await print(content);
   } catch (error) {
@@ -116,12 +118,12 @@ export async function printAnswer(content: Uint8Array | string): Promise<void> {
  * @throws {Error} If they cannot be written.
  */
 export async function writeAll(stream: Pick<typeof Deno.stdout, "write">, bytes: Uint8Array): Promise<void> {
-  for (let done = 0; done < bytes.length;) {
+  for (let written = 0; written < bytes.length;) {
     try {
-      done += await stream.write(bytes.subarray(done));
+      written += await stream.write(bytes.subarray(written));
     } catch (error) {
       if (!(error instanceof Deno.errors.WouldBlock)) throw error;
-      await sleep(RETRY_MS);
+      await sleep(RETRY_DELAY_MS);
     }
   }
 }

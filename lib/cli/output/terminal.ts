@@ -5,7 +5,7 @@
  */
 import { sleep } from "../../async/timers.ts";
 import { writeAllSync } from "../../encoding/bytes.ts";
-import { inOneLine, printable } from "../../encoding/printable.ts";
+import { toPrintable, toSingleLine } from "../../encoding/printable.ts";
 import type { Timer } from "../../time/clock.ts";
 import { logLine } from "./failure.ts";
 
@@ -18,10 +18,10 @@ export type Columns = Readonly<Record<string, "text" | "number">>;
  * @param columns the columns
  * @param rows cells, one for each column; control characters are escaped
  */
-export function tableInColumns(columns: Columns, rows: readonly (readonly string[])[]): string {
-  const lines = [Object.keys(columns), ...rows.map((row) => row.map((cell) => printable(inOneLine(cell))))];
+export function formatAlignedTable(columns: Columns, rows: readonly (readonly string[])[]): string {
+  const lines = [Object.keys(columns), ...rows.map((row) => row.map((cell) => toPrintable(toSingleLine(cell))))];
   const kinds = Object.values(columns);
-  const widths = kinds.map((_, column) => lines.reduce((most, line) => Math.max(most, line[column].length), 0));
+  const widths = kinds.map((_, column) => lines.reduce((maxWidth, line) => Math.max(maxWidth, line[column].length), 0));
   return lines.map((line) => {
     const cells = line.map((cell, i) => kinds[i] === "number" ? cell.padStart(widths[i]) : cell.padEnd(widths[i]));
     return `${cells.join("  ").trimEnd()}\n`;
@@ -33,36 +33,36 @@ export function tableInColumns(columns: Columns, rows: readonly (readonly string
  *
  * @param rows cells; tabs and line breaks are escaped
  */
-export function tableWithTabs(rows: readonly (readonly string[])[]): string {
-  return rows.map((row) => `${row.map(inOneLine).join("\t")}\n`).join("");
+export function formatTsv(rows: readonly (readonly string[])[]): string {
+  return rows.map((row) => `${row.map(toSingleLine).join("\t")}\n`).join("");
 }
 
 /** Delay between two drawings of a live text, in milliseconds. */
-const DRAW_MS = 250;
+const REDRAW_INTERVAL_MS = 250;
 
-const LOOK_MS = 1000;
+const POLL_INTERVAL_MS = 1000;
 
 /** Lines of a terminal that does not report its height. */
-const LINES = 24;
+const DEFAULT_ROWS = 24;
 
 /** Text on the terminal that is drawn again, in its place, when it has changed. */
 export class LiveText implements Disposable {
-  readonly #text: (lines: number) => string;
+  readonly #render: (lines: number) => string;
   #timer: Timer | undefined;
   /** Number of lines that were drawn last. */
-  #lines = 0;
+  #drawnLines = 0;
 
   /** @param text returns the text; its argument is the maximum number of lines */
   constructor(text: (lines: number) => string) {
-    this.#text = text;
+    this.#render = text;
   }
 
   /** Records that the text has changed. */
-  changed(): void {
+  scheduleRedraw(): void {
     this.#timer ??= setTimeout(() => {
       this.#timer = undefined;
       this.#draw();
-    }, this.#lines === 0 ? 0 : DRAW_MS);
+    }, this.#drawnLines === 0 ? 0 : REDRAW_INTERVAL_MS);
   }
 
   [Symbol.dispose](): void {
@@ -71,11 +71,11 @@ export class LiveText implements Disposable {
 
   #draw(): void {
     // The cursor stands on a line of its own.
-    const text = this.#text(Math.max(2, (Deno.consoleSize().rows || LINES) - 1));
-    const up = this.#lines === 0 ? "" : `\x1b[${this.#lines}F`;
+    const text = this.#render(Math.max(2, (Deno.consoleSize().rows || DEFAULT_ROWS) - 1));
+    const cursorUp = this.#drawnLines === 0 ? "" : `\x1b[${this.#drawnLines}F`;
     // With auto-wrap (DECAWM) off, each line takes one row.
-    writeAllSync(Deno.stdout, `${up}\x1b[J\x1b[?7l${text}\x1b[?7h`);
-    this.#lines = text.split("\n").length - 1;
+    writeAllSync(Deno.stdout, `${cursorUp}\x1b[J\x1b[?7l${text}\x1b[?7h`);
+    this.#drawnLines = text.split("\n").length - 1;
   }
 }
 
@@ -87,55 +87,57 @@ export class LiveText implements Disposable {
  */
 export async function watchText(read: () => Promise<string>): Promise<never> {
   let text = "";
-  using shown = new LiveText((lines) => text.split("\n", lines).join("\n"));
+  using display = new LiveText((lines) => text.split("\n", lines).join("\n"));
   for (;;) {
     text = await read();
-    shown.changed();
-    await sleep(LOOK_MS);
+    display.scheduleRedraw();
+    await sleep(POLL_INTERVAL_MS);
   }
 }
 
 /** Delay before the bar appears, and between two updates, in milliseconds. */
-const SILENCE_MS = 1000;
-const PROGRESS_MS = 100;
+const PROGRESS_DELAY_MS = 1000;
+const PROGRESS_INTERVAL_MS = 100;
 
 /** Width of the bar, in characters. */
-const WIDTH = 30;
+const BAR_WIDTH = 30;
 
 /** Clears the line of the cursor. */
-const CLEAR = "\r\x1b[K";
+const CLEAR_LINE = "\r\x1b[K";
 
 /** A line with the progress on standard error, if that is a terminal. Disposing of the bar removes the line. */
 export class ProgressBar implements Disposable {
-  readonly #isSeen = Deno.stderr.isTerminal();
-  #next = performance.now() + SILENCE_MS;
+  readonly #isTerminal = Deno.stderr.isTerminal();
+  #nextDrawAt = performance.now() + PROGRESS_DELAY_MS;
   #isDrawn = false;
 
   /**
    * Shows the progress.
    *
-   * @param doing the work, such as `reading`
+   * @param activity the work, such as `reading`
    * @param done how many are done
    * @param total how many there are, if that is known
    */
-  show(doing: string, done: number, total: number | undefined): void {
-    if (!this.#isSeen || performance.now() < this.#next) return;
-    this.#next = performance.now() + PROGRESS_MS;
+  show(activity: string, done: number, total: number | undefined): void {
+    if (!this.#isTerminal || performance.now() < this.#nextDrawAt) return;
+    this.#nextDrawAt = performance.now() + PROGRESS_INTERVAL_MS;
     this.#isDrawn = true;
     const count = done.toLocaleString("en");
-    if (total === undefined) return write(`${CLEAR}${doing} ${count}`);
-    const share = total === 0 ? 1 : Math.min(1, done / total);
-    const bar = "#".repeat(Math.round(share * WIDTH)).padEnd(WIDTH, ".");
-    write(`${CLEAR}${doing} [${bar}] ${Math.floor(share * 100)}% ${count} of ${total.toLocaleString("en")}`);
+    if (total === undefined) return writeStderr(`${CLEAR_LINE}${activity} ${count}`);
+    const fraction = total === 0 ? 1 : Math.min(1, done / total);
+    const bar = "#".repeat(Math.round(fraction * BAR_WIDTH)).padEnd(BAR_WIDTH, ".");
+    writeStderr(
+      `${CLEAR_LINE}${activity} [${bar}] ${Math.floor(fraction * 100)}% ${count} of ${total.toLocaleString("en")}`,
+    );
   }
 
   [Symbol.dispose](): void {
-    if (this.#isDrawn) write(CLEAR);
+    if (this.#isDrawn) writeStderr(CLEAR_LINE);
     this.#isDrawn = false;
   }
 }
 
-function write(text: string): void {
+function writeStderr(text: string): void {
   try {
     writeAllSync(Deno.stderr, text);
   } catch {
@@ -144,28 +146,28 @@ function write(text: string): void {
 }
 
 /** Time after which a user wonders why nothing happens, in milliseconds. */
-const PATIENCE_MS = 300;
+const HINT_DELAY_MS = 300;
 
 /** One message on standard error, for a user who reads the output on a terminal. A script gets none. */
-export class TerminalNote {
-  readonly #who: string;
-  #isDue = Deno.stdout.isTerminal() && Deno.stderr.isTerminal();
+export class TerminalHint {
+  readonly #commandName: string;
+  #shouldShow = Deno.stdout.isTerminal() && Deno.stderr.isTerminal();
 
-  /** @param who the program and subcommand */
-  constructor(who: string) {
-    this.#who = who;
+  /** @param commandName the program and subcommand */
+  constructor(commandName: string) {
+    this.#commandName = commandName;
   }
 
   /** Writes a message, unless this instance has written one. */
-  now(message: string): void {
-    if (this.#isDue) logLine(this.#who, message);
-    this.#isDue = false;
+  show(message: string): void {
+    if (this.#shouldShow) logLine(this.#commandName, message);
+    this.#shouldShow = false;
   }
 
   /** Writes a message after a moment, unless the caller has disposed the result by then. */
-  soon(message: string): Disposable | undefined {
-    if (!this.#isDue) return undefined;
-    const timer = setTimeout(() => this.now(message), PATIENCE_MS);
+  showAfterDelay(message: string): Disposable | undefined {
+    if (!this.#shouldShow) return undefined;
+    const timer = setTimeout(() => this.show(message), HINT_DELAY_MS);
     return { [Symbol.dispose]: () => clearTimeout(timer) };
   }
 }

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { firstOf, type TokenVerifier } from "../../auth/access.ts";
+import { chainVerifiers, type TokenVerifier } from "../../auth/access.ts";
 import { Tokens, TokensError } from "../../auth/tokens.ts";
 import { BusError } from "../../errors/bus_error.ts";
 import type { Served } from "../../server/listening.ts";
@@ -27,35 +27,35 @@ export interface TokenSettings {
 /**
  * Uses the new contents of files. If they have an error, logs it, and the server keeps the old contents.
  *
- * @param who the program and subcommand, for standard error
+ * @param commandName the program and subcommand, for standard error
  * @param interfaces those of the server
  * @param settings its files
  */
-export function followChanges(who: string, interfaces: readonly Served[], settings: TokenSettings): void {
+export function applyFileChanges(commandName: string, interfaces: readonly Served[], settings: TokenSettings): void {
   let { tls } = settings.files;
-  const attempt = async (use: () => void | Promise<void>, done: string) => {
+  const tryApply = async (apply: () => void | Promise<void>, successMessage: string) => {
     try {
-      await use();
-      logLine(who, done);
+      await apply();
+      logLine(commandName, successMessage);
     } catch (error) {
       if (!(error instanceof BusError || error instanceof CommandError)) throw error;
-      logLine(who, `${error.message}; the server keeps the old contents`);
+      logLine(commandName, `${error.message}; the server keeps the old contents`);
     }
   };
-  const change = async (files: ServerFiles) => {
+  const applyFiles = async (files: ServerFiles) => {
     const tokens = [files.tokens, files.jwt].flatMap((source) => source === undefined ? [] : [source.file]);
     if (tokens.length > 0) {
-      await attempt(async () => {
-        const changed = await readTokens(who, { ...settings, files });
+      await tryApply(async () => {
+        const changed = await readTokens(commandName, { ...settings, files });
         if (changed !== undefined) await Promise.all(interfaces.map((served) => served.changeTokens(changed)));
       }, `reloaded ${tokens.join(" and ")}`);
     }
     const certificate = files.tls;
     if (certificate === undefined && tokens.length === 0) {
-      logLine(who, "there is nothing to read again: this server has neither tokens nor a certificate");
+      logLine(commandName, "there is nothing to read again: this server has neither tokens nor a certificate");
     }
     if (certificate === undefined || (certificate.cert === tls?.cert && certificate.key === tls.key)) return;
-    await attempt(() => {
+    await tryApply(() => {
       for (const served of interfaces) served.changeCertificate(certificate);
       tls = certificate;
     }, "new connections get the new certificate");
@@ -63,24 +63,24 @@ export function followChanges(who: string, interfaces: readonly Served[], settin
   // One after another: otherwise the older tokens could replace the newer ones.
   let changed = Promise.resolve();
   settings.changes.onmessage = ({ data }: MessageEvent<ServerFiles>) => {
-    changed = changed.then(() => change(data));
+    changed = changed.then(() => applyFiles(data));
   };
 }
 
 /**
  * Parses the file of `--tokens`, and the keys of `--jwks`. Logs if the file has no token.
  *
- * @param who the program and subcommand, for standard error
+ * @param commandName the program and subcommand, for standard error
  * @param settings the contents of the files
  * @returns `undefined` if the server asks for no token
  * @throws {CommandError} If a file has an error.
  */
-export async function readTokens(who: string, settings: TokenSettings): Promise<TokenVerifier | undefined> {
+export async function readTokens(commandName: string, settings: TokenSettings): Promise<TokenVerifier | undefined> {
   const { files: { tokens, jwt }, keysCa, verbose } = settings;
   const verifiers: TokenVerifier[] = [];
   if (tokens !== undefined) {
     const parsed = await parseTokenSource(`--tokens ${tokens.file}`, () => Tokens.parse(tokens.text));
-    if (parsed.size === 0) logLine(who, `--tokens ${tokens.file} has no token; ollie token add writes one`);
+    if (parsed.size === 0) logLine(commandName, `--tokens ${tokens.file} has no token; ollie token add writes one`);
     verifiers.push(parsed);
   }
   if (jwt !== undefined) {
@@ -90,12 +90,13 @@ export async function readTokens(who: string, settings: TokenSettings): Promise<
     const options = {
       ...jwt.options,
       ca: keysCa,
-      onRefused: verbose ? (reason: string) => logLine(who, `refused a request: ${reason}`) : undefined,
-      onKeysFailed: (reason: string) => logLine(who, `cannot read the keys of --jwks: ${reason}`, { level: "warning" }),
+      onRefused: verbose ? (reason: string) => logLine(commandName, `refused a request: ${reason}`) : undefined,
+      onKeysFailed: (reason: string) =>
+        logLine(commandName, `cannot read the keys of --jwks: ${reason}`, { level: "warning" }),
     };
     verifiers.push(await parseTokenSource(`--jwks ${jwt.file}`, () => new JwtTokens(options)));
   }
-  return verifiers.length === 0 ? undefined : firstOf(verifiers);
+  return verifiers.length === 0 ? undefined : chainVerifiers(verifiers);
 }
 
 /**

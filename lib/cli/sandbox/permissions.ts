@@ -9,14 +9,14 @@ import type { BusAccess } from "../../bus/backend.ts";
 export type PermissionKind = Deno.PermissionName | "import";
 
 /** All kinds of permissions. */
-const KINDS = ["read", "write", "net", "env", "run", "sys", "ffi", "import"] as Deno.PermissionName[];
+const PERMISSION_KINDS = ["read", "write", "net", "env", "run", "sys", "ffi", "import"] as Deno.PermissionName[];
 
 /**
  * Returns the kinds of permission that a program needs to use a bus.
  *
  * @param access the resources that it uses
  */
-export function permissionsFor({ files = [], sockets = [], hosts = [] }: BusAccess): PermissionKind[] {
+export function listRequiredPermissions({ files = [], sockets = [], hosts = [] }: BusAccess): PermissionKind[] {
   return [
     ...files.length + sockets.length > 0 ? ["read", "write"] as const : [],
     // A Unix socket needs both the file and the network permissions.
@@ -29,10 +29,10 @@ export function permissionsFor({ files = [], sockets = [], hosts = [] }: BusAcce
  *
  * @param kept the kinds that the subcommand needs
  */
-export function keepPermissions(...kept: PermissionKind[]): void {
+export function dropPermissionsExcept(...kept: PermissionKind[]): void {
   // The index of a directory needs `--allow-sys=statfs`. Deno cannot narrow a wider permission to that.
   if (kept.includes("read") && Deno.permissions.querySync({ name: "sys" }).state !== "granted") kept.push("sys");
-  for (const name of KINDS) {
+  for (const name of PERMISSION_KINDS) {
     if (!kept.includes(name)) Deno.permissions.revokeSync({ name });
   }
 }

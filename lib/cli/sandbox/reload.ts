@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { messageOf } from "../../runtime/errors.ts";
+import { errorMessage } from "../../runtime/errors.ts";
 import { logLine } from "../output/failure.ts";
 import { onSignal } from "../signals.ts";
 
@@ -11,46 +11,50 @@ import { onSignal } from "../signals.ts";
  * Time between two checks of the files, in milliseconds. `Deno.watchFs` would miss changes behind a symbolic link, as
  * certbot and Kubernetes make them, and changes on network file systems.
  */
-const LOOK_MS = 1000;
+const POLL_INTERVAL_MS = 1000;
 
 /** Exit status of a process that SIGHUP ends, as in shells. */
-const HUNG_UP = 129;
+const EXIT_SIGHUP = 129;
 
 /**
  * Follows files until the result is disposed of.
  *
- * @param who the program and subcommand, for standard error
+ * @param commandName the program and subcommand, for standard error
  * @param paths the files; they need not exist
  * @param reload reads the files, if there are any. If it throws, the error is logged, and the server keeps the old
  * contents
  */
-export function reloadOnChange(who: string, paths: readonly string[], reload: () => void | Promise<void>): Disposable {
-  let known = versionsOf(paths);
-  let last = known;
+export function reloadOnChange(
+  commandName: string,
+  paths: readonly string[],
+  reload: () => void | Promise<void>,
+): Disposable {
+  let loadedVersions = readFileVersions(paths);
+  let polledVersions = loadedVersions;
   // Read one after another. If two reads overlapped, the older contents could replace the newer ones.
-  let reading = Promise.resolve();
-  const readAgain = () => {
-    known = last = versionsOf(paths);
-    reading = reading.then(reload).catch((error) => {
-      logLine(who, `${messageOf(error)}; the server keeps the old contents`);
+  let pendingReload = Promise.resolve();
+  const queueReload = () => {
+    loadedVersions = polledVersions = readFileVersions(paths);
+    pendingReload = pendingReload.then(reload).catch((error) => {
+      logLine(commandName, `${errorMessage(error)}; the server keeps the old contents`);
     });
   };
-  const looking = setInterval(() => {
-    const present = versionsOf(paths);
+  const pollTimer = setInterval(() => {
+    const currentVersions = readFileVersions(paths);
     // A program may still be writing, so wait until two checks in a row find the same versions.
-    if (present !== known && present === last) readAgain();
-    last = present;
-  }, LOOK_MS);
+    if (currentVersions !== loadedVersions && currentVersions === polledVersions) queueReload();
+    polledVersions = currentVersions;
+  }, POLL_INTERVAL_MS);
   const hadTerminal = Deno.stderr.isTerminal();
-  const signal = onSignal("SIGHUP", () => {
+  const sighupListener = onSignal("SIGHUP", () => {
     // The kernel also sends SIGHUP when a terminal closes. Then no user could end the server with Ctrl-C.
-    if (hadTerminal && !Deno.stderr.isTerminal()) Deno.exit(HUNG_UP);
-    readAgain();
+    if (hadTerminal && !Deno.stderr.isTerminal()) Deno.exit(EXIT_SIGHUP);
+    queueReload();
   });
   return {
     [Symbol.dispose]() {
-      clearInterval(looking);
-      signal[Symbol.dispose]();
+      clearInterval(pollTimer);
+      sighupListener[Symbol.dispose]();
     },
   };
 }
@@ -59,7 +63,7 @@ export function reloadOnChange(who: string, paths: readonly string[], reload: ()
  * Describes the present versions of files. A replaced file has another inode number, and a changed file has another
  * time. The permissions count, too, since the server may have failed to read the file because of them.
  */
-function versionsOf(paths: readonly string[]): string {
+function readFileVersions(paths: readonly string[]): string {
   return paths.map((path) => {
     try {
       const { ino, size, mode, mtime, ctime } = Deno.statSync(path);

@@ -5,20 +5,20 @@
  * @module
  */
 import { findBackend } from "../../backends/registry.ts";
-import { withoutSecrets } from "../../bus/address.ts";
+import { redactSecrets } from "../../bus/address.ts";
 import type { BusAccess } from "../../bus/backend.ts";
 import { formatMissingStream } from "../../bus/capabilities.ts";
-import { resolveParents } from "../../files/paths.ts";
-import { hostAndPort, hostOfUrl, isLoopback } from "../../network/address.ts";
-import { hostsToReach, settleProxy } from "../../network/proxy.ts";
+import { resolveParentSegments } from "../../files/paths.ts";
+import { formatUrlHostPort, isLoopback, joinHostPort } from "../../network/address.ts";
+import { freezeProxySettings, listRequiredHosts } from "../../network/proxy.ts";
 import { serveShutDown } from "../../network/shut_down.ts";
 import { formatNinepAddress, parseNinepAddress } from "../../ninep/protocol/address.ts";
 import { SocketFile } from "../../ninep/server/socket_file.ts";
 import { raiseFileLimit } from "../../runtime/libc.ts";
 import { UsageError } from "../errors.ts";
-import { checkOperands, type GivenOptions, HELP_OPTION } from "../options/args.ts";
+import { type BackendFlags, checkOperands, HELP_OPTION } from "../options/args.ts";
 import { readCa } from "../options/backend.ts";
-import { busAddress } from "../options/bus.ts";
+import { parseBusOperand } from "../options/bus.ts";
 import type { OptionTable, OptionValues } from "../options/command.ts";
 import { RETENTION_OPTION } from "../options/limits.ts";
 import { parseOrigin } from "../options/network.ts";
@@ -26,19 +26,19 @@ import { parseBytes, parseCount } from "../options/quantity.ts";
 import { NO_SYNC_OPTION } from "../options/sync.ts";
 import { logLine } from "../output/failure.ts";
 import { LOG_OPTION } from "../output/log.ts";
-import { firstSignal } from "../signals.ts";
-import { keepPermissions } from "./permissions.ts";
-import { notifyReady, notifySocket } from "./sd_notify.ts";
+import { waitForSignal } from "../signals.ts";
+import { dropPermissionsExcept } from "./permissions.ts";
+import { notifyReady, readNotifySocket } from "./sd_notify.ts";
 import {
-  checkFileNames,
+  checkFileFlags,
   FILE_OPTIONS,
-  keysUrlOf,
-  pathsOf,
-  portToServe,
+  getJwksUrl,
+  listFilePaths,
   readServerFiles,
-  reloadFiles,
+  reservePort,
+  watchServerFiles,
 } from "./server_files.ts";
-import type { Listener, ServerOptions, ServerSettings, Serving } from "./server_worker.ts";
+import type { Listener, ReadyReport, ServerOptions, ServerSettings } from "./server_worker.ts";
 import { readServedBus, runSandboxed } from "./supervisor.ts";
 import type { ServedBus } from "./worker.ts";
 
@@ -73,14 +73,14 @@ export const SERVER_OPTIONS = {
 /** The parsed command line of a server. */
 export interface ServerArgs {
   readonly values: Partial<Omit<OptionValues<typeof SERVER_OPTIONS>, "listen">>;
-  readonly given: GivenOptions;
+  readonly backendFlags: BackendFlags;
   readonly operands: readonly string[];
 }
 
 /** A server whose command line is valid. */
-export interface Server extends Pick<ServerSettings, "listeners" | "options" | "keysCa"> {
+export interface PreparedServer extends Pick<ServerSettings, "listeners" | "options" | "keysCa"> {
   /** The program and subcommand, such as `ollie hub`, for standard error. */
-  readonly who: string;
+  readonly commandName: string;
   readonly values: ServerArgs["values"];
   readonly bus: ServedBus;
 }
@@ -88,17 +88,21 @@ export interface Server extends Pick<ServerSettings, "listeners" | "options" | "
 /**
  * Checks the command line of a server, chooses its ports, and raises the limit of open files.
  *
- * @param who the program and subcommand
+ * @param commandName the program and subcommand
  * @param args its command line
- * @param asked where it must listen
+ * @param requestedListeners where it must listen
  * @throws {UsageError} If the command line is wrong.
  * @throws {CommandError} If a file that an option of the bus names cannot be read.
  */
-export async function prepareServer(who: string, args: ServerArgs, asked: readonly Listener[]): Promise<Server> {
-  const { values, given, operands } = args;
-  const address = busOperand(operands);
-  checkFileNames(values);
-  checkListeners(asked, address, values);
+export async function prepareServer(
+  commandName: string,
+  args: ServerArgs,
+  requestedListeners: readonly Listener[],
+): Promise<PreparedServer> {
+  const { values, backendFlags, operands } = args;
+  const address = parseServerBusOperand(operands);
+  checkFileFlags(values);
+  checkListeners(requestedListeners, address, values);
   const { "max-connections": connections, "max-message": message } = values;
   const options: ServerOptions = {
     anonymous: values.anonymous,
@@ -106,20 +110,20 @@ export async function prepareServer(who: string, args: ServerArgs, asked: readon
     maxConnections: connections === undefined ? undefined : parseCount(connections, "--max-connections"),
     maxMessageBytes: message === undefined ? undefined : parseBytes(message, "--max-message"),
   };
-  const keysUrl = keysUrlOf(values);
-  const keysCa = keysUrl && await readCa(given);
-  if (keysUrl !== undefined) settleProxy(keysUrl);
+  const keysUrl = getJwksUrl(values);
+  const keysCa = keysUrl && await readCa(backendFlags);
+  if (keysUrl !== undefined) freezeProxySettings(keysUrl);
   // The server of the keys may be the only one that needs --ca.
-  const { ca: _ca, ...withoutCa } = given;
-  const isCaOfKeys = keysUrl !== undefined && findBackend(address).options.ca === undefined;
-  const bus = await readServedBus(address, isCaOfKeys ? withoutCa : given, values);
+  const { ca: _ca, ...withoutCa } = backendFlags;
+  const isCaOnlyForJwks = keysUrl !== undefined && findBackend(address).options.ca === undefined;
+  const bus = await readServedBus(address, isCaOnlyForJwks ? withoutCa : backendFlags, values);
   const listeners: Listener[] = [];
-  for (const listener of asked) {
+  for (const listener of requestedListeners) {
     const isFixed = listener.protocol === "9P";
-    listeners.push(isFixed ? listener : { ...listener, port: await portToServe(listener.hostname, listener.port) });
+    listeners.push(isFixed ? listener : { ...listener, port: await reservePort(listener.hostname, listener.port) });
   }
   raiseFileLimit();
-  return { who, values, bus, listeners, options, keysCa };
+  return { commandName, values, bus, listeners, options, keysCa };
 }
 
 /**
@@ -127,43 +131,43 @@ export async function prepareServer(who: string, args: ServerArgs, asked: readon
  *
  * @throws {UsageError} If there are several operands, or the operand is not a bus.
  */
-export function busOperand(operands: readonly string[]): string {
+export function parseServerBusOperand(operands: readonly string[]): string {
   checkOperands(operands, 1);
   const [operand] = operands;
   if (operand !== undefined && /^(?:(?:localhost|[\d.]*|\[.*\]):)?\d+$/.test(operand)) {
     throw new UsageError(`${operand} is not a bus: to listen there, write --listen ${operand}`);
   }
-  return busAddress(operand, { otherwise: "mem:" });
+  return parseBusOperand(operand, { defaultAddress: "mem:" });
 }
 
 function checkListeners(listeners: readonly Listener[], bus: string, values: ServerArgs["values"]): void {
-  const isOpen = values.tokens === undefined && values.jwks === undefined && !values.anonymous;
-  const taken = new Set<string>();
+  const lacksAccessPolicy = values.tokens === undefined && values.jwks === undefined && !values.anonymous;
+  const usedAddresses = new Set<string>();
   for (const listener of listeners) {
-    if (isOpen && listener.protocol !== "9P" && !isLoopback(listener.hostname)) {
+    if (lacksAccessPolicy && listener.protocol !== "9P" && !isLoopback(listener.hostname)) {
       throw new UsageError(
         `other machines can reach ${listener.hostname}: name the tokens of its clients with --tokens FILE, or accept all with --anonymous`,
       );
     }
-    if (isAddressOf(bus, listener)) {
+    if (isBusAtListener(bus, listener)) {
       throw new UsageError(
-        `cannot serve ${withoutSecrets(bus)} at its own address: name another bus, or listen elsewhere`,
+        `cannot serve ${redactSecrets(bus)} at its own address: name another bus, or listen elsewhere`,
       );
     }
     const address = formatNinepAddress(listener);
-    if (taken.has(address)) throw new UsageError(`cannot listen at ${address} twice: name another address`);
-    if (listener.transport === "unix" || listener.port !== 0) taken.add(address);
+    if (usedAddresses.has(address)) throw new UsageError(`cannot listen at ${address} twice: name another address`);
+    if (listener.transport === "unix" || listener.port !== 0) usedAddresses.add(address);
   }
 }
 
 /** Whether a bus is at a listener. Without an operand, the bus is `$OLLIE_BUS`, which may name this server. */
-function isAddressOf(bus: string, listener: Listener): boolean {
+function isBusAtListener(bus: string, listener: Listener): boolean {
   if (findBackend(bus).name === "9p") {
     return formatNinepAddress(parseNinepAddress(bus)) === formatNinepAddress(listener);
   }
   if (findBackend(bus).name !== "hub" || !URL.canParse(bus) || listener.transport === "unix") return false;
   const url = new URL(bus);
-  return isLoopback(url.hostname) && hostOfUrl(url).endsWith(`:${listener.port}`);
+  return isLoopback(url.hostname) && formatUrlHostPort(url).endsWith(`:${listener.port}`);
 }
 
 /** Options of {@linkcode runServer}, which only some command lines have. */
@@ -183,39 +187,39 @@ export interface RunOptions extends Pick<ServerSettings, "debug" | "clients"> {
  * @throws {CommandError} If a file cannot be read, or the worker cannot be started.
  * @throws {BusError} If a Unix socket cannot be made.
  */
-export async function runServer(server: Server, run: RunOptions = {}): Promise<number> {
-  const { who, values, bus, keysCa } = server;
-  const { debug, clients, mode = 0o600 } = run;
-  const manager = notifySocket();
+export async function runServer(server: PreparedServer, runOptions: RunOptions = {}): Promise<number> {
+  const { commandName, values, bus, keysCa } = server;
+  const { debug, clients, mode = 0o600 } = runOptions;
+  const managerSocket = readNotifySocket();
   const shutDown = serveShutDown();
   // If this program was loaded over the network, so is the worker.
-  keepPermissions("read", "write", "net", "import");
+  dropPermissionsExcept("read", "write", "net", "import");
   // Listen for signals before there are sockets to remove.
-  const signal = firstSignal();
+  const signal = waitForSignal();
   const changes = new MessageChannel();
-  using held = new DisposableStack();
-  held.use(reloadFiles(who, values, changes.port1));
+  using resources = new DisposableStack();
+  resources.use(watchServerFiles(commandName, values, changes.port1));
 
-  const keysUrl = keysUrlOf(values);
-  const access: BusAccess[] = [{ hosts: keysUrl && hostsToReach(keysUrl) }];
+  const keysUrl = getJwksUrl(values);
+  const access: BusAccess[] = [{ hosts: keysUrl && listRequiredHosts(keysUrl) }];
   const sockets: SocketFile[] = [];
   const listeners: Listener[] = [];
   for (const listener of server.listeners) {
     if (listener.transport === "tcp") {
-      access.push({ hosts: [hostAndPort(listener.hostname, listener.port)] });
+      access.push({ hosts: [joinHostPort(listener.hostname, listener.port)] });
       listeners.push(listener);
     } else {
-      const socket = held.use(await SocketFile.prepare(resolveParents(listener.path), mode));
+      const socket = resources.use(await SocketFile.prepare(resolveParentSegments(listener.path), mode));
       sockets.push(socket);
       access.push({ files: [socket.directory], sockets: [socket.path] });
       listeners.push({ ...listener, path: socket.path });
     }
   }
 
-  const options = { ...server.options, ...run.options };
-  const files = await readServerFiles(who, values);
-  return await runSandboxed<ServerSettings, Serving>({
-    who,
+  const options = { ...server.options, ...runOptions.options };
+  const files = await readServerFiles(commandName, values);
+  return await runSandboxed<ServerSettings, ReadyReport>({
+    commandName,
     log: values.log,
     module: new URL("./server_worker.ts", import.meta.url),
     served: bus,
@@ -224,24 +228,28 @@ export async function runServer(server: Server, run: RunOptions = {}): Promise<n
     transferred: clients === undefined ? [changes.port2] : [changes.port2, clients],
     shutDown,
     signal,
-    async onReady({ addresses: bound, ...found }) {
-      for (const socket of sockets) socket.put();
-      run.onListening?.();
-      const addresses = server.listeners.map((at, i) => at.transport === "unix" ? formatNinepAddress(at) : bound[i]);
-      await notifyReady(who, addresses, manager);
+    async onReady({ addresses: bound, ...busInfo }) {
+      for (const socket of sockets) socket.linkIntoPlace();
+      runOptions.onListening?.();
+      const addresses = server.listeners.map((listener, i) =>
+        listener.transport === "unix" ? formatNinepAddress(listener) : bound[i]
+      );
+      await notifyReady(commandName, addresses, managerSocket);
       // This thread still removes the sockets at the end, and reads the files when they change.
-      if (sockets.length > 0) keepPermissions("read", "write");
-      else if (pathsOf(values).length > 0) keepPermissions("read");
-      else keepPermissions();
-      const shown = withoutSecrets(bus.address);
-      logLine(who, `serving ${shown}${remarkOn(bus.address, found)}`, { bus: shown });
+      if (sockets.length > 0) dropPermissionsExcept("read", "write");
+      else if (listFilePaths(values).length > 0) dropPermissionsExcept("read");
+      else dropPermissionsExcept();
+      const displayAddress = redactSecrets(bus.address);
+      logLine(commandName, `serving ${displayAddress}${describeBusLimitations(bus.address, busInfo)}`, {
+        bus: displayAddress,
+      });
       logListeners({ ...server, options }, addresses);
     },
   });
 }
 
 /** Returns the end of a server's first line: empty, unless its bus keeps no events. */
-function remarkOn(address: string, { capabilities }: Omit<Serving, "addresses">): string {
+function describeBusLimitations(address: string, { capabilities }: Omit<ReadyReport, "addresses">): string {
   const warning = formatMissingStream(capabilities, "it");
   if (warning !== undefined) return `, but ${warning}`;
   if (capabilities.replay) return "";
@@ -250,17 +258,21 @@ function remarkOn(address: string, { capabilities }: Omit<Serving, "addresses">)
   return `${remark}, and loses retained events and jobs at exit; name a directory to keep them`;
 }
 
-function logListeners({ who, listeners, options }: Server, addresses: readonly string[]): void {
+function logListeners({ commandName, listeners, options }: PreparedServer, addresses: readonly string[]): void {
   const isHub = listeners[0].protocol === "hub";
   for (const [i, listener] of listeners.entries()) {
     const { protocol } = listener;
     const address = addresses[i];
     if (protocol === "9P" && listener.transport === "tcp" && !isLoopback(listener.hostname)) {
-      logLine(who, `warning: ${address} can be reached from other machines, and 9P has no authentication here`, {
-        level: "warning",
-      });
+      logLine(
+        commandName,
+        `warning: ${address} can be reached from other machines, and 9P has no authentication here`,
+        {
+          level: "warning",
+        },
+      );
     }
     const details = protocol === "hub" ? `transport ${options.transport}` : protocol;
-    logLine(who, `listening on ${address}${isHub ? ` (${details})` : ""}`, { address, protocol });
+    logLine(commandName, `listening on ${address}${isHub ? ` (${details})` : ""}`, { address, protocol });
   }
 }

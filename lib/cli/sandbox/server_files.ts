@@ -35,7 +35,7 @@ export const FILE_OPTIONS = {
 } as const satisfies OptionTable;
 
 /** The values of these options. */
-export type FileNames = { readonly [Name in keyof typeof FILE_OPTIONS]?: string };
+export type FileFlags = { readonly [Name in keyof typeof FILE_OPTIONS]?: string };
 
 /** The contents of the files. */
 export interface ServerFiles {
@@ -52,14 +52,16 @@ export interface ServerFiles {
  *
  * @throws {UsageError} If an option is missing or contradicts another one.
  */
-export function checkFileNames(names: FileNames): void {
-  if ((names.cert === undefined) !== (names.key === undefined)) {
+export function checkFileFlags(flags: FileFlags): void {
+  if ((flags.cert === undefined) !== (flags.key === undefined)) {
     throw new UsageError("--cert and --key go together: TLS takes a certificate and its private key");
   }
-  const { jwks } = names;
-  const alone = (["jwt-audience", "jwt-issuer", "jwt-claim"] as const).find((name) => names[name] !== undefined);
-  if (jwks === undefined && alone !== undefined) throw new UsageError(`--${alone} goes with --jwks`);
-  if (jwks !== undefined && names["jwt-audience"] === undefined) {
+  const { jwks } = flags;
+  const dependentFlag = (["jwt-audience", "jwt-issuer", "jwt-claim"] as const).find((name) =>
+    flags[name] !== undefined
+  );
+  if (jwks === undefined && dependentFlag !== undefined) throw new UsageError(`--${dependentFlag} goes with --jwks`);
+  if (jwks !== undefined && flags["jwt-audience"] === undefined) {
     throw new UsageError("--jwks needs --jwt-audience: without it, tokens for other services would be accepted, too");
   }
   if (jwks === undefined || !isUrl(jwks)) return;
@@ -75,27 +77,27 @@ function isUrl(jwks: string): boolean {
 }
 
 /** Lists the files. */
-export function pathsOf({ cert, key, tokens, jwks }: FileNames): string[] {
+export function listFilePaths({ cert, key, tokens, jwks }: FileFlags): string[] {
   return [cert, key, tokens, jwks !== undefined && isUrl(jwks) ? undefined : jwks].filter((path) => path !== undefined);
 }
 
 /** Returns the URL from which the server reads keys, if there is one. */
-export function keysUrlOf({ jwks }: FileNames): URL | undefined {
+export function getJwksUrl({ jwks }: FileFlags): URL | undefined {
   return jwks !== undefined && isUrl(jwks) ? new URL(jwks) : undefined;
 }
 
 /**
  * Reads the files. Logs a warning if clients will refuse the certificate.
  *
- * @param who the program and subcommand, for standard error
- * @param names the files
+ * @param commandName the program and subcommand, for standard error
+ * @param flags the files
  * @throws {CommandError} If a file cannot be read.
  */
-export async function readServerFiles(who: string, names: FileNames): Promise<ServerFiles> {
-  const { cert, key, tokens, jwks } = names;
+export async function readServerFiles(commandName: string, flags: FileFlags): Promise<ServerFiles> {
+  const { cert, key, tokens, jwks } = flags;
   return {
     tls: cert === undefined || key === undefined ? undefined : {
-      cert: await readCertificate(who, cert),
+      cert: await readCertificate(commandName, cert),
       key: await readOptionFile("--key", key),
     },
     tokens: tokens === undefined ? undefined : { file: tokens, text: await readOptionFile("--tokens", tokens) },
@@ -103,32 +105,32 @@ export async function readServerFiles(who: string, names: FileNames): Promise<Se
       file: jwks,
       options: {
         keys: isUrl(jwks) ? { url: jwks } : { text: await readOptionFile("--jwks", jwks) },
-        audience: names["jwt-audience"] ?? "",
-        issuer: names["jwt-issuer"],
-        claim: names["jwt-claim"] ?? "ollie",
+        audience: flags["jwt-audience"] ?? "",
+        issuer: flags["jwt-issuer"],
+        claim: flags["jwt-claim"] ?? "ollie",
       },
     },
   };
 }
 
-async function readCertificate(who: string, path: string): Promise<string> {
+async function readCertificate(commandName: string, path: string): Promise<string> {
   const chain = await readOptionFile("--cert", path);
-  const fault = await faultOf(chain);
-  if (fault !== undefined) logLine(who, `--cert ${path} ${fault}`, { level: "warning" });
+  const fault = await findCertificateFault(chain);
+  if (fault !== undefined) logLine(commandName, `--cert ${path} ${fault}`, { level: "warning" });
   return chain;
 }
 
 /** Finds a fault of a certificate that does not keep a server from listening. */
-async function faultOf(chain: string): Promise<string | undefined> {
+async function findCertificateFault(chain: string): Promise<string | undefined> {
   const { X509Certificate } = await import("node:crypto");
   try {
     const { ca, validTo, subjectAltName } = new X509Certificate(chain);
     if (Date.parse(validTo) < Date.now()) return "has expired, so clients refuse it; renew it";
     // A plain `openssl req -x509` makes both faults, so the remedy is for both.
-    const refused = "so clients such as ollie refuse it; make one with openssl req " +
+    const remedy = "so clients such as ollie refuse it; make one with openssl req " +
       "-addext basicConstraints=CA:FALSE -addext subjectAltName=DNS:HOST";
-    if (ca) return `is the certificate of a CA, ${refused}`;
-    return subjectAltName ? undefined : `names no host in subjectAltName, ${refused}`;
+    if (ca) return `is the certificate of a CA, ${remedy}`;
+    return subjectAltName ? undefined : `names no host in subjectAltName, ${remedy}`;
   } catch {
     // The listener reports why it cannot use the certificate.
     return undefined;
@@ -138,12 +140,16 @@ async function faultOf(chain: string): Promise<string | undefined> {
 /**
  * Reads the files again when one has changed, and at SIGHUP, until the result is disposed of.
  *
- * @param who the program and subcommand, for standard error
- * @param names the files
+ * @param commandName the program and subcommand, for standard error
+ * @param flags the files
  * @param changes sends the contents to the worker, which passes them to `followChanges`
  */
-export function reloadFiles(who: string, names: FileNames, changes: MessagePort): Disposable {
-  return reloadOnChange(who, pathsOf(names), async () => changes.postMessage(await readServerFiles(who, names)));
+export function watchServerFiles(commandName: string, flags: FileFlags, changes: MessagePort): Disposable {
+  return reloadOnChange(
+    commandName,
+    listFilePaths(flags),
+    async () => changes.postMessage(await readServerFiles(commandName, flags)),
+  );
 }
 
 /**
@@ -154,7 +160,7 @@ export function reloadFiles(who: string, names: FileNames, changes: MessagePort)
  * @param port of `--listen`; 0 stands for any free port
  * @returns 0 if this process cannot choose one. The worker then tries, and reports a failure
  */
-export async function portToServe(hostname: string, port: number): Promise<number> {
+export async function reservePort(hostname: string, port: number): Promise<number> {
   if (port !== 0) return port;
   try {
     using listener = Deno.listen({ hostname, port });

@@ -8,21 +8,21 @@
  * @module
  */
 import type { Bus } from "../../bus/bus.ts";
-import { trySubscribe } from "../../bus/subscription/trial.ts";
-import { printable } from "../../encoding/printable.ts";
+import { trySubscribe } from "../../bus/subscription/probe.ts";
+import { toPrintable } from "../../encoding/printable.ts";
 import { BusError } from "../../errors/bus_error.ts";
 import type { ServeHubOptions } from "../../hub/serve.ts";
-import { hostAndPort } from "../../network/address.ts";
+import { joinHostPort } from "../../network/address.ts";
 import { formatNinepAddress, type NinepAddress } from "../../ninep/protocol/address.ts";
-import { listen, type Listening } from "../../ninep/server/listen.ts";
+import { listen, type NinepListener } from "../../ninep/server/listen.ts";
 import type { NinepServerOptions } from "../../ninep/server/server.ts";
 import type { Served } from "../../server/listening.ts";
 import { CommandError } from "../errors.ts";
 import type { TcpAddress } from "../options/network.ts";
 import { logLine, printError } from "../output/failure.ts";
-import { followChanges, readTokens, type TokenSettings } from "./file_changes.ts";
+import { applyFileChanges, readTokens, type TokenSettings } from "./file_changes.ts";
 import { describePortOwner } from "./port_owner.ts";
-import { LentStream } from "./stream_port.ts";
+import { RemoteStream } from "./stream_port.ts";
 import { serveSandboxed } from "./worker.ts";
 
 /** An address of a server, and the protocol that it speaks there. */
@@ -45,29 +45,33 @@ export interface ServerSettings extends TokenSettings {
 }
 
 /** The report of a server that listens. */
-export interface Serving extends Pick<Bus, "capabilities"> {
+export interface ReadyReport extends Pick<Bus, "capabilities"> {
   /** The address of each listener, as its clients write it. */
   readonly addresses: readonly string[];
 }
 
 /** The topic of the probe subscription. It works with or without events. */
-const TRIAL_TOPIC = "ollie";
+const PROBE_TOPIC = "ollie";
 
-serveSandboxed<ServerSettings, Serving>(async (settings, supervisor) => {
-  const { who } = supervisor;
-  const tokens = await readTokens(who, settings);
+serveSandboxed<ServerSettings, ReadyReport>(async (settings, supervisor) => {
+  const { commandName } = supervisor;
+  const tokens = await readTokens(commandName, settings);
   // Do not wait for the bus once the server is stopped, since the bus may be unreachable for long.
   const bus = await Promise.race([supervisor.openBus(), supervisor.stopped]);
   if (bus === undefined) return;
-  await using interfaces = new Interfaces(who, bus, settings, { ...settings.options, tls: settings.files.tls, tokens });
+  await using interfaces = new Interfaces(commandName, bus, settings, {
+    ...settings.options,
+    tls: settings.files.tls,
+    tokens,
+  });
   const start = async () => {
     await connect(bus);
     return { addresses: await interfaces.start(), capabilities: bus.capabilities };
   };
-  const serving = await Promise.race([start(), supervisor.stopped]);
-  if (serving === undefined) return;
-  followChanges(who, interfaces.reloadable, settings);
-  supervisor.ready(serving);
+  const report = await Promise.race([start(), supervisor.stopped]);
+  if (report === undefined) return;
+  applyFileChanges(commandName, interfaces.reloadable, settings);
+  supervisor.ready(report);
   await supervisor.stopped;
 });
 
@@ -78,7 +82,7 @@ serveSandboxed<ServerSettings, Serving>(async (settings, supervisor) => {
  */
 async function connect(bus: Bus): Promise<void> {
   if (bus.catalog !== undefined) return;
-  const { refusal } = await trySubscribe(bus, TRIAL_TOPIC);
+  const { refusal } = await trySubscribe(bus, PROBE_TOPIC);
   // A server also starts on a bus that can be reached but is not ready.
   if (refusal === undefined) return await bus.ping().catch(() => {});
   // A bus that reports its identity can be reached. The server's login there then allows only other topics.
@@ -90,13 +94,13 @@ class Interfaces implements AsyncDisposable {
   /** Those with tokens and a certificate. */
   readonly reloadable: Served[] = [];
   readonly #started: AsyncDisposable[] = [];
-  readonly #who: string;
+  readonly #commandName: string;
   readonly #bus: Bus;
   readonly #settings: ServerSettings;
   readonly #options: ServerOptions;
 
-  constructor(who: string, bus: Bus, settings: ServerSettings, options: ServerOptions) {
-    this.#who = who;
+  constructor(commandName: string, bus: Bus, settings: ServerSettings, options: ServerOptions) {
+    this.#commandName = commandName;
     this.#bus = bus;
     this.#settings = settings;
     this.#options = options;
@@ -105,7 +109,7 @@ class Interfaces implements AsyncDisposable {
   /** Starts them, and returns the address of each listener. */
   async start(): Promise<string[]> {
     const addresses: string[] = [];
-    const ninep: Listening[] = [];
+    const ninep: NinepListener[] = [];
     for (const listener of this.#settings.listeners) {
       try {
         if (listener.protocol === "9P") {
@@ -119,36 +123,38 @@ class Interfaces implements AsyncDisposable {
           addresses.push(served.url);
         }
       } catch (error) {
-        throw await listenFailure(listener, error);
+        throw await explainListenError(listener, error);
       }
     }
     // One server has all listeners of 9P, so that they share its limits and its counts.
     if (ninep.length > 0) {
-      const { serveListening } = await import("../../ninep/serve.ts");
-      const trace = this.#settings.debug ? await traceOnStandardError() : undefined;
-      this.#started.push(serveListening(this.#bus, ninep, { ...this.#optionsOf("9P"), trace }));
+      const { serveOnListeners } = await import("../../ninep/serve.ts");
+      const trace = this.#settings.debug ? await createStderrTracer() : undefined;
+      this.#started.push(serveOnListeners(this.#bus, ninep, { ...this.#buildOptions("9P"), trace }));
     }
     return addresses;
   }
 
   async #serve({ protocol, hostname, port }: Exclude<Listener, { protocol: "9P" }>) {
-    const options = { ...this.#optionsOf(protocol), hostname, port };
+    const options = { ...this.#buildOptions(protocol), hostname, port };
     if (protocol === "MQTT") return (await import("../../mqtt/serve.ts")).serveMqtt(this.#bus, options);
     if (protocol === "ntfy") return (await import("../../ntfy/serve.ts")).serveNtfy(this.#bus, options);
     const { verbose, clients } = this.#settings;
     const { serveHub } = await import("../../hub/serve.ts");
-    const hub = await serveHub(this.#bus, { ...options, ...verbose && createVerboseCallbacks(this.#who) });
-    if (clients !== undefined) clients.onmessage = ({ data, ports: [port] }) => hub.accept(new LentStream(port, data));
+    const hub = await serveHub(this.#bus, { ...options, ...verbose && createVerboseCallbacks(this.#commandName) });
+    if (clients !== undefined) {
+      clients.onmessage = ({ data, ports: [port] }) => hub.accept(new RemoteStream(port, data));
+    }
     return hub;
   }
 
-  #optionsOf(protocol: Listener["protocol"]) {
-    const { listeners: [own], verbose } = this.#settings;
-    const prefix = protocol === own.protocol ? "" : `${protocol}: `;
+  #buildOptions(protocol: Listener["protocol"]) {
+    const { listeners: [primary], verbose } = this.#settings;
+    const prefix = protocol === primary.protocol ? "" : `${protocol}: `;
     return {
       ...this.#options,
-      log: (message: string) => logLine(this.#who, prefix + message, { level: "warning" }),
-      onReport: verbose ? (message: string) => logLine(this.#who, prefix + message) : undefined,
+      log: (message: string) => logLine(this.#commandName, prefix + message, { level: "warning" }),
+      onReport: verbose ? (message: string) => logLine(this.#commandName, prefix + message) : undefined,
     };
   }
 
@@ -159,7 +165,7 @@ class Interfaces implements AsyncDisposable {
 }
 
 /** Returns the error of an interface that has not started. If its port is in use, the error describes the owner. */
-async function listenFailure(listener: Listener, error: unknown): Promise<unknown> {
+async function explainListenError(listener: Listener, error: unknown): Promise<unknown> {
   if (listener.transport === "unix") return error;
   const { protocol, hostname, port } = listener;
   if (!(error instanceof BusError)) return error;
@@ -167,28 +173,28 @@ async function listenFailure(listener: Listener, error: unknown): Promise<unknow
     return new CommandError(`${error.message}; choose a port from 1024 on`, { cause: error });
   }
   if (!(error.cause instanceof Deno.errors.AddrInUse)) return error;
-  const shown = protocol === "9P" ? formatNinepAddress(listener) : hostAndPort(hostname, port);
+  const address = protocol === "9P" ? formatNinepAddress(listener) : joinHostPort(hostname, port);
   const owner = await describePortOwner(hostname, port);
-  return new CommandError(`cannot listen at ${shown}: the address is in use, ${owner}`, { cause: error });
+  return new CommandError(`cannot listen at ${address}: the address is in use, ${owner}`, { cause: error });
 }
 
 /** Returns the callbacks of a hub with `--verbose`. */
-function createVerboseCallbacks(who: string): ServeHubOptions {
-  const log = ({ id, name }: { id: number; name?: string }, what: string) => {
-    const named = name === undefined ? "" : ` (${JSON.stringify(name)})`;
-    logLine(who, `connection ${id}${named} ${what}`, { connection: id, client: name });
+function createVerboseCallbacks(commandName: string): ServeHubOptions {
+  const log = ({ id, name }: { id: number; name?: string }, action: string) => {
+    const nameSuffix = name === undefined ? "" : ` (${JSON.stringify(name)})`;
+    logLine(commandName, `connection ${id}${nameSuffix} ${action}`, { connection: id, client: name });
   };
   return {
     onConnect: (client) => log(client, "has come"),
     onDisconnect: (client) => log(client, "has gone"),
-    onRefused: (reason) => logLine(who, `refused a request: ${reason}`),
+    onRefused: (reason) => logLine(commandName, `refused a request: ${reason}`),
   };
 }
 
-async function traceOnStandardError(): Promise<NinepServerOptions["trace"]> {
-  const { formatMessage } = await import("../../ninep/protocol/text.ts");
+async function createStderrTracer(): Promise<NinepServerOptions["trace"]> {
+  const { formatMessage } = await import("../../ninep/protocol/format.ts");
   return (connection, direction, message) => {
-    const marked = direction === "<-" ? `<-${connection}-` : `-${connection}->`;
-    printError(`${marked} ${printable(formatMessage(message))}`);
+    const arrow = direction === "<-" ? `<-${connection}-` : `-${connection}->`;
+    printError(`${arrow} ${toPrintable(formatMessage(message))}`);
   };
 }

@@ -1,7 +1,8 @@
 /**
- * Runs a server in a sandboxed worker, which may use only its bus and the addresses where it listens. So a vulnerability in the
- * code that parses clients' messages does not give access to the rest of the disk or the network. Only a bus that
- * discovers its hosts leaves the network open. This module starts the worker, and `worker.ts` runs in it.
+ * Runs a server in a sandboxed worker, which may use only its bus and the addresses where it listens. So a
+ * vulnerability in the code that parses clients' messages does not give access to the rest of the disk or the network.
+ * Only a bus that discovers its hosts leaves the network open. This module starts the worker, and `worker.ts` runs in
+ * it.
  *
  * @module
  */
@@ -9,42 +10,42 @@ import { openBus } from "../../backends/open.ts";
 import { type BusOptions, findBackend, locateBus } from "../../backends/registry.ts";
 import type { BusAccess } from "../../bus/backend.ts";
 import { resolvePath } from "../../files/paths.ts";
-import { createPath } from "../../files/writer.ts";
-import { hostOfUrl } from "../../network/address.ts";
-import { proxyVariables } from "../../network/proxy.ts";
-import { withoutPermission } from "../../runtime/errors.ts";
+import { createDirectories } from "../../files/writer.ts";
+import { formatUrlHostPort } from "../../network/address.ts";
+import { readProxyVariables } from "../../network/proxy.ts";
+import { formatMissingPermission } from "../../runtime/errors.ts";
 import type { Timer } from "../../time/clock.ts";
 import { CommandError } from "../errors.ts";
-import type { GivenOptions } from "../options/args.ts";
+import type { BackendFlags } from "../options/args.ts";
 import { readBusOptions } from "../options/backend.ts";
 import { parseRetention } from "../options/limits.ts";
 import { parseSync } from "../options/sync.ts";
 import { logLine, reportFailure } from "../output/failure.ts";
 import type { LogFormat } from "../output/log.ts";
-import { INTERRUPTED } from "../signals.ts";
-import type { Report, ServedBus } from "./worker.ts";
+import { EXIT_INTERRUPTED } from "../signals.ts";
+import type { SandboxReport, ServedBus } from "./worker.ts";
 
 /**
  * Maximum time for the worker to stop, in milliseconds. It is longer than the time that the worker gives its
  * connections.
  */
-const END_MS = 10_000;
+const SHUTDOWN_TIMEOUT_MS = 10_000;
 
 /**
  * Reads the options for the bus of a server.
  *
  * @param address the bus's address
- * @param given options of its backend
+ * @param backendFlags options of its backend
  * @param values the options of a server for a directory or a database
  * @throws {UsageError} If they do not go together.
  * @throws {CommandError} If a file that one of the options names cannot be read.
  */
 export async function readServedBus(
   address: string,
-  given: GivenOptions,
+  backendFlags: BackendFlags,
   values: { readonly retention?: readonly string[]; readonly "no-sync"?: boolean } = {},
 ): Promise<ServedBus> {
-  const options: BusOptions = await readBusOptions(address, given);
+  const options: BusOptions = await readBusOptions(address, backendFlags);
   return {
     address,
     options,
@@ -54,9 +55,9 @@ export async function readServedBus(
 }
 
 /** Options of a sandboxed worker. */
-export interface SandboxedWorker<Settings, Ready> {
+export interface SandboxOptions<Settings, Ready> {
   /** The program and subcommand, such as `ollie hub`, for standard error. */
-  readonly who: string;
+  readonly commandName: string;
   /** The worker's module, which calls `serveSandboxed`. */
   readonly module: URL;
   /** The bus. */
@@ -83,49 +84,51 @@ export interface SandboxedWorker<Settings, Ready> {
  * @param options how it is started
  * @returns the exit status
  */
-export async function runSandboxed<Settings, Ready>(options: SandboxedWorker<Settings, Ready>): Promise<number> {
-  const { who, module, access, settings, transferred, shutDown, signal, log, onReady } = options;
+export async function runSandboxed<Settings, Ready>(options: SandboxOptions<Settings, Ready>): Promise<number> {
+  const { commandName, module, access, settings, transferred, shutDown, signal, log, onReady } = options;
   const served = { ...options.served, address: await prepareBus(options.served.address) };
-  const worker = workerFor(module, await findBackend(served.address).access(served.address), ...access);
-  let overdue: Timer | undefined;
+  const worker = createSandboxedWorker(module, await findBackend(served.address).access(served.address), ...access);
+  let killTimer: Timer | undefined;
   try {
     const ended = Promise.withResolvers<number>();
     worker.addEventListener("error", (event) => {
       event.preventDefault();
-      logLine(who, `internal error: ${event.message}`, { level: "error" });
+      logLine(commandName, `internal error: ${event.message}`, { level: "error" });
       ended.resolve(1);
     });
     const { port1: port, port2: remote } = new MessageChannel();
-    let starting = true;
-    port.onmessage = async ({ data }: MessageEvent<Report<Ready>>) => {
+    let isStarting = true;
+    port.onmessage = async ({ data }: MessageEvent<SandboxReport<Ready>>) => {
       if ("ended" in data) return ended.resolve(data.ended);
       // Accept only one report that the worker is ready, since an attacker may control the worker. Accept none while
       // it is stopping, since it may have closed its listener.
-      if (!starting) return;
-      starting = false;
+      if (!isStarting) return;
+      isStarting = false;
       try {
         await onReady(data.ready);
       } catch (error) {
         ended.reject(error);
       }
     };
-    worker.postMessage([who, served, settings, proxyVariables(), log, shutDown], [
+    worker.postMessage([commandName, served, settings, readProxyVariables(), log, shutDown], [
       remote,
       ...shutDown ? [shutDown] : [],
       ...transferred,
     ]);
-    const first = await Promise.race([signal, ended.promise]);
-    if (typeof first === "number") return first;
-    starting = false;
+    const signalOrStatus = await Promise.race([signal, ended.promise]);
+    if (typeof signalOrStatus === "number") return signalOrStatus;
+    isStarting = false;
     port.postMessage("stop");
-    overdue = setTimeout(() => {
-      const error = new CommandError(`the server did not stop within ${END_MS / 1000} seconds and was killed`);
-      ended.resolve(reportFailure(who, error));
-    }, END_MS);
+    killTimer = setTimeout(() => {
+      const error = new CommandError(
+        `the server did not stop within ${SHUTDOWN_TIMEOUT_MS / 1000} seconds and was killed`,
+      );
+      ended.resolve(reportFailure(commandName, error));
+    }, SHUTDOWN_TIMEOUT_MS);
     const status = await ended.promise;
-    return status === 0 && first === "SIGINT" ? INTERRUPTED : status;
+    return status === 0 && signalOrStatus === "SIGINT" ? EXIT_INTERRUPTED : status;
   } finally {
-    clearTimeout(overdue);
+    clearTimeout(killTimer);
     worker.terminate();
   }
 }
@@ -142,7 +145,7 @@ async function prepareBus(address: string): Promise<string> {
   if (path === undefined) return address;
   try {
     // The worker may not read the parent, from which the directory inherits, and cannot sync it.
-    createPath(path);
+    createDirectories(path);
   } catch {
     // The worker meets the same failure, and reports it.
   }
@@ -161,66 +164,69 @@ type WorkerAccess = Required<Omit<BusAccess, "isNative">>;
  * @throws {CommandError} If this program may not use one of the resources itself, if the name of a host is invalid, or
  * if the bus does not work in a worker.
  */
-function workerFor(module: URL, ...access: readonly BusAccess[]): Worker {
+function createSandboxedWorker(module: URL, ...access: readonly BusAccess[]): Worker {
   if (access.some(({ isNative }) => isNative)) {
     throw new CommandError(
       "cannot use this bus here: its library does not run in a Web Worker; " +
         "copy the events to a directory with ollie link, and name that",
     );
   }
-  const all: WorkerAccess = {
+  const mergedAccess: WorkerAccess = {
     files: access.flatMap(({ files = [] }) => files),
     sockets: access.flatMap(({ sockets = [] }) => sockets),
     hosts: access.flatMap(({ hosts = [] }) => hosts),
     discoversHosts: access.some(({ discoversHosts }) => discoversHosts),
   };
   try {
-    return startWorker(module, all);
+    return startWorker(module, mergedAccess);
   } catch (error) {
-    const why = error instanceof Deno.errors.NotCapable
-      ? missingFor(all)
+    const reason = error instanceof Deno.errors.NotCapable
+      ? describeMissingPermission(mergedAccess)
       : error instanceof URIError
       ? error.message
       : undefined;
-    if (why === undefined) throw error;
-    throw new CommandError(`cannot start the server: ${why}`, { cause: error });
+    if (reason === undefined) throw error;
+    throw new CommandError(`cannot start the server: ${reason}`, { cause: error });
   }
 }
 
 /** Finds the missing permission, since Deno only reports that one is missing. */
-function missingFor({ files, sockets, hosts }: WorkerAccess): string {
-  const wanted: readonly (readonly ["read" | "write" | "net", string])[] = [
+function describeMissingPermission({ files, sockets, hosts }: WorkerAccess): string {
+  const required: readonly (readonly ["read" | "write" | "net", string])[] = [
     ...[...files, ...sockets].flatMap((path) => [["read", path], ["write", path]] as const),
     ...hosts.map((host) => ["net", host] as const),
   ];
-  const missing = wanted.find(([name, what]) => {
+  const missing = required.find(([name, resource]) => {
     const { state, partial } = Deno.permissions.querySync(
-      name === "net" ? { name, host: what } : { name, path: what },
+      name === "net" ? { name, host: resource } : { name, path: resource },
     );
     // A path within a directory may be denied.
     return state !== "granted" || partial;
   });
   // Otherwise the network permission for the Unix socket is missing.
-  const [name, what] = missing ?? ["net", sockets.map(unixScope).at(0)];
-  return withoutPermission(name, what);
+  const [name, resource] = missing ?? ["net", sockets.map(toUnixNetScope).at(0)];
+  return formatMissingPermission(name, resource);
 }
 
 function startWorker(module: URL, { files, sockets, hosts, discoversHosts }: WorkerAccess): Worker {
   const paths = [...files, ...sockets];
   const mayStatfs = Deno.permissions.querySync({ name: "sys", kind: "statfs" }).state === "granted";
   const sys = mayStatfs && files.length > 0 ? ["statfs"] : false;
-  const rest = { import: originOf(module), env: false, ffi: false, run: false, sys };
+  const otherPermissions = { import: listImportHosts(module), env: false, ffi: false, run: false, sys };
   // Deno cannot widen the permissions of a running worker, and a failover may lead to any host name and port.
-  const net = discoversHosts ? "inherit" : [...hosts, ...sockets.map(unixScope)];
-  return new Worker(module, { type: "module", deno: { permissions: { read: paths, write: paths, net, ...rest } } });
+  const net = discoversHosts ? "inherit" : [...hosts, ...sockets.map(toUnixNetScope)];
+  return new Worker(module, {
+    type: "module",
+    deno: { permissions: { read: paths, write: paths, net, ...otherPermissions } },
+  });
 }
 
 /** Formats a Unix socket for the `net` permission, which requires an absolute path. */
-function unixScope(path: string): string {
+function toUnixNetScope(path: string): string {
   return `unix:${path.startsWith("/") ? path : `${Deno.cwd()}/${path}`}`;
 }
 
 /** The host that the program's modules come from, if that is over the network. The worker may load them. */
-function originOf(module: URL): string[] {
-  return module.protocol === "file:" ? [] : [hostOfUrl(module)];
+function listImportHosts(module: URL): string[] {
+  return module.protocol === "file:" ? [] : [formatUrlHostPort(module)];
 }

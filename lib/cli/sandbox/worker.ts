@@ -3,21 +3,21 @@
  *
  * @module
  */
-import { DueSchedule } from "../../backends/directory/delayed/due_publisher.ts";
-import { makeBus } from "../../backends/directory/presence.ts";
+import { DueScheduler } from "../../backends/directory/delayed/due_publisher.ts";
+import { ensureBusDirectory } from "../../backends/directory/presence.ts";
 import { retain } from "../../backends/directory/prune/retention.ts";
-import { tunnelProxyOf } from "../../backends/hub/backend.ts";
+import { findTunnelProxy } from "../../backends/hub/backend.ts";
 import { openBus } from "../../backends/open.ts";
 import { type BusOptions, findBackend, locateBus } from "../../backends/registry.ts";
 import type { Bus } from "../../bus/bus.ts";
-import { keepProxyVariables, type ProxyVariables } from "../../network/proxy.ts";
+import { cacheProxyVariables, type ProxyVariables } from "../../network/proxy.ts";
 import { delegateShutDown } from "../../network/shut_down.ts";
 import type { PruneRule } from "../../store/retention/rules.ts";
 import { logLine, reportFailure } from "../output/failure.ts";
-import { type LogFormat, useLogFormat } from "../output/log.ts";
+import { type LogFormat, setLogFormat } from "../output/log.ts";
 
 /** The reports of the worker: that it is ready, and in the end its exit status. */
-export type Report<Ready> = { readonly ready: Ready } | { readonly ended: number };
+export type SandboxReport<Ready> = { readonly ready: Ready } | { readonly ended: number };
 
 /** The first message to the worker. */
 type LogStart<Settings> = [string, ServedBus, Settings, ProxyVariables, LogFormat?, MessagePort?];
@@ -37,7 +37,7 @@ export interface ServedBus {
 /** The process that has started the worker. */
 export interface Supervisor<Ready> {
   /** The program and subcommand, for standard error. */
-  readonly who: string;
+  readonly commandName: string;
   /** Resolves when the server must stop. */
   readonly stopped: Promise<void>;
 
@@ -65,26 +65,27 @@ export function serveSandboxed<Settings, Ready = void>(
   globalThis.addEventListener("message", async (event) => {
     if (!(event instanceof MessageEvent)) return;
     const [port] = event.ports;
-    const [who, served, settings, proxies, log, shutDown]: LogStart<Settings> = event.data;
+    const [commandName, served, settings, proxies, log, shutDown]: LogStart<Settings> = event.data;
     if (shutDown !== undefined) delegateShutDown(shutDown);
-    keepProxyVariables(proxies);
-    useLogFormat(log);
-    const report = (report: Report<Ready>) => port.postMessage(report);
-    const fail = (error: unknown) => report({ ended: reportFailure(who, error) });
-    const failed = (event: Event, error: unknown) => {
+    cacheProxyVariables(proxies);
+    setLogFormat(log);
+    const report = (report: SandboxReport<Ready>) => port.postMessage(report);
+    const fail = (error: unknown) => report({ ended: reportFailure(commandName, error) });
+    const onUncaught = (event: Event, error: unknown) => {
       event.preventDefault();
       fail(error);
     };
-    globalThis.addEventListener("error", (event) => failed(event, event.error));
-    globalThis.addEventListener("unhandledrejection", (event) => failed(event, event.reason));
+    globalThis.addEventListener("error", (event) => onUncaught(event, event.error));
+    globalThis.addEventListener("unhandledrejection", (event) => onUncaught(event, event.reason));
     const stopped = Promise.withResolvers<void>();
     port.onmessage = () => stopped.resolve();
     try {
-      await using held = new AsyncDisposableStack();
+      await using resources = new AsyncDisposableStack();
       await serve(settings, {
-        who,
+        commandName,
         stopped: stopped.promise,
-        openBus: () => openServedBus(served, held, (message) => logLine(who, message, { level: "warning" })),
+        openBus: () =>
+          openServedBus(served, resources, (message) => logLine(commandName, message, { level: "warning" })),
         ready: (ready) => report({ ready }),
       });
     } catch (error) {
@@ -96,37 +97,37 @@ export function serveSandboxed<Settings, Ready = void>(
 
 async function openServedBus(
   { address, options, retention, sync }: ServedBus,
-  held: AsyncDisposableStack,
+  resources: AsyncDisposableStack,
   log: (message: string) => void,
 ): Promise<Bus> {
   const { path, database } = locateBus(address);
-  if (path !== undefined) makeBus(path);
-  // The worker may read no modules, and modules that depend on packages are imported by computed specifiers. So write the specifiers as
-  // literals here: Deno then loads the modules in advance.
+  if (path !== undefined) ensureBusDirectory(path);
+  // The worker may read no modules, and modules that depend on packages are imported by computed specifiers. So write
+  // the specifiers as literals here: Deno then loads the modules in advance.
   await import("../../time/cron.ts");
-  if (tunnelProxyOf(address) !== undefined) await import("../../backends/hub/tunnel.ts");
+  if (findTunnelProxy(address) !== undefined) await import("../../backends/hub/tunnel.ts");
   if (findBackend(address).name === "nats") {
     const { NatsBus } = await import("../../backends/nats/nats_bus.ts");
-    const bus = held.use(await NatsBus.open(address, options));
+    const bus = resources.use(await NatsBus.open(address, options));
     if (retention.length > 0) await bus.setRetention({ rules: retention, log });
     return bus;
   }
   if (findBackend(address).name === "redis") await import("../../backends/redis/redis_bus.ts");
   if (database !== undefined) {
     const sqlite = await import("../../backends/sqlite/mod.ts");
-    const bus = held.use(new sqlite.SqliteBus(database, { sync }));
+    const bus = resources.use(new sqlite.SqliteBus(database, { sync }));
     await bus.serve();
-    if (retention.length > 0) held.use(sqlite.retain(database, { rules: retention, log }));
+    if (retention.length > 0) resources.use(sqlite.retain(database, { rules: retention, log }));
     return bus;
   }
-  const bus = held.use(
+  const bus = resources.use(
     path === undefined
       ? await openBus(address, options)
       : new (await import("../../backends/directory/directory_bus.ts")).DirectoryBus(path, { sync }),
   );
   // Publish the delayed events when they are due. The bus itself does so only while it has a subscription, and a 9P
   // server has none until a client reads.
-  if (path !== undefined) held.use(new DueSchedule(path));
-  if (path !== undefined && retention.length > 0) held.use(retain(path, { rules: retention, log }));
+  if (path !== undefined) resources.use(new DueScheduler(path));
+  if (path !== undefined && retention.length > 0) resources.use(retain(path, { rules: retention, log }));
   return bus;
 }

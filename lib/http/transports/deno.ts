@@ -5,15 +5,21 @@
  * @module
  */
 import { waitAtMost } from "../../async/timers.ts";
-import { oncePerMinute } from "../../network/accept.ts";
+import { throttleLog } from "../../network/accept.ts";
 import { createDropLog, type DropLog } from "../../network/drop_log.ts";
 import { HttpError } from "../../network/http_error.ts";
 import { type Certificate, ReplaceableListener } from "../../network/listener.ts";
-import { isOutOfFiles, reasonOf } from "../../runtime/errors.ts";
-import { type HttpServer, type HttpServerOptions, IDLE_MS, type Peer, UNANSWERED_PING } from "./transport.ts";
+import { errorReason, isOutOfDescriptors } from "../../runtime/errors.ts";
+import {
+  type HttpServer,
+  type HttpServerOptions,
+  IDLE_TIMEOUT_MS,
+  type Peer,
+  PING_TIMEOUT_REASON,
+} from "./transport.ts";
 
 /** Time until the server listens again after an error, in milliseconds. */
-const RETRY_MS = 100;
+const RETRY_DELAY_MS = 100;
 
 /**
  * Returns the client of a request to `Deno.serve`.
@@ -21,25 +27,25 @@ const RETRY_MS = 100;
  * @param request the very request that `Deno.serve` has made: Deno cannot upgrade a copy
  * @param info the second argument of a handler of `Deno.serve`
  */
-export function denoPeer(request: Request, info?: { readonly remoteAddr?: Deno.Addr }): Peer<WebSocket> {
-  const from = info?.remoteAddr;
+export function createDenoPeer(request: Request, info?: { readonly remoteAddr?: Deno.Addr }): Peer<WebSocket> {
+  const remoteAddress = info?.remoteAddr;
   return {
-    address: from !== undefined && "hostname" in from ? from.hostname : undefined,
+    address: remoteAddress !== undefined && "hostname" in remoteAddress ? remoteAddress.hostname : undefined,
     upgrade(protocol, onSocket) {
       // Deno would report nothing, and the client would wait for ever.
-      if (isCopy(request)) {
+      if (isCopiedRequest(request)) {
         throw new HttpError(
           500,
           "cannot open a WebSocket: the hub got a copy of the request; pass the original, as with Hono's replaceRequest: false",
         );
       }
       // Deno finds no subprotocol in a list that has other separators than a comma and a space.
-      const isFound = request.headers.get("sec-websocket-protocol")?.split(", ").includes(protocol ?? "");
+      const isProtocolRecognized = request.headers.get("sec-websocket-protocol")?.split(", ").includes(protocol ?? "");
       const { socket, response } = Deno.upgradeWebSocket(request, {
-        protocol: isFound ? protocol : undefined,
-        idleTimeout: IDLE_MS / 1000,
+        protocol: isProtocolRecognized ? protocol : undefined,
+        idleTimeout: IDLE_TIMEOUT_MS / 1000,
       });
-      if (protocol !== undefined && !isFound) response.headers.set("sec-websocket-protocol", protocol);
+      if (protocol !== undefined && !isProtocolRecognized) response.headers.set("sec-websocket-protocol", protocol);
       onSocket(socket);
       return response;
     },
@@ -50,7 +56,7 @@ export function denoPeer(request: Request, info?: { readonly remoteAddr?: Deno.A
 function logDrops(socket: WebSocket, address: string | undefined, logDrop: DropLog): WebSocket {
   socket.addEventListener("error", (event) => {
     const message = event instanceof ErrorEvent ? event.message : "";
-    if (/from ping/.test(message)) logDrop({ address }, UNANSWERED_PING);
+    if (/from ping/.test(message)) logDrop({ address }, PING_TIMEOUT_REASON);
     else if (/invalid|frame|reserved|fragment/i.test(message)) {
       logDrop({ address }, `the client broke a rule or a limit of WebSocket: ${message}`);
     }
@@ -59,7 +65,7 @@ function logDrops(socket: WebSocket, address: string | undefined, logDrop: DropL
 }
 
 /** Only the headers of a request that `Deno.serve` has made are immutable. */
-function isCopy({ headers }: Request): boolean {
+function isCopiedRequest({ headers }: Request): boolean {
   try {
     headers.delete("x-absent");
     return true;
@@ -76,13 +82,13 @@ function isCopy({ headers }: Request): boolean {
  * @throws {Deno.errors.AddrInUse} If another server listens there.
  */
 export function serveOnDeno({ handle, log, ...address }: HttpServerOptions<WebSocket>): HttpServer {
-  const warn = oncePerMinute(log);
+  const warn = throttleLog(log);
   const logDrop = createDropLog(log);
   const stopping = Promise.withResolvers<void>();
-  const finishing = new Set<Promise<void>>();
+  const runningServers = new Set<Promise<void>>();
   const listener = new ReplaceableListener(address, (options) => {
     const server = Deno.serve({ ...options, onListen() {} }, (request, info) => {
-      const { address, upgrade } = denoPeer(request, info);
+      const { address, upgrade } = createDenoPeer(request, info);
       return handle(request, {
         address,
         upgrade: (protocol, onSocket) => upgrade(protocol, (socket) => onSocket(logDrops(socket, address, logDrop))),
@@ -91,23 +97,23 @@ export function serveOnDeno({ handle, log, ...address }: HttpServerOptions<WebSo
     let hasFailed = false;
     const finished: Promise<void> = server.finished.catch((error) => {
       hasFailed = true;
-      return serveAgain(error);
-    }).finally(() => finishing.delete(finished));
-    finishing.add(finished);
+      return restartServer(error);
+    }).finally(() => runningServers.delete(finished));
+    runningServers.add(finished);
     // `shutdown` would close the WebSockets of a server that has failed.
     return { addr: server.addr, close: () => void (hasFailed || server.shutdown().catch(() => {})) };
   });
 
-  async function serveAgain(error: unknown): Promise<void> {
-    const reason = isOutOfFiles(error)
+  async function restartServer(error: unknown): Promise<void> {
+    const reason = isOutOfDescriptors(error)
       ? "too many open files; raise the limit (ulimit -n, or LimitNOFILE= of a systemd unit)"
-      : reasonOf(error);
+      : errorReason(error);
     warn(reason, `cannot accept a connection: ${reason}`);
-    await waitAtMost(RETRY_MS, stopping.promise);
+    await waitAtMost(RETRY_DELAY_MS, stopping.promise);
     try {
       listener.reopen();
     } catch (error) {
-      await serveAgain(error);
+      await restartServer(error);
     }
   }
 
@@ -117,7 +123,7 @@ export function serveOnDeno({ handle, log, ...address }: HttpServerOptions<WebSo
     async shutdown() {
       listener.close();
       stopping.resolve();
-      await Promise.all(finishing);
+      await Promise.all(runningServers);
     },
   };
 }

@@ -47,14 +47,14 @@ export interface HttpServer {
 }
 
 /** How long the client of a WebSocket may send nothing, in milliseconds. It is pinged before. */
-export const IDLE_MS = 30_000;
+export const IDLE_TIMEOUT_MS = 30_000;
 
 /** The reason for closing a WebSocket after that time. */
-export const UNANSWERED_PING = "the client did not answer a ping";
+export const PING_TIMEOUT_REASON = "the client did not answer a ping";
 
 /** Whether a request asks for a WebSocket. */
-export function wantsWebSocket(upgrade: string | null | undefined): boolean {
-  return tokensOf(upgrade).includes("websocket");
+export function isWebSocketUpgrade(upgrade: string | null | undefined): boolean {
+  return parseTokenList(upgrade).includes("websocket");
 }
 
 /**
@@ -70,15 +70,15 @@ export function checkHandshake({ method, headers }: Request): void {
       "sec-websocket-version": "13",
     });
   }
-  const refusal = (fault: string) => new HttpError(400, `this is not a WebSocket handshake: ${fault}`);
-  if (!tokensOf(headers.get("connection")).includes("upgrade")) {
-    throw refusal("its connection header does not say upgrade");
+  const createHandshakeError = (fault: string) => new HttpError(400, `this is not a WebSocket handshake: ${fault}`);
+  if (!parseTokenList(headers.get("connection")).includes("upgrade")) {
+    throw createHandshakeError("its connection header does not say upgrade");
   }
   if (!/^[A-Za-z0-9+/]{22}==$/.test(headers.get("sec-websocket-key") ?? "")) {
-    throw refusal("its sec-websocket-key is not 16 bytes in base64");
+    throw createHandshakeError("its sec-websocket-key is not 16 bytes in base64");
   }
 }
 
-function tokensOf(list: string | null | undefined): string[] {
+function parseTokenList(list: string | null | undefined): string[] {
   return (list ?? "").split(",").map((token) => token.trim().toLowerCase());
 }

@@ -8,40 +8,40 @@ import { Buffer } from "node:buffer";
 import { createServer, type IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
-import { acceptAll, EVICTED } from "../../network/accept.ts";
+import { EVICTION_REASON, runAcceptLoop } from "../../network/accept.ts";
+import { closeStream, type DuplexStream } from "../../network/byte_stream.ts";
 import { createDropLog, type DropLog } from "../../network/drop_log.ts";
-import { closeStream, type DuplexStream } from "../../network/input.ts";
 import { ServerListener } from "../../network/listener.ts";
 import { NodeStream } from "../../network/node_stream.ts";
-import { hasCode, stackOf } from "../../runtime/errors.ts";
+import { errorStack, hasCode } from "../../runtime/errors.ts";
 import { MemoryBudget, SendBufferBudget } from "../../runtime/memory_budget.ts";
-import { sizedResponse } from "../app.ts";
-import { type Handler, type HttpServer, type HttpServerOptions, type Peer, wantsWebSocket } from "./transport.ts";
-import { isOverdue, PATIENCE_MS, WsHandshakes, type WsSocket } from "./ws_socket.ts";
+import { createSizedResponse } from "../app.ts";
+import { type Handler, type HttpServer, type HttpServerOptions, isWebSocketUpgrade, type Peer } from "./transport.ts";
+import { CLIENT_TIMEOUT_MS, isTransferTooSlow, type WsSocket, WsUpgrader } from "./ws_socket.ts";
 
 /** How long a connection stays open for another request, and how long its client may read nothing, in milliseconds. */
-const KEEP_ALIVE_MS = 60_000;
+const KEEP_ALIVE_TIMEOUT_MS = 60_000;
 
 /** How long a client may read nothing of a response before a new connection can replace its own, in milliseconds. */
-const UNREAD_MS = 1000;
+const EVICTABLE_STALL_MS = 1000;
 
 /** Time between two checks of the time limits, in milliseconds. */
-const CHECK_MS = 500;
+const TIMEOUT_CHECK_INTERVAL_MS = 500;
 
-const MAX_HEAD_BYTES = 32 * 1024;
+const MAX_HEADER_BYTES = 32 * 1024;
 
 /** Maximum number of requests of a connection that wait for earlier ones. */
-const MAX_PIPELINED = 100;
+const MAX_PIPELINED_REQUESTS = 100;
 
 /** Maximum bytes of all incomplete messages together; or a few of the largest messages, if that is more. */
-const INCOMPLETE_BYTES = 256 * 1024 * 1024;
-const INCOMPLETE_MESSAGES = 8;
+const RECEIVE_BUDGET_BYTES = 256 * 1024 * 1024;
+const MIN_MESSAGES_IN_BUDGET = 8;
 
 /** Maximum bytes of the long frames and bodies that clients have yet to read. A shared buffer counts once. */
-const UNREAD_BYTES = 1024 * 1024 * 1024;
+const SEND_BUDGET_BYTES = 1024 * 1024 * 1024;
 
 /** The response to a connection that exceeds the limit. */
-const FULL = Buffer.from(
+const OVERLOAD_RESPONSE = Buffer.from(
   "HTTP/1.1 503 Service Unavailable\r\nretry-after: 5\r\ncontent-length: 0\r\nconnection: close\r\n\r\n",
 );
 
@@ -67,15 +67,15 @@ export function serveOnWs(
   const { tls, maxConnections, handle, log } = options;
   const listener = new ServerListener({ ...options, alpnProtocols: ["http/1.1"] });
   const connections = new WsConnections({ ...options, isSecure: tls !== undefined });
-  const accepting = acceptAll<DuplexStream>({
+  const accepting = runAcceptLoop<DuplexStream>({
     accept: () => listener.accept(),
     maxConnections,
     connections: () => connections.size,
-    closing: () => listener.closing,
+    closing: () => listener.closingCount,
     evict: () => connections.evict(),
     serve: (connection) => connections.serve(connection, handle),
     refuse: tls === undefined
-      ? (connection) => connection.write(FULL).catch(() => {}).finally(() => closeStream(connection))
+      ? (connection) => connection.write(OVERLOAD_RESPONSE).catch(() => {}).finally(() => closeStream(connection))
       : closeStream,
     log,
   });
@@ -93,27 +93,28 @@ export function serveOnWs(
 class Connection extends NodeStream {
   readonly handle: Handler<WsSocket>;
   /** Number of requests that have not been answered. */
-  requests = 0;
+  pendingRequests = 0;
   /** Resolves when all pending responses have been sent. */
-  answered: Promise<void> = Promise.resolve();
+  responsesSent: Promise<void> = Promise.resolve();
   /** The request that is being answered. */
   request: IncomingMessage | undefined;
   /** When that request began, or the last one ended, and the bytes that had been received by then. */
-  since = performance.now();
-  bytesBefore = 0;
+  phaseStartedAt = performance.now();
+  bytesReadAtPhaseStart = 0;
   socket: WsSocket | undefined;
   /** When a check last found that the client had read something, or had nothing to read. */
-  #readAt = this.since;
-  #sentBefore = 0;
+  #lastSendProgressAt = this.phaseStartedAt;
+  #bytesSentAtLastCheck = 0;
 
-  constructor(stream: DuplexStream, unread: SendBufferBudget, handle: Handler<WsSocket>) {
-    super(stream, unread);
+  constructor(stream: DuplexStream, sendBudget: SendBufferBudget, handle: Handler<WsSocket>) {
+    super(stream, sendBudget);
     this.handle = handle;
   }
 
   /** Whether the server waits for the client: to send a request or its body, to read a response, or to close. */
-  get isWaiting(): boolean {
-    return this.#hasSentAll || this.request?.complete !== true || performance.now() - this.#readAt > UNREAD_MS;
+  get isWaitingForClient(): boolean {
+    return this.#hasSentAll || this.request?.complete !== true ||
+      performance.now() - this.#lastSendProgressAt > EVICTABLE_STALL_MS;
   }
 
   /** Whether the last response has been sent. Requests that were pipelined behind it are never answered. */
@@ -121,26 +122,27 @@ class Connection extends NodeStream {
     return this.writableEnded && this.writableLength === 0;
   }
 
-  begin(request: IncomingMessage | undefined): void {
+  startPhase(request: IncomingMessage | undefined): void {
     this.request = request;
-    this.since = performance.now();
-    this.bytesBefore = this.bytesRead;
+    this.phaseStartedAt = performance.now();
+    this.bytesReadAtPhaseStart = this.bytesRead;
   }
 
-  check(now: number): void {
-    if (this.writableLength === 0 || this.bytesSent > this.#sentBefore) this.#readAt = now;
-    this.#sentBefore = this.bytesSent;
-    if (now - this.#readAt > KEEP_ALIVE_MS) this.abandon("the client has read nothing for a minute");
-    else if (this.socket !== undefined) this.socket.check(now);
-    else this.#checkRequest(now - this.since);
+  checkTimeouts(now: number): void {
+    if (this.writableLength === 0 || this.bytesSent > this.#bytesSentAtLastCheck) this.#lastSendProgressAt = now;
+    this.#bytesSentAtLastCheck = this.bytesSent;
+    if (now - this.#lastSendProgressAt > KEEP_ALIVE_TIMEOUT_MS) {
+      this.dropConnection("the client has read nothing for a minute");
+    } else if (this.socket !== undefined) this.socket.checkTimeouts(now);
+    else this.#checkRequest(now - this.phaseStartedAt);
   }
 
-  #checkRequest(milliseconds: number): void {
+  #checkRequest(elapsedMs: number): void {
     if (this.#hasSentAll || this.request === undefined) {
       // An idle connection costs its client nothing when it closes, so this is not logged.
-      if (milliseconds > (this.#hasSentAll ? PATIENCE_MS : KEEP_ALIVE_MS)) this.destroy();
-    } else if (!this.request.complete && isOverdue(milliseconds, this.bytesRead - this.bytesBefore)) {
-      this.abandon("the client sent its request too slowly");
+      if (elapsedMs > (this.#hasSentAll ? CLIENT_TIMEOUT_MS : KEEP_ALIVE_TIMEOUT_MS)) this.destroy();
+    } else if (!this.request.complete && isTransferTooSlow(elapsedMs, this.bytesRead - this.bytesReadAtPhaseStart)) {
+      this.dropConnection("the client sent its request too slowly");
     }
   }
 }
@@ -148,25 +150,25 @@ class Connection extends NodeStream {
 /** Speaks HTTP and WebSocket on connections that the caller has accepted. */
 export class WsConnections {
   readonly #options: WsOptions;
-  readonly #all = new Set<Connection>();
+  readonly #connections = new Set<Connection>();
   /** The connections that are not WebSockets, in the order of their last responses. */
-  readonly #plain = new Set<Connection>();
-  readonly #unread = new SendBufferBudget(UNREAD_BYTES);
-  readonly #handshakes: WsHandshakes;
+  readonly #httpConnections = new Set<Connection>();
+  readonly #sendBudget = new SendBufferBudget(SEND_BUDGET_BYTES);
+  readonly #handshakes: WsUpgrader;
   readonly #logDrop: DropLog;
   readonly #server = createServer({
-    maxHeaderSize: MAX_HEAD_BYTES,
-    headersTimeout: PATIENCE_MS,
+    maxHeaderSize: MAX_HEADER_BYTES,
+    headersTimeout: CLIENT_TIMEOUT_MS,
     requestTimeout: 0,
     keepAliveTimeout: 0,
-    connectionsCheckingInterval: CHECK_MS,
+    connectionsCheckingInterval: TIMEOUT_CHECK_INTERVAL_MS,
     // The HTTP client of Java offers h2c with each first request. That request is an ordinary one.
-    ...{ shouldUpgradeCallback: ({ headers }: IncomingMessage) => wantsWebSocket(headers.upgrade) },
+    ...{ shouldUpgradeCallback: ({ headers }: IncomingMessage) => isWebSocketUpgrade(headers.upgrade) },
   });
-  readonly #checks = setInterval(() => {
+  readonly #checkTimer = setInterval(() => {
     const now = performance.now();
-    for (const connection of this.#all) connection.check(now);
-  }, CHECK_MS);
+    for (const connection of this.#connections) connection.checkTimeouts(now);
+  }, TIMEOUT_CHECK_INTERVAL_MS);
   #closing: PromiseWithResolvers<void> | undefined;
 
   /** @param options the limit of a message, and the log */
@@ -174,8 +176,8 @@ export class WsConnections {
     this.#options = options;
     this.#logDrop = createDropLog(options.log);
     const { maxMessageBytes } = options;
-    const memory = new MemoryBudget(Math.max(INCOMPLETE_BYTES, INCOMPLETE_MESSAGES * maxMessageBytes));
-    this.#handshakes = new WsHandshakes(maxMessageBytes, memory);
+    const memory = new MemoryBudget(Math.max(RECEIVE_BUDGET_BYTES, MIN_MESSAGES_IN_BUDGET * maxMessageBytes));
+    this.#handshakes = new WsUpgrader(maxMessageBytes, memory);
     this.#server.on("request", (request, response) => this.#enqueue(request, response));
     this.#server.on("upgrade", (request, stream, head) => {
       // From here on, `node:http` leaves the stream alone.
@@ -190,7 +192,7 @@ export class WsConnections {
 
   /** Number of open connections. */
   get size(): number {
-    return this.#all.size;
+    return this.#connections.size;
   }
 
   /**
@@ -201,10 +203,10 @@ export class WsConnections {
    * @returns the same connection. Its `destroy` closes it at once, and it emits `close`
    */
   serve(stream: DuplexStream, handle: Handler<WsSocket>): Duplex {
-    const connection = new Connection(stream, this.#unread, handle);
-    this.#all.add(connection);
-    this.#plain.add(connection);
-    connection.on("close", () => this.#forget(connection));
+    const connection = new Connection(stream, this.#sendBudget, handle);
+    this.#connections.add(connection);
+    this.#httpConnections.add(connection);
+    connection.on("close", () => this.#removeConnection(connection));
     const logDrop = (reason: string) => this.#logDrop({ address: stream.remoteAddr?.hostname }, reason);
     connection.on("drop", logDrop);
     connection.on("error", (error) => {
@@ -218,35 +220,35 @@ export class WsConnections {
 
   /** Closes the connection that has kept the server waiting longest. Returns whether there was one. */
   evict(): boolean {
-    const longest = this.#plain.values().find(({ isWaiting }) => isWaiting);
-    if (longest !== undefined) this.#forget(longest.abandon(EVICTED));
-    return longest !== undefined;
+    const oldest = this.#httpConnections.values().find(({ isWaitingForClient }) => isWaitingForClient);
+    if (oldest !== undefined) this.#removeConnection(oldest.dropConnection(EVICTION_REASON));
+    return oldest !== undefined;
   }
 
   /** Closes each connection once its request has been answered. Resolves when all have closed, also the WebSockets. */
   async shutdown(): Promise<void> {
     this.#closing ??= Promise.withResolvers();
-    for (const connection of this.#plain) if (connection.requests === 0) connection.destroy();
-    if (this.#all.size > 0) await this.#closing.promise;
-    clearInterval(this.#checks);
+    for (const connection of this.#httpConnections) if (connection.pendingRequests === 0) connection.destroy();
+    if (this.#connections.size > 0) await this.#closing.promise;
+    clearInterval(this.#checkTimer);
     this.#server.close();
   }
 
-  #forget(connection: Connection): void {
-    this.#all.delete(connection);
-    this.#plain.delete(connection);
-    if (this.#all.size === 0) this.#closing?.resolve();
+  #removeConnection(connection: Connection): void {
+    this.#connections.delete(connection);
+    this.#httpConnections.delete(connection);
+    if (this.#connections.size === 0) this.#closing?.resolve();
   }
 
   /** Responds to a request once the one before has been answered, since each response may be large. */
   #enqueue(incoming: IncomingMessage, outgoing: ServerResponse | undefined): void {
-    const connection = connectionOf(incoming.socket);
+    const connection = asConnection(incoming.socket);
     const respond = () => connection.destroyed ? undefined : this.#respond(connection, incoming, outgoing);
-    if (++connection.requests > MAX_PIPELINED) {
-      return void connection.abandon("the client sent too many requests at once");
+    if (++connection.pendingRequests > MAX_PIPELINED_REQUESTS) {
+      return void connection.dropConnection("the client sent too many requests at once");
     }
-    if (connection.requests > 1) connection.hold(connection.answered);
-    connection.answered = connection.answered.then(respond);
+    if (connection.pendingRequests > 1) connection.suspendReads(connection.responsesSent);
+    connection.responsesSent = connection.responsesSent.then(respond);
   }
 
   /** Responds to a request. A request for a WebSocket has no `outgoing`. */
@@ -255,9 +257,9 @@ export class WsConnections {
     incoming: IncomingMessage,
     outgoing: ServerResponse | undefined,
   ): Promise<void> {
-    connection.begin(incoming);
-    const gone = new AbortController();
-    const abort = () => gone.abort();
+    connection.startPhase(incoming);
+    const disconnected = new AbortController();
+    const abort = () => disconnected.abort();
     // A client that sends no more may still read a response. But it may have disconnected, so abort long responses.
     connection.on("close", abort).on("end", abort);
     if (connection.readableEnded) abort();
@@ -265,52 +267,54 @@ export class WsConnections {
     const peer: Peer<WsSocket> = {
       address: connection.connection.remoteAddr?.hostname,
       upgrade: (protocol, onSocket) => {
-        if (outgoing !== undefined) return badRequest("it is not a WebSocket handshake");
+        if (outgoing !== undefined) return createBadRequestResponse("it is not a WebSocket handshake");
         isUpgraded = true;
-        this.#plain.delete(connection);
+        this.#httpConnections.delete(connection);
         connection.socket = this.#handshakes.accept(incoming, connection, protocol);
         if (connection.socket !== undefined) onSocket(connection.socket);
         return new Response(null, { status: 101 });
       },
     };
     try {
-      const request = requestOf(incoming, this.#options.isSecure, gone.signal);
+      const request = toRequest(incoming, this.#options.isSecure, disconnected.signal);
       const response = request === undefined
-        ? badRequest("its method or its host is malformed")
+        ? createBadRequestResponse("its method or its host is malformed")
         : await connection.handle(request, peer);
-      if (!isUpgraded) await send(response, outgoing ?? refusalOf(incoming), gone.signal);
+      if (!isUpgraded) await sendResponse(response, outgoing ?? createUpgradeRefusal(incoming), disconnected.signal);
     } catch (error) {
-      this.#options.log(`internal error: ${stackOf(error)}`);
+      this.#options.log(`internal error: ${errorStack(error)}`);
       connection.destroy();
     }
     connection.off("close", abort).off("end", abort);
-    connection.requests--;
-    connection.begin(undefined);
-    if (this.#plain.delete(connection)) this.#plain.add(connection);
+    connection.pendingRequests--;
+    connection.startPhase(undefined);
+    if (this.#httpConnections.delete(connection)) this.#httpConnections.add(connection);
     // Drop the rest of the body. To close a connection with unread bytes resets it, and may lose the response.
     if (!isUpgraded) incoming.resume();
     if (this.#closing !== undefined && !isUpgraded) connection.destroy();
   }
 }
 
-function connectionOf(stream: Duplex): Connection {
+function asConnection(stream: Duplex): Connection {
   // The server has no other streams.
   return stream as Connection;
 }
 
-function badRequest(reason: string): Response {
-  return sizedResponse(`cannot read this request: ${reason}\n`, { status: 400, headers: {} });
+function createBadRequestResponse(reason: string): Response {
+  return createSizedResponse(`cannot read this request: ${reason}\n`, { status: 400, headers: {} });
 }
 
 /** Converts a request; `undefined` if a `Request` cannot have its method or its URL. */
-function requestOf(incoming: IncomingMessage, isSecure: boolean, signal: AbortSignal): Request | undefined {
+function toRequest(incoming: IncomingMessage, isSecure: boolean, signal: AbortSignal): Request | undefined {
   const { method, url = "/", rawHeaders, headers: { host = "localhost" } } = incoming;
   // Each character of the target is a byte.
   const target = url.replace(/[\x80-\xff]/g, (byte) => `%${byte.charCodeAt(0).toString(16)}`).replace(/^\*$/, "/");
   try {
     return new Request(target.startsWith("/") ? `${isSecure ? "https" : "http"}://${host}${target}` : target, {
       method,
-      headers: rawHeaders.flatMap((name, at): [string, string][] => at % 2 === 0 ? [[name, rawHeaders[at + 1]]] : []),
+      headers: rawHeaders.flatMap((name, index): [string, string][] =>
+        index % 2 === 0 ? [[name, rawHeaders[index + 1]]] : []
+      ),
       // A handler that cancels the body may still respond.
       body: method === "GET" || method === "HEAD"
         ? undefined
@@ -323,7 +327,7 @@ function requestOf(incoming: IncomingMessage, isSecure: boolean, signal: AbortSi
 }
 
 /** Makes the response to a request for a WebSocket that the handler refuses. It is the last one of its connection. */
-function refusalOf(incoming: IncomingMessage): ServerResponse {
+function createUpgradeRefusal(incoming: IncomingMessage): ServerResponse {
   const socket: Socket = incoming.socket;
   const outgoing = new ServerResponse(incoming);
   outgoing.shouldKeepAlive = false;
@@ -332,24 +336,28 @@ function refusalOf(incoming: IncomingMessage): ServerResponse {
 }
 
 /** Sends a response, and its body as it is produced. Cancels a body of unknown length when `gone` is aborted. */
-async function send({ status, headers, body }: Response, outgoing: ServerResponse, gone: AbortSignal): Promise<void> {
+async function sendResponse(
+  { status, headers, body }: Response,
+  outgoing: ServerResponse,
+  disconnected: AbortSignal,
+): Promise<void> {
   const connection = outgoing.req.socket;
   const reader = body?.getReader();
   const cancel = () => reader?.cancel().catch(() => {});
-  let sent = () => {};
-  const stop = () => sent();
+  let resolveWrite = () => {};
+  const stop = () => resolveWrite();
   connection.on("close", stop);
   try {
     outgoing.writeHead(status, [...headers].flat());
     if (reader !== undefined && !headers.has("content-length")) {
       outgoing.flushHeaders();
-      if (gone.aborted) cancel();
-      else gone.addEventListener("abort", cancel);
+      if (disconnected.aborted) cancel();
+      else disconnected.addEventListener("abort", cancel);
     }
-    for (let piece; (piece = (await reader?.read())?.value) !== undefined && !connection.destroyed;) {
-      await new Promise<void>((resolve) => outgoing.write(piece, sent = () => resolve()));
+    for (let chunk; (chunk = (await reader?.read())?.value) !== undefined && !connection.destroyed;) {
+      await new Promise<void>((resolve) => outgoing.write(chunk, resolveWrite = () => resolve()));
     }
-    if (!connection.destroyed) await new Promise<void>((resolve) => outgoing.end(sent = resolve));
+    if (!connection.destroyed) await new Promise<void>((resolve) => outgoing.end(resolveWrite = resolve));
   } catch {
     // The stream has failed, and the client must not take its end for the end of the body.
     connection.destroy();

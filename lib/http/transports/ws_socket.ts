@@ -1,7 +1,7 @@
 /**
  * The WebSockets of the transport `ws`. The npm package `ws` reads and encodes the frames, and limits the size of a
- * message. This module adds what the package lacks: timeouts, a memory budget that the incomplete messages of all clients
- * share, and one write for several frames.
+ * message. This module adds what the package lacks: timeouts, a memory budget that the incomplete messages of all
+ * clients share, and one write for several frames.
  *
  * @module
  */
@@ -10,23 +10,23 @@ import type { IncomingMessage } from "node:http";
 import type { NodeStream } from "../../network/node_stream.ts";
 import { type Ws, ws } from "../../network/ws.ts";
 import type { MemoryBudget, MemoryOwner } from "../../runtime/memory_budget.ts";
-import { IDLE_MS, UNANSWERED_PING } from "./transport.ts";
+import { IDLE_TIMEOUT_MS, PING_TIMEOUT_REASON } from "./transport.ts";
 
 /** Time for a client to send a short request or message, or to answer a close frame, in milliseconds. */
-export const PATIENCE_MS = 10_000;
+export const CLIENT_TIMEOUT_MS = 10_000;
 
 /** Bytes by which a message may exceed the limit and still be read, so that the server can answer it with an error. */
-const EXCESS_BYTES = 1024 * 1024;
+const OVERSIZE_TOLERANCE_BYTES = 1024 * 1024;
 
 /** Maximum number of fragments of a message, and of reads for one fragment. Each takes memory besides its bytes. */
-const MAX_PIECES = 16 * 1024;
+const MAX_FRAGMENTS = 16 * 1024;
 
 /** Bytes of the frame header of a client's ping or pong. */
-const CONTROL_HEAD_BYTES = 6;
+const CONTROL_HEADER_BYTES = 6;
 
 /** Whether a body or a message takes too long to arrive. A client may be as slow as a kilobyte a second. */
-export function isOverdue(milliseconds: number, bytes: number): boolean {
-  return milliseconds > PATIENCE_MS + bytes;
+export function isTransferTooSlow(elapsedMs: number, bytes: number): boolean {
+  return elapsedMs > CLIENT_TIMEOUT_MS + bytes;
 }
 
 /** A text to send as one frame. Pass the same object for each socket, so that it is encoded once. */
@@ -35,10 +35,10 @@ export interface TextMessage {
 }
 
 /** Answers the handshakes of one server. */
-export class WsHandshakes {
+export class WsUpgrader {
   readonly #server: Ws.WebSocketServer;
   readonly #memory: MemoryBudget;
-  readonly #frames = new EncodedFrames();
+  readonly #frames = new FrameCache();
   #protocol: string | undefined;
 
   /**
@@ -50,15 +50,17 @@ export class WsHandshakes {
     this.#server = new ws.WebSocketServer({
       noServer: true,
       clientTracking: false,
-      maxPayload: maxMessageBytes + EXCESS_BYTES,
+      maxPayload: maxMessageBytes + OVERSIZE_TOLERANCE_BYTES,
       autoPong: false,
       handleProtocols: () => this.#protocol ?? false,
       // The types of the package lack these.
-      ...{ closeTimeout: PATIENCE_MS, maxFragments: MAX_PIECES, maxBufferedChunks: MAX_PIECES },
+      ...{ closeTimeout: CLIENT_TIMEOUT_MS, maxFragments: MAX_FRAGMENTS, maxBufferedChunks: MAX_FRAGMENTS },
     });
   }
 
-  /** Opens a WebSocket. Returns `undefined` if the client has disconnected, or the package has refused its handshake. */
+  /**
+   * Opens a WebSocket. Returns `undefined` if the client has disconnected, or the package has refused its handshake.
+   */
   accept(request: IncomingMessage, stream: NodeStream, protocol: string | undefined): WsSocket | undefined {
     let socket: WsSocket | undefined;
     this.#protocol = protocol;
@@ -76,37 +78,37 @@ export class WsSocket implements MemoryOwner {
   /** Its connection. */
   readonly stream: NodeStream;
   readonly #memory: MemoryBudget;
-  readonly #frames: EncodedFrames;
+  readonly #frames: FrameCache;
   /** When a check last found that the client had sent something, and how much it had sent by then. */
-  #heardAt = performance.now();
-  #heardBytes = 0;
+  #lastActivityAt = performance.now();
+  #bytesReadAtLastCheck = 0;
   #hasPinged = false;
   /** Bytes of the incomplete message, without those that came in one read with the message before. */
   #incompleteBytes = 0;
   /** When a check first found that message. */
   #incompleteSince: number | undefined;
 
-  constructor(socket: Ws.WebSocket, stream: NodeStream, memory: MemoryBudget, frames: EncodedFrames) {
+  constructor(socket: Ws.WebSocket, stream: NodeStream, memory: MemoryBudget, frames: FrameCache) {
     this.socket = socket;
     this.stream = stream;
     this.#memory = memory;
     this.#frames = frames;
-    stream.prependListener("data", ({ length }: Buffer) => this.#receive(length));
-    socket.on("message", () => this.#complete());
-    socket.on("close", () => this.#complete());
+    stream.prependListener("data", ({ length }: Buffer) => this.#reserveMemory(length));
+    socket.on("message", () => this.#finishMessage());
+    socket.on("close", () => this.#finishMessage());
     // The package closes the connection of a client that breaks the protocol. Until then, it would read on.
     socket.on("error", (error) => {
-      stream.hold(new Promise(() => {}));
+      stream.suspendReads(new Promise(() => {}));
       const isViolation = "code" in error && String(error.code).startsWith("WS_ERR_");
       if (isViolation) stream.emit("drop", `the client broke a rule or a limit of WebSocket: ${error.message}`);
     });
-    socket.on("pong", (payload) => this.#skip(payload));
+    socket.on("pong", (payload) => this.#discountControlFrame(payload));
     socket.on("ping", (payload) => {
-      this.#skip(payload);
+      this.#discountControlFrame(payload);
       socket.pong(payload);
       // A client that sends pings must read the answers.
-      if (stream.writableNeedDrain && !stream.isHeld) {
-        stream.hold(new Promise((resolve) => stream.once("drain", resolve)));
+      if (stream.writableNeedDrain && !stream.isReadSuspended) {
+        stream.suspendReads(new Promise((resolve) => stream.once("drain", resolve)));
       }
     });
   }
@@ -136,12 +138,12 @@ export class WsSocket implements MemoryOwner {
    */
   sendAll(messages: readonly TextMessage[]): void {
     // `send` of the package encodes each frame anew for each socket, and takes three times as long.
-    if (this.socket.readyState === this.socket.OPEN) this.stream.write(this.#frames.of(messages));
+    if (this.socket.readyState === this.socket.OPEN) this.stream.write(this.#frames.encode(messages));
   }
 
   /** Reads no further messages until a promise resolves. */
   hold(until: Promise<unknown>): void {
-    this.stream.hold(until);
+    this.stream.suspendReads(until);
   }
 
   close(code?: number, reason?: string): void {
@@ -157,58 +159,63 @@ export class WsSocket implements MemoryOwner {
   }
 
   /** Pings a silent client, and closes the connection if it exceeds a time limit. `now` is of `performance.now()`. */
-  check(now: number): void {
-    const { bytesRead, isHeld, connection: { idleMs = IDLE_MS } } = this.stream;
+  checkTimeouts(now: number): void {
+    const { bytesRead, isReadSuspended, connection: { idleMs = IDLE_TIMEOUT_MS } } = this.stream;
     // The timeouts do not run while the server has paused reading.
-    if (bytesRead > this.#heardBytes || isHeld) [this.#heardAt, this.#hasPinged] = [now, false];
-    this.#heardBytes = bytesRead;
-    this.#incompleteSince = this.#incompleteBytes > 0 && !isHeld ? this.#incompleteSince ?? now : undefined;
-    if (now - this.#heardAt > idleMs) {
-      this.stream.abandon(UNANSWERED_PING);
-    } else if (isOverdue(now - (this.#incompleteSince ?? now), this.#incompleteBytes)) {
-      this.stream.abandon("the client sent its message too slowly");
-    } else if (now - this.#heardAt > idleMs / 2 && !this.#hasPinged) {
+    if (bytesRead > this.#bytesReadAtLastCheck || isReadSuspended) {
+      [this.#lastActivityAt, this.#hasPinged] = [now, false];
+    }
+    this.#bytesReadAtLastCheck = bytesRead;
+    this.#incompleteSince = this.#incompleteBytes > 0 && !isReadSuspended ? this.#incompleteSince ?? now : undefined;
+    if (now - this.#lastActivityAt > idleMs) {
+      this.stream.dropConnection(PING_TIMEOUT_REASON);
+    } else if (isTransferTooSlow(now - (this.#incompleteSince ?? now), this.#incompleteBytes)) {
+      this.stream.dropConnection("the client sent its message too slowly");
+    } else if (now - this.#lastActivityAt > idleMs / 2 && !this.#hasPinged) {
       this.#hasPinged = true;
       this.socket.ping();
     }
   }
 
-  #receive(bytes: number): void {
+  #reserveMemory(bytes: number): void {
     this.#incompleteBytes += bytes;
-    if (!this.#memory.take(this, bytes)) this.drop();
+    if (!this.#memory.reserve(this, bytes)) this.drop();
   }
 
   /** A control frame may come between two fragments. */
-  #skip({ length }: Buffer): void {
-    this.#incompleteBytes -= length + CONTROL_HEAD_BYTES;
-    if (this.#incompleteBytes <= 0) this.#complete();
+  #discountControlFrame({ length }: Buffer): void {
+    this.#incompleteBytes -= length + CONTROL_HEADER_BYTES;
+    if (this.#incompleteBytes <= 0) this.#finishMessage();
   }
 
-  #complete(): void {
+  #finishMessage(): void {
     this.#incompleteBytes = 0;
     this.#incompleteSince = undefined;
-    this.#memory.give(this);
+    this.#memory.release(this);
   }
 }
 
 /** Encodes messages as frames. The sockets of a server share the results, so none may change them. */
-class EncodedFrames {
+class FrameCache {
   readonly #frames = new WeakMap<TextMessage, Buffer>();
   /** The last list of several messages, and its frames. */
-  #messages: readonly TextMessage[] = [];
-  #joined = Buffer.alloc(0);
+  #lastMessages: readonly TextMessage[] = [];
+  #lastBatch = Buffer.alloc(0);
 
-  of(messages: readonly TextMessage[]): Buffer {
-    if (messages.length === 1) return this.#frame(messages[0]);
-    const last = this.#messages;
-    if (last !== messages && (last.length !== messages.length || last.some((one, at) => one !== messages[at]))) {
-      this.#messages = messages;
-      this.#joined = Buffer.concat(messages.map((message) => this.#frame(message)));
+  encode(messages: readonly TextMessage[]): Buffer {
+    if (messages.length === 1) return this.#encodeFrame(messages[0]);
+    const last = this.#lastMessages;
+    if (
+      last !== messages &&
+      (last.length !== messages.length || last.some((message, index) => message !== messages[index]))
+    ) {
+      this.#lastMessages = messages;
+      this.#lastBatch = Buffer.concat(messages.map((message) => this.#encodeFrame(message)));
     }
-    return this.#joined;
+    return this.#lastBatch;
   }
 
-  #frame(message: TextMessage): Buffer {
+  #encodeFrame(message: TextMessage): Buffer {
     let frame = this.#frames.get(message);
     if (frame === undefined) {
       frame = Buffer.concat(ws.Sender.frame(Buffer.from(message.text), { opcode: 1, fin: true }));

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { millisecondsOf } from "../../time/clock.ts";
+import { parseEpochMs } from "../../time/clock.ts";
 import type { PageEvent } from "./events/ring.ts";
 import type { ReadStored } from "./events/stored.ts";
 
@@ -13,13 +13,13 @@ const HOUR = 60 * MINUTE;
 const DAY = 24 * HOUR;
 
 /** Maximum number of stored events to count, and their expected length at most: the hub sends the payloads, too. */
-const MAX_STORED = 20_000;
+const MAX_STORED_EVENTS = 20_000;
 const MAX_STORED_CHARACTERS = 16_000_000;
 
 /** Maximum number of bars. */
 const MAX_BARS = 150;
 /** Widths of a bar. Beyond them, a bar is a number of days. */
-const WIDTHS = [
+const BAR_WIDTHS_MS = [
   ...[1, 2, 5, 10, 15, 30].map((seconds) => seconds * SECOND),
   ...[1, 2, 5, 10, 15, 30].map((minutes) => minutes * MINUTE),
   ...[1, 2, 3, 6, 12].map((hours) => hours * HOUR),
@@ -37,40 +37,40 @@ export interface Bar {
 /** The number of events in each minute, and in each of the latest seconds. */
 export class Activity {
   /** Since when the page has been without a connection; `Infinity` while it has one. */
-  awaySince = Infinity;
+  disconnectedSince = Infinity;
   /** Number of stored events that were counted, if the bus has earlier ones. */
   storedLimit: number | undefined;
-  readonly #seconds = new Map<number, number>();
-  readonly #minutes = new Map<number, number>();
+  readonly #countsBySecond = new Map<number, number>();
+  readonly #countsByMinute = new Map<number, number>();
   /** The counts lack events before this time. */
-  #knownSince: number;
+  #completeSince: number;
   /** They also lack events in these periods. */
   #gaps: (readonly [since: number, until: number])[] = [];
-  #first = Infinity;
-  #last = -Infinity;
+  #firstEventAt = Infinity;
+  #lastEventAt = -Infinity;
   /** Ids of the events that were counted while the stored ones were read. Such an event may come both ways. */
-  #counted = new Set<string>();
+  #countedIds = new Set<string>();
   #isReading = false;
   /** Number and length of the events received. */
   readonly #received = { events: 0, characters: 0 };
 
   /** @param now when the page was opened */
   constructor(now: number) {
-    this.#knownSince = now;
+    this.#completeSince = now;
   }
 
   /** Counts an event, unless it has been counted. */
   add({ id, time, line }: PageEvent): void {
-    if (id !== undefined && this.#counted.has(id)) return;
-    if (id !== undefined && this.#isReading) this.#counted.add(id);
+    if (id !== undefined && this.#countedIds.has(id)) return;
+    if (id !== undefined && this.#isReading) this.#countedIds.add(id);
     this.#received.events++;
     this.#received.characters += line.length;
-    const at = millisecondsOf(time);
-    if (Number.isNaN(at)) return;
-    this.#first = Math.min(this.#first, at);
-    this.#last = Math.max(this.#last, at);
-    increment(this.#seconds, at - at % SECOND);
-    increment(this.#minutes, at - at % MINUTE);
+    const timeMs = parseEpochMs(time);
+    if (Number.isNaN(timeMs)) return;
+    this.#firstEventAt = Math.min(this.#firstEventAt, timeMs);
+    this.#lastEventAt = Math.max(this.#lastEventAt, timeMs);
+    increment(this.#countsBySecond, timeMs - timeMs % SECOND);
+    increment(this.#countsByMinute, timeMs - timeMs % MINUTE);
   }
 
   /** Records a period whose events the page has missed. */
@@ -85,9 +85,9 @@ export class Activity {
    */
   async readStored(read: ReadStored, signal: AbortSignal): Promise<void> {
     const { events, characters } = this.#received;
-    const last = Math.min(MAX_STORED, Math.ceil(MAX_STORED_CHARACTERS * (events || 1) / (characters || 1)));
-    for (const counts of [this.#seconds, this.#minutes, this.#counted]) counts.clear();
-    [this.#first, this.#last, this.#knownSince, this.#gaps] = [Infinity, -Infinity, Date.now(), []];
+    const last = Math.min(MAX_STORED_EVENTS, Math.ceil(MAX_STORED_CHARACTERS * (events || 1) / (characters || 1)));
+    for (const counts of [this.#countsBySecond, this.#countsByMinute, this.#countedIds]) counts.clear();
+    [this.#firstEventAt, this.#lastEventAt, this.#completeSince, this.#gaps] = [Infinity, -Infinity, Date.now(), []];
     this.#isReading = true;
     let count = 0;
     let before: string | undefined;
@@ -102,11 +102,11 @@ export class Activity {
       if (!signal.aborted) this.#isReading = false;
     }
     // Few events are not always all: the hub also counts events that it does not send to this user.
-    const isAll = count < last && await read({ filters: [">"], from: "start", before }, () => false, signal);
+    const isComplete = count < last && await read({ filters: [">"], from: "start", before }, () => false, signal);
     if (signal.aborted) return;
-    this.storedLimit = isAll ? undefined : count;
-    if (isAll) this.#knownSince = -Infinity;
-    else if (before !== undefined) this.#knownSince = millisecondsOf(before);
+    this.storedLimit = isComplete ? undefined : count;
+    if (isComplete) this.#completeSince = -Infinity;
+    else if (before !== undefined) this.#completeSince = parseEpochMs(before);
   }
 
   /**
@@ -117,21 +117,21 @@ export class Activity {
    */
   bars(now: number, span: number): Bar[] {
     // Bars of seconds reach back 75 minutes at most.
-    for (const second of this.#seconds.keys()) if (second < now - 2 * HOUR) this.#seconds.delete(second);
+    for (const second of this.#countsBySecond.keys()) if (second < now - 2 * HOUR) this.#countsBySecond.delete(second);
     // The clock of a publisher may be ahead.
-    const end = span === Infinity ? Math.max(now, this.#last) : now;
-    const start = span === Infinity ? Math.min(this.#first, now - 2 * MINUTE) : now - span;
-    const least = (end - start) / MAX_BARS;
-    const width = WIDTHS.find((width) => width >= least) ?? Math.ceil(least / DAY) * DAY;
+    const end = span === Infinity ? Math.max(now, this.#lastEventAt) : now;
+    const start = span === Infinity ? Math.min(this.#firstEventAt, now - 2 * MINUTE) : now - span;
+    const minWidth = (end - start) / MAX_BARS;
+    const width = BAR_WIDTHS_MS.find((width) => width >= minWidth) ?? Math.ceil(minWidth / DAY) * DAY;
     const offset = new Date(now).getTimezoneOffset() * MINUTE;
     const origin = Math.floor((start - offset) / width) * width + offset;
-    const gaps = [[-Infinity, this.#knownSince], ...this.#gaps, [this.awaySince, Infinity]];
+    const gaps = [[-Infinity, this.#completeSince], ...this.#gaps, [this.disconnectedSince, Infinity]];
     const bars = Array.from({ length: Math.floor((end - origin) / width) + 1 }, (_, index) => {
       const since = origin + index * width;
       const until = since + width;
       return { since, until, count: 0, isPartial: gaps.some(([from, to]) => from < until && since < to) };
     });
-    for (const [time, count] of width < MINUTE ? this.#seconds : this.#minutes) {
+    for (const [time, count] of width < MINUTE ? this.#countsBySecond : this.#countsByMinute) {
       const bar = bars[Math.floor((time - origin) / width)];
       if (bar !== undefined) bar.count += count;
     }

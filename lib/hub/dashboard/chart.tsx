@@ -8,31 +8,31 @@
 import { type Signal, useComputed, useSignal } from "@preact/signals";
 import { useLayoutEffect, useRef } from "preact/hooks";
 import uPlot from "uplot";
-import { millisecondsOf } from "../../time/clock.ts";
+import { parseEpochMs } from "../../time/clock.ts";
 import type { Bar } from "./activity.ts";
-import { go, view } from "./events/view.ts";
-import { activity, clock, hasPast, rate, showsPast } from "./state.ts";
-import { Choice, Facts } from "./widgets/controls.tsx";
-import { countText, lengthText, rateText, secondText, things } from "./words.ts";
+import { navigate, view } from "./events/view.ts";
+import { formatCount, formatDuration, formatLocalTime, formatRate, pluralize } from "./format.ts";
+import { activity, clock, hasHistory, rate, showsHistory } from "./state.ts";
+import { DescriptionList, RadioGroup } from "./widgets/controls.tsx";
 
 /** The spans that the chart can cover, in milliseconds. */
-const SPANS = [[120_000, "2 min"], [3_600_000, "1 h"], [Infinity, "All"]] as const;
+const TIME_SPANS = [[120_000, "2 min"], [3_600_000, "1 h"], [Infinity, "All"]] as const;
 
 /** Height of the chart, in pixels. */
-const HEIGHT = 96;
+const HEIGHT_PX = 96;
 
 /** The rate of live events over the last two minutes. */
-export function Figures() {
-  const { now, mean, peak } = rate.at(Math.floor(clock.value.getTime() / 1000));
+export function RateStats() {
+  const { now, mean, peak } = rate.summarize(Math.floor(clock.value.getTime() / 1000));
   return (
     <div class="figures">
       <h2>Live events a second</h2>
-      <Facts
+      <DescriptionList
         facts={[
-          ["now", <b key="now" id="rate-now">{countText(now)}</b>],
-          ["mean", rateText(mean)],
-          ["peak", countText(peak)],
-          ["received", <span key="received" id="received">{countText(rate.received)}</span>],
+          ["now", <b key="now" id="rate-now">{formatCount(now)}</b>],
+          ["mean", formatRate(mean)],
+          ["peak", formatCount(peak)],
+          ["received", <span key="received" id="received">{formatCount(rate.received)}</span>],
         ]}
       />
     </div>
@@ -44,33 +44,39 @@ export function Chart() {
   const span = useSignal<number>(Infinity);
   const bars = useComputed(() => activity.bars(clock.value.getTime(), span.value));
   const pointer = useSignal<Pointer>();
-  const box = useRef<HTMLDivElement>(null);
+  const container = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot | undefined>(undefined);
   useLayoutEffect(() => {
-    if (box.current === null) return;
-    const made = plot.current = new uPlot(optionsOf(() => bars.value, pointer), [[], [], [], []], box.current);
-    new ResizeObserver(([{ contentRect }]) => made.setSize({ width: contentRect.width, height: HEIGHT }))
-      .observe(box.current);
+    if (container.current === null) return;
+    const instance = plot.current = new uPlot(
+      createPlotOptions(() => bars.value, pointer),
+      [[], [], [], []],
+      container.current,
+    );
+    new ResizeObserver(([{ contentRect }]) => instance.setSize({ width: contentRect.width, height: HEIGHT_PX }))
+      .observe(container.current);
   }, []);
-  const data = useComputed(() => dataOf(bars.value)).value;
+  const data = useComputed(() => toPlotData(bars.value)).value;
   useLayoutEffect(() => plot.current?.setData(data), [data]);
 
   const [{ since, until }] = bars.value;
   const total = bars.value.reduce((sum, { count }) => sum + count, 0);
-  const summary = `${things(total, "event")} since ${secondText(since)}, in bars of ${lengthText(until - since)}`;
+  const summary = `${pluralize(total, "event")} since ${formatLocalTime(since)}, in bars of ${
+    formatDuration(until - since)
+  }`;
   const limit = activity.storedLimit;
   return (
     <div class="plot">
       <div class="line">
         <p id="chart-note" class="note">
           {summary}
-          {limit !== undefined && `. Only the last ${things(limit, "stored event")} and new ones are counted`}
-          {hasPast.value && <span class="with-mouse">. Drag to list a time</span>}
+          {limit !== undefined && `. Only the last ${pluralize(limit, "stored event")} and new ones are counted`}
+          {hasHistory.value && <span class="with-mouse">. Drag to list a time</span>}
         </p>
-        <Choice legend="Range of the chart" options={SPANS} chosen={span} />
+        <RadioGroup legend="Range of the chart" options={TIME_SPANS} selected={span} />
       </div>
-      <div id="chart" ref={box} role="img" aria-label={`Chart of ${summary}`} />
-      <Value bars={bars.value} pointer={pointer} />
+      <div id="chart" ref={container} role="img" aria-label={`Chart of ${summary}`} />
+      <Tooltip bars={bars.value} pointer={pointer} />
     </div>
   );
 }
@@ -78,35 +84,34 @@ export function Chart() {
 /** The bar under the pointer, and the pointer's distance from the chart's left edge in pixels. */
 type Pointer = { readonly index: number; readonly left: number } | undefined;
 
-function Value({ bars, pointer }: { bars: readonly Bar[]; pointer: Signal<Pointer> }) {
+function Tooltip({ bars, pointer }: { bars: readonly Bar[]; pointer: Signal<Pointer> }) {
   const bar = pointer.value && bars.at(pointer.value.index);
   if (pointer.value === undefined || bar === undefined) return null;
   const { index, left } = pointer.value;
-  const count = things(bar.count, "event");
+  const count = pluralize(bar.count, "event");
   // It moves from the right of the pointer to its left, and so stays within the chart.
   return (
     <p id="chart-value" style={{ left: `${left}px`, translate: `${-100 * index / bars.length}%` }}>
-      <b>{!bar.isPartial ? count : bar.count === 0 ? "Not counted" : `At least ${count}`}</b> {secondText(bar.since)} to
-      {" "}
-      {secondText(bar.until)}
+      <b>{!bar.isPartial ? count : bar.count === 0 ? "Not counted" : `At least ${count}`}</b>{" "}
+      {formatLocalTime(bar.since)} to {formatLocalTime(bar.until)}
     </p>
   );
 }
 
 /** Returns the columns of the chart: the times, which bars are partial, which are listed, and the counts. */
-function dataOf(bars: readonly Bar[]): uPlot.AlignedData {
+function toPlotData(bars: readonly Bar[]): uPlot.AlignedData {
   const { since, until } = view.value;
-  const from = since === undefined ? -Infinity : millisecondsOf(since);
-  const to = until === undefined ? Infinity : millisecondsOf(until);
+  const from = since === undefined ? -Infinity : parseEpochMs(since);
+  const to = until === undefined ? Infinity : parseEpochMs(until);
   return [
     bars.map((bar) => (bar.since + bar.until) / 2),
     bars.map((bar) => bar.isPartial ? 1 : null),
-    bars.map((bar) => showsPast.value && from < bar.until && bar.since < to ? 1 : null),
+    bars.map((bar) => showsHistory.value && from < bar.until && bar.since < to ? 1 : null),
     bars.map((bar) => bar.count || null),
   ];
 }
 
-function optionsOf(bars: () => readonly Bar[], pointer: Signal<Pointer>): uPlot.Options {
+function createPlotOptions(bars: () => readonly Bar[], pointer: Signal<Pointer>): uPlot.Options {
   // A canvas does not follow the style sheet, so each drawing asks for the colours.
   const color = (name: string) => () => getComputedStyle(document.body).getPropertyValue(name);
   const series = (scale: string, fill: string, size: number): uPlot.Series => ({
@@ -122,7 +127,7 @@ function optionsOf(bars: () => readonly Bar[], pointer: Signal<Pointer>): uPlot.
   const compact = new Intl.NumberFormat("en", { notation: "compact" });
   return {
     width: 0,
-    height: HEIGHT,
+    height: HEIGHT_PX,
     ms: 1,
     padding: [6, 24, 0, 0],
     legend: { show: false },
@@ -135,7 +140,7 @@ function optionsOf(bars: () => readonly Bar[], pointer: Signal<Pointer>): uPlot.
       mark: { range: [0, 1] },
     },
     axes: [
-      { ...axis, size: 18, space: 90, grid: { show: false }, values: TICKS },
+      { ...axis, size: 18, space: 90, grid: { show: false }, values: TICK_FORMATS },
       {
         ...axis,
         size: 38,
@@ -152,17 +157,17 @@ function optionsOf(bars: () => readonly Bar[], pointer: Signal<Pointer>): uPlot.
       setSelect: [(plot) => {
         const { left, width } = plot.select;
         plot.setSelect({ left: 0, top: 0, width: 0, height: 0 }, false);
-        if (width === 0 || !hasPast.value) return;
+        if (width === 0 || !hasHistory.value) return;
         // Whole bars, so that the list has the events that they count.
         const [{ since }, { until }] = [left, left + width].map((at) => bars()[plot.posToIdx(at)]);
-        go({ since: new Date(since).toISOString(), until: new Date(until).toISOString() });
+        navigate({ since: new Date(since).toISOString(), until: new Date(until).toISOString() });
       }],
     },
   };
 }
 
 /** Formats of the time axis, by the minimum distance of its ticks in milliseconds. A new day shows its date. */
-const TICKS = [
+const TICK_FORMATS = [
   [28 * 86_400_000, "{YYYY}-{MM}"],
   [86_400_000, "{MM}-{DD}"],
   [60_000, "{HH}:{mm}", null, null, "{MM}-{DD} {HH}:{mm}", null, null, null, 0],

@@ -6,45 +6,48 @@
  */
 import type { Signal } from "@preact/signals";
 import type { ConnectionStatus } from "../../server/connection_status.ts";
-import { type OwnAccess, ownAccess } from "./connection.ts";
+import { type AccessInfo, fetchAccessInfo } from "./connection.ts";
+import { formatAge, formatCount, formatElapsed, pluralize } from "./format.ts";
 import { usePoll } from "./poll.ts";
-import { loads } from "./state.ts";
-import { Button, Name, Panel } from "./widgets/controls.tsx";
+import { loadCount } from "./state.ts";
+import { Button, Panel, TruncatedName } from "./widgets/controls.tsx";
 import { Scroller } from "./widgets/scroller.tsx";
-import { ageText, agoText, countText, things } from "./words.ts";
 
 /** Time between two requests for the clients, in milliseconds: while the list is open, and while it is closed. */
-const LOOK_MS = 2000;
-const COUNT_MS = 5000;
+const OPEN_POLL_INTERVAL_MS = 2000;
+const CLOSED_POLL_INTERVAL_MS = 5000;
 
 /** Maximum number of clients in the list. */
-const ROWS = 200;
+const MAX_ROWS = 200;
 
 /** Delay from which on a client is slow, in milliseconds. */
-const SLOW_MS = 1000;
+const SLOW_THRESHOLD_MS = 1000;
 
 /** Polls the number of clients and the state of the hub, more often while the list is open. */
-export function useOwnAccess(isOpen: boolean): OwnAccess | undefined {
-  return usePoll(ownAccess, () => isOpen ? LOOK_MS : COUNT_MS, [isOpen, loads.value]).value;
+export function useAccessInfo(isOpen: boolean): AccessInfo | undefined {
+  return usePoll(fetchAccessInfo, () => isOpen ? OPEN_POLL_INTERVAL_MS : CLOSED_POLL_INTERVAL_MS, [
+    isOpen,
+    loadCount.value,
+  ]).value;
 }
 
 /** The button that opens and closes the list. */
 export function ClientsButton({ count, isOpen }: { count: number; isOpen: Signal<boolean> }) {
   return (
     <Button id="clients-button" aria-expanded={isOpen.value} onClick={() => isOpen.value = !isOpen.value}>
-      {things(count, "client")}
+      {pluralize(count, "client")}
     </Button>
   );
 }
 
 /** The list. Slow clients come first, and the others follow in the order in which they have connected. */
 export function Clients() {
-  const { value: clients = [] } = usePoll(listClients, () => LOOK_MS);
-  const isSlow = ({ behindMs }: ConnectionStatus) => Number(behindMs >= SLOW_MS);
-  const shown = clients.toSorted((a, b) => isSlow(b) - isSlow(a)).slice(0, ROWS);
-  const note = clients.length > ROWS && <span class="note">{countText(clients.length)}; {ROWS} shown</span>;
+  const { value: clients = [] } = usePoll(listClients, () => OPEN_POLL_INTERVAL_MS);
+  const isSlow = ({ behindMs }: ConnectionStatus) => Number(behindMs >= SLOW_THRESHOLD_MS);
+  const visibleClients = clients.toSorted((a, b) => isSlow(b) - isSlow(a)).slice(0, MAX_ROWS);
+  const note = clients.length > MAX_ROWS && <span class="note">{formatCount(clients.length)}; {MAX_ROWS} shown</span>;
   return (
-    <Panel id="clients" title="Clients" bar={note}>
+    <Panel id="clients" title="Clients" toolbar={note}>
       <Scroller id="clients" label="List of clients">
         <table>
           <thead>
@@ -56,7 +59,7 @@ export function Clients() {
               <th class="number" title="age of the oldest event that the hub has not sent it yet">Behind</th>
             </tr>
           </thead>
-          <tbody id="clients">{shown.map((client) => <Row key={client.id} client={client} />)}</tbody>
+          <tbody id="clients">{visibleClients.map((client) => <Row key={client.id} client={client} />)}</tbody>
         </table>
       </Scroller>
     </Panel>
@@ -65,16 +68,16 @@ export function Clients() {
 
 function Row({ client }: { client: ConnectionStatus }) {
   const { id, name = id, kind, filters, groups, behindMs, since } = client;
-  const wanted = [...filters, ...groups.map((group) => `work:${group}`)].join(" ");
+  const subscriptions = [...filters, ...groups.map((group) => `work:${group}`)].join(" ");
   return (
     <tr>
       <th scope="row">
-        <Name name={name} />
+        <TruncatedName name={name} />
       </th>
       <td class="minor">{kind}</td>
-      <td class="code cut" title={wanted}>{wanted}</td>
-      <td class="number minor">{ageText(since)}</td>
-      <td class="number">{behindMs >= SLOW_MS && agoText(behindMs)}</td>
+      <td class="code cut" title={subscriptions}>{subscriptions}</td>
+      <td class="number minor">{formatAge(since)}</td>
+      <td class="number">{behindMs >= SLOW_THRESHOLD_MS && formatElapsed(behindMs)}</td>
     </tr>
   );
 }

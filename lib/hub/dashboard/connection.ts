@@ -5,34 +5,34 @@
  * @module
  */
 import { type HubAddress, parseHubAddress } from "../../backends/hub/address.ts";
-import { statusOf } from "../../backends/hub/connect_error.ts";
-import { requestTo } from "../../backends/hub/http_request.ts";
+import { fetchAccessStatus } from "../../backends/hub/connect_error.ts";
+import { sendHubRequest } from "../../backends/hub/http_request.ts";
 import { HubClient } from "../../backends/hub/hub_client.ts";
 import { HubGroups } from "../../backends/hub/hub_groups.ts";
-import { transportTo } from "../../backends/hub/transport.ts";
+import { createUrlTransport } from "../../backends/hub/transport.ts";
 import type { Published, SubscribeOptions } from "../../bus/bus.ts";
 import { BusError } from "../../errors/bus_error.ts";
 import { checkTopic } from "../../event/topic.ts";
 import { filterCovers } from "../../filter/filter.ts";
-import { envelopeOf } from "../protocol/envelope.ts";
-import { UNAUTHORIZED } from "../protocol/subprotocols.ts";
+import { formatEnvelope } from "../protocol/envelope.ts";
+import { CLOSE_UNAUTHORIZED } from "../protocol/subprotocols.ts";
 import type { PageEvent } from "./events/ring.ts";
 import { type ReadStored, readStored } from "./events/stored.ts";
 
 /** Number of stored events that a new page begins with. */
-const REPLAY = 50;
+const INITIAL_REPLAY_EVENTS = 50;
 /** Minimum number of ids kept to detect duplicates. The list is trimmed at twice this length. */
-const IDS = 10_000;
+const DEDUPLICATION_WINDOW_EVENTS = 10_000;
 
-const EVERY: readonly string[] = [">"];
+const MATCH_ALL: readonly string[] = [">"];
 
 const utf8 = new TextEncoder();
 
 /** The browser adds the cookie with the token. */
-const ADDRESS = addressWith();
+const HUB_ADDRESS = resolveHubAddress();
 
 /** State of the connection. */
-export type State =
+export type ConnectionState =
   | { readonly is: "connecting" }
   /** Connected; the hub is replaying events. */
   | { readonly is: "joining" }
@@ -45,50 +45,50 @@ export type State =
 /** Callbacks of the connection. */
 export interface ConnectionListener {
   /** The state has changed. */
-  state(state: State): void;
+  onStateChange(state: ConnectionState): void;
   /** The first subscription, or another one for a new token, has begun. */
-  began(): void;
+  onSubscribed(): void;
   /** An event has been received. A live one was published just now. */
-  event(event: PageEvent, isLive: boolean): void;
+  onEvent(event: PageEvent, isLive: boolean): void;
   /** The hub could not resume, so events may have been missed. */
-  missed(): void;
+  onResumeFailure(): void;
   /** Events had been removed before the page could receive them. `until` is the time of the last one. */
-  gap(until: string): void;
+  onGap(until: string): void;
   /** The bus keeps no events, so the page shows only those published from now on. */
-  keepsNone(): void;
+  onNoStorage(): void;
   /** The user may not read any event. */
-  forbidden(reason: string): void;
+  onForbidden(reason: string): void;
   /** The hub reported another error. */
-  trouble(reason: string): void;
+  onError(reason: string): void;
 }
 
 /** Close code of a hub that cannot serve the page now, for example because it has lost its bus. */
-const TRY_AGAIN_LATER = 1013;
+const CLOSE_TRY_AGAIN_LATER = 1013;
 
 /** A connection that reconnects, and then resumes. */
 export class Connection {
   readonly #listener: ConnectionListener;
   /** Filters for every event that the user may read. */
-  #filters: readonly string[] = EVERY;
+  #filters: readonly string[] = MATCH_ALL;
   #client: HubClient;
   /** Whether the last attempt to connect failed, or the connection has closed. */
-  #isAway = false;
+  #isDisconnected = false;
   /** Whether the hub waits for another token. */
   #isRefused = false;
   /** Ids of the latest events: a new client may replay events that an earlier one has delivered. */
-  #ids: string[] = [];
+  #recentIds: string[] = [];
 
   /** @param listener callbacks, never called before the constructor has returned */
   constructor(listener: ConnectionListener) {
     this.#listener = listener;
-    this.#client = this.#connect({ last: REPLAY });
+    this.#client = this.#connect({ last: INITIAL_REPLAY_EVENTS });
     addEventListener("online", () => this.connectNow());
   }
 
   /** Connects without waiting for the next attempt. */
   connectNow(): void {
     if (this.#client.isOpen || this.#isRefused) return;
-    this.#listener.state({ is: "connecting" });
+    this.#listener.onStateChange({ is: "connecting" });
     this.#client.pause();
     this.#client.resume();
   }
@@ -99,12 +99,12 @@ export class Connection {
    * @throws {BusError} If the token cannot be sent.
    * @throws {TypeError} If the hub does not answer.
    */
-  async useToken(token: string): Promise<void> {
-    const { status } = await requestTo(addressWith(token), "POST", "login", undefined);
-    if (status === 401) return this.#listener.state({ is: "refused", hadToken: true });
-    this.#listener.state({ is: "connecting" });
-    this.#filters = EVERY;
-    this.#reconnect({ last: REPLAY });
+  async logIn(token: string): Promise<void> {
+    const { status } = await sendHubRequest(resolveHubAddress(token), "POST", "login", undefined);
+    if (status === 401) return this.#listener.onStateChange({ is: "refused", hadToken: true });
+    this.#listener.onStateChange({ is: "connecting" });
+    this.#filters = MATCH_ALL;
+    this.#reconnect({ last: INITIAL_REPLAY_EVENTS });
   }
 
   /**
@@ -114,12 +114,12 @@ export class Connection {
   readonly read: ReadStored = (request, onEvent, signal) => {
     const mayRead = (filter: string) => this.#filters.some((allowed) => filterCovers(allowed, filter));
     const filters = request.filters.every(mayRead) ? request.filters : this.#filters;
-    return readStored(ADDRESS, { ...request, filters }, onEvent, signal);
+    return readStored(HUB_ADDRESS, { ...request, filters }, onEvent, signal);
   };
 
   /** The work groups that the user may see. */
   get groups(): HubGroups {
-    return new HubGroups(transportTo(ADDRESS));
+    return new HubGroups(createUrlTransport(HUB_ADDRESS));
   }
 
   /**
@@ -130,14 +130,14 @@ export class Connection {
    */
   async publish(topic: string, payload: string): Promise<Published> {
     checkTopic(topic);
-    if (this.#isAway) throw new BusError("unavailable", "There is no connection to the hub now.");
+    if (this.#isDisconnected) throw new BusError("unavailable", "There is no connection to the hub now.");
     // An event that is published before the page has subscribed would not appear in it.
     let client;
     do {
       client = this.#client;
-      await client.settled().catch(() => {});
+      await client.waitUntilSubscribed().catch(() => {});
     } while (client !== this.#client);
-    return await client.publish(topic, envelopeOf({ topic, payload: utf8.encode(payload) }));
+    return await client.publish(topic, formatEnvelope({ topic, payload: utf8.encode(payload) }));
   }
 
   #reconnect(from: SubscribeOptions["from"]): void {
@@ -148,70 +148,73 @@ export class Connection {
   #connect(from: SubscribeOptions["from"]): HubClient {
     const listener = this.#listener;
     this.#isRefused = false;
-    let hasBegun = false;
-    const delivered = new Set(this.#ids);
-    const begin = () => {
-      listener.state({ is: "connected" });
-      if (!hasBegun) listener.began();
-      hasBegun = true;
+    let hasSubscribed = false;
+    const delivered = new Set(this.#recentIds);
+    const handleSubscribed = () => {
+      listener.onStateChange({ is: "connected" });
+      if (!hasSubscribed) listener.onSubscribed();
+      hasSubscribed = true;
     };
-    const client: HubClient = new HubClient({ ...transportTo(ADDRESS), name: "the hub" }, {
-      opened: () => {
-        this.#isAway = false;
-        listener.state({ is: "joining" });
-        client.settled().then(begin, () => {});
+    const client: HubClient = new HubClient({ ...createUrlTransport(HUB_ADDRESS), name: "the hub" }, {
+      onOpen: () => {
+        this.#isDisconnected = false;
+        listener.onStateChange({ is: "joining" });
+        client.waitUntilSubscribed().then(handleSubscribed, () => {});
       },
-      event: (topic, { at, time }, line) => {
+      onEvent: (topic, { at, time }, line) => {
         if (at !== undefined) {
           if (delivered.has(at)) return;
-          this.#ids.push(at);
+          this.#recentIds.push(at);
           // Removes many at once, since the others have to be copied.
-          if (this.#ids.length === 2 * IDS) this.#ids = this.#ids.slice(IDS);
+          if (this.#recentIds.length === 2 * DEDUPLICATION_WINDOW_EVENTS) {
+            this.#recentIds = this.#recentIds.slice(DEDUPLICATION_WINDOW_EVENTS);
+          }
         }
-        listener.event({ id: at, topic, time: time ?? new Date().toISOString(), line }, client.isLive);
+        listener.onEvent({ id: at, topic, time: time ?? new Date().toISOString(), line }, client.isLive);
       },
-      ended: async ({ opened, code, reason }, retryMs = 0) => {
+      onClose: async ({ opened, code, reason }, retryMs = 0) => {
         const until = Date.now() + retryMs;
         // A browser does not report that the hub refused a WebSocket for its token.
-        const isRefused = code === UNAUTHORIZED || (!opened && await statusOf(ADDRESS).catch(() => undefined) === 401);
+        const isRefused = code === CLOSE_UNAUTHORIZED ||
+          (!opened && await fetchAccessStatus(HUB_ADDRESS).catch(() => undefined) === 401);
         if (client !== this.#client || client.isOpen) return;
-        this.#isAway = true;
+        this.#isDisconnected = true;
         this.#isRefused = isRefused;
         if (isRefused) client.pause();
-        const outage = code === TRY_AGAIN_LATER ? reason : undefined;
-        listener.state(
-          isRefused ? { is: "refused", hadToken: code === UNAUTHORIZED } : { is: "waiting", until, outage },
+        const outage = code === CLOSE_TRY_AGAIN_LATER ? reason : undefined;
+        listener.onStateChange(
+          isRefused ? { is: "refused", hadToken: code === CLOSE_UNAUTHORIZED } : { is: "waiting", until, outage },
         );
       },
-      refused: async (_filters, reason) => {
-        const filters = await ownAccess().then(({ subscribe }) => subscribe, () => EVERY);
+      onRefused: async (_filters, reason) => {
+        const filters = await fetchAccessInfo().then(({ subscribe }) => subscribe, () => MATCH_ALL);
         if (client !== this.#client) return;
-        const isRestricted = !filters.includes(">") && this.#filters === EVERY;
+        const isRestricted = !filters.includes(">") && this.#filters === MATCH_ALL;
         if (isRestricted) this.#filters = filters;
         if (filters.length === 0 || (from === "now" && !isRestricted)) {
-          begin();
-          return listener.forbidden(reason);
+          handleSubscribed();
+          return listener.onForbidden(reason);
         }
         // If the user may read every event, the hub has refused because its bus keeps none to replay.
-        if (!isRestricted) listener.keepsNone();
+        if (!isRestricted) listener.onNoStorage();
         this.#reconnect(isRestricted ? from : "now");
       },
-      missed: () => {
+      onResumeFailure: () => {
         // A bus that stores no events counts its ids from the start when the hub is restarted.
-        this.#ids = [];
+        this.#recentIds = [];
         delivered.clear();
-        listener.missed();
+        listener.onResumeFailure();
       },
-      gap: ({ until }) => listener.gap(until.time),
-      error: (reason) => listener.trouble(reason),
+      onGap: ({ until }) => listener.onGap(until.time),
+      error: (reason) => listener.onError(reason),
     }, { from });
-    for (const filter of this.#filters) client.add(filter);
+    for (const filter of this.#filters) client.subscribe(filter);
     return client;
   }
 }
 
 /** The permissions of the user. */
-export interface OwnAccess {
+export interface AccessInfo {
   /** Filters that match every event that the user may read. */
   readonly subscribe: readonly string[];
   /** Number of connected clients; `undefined` if the user may not see them. */
@@ -225,11 +228,11 @@ export interface OwnAccess {
  *
  * @throws {Error} If the hub does not answer, or does not know the token.
  */
-export async function ownAccess(): Promise<OwnAccess> {
+export async function fetchAccessInfo(): Promise<AccessInfo> {
   return await (await fetch("access")).json();
 }
 
 /** Returns the address of the hub that serves this page, which a proxy may serve under a path of its own. */
-function addressWith(token?: string): HubAddress {
+function resolveHubAddress(token?: string): HubAddress {
   return parseHubAddress("./", token);
 }

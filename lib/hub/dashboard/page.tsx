@@ -6,10 +6,10 @@
  */
 import { useSignal } from "@preact/signals";
 import { render } from "preact";
-import { Chart, Figures } from "./chart.tsx";
-import { Clients, ClientsButton, useOwnAccess } from "./clients.tsx";
-import { Events } from "./events/panel.tsx";
-import { Publisher } from "./publisher.tsx";
+import { Chart, RateStats } from "./chart.tsx";
+import { Clients, ClientsButton, useAccessInfo } from "./clients.tsx";
+import { EventsPanel } from "./events/panel.tsx";
+import { PublishForm } from "./publisher.tsx";
 import { SearchBar } from "./search_bar.tsx";
 import { Shortcuts } from "./shortcuts.tsx";
 import { Login, Notice, Outage, Status } from "./status.tsx";
@@ -18,7 +18,7 @@ import { Groups } from "./work/groups.tsx";
 
 function Page() {
   const showsClients = useSignal(false);
-  const { clients, outage } = useOwnAccess(showsClients.value) ?? {};
+  const { clients, outage } = useAccessInfo(showsClients.value) ?? {};
   return (
     <>
       <header>
@@ -40,7 +40,7 @@ function Page() {
       <SearchBar />
       <main>
         <section class="activity" aria-label="Activity">
-          <Figures />
+          <RateStats />
           <Chart />
         </section>
         <div class="hub">
@@ -48,8 +48,8 @@ function Page() {
           {clients !== undefined && showsClients.value && <Clients />}
         </div>
         <TopicTable />
-        <Events />
-        <Publisher />
+        <EventsPanel />
+        <PublishForm />
       </main>
     </>
   );

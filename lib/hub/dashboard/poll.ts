@@ -5,17 +5,17 @@
  * @module
  */
 import { useEffect, useState } from "preact/hooks";
-import { messageOf } from "../../runtime/errors.ts";
+import { errorMessage } from "../../runtime/errors.ts";
 import { isConnected } from "./state.ts";
 
 /** Minimum time between two requests, as a multiple of the time that the hub took to count its jobs or clients. */
-const REST = 20;
+const MIN_POLL_INTERVAL_FACTOR = 20;
 
 /** Time until the next attempt after an error, or while the page is not in view, in milliseconds. */
-const RETRY_MS = 2000;
+const RETRY_DELAY_MS = 2000;
 
 /** The last response, and the error of the last request. Both are absent at first. */
-export interface Polled<Value> {
+export interface PollResult<Value> {
   readonly value?: Value;
   readonly error?: string;
 }
@@ -23,35 +23,37 @@ export interface Polled<Value> {
 /**
  * Repeats a request while the component is shown.
  *
- * @param ask asks the hub
- * @param restMs returns the minimum time until the next request, in milliseconds; `Infinity` for none
- * @param inputs a change of one of them repeats the request at once
+ * @param request asks the hub
+ * @param getIntervalMs returns the minimum time until the next request, in milliseconds; `Infinity` for none
+ * @param dependencies a change of one of them repeats the request at once
  */
 export function usePoll<Value>(
-  ask: () => Promise<Value>,
-  restMs: (value: Value) => number,
-  inputs: readonly unknown[] = [],
-): Polled<Value> {
-  const [polled, setPolled] = useState<Polled<Value>>({});
+  request: () => Promise<Value>,
+  getIntervalMs: (value: Value) => number,
+  dependencies: readonly unknown[] = [],
+): PollResult<Value> {
+  const [result, setResult] = useState<PollResult<Value>>({});
   useEffect(() => {
     let isActive = isConnected.value;
     const poll = async () => {
       if (!isActive) return;
-      const began = performance.now();
-      let rest = RETRY_MS;
+      const startedAt = performance.now();
+      let intervalMs = RETRY_DELAY_MS;
       try {
         if (!document.hidden) {
-          const value = await ask();
-          if (isActive) setPolled({ value });
-          rest = restMs(value);
+          const value = await request();
+          if (isActive) setResult({ value });
+          intervalMs = getIntervalMs(value);
         }
       } catch (error) {
-        if (isActive) setPolled(({ value }) => ({ value, error: messageOf(error) }));
+        if (isActive) setResult(({ value }) => ({ value, error: errorMessage(error) }));
       }
-      if (rest < Infinity) setTimeout(poll, Math.max(rest, REST * (performance.now() - began)));
+      if (intervalMs < Infinity) {
+        setTimeout(poll, Math.max(intervalMs, MIN_POLL_INTERVAL_FACTOR * (performance.now() - startedAt)));
+      }
     };
     poll();
     return () => isActive = false;
-  }, [isConnected.value, ...inputs]);
-  return polled;
+  }, [isConnected.value, ...dependencies]);
+  return result;
 }

@@ -5,20 +5,20 @@
  * @module
  */
 import { useSignal } from "@preact/signals";
-import { exactJson } from "../../encoding/json.ts";
-import { payloadOfJson } from "../../event/readable_payload.ts";
-import { messageOf } from "../../runtime/errors.ts";
+import { parseExactJson } from "../../encoding/json.ts";
+import { jsonToPayload } from "../../event/readable_payload.ts";
+import { errorMessage } from "../../runtime/errors.ts";
+import { formatEventTime } from "./format.ts";
 import { connection, isConnected } from "./state.ts";
-import { Choice, VERBATIM } from "./widgets/controls.tsx";
-import { timeText } from "./words.ts";
+import { NO_AUTOCORRECT, RadioGroup } from "./widgets/controls.tsx";
 
-const KINDS = [["text", "Text"], ["json", "JSON"]] as const;
+const PAYLOAD_FORMATS = [["text", "Text"], ["json", "JSON"]] as const;
 
 /** Maximum number of lines that the field of the payload shows. */
 const MAX_ROWS = 8;
 
 /** The form. Without a connection, its button still takes a click, and reports why nothing happens. */
-export function Publisher() {
+export function PublishForm() {
   const topic = useSignal("");
   const payload = useSignal("");
   const kind = useSignal<"text" | "json">("text");
@@ -29,13 +29,13 @@ export function Publisher() {
     try {
       const text = kind.value === "json" ? compactJson(payload.value) : payload.value;
       const { time } = await connection.publish(topic.value.trim(), text);
-      outcome.value = { text: `Published at ${timeText(time)}`, class: "good" };
+      outcome.value = { text: `Published at ${formatEventTime(time)}`, class: "good" };
     } catch (error) {
-      outcome.value = { text: messageOf(error), class: "bad" };
+      outcome.value = { text: errorMessage(error), class: "bad" };
     }
   };
-  const field = (label: string) => ({
-    ...VERBATIM,
+  const createFieldProps = (label: string) => ({
+    ...NO_AUTOCORRECT,
     id: `publish-${label.toLowerCase()}`,
     placeholder: label,
     "aria-label": label,
@@ -43,10 +43,14 @@ export function Publisher() {
   });
   return (
     <form class="publish bar" aria-label="New event" onSubmit={publish}>
-      <input type="text" {...field("Topic")} onInput={({ currentTarget }) => topic.value = currentTarget.value} />
-      <Choice legend="Kind of payload" options={KINDS} chosen={kind} />
+      <input
+        type="text"
+        {...createFieldProps("Topic")}
+        onInput={({ currentTarget }) => topic.value = currentTarget.value}
+      />
+      <RadioGroup legend="Kind of payload" options={PAYLOAD_FORMATS} selected={kind} />
       <textarea
-        {...field("Payload")}
+        {...createFieldProps("Payload")}
         rows={Math.min(MAX_ROWS, payload.value.split("\n").length)}
         onInput={({ currentTarget }) => payload.value = currentTarget.value}
         onKeyDown={(event) => event.key === "Enter" && (event.ctrlKey || event.metaKey) && publish(event)}
@@ -64,8 +68,8 @@ export function Publisher() {
  */
 function compactJson(text: string): string {
   try {
-    return payloadOfJson(exactJson(text));
+    return jsonToPayload(parseExactJson(text));
   } catch (error) {
-    throw new Error(`This is not JSON: ${messageOf(error)}`);
+    throw new Error(`This is not JSON: ${errorMessage(error)}`);
   }
 }

@@ -5,7 +5,7 @@
  */
 
 /** Number of seconds that the mean and the peak cover. */
-const SECONDS = 120;
+const RATE_WINDOW_SECONDS = 120;
 
 /** Counts live events by the second in which they are received, so the clock of the hub does not matter. */
 export class LiveRate {
@@ -26,10 +26,12 @@ export class LiveRate {
   }
 
   /** Returns the events a second: in the one before the present second, and over the last two minutes. */
-  at(present: number): { now: number; mean: number; peak: number } {
-    for (const second of this.#counts.keys()) if (second < present - SECONDS) this.#counts.delete(second);
-    const length = Math.max(1, Math.min(SECONDS, present - this.#start));
-    const counts = Array.from({ length }, (_, ago) => this.#counts.get(present - 1 - ago) ?? 0);
+  summarize(currentSecond: number): { now: number; mean: number; peak: number } {
+    for (const second of this.#counts.keys()) {
+      if (second < currentSecond - RATE_WINDOW_SECONDS) this.#counts.delete(second);
+    }
+    const length = Math.max(1, Math.min(RATE_WINDOW_SECONDS, currentSecond - this.#start));
+    const counts = Array.from({ length }, (_, ago) => this.#counts.get(currentSecond - 1 - ago) ?? 0);
     return { now: counts[0], mean: counts.reduce((sum, count) => sum + count) / length, peak: Math.max(...counts) };
   }
 }
@@ -38,7 +40,7 @@ export class LiveRate {
 const WINDOW_MS = 10_000;
 
 /** A count, and the time when it was made, in milliseconds. */
-interface Count {
+interface Sample {
   readonly time: number;
   readonly done: number;
 }
@@ -46,8 +48,8 @@ interface Count {
 /**
  * Computes how many jobs a second the workers of each group acknowledge. The hub only reports their total number.
  */
-export class DoneRates {
-  readonly #counts = new Map<string, Count[]>();
+export class CompletionRates {
+  readonly #counts = new Map<string, Sample[]>();
 
   /**
    * Records a count.

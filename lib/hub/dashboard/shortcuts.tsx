@@ -6,34 +6,34 @@
  * @module
  */
 import { signal } from "@preact/signals";
-import { unlessThrown } from "../../runtime/errors.ts";
-import { Button, Dialog, Facts } from "./widgets/controls.tsx";
+import { tryOrUndefined } from "../../runtime/errors.ts";
+import { Button, DescriptionList, Dialog } from "./widgets/controls.tsx";
 
 /** Name of the setting in the browser's storage. */
-const SETTING = "letter-keys";
+const STORAGE_KEY = "letter-keys";
 
 /** Elements that consume key presses. */
-const TYPING = "input:not([type=radio], [type=checkbox]), textarea, select, dialog, dialog *";
+const TEXT_INPUT_SELECTOR = "input:not([type=radio], [type=checkbox]), textarea, select, dialog, dialog *";
 
 const isOpen = signal(false);
-const areOn = signal(storage()?.getItem(SETTING) !== "off");
+const areEnabled = signal(getStorage()?.getItem(STORAGE_KEY) !== "off");
 
-const find = (selector: string) => document.querySelector<HTMLInputElement>(selector);
+const findElement = (selector: string) => document.querySelector<HTMLInputElement>(selector);
 
 const SHORTCUTS = [
-  { key: "/", text: "Search", run: () => find("#search")?.select() },
-  { key: "p", text: "Pause or resume the events", run: () => find("#pause")?.click() },
-  { key: "t", text: "Go to the topics", run: () => find("#topics-scroller")?.focus() },
-  { key: "e", text: "Go to the events", run: () => find(".events .scroller")?.focus() },
-  { key: "n", text: "Publish a new event", run: () => find("#publish-topic")?.select() },
+  { key: "/", text: "Search", run: () => findElement("#search")?.select() },
+  { key: "p", text: "Pause or resume the events", run: () => findElement("#pause")?.click() },
+  { key: "t", text: "Go to the topics", run: () => findElement("#topics-scroller")?.focus() },
+  { key: "e", text: "Go to the events", run: () => findElement(".events .scroller")?.focus() },
+  { key: "n", text: "Publish a new event", run: () => findElement("#publish-topic")?.select() },
   { key: "?", text: "Show these shortcuts", run: () => isOpen.value = true },
 ];
 
 addEventListener("keydown", (event) => {
   const { target, altKey, ctrlKey, metaKey, repeat } = event;
-  const isTyping = target instanceof Element && target.matches(TYPING);
+  const isTyping = target instanceof Element && target.matches(TEXT_INPUT_SELECTOR);
   const shortcut = SHORTCUTS.find(({ key }) => key === event.key);
-  if (shortcut === undefined || isTyping || altKey || ctrlKey || metaKey || repeat || !areOn.value) return;
+  if (shortcut === undefined || isTyping || altKey || ctrlKey || metaKey || repeat || !areEnabled.value) return;
   event.preventDefault();
   shortcut.run();
 });
@@ -41,18 +41,18 @@ addEventListener("keydown", (event) => {
 /** The button that opens the list of shortcuts. */
 export function Shortcuts() {
   const toggle = () => {
-    areOn.value = !areOn.value;
-    storage()?.setItem(SETTING, areOn.value ? "on" : "off");
+    areEnabled.value = !areEnabled.value;
+    getStorage()?.setItem(STORAGE_KEY, areEnabled.value ? "on" : "off");
   };
   return (
     <>
       <Button class="with-mouse" aria-haspopup="dialog" onClick={() => isOpen.value = true}>Shortcuts</Button>
       {isOpen.value && (
         <Dialog id="help" title="Keyboard shortcuts" onClose={() => isOpen.value = false}>
-          <Facts facts={SHORTCUTS.map(({ key, text }) => [<kbd key={key}>{key}</kbd>, text])} />
+          <DescriptionList facts={SHORTCUTS.map(({ key, text }) => [<kbd key={key}>{key}</kbd>, text])} />
           <p>In a list, the arrow keys, Home and End walk through the rows, and Enter opens one.</p>
           <label>
-            <input type="checkbox" checked={areOn.value} onChange={toggle} />
+            <input type="checkbox" checked={areEnabled.value} onChange={toggle} />
             Use the letters and signs above as shortcuts
           </label>
         </Dialog>
@@ -62,6 +62,6 @@ export function Shortcuts() {
 }
 
 /** Returns the browser's storage; `undefined` if the user does not allow it. */
-function storage(): Storage | undefined {
-  return unlessThrown(() => globalThis.localStorage);
+function getStorage(): Storage | undefined {
+  return tryOrUndefined(() => globalThis.localStorage);
 }

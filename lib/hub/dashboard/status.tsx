@@ -5,12 +5,12 @@
  * @module
  */
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
-import { messageOf } from "../../runtime/errors.ts";
-import type { State } from "./connection.ts";
+import { errorMessage } from "../../runtime/errors.ts";
+import type { ConnectionState } from "./connection.ts";
 import { clock, connection, notice, status } from "./state.ts";
-import { Button, VERBATIM } from "./widgets/controls.tsx";
+import { Button, NO_AUTOCORRECT } from "./widgets/controls.tsx";
 
-const WORDS: Readonly<Record<State["is"], string>> = {
+const STATE_LABELS: Readonly<Record<ConnectionState["is"], string>> = {
   connecting: "Connecting",
   joining: "Catching up",
   connected: "Connected",
@@ -24,7 +24,7 @@ export function Status() {
   const seconds = state.is === "waiting" ? Math.round((state.until - clock.value.getTime()) / 1000) : 0;
   return (
     <p id="connection" data-state={state.is}>
-      <span id="connection-state" role="status">{WORDS[state.is]}</span>
+      <span id="connection-state" role="status">{STATE_LABELS[state.is]}</span>
       <span id="connection-wait" class="note" aria-hidden="true">{seconds > 1 && `in ${seconds} s`}</span>
       {state.is === "waiting" && <Button onClick={() => connection.connectNow()}>Connect now</Button>}
     </p>
@@ -35,25 +35,25 @@ export function Status() {
 export function Login() {
   const state = status.value;
   const [reason, setReason] = useState("");
-  const box = useRef<HTMLInputElement>(null);
+  const inputRef = useRef<HTMLInputElement>(null);
   useLayoutEffect(() => {
     if (state.is === "connected") setReason("");
     if (state.is !== "refused") return;
     setReason(state.hadToken ? "The hub does not take this token." : "This hub asks for a token.");
-    box.current?.select();
+    inputRef.current?.select();
   }, [state]);
   useLayoutEffect(() => {
-    if (document.activeElement === document.body) box.current?.focus();
+    if (document.activeElement === document.body) inputRef.current?.focus();
   }, [reason]);
   const submit = (event: Event) => {
     event.preventDefault();
-    connection.useToken(box.current?.value.trim() ?? "").catch((error) => setReason(messageOf(error)));
+    connection.logIn(inputRef.current?.value.trim() ?? "").catch((error) => setReason(errorMessage(error)));
   };
   if (reason === "") return null;
   return (
     <form id="token-form" class="banner" onSubmit={submit}>
       <label for="token">Token</label>
-      <input id="token" ref={box} type="password" aria-describedby="token-reason" {...VERBATIM} />
+      <input id="token" ref={inputRef} type="password" aria-describedby="token-reason" {...NO_AUTOCORRECT} />
       <button type="submit">Connect</button>
       <span id="token-reason" class="bad" role="status">{reason}</span>
     </form>

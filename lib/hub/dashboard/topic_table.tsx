@@ -6,16 +6,23 @@
  * @module
  */
 import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
-import { payloadLine } from "./events/payload.ts";
-import { chosenTopic, go, search } from "./events/view.ts";
+import { formatPayloadPreview } from "./events/payload.ts";
+import { navigate, search, selectedTopic } from "./events/view.ts";
+import { formatAge, formatCount, formatEventTime, formatRate } from "./format.ts";
 import { matchingTopics, topics } from "./state.ts";
-import { firstOf, ORDERS, SPARK_HEIGHT, SPARK_SECONDS, sparkline, type Topic } from "./topics.ts";
-import { Button, Name, Panel } from "./widgets/controls.tsx";
+import {
+  formatSparklinePath,
+  selectTopTopics,
+  SORT_ORDERS,
+  SPARKLINE_HEIGHT,
+  SPARKLINE_SECONDS,
+  type Topic,
+} from "./topics.ts";
+import { Button, Panel, TruncatedName } from "./widgets/controls.tsx";
 import { Scroller, useViewport } from "./widgets/scroller.tsx";
-import { ageText, countText, rateText, timeText } from "./words.ts";
 
 /** Number of topics that are sorted, at least. */
-const SORTED = 128;
+const MIN_SORTED_TOPICS = 128;
 
 const LABEL = "Topics. Arrow keys walk through them, Enter shows the events of one.";
 const RATE_TITLE = "events a second, over the last ten seconds; the bars are the last minute";
@@ -33,43 +40,57 @@ export function TopicTable() {
   useLayoutEffect(() => viewport.ref.current?.scrollTo(0, 0), [order, search.value]);
 
   // Twice as many are sorted each time, so that a user who scrolls through them does not wait at each row.
-  const length = Math.max(SORTED, 2 ** Math.ceil(Math.log2(end)));
-  const first = useMemo(() => firstOf(matching, length, ORDERS[order]), [matching, length, order]);
+  const length = Math.max(MIN_SORTED_TOPICS, 2 ** Math.ceil(Math.log2(end)));
+  const topTopics = useMemo(() => selectTopTopics(matching, length, SORT_ORDERS[order]), [matching, length, order]);
   // A row must not move away under the pointer or the focus.
-  const drawn = useMemo(() => ({ topics: first }), [order, search.value]);
-  drawn.topics = body.current?.matches(":hover, :focus-within") ? [...new Set([...drawn.topics, ...first])] : first;
-  const shown = drawn.topics.slice(start, end);
-  const below = Math.max(0, matching.length - start - shown.length);
+  const rendered = useMemo(() => ({ topics: topTopics }), [order, search.value]);
+  rendered.topics = body.current?.matches(":hover, :focus-within")
+    ? [...new Set([...rendered.topics, ...topTopics])]
+    : topTopics;
+  const visibleTopics = rendered.topics.slice(start, end);
+  const rowsBelow = Math.max(0, matching.length - start - visibleTopics.length);
 
-  const sorter = (by: string, text: string, kind: string, title?: string) => (
-    <th class={kind} title={title} aria-sort={by !== order ? "none" : by === "topic" ? "ascending" : "descending"}>
+  const renderSortHeader = (sortKey: string, text: string, className: string, title?: string) => (
+    <th
+      class={className}
+      title={title}
+      aria-sort={sortKey !== order ? "none" : sortKey === "topic" ? "ascending" : "descending"}
+    >
       <Button
-        onClick={() =>
-          setOrder(by)}
+        onClick={() => setOrder(sortKey)}
       >
         {text}
       </Button>
     </th>
   );
   return (
-    <Panel id="topics" title="Topics" bar={<span id="topics-note" class="note tools">{noteOf(matching.length)}</span>}>
+    <Panel
+      id="topics"
+      title="Topics"
+      toolbar={<span id="topics-note" class="note tools">{formatTopicCount(matching.length)}</span>}
+    >
       <Scroller id="topics" label={LABEL} viewport={viewport}>
         <table
           aria-rowcount={matching.length + 1}
-          style={{ margin: `${start * rowHeight}px 0 ${below * rowHeight}px` }}
+          style={{ margin: `${start * rowHeight}px 0 ${rowsBelow * rowHeight}px` }}
         >
           <thead>
             <tr>
-              {sorter("topic", "Topic", "")}
+              {renderSortHeader("topic", "Topic", "")}
               <th class="payload">Last event</th>
-              {sorter("rate", "Rate/s", "number rate", RATE_TITLE)}
+              {renderSortHeader("rate", "Rate/s", "number rate", RATE_TITLE)}
               <th class="number time">Time</th>
-              {sorter("seen", "Age", "number")}
+              {renderSortHeader("seen", "Age", "number")}
             </tr>
           </thead>
           <tbody id="topics" ref={body}>
-            {shown.map((topic, at) => (
-              <Row key={start + at} topic={topic} index={start + at} isChosen={topic.name === chosenTopic.value} />
+            {visibleTopics.map((topic, offset) => (
+              <Row
+                key={start + offset}
+                topic={topic}
+                index={start + offset}
+                isSelected={topic.name === selectedTopic.value}
+              />
             ))}
           </tbody>
         </table>
@@ -81,33 +102,33 @@ export function TopicTable() {
   );
 }
 
-function Row({ topic, index, isChosen }: { topic: Topic; index: number; isChosen: boolean }) {
+function Row({ topic, index, isSelected }: { topic: Topic; index: number; isSelected: boolean }) {
   const { name, line, time, recent } = topic;
-  const choose = () => go({ topic: isChosen ? undefined : name });
+  const toggleSelection = () => navigate({ topic: isSelected ? undefined : name });
   // Rows count from 1, and the head of the table is the first.
   return (
-    <tr aria-rowindex={index + 2} class={recent === 0 ? "quiet" : ""} onClick={choose}>
+    <tr aria-rowindex={index + 2} class={recent === 0 ? "quiet" : ""} onClick={toggleSelection}>
       <th scope="row">
-        <button type="button" tabindex={-1} aria-label={name} aria-pressed={isChosen}>
-          <Name name={name} />
+        <button type="button" tabindex={-1} aria-label={name} aria-pressed={isSelected}>
+          <TruncatedName name={name} />
         </button>
       </th>
-      <td class="payload code cut">{useMemo(() => payloadLine(line), [line])}</td>
+      <td class="payload code cut">{useMemo(() => formatPayloadPreview(line), [line])}</td>
       <td class="number rate">
-        <svg viewBox={`0 0 ${SPARK_SECONDS} ${SPARK_HEIGHT}`} aria-hidden="true">
-          <path d={sparkline(topics.countsOf(topic))} />
+        <svg viewBox={`0 0 ${SPARKLINE_SECONDS} ${SPARKLINE_HEIGHT}`} aria-hidden="true">
+          <path d={formatSparklinePath(topics.getCountHistory(topic))} />
         </svg>
-        {rateText(recent / topics.window)}
+        {formatRate(recent / topics.windowSeconds)}
       </td>
-      <td class="number time">{timeText(time).replace(/\.\d+$/, "")}</td>
-      <td class="number">{ageText(time)}</td>
+      <td class="number time">{formatEventTime(time).replace(/\.\d+$/, "")}</td>
+      <td class="number">{formatAge(time)}</td>
     </tr>
   );
 }
 
-function noteOf(matching: number): string {
+function formatTopicCount(matching: number): string {
   const { size, overflowed } = topics;
   if (size === 0) return "";
-  const all = overflowed ? `the ${countText(size)} seen last` : countText(size);
-  return search.value.filters.length === 0 && !search.value.hasText ? all : `${countText(matching)} of ${all}`;
+  const all = overflowed ? `the ${formatCount(size)} seen last` : formatCount(size);
+  return search.value.filters.length === 0 && !search.value.hasText ? all : `${formatCount(matching)} of ${all}`;
 }

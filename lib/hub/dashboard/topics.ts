@@ -4,21 +4,21 @@
  *
  * @module
  */
-import { ownText } from "../../encoding/own_text.ts";
+import { copyString } from "../../encoding/copy_string.ts";
 import { isInFuture } from "../../time/clock.ts";
-import { payloadLine } from "./events/payload.ts";
+import { formatPayloadPreview } from "./events/payload.ts";
 import type { PageEvent } from "./events/ring.ts";
 import type { Search } from "./events/search.ts";
 
 /** Number of seconds over which a rate is taken. */
-const WINDOW = 10;
+const RATE_WINDOW_SECONDS = 10;
 
 /**
  * Maximum length of a topic's envelope. Of a longer one, the start of the payload is kept, so that 20,000 of them fit
  * in a tab.
  */
-const MAX_CHARACTERS = 4000;
-const START_CHARACTERS = 2000;
+const MAX_ENVELOPE_CHARACTERS = 4000;
+const TRUNCATED_PAYLOAD_CHARACTERS = 2000;
 
 /** The state of one topic. */
 export interface Topic {
@@ -27,7 +27,7 @@ export interface Topic {
   line: string;
   /** When that was published: ISO 8601, UTC. */
   time: string;
-  /** Number of events in the last {@linkcode WINDOW} seconds, without the present one. */
+  /** Number of events in the last {@linkcode RATE_WINDOW_SECONDS} seconds, without the present one. */
   recent: number;
 }
 
@@ -36,12 +36,12 @@ export class Topics {
   /** The topics by name. The one that received an event last is at the end. */
   readonly #topics = new Map<string, Topic>();
   /** Counts of the present second. */
-  #running = new Map<Topic, number>();
-  /** Counts of the {@linkcode SPARK_SECONDS} before, the oldest first. */
-  readonly #passed: Map<Topic, number>[] = [];
+  #currentCounts = new Map<Topic, number>();
+  /** Counts of the {@linkcode SPARKLINE_SECONDS} before, the oldest first. */
+  readonly #countHistory: Map<Topic, number>[] = [];
   #now: number;
   readonly #start: number;
-  readonly #max: number;
+  readonly #maxTopics: number;
   /** Whether there have been more topics than it keeps. */
   overflowed = false;
 
@@ -50,7 +50,7 @@ export class Topics {
    * @param now the present second, since 1970
    */
   constructor(max: number, now: number) {
-    this.#max = max;
+    this.#maxTopics = max;
     this.#now = now;
     this.#start = now;
   }
@@ -61,8 +61,8 @@ export class Topics {
   }
 
   /** Number of seconds that the rates cover by now. */
-  get window(): number {
-    return Math.max(1, Math.min(WINDOW, this.#now - this.#start));
+  get windowSeconds(): number {
+    return Math.max(1, Math.min(RATE_WINDOW_SECONDS, this.#now - this.#start));
   }
 
   /**
@@ -78,15 +78,15 @@ export class Topics {
     this.#topics.set(name, topic);
     if (time >= topic.time || isInFuture(topic.time)) {
       // The line may be a slice that would keep its whole frame in memory.
-      topic.line = line.length > MAX_CHARACTERS ? shortened(line) : ownText(line);
+      topic.line = line.length > MAX_ENVELOPE_CHARACTERS ? truncateEnvelope(line) : copyString(line);
       topic.time = time;
     }
-    if (isLive) this.#running.set(topic, (this.#running.get(topic) ?? 0) + 1);
-    if (this.#topics.size <= this.#max) return;
+    if (isLive) this.#currentCounts.set(topic, (this.#currentCounts.get(topic) ?? 0) + 1);
+    if (this.#topics.size <= this.#maxTopics) return;
     this.overflowed = true;
     // Drops a tenth at once: to find the oldest topic, a `Map` iterator skips over all deleted entries.
     for (const oldest of this.#topics.keys()) {
-      if (this.#topics.size <= this.#max * 0.9) break;
+      if (this.#topics.size <= this.#maxTopics * 0.9) break;
       this.#topics.delete(oldest);
     }
   }
@@ -97,23 +97,23 @@ export class Topics {
    * @param now the present second
    */
   advance(now: number): void {
-    for (let passed = Math.min(now - this.#now, SPARK_SECONDS + 1); passed > 0; passed--) {
-      for (const [topic, count] of this.#running) topic.recent += count;
-      this.#passed.push(this.#running);
-      this.#running = new Map();
-      for (const [topic, count] of this.#passed.at(-1 - WINDOW) ?? []) topic.recent -= count;
-      if (this.#passed.length > SPARK_SECONDS) this.#passed.shift();
+    for (let elapsed = Math.min(now - this.#now, SPARKLINE_SECONDS + 1); elapsed > 0; elapsed--) {
+      for (const [topic, count] of this.#currentCounts) topic.recent += count;
+      this.#countHistory.push(this.#currentCounts);
+      this.#currentCounts = new Map();
+      for (const [topic, count] of this.#countHistory.at(-1 - RATE_WINDOW_SECONDS) ?? []) topic.recent -= count;
+      if (this.#countHistory.length > SPARKLINE_SECONDS) this.#countHistory.shift();
     }
     this.#now = Math.max(now, this.#now);
   }
 
   /** Returns the number of live events of a topic in each of the last seconds, the oldest first. */
-  countsOf(topic: Topic): number[] {
-    return this.#passed.map((counts) => counts.get(topic) ?? 0);
+  getCountHistory(topic: Topic): number[] {
+    return this.#countHistory.map((counts) => counts.get(topic) ?? 0);
   }
 
   /** Returns the topics that match a search. */
-  matching({ matches }: Pick<Search, "matches">): Topic[] {
+  listMatching({ matches }: Pick<Search, "matches">): Topic[] {
     return [...this.#topics.values()].filter(({ name, line }) => matches(name, line));
   }
 }
@@ -123,9 +123,9 @@ export class Topics {
  *
  * @param topics the topics
  * @param length maximum number of topics
- * @param order one of {@linkcode ORDERS}
+ * @param order one of {@linkcode SORT_ORDERS}
  */
-export function firstOf(topics: readonly Topic[], length: number, order: TopicOrder): Topic[] {
+export function selectTopTopics(topics: readonly Topic[], length: number, order: TopicOrder): Topic[] {
   let found: Topic[] = [];
   /** The last of the first `length` topics so far. A topic after it cannot be one of them. */
   let last: Topic | undefined;
@@ -140,8 +140,12 @@ export function firstOf(topics: readonly Topic[], length: number, order: TopicOr
 }
 
 /** Makes an envelope that has the start of the payload as text. */
-function shortened(line: string): string {
-  return JSON.stringify({ type: "shortened", id: "", payload: payloadLine(line, START_CHARACTERS) });
+function truncateEnvelope(line: string): string {
+  return JSON.stringify({
+    type: "shortened",
+    id: "",
+    payload: formatPayloadPreview(line, TRUNCATED_PAYLOAD_CHARACTERS),
+  });
 }
 
 /** Compares two topics, as `Array.sort` needs it. */
@@ -151,18 +155,18 @@ const byName: TopicOrder = (a, b) => a.name < b.name ? -1 : 1;
 const byTime: TopicOrder = (a, b) => a.time === b.time ? byName(a, b) : a.time < b.time ? 1 : -1;
 
 /** The orders in which topics can be shown. */
-export const ORDERS: Readonly<Record<string, TopicOrder>> = {
+export const SORT_ORDERS: Readonly<Record<string, TopicOrder>> = {
   rate: (a, b) => b.recent - a.recent || byTime(a, b),
   seen: byTime,
   topic: byName,
 };
 
 /** Number of seconds in a sparkline: its width in its own units. */
-export const SPARK_SECONDS = 60;
+export const SPARKLINE_SECONDS = 60;
 /** Its height, in its own units. */
-export const SPARK_HEIGHT = 16;
+export const SPARKLINE_HEIGHT = 16;
 /** Minimum number of events for a bar of full height, so that a single event is a low bar. */
-const FULL = 4;
+const MIN_SPARKLINE_SCALE = 4;
 
 /**
  * Draws a sparkline, with a bar for each second.
@@ -170,12 +174,12 @@ const FULL = 4;
  * @param counts events in each of the last seconds, the oldest first
  * @returns the path, which is empty if there were no events
  */
-export function sparkline(counts: readonly number[]): string {
-  const highest = Math.max(FULL, ...counts);
-  const begin = SPARK_SECONDS - counts.length;
+export function formatSparklinePath(counts: readonly number[]): string {
+  const highest = Math.max(MIN_SPARKLINE_SCALE, ...counts);
+  const begin = SPARKLINE_SECONDS - counts.length;
   return counts.map((count, at) => {
     if (count === 0) return "";
-    const height = Math.max(1.5, count / highest * SPARK_HEIGHT).toFixed(1);
-    return `M${begin + at} ${SPARK_HEIGHT}v-${height}h1v${height}z`;
+    const height = Math.max(1.5, count / highest * SPARKLINE_HEIGHT).toFixed(1);
+    return `M${begin + at} ${SPARKLINE_HEIGHT}v-${height}h1v${height}z`;
   }).join("");
 }

@@ -6,15 +6,15 @@
  *
  * @module
  */
-import { isTurnOver, LONG_BYTES, queueMacrotask } from "../../async/event_loop.ts";
+import { isTimeSliceOver, LARGE_MESSAGE_BYTES, queueMacrotask } from "../../async/event_loop.ts";
 import type { Published, Publisher, PublishOptions, Selection, SubscribeOptions, Subscription } from "../../bus/bus.ts";
 import type { Position } from "../../bus/position/position.ts";
-import { EVENT_BYTES } from "../../bus/subscription/subscription.ts";
+import { EVENT_OVERHEAD_BYTES } from "../../bus/subscription/subscription.ts";
 import type { BusEvent } from "../../event/event.ts";
-import { checkedPayload } from "../../event/payload.ts";
+import { validatePayload } from "../../event/payload.ts";
 import type { Timer } from "../../time/clock.ts";
 import type { HubContext } from "../context.ts";
-import { guarded } from "../guarded.ts";
+import { invokeCallback } from "../invoke_callback.ts";
 import type { ClientSession } from "../session/session.ts";
 import { DeliveryGroup } from "./frames.ts";
 import { RecentEvents } from "./recent_events.ts";
@@ -22,21 +22,21 @@ import { SubscriptionIndex } from "./subscription_index.ts";
 
 /**
  * Maximum bytes that were published through the hub and that it has yet to read from the bus. Each event counts as its
- * payload and {@linkcode EVENT_BYTES}.
+ * payload and {@linkcode EVENT_OVERHEAD_BYTES}.
  */
-const MAX_AHEAD_BYTES = 4 * 1024 * 1024;
+const MAX_LAG_BYTES = 4 * 1024 * 1024;
 
 /**
- * Maximum bytes of events that the bus has yet to accept, counted likewise. A short queue keeps one client from delaying
- * the events of the others for long.
+ * Maximum bytes of events that the bus has yet to accept, counted likewise. A short queue keeps one client from
+ * delaying the events of the others for long.
  */
-const MAX_UNTAKEN_BYTES = 1024 * 1024;
+const MAX_IN_FLIGHT_BYTES = 1024 * 1024;
 
 /**
  * Time between two checks whether a subscription has caught up, in milliseconds. It can do so without a further event,
  * and does not report that.
  */
-const POLL_MS = 100;
+const CATCH_UP_POLL_INTERVAL_MS = 100;
 
 /** Maximum bytes of the recent events, counted likewise. A replay that joins queues them all at once. */
 const MAX_RECENT_BYTES = 256 * 1024;
@@ -45,7 +45,7 @@ const MAX_RECENT_BYTES = 256 * 1024;
 export class FanOut {
   /** The events that the hub has received last, by which a replay joins the live events. */
   readonly recent: RecentEvents;
-  readonly #shared: HubContext;
+  readonly #context: HubContext;
   #index = new SubscriptionIndex<ClientSession>();
   #subscription: Subscription | undefined;
   /** The same, if the hub reads only what its clients want. */
@@ -53,23 +53,23 @@ export class FanOut {
   /** The call of `next()` that waits for the bus, if there is one. */
   #pendingRead: Promise<unknown> | undefined;
   /** Events that have yet to be delivered, and to whom. */
-  #group: DeliveryGroup | undefined;
+  #pendingGroup: DeliveryGroup | undefined;
   #receivers: readonly ClientSession[] = [];
   /** Bytes published through the hub since it last had received every event. */
-  #aheadBytes = 0;
+  #lagBytes = 0;
   /** Whether the hub is about to close, so that it need not catch up. */
   #isClosing = false;
   /** Bytes published through the hub that the bus has yet to accept. */
-  #untakenBytes = 0;
-  /** Resolves when publishers should check {@linkcode room} again. Made when one waits. */
-  #room: PromiseWithResolvers<void> | undefined;
+  #inFlightBytes = 0;
+  /** Resolves when publishers should check {@linkcode backpressure} again. Made when one waits. */
+  #backpressure: PromiseWithResolvers<void> | undefined;
   /** Exists while a call of {@linkcode catchUp} waits. */
   #catchingUp: (PromiseWithResolvers<void> & { readonly pollTimer: Timer }) | undefined;
 
-  /** @param shared state that all sessions use */
-  constructor(shared: HubContext) {
-    this.#shared = shared;
-    this.recent = new RecentEvents(Math.min(MAX_RECENT_BYTES, shared.limits.maxQueueBytes / 4));
+  /** @param context state that all sessions use */
+  constructor(context: HubContext) {
+    this.#context = context;
+    this.recent = new RecentEvents(Math.min(MAX_RECENT_BYTES, context.limits.maxQueueBytes / 4));
   }
 
   /** Whether the hub has received every event that the bus holds: {@linkcode Subscription.caughtUp}. */
@@ -84,7 +84,7 @@ export class FanOut {
   async catchUp(): Promise<void> {
     if (this.caughtUp !== false) return;
     const poll = () => this.caughtUp !== false && this.#reportCaughtUp();
-    this.#catchingUp ??= { ...Promise.withResolvers<void>(), pollTimer: setInterval(poll, POLL_MS) };
+    this.#catchingUp ??= { ...Promise.withResolvers<void>(), pollTimer: setInterval(poll, CATCH_UP_POLL_INTERVAL_MS) };
     await this.#catchingUp.promise;
   }
 
@@ -119,8 +119,8 @@ export class FanOut {
   }
 
   /** Finds the sessions that have subscribed to a topic by its name, and not by a pattern. */
-  namedSubscribers(topic: string): Iterable<ClientSession> {
-    return this.#index.literal(topic);
+  findExactSubscribers(topic: string): Iterable<ClientSession> {
+    return this.#index.findExact(topic);
   }
 
   // From the bus.
@@ -133,8 +133,8 @@ export class FanOut {
    * @returns the subscription
    * @throws {BusError} If it could not begin.
    */
-  async begin(options: SubscribeOptions): Promise<Subscription> {
-    const { bus } = this.#shared;
+  async start(options: SubscribeOptions): Promise<Subscription> {
+    const { bus } = this.#context;
     // A closed session may cancel the filters of the last selection only later. That must not affect the new selection.
     this.#index = new SubscriptionIndex();
     this.#selection = bus.capabilities.select ? bus.select(options) : undefined;
@@ -157,10 +157,12 @@ export class FanOut {
       this.#pendingRead = undefined;
       if (done) throw new Error("the bus has closed");
       // The hub may have parsed the same large event in this time slice.
-      if (value.payload.length > LONG_BYTES && isTurnOver()) await this.#shared.scheduler.turn();
+      if (value.payload.length > LARGE_MESSAGE_BYTES && isTimeSliceOver()) {
+        await this.#context.scheduler.yieldTimeSlice();
+      }
       this.recent.add(value, subscription.position);
-      const bytes = this.#gather(value);
-      const pause = this.#shared.scheduler.pause(bytes);
+      const bytes = this.#bufferEvent(value);
+      const pause = this.#context.scheduler.throttle(bytes);
       if (pause !== undefined) await pause;
     }
   }
@@ -178,31 +180,31 @@ export class FanOut {
   }
 
   /** Adds an event to those that are to be delivered. Returns its length in bytes; 0 if no client wants it. */
-  #gather(event: BusEvent): number {
+  #bufferEvent(event: BusEvent): number {
     const receivers = this.#index.match(event.topic);
     if (receivers.length === 0) return 0;
-    const encoded = guarded(this.#shared.options, () => this.#shared.frames.event(event));
+    const encoded = invokeCallback(this.#context.options, () => this.#context.frameCache.event(event));
     if (encoded === undefined) return 0;
-    if (this.#group === undefined || this.#receivers !== receivers) {
+    if (this.#pendingGroup === undefined || this.#receivers !== receivers) {
       this.distribute();
-      this.#group = new DeliveryGroup(event.topic);
+      this.#pendingGroup = new DeliveryGroup(event.topic);
       this.#receivers = receivers;
     }
-    this.#group.events.push({ encoded, position: this.recent.head });
-    this.#shared.scheduler.gather();
+    this.#pendingGroup.events.push({ encoded, position: this.recent.head });
+    this.#context.scheduler.recordBufferedEvent();
     return encoded.plain.bytes;
   }
 
   /** Delivers the buffered events. */
   distribute(): void {
-    const group = this.#group;
+    const group = this.#pendingGroup;
     if (group === undefined) return;
     const receivers = this.#receivers;
-    this.#group = undefined;
+    this.#pendingGroup = undefined;
     // Sessions that close must not stay in memory until the next event.
     this.#receivers = [];
     for (const session of receivers) {
-      guarded(this.#shared.options, () => session.deliver(group));
+      invokeCallback(this.#context.options, () => session.deliver(group));
     }
   }
 
@@ -236,7 +238,7 @@ export class FanOut {
   }
 
   #reportCaughtUp(): void {
-    this.letPublish();
+    this.resetLag();
     if (this.#catchingUp === undefined) return;
     clearInterval(this.#catchingUp.pollTimer);
     this.#catchingUp.resolve();
@@ -246,19 +248,20 @@ export class FanOut {
   // To the bus.
 
   /**
-   * A promise that publishers must await before they check again; `undefined` if they may publish. The last event may exceed the limits.
+   * A promise that publishers must await before they check again; `undefined` if they may publish. The last event may
+   * exceed the limits.
    */
-  get room(): Promise<void> | undefined {
+  get backpressure(): Promise<void> | undefined {
     // A bus in another process cannot report that the hub is behind. It has a limit of its own.
-    const isBehind = !this.#isClosing && this.#aheadBytes >= MAX_AHEAD_BYTES && this.caughtUp === false;
-    if (!isBehind && this.#untakenBytes < MAX_UNTAKEN_BYTES) return undefined;
-    this.#room ??= Promise.withResolvers();
-    return this.#room.promise;
+    const isBehind = !this.#isClosing && this.#lagBytes >= MAX_LAG_BYTES && this.caughtUp === false;
+    if (!isBehind && this.#inFlightBytes < MAX_IN_FLIGHT_BYTES) return undefined;
+    this.#backpressure ??= Promise.withResolvers();
+    return this.#backpressure.promise;
   }
 
   /**
-   * Publishes an event, as {@linkcode Hub.publish} does. Without {@linkcode room}, the bus has the event when the
-   * call returns its promise.
+   * Publishes an event, as {@linkcode Hub.publish} does. Without {@linkcode backpressure}, the bus has the event when
+   * the call returns its promise.
    *
    * @param submit replaces the `publish` of the bus
    */
@@ -268,25 +271,25 @@ export class FanOut {
     options?: PublishOptions,
     submit?: Publisher["publish"],
   ): Promise<Published> {
-    const content = checkedPayload(topic, payload);
-    const bytes = content.length + EVENT_BYTES;
-    for (let room; (room = this.room) !== undefined;) await room;
-    this.#aheadBytes += bytes;
-    this.#untakenBytes += bytes;
+    const content = validatePayload(topic, payload);
+    const bytes = content.length + EVENT_OVERHEAD_BYTES;
+    for (let backpressure; (backpressure = this.backpressure) !== undefined;) await backpressure;
+    this.#lagBytes += bytes;
+    this.#inFlightBytes += bytes;
     try {
-      const published = await this.#shared.monitor.publish(topic, content, options, submit);
-      this.#shared.counters.published++;
+      const published = await this.#context.monitor.publish(topic, content, options, submit);
+      this.#context.counters.published++;
       return published;
     } catch (error) {
-      this.#aheadBytes = Math.max(0, this.#aheadBytes - bytes);
+      this.#lagBytes = Math.max(0, this.#lagBytes - bytes);
       throw error;
     } finally {
-      this.#untakenBytes -= bytes;
+      this.#inFlightBytes -= bytes;
       // Wake the publishers only once there is capacity for many events.
-      if (this.#untakenBytes <= MAX_UNTAKEN_BYTES / 2) this.#wakePublishers();
+      if (this.#inFlightBytes <= MAX_IN_FLIGHT_BYTES / 2) this.#wakePublishers();
       // All other publishers may wait for the hub, which can catch up without a further event.
-      if (this.#untakenBytes === 0 && this.#aheadBytes >= MAX_AHEAD_BYTES) {
-        this.catchUp().then(() => this.letPublish());
+      if (this.#inFlightBytes === 0 && this.#lagBytes >= MAX_LAG_BYTES) {
+        this.catchUp().then(() => this.resetLag());
       }
     }
   }
@@ -294,18 +297,18 @@ export class FanOut {
   /** Lets all publishers finish, however far the hub is behind. It may have lost its bus, and never catch up. */
   finishPublishing(): void {
     this.#isClosing = true;
-    this.letPublish();
+    this.resetLag();
   }
 
   /** Wakes the publishers that wait because the hub is behind. */
-  letPublish(): void {
-    if (this.#aheadBytes === 0) return;
-    this.#aheadBytes = 0;
+  resetLag(): void {
+    if (this.#lagBytes === 0) return;
+    this.#lagBytes = 0;
     this.#wakePublishers();
   }
 
   #wakePublishers(): void {
-    this.#room?.resolve();
-    this.#room = undefined;
+    this.#backpressure?.resolve();
+    this.#backpressure = undefined;
   }
 }

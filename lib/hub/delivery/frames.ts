@@ -4,9 +4,9 @@
  * @module
  */
 import type { Position } from "../../bus/position/position.ts";
-import { formatPortableJson, writeJson } from "../../encoding/json.ts";
+import { formatPortableJson, stringifyJson } from "../../encoding/json.ts";
 import type { BusEvent } from "../../event/event.ts";
-import { envelopeOf, withMembers } from "../protocol/envelope.ts";
+import { appendMembers, formatEnvelope } from "../protocol/envelope.ts";
 
 /**
  * A text with its length.
@@ -42,7 +42,7 @@ const ASCII = /^[\0-\x7f]*$/;
  * @param text any string
  * @returns its length in bytes of UTF-8
  */
-export function bytesOf(text: string): number {
+export function measureUtf8(text: string): number {
   return ASCII.test(text) ? text.length : utf8.encode(text).length;
 }
 
@@ -52,8 +52,8 @@ export function bytesOf(text: string): number {
  * @param text an envelope
  * @param time when its event was published
  */
-export function frameOf(text: string, time?: string): Frame {
-  return { text, bytes: bytesOf(text), time, queues: 0 };
+export function createFrame(text: string, time?: string): Frame {
+  return { text, bytes: measureUtf8(text), time, queues: 0 };
 }
 
 /**
@@ -62,8 +62,8 @@ export function frameOf(text: string, time?: string): Frame {
  * @param type such as `__error`
  * @param payload a JSON value
  */
-export function controlFrame(type: string, payload: unknown): Frame {
-  return frameOf(`{"type":${JSON.stringify(type)},"id":"","payload":${formatPortableJson(payload)}}`);
+export function createControlFrame(type: string, payload: unknown): Frame {
+  return createFrame(`{"type":${JSON.stringify(type)},"id":"","payload":${formatPortableJson(payload)}}`);
 }
 
 /**
@@ -71,7 +71,7 @@ export function controlFrame(type: string, payload: unknown): Frame {
  *
  * @param list frames, in the order to send them
  */
-export function frameListOf(list: readonly Frame[]): FrameList {
+export function createFrameList(list: readonly Frame[]): FrameList {
   return { list, bytes: list.reduce((sum, { bytes }) => sum + bytes, 0) };
 }
 
@@ -79,7 +79,7 @@ export function frameListOf(list: readonly Frame[]): FrameList {
  * The members that a client receives besides the event itself: none; its id, time and position; or also the buses
  * that it has been on.
  */
-export type Details = "none" | "position" | "via";
+export type MetadataLevel = "none" | "position" | "via";
 
 /** An event with its frames. */
 class EncodedEvent {
@@ -90,44 +90,50 @@ class EncodedEvent {
   /** When it was published, to measure the delivery latency. `undefined` for a copy, since its link has delayed it. */
   readonly #time: string | undefined;
   /** The last frame with details. Clients that resume together ask for the same one. */
-  #detailed: { readonly members: string; readonly frame: Frame } | undefined;
+  #lastMetadataFrame: { readonly members: string; readonly frame: Frame } | undefined;
 
   /** @param event any */
   constructor(event: BusEvent) {
     this.event = event;
     this.#time = event.via === undefined ? event.time : undefined;
-    this.plain = frameOf(envelopeOf(event), this.#time);
+    this.plain = createFrame(formatEnvelope(event), this.#time);
   }
 
   /**
    * Returns the frame with some details.
    *
-   * @param details which members to add
+   * @param metadataLevel which members to add
    * @param position the position after the event, which depends on the subscription that has returned it
    * @param ref `ref` of the request, if a replay has returned the event
    */
-  frame(details: Details, position?: Position, ref?: unknown): Frame {
-    if (details === "none") return this.plain;
-    const { id: at, time, via, originalTime: original_time } = this.event;
-    const members = writeJson({ at, time, position, ref, ...details === "via" ? { via, original_time } : {} });
-    if (this.#detailed?.members !== members) {
-      const text = withMembers(this.plain.text, members);
+  frame(metadataLevel: MetadataLevel, position?: Position, ref?: unknown): Frame {
+    if (metadataLevel === "none") return this.plain;
+    const { id: index, time, via, originalTime: original_time } = this.event;
+    const members = stringifyJson({
+      at: index,
+      time,
+      position,
+      ref,
+      ...metadataLevel === "via" ? { via, original_time } : {},
+    });
+    if (this.#lastMetadataFrame?.members !== members) {
+      const text = appendMembers(this.plain.text, members);
       // One comma replaces two braces.
-      const bytes = this.plain.bytes + bytesOf(members) - 1;
-      this.#detailed = { members, frame: { text, bytes, time: this.#time, queues: 0 } };
+      const bytes = this.plain.bytes + measureUtf8(members) - 1;
+      this.#lastMetadataFrame = { members, frame: { text, bytes, time: this.#time, queues: 0 } };
     }
-    return this.#detailed.frame;
+    return this.#lastMetadataFrame.frame;
   }
 }
 
 /** Caches the last encoded event of a hub. */
 export class FrameCache {
-  #event: EncodedEvent | undefined;
+  #lastEncoded: EncodedEvent | undefined;
 
   /** Returns an event with its frames. */
   event(event: BusEvent): EncodedEvent {
-    if (this.#event?.event !== event) this.#event = new EncodedEvent(event);
-    return this.#event;
+    if (this.#lastEncoded?.event !== event) this.#lastEncoded = new EncodedEvent(event);
+    return this.#lastEncoded;
   }
 }
 
@@ -149,9 +155,9 @@ export class BatchCache {
    */
   join(frames: readonly Frame[]): Batch {
     if (frames.length === 1) return frames[0];
-    const known = this.#frames;
-    if (known === frames) return this.#joined;
-    if (known.length !== frames.length || known.some((frame, at) => frame !== frames[at])) {
+    const cached = this.#frames;
+    if (cached === frames) return this.#joined;
+    if (cached.length !== frames.length || cached.some((frame, index) => frame !== frames[index])) {
       this.#frames = frames;
       this.#joined = {
         text: frames.map(({ text }) => text).join("\n"),
@@ -163,15 +169,15 @@ export class BatchCache {
 }
 
 /**
- * Consecutive events that have the same receivers. Each receiver is given all of them at once, and the receivers share one
- * list of frames.
+ * Consecutive events that have the same receivers. Each receiver is given all of them at once, and the receivers share
+ * one list of frames.
  */
 export class DeliveryGroup {
   /** Their topic. */
   readonly topic: string;
   /** The events, the oldest first, each with the position after it. */
   readonly events: { readonly encoded: EncodedEvent; readonly position: Position | undefined }[] = [];
-  readonly #frames: { [Key in Details]?: FrameList } = {};
+  readonly #frames: { [Key in MetadataLevel]?: FrameList } = {};
 
   /** @param topic of all events */
   constructor(topic: string) {
@@ -179,9 +185,9 @@ export class DeliveryGroup {
   }
 
   /** Returns the frames of its events. Add no event after the first call. */
-  frames(details: Details): FrameList {
-    return this.#frames[details] ??= frameListOf(
-      this.events.map(({ encoded, position }) => encoded.frame(details, position)),
+  frames(metadataLevel: MetadataLevel): FrameList {
+    return this.#frames[metadataLevel] ??= createFrameList(
+      this.events.map(({ encoded, position }) => encoded.frame(metadataLevel, position)),
     );
   }
 }

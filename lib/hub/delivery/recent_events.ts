@@ -7,7 +7,7 @@
  * @module
  */
 import type { Position } from "../../bus/position/position.ts";
-import { queuedBytes } from "../../bus/subscription/subscription.ts";
+import { estimateQueuedBytes } from "../../bus/subscription/subscription.ts";
 import type { BusEvent } from "../../event/event.ts";
 
 /** An event in the ring. */
@@ -49,11 +49,11 @@ export class RecentEvents {
     if (position === undefined || position === this.head || this.#events.has(position)) return this.reset(position);
     this.#events.set(this.head, { event, position, index: this.count++ });
     this.head = position;
-    this.#bytes += queuedBytes(event);
+    this.#bytes += estimateQueuedBytes(event);
     for (let oldest; this.#bytes > this.#maxBytes && (oldest = this.#events.get(this.#tail)) !== undefined;) {
       this.#events.delete(this.#tail);
       this.#tail = oldest.position;
-      this.#bytes -= queuedBytes(oldest.event);
+      this.#bytes -= estimateQueuedBytes(oldest.event);
     }
   }
 

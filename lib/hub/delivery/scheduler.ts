@@ -11,16 +11,16 @@
  *
  * @module
  */
-import { isTurnOver, queueMacrotask } from "../../async/event_loop.ts";
+import { isTimeSliceOver, queueMacrotask } from "../../async/event_loop.ts";
 import { MAX_SOCKET_BYTES } from "../../runtime/memory_budget.ts";
 import type { Timer } from "../../time/clock.ts";
-import type { SendQueue, UnreadFrames } from "./send_queue.ts";
+import type { BacklogBudget, SendQueue } from "./send_queue.ts";
 
 /** How long to wait for the next event, as a fraction of the duration of the last flush. */
-const PATIENCE = 1 / 4;
+const LINGER_FACTOR = 1 / 4;
 
 /** Approximate number of socket writes in one time slice. */
-const SLICE_WRITES = 256;
+const WRITES_PER_SLICE = 256;
 
 /**
  * Live events that the hub delivers even in an expired time slice, and the time budget for them. A replay
@@ -28,18 +28,18 @@ const SLICE_WRITES = 256;
  *
  * A replay sends four times as many in a time slice. It must be faster than the live events, or it never catches up.
  */
-const LIVE_EVENTS = 8;
-const LIVE_MS = 2;
+const MIN_LIVE_EVENTS_PER_SLICE = 8;
+const LIVE_BUDGET_MS = 2;
 
 /** The hub does not pause for a client that has read nothing for so long, in milliseconds. */
-const PROGRESS_MS = 500;
+const PROGRESS_TIMEOUT_MS = 500;
 
 /** Polling interval of full sockets, in milliseconds. It grows while they send nothing. */
-const MIN_LOOK_MS = 1;
-const MAX_LOOK_MS = 50;
+const MIN_POLL_INTERVAL_MS = 1;
+const MAX_POLL_INTERVAL_MS = 50;
 
 /** Bytes of events after which the hub yields so that sockets can send: the size of one socket's buffer. */
-const TURN_BYTES = MAX_SOCKET_BYTES;
+const MAX_BYTES_PER_SLICE = MAX_SOCKET_BYTES;
 
 /**
  * The rate at which all slow clients together can read a burst, in bytes a millisecond. The hub pauses for as long as
@@ -53,11 +53,11 @@ export interface SchedulerOptions {
   /** Adds the buffered events to the queues. Called before each flush. */
   readonly distribute: () => void;
   /** How long a socket may send nothing while frames are queued for it, in milliseconds. */
-  readonly stallMs: number;
+  readonly stallTimeoutMs: number;
   /** The hub pauses for a client while more bytes than this are queued for it. */
-  readonly behindBytes: number;
+  readonly highWaterBytes: number;
   /** The frames that are queued for all slow clients. */
-  readonly unread: UnreadFrames;
+  readonly backlogBudget: BacklogBudget;
 }
 
 /** Flushes the queues of a hub. */
@@ -66,29 +66,29 @@ export class Scheduler {
   #scheduled: SendQueue[] = [];
   /** The queues of the current flush, and how many of them it has done. */
   #flushing: readonly SendQueue[] = [];
-  #flushed = 0;
-  #awaitsTurn = false;
+  #flushedCount = 0;
+  #isTickScheduled = false;
   /** Events buffered now, and at the last tick. */
-  #events = 0;
-  #eventsBefore = 0;
+  #bufferedEvents = 0;
+  #bufferedAtLastTick = 0;
   /** When the newest buffered event came, and the first. */
-  #newestAt = 0;
-  #firstAt = 0;
+  #newestEventAt = 0;
+  #firstEventAt = 0;
   /** When the current flush began; 0 if there is none. */
-  #flushBegan = 0;
+  #flushStartedAt = 0;
   /** How many events the last flush had, and how long it took, in milliseconds. */
-  #lastEvents = 0;
+  #lastFlushEvents = 0;
   #lastFlushMs = 0;
   /** Bytes of events since the last complete flush. */
-  #turnBytes = 0;
+  #sliceBytes = 0;
   /** When the hub last resumed after a pause, and how many events it has read since. */
   #resumedAt = 0;
-  #eventsSince = 0;
+  #eventsSinceResume = 0;
   /** Queues whose socket is full, with what it had sent when it last made progress. */
-  readonly #full = new Map<SendQueue, { sentBytes: number; since: number }>();
-  #lookTimer: Timer | undefined;
-  #lookMs = MIN_LOOK_MS;
-  #closed = false;
+  readonly #blockedQueues = new Map<SendQueue, { sentBytes: number; since: number }>();
+  #pollTimer: Timer | undefined;
+  #pollIntervalMs = MIN_POLL_INTERVAL_MS;
+  #isClosed = false;
 
   /** @param options the callback and the thresholds for slow clients */
   constructor(options: SchedulerOptions) {
@@ -96,9 +96,9 @@ export class Scheduler {
   }
 
   /** Schedules a flush for an event that is about to be distributed. */
-  gather(): void {
-    this.#events++;
-    this.#awaitTurn();
+  recordBufferedEvent(): void {
+    this.#bufferedEvents++;
+    this.#scheduleTick();
   }
 
   /** Adds the buffered events to the queues now, so that what is queued next comes after them. */
@@ -111,106 +111,108 @@ export class Scheduler {
     if (queue.isScheduled) return;
     queue.isScheduled = true;
     this.#scheduled.push(queue);
-    this.#awaitTurn();
+    this.#scheduleTick();
   }
 
   /** Stops polling a queue that is closed. */
   delete(queue: SendQueue): void {
-    this.#full.delete(queue);
+    this.#blockedQueues.delete(queue);
   }
 
   /** Flushes all queues now. */
   flush(): void {
     while (this.#hasWork) this.#flushSlice(Infinity);
-    this.#flushBegan = 0;
+    this.#flushStartedAt = 0;
   }
 
   /** Resolves in the next time slice. */
-  async turn(): Promise<void> {
+  async yieldTimeSlice(): Promise<void> {
     await new Promise<void>((resolve) => queueMacrotask(resolve));
     this.#resumedAt = performance.now();
-    this.#eventsSince = 0;
+    this.#eventsSinceResume = 0;
   }
 
   /**
-   * Pauses the hub when the time slice expires. Also pauses it after each {@linkcode TURN_BYTES} of events,
+   * Pauses the hub when the time slice expires. Also pauses it after each {@linkcode MAX_BYTES_PER_SLICE} of events,
    * unless a flush has come in between. The slice can expire without a flush, since it takes time to find the receivers
    * of an event, even if there are none.
    *
    * @param bytes of the event that was buffered last
    * @returns `undefined` if the hub need not pause
    */
-  pause(bytes: number): Promise<void> | undefined {
-    this.#turnBytes += bytes;
-    if (this.#turnBytes >= TURN_BYTES) return this.#letClientsRead(this.#turnBytes);
-    if (++this.#eventsSince < LIVE_EVENTS && performance.now() - this.#resumedAt < LIVE_MS) return undefined;
+  throttle(bytes: number): Promise<void> | undefined {
+    this.#sliceBytes += bytes;
+    if (this.#sliceBytes >= MAX_BYTES_PER_SLICE) return this.#waitForSlowClients(this.#sliceBytes);
+    if (++this.#eventsSinceResume < MIN_LIVE_EVENTS_PER_SLICE && performance.now() - this.#resumedAt < LIVE_BUDGET_MS) {
+      return undefined;
+    }
     // This does not wait for `yieldToEventLoop`, since all clients wait for these events, and `yieldToEventLoop` comes
     // after the long work of single clients.
-    return isTurnOver() ? this.turn() : undefined;
+    return isTimeSliceOver() ? this.yieldTimeSlice() : undefined;
   }
 
   /** Lets the sockets send. Then waits for clients that are far behind, but only while they read. */
-  async #letClientsRead(bytes: number): Promise<void> {
+  async #waitForSlowClients(bytes: number): Promise<void> {
     // Enough is buffered: flush from the next time slice on.
-    this.#lastEvents = 0;
-    const began = performance.now();
+    this.#lastFlushEvents = 0;
+    const startedAt = performance.now();
     for (;;) {
-      do await this.turn(); while (this.#hasWork && !this.#closed);
-      this.#look();
-      const patience = this.#countBehind() * bytes / MIN_READ_BYTES_PER_MS;
-      if (performance.now() - began >= Math.min(MAX_PAUSE_MS, patience)) break;
+      do await this.yieldTimeSlice(); while (this.#hasWork && !this.#isClosed);
+      this.#pollBlockedQueues();
+      const maxWaitMs = this.#countLaggingClients() * bytes / MIN_READ_BYTES_PER_MS;
+      if (performance.now() - startedAt >= Math.min(MAX_PAUSE_MS, maxWaitMs)) break;
     }
-    this.#turnBytes = 0;
+    this.#sliceBytes = 0;
   }
 
   /** Counts the clients that are far behind, but have read something recently. */
-  #countBehind(): number {
-    const recently = performance.now() - PROGRESS_MS;
+  #countLaggingClients(): number {
+    const progressCutoff = performance.now() - PROGRESS_TIMEOUT_MS;
     let count = 0;
-    for (const [queue, { since }] of this.#full) {
-      if (queue.bytes > this.#options.behindBytes && since > recently) count++;
+    for (const [queue, { since }] of this.#blockedQueues) {
+      if (queue.bytes > this.#options.highWaterBytes && since > progressCutoff) count++;
     }
     return count;
   }
 
   /** Cancels polling and all scheduled flushes. */
   close(): void {
-    this.#closed = true;
-    clearTimeout(this.#lookTimer);
-    this.#full.clear();
+    this.#isClosed = true;
+    clearTimeout(this.#pollTimer);
+    this.#blockedQueues.clear();
   }
 
   get #hasWork(): boolean {
-    return this.#flushing.length > 0 || this.#events > 0 || this.#scheduled.length > 0;
+    return this.#flushing.length > 0 || this.#bufferedEvents > 0 || this.#scheduled.length > 0;
   }
 
-  #awaitTurn(): void {
-    if (this.#awaitsTurn) return;
-    this.#awaitsTurn = true;
-    this.#firstAt = this.#newestAt = performance.now();
-    queueMacrotask(this.#turn);
+  #scheduleTick(): void {
+    if (this.#isTickScheduled) return;
+    this.#isTickScheduled = true;
+    this.#firstEventAt = this.#newestEventAt = performance.now();
+    queueMacrotask(this.#tick);
   }
 
   /** Bound once, since it is called in nearly every time slice. */
-  readonly #turn = () => {
-    if (this.#closed) return;
+  readonly #tick = () => {
+    if (this.#isClosed) return;
     const now = performance.now();
-    if (this.#flushing.length === 0 && this.#flushBegan > 0) {
-      this.#lastFlushMs = now - this.#flushBegan;
-      this.#flushBegan = 0;
-      this.#firstAt = this.#newestAt = now;
+    if (this.#flushing.length === 0 && this.#flushStartedAt > 0) {
+      this.#lastFlushMs = now - this.#flushStartedAt;
+      this.#flushStartedAt = 0;
+      this.#firstEventAt = this.#newestEventAt = now;
     }
-    if (this.#flushing.length > 0 || (this.#hasWork && this.#hasGathered(now))) this.#flushSlice(SLICE_WRITES);
-    this.#awaitsTurn = this.#hasWork || this.#flushBegan > 0;
-    if (this.#awaitsTurn) queueMacrotask(this.#turn);
+    if (this.#flushing.length > 0 || (this.#hasWork && this.#isBatchReady(now))) this.#flushSlice(WRITES_PER_SLICE);
+    this.#isTickScheduled = this.#hasWork || this.#flushStartedAt > 0;
+    if (this.#isTickScheduled) queueMacrotask(this.#tick);
   };
 
-  #hasGathered(now: number): boolean {
-    if (this.#events !== this.#eventsBefore) this.#newestAt = now;
-    this.#eventsBefore = this.#events;
-    return this.#lastEvents <= 1 || this.#events >= this.#lastEvents ||
-      now - this.#newestAt > this.#lastFlushMs * PATIENCE ||
-      now - this.#firstAt > this.#lastFlushMs;
+  #isBatchReady(now: number): boolean {
+    if (this.#bufferedEvents !== this.#bufferedAtLastTick) this.#newestEventAt = now;
+    this.#bufferedAtLastTick = this.#bufferedEvents;
+    return this.#lastFlushEvents <= 1 || this.#bufferedEvents >= this.#lastFlushEvents ||
+      now - this.#newestEventAt > this.#lastFlushMs * LINGER_FACTOR ||
+      now - this.#firstEventAt > this.#lastFlushMs;
   }
 
   #flushSlice(writes: number): void {
@@ -218,57 +220,59 @@ export class Scheduler {
       this.#options.distribute();
       this.#flushing = this.#scheduled;
       this.#scheduled = [];
-      this.#flushed = 0;
-      this.#lastEvents = this.#events;
-      this.#events = this.#eventsBefore = 0;
-      this.#flushBegan = performance.now();
+      this.#flushedCount = 0;
+      this.#lastFlushEvents = this.#bufferedEvents;
+      this.#bufferedEvents = this.#bufferedAtLastTick = 0;
+      this.#flushStartedAt = performance.now();
     }
-    for (let sent = 0; this.#flushed < this.#flushing.length && sent < writes; this.#flushed++) {
-      const queue = this.#flushing[this.#flushed];
+    for (let sent = 0; this.#flushedCount < this.#flushing.length && sent < writes; this.#flushedCount++) {
+      const queue = this.#flushing[this.#flushedCount];
       queue.isScheduled = false;
       // Measure one client of the slice. The others are sent events at nearly the same time.
-      const oldest = sent === 0 ? queue.oldest : undefined;
-      sent += queue.writes;
-      if (!queue.flush()) this.#lookAt(queue);
+      const oldest = sent === 0 ? queue.oldestEventTime : undefined;
+      sent += queue.estimatedWrites;
+      if (!queue.flush()) this.#markBlocked(queue);
       else if (oldest !== undefined) queue.onSent?.(oldest);
     }
-    if (this.#flushed < this.#flushing.length) return;
+    if (this.#flushedCount < this.#flushing.length) return;
     this.#flushing = [];
-    this.#turnBytes = 0;
+    this.#sliceBytes = 0;
   }
 
-  #lookAt(queue: SendQueue): void {
-    if (this.#full.has(queue)) return;
-    this.#full.set(queue, { sentBytes: queue.sentBytes, since: performance.now() });
-    this.#lookMs = MIN_LOOK_MS;
-    this.#lookLater();
+  #markBlocked(queue: SendQueue): void {
+    if (this.#blockedQueues.has(queue)) return;
+    this.#blockedQueues.set(queue, { sentBytes: queue.sentBytes, since: performance.now() });
+    this.#pollIntervalMs = MIN_POLL_INTERVAL_MS;
+    this.#schedulePoll();
   }
 
-  #lookLater(): void {
-    this.#lookTimer ??= setTimeout(() => {
-      this.#lookTimer = undefined;
-      this.#look();
-    }, this.#lookMs);
+  #schedulePoll(): void {
+    this.#pollTimer ??= setTimeout(() => {
+      this.#pollTimer = undefined;
+      this.#pollBlockedQueues();
+    }, this.#pollIntervalMs);
   }
 
   /** Flushes the queues of full sockets, as far as these have capacity again. */
-  #look(): void {
+  #pollBlockedQueues(): void {
     const now = performance.now();
-    this.#lookMs = Math.min(MAX_LOOK_MS, this.#lookMs * 2);
-    for (const [queue, progress] of this.#full) {
-      const { oldest } = queue;
+    this.#pollIntervalMs = Math.min(MAX_POLL_INTERVAL_MS, this.#pollIntervalMs * 2);
+    for (const [queue, progress] of this.#blockedQueues) {
+      const { oldestEventTime } = queue;
       const isDone = queue.flush();
       if (isDone || queue.sentBytes !== progress.sentBytes) {
-        if (isDone) this.#full.delete(queue);
+        if (isDone) this.#blockedQueues.delete(queue);
         progress.sentBytes = queue.sentBytes;
         progress.since = now;
-        this.#lookMs = MIN_LOOK_MS;
-        if (oldest !== undefined && (isDone || queue.oldest !== oldest)) queue.onSent?.(oldest);
-      } else if (now - progress.since > this.#options.stallMs) {
+        this.#pollIntervalMs = MIN_POLL_INTERVAL_MS;
+        if (oldestEventTime !== undefined && (isDone || queue.oldestEventTime !== oldestEventTime)) {
+          queue.onSent?.(oldestEventTime);
+        }
+      } else if (now - progress.since > this.#options.stallTimeoutMs) {
         queue.onStall("the client has read nothing");
       }
     }
-    this.#options.unread.limit(this.#full.keys());
-    if (this.#full.size > 0) this.#lookLater();
+    this.#options.backlogBudget.enforceLimit(this.#blockedQueues.keys());
+    if (this.#blockedQueues.size > 0) this.#schedulePoll();
   }
 }

@@ -1,5 +1,6 @@
 /**
- * Frames queued for one client. The queue keeps the socket's buffer small: the hub can drop queued frames, but a socket's buffer stays in memory until its peer reads.
+ * Frames queued for one client. The queue keeps the socket's buffer small: the hub can drop queued frames, but a
+ * socket's buffer stays in memory until its peer reads.
  *
  * @module
  */
@@ -12,7 +13,7 @@ export interface SendQueueOptions {
   /** The number of bytes that the socket may hold. */
   readonly writeBudget: WriteBudget;
   /** The frames that are queued for all slow clients. */
-  readonly unread: UnreadFrames;
+  readonly backlogBudget: BacklogBudget;
   /** Joins frames, for a client that accepts batches. */
   readonly batches?: BatchCache;
   /**
@@ -27,7 +28,7 @@ export interface SendQueueOptions {
   readonly onStall: (reason: string) => void;
 }
 
-const NONE: readonly Frame[] = [];
+const NO_FRAMES: readonly Frame[] = [];
 
 /** The queue of one client. */
 export class SendQueue implements BudgetedQueue {
@@ -38,38 +39,40 @@ export class SendQueue implements BudgetedQueue {
   readonly onStall: (reason: string) => void;
   readonly #socket: SocketAdapter;
   readonly #writeBudget: WriteBudget;
-  readonly #unread: UnreadFrames;
-  readonly #batches: BatchCache | undefined;
-  #frames: readonly Frame[] = NONE;
+  readonly #backlogBudget: BacklogBudget;
+  readonly #batchCache: BatchCache | undefined;
+  #frames: readonly Frame[] = NO_FRAMES;
   /** Whether no other queue shares the list. */
-  #isOwn = false;
+  #ownsList = false;
   /** Whether the last flush has left some frames, so that all of them are in `#unread`. */
-  #isSlow = false;
+  #isBacklogged = false;
   /** Number of the frames that the socket has received. */
-  #handed = 0;
+  #writtenCount = 0;
   #bytes = 0;
   /** Upper bound of the bytes in the socket: the last number that it reported, plus the frames since then. */
-  #heldBytes = 0;
+  #socketBufferedBytes = 0;
   /** Total bytes written to the socket. */
-  #totalBytes = 0;
-  #room: PromiseWithResolvers<void> | undefined;
+  #totalWrittenBytes = 0;
+  #capacityWaiter: PromiseWithResolvers<void> | undefined;
 
   /**
    * @param socket destination of the frames
    * @param options budgets and callbacks
    */
-  constructor(socket: SocketAdapter, { writeBudget, unread, batches, onSent, onStall }: SendQueueOptions) {
+  constructor(socket: SocketAdapter, { writeBudget, backlogBudget, batches, onSent, onStall }: SendQueueOptions) {
     this.#socket = socket;
     this.#writeBudget = writeBudget;
-    this.#unread = unread;
-    this.#batches = batches;
+    this.#backlogBudget = backlogBudget;
+    this.#batchCache = batches;
     this.onSent = onSent;
     this.onStall = onStall;
   }
 
   /** Estimated cost of a flush, in writes of short frames. */
-  get writes(): number {
-    const frames = this.#batches === undefined && !this.#socket.sendsTogether ? this.#frames.length - this.#handed : 1;
+  get estimatedWrites(): number {
+    const frames = this.#batchCache === undefined && !this.#socket.coalescesWrites
+      ? this.#frames.length - this.#writtenCount
+      : 1;
     return Math.max(frames, Math.floor(this.#bytes / MAX_SOCKET_BYTES));
   }
 
@@ -78,8 +81,8 @@ export class SendQueue implements BudgetedQueue {
     return this.#bytes;
   }
 
-  get heldBytes(): number {
-    return this.#isSlow ? this.#unread.shareOf(this.#frames.slice(this.#handed)) : 0;
+  get bufferedBytes(): number {
+    return this.#isBacklogged ? this.#backlogBudget.apportionBytes(this.#frames.slice(this.#writtenCount)) : 0;
   }
 
   /** Disconnects the client. */
@@ -88,38 +91,38 @@ export class SendQueue implements BudgetedQueue {
   }
 
   /** When the first queued event was published; `undefined` if that is unknown or none is queued. */
-  get oldest(): string | undefined {
-    return this.#handed < this.#frames.length ? this.#frames[this.#handed].time : undefined;
+  get oldestEventTime(): string | undefined {
+    return this.#writtenCount < this.#frames.length ? this.#frames[this.#writtenCount].time : undefined;
   }
 
   /** Bytes that the socket has sent, as far as it reports them. */
   get sentBytes(): number {
-    return this.#totalBytes - this.#heldBytes;
+    return this.#totalWrittenBytes - this.#socketBufferedBytes;
   }
 
   /** Adds a frame. */
   push(frame: Frame): void {
-    this.#own().push(frame);
+    this.#ensureOwnedList().push(frame);
     this.#bytes += frame.bytes;
-    if (this.#isSlow) this.#unread.add(frame);
+    if (this.#isBacklogged) this.#backlogBudget.add(frame);
   }
 
   /** Adds frames. The queue shares the list while it holds nothing else. */
   pushAll({ list, bytes }: FrameList): void {
     if (this.#frames.length > 0) {
-      const frames = this.#own();
+      const frames = this.#ensureOwnedList();
       for (const frame of list) frames.push(frame);
-      if (this.#isSlow) { for (const frame of list) this.#unread.add(frame); }
+      if (this.#isBacklogged) { for (const frame of list) this.#backlogBudget.add(frame); }
     } else {
       this.#frames = list;
-      this.#isOwn = false;
+      this.#ownsList = false;
     }
     this.#bytes += bytes;
   }
 
-  #own(): Frame[] {
-    if (!this.#isOwn) this.#frames = [...this.#frames];
-    this.#isOwn = true;
+  #ensureOwnedList(): Frame[] {
+    if (!this.#ownsList) this.#frames = [...this.#frames];
+    this.#ownsList = true;
     // The list is a copy that only this queue has, so the queue may change it.
     return this.#frames as Frame[];
   }
@@ -131,52 +134,54 @@ export class SendQueue implements BudgetedQueue {
    *
    * @returns `undefined` if there is capacity
    */
-  room(): Promise<void> | undefined {
-    if (this.#hasRoom) return undefined;
-    this.#room ??= Promise.withResolvers();
-    return this.#room.promise;
+  waitForCapacity(): Promise<void> | undefined {
+    if (this.#hasCapacity) return undefined;
+    this.#capacityWaiter ??= Promise.withResolvers();
+    return this.#capacityWaiter.promise;
   }
 
-  get #hasRoom(): boolean {
-    return this.#bytes <= MAX_SOCKET_BYTES && this.#canHold(0);
+  get #hasCapacity(): boolean {
+    return this.#bytes <= MAX_SOCKET_BYTES && this.#canWrite(0);
   }
 
   /**
    * Writes frames to the socket, up to the write budget.
    *
-   * @returns whether the queue is empty and no caller awaits {@linkcode room}
+   * @returns whether the queue is empty and no caller awaits {@linkcode waitForCapacity}
    */
   flush(): boolean {
-    const isEmpty = this.#handOver();
-    if (this.#room === undefined) return isEmpty;
-    if (!this.#hasRoom) return false;
-    this.#room.resolve();
-    this.#room = undefined;
+    const isEmpty = this.#writeToSocket();
+    if (this.#capacityWaiter === undefined) return isEmpty;
+    if (!this.#hasCapacity) return false;
+    this.#capacityWaiter.resolve();
+    this.#capacityWaiter = undefined;
     return isEmpty;
   }
 
-  #handOver(): boolean {
-    while (this.#handed < this.#frames.length) {
-      if (!this.#canHold(this.#frames[this.#handed].bytes)) {
+  #writeToSocket(): boolean {
+    while (this.#writtenCount < this.#frames.length) {
+      if (!this.#canWrite(this.#frames[this.#writtenCount].bytes)) {
         this.#compact();
-        if (!this.#isSlow) {
-          for (let at = this.#handed; at < this.#frames.length; at++) this.#unread.add(this.#frames[at]);
+        if (!this.#isBacklogged) {
+          for (let index = this.#writtenCount; index < this.#frames.length; index++) {
+            this.#backlogBudget.add(this.#frames[index]);
+          }
         }
-        this.#isSlow = true;
+        this.#isBacklogged = true;
         return false;
       }
       const before = this.#bytes;
-      const frames = this.#takeSome();
+      const frames = this.#dequeueBatch();
       let bytes = before - this.#bytes;
-      if (this.#batches === undefined) {
+      if (this.#batchCache === undefined) {
         this.#socket.sendAll(frames);
       } else {
-        const batch = this.#batches.join(frames);
+        const batch = this.#batchCache.join(frames);
         this.#socket.sendAll([batch]);
         bytes = batch.bytes;
       }
-      this.#heldBytes += bytes;
-      this.#totalBytes += bytes;
+      this.#socketBufferedBytes += bytes;
+      this.#totalWrittenBytes += bytes;
     }
     this.#clear();
     return true;
@@ -185,59 +190,63 @@ export class SendQueue implements BudgetedQueue {
   /** Drops all that is queued. */
   close(): void {
     this.#clear();
-    this.#room?.resolve();
-    this.#room = undefined;
+    this.#capacityWaiter?.resolve();
+    this.#capacityWaiter = undefined;
   }
 
   #clear(): void {
-    if (this.#isSlow) {
-      for (let at = this.#handed; at < this.#frames.length; at++) this.#unread.delete(this.#frames[at]);
+    if (this.#isBacklogged) {
+      for (let index = this.#writtenCount; index < this.#frames.length; index++) {
+        this.#backlogBudget.delete(this.#frames[index]);
+      }
     }
-    this.#isSlow = false;
-    this.#frames = NONE;
-    this.#isOwn = false;
-    this.#handed = 0;
+    this.#isBacklogged = false;
+    this.#frames = NO_FRAMES;
+    this.#ownsList = false;
+    this.#writtenCount = 0;
     this.#bytes = 0;
   }
 
   /** Whether the socket may hold a frame of so many bytes. It may hold any frame by itself. */
-  #canHold(bytes: number): boolean {
-    return this.#hasRoomFor(bytes) || this.#heldBytes === 0;
+  #canWrite(bytes: number): boolean {
+    return this.#fitsWriteBudget(bytes) || this.#socketBufferedBytes === 0;
   }
 
-  #hasRoomFor(bytes: number): boolean {
-    if (this.#heldBytes + bytes <= this.#writeBudget.bytes) return true;
-    this.#heldBytes = this.#socket.bufferedAmount;
-    return this.#heldBytes + bytes <= this.#writeBudget.bytes;
+  #fitsWriteBudget(bytes: number): boolean {
+    if (this.#socketBufferedBytes + bytes <= this.#writeBudget.bytes) return true;
+    this.#socketBufferedBytes = this.#socket.bufferedAmount;
+    return this.#socketBufferedBytes + bytes <= this.#writeBudget.bytes;
   }
 
-  #take(): Frame {
-    const frame = this.#frames[this.#handed++];
+  #dequeue(): Frame {
+    const frame = this.#frames[this.#writtenCount++];
     this.#bytes -= frame.bytes;
-    if (this.#isSlow) this.#unread.delete(frame);
+    if (this.#isBacklogged) this.#backlogBudget.delete(frame);
     return frame;
   }
 
   /** Takes as many frames as the socket may hold, at least one. Each counts a byte more, for what separates them. */
-  #takeSome(): readonly Frame[] {
-    const begin = this.#handed;
-    if (begin === 0 && !this.#isSlow && this.#hasRoomFor(this.#bytes + this.#frames.length - 1)) {
-      this.#handed = this.#frames.length;
+  #dequeueBatch(): readonly Frame[] {
+    const begin = this.#writtenCount;
+    if (begin === 0 && !this.#isBacklogged && this.#fitsWriteBudget(this.#bytes + this.#frames.length - 1)) {
+      this.#writtenCount = this.#frames.length;
       this.#bytes = 0;
       return this.#frames;
     }
-    let room = this.#writeBudget.bytes - this.#heldBytes - this.#take().bytes;
-    while (this.#handed < this.#frames.length && (room -= this.#frames[this.#handed].bytes + 1) >= 0) this.#take();
-    const isAll = begin === 0 && this.#handed === this.#frames.length;
-    return isAll ? this.#frames : this.#frames.slice(begin, this.#handed);
+    let freeBytes = this.#writeBudget.bytes - this.#socketBufferedBytes - this.#dequeue().bytes;
+    while (this.#writtenCount < this.#frames.length && (freeBytes -= this.#frames[this.#writtenCount].bytes + 1) >= 0) {
+      this.#dequeue();
+    }
+    const isAll = begin === 0 && this.#writtenCount === this.#frames.length;
+    return isAll ? this.#frames : this.#frames.slice(begin, this.#writtenCount);
   }
 
   /** Removes the written frames, once they are most of the list. */
   #compact(): void {
-    if (this.#handed <= this.#frames.length / 2) return;
-    this.#frames = this.#frames.slice(this.#handed);
-    this.#isOwn = true;
-    this.#handed = 0;
+    if (this.#writtenCount <= this.#frames.length / 2) return;
+    this.#frames = this.#frames.slice(this.#writtenCount);
+    this.#ownsList = true;
+    this.#writtenCount = 0;
   }
 }
 
@@ -245,29 +254,29 @@ export class SendQueue implements BudgetedQueue {
  * Bytes that each slow client may have in any case. After a restart of the hub, thousands of clients replay events at
  * once, and a replay queues less than this, unless its events are long.
  */
-const QUEUE_BYTES = 2 * MAX_SOCKET_BYTES;
+const MIN_BYTES_PER_QUEUE = 2 * MAX_SOCKET_BYTES;
 
 /** Approximate memory of a frame besides its text, in bytes. */
-const FRAME_BYTES = 100;
+const FRAME_OVERHEAD_BYTES = 100;
 
 /**
  * Limits the memory of the frames that are queued for slow clients. Thousands of clients can wait for the same event,
  * whose frame then counts once.
  */
-export class UnreadFrames extends QueueBudget {
+export class BacklogBudget extends QueueBudget {
   readonly #maxBytes: number;
 
-  /** @param maxBytes maximum bytes, unless {@linkcode QUEUE_BYTES} for each client are more */
+  /** @param maxBytes maximum bytes, unless {@linkcode MIN_BYTES_PER_QUEUE} for each client are more */
   constructor(maxBytes: number) {
-    super({ itemBytes: FRAME_BYTES });
+    super({ itemOverheadBytes: FRAME_OVERHEAD_BYTES });
     this.#maxBytes = maxBytes;
   }
 
   /** Disconnects the slow clients with the largest shares, if the frames take too much. */
-  limit(queues: Iterable<BudgetedQueue>): void {
+  enforceLimit(queues: Iterable<BudgetedQueue>): void {
     if (this.bytes <= this.#maxBytes) return;
     const all = [...queues];
-    const maxBytes = Math.max(this.#maxBytes, QUEUE_BYTES * all.length);
+    const maxBytes = Math.max(this.#maxBytes, MIN_BYTES_PER_QUEUE * all.length);
     if (this.bytes > maxBytes) this.shrink(all, maxBytes);
   }
 }

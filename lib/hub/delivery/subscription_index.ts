@@ -6,7 +6,7 @@
 import { FilterTree, isLiteral } from "../../filter/filter.ts";
 
 /** Maximum number of subscribers in all cached results together. */
-const MAX_REMEMBERED = 100_000;
+const MAX_CACHED_SUBSCRIBERS = 100_000;
 
 /**
  * Subscribers by filter.
@@ -16,8 +16,8 @@ const MAX_REMEMBERED = 100_000;
 export class SubscriptionIndex<Subscriber> {
   readonly #exact = new Map<string, Set<Subscriber>>();
   readonly #patterns = new FilterTree<Subscriber>();
-  readonly #remembered = new Map<string, readonly Subscriber[]>();
-  #rememberedSize = 0;
+  readonly #matchCache = new Map<string, readonly Subscriber[]>();
+  #cacheSize = 0;
 
   /**
    * Subscribes.
@@ -29,28 +29,28 @@ export class SubscriptionIndex<Subscriber> {
       const subscribers = this.#exact.get(filter);
       if (subscribers === undefined) this.#exact.set(filter, new Set([subscriber]));
       else subscribers.add(subscriber);
-      this.#remembered.delete(filter);
+      this.#matchCache.delete(filter);
     } else {
       this.#patterns.add(filter, subscriber);
-      this.#forgetAll();
+      this.#clearCache();
     }
   }
 
   /** Unsubscribes. Returns whether the subscriber had the filter. */
   delete(filter: string, subscriber: Subscriber): boolean {
     if (!isLiteral(filter)) {
-      this.#forgetAll();
+      this.#clearCache();
       return this.#patterns.delete(filter, subscriber);
     }
     const subscribers = this.#exact.get(filter);
-    const had = subscribers?.delete(subscriber) ?? false;
+    const wasSubscribed = subscribers?.delete(subscriber) ?? false;
     if (subscribers?.size === 0) this.#exact.delete(filter);
-    this.#remembered.delete(filter);
-    return had;
+    this.#matchCache.delete(filter);
+    return wasSubscribed;
   }
 
   /** Finds the subscribers of a filter that matches one topic. */
-  literal(filter: string): Iterable<Subscriber> {
+  findExact(filter: string): Iterable<Subscriber> {
     return this.#exact.get(filter) ?? [];
   }
 
@@ -61,20 +61,20 @@ export class SubscriptionIndex<Subscriber> {
    * @returns each once; the same array as long as nothing changes
    */
   match(topic: string): readonly Subscriber[] {
-    const remembered = this.#remembered.get(topic);
-    if (remembered !== undefined) return remembered;
+    const cached = this.#matchCache.get(topic);
+    if (cached !== undefined) return cached;
     const subscribers = this.#patterns.match(topic);
     this.#exact.get(topic)?.forEach((subscriber) => subscribers.add(subscriber));
     const found = [...subscribers];
     // A topic without subscribers takes memory, too.
-    this.#rememberedSize += found.length + 1;
-    if (this.#rememberedSize > MAX_REMEMBERED) this.#forgetAll();
-    else this.#remembered.set(topic, found);
+    this.#cacheSize += found.length + 1;
+    if (this.#cacheSize > MAX_CACHED_SUBSCRIBERS) this.#clearCache();
+    else this.#matchCache.set(topic, found);
     return found;
   }
 
-  #forgetAll(): void {
-    this.#remembered.clear();
-    this.#rememberedSize = 0;
+  #clearCache(): void {
+    this.#matchCache.clear();
+    this.#cacheSize = 0;
   }
 }

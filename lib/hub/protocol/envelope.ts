@@ -7,8 +7,8 @@
  *
  * `lib/event/type_and_id.ts` converts between an event's topic and its `type` and `id`.
  *
- * A payload is a JSON value. {@linkcode payloadOf} makes bytes of it and {@linkcode envelopeOf} reads them, so that
- * every JSON value and every byte string passes every interface unchanged.
+ * A payload is a JSON value. {@linkcode decodeEnvelopePayload} makes bytes of it and {@linkcode formatEnvelope} reads
+ * them, so that every JSON value and every byte string passes every interface unchanged.
  *
  * @module
  */
@@ -17,22 +17,22 @@ import { isVia, MAX_HOPS } from "../../bus/identity.ts";
 import { isDeduplicationId, MAX_DEDUPLICATION_CHARACTERS } from "../../bus/publish/options.ts";
 import { parseBase64 } from "../../encoding/base64.ts";
 import {
+  canRoundTripNumbers,
   ExactJson,
   isPortableJson,
   JsonText,
-  keepsNumbers,
+  minifyJson,
   parseJson,
-  withoutSpace,
-  writeJson,
+  stringifyJson,
 } from "../../encoding/json.ts";
 import type { ErrorCode } from "../../errors/error_code.ts";
 import type { BusEvent, EventHeaders } from "../../event/event.ts";
 import { isHeaders, MAX_HEADER_CHARACTERS } from "../../event/headers.ts";
-import { headersMember, payloadMembers } from "../../event/json.ts";
-import { payloadOfJson } from "../../event/readable_payload.ts";
-import { RESERVED_PREFIX, wordOfTopic } from "../../event/topic.ts";
-import { partsOf } from "../../event/type_and_id.ts";
-import { messageOf } from "../../runtime/errors.ts";
+import { formatHeadersMember, formatPayloadMembers } from "../../event/json.ts";
+import { jsonToPayload } from "../../event/readable_payload.ts";
+import { RESERVED_PREFIX, sanitizeTopic } from "../../event/topic.ts";
+import { topicToTypeAndId } from "../../event/type_and_id.ts";
+import { errorMessage } from "../../runtime/errors.ts";
 import { parseDue } from "../../time/parse.ts";
 
 /** A parsed envelope. */
@@ -109,16 +109,16 @@ export class EnvelopeError extends Error {
  * ```
  */
 export function parseEnvelope(text: string): Envelope {
-  const json = parsed(text);
-  const { value: said } = json;
-  if (typeof said !== "object" || said === null || Array.isArray(said)) {
+  const json = parseFrameJson(text);
+  const { value: decoded } = json;
+  if (typeof decoded !== "object" || decoded === null || Array.isArray(decoded)) {
     throw new EnvelopeError('this is not an envelope; an envelope is {"type": ..., "id": ..., "payload": ...}');
   }
-  const members = said as Readonly<Record<string, unknown>>;
+  const members = decoded as Readonly<Record<string, unknown>>;
   const { type, id = "", payload_base64, via, headers, at, time, deduplication_id, due, follows, ref } = members;
   if (typeof type !== "string" || type === "") throw new EnvelopeError('an envelope needs a "type", which is a string');
   if (typeof id !== "string") throw new EnvelopeError('"id" takes a string');
-  if (payload_base64 === undefined && !("payload" in said)) {
+  if (payload_base64 === undefined && !("payload" in decoded)) {
     throw new EnvelopeError('an envelope needs a "payload", which may be null');
   }
   if (payload_base64 !== undefined && typeof payload_base64 !== "string") {
@@ -139,8 +139,8 @@ export function parseEnvelope(text: string): Envelope {
   if (due !== undefined && dueTime === undefined) {
     throw new EnvelopeError('"due" takes a time, or a length of time such as "10m"');
   }
-  const isRead = type.startsWith(RESERVED_PREFIX) && type !== "__ping";
-  const payload = isRead ? members.payload : json.exact(members.payload, "payload");
+  const isInterpretedByHub = type.startsWith(RESERVED_PREFIX) && type !== "__ping";
+  const payload = isInterpretedByHub ? members.payload : json.getExactMember(members.payload, "payload");
   // Most envelopes have no further members, and spreading them all costs a tenth of the time.
   const envelope: { -readonly [Member in keyof Envelope]: Envelope[Member] } = { type, id, payload: payload ?? null };
   if (payload_base64 !== undefined) envelope.payload_base64 = payload_base64;
@@ -150,31 +150,31 @@ export function parseEnvelope(text: string): Envelope {
   if (typeof time === "string" && at === undefined) envelope.time = time;
   if (deduplication_id !== undefined) envelope.deduplication_id = deduplication_id;
   if (dueTime !== undefined) envelope.due = dueTime;
-  if (members.cron !== undefined) envelope.cron = textIn("cron", members.cron);
-  if (members.tz !== undefined) envelope.tz = textIn("tz", members.tz);
+  if (members.cron !== undefined) envelope.cron = requireString("cron", members.cron);
+  if (members.tz !== undefined) envelope.tz = requireString("tz", members.tz);
   if (follows === null || typeof follows === "number") envelope.follows = follows;
   else if (follows !== undefined) throw new EnvelopeError('"follows" takes a number or null');
-  if (ref !== undefined) envelope.ref = refIn(json.exact(ref, "ref"));
-  if (isRead && members.id === "" && Object.keys(members).length === 3) envelope.isFounding = true;
+  if (ref !== undefined) envelope.ref = parseRef(json.getExactMember(ref, "ref"));
+  if (isInterpretedByHub && members.id === "" && Object.keys(members).length === 3) envelope.isFounding = true;
   return envelope;
 }
 
-function parsed(text: string): ExactJson {
+function parseFrameJson(text: string): ExactJson {
   try {
     return new ExactJson(text);
   } catch (error) {
-    throw new EnvelopeError(`this is not JSON that can be read: ${messageOf(error)}`);
+    throw new EnvelopeError(`this is not JSON that can be read: ${errorMessage(error)}`);
   }
 }
 
-function textIn(member: string, value: unknown): string {
+function requireString(member: string, value: unknown): string {
   if (typeof value === "string") return value;
   throw new EnvelopeError(`"${member}" takes a string`);
 }
 
-function refIn(ref: unknown): unknown {
+function parseRef(ref: unknown): unknown {
   if (typeof ref === "number") return ref;
-  const text = writeJson(ref);
+  const text = stringifyJson(ref);
   if (text.length > MAX_REF_CHARACTERS) throw new EnvelopeError(`"ref" has more than ${MAX_REF_CHARACTERS} characters`);
   if (!isPortableJson(text)) {
     throw new EnvelopeError('"ref" is JSON that strict parsers refuse; use a number or a text');
@@ -198,8 +198,8 @@ export function isControl({ type }: Envelope): boolean {
  * @param envelope any
  * @throws {EnvelopeError} If its `payload_base64` is not base64.
  */
-export function payloadOf({ payload, payload_base64 }: Envelope): Uint8Array | string {
-  if (payload_base64 === undefined) return payloadOfJson(payload);
+export function decodeEnvelopePayload({ payload, payload_base64 }: Envelope): Uint8Array | string {
+  if (payload_base64 === undefined) return jsonToPayload(payload);
   const bytes = parseBase64(payload_base64);
   if (bytes === undefined) throw new EnvelopeError('"payload_base64" is not base64');
   return bytes;
@@ -207,56 +207,56 @@ export function payloadOf({ payload, payload_base64 }: Envelope): Uint8Array | s
 
 /**
  * Formats the envelope of an event. Its payload is the JSON value of the bytes, else a string. Where
- * {@linkcode payloadOf} would not return the same bytes, `payload_base64` has them as well. That is so for bytes that
- * are not UTF-8, and for JSON that the hub would write in another way, such as with other white space.
+ * {@linkcode decodeEnvelopePayload} would not return the same bytes, `payload_base64` has them as well. That is so for
+ * bytes that are not UTF-8, and for JSON that the hub would write in another way, such as with other white space.
  *
  * @param event any
  * @returns the text of a frame
  */
-export function envelopeOf({ topic, payload, headers }: Pick<BusEvent, "topic" | "payload" | "headers">): string {
-  const parts = JSON.stringify(partsOf(wordOfTopic(topic))).slice(0, -1);
-  return `${parts},${payloadMembers(payload, isKeptByEnvelope)}${headersMember(headers)}}`;
+export function formatEnvelope({ topic, payload, headers }: Pick<BusEvent, "topic" | "payload" | "headers">): string {
+  const parts = JSON.stringify(topicToTypeAndId(sanitizeTopic(topic))).slice(0, -1);
+  return `${parts},${formatPayloadMembers(payload, survivesRoundTrip)}${formatHeadersMember(headers)}}`;
 }
 
 /**
  * Adds members to an envelope.
  *
- * @param envelope a result of {@linkcode envelopeOf}
+ * @param envelope a result of {@linkcode formatEnvelope}
  * @param members a JSON object
  */
-export function withMembers(envelope: string, members: string): string {
+export function appendMembers(envelope: string, members: string): string {
   return members === "{}" ? envelope : `${envelope.slice(0, -1)},${members.slice(1)}`;
 }
 
 /**
  * Adds the options of a published event to its envelope.
  *
- * @param envelope a result of {@linkcode envelopeOf}
+ * @param envelope a result of {@linkcode formatEnvelope}
  * @param options as {@linkcode Publisher.publish} takes them
  */
-export function withOptions(
+export function appendPublishOptions(
   envelope: string,
   { via, time, deduplicationId: deduplication_id, due, cron, timeZone: tz }: Omit<PublishOptions, "sync" | "headers">,
 ): string {
-  return withMembers(envelope, JSON.stringify({ via, time, deduplication_id, due, cron, tz }));
+  return appendMembers(envelope, JSON.stringify({ via, time, deduplication_id, due, cron, tz }));
 }
 
-/** Whether {@linkcode payloadOf} returns a JSON payload unchanged. */
-function isKeptByEnvelope(text: string, value: unknown): boolean {
+/** Whether {@linkcode decodeEnvelopePayload} returns a JSON payload unchanged. */
+function survivesRoundTrip(text: string, value: unknown): boolean {
   // JavaScript may write a number of `value` in another way.
-  return payloadOfJson(value) === text || (!keepsNumbers(text) && withoutSpace(text) === text);
+  return jsonToPayload(value) === text || (!canRoundTripNumbers(text) && minifyJson(text) === text);
 }
 
 /** Maximum number of texts that a hub searches for at once. */
-export const MAX_TEXTS = 10;
+export const MAX_SEARCH_TERMS = 10;
 /** Maximum characters of each. */
-export const MAX_TEXT_CHARACTERS = 100;
+export const MAX_SEARCH_TERM_LENGTH = 100;
 
 /**
  * The `payload_base64` of an envelope. In the text that is searched, only the envelope's `headers` can follow it. If
  * the payload itself has a member `payload_base64` with `headers` after it, that matches, too.
  */
-const BASE64 = /,"payload_base64":"[\w+/=]*"(?=$|,"headers":)/;
+const BASE64_MEMBER_PATTERN = /,"payload_base64":"[\w+/=]*"(?=$|,"headers":)/;
 
 /**
  * Finds the payload in an envelope as the hub writes it, with the headers that follow it. It does not parse the
@@ -266,15 +266,15 @@ const BASE64 = /,"payload_base64":"[\w+/=]*"(?=$|,"headers":)/;
  *
  * @param line an envelope with `at` and `time`
  */
-export function searchedText(line: string): string {
+export function extractSearchableText(line: string): string {
   // Within a string, the quotes would have backslashes.
   const start = line.indexOf(',"payload":') + ',"payload":'.length;
   const end = line.lastIndexOf(',"at":"');
-  return line.slice(start, end < start ? -1 : end).replace(BASE64, "");
+  return line.slice(start, end < start ? -1 : end).replace(BASE64_MEMBER_PATTERN, "");
 }
 
 /** Returns the members of a JSON value; none, if it is not an object. */
-export function membersOf(value: unknown): Readonly<Record<string, unknown>> {
+export function toRecord(value: unknown): Readonly<Record<string, unknown>> {
   // The members of any object have names.
   return typeof value === "object" && value !== null ? value as Readonly<Record<string, unknown>> : {};
 }

@@ -7,27 +7,30 @@
  * @module
  */
 import type { BusEvent } from "../../event/event.ts";
-import { jsonOnOneLine } from "../../event/json.ts";
+import { toSingleLineJson } from "../../event/json.ts";
 import { readPayload } from "../../event/readable_payload.ts";
-import { wordOfTopic } from "../../event/topic.ts";
-import { partsOf } from "../../event/type_and_id.ts";
+import { sanitizeTopic } from "../../event/topic.ts";
+import { topicToTypeAndId } from "../../event/type_and_id.ts";
 
 /**
- * The frame by which a client asks for the extensions, if the handshake has not settled that. To a server without extensions it is a
- * subscription to a topic without events.
+ * The frame by which a client asks for the extensions, if the handshake has not settled that. To a server without
+ * extensions it is a subscription to a topic without events.
  */
-export const OFFER = '{"type":"__subscribe","id":"","payload":{"topic":"__ollie:v1"}}';
+export const EXTENSIONS_OFFER = '{"type":"__subscribe","id":"","payload":{"topic":"__ollie:v1"}}';
 
-/** A hub's answer to {@linkcode OFFER}. A server without extensions cannot forward it: the client has not subscribed to it. */
-export const AGREEMENT = '{"type":"__agreed","id":"","payload":null}';
+/**
+ * A hub's answer to {@linkcode EXTENSIONS_OFFER}. A server without extensions cannot forward it: the client has not
+ * subscribed to it.
+ */
+export const EXTENSIONS_AGREEMENT = '{"type":"__agreed","id":"","payload":null}';
 
 /**
  * Returns the `type:id` by which a server without extensions knows a topic.
  *
  * @param topic a filter without a wildcard
  */
-export function joinedOf(topic: string): string {
-  const { type, id } = partsOf(topic);
+export function formatTypeAndId(topic: string): string {
+  const { type, id } = topicToTypeAndId(topic);
   return `${type}:${id}`;
 }
 
@@ -37,11 +40,11 @@ export function joinedOf(topic: string): string {
  * @param event any
  * @returns `undefined` if no JSON value stands for the payload
  */
-export function foundingEnvelopeOf({ topic, payload }: Pick<BusEvent, "topic" | "payload">): string | undefined {
-  const read = readPayload(payload);
-  if (read === undefined) return undefined;
-  const json = read.json === undefined ? JSON.stringify(read.text) : jsonOnOneLine(read.text);
-  return envelopeWithJson(wordOfTopic(topic), json);
+export function formatFoundingEnvelope({ topic, payload }: Pick<BusEvent, "topic" | "payload">): string | undefined {
+  const decoded = readPayload(payload);
+  if (decoded === undefined) return undefined;
+  const json = decoded.json === undefined ? JSON.stringify(decoded.text) : toSingleLineJson(decoded.text);
+  return formatJsonEnvelope(sanitizeTopic(topic), json);
 }
 
 /**
@@ -50,6 +53,6 @@ export function foundingEnvelopeOf({ topic, payload }: Pick<BusEvent, "topic" | 
  * @param topic of the event
  * @param json its payload, on one line
  */
-export function envelopeWithJson(topic: string, json: string): string {
-  return `${JSON.stringify(partsOf(topic)).slice(0, -1)},"payload":${json}}`;
+export function formatJsonEnvelope(topic: string, json: string): string {
+  return `${JSON.stringify(topicToTypeAndId(topic)).slice(0, -1)},"payload":${json}}`;
 }

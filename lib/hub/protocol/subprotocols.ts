@@ -18,4 +18,4 @@ export const PLAIN_PROTOCOL = "ollie.v1";
  * Close code for a client whose token does not allow the connection any more. It has to reconnect with another token,
  * if at all.
  */
-export const UNAUTHORIZED = 4401;
+export const CLOSE_UNAUTHORIZED = 4401;

@@ -3,19 +3,19 @@
  *
  * @module
  */
-import type { Work } from "../../async/event_loop.ts";
+import type { SlicedTask } from "../../async/event_loop.ts";
 import type { SubscribeOptions } from "../../bus/bus.ts";
 import type { Position } from "../../bus/position/position.ts";
 import { parsePeriod } from "../../bus/subscription/period.ts";
-import { topicOf, topicOfJoined } from "../../event/type_and_id.ts";
+import { eventNameToTopic, typeAndIdToTopic } from "../../event/type_and_id.ts";
 import { checkFilter, FilterError, isLiteral } from "../../filter/filter.ts";
-import { type Envelope, EnvelopeError, MAX_TEXT_CHARACTERS, MAX_TEXTS, membersOf } from "./envelope.ts";
+import { type Envelope, EnvelopeError, MAX_SEARCH_TERM_LENGTH, MAX_SEARCH_TERMS, toRecord } from "./envelope.ts";
 
 /**
  * Maximum characters of an `after` or an `end`, as JSON. The hub keeps it until the replay is done, and a client
  * may send 10,000 requests meanwhile.
  */
-const MAX_KEPT_CHARACTERS = 1000;
+const MAX_POSITION_CHARACTERS = 1000;
 
 /** A `__subscribe`. */
 export interface SubscribeRequest {
@@ -45,13 +45,13 @@ export interface SubscribeRequest {
  * @param isFounding as for {@linkcode parseTopic}
  * @throws {EnvelopeError} If a member is missing or wrong.
  */
-export function* parseSubscribe(payload: unknown, ref: unknown, isFounding = false): Work<SubscribeRequest> {
+export function* parseSubscribe(payload: unknown, ref: unknown, isFounding = false): SlicedTask<SubscribeRequest> {
   const filters = yield* parseTopic(payload, isFounding);
-  const { topic, after, replay, since, until, end, text, via = false } = membersOf(payload);
+  const { topic, after, replay, since, until, end, text, via = false } = toRecord(payload);
   if (typeof via !== "boolean") throw new EnvelopeError('"via" takes true or false');
   // A list may name a filter a hundred thousand times.
-  const named = typeof topic === "string" ? topic : filters;
-  const texts = text === undefined ? undefined : textsIn(text);
+  const echoedTopic = typeof topic === "string" ? topic : filters;
+  const texts = text === undefined ? undefined : parseSearchTerms(text);
   if (texts !== undefined && until === undefined) throw new EnvelopeError('"text" needs an "until"');
   const options = {
     after: after === undefined ? undefined : parsePosition("after", after ?? ""),
@@ -69,7 +69,7 @@ export function* parseSubscribe(payload: unknown, ref: unknown, isFounding = fal
   return {
     ...period,
     from,
-    topic: named,
+    topic: echoedTopic,
     ref,
     filters,
     via,
@@ -85,16 +85,16 @@ function toOptionText(value: unknown): string | undefined {
 
 function parsePosition(member: "after" | "end", value: unknown): Position {
   if (typeof value !== "string") {
-    const others = member === "after" ? " or the id of an event as a string, or null" : "";
-    throw new EnvelopeError(`"${member}" takes a position${others}`);
+    const alternatives = member === "after" ? " or the id of an event as a string, or null" : "";
+    throw new EnvelopeError(`"${member}" takes a position${alternatives}`);
   }
-  if (JSON.stringify(value).length <= MAX_KEPT_CHARACTERS) return value;
-  throw new EnvelopeError(`"${member}" has more than ${MAX_KEPT_CHARACTERS} characters`);
+  if (JSON.stringify(value).length <= MAX_POSITION_CHARACTERS) return value;
+  throw new EnvelopeError(`"${member}" has more than ${MAX_POSITION_CHARACTERS} characters`);
 }
 
 /** Whether a `__subscribe` or an `__unsubscribe` has exactly the form of the founding protocol. */
 export function hasFoundingForm({ isFounding, payload }: Envelope): boolean {
-  const members = membersOf(payload);
+  const members = toRecord(payload);
   const { topic } = members;
   return isFounding === true && typeof topic === "string" && topic.indexOf(":") > 0 &&
     Object.keys(members).length === 1;
@@ -109,9 +109,9 @@ export function hasFoundingForm({ isFounding, payload }: Envelope): boolean {
  * @throws {EnvelopeError} As {@linkcode parseFilters} does.
  * @throws {TopicError} If an id is too long.
  */
-export function parseTopic(payload: unknown, isFounding: boolean): Work<readonly string[]> {
-  const { topic } = membersOf(payload);
-  return parseFilters(typeof topic === "string" ? filterOf(topic, isFounding) : topic);
+export function parseTopic(payload: unknown, isFounding: boolean): SlicedTask<readonly string[]> {
+  const { topic } = toRecord(payload);
+  return parseFilters(typeof topic === "string" ? toFilter(topic, isFounding) : topic);
 }
 
 /**
@@ -121,30 +121,30 @@ export function parseTopic(payload: unknown, isFounding: boolean): Work<readonly
  * @returns each filter once, at least one
  * @throws {EnvelopeError} If there are none, or one of them is not a filter.
  */
-export function* parseFilters(topic: unknown): Work<readonly string[]> {
+export function* parseFilters(topic: unknown): SlicedTask<readonly string[]> {
   const filters: readonly unknown[] = Array.isArray(topic) ? topic : [topic];
   const parsed = new Set<string>();
   for (const filter of filters) {
-    if (typeof filter !== "string") throw noFilters();
-    checkFilterOfMany(filter);
+    if (typeof filter !== "string") throw missingFiltersError();
+    checkRequestedFilter(filter);
     parsed.add(filter);
     yield;
   }
-  if (parsed.size === 0) throw noFilters();
+  if (parsed.size === 0) throw missingFiltersError();
   return [...parsed];
 }
 
-function filterOf(joined: string, isFounding: boolean): string {
-  if (!isFounding) return isLiteral(joined) ? topicOfJoined(joined) : joined;
-  const colon = joined.indexOf(":");
-  return topicOf({ type: joined.slice(0, colon), id: joined.slice(colon + 1) });
+function toFilter(typeAndId: string, isFounding: boolean): string {
+  if (!isFounding) return isLiteral(typeAndId) ? eventNameToTopic(typeAndId) : typeAndId;
+  const colon = typeAndId.indexOf(":");
+  return typeAndIdToTopic({ type: typeAndId.slice(0, colon), id: typeAndId.slice(colon + 1) });
 }
 
-function noFilters(): EnvelopeError {
+function missingFiltersError(): EnvelopeError {
   return new EnvelopeError('its payload needs a "topic", which is a filter or a list of filters');
 }
 
-function checkFilterOfMany(filter: string): void {
+function checkRequestedFilter(filter: string): void {
   try {
     checkFilter(filter);
   } catch (error) {
@@ -153,14 +153,14 @@ function checkFilterOfMany(filter: string): void {
   }
 }
 
-function textsIn(text: unknown): readonly string[] {
+function parseSearchTerms(text: unknown): readonly string[] {
   const texts: readonly unknown[] = Array.isArray(text) ? text : [text];
-  if (texts.length <= MAX_TEXTS && texts.every(isSearchable)) return texts;
+  if (texts.length <= MAX_SEARCH_TERMS && texts.every(isSearchTerm)) return texts;
   throw new EnvelopeError(
-    `"text" takes a text of 1 to ${MAX_TEXT_CHARACTERS} characters, or a list of ${MAX_TEXTS} at most`,
+    `"text" takes a text of 1 to ${MAX_SEARCH_TERM_LENGTH} characters, or a list of ${MAX_SEARCH_TERMS} at most`,
   );
 }
 
-function isSearchable(text: unknown): text is string {
-  return typeof text === "string" && text !== "" && text.length <= MAX_TEXT_CHARACTERS;
+function isSearchTerm(text: unknown): text is string {
+  return typeof text === "string" && text !== "" && text.length <= MAX_SEARCH_TERM_LENGTH;
 }

@@ -3,15 +3,15 @@
  *
  * @module
  */
-import type { Work } from "../../async/event_loop.ts";
-import { count, type Fields, parseField, parseJobAction, parseWorkOptions } from "../../work/fields.ts";
+import type { SlicedTask } from "../../async/event_loop.ts";
+import { createIntegerSyntax, type Fields, parseField, parseJobAction, parseWorkOptions } from "../../work/fields.ts";
 import type { JobAction } from "../../work/job.ts";
 import { checkGroupName, type WorkRequest } from "../../work/work.ts";
-import { EnvelopeError, membersOf } from "./envelope.ts";
+import { EnvelopeError, toRecord } from "./envelope.ts";
 import { parseFilters } from "./subscribe_request.ts";
 
 /** The number of jobs that a client wants to have at once in one group. */
-const CAPACITY = count(0, 1000);
+const CAPACITY_FIELD = createIntegerSyntax(0, 1000);
 
 /**
  * Parses the payload of a `__work`.
@@ -19,13 +19,13 @@ const CAPACITY = count(0, 1000);
  * @throws {EnvelopeError} If a member is missing or invalid.
  * @throws {BusError} If the name of the group is invalid.
  */
-export function* parseWork(payload: unknown): Work<{ request: WorkRequest; capacity: number }> {
-  const { topic } = membersOf(payload);
+export function* parseWork(payload: unknown): SlicedTask<{ request: WorkRequest; capacity: number }> {
+  const { topic } = toRecord(payload);
   const fields = toFields(payload);
   const group = parseGroup(payload);
   const filters = topic === undefined ? undefined : yield* parseFilters(topic);
   const request = { group, filters, options: parseWorkOptions(fields) };
-  return { request, capacity: parseField(fields, "jobs", CAPACITY) ?? 1 };
+  return { request, capacity: parseField(fields, "jobs", CAPACITY_FIELD) ?? 1 };
 }
 
 /**
@@ -35,7 +35,7 @@ export function* parseWork(payload: unknown): Work<{ request: WorkRequest; capac
  * @throws {BusError} If the name is invalid.
  */
 export function parseGroup(payload: unknown): string {
-  const { group } = membersOf(payload);
+  const { group } = toRecord(payload);
   if (typeof group !== "string") throw new EnvelopeError('its payload needs a "group", which is a string');
   checkGroupName(group);
   return group;
@@ -50,10 +50,10 @@ export function parseAction(
   type: JobAction["type"],
   payload: unknown,
 ): { name: string; action: JobAction; capacity: number | undefined } {
-  const { job: name } = membersOf(payload);
+  const { job: name } = toRecord(payload);
   if (typeof name !== "string") throw new EnvelopeError('its payload needs a "job", which is a string');
   const fields = toFields(payload);
-  return { name, action: parseJobAction(type, fields), capacity: parseField(fields, "jobs", CAPACITY) };
+  return { name, action: parseJobAction(type, fields), capacity: parseField(fields, "jobs", CAPACITY_FIELD) };
 }
 
 /** Reads the members of a payload as fields. A number or a boolean stands for its text. */
@@ -62,7 +62,7 @@ function toFields(payload: unknown): Fields {
   return {
     refuse,
     get(name) {
-      const value = membersOf(payload)[name];
+      const value = toRecord(payload)[name];
       if (typeof value === "object") throw refuse(name, "takes a string, a number or a boolean");
       return value === undefined ? undefined : String(value);
     },

@@ -23,16 +23,16 @@ import { type AddressRange, isIpAddress } from "../../network/address.ts";
  * @example
  * ```ts
  * import { AddressRange } from "../../network/address.ts";
- * import { clientAddressOf } from "./client_address.ts";
+ * import { resolveClientAddress } from "./client_address.ts";
  * import assert from "node:assert/strict";
  *
  * const proxies = [AddressRange.parse("127.0.0.1")].filter((range) => range !== undefined);
  * const headers = new Headers({ "x-forwarded-for": "invented, 192.0.2.7" });
- * assert.equal(clientAddressOf(headers, "127.0.0.1", proxies), "192.0.2.7");
- * assert.equal(clientAddressOf(headers, "192.0.2.99", proxies), "192.0.2.99");
+ * assert.equal(resolveClientAddress(headers, "127.0.0.1", proxies), "192.0.2.7");
+ * assert.equal(resolveClientAddress(headers, "192.0.2.99", proxies), "192.0.2.99");
  * ```
  */
-export function clientAddressOf(
+export function resolveClientAddress(
   headers: Headers,
   peer: string | undefined,
   proxies: readonly AddressRange[],

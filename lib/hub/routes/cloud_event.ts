@@ -8,16 +8,16 @@
  */
 import type { Bus } from "../../bus/bus.ts";
 import { parseBase64 } from "../../encoding/base64.ts";
-import { ExactJson, isPortableJson, writeJson } from "../../encoding/json.ts";
+import { ExactJson, isPortableJson, stringifyJson } from "../../encoding/json.ts";
 import type { BusEvent, EventHeaders } from "../../event/event.ts";
 import { MAX_HEADER_CHARACTERS } from "../../event/headers.ts";
-import { jsonOnOneLine, safeJson } from "../../event/json.ts";
+import { encodeTerminalSafeJson, toSingleLineJson } from "../../event/json.ts";
 import { readPayload } from "../../event/readable_payload.ts";
-import { wordOfTopic } from "../../event/topic.ts";
-import { contentTypeOf } from "../../http/event_message.ts";
-import { percentDecoded } from "../../network/address.ts";
+import { sanitizeTopic } from "../../event/topic.ts";
+import { detectContentType } from "../../http/event_message.ts";
+import { decodePercentEscapes } from "../../network/address.ts";
 import { HttpError } from "../../network/http_error.ts";
-import { messageOf, unlessThrown } from "../../runtime/errors.ts";
+import { errorMessage, tryOrUndefined } from "../../runtime/errors.ts";
 
 /** The media type of one CloudEvent as JSON. */
 export const CLOUD_EVENT_TYPE = "application/cloudevents+json";
@@ -33,15 +33,15 @@ export interface CloudEventParts {
 }
 
 /** The attributes that a CloudEvent must have. */
-const REQUIRED = ["id", "source", "type"];
+const REQUIRED_ATTRIBUTES = ["id", "source", "type"];
 
 /** The members that are not attributes with a header `ce-NAME`. */
-const DATA = ["data", "data_base64", "datacontenttype"];
+const DATA_MEMBERS = ["data", "data_base64", "datacontenttype"];
 
 /** A media type of JSON. */
-const JSON_TYPE = /^[^/;]+\/(?:[^;]+\+)?json\s*(?:;|$)/i;
+const JSON_MEDIA_TYPE = /^[^/;]+\/(?:[^;]+\+)?json\s*(?:;|$)/i;
 /** A parameter that names an encoding other than UTF-8 and its subset ASCII. */
-const OTHER_CHARSET = /;\s*charset\s*=\s*"?(?!utf-?8\b|us-ascii\b)/i;
+const NON_UTF8_CHARSET = /;\s*charset\s*=\s*"?(?!utf-?8\b|us-ascii\b)/i;
 
 /**
  * Parses a CloudEvent.
@@ -50,71 +50,75 @@ const OTHER_CHARSET = /;\s*charset\s*=\s*"?(?!utf-?8\b|us-ascii\b)/i;
  * @throws {HttpError} If it is not a CloudEvent 1.0.
  */
 export function parseCloudEvent(body: Uint8Array): CloudEventParts {
-  const json = parsed(body);
-  const { value: said } = json;
-  if (typeof said !== "object" || said === null || Array.isArray(said)) {
-    throw invalid("it is not an object; send one event in a request");
+  const json = parseJsonBody(body);
+  const { value: decoded } = json;
+  if (typeof decoded !== "object" || decoded === null || Array.isArray(decoded)) {
+    throw invalidCloudEventError("it is not an object; send one event in a request");
   }
-  const members = said as Readonly<Record<string, unknown>>;
+  const members = decoded as Readonly<Record<string, unknown>>;
   const { data, data_base64, datacontenttype } = members;
-  if (members.specversion !== "1.0") throw invalid('"specversion" must be "1.0"');
-  const missing = REQUIRED.find((name) => typeof members[name] !== "string" || members[name] === "");
-  if (missing !== undefined) throw invalid(`${JSON.stringify(missing)} must be a text`);
+  if (members.specversion !== "1.0") throw invalidCloudEventError('"specversion" must be "1.0"');
+  const missing = REQUIRED_ATTRIBUTES.find((name) => typeof members[name] !== "string" || members[name] === "");
+  if (missing !== undefined) throw invalidCloudEventError(`${JSON.stringify(missing)} must be a text`);
   const headers: Record<string, string> = {};
   let characters = 0;
   // Not `Object.entries`, since the list of a million members would take longer than to parse them.
   for (const name in members) {
-    if (DATA.includes(name)) continue;
-    const value = json.exact(members[name], name);
-    const text = value === null ? "" : attributeText(name, value);
+    if (DATA_MEMBERS.includes(name)) continue;
+    const value = json.getExactMember(members[name], name);
+    const text = value === null ? "" : formatAttribute(name, value);
     characters += name.length + text.length;
     // The bus would refuse such headers, but the hub would first encode them. For a megabyte, that could take a second.
     if (characters > MAX_HEADER_CHARACTERS) {
-      throw invalid(
+      throw invalidCloudEventError(
         `its attributes have more than ${MAX_HEADER_CHARACTERS} characters; put the rest into "data"`,
       );
     }
     if (value !== null) headers[`ce-${name}`] = encodeAttribute(text);
   }
-  const isTyped = datacontenttype !== undefined && datacontenttype !== null;
-  const type = isTyped ? attributeText("datacontenttype", datacontenttype) : undefined;
-  const payload = data_base64 === undefined ? textOfData(json.exact(data, "data"), type) : parseBase64(data_base64);
-  if (payload === undefined) throw invalid('"data_base64" is not base64');
+  const hasContentType = datacontenttype !== undefined && datacontenttype !== null;
+  const type = hasContentType ? formatAttribute("datacontenttype", datacontenttype) : undefined;
+  const payload = data_base64 === undefined
+    ? serializeData(json.getExactMember(data, "data"), type)
+    : parseBase64(data_base64);
+  if (payload === undefined) throw invalidCloudEventError('"data_base64" is not base64');
   // Data without a type is JSON in this format, but not on the bus. So the event needs a header with the type.
   const contentType = type ?? (data === undefined ? undefined : "application/json");
   return { payload, headers: contentType === undefined ? headers : { ...headers, "content-type": contentType } };
 }
 
-function invalid(reason: string): HttpError {
+function invalidCloudEventError(reason: string): HttpError {
   return new HttpError(400, `this is not a CloudEvent: ${reason}`);
 }
 
-function parsed(body: Uint8Array): ExactJson {
-  const text = unlessThrown(() => strictUtf8.decode(body));
-  if (text === undefined) throw invalid("it is not UTF-8");
+function parseJsonBody(body: Uint8Array): ExactJson {
+  const text = tryOrUndefined(() => strictUtf8.decode(body));
+  if (text === undefined) throw invalidCloudEventError("it is not UTF-8");
   try {
     return new ExactJson(text);
   } catch (error) {
-    throw invalid(`it is not JSON: ${messageOf(error)}`);
+    throw invalidCloudEventError(`it is not JSON: ${errorMessage(error)}`);
   }
 }
 
-function attributeText(name: string, value: unknown): string {
+function formatAttribute(name: string, value: unknown): string {
   if (!/^[a-z0-9]+$/.test(name)) {
-    throw invalid(`the name ${JSON.stringify(name)} must have only letters in lower case and digits`);
+    throw invalidCloudEventError(`the name ${JSON.stringify(name)} must have only letters in lower case and digits`);
   }
-  const text = typeof value === "string" ? value : writeJson(value);
-  if (!text.isWellFormed()) throw invalid(`${JSON.stringify(name)} holds half of a surrogate pair`);
+  const text = typeof value === "string" ? value : stringifyJson(value);
+  if (!text.isWellFormed()) throw invalidCloudEventError(`${JSON.stringify(name)} holds half of a surrogate pair`);
   if (typeof value === "string" || /^(?:true|false|-?\d+)$/.test(text)) return text;
-  throw invalid(`${JSON.stringify(name)} must be a text, a whole number, true or false`);
+  throw invalidCloudEventError(`${JSON.stringify(name)} must be a text, a whole number, true or false`);
 }
 
-function textOfData(data: unknown, type = "application/json"): string {
+function serializeData(data: unknown, type = "application/json"): string {
   if (data === undefined) return "";
-  if (JSON_TYPE.test(type)) return writeJson(data);
-  if (typeof data !== "string") throw invalid(`"data" must be a text, since "datacontenttype" is not JSON`);
-  if (!OTHER_CHARSET.test(type)) return data;
-  throw invalid(`"data_base64" must hold the data, since "datacontenttype" is not UTF-8`);
+  if (JSON_MEDIA_TYPE.test(type)) return stringifyJson(data);
+  if (typeof data !== "string") {
+    throw invalidCloudEventError(`"data" must be a text, since "datacontenttype" is not JSON`);
+  }
+  if (!NON_UTF8_CHARSET.test(type)) return data;
+  throw invalidCloudEventError(`"data_base64" must hold the data, since "datacontenttype" is not UTF-8`);
 }
 
 /**
@@ -123,7 +127,7 @@ function textOfData(data: unknown, type = "application/json"): string {
  * @param bus the bus
  * @throws {BusError} If the bus cannot report its identity.
  */
-export async function cloudEventSource(bus: Bus): Promise<string> {
+export async function getCloudEventSource(bus: Bus): Promise<string> {
   return `ollie:${await bus.identity()}`;
 }
 
@@ -135,32 +139,33 @@ export async function cloudEventSource(bus: Bus): Promise<string> {
  * @param source of events that do not name theirs
  * @returns JSON on one line, without a newline
  */
-export function cloudEventOf({ id, time, topic, payload, headers = {} }: BusEvent, source: string): Uint8Array {
-  const type = wordOfTopic(topic);
+export function encodeCloudEvent({ id, time, topic, payload, headers = {} }: BusEvent, source: string): Uint8Array {
+  const type = sanitizeTopic(topic);
   const attributes: Record<string, string> = { specversion: "1.0", id, source, type, time };
   for (const [name, value] of Object.entries(headers)) {
     const [, attribute] = /^ce-(?!specversion$|data)([a-z0-9]+)$/.exec(name) ?? [];
     if (attribute !== undefined) attributes[attribute] = decodeAttribute(value);
   }
   if (attributes.type !== type) attributes.ollietopic = type;
-  const data = dataMembers(payload, headers["content-type"]);
-  return safeJson(`${JSON.stringify(attributes).slice(0, -1)}${data}}`);
+  const data = formatDataMembers(payload, headers["content-type"]);
+  return encodeTerminalSafeJson(`${JSON.stringify(attributes).slice(0, -1)}${data}}`);
 }
 
 /** Formats the data and its type as members that follow others. */
-function dataMembers(payload: Uint8Array, declared: string | undefined): string {
-  const typed = (type: string | undefined) => type === undefined ? "" : `,"datacontenttype":${JSON.stringify(type)}`;
-  if (payload.length === 0) return typed(declared);
-  const read = readPayload(payload);
-  const type = declared ?? contentTypeOf(payload, read);
-  if (read !== undefined && type !== undefined) {
-    if (JSON_TYPE.test(type)) {
-      if (read.json !== undefined && isPortableJson(read.text)) {
-        return `${typed(type)},"data":${jsonOnOneLine(read.text)}`;
+function formatDataMembers(payload: Uint8Array, declaredType: string | undefined): string {
+  const formatTypeMember = (type: string | undefined) =>
+    type === undefined ? "" : `,"datacontenttype":${JSON.stringify(type)}`;
+  if (payload.length === 0) return formatTypeMember(declaredType);
+  const readable = readPayload(payload);
+  const type = declaredType ?? detectContentType(payload, readable);
+  if (readable !== undefined && type !== undefined) {
+    if (JSON_MEDIA_TYPE.test(type)) {
+      if (readable.json !== undefined && isPortableJson(readable.text)) {
+        return `${formatTypeMember(type)},"data":${toSingleLineJson(readable.text)}`;
       }
-    } else if (!OTHER_CHARSET.test(type)) return `${typed(type)},"data":${JSON.stringify(read.text)}`;
+    } else if (!NON_UTF8_CHARSET.test(type)) return `${formatTypeMember(type)},"data":${JSON.stringify(readable.text)}`;
   }
-  return `${typed(declared)},"data_base64":"${payload.toBase64()}"`;
+  return `${formatTypeMember(declaredType)},"data_base64":"${payload.toBase64()}"`;
 }
 
 /** Encodes an attribute for a header: a space, `"`, `%`, and all that is not printable ASCII. */
@@ -176,5 +181,5 @@ function encodeAttribute(text: string): string {
  */
 export function decodeAttribute(value: string): string {
   const [, quoted] = /^"(.*)"$/s.exec(value) ?? [];
-  return percentDecoded(quoted === undefined ? value : quoted.replace(/\\(.)/gs, "$1"));
+  return decodePercentEscapes(quoted === undefined ? value : quoted.replace(/\\(.)/gs, "$1"));
 }

@@ -4,11 +4,11 @@
  *
  * @module
  */
-import { type App, route, sizedResponse } from "../../http/app.ts";
+import { addRoute, type App, createSizedResponse } from "../../http/app.ts";
 import FILES from "../dashboard/served.json" with { type: "json" };
 
 /** Content types by file name extension. */
-const TYPES: Readonly<Record<string, string>> = {
+const CONTENT_TYPES: Readonly<Record<string, string>> = {
   html: "text/html; charset=utf-8",
   css: "text/css; charset=utf-8",
   js: "text/javascript; charset=utf-8",
@@ -18,7 +18,7 @@ const TYPES: Readonly<Record<string, string>> = {
 /**
  * The page may load files from this hub, and talk to this hub, but to no other server. No page may put it in a frame.
  */
-const SECURITY = [
+const CONTENT_SECURITY_POLICY = [
   "default-src 'none'",
   "script-src 'self'",
   "style-src 'self'",
@@ -35,26 +35,26 @@ const SECURITY = [
  * @param app the hub's routes
  * @param hasDashboard whether to add others than `/spoke.js`
  */
-export function addFiles<Socket>(app: App<Socket>, hasDashboard: boolean): void {
-  route(app, "/spoke.js", { GET: () => responseOf("spoke.js") });
+export function addStaticRoutes<Socket>(app: App<Socket>, hasDashboard: boolean): void {
+  addRoute(app, "/spoke.js", { GET: () => serveFile("spoke.js") });
   if (!hasDashboard) return;
-  route(app, "/", {
+  addRoute(app, "/", {
     GET(context) {
       // The page names its files relative to itself, so a prefix must end with a slash.
       const { pathname, search } = new URL(context.req.url);
-      return pathname.endsWith("/") ? responseOf("index.html") : context.redirect(`${pathname}/${search}`, 308);
+      return pathname.endsWith("/") ? serveFile("index.html") : context.redirect(`${pathname}/${search}`, 308);
     },
   });
   for (const name of ["icon.svg", "page.css", "page.js"] as const) {
-    route(app, `/page/${name}`, { GET: () => responseOf(name) });
+    addRoute(app, `/page/${name}`, { GET: () => serveFile(name) });
   }
 }
 
-function responseOf(name: keyof typeof FILES): Response {
-  return sizedResponse(FILES[name].join("\n"), {
+function serveFile(name: keyof typeof FILES): Response {
+  return createSizedResponse(FILES[name].join("\n"), {
     headers: {
-      "content-type": TYPES[name.split(".")[1]],
-      "content-security-policy": SECURITY,
+      "content-type": CONTENT_TYPES[name.split(".")[1]],
+      "content-security-policy": CONTENT_SECURITY_POLICY,
       "referrer-policy": "no-referrer",
       "cache-control": "no-cache",
     },

@@ -6,18 +6,18 @@
  *
  * @module
  */
-import { isTurnOver, yieldToEventLoop } from "../../async/event_loop.ts";
+import { isTimeSliceOver, yieldToEventLoop } from "../../async/event_loop.ts";
 import type { Access } from "../../auth/access.ts";
-import { concatenated } from "../../encoding/bytes.ts";
-import { jsonOf, safeJson } from "../../event/json.ts";
-import { wordOfTopic } from "../../event/topic.ts";
-import { uncached } from "../../http/app.ts";
-import { encodeHeader, withPlus } from "../../http/event_message.ts";
+import { concatBytes } from "../../encoding/bytes.ts";
+import { encodeEventJson, encodeTerminalSafeJson } from "../../event/json.ts";
+import { sanitizeTopic } from "../../event/topic.ts";
+import { createUncachedResponse } from "../../http/app.ts";
+import { encodeHeader, restorePlusSigns } from "../../http/event_message.ts";
 import { HttpError } from "../../network/http_error.ts";
-import { messageOf } from "../../runtime/errors.ts";
-import { findRefusal, JobSession, mayUseLease } from "../../server/job_session.ts";
+import { errorMessage } from "../../runtime/errors.ts";
+import { findJoinRefusal, JobSession, mayUseLease } from "../../server/job_session.ts";
 import {
-  count,
+  createIntegerSyntax,
   type Fields,
   OPTION_NAMES,
   parseField,
@@ -28,16 +28,19 @@ import {
 import { isAnswer, type Job, type JobLease, type LeaseAction } from "../../work/job.ts";
 import type { WorkRequest } from "../../work/work.ts";
 import { formatLeaseToken, parseLeaseToken } from "../protocol/lease_token.ts";
-import { cloudEventSource } from "./cloud_event.ts";
-import { eventResponse } from "./last_event.ts";
-import { formatOf, MAX_WAIT_SECONDS, parametersOf, type RequestContext } from "./stream.ts";
+import { getCloudEventSource } from "./cloud_event.ts";
+import { createEventResponse } from "./last_event.ts";
+import { MAX_WAIT_SECONDS, negotiateFormat, parseQuery, type RequestContext } from "./stream.ts";
 
 /** Default time for which a client waits for a job, in seconds, and the times that it can ask for. */
-const WAIT_SECONDS = 30;
-const WAIT = { ...count(1, MAX_WAIT_SECONDS), expected: `a number of seconds from 1 to ${MAX_WAIT_SECONDS}` };
+const DEFAULT_WAIT_SECONDS = 30;
+const WAIT_FIELD = {
+  ...createIntegerSyntax(1, MAX_WAIT_SECONDS),
+  expected: `a number of seconds from 1 to ${MAX_WAIT_SECONDS}`,
+};
 
 /** Default time for which a client has a job, in milliseconds. */
-const LEASE_MS = 60_000;
+const DEFAULT_LEASE_MS = 60_000;
 
 /** Maximum number of leases that the hub watches for revoked tokens. */
 const MAX_WATCHED_LEASES = 65_536;
@@ -71,9 +74,9 @@ interface LeaseWatch {
 export class HttpJobs {
   readonly #log: (message: string) => void;
   /** The sessions of the requests that wait for a job. */
-  readonly #waiting = new Set<JobSession>();
+  readonly #waitingSessions = new Set<JobSession>();
   /** The leases that end early if their client loses its permissions, by secret. */
-  readonly #watched = new Map<string, LeaseWatch>();
+  readonly #leaseWatches = new Map<string, LeaseWatch>();
 
   /** @param log receives messages for the operator */
   constructor(log: (message: string) => void) {
@@ -89,46 +92,48 @@ export class HttpJobs {
    */
   async take(context: GroupRequest): Promise<Response> {
     const { request, group, address, bus, responses } = context;
-    const parameters = parametersOf(request, ["filter", ...OPTION_NAMES, "wait", "lease", "format"], "filter");
+    const parameters = parseQuery(request, ["filter", ...OPTION_NAMES, "wait", "lease", "format"], "filter");
     const fields = toFields(Object.fromEntries(parameters));
-    const filters = parameters.has("filter") ? parameters.getAll("filter").map(withPlus) : undefined;
-    const work = { group, filters, options: parseWorkOptions(fields) };
-    const waitMs = 1000 * (parseField(fields, "wait", WAIT) ?? WAIT_SECONDS);
-    const leaseMs = parseLeaseTime(fields) ?? LEASE_MS;
-    const format = formatOf(request, parameters);
-    if (this.#watched.size >= MAX_WATCHED_LEASES) {
+    const filters = parameters.has("filter") ? parameters.getAll("filter").map(restorePlusSigns) : undefined;
+    const workRequest = { group, filters, options: parseWorkOptions(fields) };
+    const waitMs = 1000 * (parseField(fields, "wait", WAIT_FIELD) ?? DEFAULT_WAIT_SECONDS);
+    const leaseMs = parseLeaseTime(fields) ?? DEFAULT_LEASE_MS;
+    const format = negotiateFormat(request, parameters);
+    if (this.#leaseWatches.size >= MAX_WATCHED_LEASES) {
       throw new HttpError(503, "the hub keeps too many jobs of HTTP clients; retry later", { "retry-after": "5" });
     }
     // It takes a millisecond to open a group.
-    if (isTurnOver()) await yieldToEventLoop();
+    if (isTimeSliceOver()) await yieldToEventLoop();
 
     let { access } = context;
-    const session = new JobSession(bus, work, { name: "HTTP client", access: () => access });
-    this.#waiting.add(session);
+    const session = new JobSession(bus, workRequest, { name: "HTTP client", access: () => access });
+    this.#waitingSessions.add(session);
     try {
       await session.ready;
-      const source = format === "cloudevents" ? await cloudEventSource(bus) : undefined;
+      const source = format === "cloudevents" ? await getCloudEventSource(bus) : undefined;
       // The permissions may have changed while the group was opened.
-      access = await context.accessNow();
+      access = await context.getCurrentAccess();
       session.checkAccess();
-      const mayRead = (changed: Access) => findRefusal(changed, work) === undefined;
+      const mayRead = (changed: Access) => findJoinRefusal(changed, workRequest) === undefined;
       const reader = { request, access, address, kind: "worker", filters: filters ?? [], group, mayRead } as const;
       const secret = crypto.randomUUID();
-      const job = await responses.wait(reader, waitMs, async (signal) => {
+      const job = await responses.waitForEvent(reader, waitMs, async (signal) => {
         const taken = await session.take(signal);
-        const standing = taken && await session.settle(taken.name, { type: "lease", secret, leaseMs });
-        return standing === "ok" ? taken?.job : undefined;
+        const outcome = taken && await session.settle(taken.name, { type: "lease", secret, leaseMs });
+        return outcome === "ok" ? taken?.job : undefined;
       });
       if (job === undefined) return new Response(null, { status: 204 });
       const lease = { id: job.id, topic: job.topic, secret };
-      if (access !== undefined) this.#watch(work, lease, leaseMs, context);
+      if (access !== undefined) this.#watchLease(workRequest, lease, leaseMs, context);
       // To format a large job takes long.
-      if (isTurnOver()) await yieldToEventLoop();
+      if (isTimeSliceOver()) await yieldToEventLoop();
       const token = formatLeaseToken(lease);
-      return format === "ndjson" ? formatJobLine(job, token) : addJobHeaders(eventResponse(job, source), job, token);
+      return format === "ndjson"
+        ? formatJobLine(job, token)
+        : addJobHeaders(createEventResponse(job, source), job, token);
     } finally {
       await session.close().catch((error) => this.#logFailure(group, error));
-      this.#waiting.delete(session);
+      this.#waitingSessions.delete(session);
     }
   }
 
@@ -140,30 +145,35 @@ export class HttpJobs {
    * @throws {BusError} If the group could not record the action.
    */
   async settle(context: GroupRequest, type: LeaseAction["type"], body: string): Promise<Response> {
-    const { request, group, token, bus, accessNow } = context;
-    const parameters = Object.fromEntries(parametersOf(request, ACTION_PARAMETERS[type]));
+    const { request, group, token, bus, getCurrentAccess } = context;
+    const parameters = Object.fromEntries(parseQuery(request, ACTION_PARAMETERS[type]));
     const action = parseJobAction(type, toFields({ ...parameters, text: body, reason: body.trimEnd() || undefined }));
     const lease = parseLeaseToken(token);
-    const access = await accessNow();
+    const access = await getCurrentAccess();
     // A client that may not read the job's event must not discover that the job exists.
-    if (lease === undefined || (access !== undefined && !mayUseLease(access, group, lease))) throw noSuchJob();
-    const standing = await bus.groups?.settle(group, lease, action) ?? "lost";
-    if (standing === "lost") throw noSuchJob();
-    if (isAnswer(action)) this.#watched.get(lease.secret)?.end();
-    if (action.type === "extend") this.#watched.get(lease.secret)?.extend(action.leaseMs);
-    if (standing === "cancelled") throw new HttpError(410, "the job was cancelled: stop it, then release it");
+    if (lease === undefined || (access !== undefined && !mayUseLease(access, group, lease))) throw jobNotFoundError();
+    const outcome = await bus.groups?.settle(group, lease, action) ?? "lost";
+    if (outcome === "lost") throw jobNotFoundError();
+    if (isAnswer(action)) this.#leaseWatches.get(lease.secret)?.end();
+    if (action.type === "extend") this.#leaseWatches.get(lease.secret)?.extend(action.leaseMs);
+    if (outcome === "cancelled") throw new HttpError(410, "the job was cancelled: stop it, then release it");
     return new Response(null, { status: 204 });
   }
 
   /** Ends the waits for jobs. The leases stay on the bus. */
   async close(): Promise<void> {
-    await Promise.allSettled(Array.from(this.#waiting, (session) => session.close()));
-    for (const watch of this.#watched.values()) watch.end();
+    await Promise.allSettled(Array.from(this.#waitingSessions, (session) => session.close()));
+    for (const watch of this.#leaseWatches.values()) watch.end();
   }
 
   /** Gives a job back as soon as its client may not have it any more. */
-  #watch({ group, options }: WorkRequest, lease: JobLease, leaseMs: number, { bus, keep }: RequestContext): void {
-    const stop = keep(async (access) => {
+  #watchLease(
+    { group, options }: WorkRequest,
+    lease: JobLease,
+    leaseMs: number,
+    { bus, watchAccess }: RequestContext,
+  ): void {
+    const stop = watchAccess(async (access) => {
       if (access !== undefined && mayUseLease(access, group, lease)) return;
       end();
       const release = { type: "release", delayMs: options.graceMs, reason: "the worker lost its permission" } as const;
@@ -172,7 +182,7 @@ export class HttpJobs {
     const end = () => {
       clearTimeout(timer);
       stop();
-      this.#watched.delete(lease.secret);
+      this.#leaseWatches.delete(lease.secret);
     };
     const extend = (newMs = leaseMs) => {
       leaseMs = newMs;
@@ -180,11 +190,11 @@ export class HttpJobs {
       timer = setTimeout(end, leaseMs);
     };
     let timer = setTimeout(end, leaseMs);
-    this.#watched.set(lease.secret, { extend, end });
+    this.#leaseWatches.set(lease.secret, { extend, end });
   }
 
   #logFailure(group: string, error: unknown): void {
-    this.#log(`cannot give back the job of an HTTP client in the group ${group}: ${messageOf(error)}`);
+    this.#log(`cannot give back the job of an HTTP client in the group ${group}: ${errorMessage(error)}`);
   }
 }
 
@@ -192,7 +202,7 @@ function toFields(parameters: Readonly<Record<string, string | undefined>>): Fie
   return { get: (name) => parameters[name], refuse: (name, problem) => new HttpError(400, `${name}= ${problem}`) };
 }
 
-function noSuchJob(): HttpError {
+function jobNotFoundError(): HttpError {
   return new HttpError(404, "there is no such job: it has been answered, or its time was up and another worker has it");
 }
 
@@ -200,12 +210,12 @@ function noSuchJob(): HttpError {
 function addJobHeaders(response: Response, { topic, attempt }: Job, token: string): Response {
   response.headers.set("ollie-job", token);
   response.headers.set("ollie-attempt", String(attempt));
-  response.headers.set("ollie-topic", encodeHeader(wordOfTopic(topic)));
+  response.headers.set("ollie-topic", encodeHeader(sanitizeTopic(topic)));
   return response;
 }
 
 /** Formats a job as an event on a line, with its token and its attempt. */
 function formatJobLine(job: Job, token: string): Response {
-  const members = safeJson(`,"attempt":${job.attempt},"job":"${token}"}\n`);
-  return uncached(concatenated([jsonOf(job).subarray(0, -1), members]), "application/x-ndjson");
+  const members = encodeTerminalSafeJson(`,"attempt":${job.attempt},"job":"${token}"}\n`);
+  return createUncachedResponse(concatBytes([encodeEventJson(job).subarray(0, -1), members]), "application/x-ndjson");
 }

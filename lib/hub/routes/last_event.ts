@@ -1,25 +1,25 @@
 /**
  * `GET /last/TOPIC`: the last event of a topic. A client that has it already can wait for the next one.
  *
- * A payload may be a web page that an untrusted client has published. So no browser runs its scripts, and no page of another
- * site can load it.
+ * A payload may be a web page that an untrusted client has published. So no browser runs its scripts, and no page of
+ * another site can load it.
  *
  * @module
  */
-import { isTurnOver, yieldToEventLoop } from "../../async/event_loop.ts";
+import { isTimeSliceOver, yieldToEventLoop } from "../../async/event_loop.ts";
 import { checkMaySubscribe } from "../../auth/client_access.ts";
 import type { Bus, SubscribeOptions, Subscription } from "../../bus/bus.ts";
-import { REJECT } from "../../bus/subscription/subscription.ts";
+import { REJECT_ON_LOSS } from "../../bus/subscription/subscription.ts";
 import { BusError } from "../../errors/bus_error.ts";
 import { formatPublicError } from "../../errors/public_error.ts";
 import { type BusEvent, type EventKey, isNewer } from "../../event/event.ts";
 import { checkTopic } from "../../event/topic.ts";
-import { sizedResponse } from "../../http/app.ts";
-import { contentTypeOf, responseHeadersOf } from "../../http/event_message.ts";
+import { createSizedResponse } from "../../http/app.ts";
+import { detectContentType, toResponseHeaders } from "../../http/event_message.ts";
 import { HttpError } from "../../network/http_error.ts";
-import { millisecondsOf } from "../../time/clock.ts";
-import { CLOUD_EVENT_TYPE, cloudEventOf, cloudEventSource } from "./cloud_event.ts";
-import { formatOf, MAX_WAIT_SECONDS, parametersOf, type RequestContext } from "./stream.ts";
+import { parseEpochMs } from "../../time/clock.ts";
+import { CLOUD_EVENT_TYPE, encodeCloudEvent, getCloudEventSource } from "./cloud_event.ts";
+import { MAX_WAIT_SECONDS, negotiateFormat, parseQuery, type RequestContext } from "./stream.ts";
 
 /**
  * The types that a payload must not have in a browser. The dashboard may load scripts from its own origin, and an event
@@ -29,7 +29,7 @@ import { formatOf, MAX_WAIT_SECONDS, parametersOf, type RequestContext } from ".
 const UNSAFE_TYPE = /(?:java|ecma|j|live)script|x-mixed-replace/i;
 
 /** Keeps a browser from running a payload, and other sites from loading it. */
-export const PAYLOAD_SECURITY = {
+export const PAYLOAD_SECURITY_HEADERS = {
   "content-security-policy": "default-src 'none'; sandbox",
   "cross-origin-resource-policy": "same-origin",
 };
@@ -43,40 +43,47 @@ export const PAYLOAD_SECURITY = {
  * @throws {HttpError} If there is no event, it cannot be read, or the client may not read it.
  * @throws {TopicError} If the topic breaks a rule.
  */
-export async function lastEventResponse(
+export async function serveLastEvent(
   request: Request,
   topic: string,
-  { address, bus, access: before, accessNow, responses }: RequestContext,
+  { address, bus, access: initialAccess, getCurrentAccess, responses }: RequestContext,
 ): Promise<Response> {
   checkTopic(topic);
-  checkMaySubscribe(before, topic);
-  const asCloudEvent = formatOf(request, parametersOf(request, ["format"])) === "cloudevents";
-  const known = request.headers.get("if-none-match");
-  const waitMs = waitOf(request.headers);
-  const stored = await lastEvent(bus, topic);
+  checkMaySubscribe(initialAccess, topic);
+  const asCloudEvent = negotiateFormat(request, parseQuery(request, ["format"])) === "cloudevents";
+  const ifNoneMatch = request.headers.get("if-none-match");
+  const waitMs = parsePreferWait(request.headers);
+  const stored = await findLastEvent(bus, topic);
   // The permissions may have changed meanwhile.
-  const access = await accessNow();
+  const access = await getCurrentAccess();
   checkMaySubscribe(access, topic);
   const mayReceive = ({ payload }: BusEvent) => access?.mayReceive(topic, payload) ?? true;
   const last = stored !== undefined && mayReceive(stored) ? stored : undefined;
-  const isNews = last !== undefined && !isKnown(last, known);
-  const next = isNews || waitMs === 0 ? undefined : await responses.wait(
+  const isModified = last !== undefined && !matchesEtag(last, ifNoneMatch);
+  const next = isModified || waitMs === 0 ? undefined : await responses.waitForEvent(
     { request, access, address, kind: "poll", filters: [topic], mayRead: (changed) => changed.maySubscribe(topic) },
     waitMs,
     (signal) =>
-      nextEvent(bus, topic, (event) => (last === undefined || isNewer(event, last)) && mayReceive(event), signal),
+      waitForNextEvent(
+        bus,
+        topic,
+        (event) => (last === undefined || isNewer(event, last)) && mayReceive(event),
+        signal,
+      ),
   );
   const event = next ?? last;
   if (event === undefined) throw new HttpError(404, `there is no event of ${JSON.stringify(topic)} on this bus`);
-  if (isKnown(event, known)) return new Response(null, { status: 304, headers: validatorsOf(event, asCloudEvent) });
-  const source = asCloudEvent ? await cloudEventSource(bus) : undefined;
+  if (matchesEtag(event, ifNoneMatch)) {
+    return new Response(null, { status: 304, headers: createCacheHeaders(event, asCloudEvent) });
+  }
+  const source = asCloudEvent ? await getCloudEventSource(bus) : undefined;
   // Thousands of clients may have waited for the same large event.
-  if (isTurnOver()) await yieldToEventLoop();
-  return eventResponse(event, source);
+  if (isTimeSliceOver()) await yieldToEventLoop();
+  return createEventResponse(event, source);
 }
 
 /** Finds the last event that is stored. */
-async function lastEvent(bus: Bus, topic: string): Promise<BusEvent | undefined> {
+async function findLastEvent(bus: Bus, topic: string): Promise<BusEvent | undefined> {
   let last: BusEvent | undefined;
   for await (const event of subscribe(bus, topic, { until: "now" })) {
     if (last === undefined || isNewer(event, last)) last = event;
@@ -85,21 +92,21 @@ async function lastEvent(bus: Bus, topic: string): Promise<BusEvent | undefined>
 }
 
 /** Waits for an event that the client wants. */
-async function nextEvent(
+async function waitForNextEvent(
   bus: Bus,
   topic: string,
-  isWanted: (event: BusEvent) => boolean,
+  predicate: (event: BusEvent) => boolean,
   signal: AbortSignal,
 ): Promise<BusEvent | undefined> {
   // It may have come since the last one was read.
   for await (const event of subscribe(bus, topic, { signal })) {
-    if (isWanted(event)) return event;
+    if (predicate(event)) return event;
   }
 }
 
 function subscribe(bus: Bus, topic: string, options: Pick<SubscribeOptions, "until" | "signal">): Subscription {
   try {
-    return bus.subscribe(topic, { from: "latest", ...options, ...REJECT });
+    return bus.subscribe(topic, { from: "latest", ...options, ...REJECT_ON_LOSS });
   } catch (error) {
     // The bus keeps no events.
     throw error instanceof BusError ? new HttpError(404, formatPublicError(error), {}, { cause: error }) : error;
@@ -112,26 +119,26 @@ function subscribe(bus: Bus, topic: string, options: Pick<SubscribeOptions, "unt
  * @param event any event
  * @param source of the CloudEvent, if the response is to be one
  */
-export function eventResponse(event: BusEvent, source?: string): Response {
-  const headers = { ...PAYLOAD_SECURITY, ...validatorsOf(event, source !== undefined) };
+export function createEventResponse(event: BusEvent, source?: string): Response {
+  const headers = { ...PAYLOAD_SECURITY_HEADERS, ...createCacheHeaders(event, source !== undefined) };
   if (source !== undefined) {
-    return sizedResponse(cloudEventOf(event, source), {
+    return createSizedResponse(encodeCloudEvent(event, source), {
       headers: { ...headers, "content-type": `${CLOUD_EVENT_TYPE}; charset=utf-8` },
     });
   }
-  const { "content-type": declared, ...others } = responseHeadersOf(event.headers);
-  const type = declared || (contentTypeOf(event.payload) ?? "application/octet-stream");
-  return sizedResponse(event.payload, {
+  const { "content-type": declaredType, ...others } = toResponseHeaders(event.headers);
+  const type = declaredType || (detectContentType(event.payload) ?? "application/octet-stream");
+  return createSizedResponse(event.payload, {
     headers: { ...others, ...headers, "content-type": UNSAFE_TYPE.test(type) ? "text/plain; charset=utf-8" : type },
   });
 }
 
 /** Returns the cache validators for conditional requests. */
-function validatorsOf({ id, time }: EventKey, asCloudEvent: boolean): Record<string, string> {
+function createCacheHeaders({ id, time }: EventKey, asCloudEvent: boolean): Record<string, string> {
   return {
     // A strong tag would say that the bytes are those of the payload.
-    "etag": `${asCloudEvent ? "W/" : ""}"${tagOf(id)}"`,
-    "last-modified": new Date(millisecondsOf(time)).toUTCString(),
+    "etag": `${asCloudEvent ? "W/" : ""}"${encodeEtag(id)}"`,
+    "last-modified": new Date(parseEpochMs(time)).toUTCString(),
     "ollie-time": time,
     "cache-control": "private, no-cache",
     "vary": "accept",
@@ -139,18 +146,19 @@ function validatorsOf({ id, time }: EventKey, asCloudEvent: boolean): Record<str
 }
 
 /** Percent-encodes the characters that an ETag cannot contain. */
-function tagOf(id: string): string {
+function encodeEtag(id: string): string {
   return id.toWellFormed().replace(/[^\x21\x23-\x7e]/gu, encodeURIComponent);
 }
 
 /** Whether an `If-None-Match` names the event. */
-function isKnown({ id }: EventKey, known: string | null): boolean {
-  if (known === null) return false;
-  return known.trim() === "*" || Array.from(known.matchAll(/"([^"]*)"/g), ([, tag]) => tag).includes(tagOf(id));
+function matchesEtag({ id }: EventKey, ifNoneMatch: string | null): boolean {
+  if (ifNoneMatch === null) return false;
+  return ifNoneMatch.trim() === "*" ||
+    Array.from(ifNoneMatch.matchAll(/"([^"]*)"/g), ([, tag]) => tag).includes(encodeEtag(id));
 }
 
 /** Reads how long the client prefers to wait, in milliseconds: RFC 7240. */
-function waitOf(headers: Headers): number {
+function parsePreferWait(headers: Headers): number {
   const [, seconds = "0"] = /(?:^|[,;\s])wait\s*=\s*"?(\d+)/i.exec(headers.get("prefer") ?? "") ?? [];
   return Math.min(Number(seconds), MAX_WAIT_SECONDS) * 1000;
 }

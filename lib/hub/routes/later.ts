@@ -5,13 +5,13 @@
  * @module
  */
 import { checkMayPublish } from "../../auth/client_access.ts";
-import { type DelayedEvent, type DelayedEvents, jsonOfDelayed } from "../../bus/delayed.ts";
+import { type DelayedEvent, type DelayedEvents, formatDelayedJson } from "../../bus/delayed.ts";
 import { HttpError } from "../../network/http_error.ts";
 import type { RequestContext } from "./stream.ts";
 
 /** Returns the body for `GET /later`: a JSON array. */
 export async function listDelayed(context: RequestContext): Promise<string> {
-  return `[${(await readableEvents(context)).map(jsonOfDelayed).join()}]\n`;
+  return `[${(await listReadableEvents(context)).map(formatDelayedJson).join()}]\n`;
 }
 
 /**
@@ -22,21 +22,24 @@ export async function listDelayed(context: RequestContext): Promise<string> {
 export async function cancelDelayed(request: Request, context: RequestContext): Promise<Response> {
   const id = new URL(request.url).searchParams.get("id");
   if (id === null) throw new HttpError(400, "the event to cancel is missing; write /later?id=ID");
-  const missing = new HttpError(404, `cannot cancel ${JSON.stringify(id)}: it is not a delayed event; see GET /later`);
+  const notFoundError = new HttpError(
+    404,
+    `cannot cancel ${JSON.stringify(id)}: it is not a delayed event; see GET /later`,
+  );
   if (context.access?.mayDoEverything === false) {
-    const event = (await readableEvents(context)).find((event) => event.id === id);
-    if (event === undefined) throw missing;
+    const event = (await listReadableEvents(context)).find((event) => event.id === id);
+    if (event === undefined) throw notFoundError;
     checkMayPublish(context.access, event.topic);
   }
-  if (!await delayedOf(context).cancel(id)) throw missing;
+  if (!await requireDelayedEvents(context).cancel(id)) throw notFoundError;
   return new Response(null, { status: 204 });
 }
 
-async function readableEvents(context: RequestContext): Promise<DelayedEvent[]> {
-  return (await delayedOf(context).list()).filter(({ topic }) => context.access?.mayRead(topic) ?? true);
+async function listReadableEvents(context: RequestContext): Promise<DelayedEvent[]> {
+  return (await requireDelayedEvents(context).list()).filter(({ topic }) => context.access?.mayRead(topic) ?? true);
 }
 
-function delayedOf({ bus }: RequestContext): DelayedEvents {
+function requireDelayedEvents({ bus }: RequestContext): DelayedEvents {
   if (bus.later !== undefined) return bus.later;
   throw new HttpError(
     501,

@@ -6,11 +6,11 @@
 import { waitAtMost } from "../../async/timers.ts";
 import type { Bus } from "../../bus/bus.ts";
 import type { ResponseCounters } from "../../http/active_responses.ts";
-import { messageOf } from "../../runtime/errors.ts";
+import { errorMessage } from "../../runtime/errors.ts";
 import { VERSION } from "../../runtime/version.ts";
 import type { ConnectionKind } from "../../server/connection_status.ts";
 import type { LatencyStats } from "../../server/latency_histogram.ts";
-import { millisecondsOf } from "../../time/clock.ts";
+import { parseEpochMs } from "../../time/clock.ts";
 import type { GroupStatus } from "../../work/work.ts";
 import type { HubStats } from "../stats.ts";
 
@@ -53,52 +53,57 @@ export interface Metric {
  *
  * @param hub counters of the hub
  * @param server counters of its server
- * @param others further metrics
+ * @param extraMetrics further metrics
  */
-export function metricsText(hub: HubStats, server: ServerStats, others: readonly Metric[]): string {
+export function formatMetrics(hub: HubStats, server: ServerStats, extraMetrics: readonly Metric[]): string {
   const clients = [["websocket", hub.connections, hub] as const, ...server.clients];
-  const byKind = (valueOf: (client: typeof clients[number]) => number) =>
-    clients.map((client) => ({ labels: `{kind="${client[0]}"}`, value: valueOf(client) }));
-  const single = (value: number) => [{ labels: "", value }];
+  const sampleByKind = (getValue: (client: typeof clients[number]) => number) =>
+    clients.map((client) => ({ labels: `{kind="${client[0]}"}`, value: getValue(client) }));
+  const toSingleSample = (value: number) => [{ labels: "", value }];
   const metrics: readonly (readonly [name: string, type: Metric["type"], help: string, values: readonly Sample[]])[] = [
-    ["connections", "gauge", "Clients, by how they are connected.", byKind(([, connections]) => connections)],
-    ["sockets", "gauge", "WebSockets that are open or closing.", single(server.sockets)],
-    ["streams", "gauge", "Event streams, and requests that wait for an event.", single(server.streams)],
-    ["subscriptions", "gauge", "Filters that WebSockets are subscribed to.", single(hub.subscriptions)],
-    ["events_published_total", "counter", "Events published through this hub.", single(hub.published)],
-    ["received_bytes_total", "counter", "Bytes received over WebSockets.", single(hub.receivedBytes)],
-    ["events_delivered_total", "counter", "Events sent, once for each client.", byKind(([, , sent]) => sent.delivered)],
-    ["delivered_bytes_total", "counter", "Bytes of events sent.", byKind(([, , sent]) => sent.deliveredBytes)],
+    ["connections", "gauge", "Clients, by how they are connected.", sampleByKind(([, connections]) => connections)],
+    ["sockets", "gauge", "WebSockets that are open or closing.", toSingleSample(server.sockets)],
+    ["streams", "gauge", "Event streams, and requests that wait for an event.", toSingleSample(server.streams)],
+    ["subscriptions", "gauge", "Filters that WebSockets are subscribed to.", toSingleSample(hub.subscriptions)],
+    ["events_published_total", "counter", "Events published through this hub.", toSingleSample(hub.published)],
+    ["received_bytes_total", "counter", "Bytes received over WebSockets.", toSingleSample(hub.receivedBytes)],
+    [
+      "events_delivered_total",
+      "counter",
+      "Events sent, once for each client.",
+      sampleByKind(([, , sent]) => sent.delivered),
+    ],
+    ["delivered_bytes_total", "counter", "Bytes of events sent.", sampleByKind(([, , sent]) => sent.deliveredBytes)],
     [
       "slow_consumers_total",
       "counter",
       "Clients disconnected because they read too slowly.",
-      byKind(([, , sent]) => sent.slowConsumers),
+      sampleByKind(([, , sent]) => sent.slowConsumers),
     ],
     [
       "delivery_lateness_seconds",
       "histogram",
       "Time from the date of an event until it was sent, for the oldest of the events that were sent together.",
-      clients.flatMap(([kind, , { lateness }]) => samplesOf(kind, lateness)),
+      clients.flatMap(([kind, , { latency }]) => toHistogramSamples(kind, latency)),
     ],
-    ["errors_total", "counter", "Errors reported to clients.", single(hub.errors)],
-    ["queued_bytes", "gauge", "Bytes queued for all WebSockets.", single(hub.queuedBytes)],
-    ["queued_bytes_max", "gauge", "Bytes queued for the WebSocket that has most.", single(hub.maxQueuedBytes)],
-    ["ready", "gauge", "1 while the hub can use its bus, as /readyz reports.", single(Number(server.isReady))],
+    ["errors_total", "counter", "Errors reported to clients.", toSingleSample(hub.errors)],
+    ["queued_bytes", "gauge", "Bytes queued for all WebSockets.", toSingleSample(hub.queuedBytes)],
+    ["queued_bytes_max", "gauge", "Bytes queued for the WebSocket that has most.", toSingleSample(hub.maxQueuedBytes)],
+    ["ready", "gauge", "1 while the hub can use its bus, as /readyz reports.", toSingleSample(Number(server.isReady))],
     ["build_info", "gauge", "The version of this hub.", [{ labels: `{version="${VERSION}"}`, value: 1 }]],
   ];
-  const own = metrics.map(([name, type, help, values]) => ({ name: `ollie_${name}`, type, help, values }));
-  return [...own, ...others].map(({ name, type, help, values }) => {
+  const hubMetrics = metrics.map(([name, type, help, values]) => ({ name: `ollie_${name}`, type, help, values }));
+  return [...hubMetrics, ...extraMetrics].map(({ name, type, help, values }) => {
     const lines = values.map(({ suffix = "", labels, value }) => `${name}${suffix}${labels} ${value}\n`);
     return `# HELP ${name} ${help}\n# TYPE ${name} ${type}\n${lines.join("")}`;
   }).join("");
 }
 
 /** Formats a histogram. Each of its buckets counts those before it, too. */
-function samplesOf(kind: ConnectionKind, { bounds, counts, sum }: LatencyStats): Sample[] {
+function toHistogramSamples(kind: ConnectionKind, { bounds, counts, sum }: LatencyStats): Sample[] {
   let count = 0;
-  const buckets = counts.map((more, i) => {
-    count += more;
+  const buckets = counts.map((bucketCount, i) => {
+    count += bucketCount;
     return { suffix: "_bucket", labels: `{kind="${kind}",le="${bounds[i] ?? "+Inf"}"}`, value: count } as const;
   });
   const labels = `{kind="${kind}"}`;
@@ -106,13 +111,13 @@ function samplesOf(kind: ConnectionKind, { bounds, counts, sum }: LatencyStats):
 }
 
 /** How long a request waits for new counts, in milliseconds. After that, it gets the last ones. */
-const WAIT_MS = 1000;
+const REFRESH_TIMEOUT_MS = 1000;
 
 /**
  * After each count, the hub waits this many times as long as the count took. So counting takes 5 % of a processor at
  * most.
  */
-const REST = 20;
+const MIN_REFRESH_INTERVAL_FACTOR = 20;
 
 /** Maximum number of groups: a client can create any number, and Prometheus keeps each one. */
 const MAX_GROUPS = 1000;
@@ -125,8 +130,8 @@ export class GroupMetrics {
   readonly #bus: Bus;
   readonly #log: (message: string) => void;
   #groups: readonly GroupStatus[] = [];
-  #counting: Promise<void> | undefined;
-  #restsUntil = 0;
+  #pendingRefresh: Promise<void> | undefined;
+  #nextRefreshAt = 0;
   /** Whether the last attempt failed. Only the first failure is logged. */
   #hasFailed = false;
 
@@ -145,47 +150,52 @@ export class GroupMetrics {
    * @param maySee whether the client may see a group
    */
   async list(maySee: (group: string) => boolean): Promise<readonly Metric[]> {
-    if (performance.now() >= this.#restsUntil) this.#counting ??= this.#count();
-    if (this.#counting !== undefined) await waitAtMost(WAIT_MS, this.#counting);
+    if (performance.now() >= this.#nextRefreshAt) this.#pendingRefresh ??= this.#refresh();
+    if (this.#pendingRefresh !== undefined) await waitAtMost(REFRESH_TIMEOUT_MS, this.#pendingRefresh);
     const groups = this.#groups.filter(({ name }) => maySee(name)).slice(0, MAX_GROUPS);
     if (groups.length === 0) return [];
     const now = Date.now();
-    const metric = (name: string, type: Metric["type"], help: string, valueOf: (group: GroupStatus) => number) => ({
+    const createMetric = (
+      name: string,
+      type: Metric["type"],
+      help: string,
+      getValue: (group: GroupStatus) => number,
+    ) => ({
       name: `ollie_group_${name}`,
       type,
       help,
-      values: groups.map((group) => ({ labels: `{group="${group.name}"}`, value: valueOf(group) })),
+      values: groups.map((group) => ({ labels: `{group="${group.name}"}`, value: getValue(group) })),
     });
     return [
-      metric("waiting", "gauge", "Jobs that wait for a worker.", ({ jobs }) => jobs.waiting),
-      metric("running", "gauge", "Jobs that a worker has.", ({ jobs }) => jobs.running),
-      metric("retrying", "gauge", "Jobs that wait for their next attempt.", ({ jobs }) => jobs.retrying),
-      metric("dead", "gauge", "Jobs that wait for an operator.", ({ jobs }) => jobs.dead),
-      metric("done_total", "counter", "Jobs that workers have acknowledged.", ({ done }) => done),
-      metric("paused", "gauge", "1 while an operator has paused the group.", ({ paused }) => Number(paused)),
-      metric("workers", "gauge", "Workers.", ({ workers }) => workers),
-      metric(
+      createMetric("waiting", "gauge", "Jobs that wait for a worker.", ({ jobs }) => jobs.waiting),
+      createMetric("running", "gauge", "Jobs that a worker has.", ({ jobs }) => jobs.running),
+      createMetric("retrying", "gauge", "Jobs that wait for their next attempt.", ({ jobs }) => jobs.retrying),
+      createMetric("dead", "gauge", "Jobs that wait for an operator.", ({ jobs }) => jobs.dead),
+      createMetric("done_total", "counter", "Jobs that workers have acknowledged.", ({ done }) => done),
+      createMetric("paused", "gauge", "1 while an operator has paused the group.", ({ paused }) => Number(paused)),
+      createMetric("workers", "gauge", "Workers.", ({ workers }) => workers),
+      createMetric(
         "oldest_seconds",
         "gauge",
         "Age of the oldest event that is not done, without dead jobs.",
         ({ oldest }) => {
-          return oldest === undefined ? 0 : Math.max(0, now - millisecondsOf(oldest)) / 1000;
+          return oldest === undefined ? 0 : Math.max(0, now - parseEpochMs(oldest)) / 1000;
         },
       ),
     ];
   }
 
-  async #count(): Promise<void> {
-    const began = performance.now();
+  async #refresh(): Promise<void> {
+    const startedAt = performance.now();
     try {
       this.#groups = await this.#bus.groups?.list() ?? [];
       this.#hasFailed = false;
     } catch (error) {
-      if (!this.#hasFailed) this.#log(`cannot count the jobs of the work groups: ${messageOf(error)}`);
+      if (!this.#hasFailed) this.#log(`cannot count the jobs of the work groups: ${errorMessage(error)}`);
       this.#hasFailed = true;
     }
-    const ended = performance.now();
-    this.#restsUntil = ended + REST * (ended - began);
-    this.#counting = undefined;
+    const endedAt = performance.now();
+    this.#nextRefreshAt = endedAt + MIN_REFRESH_INTERVAL_FACTOR * (endedAt - startedAt);
+    this.#pendingRefresh = undefined;
   }
 }

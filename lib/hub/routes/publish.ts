@@ -1,24 +1,25 @@
 /**
- * Reads the event that a `POST /pub/TOPIC` publishes: its body, its headers, and its deduplication id. It checks the client's permissions, and the signature of a webhook.
+ * Reads the event that a `POST /pub/TOPIC` publishes: its body, its headers, and its deduplication id. It checks the
+ * client's permissions, and the signature of a webhook.
  *
  * @module
  */
 import type { Access } from "../../auth/access.ts";
 import { checkMayPublish } from "../../auth/client_access.ts";
-import { tokenOf, urlTokenOf } from "../../auth/credentials.ts";
-import { deliveryIdOf, verifyWebhook, type WebhookScheme } from "../../auth/webhook_signature.ts";
+import { readHeaderToken, readUrlToken } from "../../auth/credentials.ts";
+import { readDeliveryId, verifyWebhook, type WebhookScheme } from "../../auth/webhook_signature.ts";
 import type { PublishOptions } from "../../bus/bus.ts";
 import type { Capabilities } from "../../bus/capabilities.ts";
 import { isDeduplicationId, limitDeduplication, MAX_DEDUPLICATION_CHARACTERS } from "../../bus/publish/options.ts";
-import { type Recurrence, recurrenceOf, scheduleOf } from "../../bus/publish/recurrence.ts";
+import { loadCronSchedule, type Recurrence, resolveRecurrence } from "../../bus/publish/recurrence.ts";
 import type { EventHeaders } from "../../event/event.ts";
-import { checkedHeaders } from "../../event/headers.ts";
+import { normalizeHeaders } from "../../event/headers.ts";
 import { checkTopic, TopicError } from "../../event/topic.ts";
-import { type BodyLimits, eventHeadersOf, readBody, withPlus } from "../../http/event_message.ts";
+import { type BodyLimits, readBody, restorePlusSigns, toEventHeaders } from "../../http/event_message.ts";
 import { HttpError } from "../../network/http_error.ts";
 import { parseDue } from "../../time/parse.ts";
 import { CLOUD_EVENT_TYPE, type CloudEventParts, decodeAttribute, parseCloudEvent } from "./cloud_event.ts";
-import { hasWebhookHeader, webhookHeadersOf } from "./webhook_headers.ts";
+import { extractWebhookHeaders, hasWebhookHeader } from "./webhook_headers.ts";
 
 /** An event that is to be published. */
 export interface PublishRequest {
@@ -34,11 +35,11 @@ export interface ReadPublishOptions extends BodyLimits {
   /** The capabilities of the hub's bus. */
   readonly capabilities: Capabilities;
   /** Returns the present permissions of the client, which may change while the body arrives. */
-  readonly accessNow: () => Promise<Access | undefined>;
+  readonly getCurrentAccess: () => Promise<Access | undefined>;
 }
 
 /** Maximum characters of a delivery id. With the topic and the client's name, it must fit in a deduplication id. */
-const MAX_DELIVERY_ID = 256;
+const MAX_DELIVERY_ID_LENGTH = 256;
 
 /**
  * Reads a request.
@@ -54,53 +55,55 @@ export async function readPublishRequest(
   topic: string | undefined,
   options: ReadPublishOptions,
 ): Promise<PublishRequest> {
-  const before = await options.accessNow();
+  const initialAccess = await options.getCurrentAccess();
   if (topic !== undefined) {
     checkTopic(topic);
     // Refuse at once a topic that no signature would allow.
-    checkMayPublish(before, topic, true);
+    checkMayPublish(initialAccess, topic, true);
   }
   const isStructured = isCloudEvent(request.headers.get("content-type") ?? "");
-  const idempotencyKey = idempotencyKeyOf(request.headers);
-  const due = dueOf(new URL(request.url));
-  let verified: WebhookScheme | undefined;
+  const idempotencyKey = parseIdempotencyKey(request.headers);
+  const due = parseDueParameter(new URL(request.url));
+  let verifiedScheme: WebhookScheme | undefined;
   const body = await readBody(request, options, async (sent) => {
-    const access = await options.accessNow();
-    if (access?.mustSign) verified = await verifyWebhook(request.headers, sent, access.secrets);
+    const access = await options.getCurrentAccess();
+    if (access?.mustSign) verifiedScheme = await verifyWebhook(request.headers, sent, access.secrets);
   });
-  const inUrl = urlTokenOf(request);
+  const urlToken = readUrlToken(request);
   // Deno sorts the headers for each pass over them.
   const fields = [...request.headers];
-  const isWebhook = inUrl !== undefined || hasWebhookHeader(fields);
+  const isWebhook = urlToken !== undefined || hasWebhookHeader(fields);
   const sent = isWebhook
-    ? webhookHeadersOf(fields, inUrl || tokenOf(request), verified !== undefined)
-    : eventHeadersOf(fields);
+    ? extractWebhookHeaders(fields, urlToken || readHeaderToken(request), verifiedScheme !== undefined)
+    : toEventHeaders(fields);
   const { payload, headers } = isStructured
-    ? withoutAttributes(sent, parseCloudEvent(body))
+    ? mergeCloudEventHeaders(sent, parseCloudEvent(body))
     : { payload: body, headers: sent };
-  const named = topic ?? topicOfType(headers["ce-type"]);
-  const access = await options.accessNow();
-  checkMayPublish(access, named, verified !== undefined);
-  const deliveryId = isWebhook ? deliveryIdOf(request.headers, verified) : undefined;
-  const once = deliveryId === undefined ? { deduplicationId: idempotencyKey } : deliveredOnce(named, deliveryId, due);
-  const recurrence = await recurrenceIn(new URL(request.url), named, due);
-  if (recurrence !== undefined && (deliveryId ?? verified) !== undefined) {
+  const resolvedTopic = topic ?? parseCloudEventTopic(headers["ce-type"]);
+  const access = await options.getCurrentAccess();
+  checkMayPublish(access, resolvedTopic, verifiedScheme !== undefined);
+  const deliveryId = isWebhook ? readDeliveryId(request.headers, verifiedScheme) : undefined;
+  const deduplication = deliveryId === undefined
+    ? { deduplicationId: idempotencyKey }
+    : toDeduplicationOptions(resolvedTopic, deliveryId, due);
+  const recurrence = await parseRecurrenceParameters(new URL(request.url), resolvedTopic, due);
+  if (recurrence !== undefined && (deliveryId ?? verifiedScheme) !== undefined) {
     throw new HttpError(400, "cannot repeat a webhook: each delivery is published once; remove cron=");
   }
-  const accepted = checkedHeaders(named, headers);
-  const requested = { headers: accepted, ...once, ...recurrence, due };
+  const validHeaders = normalizeHeaders(resolvedTopic, headers);
+  const requested = { headers: validHeaders, ...deduplication, ...recurrence, due };
   // The sender of a webhook cannot leave out its id.
   const supported = isWebhook ? limitDeduplication(requested, options.capabilities) : requested;
-  return { topic: named, payload, options: supported, access };
+  return { topic: resolvedTopic, payload, options: supported, access };
 }
 
 /** Returns the options with which a bus publishes a webhook once, however often its sender retries. */
-function deliveredOnce(topic: string, deliveryId: string, due: string | undefined): PublishOptions {
+function toDeduplicationOptions(topic: string, deliveryId: string, due: string | undefined): PublishOptions {
   if (due !== undefined) {
     throw new HttpError(400, "cannot delay a webhook with a delivery id: it would not be published once; remove due=");
   }
-  if (deliveryId.length > MAX_DELIVERY_ID) {
-    throw new HttpError(400, `the delivery id has more than ${MAX_DELIVERY_ID} characters; send a shorter one`);
+  if (deliveryId.length > MAX_DELIVERY_ID_LENGTH) {
+    throw new HttpError(400, `the delivery id has more than ${MAX_DELIVERY_ID_LENGTH} characters; send a shorter one`);
   }
   // A sender uses one id for all URLs that it delivers a message to.
   return { deduplicationId: `${topic} ${deliveryId}`, deduplicationWindow: "days" };
@@ -114,7 +117,7 @@ function isCloudEvent(contentType: string): boolean {
   throw new HttpError(415, `this hub does not read ${type}; send one event as ${CLOUD_EVENT_TYPE}`);
 }
 
-function idempotencyKeyOf(headers: Headers): string | undefined {
+function parseIdempotencyKey(headers: Headers): string | undefined {
   const key = headers.get("idempotency-key") ?? undefined;
   if (key === undefined || isDeduplicationId(key)) return key;
   throw new HttpError(
@@ -124,21 +127,25 @@ function idempotencyKeyOf(headers: Headers): string | undefined {
 }
 
 /** Reads the parameter `due`. */
-function dueOf({ searchParams }: URL): string | undefined {
+function parseDueParameter({ searchParams }: URL): string | undefined {
   const text = searchParams.get("due");
   if (text === null) return undefined;
-  const due = parseDue(withPlus(text));
+  const due = parseDue(restorePlusSigns(text));
   if (due !== undefined) return due;
   throw new HttpError(400, `due= takes a time, or a length of time such as 10m, not ${JSON.stringify(text)}`);
 }
 
 /** Reads the parameters `cron` and `tz`. */
-async function recurrenceIn({ searchParams }: URL, topic: string, due?: string): Promise<Recurrence | undefined> {
+async function parseRecurrenceParameters(
+  { searchParams }: URL,
+  topic: string,
+  due?: string,
+): Promise<Recurrence | undefined> {
   const cron = searchParams.get("cron") ?? undefined;
   // A zone such as Etc/GMT+5 has a plus, and none has a space.
   const timeZone = searchParams.get("tz")?.replace(" ", "+");
-  const recurrence = recurrenceOf(topic, { cron, timeZone, due });
-  if (recurrence !== undefined) await scheduleOf(topic, recurrence);
+  const recurrence = resolveRecurrence(topic, { cron, timeZone, due });
+  if (recurrence !== undefined) await loadCronSchedule(topic, recurrence);
   return recurrence;
 }
 
@@ -146,13 +153,13 @@ async function recurrenceIn({ searchParams }: URL, topic: string, due?: string):
  * Adds the attributes of a CloudEvent to the headers that were sent with it. Only the attributes in its JSON count, so
  * `ce-` headers are dropped.
  */
-function withoutAttributes(sent: EventHeaders, { payload, headers }: CloudEventParts): CloudEventParts {
+function mergeCloudEventHeaders(sent: EventHeaders, { payload, headers }: CloudEventParts): CloudEventParts {
   const others = Object.entries(sent).filter(([name]) => name !== "content-type" && !name.startsWith("ce-"));
   return { payload, headers: { ...Object.fromEntries(others), ...headers } };
 }
 
 /** Returns the topic of a CloudEvent that was sent without one. */
-function topicOfType(type: string | undefined): string {
+function parseCloudEventTopic(type: string | undefined): string {
   if (type === undefined) {
     throw new HttpError(400, "the topic is missing; write /pub/TOPIC, or send a CloudEvent whose type is the topic");
   }

@@ -1,55 +1,61 @@
 /**
- * The routes of a hub: WebSockets, and the paths for `curl`, `EventSource`, Prometheus and browsers. They are independent of the transport.
+ * The routes of a hub: WebSockets, and the paths for `curl`, `EventSource`, Prometheus and browsers. They are
+ * independent of the transport.
  *
  * @module
  */
-import { isTurnOver, yieldToEventLoop } from "../../async/event_loop.ts";
+import { isTimeSliceOver, yieldToEventLoop } from "../../async/event_loop.ts";
 import { SingleFlight } from "../../async/single_flight.ts";
 import { sleep } from "../../async/timers.ts";
-import { ownDeduplicationId, type TokenVerifier } from "../../auth/access.ts";
+import { scopeDeduplicationId, type TokenVerifier } from "../../auth/access.ts";
 import { checkMayReadMetrics, checkMayReadPresence, ClientAccess } from "../../auth/client_access.ts";
-import { loginResponse, protocolsOf, TOKEN_PROTOCOL_PREFIX, tokenOf } from "../../auth/credentials.ts";
+import {
+  createLoginResponse,
+  readHeaderToken,
+  readSubprotocols,
+  TOKEN_PROTOCOL_PREFIX,
+} from "../../auth/credentials.ts";
 import type { OriginPolicy } from "../../auth/origin_policy.ts";
-import { withPublisher } from "../../auth/publisher_header.ts";
+import { setPublisherHeader } from "../../auth/publisher_header.ts";
 import type { Bus } from "../../bus/bus.ts";
 import { formatPortableJson } from "../../encoding/json.ts";
 import { BusError, RefusedEventError } from "../../errors/bus_error.ts";
 import { formatPublicError } from "../../errors/public_error.ts";
 import { ActiveResponses } from "../../http/active_responses.ts";
-import { type App, type AppContext, createApp, route, uncached } from "../../http/app.ts";
+import { addRoute, type App, type AppContext, createApp, createUncachedResponse } from "../../http/app.ts";
 import type { BodyLimits } from "../../http/event_message.ts";
-import { checkHandshake, type Handler, wantsWebSocket } from "../../http/transports/transport.ts";
+import { checkHandshake, type Handler, isWebSocketUpgrade } from "../../http/transports/transport.ts";
 import { AddressRange, isLoopback } from "../../network/address.ts";
 import { HttpError } from "../../network/http_error.ts";
 import { MemoryBudget } from "../../runtime/memory_budget.ts";
 import { VERSION } from "../../runtime/version.ts";
-import { timeAt } from "../../time/clock.ts";
+import { formatEpochMs } from "../../time/clock.ts";
 import { Hub } from "../hub.ts";
 import { type HubHandlerOptions, MAX_CONNECTIONS } from "../options.ts";
 import { BATCH_PROTOCOL, PLAIN_PROTOCOL } from "../protocol/subprotocols.ts";
 import type { TextSocket } from "../transports/socket.ts";
-import { clientAddressOf } from "./client_address.ts";
-import { addFiles } from "./dashboard.ts";
-import { lastEventResponse } from "./last_event.ts";
+import { resolveClientAddress } from "./client_address.ts";
+import { addStaticRoutes } from "./dashboard.ts";
+import { serveLastEvent } from "./last_event.ts";
 import { cancelDelayed, listDelayed } from "./later.ts";
-import { GroupMetrics, metricsText } from "./metrics.ts";
+import { formatMetrics, GroupMetrics } from "./metrics.ts";
 import { type PublishRequest, readPublishRequest } from "./publish.ts";
-import { type RequestContext, streamResponse } from "./stream.ts";
-import { WorkPaths } from "./work.ts";
+import { type RequestContext, serveEventStream } from "./stream.ts";
+import { WorkRoutes } from "./work.ts";
 
 /** Time between two steps of {@linkcode HubServer.drain}, in milliseconds. */
 const DRAIN_STEP_MS = 10;
 
 /** Maximum bytes of all incomplete bodies together; or a few of the largest bodies, if that is more. */
-const INCOMPLETE_BYTES = 256 * 1024 * 1024;
-const INCOMPLETE_BODIES = 4;
+const MAX_PARTIAL_BODY_BYTES = 256 * 1024 * 1024;
+const MIN_PARTIAL_BODIES = 4;
 
 /** Maximum bytes of the events that wait until the bus takes them. Beyond that, the hub refuses large ones. */
-const UNPUBLISHED_BYTES = 256 * 1024 * 1024;
-const LARGE_BYTES = 64 * 1024;
+const MAX_UNPUBLISHED_BYTES = 256 * 1024 * 1024;
+const LARGE_EVENT_BYTES = 64 * 1024;
 
 /** How long a WebSocket may take to open, in milliseconds. */
-const OPENING_MS = 5000;
+const OPEN_TIMEOUT_MS = 5000;
 
 const OPEN = 1;
 
@@ -68,12 +74,12 @@ export class HubServer {
   readonly #access: ClientAccess;
   readonly #responses: ActiveResponses;
   readonly #limits: BodyLimits;
-  readonly #work: WorkPaths;
-  readonly #groups: GroupMetrics;
-  readonly #lists = new SingleFlight();
+  readonly #workRoutes: WorkRoutes;
+  readonly #groupMetrics: GroupMetrics;
+  readonly #singleFlight = new SingleFlight();
   #unpublishedBytes = 0;
   #closed: Promise<void> | undefined;
-  #allClosed: (() => void) | undefined;
+  #onAllClosed: (() => void) | undefined;
 
   /** @throws {BusError} If one of `trustedProxies` is not an address. */
   constructor(bus: Bus, originPolicy: OriginPolicy, options: HubHandlerOptions) {
@@ -86,14 +92,14 @@ export class HubServer {
     this.#access = new ClientAccess(tokens, anonymous);
     this.#responses = new ActiveResponses(
       this.#access,
-      () => this.#admit(),
+      () => this.#checkConnectionLimit(),
       (change, connection) => this.hub.announce(change, connection),
       { log },
     );
-    const memory = new MemoryBudget(Math.max(INCOMPLETE_BYTES, INCOMPLETE_BODIES * maxMessageBytes));
+    const memory = new MemoryBudget(Math.max(MAX_PARTIAL_BODY_BYTES, MIN_PARTIAL_BODIES * maxMessageBytes));
     this.#limits = { maxBytes: maxMessageBytes, memory };
-    this.#work = new WorkPaths(this.#limits, log);
-    this.#groups = new GroupMetrics(bus, log);
+    this.#workRoutes = new WorkRoutes(this.#limits, log);
+    this.#groupMetrics = new GroupMetrics(bus, log);
     this.#addRoutes(app);
     this.handle = app.fetch;
   }
@@ -101,35 +107,36 @@ export class HubServer {
   #addRoutes(app: App<TextSocket>): void {
     app.use(async (context, next) => {
       if (this.#closed !== undefined) throw new HttpError(503, "this hub is closing; connect again later");
-      return wantsWebSocket(context.req.header("upgrade")) ? await this.#upgrade(context) : await next();
+      return isWebSocketUpgrade(context.req.header("upgrade")) ? await this.#upgrade(context) : await next();
     });
     app.options("*", () => new Response(null, { status: 204, headers: { allow: "GET, POST, DELETE, OPTIONS" } }));
-    for (const rest of ["", "/:topic{.*}"]) {
-      route(app, `/pub${rest}`, { POST: ({ req }) => this.#publish(req.raw, req.param("topic")) });
-      route(app, `/sub${rest}`, {
+    for (const pathSuffix of ["", "/:topic{.*}"]) {
+      addRoute(app, `/pub${pathSuffix}`, { POST: ({ req }) => this.#publish(req.raw, req.param("topic")) });
+      addRoute(app, `/sub${pathSuffix}`, {
         GET: async (context) =>
-          streamResponse(context.req.raw, context.req.param("topic"), await this.#contextOf(context)),
+          serveEventStream(context.req.raw, context.req.param("topic"), await this.#createRequestContext(context)),
       });
     }
-    route(app, "/last/:topic{.*}", {
+    addRoute(app, "/last/:topic{.*}", {
       GET: async (context) =>
-        lastEventResponse(context.req.raw, context.req.param("topic") ?? "", await this.#contextOf(context)),
+        serveLastEvent(context.req.raw, context.req.param("topic") ?? "", await this.#createRequestContext(context)),
     });
-    this.#work.addTo(app, (context) => this.#contextOf(context));
-    route(app, "/later", {
-      GET: async (context) => uncached(await listDelayed(await this.#contextOf(context)), "application/json"),
-      DELETE: async (context) => cancelDelayed(context.req.raw, await this.#contextOf(context)),
+    this.#workRoutes.addTo(app, (context) => this.#createRequestContext(context));
+    addRoute(app, "/later", {
+      GET: async (context) =>
+        createUncachedResponse(await listDelayed(await this.#createRequestContext(context)), "application/json"),
+      DELETE: async (context) => cancelDelayed(context.req.raw, await this.#createRequestContext(context)),
     });
-    route(app, "/healthz", { GET: () => uncached("ok\n") });
-    route(app, "/readyz", { GET: () => this.#reportReadiness() });
-    route(app, "/metrics", { GET: ({ req }) => this.#metrics(req.raw) });
-    route(app, "/connections", { GET: (context) => this.#listConnections(context) });
-    route(app, "/access", { GET: ({ req }) => this.#describeAccess(req.raw) });
-    route(app, "/login", {
+    addRoute(app, "/healthz", { GET: () => createUncachedResponse("ok\n") });
+    addRoute(app, "/readyz", { GET: () => this.#reportReadiness() });
+    addRoute(app, "/metrics", { GET: ({ req }) => this.#serveMetrics(req.raw) });
+    addRoute(app, "/connections", { GET: (context) => this.#listConnections(context) });
+    addRoute(app, "/access", { GET: ({ req }) => this.#describeAccess(req.raw) });
+    addRoute(app, "/login", {
       POST: ({ req }) => this.#login(req.raw),
-      DELETE: ({ req }) => loginResponse(req.raw, undefined),
+      DELETE: ({ req }) => createLoginResponse(req.raw, undefined),
     });
-    addFiles(app, this.#options.dashboard ?? true);
+    addStaticRoutes(app, this.#options.dashboard ?? true);
     app.all("*", ({ req }) => {
       const paths =
         "/, /pub/TOPIC, /sub/FILTER, /last/TOPIC, /later, /work/GROUP, /connections, /healthz, /readyz and /metrics";
@@ -146,7 +153,7 @@ export class HubServer {
     if (this.#options.tokens === undefined) {
       throw new BusError("unsupported", "cannot change the tokens: this hub was started without any");
     }
-    await this.#access.change(tokens);
+    await this.#access.replaceVerifier(tokens);
   }
 
   /**
@@ -156,14 +163,14 @@ export class HubServer {
    * @param milliseconds how long that takes
    */
   async drain(milliseconds: number): Promise<void> {
-    const closings = [
+    const closeActions = [
       ...Array.from(this.#sockets, (socket) => () => this.hub.disconnect(socket)),
       ...Array.from(this.#responses.all, (response) => () => response.end()),
     ];
-    const began = performance.now();
-    for (let closed = 0; closed < closings.length;) {
-      const share = Math.min(1, (performance.now() - began) / milliseconds);
-      const due = closings.slice(closed, Math.ceil(share * closings.length));
+    const startedAt = performance.now();
+    for (let closed = 0; closed < closeActions.length;) {
+      const elapsedFraction = Math.min(1, (performance.now() - startedAt) / milliseconds);
+      const due = closeActions.slice(closed, Math.ceil(elapsedFraction * closeActions.length));
       await Promise.all(due.map((close) => close()));
       closed += due.length;
       await sleep(DRAIN_STEP_MS);
@@ -180,49 +187,52 @@ export class HubServer {
 
   async #closeAll(): Promise<void> {
     this.#responses.endAll();
-    await this.#work.close();
+    await this.#workRoutes.close();
     await this.hub.close();
-    if (this.#sockets.size > 0) await new Promise<void>((resolve) => this.#allClosed = resolve);
+    if (this.#sockets.size > 0) await new Promise<void>((resolve) => this.#onAllClosed = resolve);
   }
 
   #reportReadiness(): Response {
     const { outage } = this.hub;
     if (outage !== undefined) throw new HttpError(503, outage);
-    return uncached("ok\n");
+    return createUncachedResponse("ok\n");
   }
 
-  async #metrics(request: Request): Promise<Response> {
-    const access = await this.#access.of(request);
+  async #serveMetrics(request: Request): Promise<Response> {
+    const access = await this.#access.authenticate(request);
     checkMayReadMetrics(access);
-    const groups = await this.#groups.list((group) => access?.mayWork(group) ?? true);
+    const groups = await this.#groupMetrics.list((group) => access?.mayWork(group) ?? true);
     const stats = {
       isReady: this.hub.outage === undefined,
       streams: this.#responses.size,
       sockets: this.#sockets.size,
       clients: this.#responses.stats,
     };
-    return uncached(metricsText(this.hub.stats, stats, groups), "text/plain; version=0.0.4; charset=utf-8");
+    return createUncachedResponse(
+      formatMetrics(this.hub.stats, stats, groups),
+      "text/plain; version=0.0.4; charset=utf-8",
+    );
   }
 
   async #listConnections(context: Context): Promise<Response> {
-    const access = await this.#access.of(context.req.raw);
+    const access = await this.#access.authenticate(context.req.raw);
     checkMayReadPresence(access);
     // Without tokens, every client may list the others. But only a client on this machine gets their addresses.
-    const mayReadAddresses = access?.mayDoEverything ?? isLoopback(this.#addressOf(context) ?? "");
-    const list = await this.#lists.get(mayReadAddresses ? "with addresses" : "", async () => {
+    const mayReadAddresses = access?.mayDoEverything ?? isLoopback(this.#getClientAddress(context) ?? "");
+    const list = await this.#singleFlight.runShared(mayReadAddresses ? "with addresses" : "", async () => {
       const connections: string[] = [];
       for (const connection of [...this.hub.connections, ...this.#responses.clients]) {
-        if (isTurnOver()) await yieldToEventLoop();
+        if (isTimeSliceOver()) await yieldToEventLoop();
         connections.push(formatPortableJson(mayReadAddresses ? connection : { ...connection, address: undefined }));
       }
       return new TextEncoder().encode(`[${connections.join()}]\n`);
     });
-    return uncached(list, "application/json");
+    return createUncachedResponse(list, "application/json");
   }
 
   /** Reports the client's permissions and the state of the hub, for the dashboard and `ollie doctor`. */
   async #describeAccess(request: Request): Promise<Response> {
-    const access = await this.#access.of(request);
+    const access = await this.#access.authenticate(request);
     const mayReadPresence = access?.mayReadPresence ?? true;
     const description = {
       name: access?.name,
@@ -230,24 +240,24 @@ export class HubServer {
       clients: mayReadPresence ? this.hub.stats.connections + this.#responses.clientCount : undefined,
       outage: this.hub.outage,
       version: VERSION,
-      time: timeAt(Date.now()),
+      time: formatEpochMs(Date.now()),
     };
-    return uncached(`${formatPortableJson(description)}\n`, "application/json");
+    return createUncachedResponse(`${formatPortableJson(description)}\n`, "application/json");
   }
 
   async #login(request: Request): Promise<Response> {
-    const token = tokenOf(request);
+    const token = readHeaderToken(request);
     if (token === undefined) throw new HttpError(401, "the token is missing; send it as Authorization: Bearer TOKEN");
-    await this.#access.of(request);
-    return loginResponse(request, token);
+    await this.#access.authenticate(request);
+    return createLoginResponse(request, token);
   }
 
   async #publish(request: Request, path: string | undefined): Promise<Response> {
     const { topic, payload, options, access } = await this.#readPublish(request, path);
-    const deduplicationId = ownDeduplicationId(access, options.deduplicationId);
-    const headers = withPublisher(options.headers, access, this.#bus);
+    const deduplicationId = scopeDeduplicationId(access, options.deduplicationId);
+    const headers = setPublisherHeader(options.headers, access, this.#bus);
     const { length } = payload;
-    if (length > LARGE_BYTES && this.#unpublishedBytes + length > UNPUBLISHED_BYTES) {
+    if (length > LARGE_EVENT_BYTES && this.#unpublishedBytes + length > MAX_UNPUBLISHED_BYTES) {
       throw new HttpError(503, "too many large events wait until the bus takes them; retry later", {
         "retry-after": "5",
       });
@@ -255,7 +265,7 @@ export class HubServer {
     this.#unpublishedBytes += length;
     try {
       const { id, time } = await this.hub.publish(topic, payload, { ...options, headers, deduplicationId });
-      return uncached(`${JSON.stringify({ id, time })}\n`, "application/json", 201);
+      return createUncachedResponse(`${JSON.stringify({ id, time })}\n`, "application/json", 201);
     } finally {
       this.#unpublishedBytes -= length;
     }
@@ -263,11 +273,11 @@ export class HubServer {
 
   async #readPublish(request: Request, path: string | undefined): Promise<PublishRequest> {
     try {
-      const accessNow = () => this.#access.ofPublisher(request);
+      const getCurrentAccess = () => this.#access.authenticatePublisher(request);
       return await readPublishRequest(request, path, {
         capabilities: this.#bus.capabilities,
         ...this.#limits,
-        accessNow,
+        getCurrentAccess,
       });
     } catch (error) {
       // A wrong header or cron expression is answered with 400. From a bus, the same error means too large: 413.
@@ -281,19 +291,19 @@ export class HubServer {
     }
   }
 
-  #addressOf({ req, env }: Context): string | undefined {
-    return clientAddressOf(req.raw.headers, env.address, this.#proxies);
+  #getClientAddress({ req, env }: Context): string | undefined {
+    return resolveClientAddress(req.raw.headers, env.address, this.#proxies);
   }
 
-  async #contextOf(context: Context): Promise<RequestContext> {
+  async #createRequestContext(context: Context): Promise<RequestContext> {
     const request = context.req.raw;
-    const accessNow = () => this.#access.of(request);
+    const getCurrentAccess = () => this.#access.authenticate(request);
     return {
-      address: this.#addressOf(context),
+      address: this.#getClientAddress(context),
       bus: this.#bus,
-      access: await accessNow(),
-      accessNow,
-      keep: (listener) => this.#access.keep(request, listener),
+      access: await getCurrentAccess(),
+      getCurrentAccess,
+      watchAccess: (listener) => this.#access.watchAccess(request, listener),
       responses: this.#responses,
     };
   }
@@ -301,19 +311,19 @@ export class HubServer {
   async #upgrade(context: Context): Promise<Response> {
     const request = context.req.raw;
     checkHandshake(request);
-    const access = await this.#access.of(request);
-    this.#admit();
-    const offered = protocolsOf(request);
+    const access = await this.#access.authenticate(request);
+    this.#checkConnectionLimit();
+    const offered = readSubprotocols(request);
     const protocol = [BATCH_PROTOCOL, PLAIN_PROTOCOL].find((name) => offered.includes(name)) ??
       offered.find((name) => !name.startsWith(TOKEN_PROTOCOL_PREFIX)) ?? offered[0];
     // A client without a token may act as a link, unless the hub lets in anonymous clients from other machines.
     const link = access === undefined ? !this.#options.anonymous : undefined;
-    const options = { access, address: this.#addressOf(context), link, protocol };
+    const options = { access, address: this.#getClientAddress(context), link, protocol };
     return context.env.upgrade(protocol, (socket) => {
-      this.#count(socket);
+      this.#trackSocket(socket);
       const open = () => {
         this.hub.addConnection(socket, options);
-        this.#follow(socket, request);
+        this.#watchAccess(socket, request);
       };
       if (socket.readyState === OPEN) open();
       else socket.addEventListener?.("open", open, { once: true });
@@ -322,27 +332,27 @@ export class HubServer {
 
   // These two are methods of their own, so that their listeners do not keep the request in memory.
 
-  #count(socket: TextSocket): void {
+  #trackSocket(socket: TextSocket): void {
     this.#sockets.add(socket);
     // If a client has left while its token was checked, a socket of Deno gets no event at all.
-    const opening = socket.readyState === OPEN ? undefined : setTimeout(() => forget(), OPENING_MS);
-    socket.addEventListener?.("open", () => clearTimeout(opening), { once: true });
-    const forget = () => {
-      clearTimeout(opening);
+    const openTimer = socket.readyState === OPEN ? undefined : setTimeout(() => untrack(), OPEN_TIMEOUT_MS);
+    socket.addEventListener?.("open", () => clearTimeout(openTimer), { once: true });
+    const untrack = () => {
+      clearTimeout(openTimer);
       this.#sockets.delete(socket);
-      if (this.#sockets.size === 0) this.#allClosed?.();
+      if (this.#sockets.size === 0) this.#onAllClosed?.();
     };
-    socket.addEventListener?.("close", forget);
+    socket.addEventListener?.("close", untrack);
     // If a socket of Deno fails to open, no `close` follows.
-    socket.addEventListener?.("error", forget);
+    socket.addEventListener?.("error", untrack);
   }
 
-  #follow(socket: TextSocket, request: Request): void {
-    const stop = this.#access.keep(request, (changed, reason) => this.hub.changeAccess(socket, changed, reason));
+  #watchAccess(socket: TextSocket, request: Request): void {
+    const stop = this.#access.watchAccess(request, (changed, reason) => this.hub.changeAccess(socket, changed, reason));
     socket.addEventListener?.("close", stop);
   }
 
-  #admit(): void {
+  #checkConnectionLimit(): void {
     const { maxConnections = MAX_CONNECTIONS } = this.#options;
     if (this.#sockets.size + this.#responses.size >= maxConnections) {
       throw new HttpError(503, `too many connections: this hub accepts ${maxConnections}; retry later`, {

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { isTurnOver, yieldToEventLoop } from "../../async/event_loop.ts";
+import { isTimeSliceOver, yieldToEventLoop } from "../../async/event_loop.ts";
 import { waitAtMost } from "../../async/timers.ts";
 import type { Access } from "../../auth/access.ts";
 import { type AccessListener, checkMaySubscribe } from "../../auth/client_access.ts";
@@ -12,9 +12,9 @@ import type { Position, StartPosition } from "../../bus/position/position.ts";
 import { parsePeriod, START_OPTIONS } from "../../bus/subscription/period.ts";
 import { BusError } from "../../errors/bus_error.ts";
 import { formatPublicError } from "../../errors/public_error.ts";
-import { filterList } from "../../filter/filter.ts";
+import { toFilterList } from "../../filter/filter.ts";
 import type { ActiveResponses } from "../../http/active_responses.ts";
-import { decodeHeader, withPlus } from "../../http/event_message.ts";
+import { decodeHeader, restorePlusSigns } from "../../http/event_message.ts";
 import {
   type EventStream,
   NO_POSITION,
@@ -24,11 +24,14 @@ import {
 } from "../../http/event_stream.ts";
 import { HttpError } from "../../network/http_error.ts";
 import { formatTime, systemClock } from "../../time/clock.ts";
-import { CLOUD_EVENT_TYPE, cloudEventSource } from "./cloud_event.ts";
-import { cloudEventLines, JSON_LINES, SERVER_SENT_EVENTS } from "./stream_format.ts";
+import { CLOUD_EVENT_TYPE, getCloudEventSource } from "./cloud_event.ts";
+import { createCloudEventFormat, JSON_LINES, SERVER_SENT_EVENTS } from "./stream_format.ts";
 
-/** Maximum time for which a response waits for its subscription, in milliseconds. The server of the bus may be unreachable. */
-const READY_MS = 1000;
+/**
+ * Maximum time for which a response waits for its subscription, in milliseconds. The server of the bus may be
+ * unreachable.
+ */
+const READY_TIMEOUT_MS = 1000;
 
 /** The hub and the client, for one response. */
 export interface RequestContext {
@@ -43,9 +46,9 @@ export interface RequestContext {
    *
    * @throws {HttpError} If its token is not valid any more.
    */
-  readonly accessNow: () => Promise<Access | undefined>;
+  readonly getCurrentAccess: () => Promise<Access | undefined>;
   /** Watches the permissions of the client, as `ClientAccess.keep` does. */
-  readonly keep: (listener: AccessListener) => () => void;
+  readonly watchAccess: (listener: AccessListener) => () => void;
   /** The responses that stay open. */
   readonly responses: ActiveResponses;
 }
@@ -59,26 +62,26 @@ export interface RequestContext {
  * @throws {HttpError} If the stream cannot be what the client asks for.
  * @throws {FilterError} If one of the filters is not a filter.
  */
-export async function streamResponse(
+export async function serveEventStream(
   request: Request,
   filter: string | undefined,
-  { address, bus, access: before, accessNow, responses }: RequestContext,
+  { address, bus, access: initialAccess, getCurrentAccess, responses }: RequestContext,
 ): Promise<Response> {
-  const asked = parseStreamRequest(request, filter);
-  await checkMaySubscribeAll(before, asked.filters);
-  const format = await formatNamed(asked.format, bus);
+  const streamRequest = parseStreamRequest(request, filter);
+  await checkMaySubscribeAll(initialAccess, streamRequest.filters);
+  const format = await resolveStreamFormat(streamRequest.format, bus);
   // The permissions may have changed meanwhile.
-  const access = await accessNow();
-  if (access !== before) await checkMaySubscribeAll(access, asked.filters);
+  const access = await getCurrentAccess();
+  if (access !== initialAccess) await checkMaySubscribeAll(access, streamRequest.filters);
 
-  const open = async (from: typeof asked.from, warning?: string) => {
-    const kind = isBrief(asked) ? "poll" : "stream";
+  const open = async (from: typeof streamRequest.from, warning?: string) => {
+    const kind = isBounded(streamRequest) ? "poll" : "stream";
     const client = { request, access, address, kind } as const;
-    const stream = openEventStream(responses, client, { ...asked, bus, from, format, warning });
+    const stream = openEventStream(responses, client, { ...streamRequest, bus, from, format, warning });
     // A client that has the head of the response must not miss an event.
     let position: Position | undefined;
-    await waitAtMost(READY_MS, stream.ready.then((first) => position = first));
-    return responseOf(stream, format, position);
+    await waitAtMost(READY_TIMEOUT_MS, stream.ready.then((first) => position = first));
+    return createStreamResponse(stream, format, position);
   };
 
   const lastId = request.headers.get("last-event-id") || undefined;
@@ -87,14 +90,14 @@ export async function streamResponse(
     if (lastId === NO_POSITION) {
       throw new BusError("unsupported", "the last event was a retained one, or the bus keeps no events");
     }
-    return await open(lastId === undefined ? asked.from : { after: decodeHeader(lastId) });
+    return await open(lastId === undefined ? streamRequest.from : { after: decodeHeader(lastId) });
   } catch (error) {
     if (!(error instanceof BusError)) throw error;
     if (lastId === undefined) throw new HttpError(400, formatPublicError(error), {}, { cause: error });
     // An EventSource does not reconnect after a refusal. So begin anew, and report that some may be
     // missing.
     return await open(
-      asked.from === "retained" ? "retained" : "now",
+      streamRequest.from === "retained" ? "retained" : "now",
       `events may have been missed: ${formatPublicError(error)}`,
     );
   }
@@ -103,22 +106,26 @@ export async function streamResponse(
 /** Checks each filter, as {@linkcode checkMaySubscribe} does, and yields between time slices. */
 async function checkMaySubscribeAll(access: Access | undefined, filters: readonly string[]): Promise<void> {
   for (const filter of filters) {
-    if (isTurnOver()) await yieldToEventLoop();
+    if (isTimeSliceOver()) await yieldToEventLoop();
     checkMaySubscribe(access, filter);
   }
 }
 
 /** Whether the stream ends by itself. The client may then ask again, so it counts as a `poll`. */
-function isBrief({ until, waitMs, limit }: StreamRequest): boolean {
+function isBounded({ until, waitMs, limit }: StreamRequest): boolean {
   return until !== undefined || waitMs !== undefined || limit !== Infinity;
 }
 
-async function formatNamed(name: StreamFormatName, bus: Bus): Promise<StreamFormat> {
+async function resolveStreamFormat(name: StreamFormatName, bus: Bus): Promise<StreamFormat> {
   if (name === "sse") return SERVER_SENT_EVENTS;
-  return name === "ndjson" ? JSON_LINES : cloudEventLines(await cloudEventSource(bus));
+  return name === "ndjson" ? JSON_LINES : createCloudEventFormat(await getCloudEventSource(bus));
 }
 
-function responseOf(stream: EventStream, { contentType }: StreamFormat, position: Position | undefined): Response {
+function createStreamResponse(
+  stream: EventStream,
+  { contentType }: StreamFormat,
+  position: Position | undefined,
+): Response {
   return new Response(stream.body, {
     headers: {
       "content-type": contentType,
@@ -164,11 +171,11 @@ const PARAMETERS = ["topic", ...START_OPTIONS, "until", "limit", "wait", "format
  * @throws {FilterError} If one of the filters is not a filter.
  */
 function parseStreamRequest(request: Request, filter: string | undefined): StreamRequest {
-  const parameters = parametersOf(request, PARAMETERS);
-  const filters = [...filter === undefined ? [] : [filter], ...parameters.getAll("topic").map(withPlus)];
+  const parameters = parseQuery(request, PARAMETERS);
+  const filters = [...filter === undefined ? [] : [filter], ...parameters.getAll("topic").map(restorePlusSigns)];
   if (filters.length === 0) throw new HttpError(400, "the filter is missing; write /sub/FILTER or /sub?topic=FILTER");
   const { from, until } = parsePeriod({
-    get: (name) => parameters.getAll(name).map(withPlus).at(0),
+    get: (name) => parameters.getAll(name).map(restorePlusSigns).at(0),
     refuse: (message) => new HttpError(400, message),
   });
   const wait = readParameter(parameters, "wait", parseWait, `a number of seconds, at most ${MAX_WAIT_SECONDS}`);
@@ -177,12 +184,12 @@ function parseStreamRequest(request: Request, filter: string | undefined): Strea
   }
   checkPeriod(from, until);
   return {
-    filters: filterList(filters),
+    filters: toFilterList(filters),
     from: from ?? "now",
     until: wait === 0 ? "now" : until,
     limit: readParameter(parameters, "limit", parseLimit, "a number of events, at least 1") ?? Infinity,
     waitMs: wait ? wait * 1000 : undefined,
-    format: formatOf(request, parameters),
+    format: negotiateFormat(request, parameters),
   };
 }
 
@@ -190,19 +197,19 @@ function parseStreamRequest(request: Request, filter: string | undefined): Strea
  * Returns the parameters of a URL.
  *
  * @param request any
- * @param known names of the parameters that the path has
- * @param repeated name of the one that can be there more than once
+ * @param allowed names of the parameters that the path has
+ * @param repeatable name of the one that can be there more than once
  * @throws {HttpError} If there is another one.
  */
-export function parametersOf(request: Request, known: readonly string[], repeated = "topic"): URLSearchParams {
+export function parseQuery(request: Request, allowed: readonly string[], repeatable = "topic"): URLSearchParams {
   const { searchParams } = new URL(request.url);
   for (const name of new Set(searchParams.keys())) {
-    if (!known.includes(name)) {
-      const remedy = known.length === 0 ? "this path has none" : `use ${known.join("=, ")}=`;
+    if (!allowed.includes(name)) {
+      const remedy = allowed.length === 0 ? "this path has none" : `use ${allowed.join("=, ")}=`;
       throw new HttpError(400, `unknown parameter ${JSON.stringify(name)}; ${remedy}`);
     }
-    if (name !== repeated && searchParams.getAll(name).length > 1) {
-      throw new HttpError(400, `${name}= is there more than once; only ${repeated}= can be repeated`);
+    if (name !== repeatable && searchParams.getAll(name).length > 1) {
+      throw new HttpError(400, `${name}= is there more than once; only ${repeatable}= can be repeated`);
     }
   }
   return searchParams;
@@ -214,11 +221,17 @@ export function parametersOf(request: Request, known: readonly string[], repeate
  * @returns `sse` if neither names a format of the hub
  * @throws {HttpError} If the parameter names another one.
  */
-export function formatOf(request: Request, parameters: URLSearchParams): StreamFormatName {
+export function negotiateFormat(request: Request, parameters: URLSearchParams): StreamFormatName {
   const names = [...new Set(FORMATS.values())];
-  const named = readParameter(parameters, "format", (text) => names.find((name) => name === text), names.join(", "));
+  const explicitFormat = readParameter(
+    parameters,
+    "format",
+    (text) => names.find((name) => name === text),
+    names.join(", "),
+  );
   const accepted = (request.headers.get("accept") ?? "").split(",").map((type) => type.split(";", 1)[0].trim());
-  return named ?? accepted.map((type) => FORMATS.get(type.toLowerCase())).find((name) => name !== undefined) ?? "sse";
+  return explicitFormat ?? accepted.map((type) => FORMATS.get(type.toLowerCase())).find((name) => name !== undefined) ??
+    "sse";
 }
 
 /** Refuses a stream that could have no event. */
@@ -254,7 +267,7 @@ export function readParameter<Value>(
 ): Value | undefined {
   const text = parameters.get(name);
   if (text === null) return undefined;
-  const value = parse(withPlus(text));
+  const value = parse(restorePlusSigns(text));
   if (value !== undefined) return value;
   throw new HttpError(400, `${name}= takes ${expected}, not ${JSON.stringify(text)}`);
 }

@@ -5,20 +5,20 @@
  * @module
  */
 import type { Position } from "../../bus/position/position.ts";
-import { concatenated } from "../../encoding/bytes.ts";
+import { concatBytes } from "../../encoding/bytes.ts";
 import { formatPortableJson } from "../../encoding/json.ts";
 import type { BusEvent } from "../../event/event.ts";
-import { jsonOf, safeJson } from "../../event/json.ts";
+import { encodeEventJson, encodeTerminalSafeJson } from "../../event/json.ts";
 import type { StreamFormat } from "../../http/event_stream.ts";
-import { gapReport } from "../../server/redaction.ts";
-import { envelopeOf, withMembers } from "../protocol/envelope.ts";
-import { cloudEventOf } from "./cloud_event.ts";
+import { toGapReport } from "../../server/redaction.ts";
+import { appendMembers, formatEnvelope } from "../protocol/envelope.ts";
+import { encodeCloudEvent } from "./cloud_event.ts";
 
 /**
  * Memoizes the last result of a function. Thousands of streams can send the same event one after another,
  * and to format one of a megabyte takes 20 ms.
  */
-function once<Text, Options extends readonly unknown[]>(
+function memoizeLast<Text, Options extends readonly unknown[]>(
   format: (event: BusEvent, ...options: Options) => Text,
 ): (event: BusEvent, ...options: Options) => Text {
   let last: { readonly event: BusEvent; readonly text: Text } | undefined;
@@ -28,15 +28,15 @@ function once<Text, Options extends readonly unknown[]>(
   };
 }
 
-const envelopeOnce = once((event) =>
-  withMembers(envelopeOf(event), JSON.stringify({ at: event.id, time: event.time }))
+const formatEnvelopeCached = memoizeLast((event) =>
+  appendMembers(formatEnvelope(event), JSON.stringify({ at: event.id, time: event.time }))
 );
-const jsonOnce = once(jsonOf);
+const encodeJsonCached = memoizeLast(encodeEventJson);
 /** Ignores the source, since all events of a bus have the same. */
-const cloudEventOnce = once(cloudEventOf);
+const encodeCloudEventCached = memoizeLast(encodeCloudEvent);
 
 /** How long an `EventSource` waits before it reconnects, in milliseconds. */
-const RETRY_MS = 1000;
+const RECONNECT_DELAY_MS = 1000;
 
 const utf8 = new TextEncoder();
 
@@ -46,20 +46,20 @@ const utf8 = new TextEncoder();
  */
 export const SERVER_SENT_EVENTS: StreamFormat = {
   contentType: "text/event-stream",
-  heartbeat: (position) => utf8.encode(position === undefined ? ":\n\n" : `${idField(position)}\n`),
+  heartbeat: (position) => utf8.encode(position === undefined ? ":\n\n" : `${formatIdField(position)}\n`),
   // An EventSource remembers an id without data, too.
-  begin: (position) => utf8.encode(`retry: ${RETRY_MS}\n${idField(position)}\n`),
-  event: (event, position) => utf8.encode(`${idField(position)}data: ${envelopeOnce(event)}\n\n`),
-  gap: (gap, position, isPrivate) => controlBlock("__gap", gapReport(gap, isPrivate), position),
-  error: (code, reason, _event, position) => controlBlock("__error", { code, reason }, position),
+  begin: (position) => utf8.encode(`retry: ${RECONNECT_DELAY_MS}\n${formatIdField(position)}\n`),
+  event: (event, position) => utf8.encode(`${formatIdField(position)}data: ${formatEnvelopeCached(event)}\n\n`),
+  gap: (gap, position, isPrivate) => encodeControlEvent("__gap", toGapReport(gap, isPrivate), position),
+  error: (code, reason, _event, position) => encodeControlEvent("__error", { code, reason }, position),
 };
 
-function controlBlock(type: string, data: unknown, position?: Position): Uint8Array {
-  return utf8.encode(`${idField(position)}event: ${type}\ndata: ${formatPortableJson(data)}\n\n`);
+function encodeControlEvent(type: string, data: unknown, position?: Position): Uint8Array {
+  return utf8.encode(`${formatIdField(position)}event: ${type}\ndata: ${formatPortableJson(data)}\n\n`);
 }
 
 /** Formats an id. Without one, the client resumes after the previous id. */
-function idField(id: string | undefined): string {
+function formatIdField(id: string | undefined): string {
   // On a bus without positions it is the id of an event, which may be any text.
   return id === undefined || /[\r\n\0]/.test(id) ? "" : `id: ${id}\n`;
 }
@@ -74,23 +74,27 @@ export const JSON_LINES: StreamFormat = {
   contentType: "application/x-ndjson",
   heartbeat: () => NEWLINE,
   begin: () => new Uint8Array(),
-  event: (event, position) => toLine(jsonOnce(event), position),
+  event: (event, position) => toLine(encodeJsonCached(event), position),
   gap(gap, position, isPrivate) {
-    const { at, time, reason } = gapReport(gap, isPrivate);
-    return toLine(safeJson(JSON.stringify({ id: at || undefined, time, gap: reason })), position);
+    const { at, time, reason } = toGapReport(gap, isPrivate);
+    return toLine(encodeTerminalSafeJson(JSON.stringify({ id: at || undefined, time, gap: reason })), position);
   },
   error(_code, reason, event, position) {
-    return toLine(safeJson(JSON.stringify({ id: event?.id, time: event?.time, error: reason })), position);
+    return toLine(
+      encodeTerminalSafeJson(JSON.stringify({ id: event?.id, time: event?.time, error: reason })),
+      position,
+    );
   },
 };
 
 /** Returns the same format with each event as a CloudEvent. `source` is the attribute that names the bus. */
-export function cloudEventLines(source: string): StreamFormat {
-  const event: StreamFormat["event"] = (event, after) => toLine(cloudEventOnce(event, source), after, "ollieposition");
+export function createCloudEventFormat(source: string): StreamFormat {
+  const event: StreamFormat["event"] = (event, after) =>
+    toLine(encodeCloudEventCached(event, source), after, "ollieposition");
   return { ...JSON_LINES, event };
 }
 
 function toLine(json: Uint8Array, position: Position | undefined, member = "position"): Uint8Array {
-  if (position === undefined) return concatenated([json, NEWLINE]);
-  return concatenated([json.subarray(0, -1), safeJson(`,"${member}":${JSON.stringify(position)}}\n`)]);
+  if (position === undefined) return concatBytes([json, NEWLINE]);
+  return concatBytes([json.subarray(0, -1), encodeTerminalSafeJson(`,"${member}":${JSON.stringify(position)}}\n`)]);
 }

@@ -7,16 +7,17 @@
 import { REPLY_ERROR, REPLY_TO } from "../../bus/request.ts";
 import type { EventHeaders } from "../../event/event.ts";
 import { isHeaders, MAX_HEADER_CHARACTERS, PUBLISHED_BY } from "../../event/headers.ts";
-import { decodeHeader, eventHeadersOf, type HttpHeader, withoutHttpPriority } from "../../http/event_message.ts";
+import { decodeHeader, type HttpHeader, stripHttpPriority, toEventHeaders } from "../../http/event_message.ts";
 
 /** Matches a name that only senders of webhooks use, such as `x-github-event` or `stripe-signature`. */
-const OF_WEBHOOKS = /^(?!ollie-header-|ce-).*\b(?:event|delivery|signature|webhook|svix)\b/;
+const WEBHOOK_HEADER_PATTERN = /^(?!ollie-header-|ce-).*\b(?:event|delivery|signature|webhook|svix)\b/;
 
 /** Matches the name of a credential. Bitbucket names the kind of an event in `x-event-key`. */
-const CREDENTIAL = /auth(?!or\b)|cookie|token|secret|passw|credential|session|jwt|oidc|assertion|(?<!event-)key\b/;
+const CREDENTIAL_HEADER_PATTERN =
+  /auth(?!or\b)|cookie|token|secret|passw|credential|session|jwt|oidc|assertion|(?<!event-)key\b/;
 
 /** Headers that describe the connection, the encoding of the body, or the response. */
-const TRANSPORT: readonly RegExp[] = [
+const TRANSPORT_HEADER_PATTERNS: readonly RegExp[] = [
   /^(?:host|connection|keep-alive|upgrade|http2-settings|expect|te|trailer|transfer-encoding)$/,
   /^(?:content-length|content-encoding|accept(?:-.*)?|cache-control|pragma|origin|referer|sec-.*)$/,
   /^(?:dnt|upgrade-insecure-requests|early-data|last-event-id)$/,
@@ -35,7 +36,7 @@ const MAX_CHARACTERS = MAX_HEADER_CHARACTERS - 1024;
 
 /** Whether the headers of a request show that it is a webhook. */
 export function hasWebhookHeader(headers: readonly HttpHeader[]): boolean {
-  return headers.some(([name]) => OF_WEBHOOKS.test(name) && !isOfTransport(name));
+  return headers.some(([name]) => WEBHOOK_HEADER_PATTERN.test(name) && !isTransportHeader(name));
 }
 
 /**
@@ -46,37 +47,37 @@ export function hasWebhookHeader(headers: readonly HttpHeader[]): boolean {
  * @param isVerified whether the hub has verified the signature. It is then dropped, since it would let a subscriber
  * replay the request. Otherwise, a subscriber needs it to verify the request
  */
-export function webhookHeadersOf(
+export function extractWebhookHeaders(
   headers: readonly HttpHeader[],
   token: string | undefined,
   isVerified: boolean,
 ): EventHeaders {
-  const sent = Object.fromEntries(headers.map(([name, value]) => [name, decodeHeader(value)]));
-  const priority = withoutHttpPriority(sent.priority ?? "");
-  if (priority === "") delete sent.priority;
-  else sent.priority = priority;
+  const decoded = Object.fromEntries(headers.map(([name, value]) => [name, decodeHeader(value)]));
+  const priority = stripHttpPriority(decoded.priority ?? "");
+  if (priority === "") delete decoded.priority;
+  else decoded.priority = priority;
   const hasToken = (value: string) => /[?&]token=/.test(value) || (token !== undefined && value.includes(token));
-  const safe = Object.entries({ ...sent, ...eventHeadersOf(headers) })
-    .filter(([name, value]) => isHeaders({ [name]: value }) && isSendersOwn(name) && !hasToken(value))
+  const safe = Object.entries({ ...decoded, ...toEventHeaders(headers) })
+    .filter(([name, value]) => isHeaders({ [name]: value }) && isEventHeader(name) && !hasToken(value))
     .filter(([name]) => !isVerified || !name.includes("signature"));
   let characters = 0;
-  const shortestFirst = safe.toSorted((one, other) => lengthOf(one) - lengthOf(other));
-  const tooLong = new Set(shortestFirst.filter((header) => (characters += lengthOf(header)) > MAX_CHARACTERS));
+  const shortestFirst = safe.toSorted((one, other) => measureHeader(one) - measureHeader(other));
+  const tooLong = new Set(shortestFirst.filter((header) => (characters += measureHeader(header)) > MAX_CHARACTERS));
   return Object.fromEntries(safe.filter((header) => !tooLong.has(header)));
 }
 
 /** Whether a header describes the event, so that subscribers may read it. */
-function isSendersOwn(name: string): boolean {
+function isEventHeader(name: string): boolean {
   // The attributes of a CloudEvent have names such as `partitionkey` and `authtype`.
   if (name.startsWith("ce-")) return true;
   if (RESERVED_NAMES.includes(name) || RESERVED_PREFIX.test(name)) return false;
-  return !CREDENTIAL.test(name) && !isOfTransport(name);
+  return !CREDENTIAL_HEADER_PATTERN.test(name) && !isTransportHeader(name);
 }
 
-function isOfTransport(name: string): boolean {
-  return TRANSPORT.some((names) => names.test(name));
+function isTransportHeader(name: string): boolean {
+  return TRANSPORT_HEADER_PATTERNS.some((pattern) => pattern.test(name));
 }
 
-function lengthOf([name, value]: HttpHeader): number {
+function measureHeader([name, value]: HttpHeader): number {
   return name.length + value.length;
 }

@@ -4,14 +4,20 @@
  *
  * @module
  */
-import { isTurnOver, longStep, turnToEncode, type Work, yieldToEventLoop } from "../../async/event_loop.ts";
+import {
+  endExpiredSlice,
+  isTimeSliceOver,
+  type SlicedTask,
+  yieldBeforeEncoding,
+  yieldToEventLoop,
+} from "../../async/event_loop.ts";
 import { Wakeup } from "../../async/timers.ts";
 import type { Access } from "../../auth/access.ts";
 import { BusError } from "../../errors/bus_error.ts";
 import { toErrorCode } from "../../errors/error_code.ts";
 import { formatPublicError } from "../../errors/public_error.ts";
-import { messageOf } from "../../runtime/errors.ts";
-import { findRefusal, JobSession } from "../../server/job_session.ts";
+import { errorMessage } from "../../runtime/errors.ts";
+import { findJoinRefusal, JobSession } from "../../server/job_session.ts";
 import { isLost, type JobAction } from "../../work/job.ts";
 import type { HubContext } from "../context.ts";
 import { EnvelopeError } from "../protocol/envelope.ts";
@@ -33,17 +39,17 @@ interface Worker {
 /** The jobs of one client. */
 export class SessionJobs {
   readonly #session: ClientSession;
-  readonly #shared: HubContext;
+  readonly #context: HubContext;
   /** By the names of their groups. */
   readonly #workers = new Map<string, Worker>();
 
   /**
    * @param session of the client
-   * @param shared state that all sessions use
+   * @param context state that all sessions use
    */
-  constructor(session: ClientSession, shared: HubContext) {
+  constructor(session: ClientSession, context: HubContext) {
     this.#session = session;
-    this.#shared = shared;
+    this.#context = context;
   }
 
   /** The names of the groups that the client works in. */
@@ -52,10 +58,10 @@ export class SessionJobs {
   }
 
   /** Determines why new permissions do not allow one of the client's groups. */
-  *refusal(access: Access): Work<string | undefined> {
+  *findAccessRefusal(access: Access): SlicedTask<string | undefined> {
     for (const { jobs } of this.#workers.values()) {
-      const refusal = findRefusal(access, jobs.request);
-      if (refusal !== undefined) return refusal;
+      const findAccessRefusal = findJoinRefusal(access, jobs.request);
+      if (findAccessRefusal !== undefined) return findAccessRefusal;
       yield;
     }
     return undefined;
@@ -67,25 +73,25 @@ export class SessionJobs {
    * @throws {EnvelopeError} If the request is invalid.
    * @throws {BusError} If the client may not join, or the bus refuses the worker.
    */
-  *work(payload: unknown, ref: unknown): Work {
+  *handleWork(payload: unknown, ref: unknown): SlicedTask {
     const { request, capacity } = yield* parseWork(payload);
     const { group, options } = request;
     // It takes a millisecond to open a group.
-    yield* longStep();
-    const known = this.#workers.get(group);
-    if (known !== undefined) {
-      if (!["{}", JSON.stringify(known.jobs.request.options)].includes(JSON.stringify(options))) {
+    yield* endExpiredSlice();
+    const existing = this.#workers.get(group);
+    if (existing !== undefined) {
+      if (!["{}", JSON.stringify(existing.jobs.request.options)].includes(JSON.stringify(options))) {
         throw new EnvelopeError(`cannot change the options of a worker in the group ${group}: send __leave first`);
       }
-      known.capacity = capacity;
-      known.wakeup.notify();
+      existing.capacity = capacity;
+      existing.wakeup.notify();
       return this.#confirmWork(group, ref);
     }
     if (this.#workers.size === MAX_GROUPS) {
       throw new EnvelopeError(`a connection may work in ${MAX_GROUPS} groups, and no more`);
     }
     const client = { name: `connection ${this.#session.id}`, access: () => this.#session.access };
-    const worker = { jobs: new JobSession(this.#shared.bus, request, client), capacity, wakeup: new Wakeup() };
+    const worker = { jobs: new JobSession(this.#context.bus, request, client), capacity, wakeup: new Wakeup() };
     this.#workers.set(group, worker);
     this.#sendJobs(group, worker, ref);
   }
@@ -99,11 +105,11 @@ export class SessionJobs {
         if (worker.jobs.size < worker.capacity) await this.#sendJob(worker);
         else await worker.wakeup.wait();
         // A client can give its jobs back as fast as it gets them, and the bus reads each job again.
-        if (isTurnOver()) await yieldToEventLoop();
+        if (isTimeSliceOver()) await yieldToEventLoop();
       }
     } catch (error) {
       if (!this.#isActive(worker)) return;
-      this.#session.tellError(toErrorCode(error), formatPublicError(error), undefined, ref);
+      this.#session.sendError(toErrorCode(error), formatPublicError(error), undefined, ref);
       await this.#leave(group, "close").catch((error) => this.#logFailure(group, error));
     }
   }
@@ -111,12 +117,14 @@ export class SessionJobs {
   async #sendJob(worker: Worker): Promise<void> {
     const { jobs } = worker;
     // Jobs wait for a slow client, as stored events do.
-    await this.#session.room();
+    await this.#session.waitForCapacity();
     const taken = await jobs.take();
     if (taken === undefined) throw new BusError("closed", `the work group ${jobs.request.group} was closed`);
     const { name, job } = taken;
     // Live events and the jobs of other groups may have filled the queue meanwhile.
-    for (let wait; (wait = this.#session.room() ?? turnToEncode(job.payload.length)) !== undefined;) await wait;
+    for (let wait; (wait = this.#session.waitForCapacity() ?? yieldBeforeEncoding(job.payload.length)) !== undefined;) {
+      await wait;
+    }
     // The client may also have left, or lowered its capacity.
     if (!jobs.has(name)) return;
     if (jobs.size > worker.capacity) return void await jobs.settle(name, { type: "release" });
@@ -127,7 +135,9 @@ export class SessionJobs {
   /** Notifies the client when to stop a job. A listener in the caller would keep the payload in memory. */
   #reportAbort(worker: Worker, name: string, signal: AbortSignal): void {
     const report = () => {
-      if (this.#isActive(worker)) this.#session.tell(isLost({ signal }) ? "__lost" : "__cancelled", { job: name });
+      if (this.#isActive(worker)) {
+        this.#session.sendControl(isLost({ signal }) ? "__lost" : "__cancelled", { job: name });
+      }
       worker.wakeup.notify();
     };
     if (signal.aborted) report();
@@ -139,13 +149,13 @@ export class SessionJobs {
    *
    * @throws {EnvelopeError} If the action is invalid.
    */
-  act(type: JobAction["type"], payload: unknown, ref: unknown): void {
+  handleAction(type: JobAction["type"], payload: unknown, ref: unknown): void {
     const { name, action, capacity } = parseAction(type, payload);
     const worker = [...this.#workers.values()].find(({ jobs }) => jobs.has(name));
     // Not counted as a refusal: after a reconnect, a client may send many such answers.
     const reportLoss = () => {
       const reason = "this connection does not have it; it has been answered, or another worker has it";
-      this.#session.tellError(
+      this.#session.sendError(
         "conflict",
         `cannot answer the job ${JSON.stringify(name)}: ${reason}`,
         undefined,
@@ -156,8 +166,8 @@ export class SessionJobs {
     if (worker === undefined) return reportLoss();
     worker.capacity = capacity ?? worker.capacity;
     worker.jobs.settle(name, action).then(
-      (standing) => standing === "lost" ? reportLoss() : this.#confirm("__answered", ref, { job: name }),
-      (error) => this.#session.tellError(toErrorCode(error), formatPublicError(error), undefined, ref),
+      (outcome) => outcome === "lost" ? reportLoss() : this.#confirm("__answered", ref, { job: name }),
+      (error) => this.#session.sendError(toErrorCode(error), formatPublicError(error), undefined, ref),
     ).finally(() => worker.wakeup.notify());
   }
 
@@ -170,24 +180,26 @@ export class SessionJobs {
     const group = parseGroup(payload);
     this.#leave(group, "close").then(
       () => this.#confirm("__left", ref, { group }),
-      (error) => this.#session.tellError(toErrorCode(error), formatPublicError(error), undefined, ref),
+      (error) => this.#session.sendError(toErrorCode(error), formatPublicError(error), undefined, ref),
     );
   }
 
   /** Leaves all groups, once the connection has closed. `abandon` counts the attempts as failed. */
-  close(how: "close" | "abandon"): void {
-    for (const group of this.#workers.keys()) this.#leave(group, how).catch((error) => this.#logFailure(group, error));
+  close(closeMethod: "close" | "abandon"): void {
+    for (const group of this.#workers.keys()) {
+      this.#leave(group, closeMethod).catch((error) => this.#logFailure(group, error));
+    }
   }
 
-  async #leave(group: string, how: "close" | "abandon"): Promise<void> {
+  async #leave(group: string, closeMethod: "close" | "abandon"): Promise<void> {
     const worker = this.#workers.get(group);
     if (worker === undefined) return;
     this.#workers.delete(group);
     worker.wakeup.notify();
-    const { leavingWorkers } = this.#shared;
-    const left = worker.jobs[how]();
-    leavingWorkers.add(left);
-    await left.finally(() => leavingWorkers.delete(left));
+    const { leavingWorkers } = this.#context;
+    const closing = worker.jobs[closeMethod]();
+    leavingWorkers.add(closing);
+    await closing.finally(() => leavingWorkers.delete(closing));
   }
 
   #isActive(worker: Worker): boolean {
@@ -195,16 +207,16 @@ export class SessionJobs {
   }
 
   #logFailure(group: string, error: unknown): void {
-    this.#shared.options.log?.(`cannot give back the jobs of the group ${group}: ${messageOf(error)}`);
+    this.#context.options.log?.(`cannot give back the jobs of the group ${group}: ${errorMessage(error)}`);
   }
 
   /** Confirms a `__work`. The client needs the limit to split the output of its jobs. */
   #confirmWork(group: string, ref: unknown): void {
-    this.#confirm("__working", ref, { group, max_message_bytes: this.#shared.limits.maxMessageBytes });
+    this.#confirm("__working", ref, { group, max_message_bytes: this.#context.limits.maxMessageBytes });
   }
 
   /** Confirms a request, if the client has asked for that by a `ref`. */
   #confirm(type: string, ref: unknown, members: Readonly<Record<string, string | number>>): void {
-    if (ref !== undefined) this.#session.tell(type, { ref, ...members });
+    if (ref !== undefined) this.#session.sendControl(type, { ref, ...members });
   }
 }

@@ -6,7 +6,7 @@
  *
  * @module
  */
-import { isTurnOver, yieldToEventLoop } from "../../async/event_loop.ts";
+import { isTimeSliceOver, yieldToEventLoop } from "../../async/event_loop.ts";
 import { Queue } from "../../async/queue.ts";
 import type { PublishOptions } from "../../bus/bus.ts";
 import { RefusedEventError } from "../../errors/bus_error.ts";
@@ -18,7 +18,7 @@ import { EventChain } from "./chain.ts";
 import type { ClientSession } from "./session.ts";
 
 /** Beyond so many bytes, the transport `ws` reads no further event from the client. */
-const BUSY_BYTES = 1024 * 1024;
+const HIGH_WATER_BYTES = 1024 * 1024;
 
 /** An event of a client. */
 export interface ClientEvent {
@@ -37,26 +37,26 @@ export interface ClientEvent {
 export class ClientPublisher {
   readonly #session: ClientSession;
   readonly #fanOut: FanOut;
-  readonly #shared: HubContext;
+  readonly #context: HubContext;
   readonly #chain: EventChain;
-  readonly #waiting = new Queue<ClientEvent>();
+  readonly #queue = new Queue<ClientEvent>();
   #bytes = 0;
   /** Number of events that the bus has not answered. */
-  #unanswered = 0;
+  #inFlightCount = 0;
   /** Resolves when the bus has answered all its events. It exists only while a caller waits for it. */
-  #answered: PromiseWithResolvers<void> | undefined;
-  #giving: Promise<void> | undefined;
+  #allSettled: PromiseWithResolvers<void> | undefined;
+  #draining: Promise<void> | undefined;
 
   /**
    * @param session the session of the client, which receives the answers
    * @param fanOut publishes the events
-   * @param shared state that all sessions use
+   * @param context state that all sessions use
    */
-  constructor(session: ClientSession, fanOut: FanOut, shared: HubContext) {
+  constructor(session: ClientSession, fanOut: FanOut, context: HubContext) {
     this.#session = session;
     this.#fanOut = fanOut;
-    this.#shared = shared;
-    this.#chain = new EventChain(shared.bus);
+    this.#context = context;
+    this.#chain = new EventChain(context.bus);
   }
 
   /** Bytes of events that the bus has not answered. */
@@ -65,60 +65,60 @@ export class ClientPublisher {
   }
 
   /** Resolves when the bus has taken the client's events; `undefined` while the client may send more. */
-  get busy(): Promise<void> | undefined {
-    return this.#bytes > BUSY_BYTES ? this.#giving : undefined;
+  get backpressure(): Promise<void> | undefined {
+    return this.#bytes > HIGH_WATER_BYTES ? this.#draining : undefined;
   }
 
   /** Resolves when the bus has stored or refused every event that the client has sent so far. */
-  async settled(): Promise<void> {
-    await this.#giving;
-    if (this.#unanswered > 0) await this.#allAnswered();
+  async waitUntilSettled(): Promise<void> {
+    await this.#draining;
+    if (this.#inFlightCount > 0) await this.#waitForInFlight();
   }
 
   /** Drops the events that the bus has yet to accept. */
-  drop(): void {
-    for (let event; (event = this.#waiting.shift()) !== undefined;) this.#bytes -= event.bytes;
+  dropQueued(): void {
+    for (let event; (event = this.#queue.shift()) !== undefined;) this.#bytes -= event.bytes;
   }
 
   /** Publishes an event as soon as the bus has capacity. */
   publish(event: ClientEvent): void {
     this.#bytes += event.bytes;
-    this.#shared.messages.add(event.bytes);
-    if (this.#giving === undefined && this.#fanOut.room === undefined) {
-      this.#give(event);
+    this.#context.messageQuota.add(event.bytes);
+    if (this.#draining === undefined && this.#fanOut.backpressure === undefined) {
+      this.#publishNow(event);
     } else {
-      this.#waiting.push(event);
-      this.#giving ??= this.#giveAll();
+      this.#queue.push(event);
+      this.#draining ??= this.#drainQueue();
     }
   }
 
-  async #giveAll(): Promise<void> {
-    while (this.#waiting.size > 0) {
-      for (let room; (room = this.#fanOut.room) !== undefined;) await room;
-      const next = this.#waiting.shift();
+  async #drainQueue(): Promise<void> {
+    while (this.#queue.size > 0) {
+      for (let backpressure; (backpressure = this.#fanOut.backpressure) !== undefined;) await backpressure;
+      const next = this.#queue.shift();
       if (next === undefined) break;
-      this.#give(next);
+      this.#publishNow(next);
       // Yield for fairness: other clients may have waited on the same backpressure.
-      await (isTurnOver() ? yieldToEventLoop() : undefined);
+      await (isTimeSliceOver() ? yieldToEventLoop() : undefined);
     }
-    this.#giving = undefined;
+    this.#draining = undefined;
   }
 
-  #allAnswered(): Promise<void> {
-    this.#answered ??= Promise.withResolvers();
-    return this.#answered.promise;
+  #waitForInFlight(): Promise<void> {
+    this.#allSettled ??= Promise.withResolvers();
+    return this.#allSettled.promise;
   }
 
-  async #give(event: ClientEvent): Promise<void> {
+  async #publishNow(event: ClientEvent): Promise<void> {
     const { topic, payload, options, ref, follows, bytes } = event;
     const submit = follows === undefined ? undefined : this.#chain.publish.bind(this.#chain, ref, follows);
-    this.#unanswered++;
+    this.#inFlightCount++;
     try {
       const { id, time } = await this.#fanOut.publish(topic, payload, options, submit);
-      if (ref !== undefined) this.#session.tell("__published", { ref, at: id, time });
+      if (ref !== undefined) this.#session.sendControl("__published", { ref, at: id, time });
     } catch (error) {
       // Do not count this error against the client: the bus has failed, or does not store such an event.
-      this.#session.tellError(
+      this.#session.sendError(
         toErrorCode(error),
         formatPublicError(error),
         topic,
@@ -127,8 +127,8 @@ export class ClientPublisher {
       );
     }
     this.#bytes -= bytes;
-    if (--this.#unanswered > 0) return;
-    this.#answered?.resolve();
-    this.#answered = undefined;
+    if (--this.#inFlightCount > 0) return;
+    this.#allSettled?.resolve();
+    this.#allSettled = undefined;
   }
 }

@@ -13,7 +13,7 @@
  *
  * @module
  */
-import { isTurnOver, turnToEncode, yieldToEventLoop } from "../../async/event_loop.ts";
+import { isTimeSliceOver, yieldBeforeEncoding, yieldToEventLoop } from "../../async/event_loop.ts";
 import type { Position } from "../../bus/position/position.ts";
 import { BusError } from "../../errors/bus_error.ts";
 import { toErrorCode } from "../../errors/error_code.ts";
@@ -33,12 +33,12 @@ import type { ClientSession } from "./session.ts";
  * Number of events that a replay sends in a row. They leave in one write to the socket, since a write takes longer than
  * all else for an event.
  */
-const EVENTS_PER_TURN = 32;
+const EVENTS_PER_SLICE = 32;
 
 /** Milliseconds between two polls. They double up to a limit, which is low while the client awaits an answer. */
-const FIRST_POLL_MS = 4;
-const MAX_UNANSWERED_POLL_MS = 100;
-const MAX_POLL_MS = 5000;
+const MIN_POLL_INTERVAL_MS = 4;
+const MAX_UNCONFIRMED_POLL_INTERVAL_MS = 100;
+const MAX_POLL_INTERVAL_MS = 5000;
 
 /** The replay of one request. */
 export class Replay {
@@ -48,38 +48,38 @@ export class Replay {
   readonly filters: Set<string>;
   readonly #session: ClientSession;
   readonly #fanOut: FanOut;
-  readonly #shared: HubContext;
-  readonly #answered = Promise.withResolvers<void>();
+  readonly #context: HubContext;
+  readonly #confirmed = Promise.withResolvers<void>();
   /** The filters as a tree. Most replays never need it. */
-  #tree: FilterTree<string> | undefined;
+  #filterTree: FilterTree<string> | undefined;
   #subscription: ResumableSubscription | undefined;
   /** Number of events that the client had been sent when the replay began. */
-  #sentBefore = 0;
+  #sentCountAtStart = 0;
   /** Index of the first of the hub's recent events by which the replay may join. */
-  #firstRecent: number | undefined;
+  #firstRecentIndex: number | undefined;
   #pollTimer: Timer | undefined;
   /** The call of `next()` that waits for the bus, if there is one. */
   #pendingRead: Promise<unknown> | undefined;
-  #isAnswered = false;
+  #isConfirmed = false;
   #hasEnded = false;
 
   /**
    * @param request of the client
    * @param session of the client
    * @param fanOut source of live events
-   * @param shared state that all sessions use
+   * @param context state that all sessions use
    */
-  constructor(request: SubscribeRequest, session: ClientSession, fanOut: FanOut, shared: HubContext) {
+  constructor(request: SubscribeRequest, session: ClientSession, fanOut: FanOut, context: HubContext) {
     this.request = request;
     this.filters = new Set(request.filters);
     this.#session = session;
     this.#fanOut = fanOut;
-    this.#shared = shared;
+    this.#context = context;
   }
 
   /** Resolves when the client has all stored events, as far as the bus can report that, or the replay has ended. */
-  get answered(): Promise<void> {
-    return this.#answered.promise;
+  get confirmed(): Promise<void> {
+    return this.#confirmed.promise;
   }
 
   /** Whether live filters begin anew with it. Without a `ref`, the client could not distinguish their events. */
@@ -96,7 +96,7 @@ export class Replay {
       // A bus that throws at once stores no events, or not the requested ones.
       const isRefusal = this.#subscription === undefined && error instanceof BusError;
       if (isRefusal) this.#session.refuse(toErrorCode(error), formatPublicError(error), topic, ref);
-      else if (!this.#hasEnded) this.#session.tellError(toErrorCode(error), formatPublicError(error), topic, ref);
+      else if (!this.#hasEnded) this.#session.sendError(toErrorCode(error), formatPublicError(error), topic, ref);
     }
     this.end();
   }
@@ -104,7 +104,7 @@ export class Replay {
   /** Cancels one filter. */
   cancel(filter: string): void {
     this.filters.delete(filter);
-    this.#tree?.delete(filter, filter);
+    this.#filterTree?.delete(filter, filter);
   }
 
   /** Cancels the subscription to the bus. */
@@ -113,26 +113,26 @@ export class Replay {
     this.#hasEnded = true;
     clearTimeout(this.#pollTimer);
     this.#subscription?.return();
-    this.#answered.resolve();
+    this.#confirmed.resolve();
   }
 
   #subscribe(): ResumableSubscription {
     const session = this.#session;
     const { topic, ref } = this.request;
-    this.#shared.scheduler.distribute();
-    this.#sentBefore = session.sent?.count ?? 0;
+    this.#context.scheduler.distribute();
+    this.#sentCountAtStart = session.sentEvents?.count ?? 0;
     // Events from before the replay come from the bus alone, since it may have removed them.
-    if (!this.#fanOut.isSelective) this.#firstRecent = this.#fanOut.recent.count;
+    if (!this.#fanOut.isSelective) this.#firstRecentIndex = this.#fanOut.recent.count;
     const request = { ...this.request, filters: [...this.filters] };
-    const subscription: ResumableSubscription = subscribeResumably(this.#shared.bus, request, {
-      onGap: (gap) => session.tellGap(gap, gap.topics, { position: subscription.position, topic, ref }),
+    const subscription: ResumableSubscription = subscribeResumably(this.#context.bus, request, {
+      onGap: (gap) => session.sendGap(gap, gap.topics, { position: subscription.position, topic, ref }),
       onUnreadable: (error) => {
         const isNew = error.event === undefined || this.#isNew(error.event.id);
-        if (isNew) session.tellUnreadable(error, subscription.position, ref);
+        if (isNew) session.sendUnreadable(error, subscription.position, ref);
       },
     });
     this.#subscription = subscription;
-    if (session.details === "none") session.details = "position";
+    if (session.metadataLevel === "none") session.metadataLevel = "position";
     for (const filter of this.filters) {
       if (this.replacesLive) this.#fanOut.unsubscribe(filter, session);
       // The caller of the hub may close the connection here, and with it the replay.
@@ -143,20 +143,20 @@ export class Replay {
 
   async #sendAll(subscription: ResumableSubscription): Promise<void> {
     const { topic, ref, texts } = this.request;
-    const report = (time: string) => this.#session.tell("__searched", { topic, ref, time });
-    const search = texts && new ReplaySearch(texts, this.#shared.frames, report);
+    const report = (time: string) => this.#session.sendControl("__searched", { topic, ref, time });
+    const search = texts && new ReplaySearch(texts, this.#context.frameCache, report);
     await subscription.ready;
     if (this.#hasEnded) return;
-    this.#session.tell("__position", { ref, position: subscription.position, end: subscription.end });
+    this.#session.sendControl("__position", { ref, position: subscription.position, end: subscription.end });
     // A bus in another process cannot report that it has caught up. The answer then means that no event will be missed.
-    if (subscription.caughtUp === undefined) this.#answer();
+    if (subscription.caughtUp === undefined) this.#confirmSubscription();
     this.#pollToJoin(subscription);
     for (let events = 1; !this.#hasEnded; events++) {
-      await this.#session.room();
+      await this.#session.waitForCapacity();
       if (!this.#hasEnded) this.#tryToJoin(subscription.position);
       if (!this.#hasEnded) await this.#sendNext(subscription, search);
       // Events that are not for the client never fill its queue.
-      if (events % EVENTS_PER_TURN === 0 && isTurnOver()) await yieldToEventLoop();
+      if (events % EVENTS_PER_SLICE === 0 && isTimeSliceOver()) await yieldToEventLoop();
     }
   }
 
@@ -169,91 +169,95 @@ export class Replay {
     if (this.#hasEnded) return;
     if (event === undefined) return this.#finish();
     if (this.filters.size < this.request.filters.length && !this.#matches(event)) return;
-    if (search !== undefined && !(this.#session.mayReceive(event) && await search.finds(event))) return;
+    if (search !== undefined && !(this.#session.mayReceive(event) && await search.matches(event))) return;
     // A client can have a hundred replays, and all of them may have found capacity for their next event.
-    for (let wait; (wait = this.#session.room() ?? turnToEncode(event.payload.length)) !== undefined;) await wait;
+    for (
+      let wait;
+      (wait = this.#session.waitForCapacity() ?? yieldBeforeEncoding(event.payload.length)) !== undefined;
+    ) await wait;
     if (!this.#hasEnded) this.#send(event, subscription.position);
   }
 
   /** Tries to join while a read waits, with exponential backoff. */
   async #pollToJoin(subscription: ResumableSubscription): Promise<void> {
-    let delayMs = FIRST_POLL_MS;
+    let delayMs = MIN_POLL_INTERVAL_MS;
     while (!this.#hasEnded) {
       await new Promise((resolve) => this.#pollTimer = setTimeout(resolve, delayMs));
       const read = this.#pendingRead;
       const { position } = subscription;
       await this.#fanOut.updatePosition();
-      if (isTurnOver()) await yieldToEventLoop();
+      if (isTimeSliceOver()) await yieldToEventLoop();
       // The position may be that of an event in flight, unless the same read still waits a time slice later.
       const isIdle = read !== undefined && read === this.#pendingRead && !this.#hasEnded;
       if (isIdle && subscription.caughtUp) this.#onCaughtUp(position);
       else if (isIdle) this.#tryToJoin(position);
-      delayMs = Math.min(2 * delayMs, this.#isAnswered ? MAX_POLL_MS : MAX_UNANSWERED_POLL_MS);
+      delayMs = Math.min(2 * delayMs, this.#isConfirmed ? MAX_POLL_INTERVAL_MS : MAX_UNCONFIRMED_POLL_INTERVAL_MS);
     }
   }
 
   /** Answers the request. If the hub has caught up too, no event lies between the two, whatever their positions. */
   #onCaughtUp(position: Position | undefined): void {
-    this.#answer();
-    if (this.request.until === undefined && this.#fanOut.caughtUp) this.#join([]);
+    this.#confirmSubscription();
+    if (this.request.until === undefined && this.#fanOut.caughtUp) this.#joinFanOut([]);
     else this.#tryToJoin(position);
   }
 
   /** Joins the fan-out, if the hub has every event after a position. */
   #tryToJoin(position: Position | undefined): void {
     if (this.request.until !== undefined || position === undefined) return;
-    if (this.#firstRecent === undefined) {
+    if (this.#firstRecentIndex === undefined) {
       // The selection has the replay's filters by now, but not in the events that it has queued. And it may have passed
       // wanted events before its next one.
-      this.#firstRecent = Infinity;
-      this.#fanOut.catchUp().then(() => this.#firstRecent = this.#fanOut.recent.count + 1);
+      this.#firstRecentIndex = Infinity;
+      this.#fanOut.catchUp().then(() => this.#firstRecentIndex = this.#fanOut.recent.count + 1);
     }
-    const rest = this.#fanOut.recent.listAfter(position, this.#firstRecent);
-    if (rest !== undefined) this.#join(rest);
+    const remainingEvents = this.#fanOut.recent.listAfter(position, this.#firstRecentIndex);
+    if (remainingEvents !== undefined) this.#joinFanOut(remainingEvents);
   }
 
-  #join(rest: readonly RecentEvent[]): void {
+  #joinFanOut(remainingEvents: readonly RecentEvent[]): void {
     // The replay may have sent the events that the hub has buffered. They must go out before its filters are live.
-    this.#shared.scheduler.distribute();
-    for (const { event, position } of rest) if (this.#matches(event)) this.#send(event, position);
-    this.#answer();
+    this.#context.scheduler.distribute();
+    for (const { event, position } of remainingEvents) if (this.#matches(event)) this.#send(event, position);
+    this.#confirmSubscription();
     if (this.#hasEnded) return;
     for (const filter of this.filters) this.#fanOut.subscribe(filter, this.#session);
     this.end();
-    this.#session.tell("__live", { ref: this.request.ref, position: this.#fanOut.position });
+    this.#session.sendControl("__live", { ref: this.request.ref, position: this.#fanOut.position });
   }
 
   #finish(): void {
     const { topic, ref, until } = this.request;
     if (until === undefined) throw new BusError("closed", "the bus has closed");
-    this.#answer();
+    this.#confirmSubscription();
     this.end();
-    this.#session.tell("__ended", { topic, ref });
+    this.#session.sendControl("__ended", { topic, ref });
   }
 
-  #answer(): void {
-    if (this.#isAnswered) return;
-    this.#isAnswered = true;
-    this.#session.tellSubscribed(this.request);
-    this.#answered.resolve();
+  #confirmSubscription(): void {
+    if (this.#isConfirmed) return;
+    this.#isConfirmed = true;
+    this.#session.sendSubscribed(this.request);
+    this.#confirmed.resolve();
   }
 
   #send(event: BusEvent, position: Position | undefined): void {
     // Live events that the hub has buffered come first, so that the client has them if it resumes after this one.
-    this.#shared.scheduler.distribute();
+    this.#context.scheduler.distribute();
     const isForClient = this.#session.mayReceive(event) && this.#isNew(event.id);
     if (isForClient) this.#session.deliverStored(event, position, this.request.ref);
   }
 
   #isNew(id: string): boolean {
-    return this.request.ref !== undefined || this.#session.sent?.add(id, "replay", this.#sentBefore) !== false;
+    return this.request.ref !== undefined ||
+      this.#session.sentEvents?.add(id, "replay", this.#sentCountAtStart) !== false;
   }
 
   #matches({ topic }: BusEvent): boolean {
-    if (this.#tree === undefined) {
-      this.#tree = new FilterTree();
-      for (const filter of this.filters) this.#tree.add(filter, filter);
+    if (this.#filterTree === undefined) {
+      this.#filterTree = new FilterTree();
+      for (const filter of this.filters) this.#filterTree.add(filter, filter);
     }
-    return this.#tree.match(topic).size > 0;
+    return this.#filterTree.match(topic).size > 0;
   }
 }

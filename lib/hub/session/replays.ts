@@ -1,9 +1,10 @@
 /**
- * The replays of one client. They run in sequence: the next one begins when the client has the stored events of the last.
+ * The replays of one client. They run in sequence: the next one begins when the client has the stored events of the
+ * last.
  *
  * @module
  */
-import type { Work } from "../../async/event_loop.ts";
+import type { SlicedTask } from "../../async/event_loop.ts";
 import type { FanOut } from "../delivery/fan_out.ts";
 import type { Replay } from "./replay.ts";
 import { SentEvents } from "./sent_events.ts";
@@ -22,7 +23,7 @@ export class SessionReplays {
   readonly #byFilter = new Map<string, Set<Replay>>();
   readonly #waiting = new Set<Replay>();
   readonly #running = new Set<Replay>();
-  #isTakingTurns = false;
+  #isDrainingQueue = false;
 
   /**
    * @param session of the client
@@ -44,7 +45,7 @@ export class SessionReplays {
   }
 
   /** Adds a replay, which begins after those queued before it. */
-  *add(replay: Replay): Work {
+  *add(replay: Replay): SlicedTask {
     for (const filter of replay.filters) {
       this.#byFilter.set(filter, (this.#byFilter.get(filter) ?? new Set<Replay>()).add(replay));
       this.filterCount++;
@@ -54,7 +55,7 @@ export class SessionReplays {
     // A request for the events from now until some time would miss events while it waits.
     if ((replay.request.from ?? "now") === "now") return void this.#run(replay);
     this.#waiting.add(replay);
-    if (!this.#isTakingTurns) this.#takeTurns();
+    if (!this.#isDrainingQueue) this.#drainQueue();
   }
 
   /**
@@ -66,7 +67,7 @@ export class SessionReplays {
   cancel(filter: string, ref?: unknown): void {
     for (const replay of this.#byFilter.get(filter) ?? []) {
       if (ref !== undefined && replay.request.ref !== ref) continue;
-      this.#forget(filter, replay);
+      this.#removeFromIndex(filter, replay);
       replay.cancel(filter);
       if (replay.filters.size > 0) continue;
       this.#waiting.delete(replay);
@@ -80,14 +81,14 @@ export class SessionReplays {
     for (const replay of this.#running) replay.end();
   }
 
-  async #takeTurns(): Promise<void> {
-    this.#isTakingTurns = true;
+  async #drainQueue(): Promise<void> {
+    this.#isDrainingQueue = true;
     for (const replay of this.#waiting) {
       this.#waiting.delete(replay);
       this.#run(replay);
-      await replay.answered;
+      await replay.confirmed;
     }
-    this.#isTakingTurns = false;
+    this.#isDrainingQueue = false;
   }
 
   async #run(replay: Replay): Promise<void> {
@@ -98,8 +99,8 @@ export class SessionReplays {
       session.refuse("overloaded", reason, topic, ref);
       return this.#remove(replay);
     }
-    const sent = ref === undefined ? session.sent ??= new SentEvents() : undefined;
-    if (sent !== undefined) sent.replays++;
+    const sent = ref === undefined ? session.sentEvents ??= new SentEvents() : undefined;
+    if (sent !== undefined) sent.replayCount++;
     this.#running.add(replay);
     await replay.run();
     this.#remove(replay);
@@ -107,16 +108,16 @@ export class SessionReplays {
     // A hub that is behind has yet to receive events that the replay has sent.
     if (isBounded(replay)) await this.#fanOut.catchUp();
     this.#fanOut.distribute();
-    if (--sent.replays === 0) session.sent = undefined;
+    if (--sent.replayCount === 0) session.sentEvents = undefined;
   }
 
   #remove(replay: Replay): void {
     replay.end();
     this.#running.delete(replay);
-    for (const filter of replay.filters) this.#forget(filter, replay);
+    for (const filter of replay.filters) this.#removeFromIndex(filter, replay);
   }
 
-  #forget(filter: string, replay: Replay): void {
+  #removeFromIndex(filter: string, replay: Replay): void {
     const replays = this.#byFilter.get(filter);
     if (replays?.delete(replay)) this.filterCount--;
     if (replays?.size === 0) this.#byFilter.delete(filter);

@@ -5,36 +5,43 @@
  * @module
  */
 import {
-  finishWork,
-  isTurnOver,
-  LONG_BYTES,
-  someSteps,
-  type Work,
-  workSlice,
+  finishSlicedTask,
+  isTimeSliceOver,
+  LARGE_MESSAGE_BYTES,
+  runFewSteps,
+  runTimeSlice,
+  type SlicedTask,
   yieldForLongStep,
   yieldToEventLoop,
 } from "../../async/event_loop.ts";
 import { Queue } from "../../async/queue.ts";
-import { type Access, ownDeduplicationId } from "../../auth/access.ts";
-import { withPublisher } from "../../auth/publisher_header.ts";
+import { type Access, scopeDeduplicationId } from "../../auth/access.ts";
+import { setPublisherHeader } from "../../auth/publisher_header.ts";
 import { listCapabilities } from "../../bus/capabilities.ts";
-import { EVENT_BYTES } from "../../bus/subscription/subscription.ts";
+import { EVENT_OVERHEAD_BYTES } from "../../bus/subscription/subscription.ts";
 import { BusError } from "../../errors/bus_error.ts";
 import { toErrorCode } from "../../errors/error_code.ts";
 import { formatPublicError } from "../../errors/public_error.ts";
 import { checkTopic, TopicError } from "../../event/topic.ts";
-import { topicOf } from "../../event/type_and_id.ts";
+import { typeAndIdToTopic } from "../../event/type_and_id.ts";
 import { FilterError } from "../../filter/filter.ts";
-import { stackOf } from "../../runtime/errors.ts";
-import { type ConnectionStatus, listedFilters } from "../../server/connection_status.ts";
-import { type FilterOwner, MOST_FILTERS } from "../../server/filter_quota.ts";
-import { canonicalTime } from "../../time/parse.ts";
+import { errorStack } from "../../runtime/errors.ts";
+import { type ConnectionStatus, truncateFilterList } from "../../server/connection_status.ts";
+import { FILTER_QUOTA_REASON, type FilterOwner } from "../../server/filter_quota.ts";
+import { normalizeTime } from "../../time/parse.ts";
 import type { HubContext } from "../context.ts";
 import type { FanOut } from "../delivery/fan_out.ts";
-import { frameOf } from "../delivery/frames.ts";
-import { type Envelope, EnvelopeError, isControl, membersOf, parseEnvelope, payloadOf } from "../protocol/envelope.ts";
-import { AGREEMENT, OFFER } from "../protocol/founding.ts";
-import { UNAUTHORIZED } from "../protocol/subprotocols.ts";
+import { createFrame } from "../delivery/frames.ts";
+import {
+  decodeEnvelopePayload,
+  type Envelope,
+  EnvelopeError,
+  isControl,
+  parseEnvelope,
+  toRecord,
+} from "../protocol/envelope.ts";
+import { EXTENSIONS_AGREEMENT, EXTENSIONS_OFFER } from "../protocol/founding.ts";
+import { CLOSE_UNAUTHORIZED } from "../protocol/subprotocols.ts";
 import { hasFoundingForm, parseSubscribe, parseTopic } from "../protocol/subscribe_request.ts";
 import { SessionJobs } from "./jobs.ts";
 import { ClientPublisher } from "./publisher.ts";
@@ -42,7 +49,7 @@ import type { ClientSession } from "./session.ts";
 import { SessionSubscriptions } from "./subscriptions.ts";
 
 /** The actions on a job. The type of a message has two underscores before the name. */
-const ACTIONS = ["done", "retry", "fail", "release", "abandon", "lease", "extend", "log"] as const;
+const JOB_ACTIONS = ["done", "retry", "fail", "release", "abandon", "lease", "extend", "log"] as const;
 
 /** Options of {@linkcode ClientRequests}. */
 export interface ClientRequestsOptions {
@@ -52,7 +59,7 @@ export interface ClientRequestsOptions {
    */
   readonly link: boolean | undefined;
   /** Resolves when messages may be handled; `undefined` means at once. */
-  readonly begun: Promise<void> | undefined;
+  readonly started: Promise<void> | undefined;
 }
 
 const strictUtf8 = new TextDecoder("utf-8", { fatal: true });
@@ -62,76 +69,80 @@ export class ClientRequests implements FilterOwner {
   /** The client. */
   readonly session: ClientSession;
   readonly #publisher: ClientPublisher;
-  readonly #shared: HubContext;
+  readonly #context: HubContext;
   readonly #link: boolean | undefined;
   readonly #subscriptions: SessionSubscriptions;
   readonly #jobs: SessionJobs;
-  readonly #waiting = new Queue<{ readonly data: unknown; readonly bytes: number }>();
-  /** Bytes of these messages. Each counts {@linkcode EVENT_BYTES} more than its length. */
-  #waitingBytes = 0;
+  readonly #inboundQueue = new Queue<{ readonly data: unknown; readonly bytes: number }>();
+  /** Bytes of these messages. Each counts {@linkcode EVENT_OVERHEAD_BYTES} more than its length. */
+  #queuedBytes = 0;
   /** Exists while a message takes long or waits for the bus. Resolves when it and all messages behind it are done. */
-  #working: Promise<void> | undefined;
+  #processing: Promise<void> | undefined;
   /** Whether the filters of a request are being added. */
   #isSubscribing = false;
   /** Whether the hub is about to close the connection. */
-  #isLeaving = false;
+  #isDraining = false;
 
   /**
    * @param session of the client
    * @param fanOut where events are published and live events come from
-   * @param shared state that all sessions use
+   * @param context state that all sessions use
    * @param options whether the client is a link, and when to start
    */
-  constructor(session: ClientSession, fanOut: FanOut, shared: HubContext, { link, begun }: ClientRequestsOptions) {
+  constructor(session: ClientSession, fanOut: FanOut, context: HubContext, { link, started }: ClientRequestsOptions) {
     this.session = session;
-    this.#publisher = new ClientPublisher(session, fanOut, shared);
-    this.#shared = shared;
+    this.#publisher = new ClientPublisher(session, fanOut, context);
+    this.#context = context;
     this.#link = link;
-    this.#subscriptions = new SessionSubscriptions(session, fanOut, shared);
-    this.#jobs = new SessionJobs(session, shared);
-    this.#working = begun?.then(() => this.#finish());
+    this.#subscriptions = new SessionSubscriptions(session, fanOut, context);
+    this.#jobs = new SessionJobs(session, context);
+    this.#processing = started?.then(() => this.#processQueue());
   }
 
   /** Exists while the client should send nothing, and resolves when it may send more. */
-  get busy(): Promise<void> | undefined {
-    return this.#working ?? this.#publisher.busy;
+  get backpressure(): Promise<void> | undefined {
+    return this.#processing ?? this.#publisher.backpressure;
   }
 
   /**
    * Resolves when the bus has taken or refused every event that the client has sent so far. The caller closes the
    * connection then.
    */
-  async published(): Promise<void> {
-    this.#subscriptions.leave();
-    await this.#working;
-    await this.#publisher.settled();
+  async waitUntilPublished(): Promise<void> {
+    this.#subscriptions.stopWaiting();
+    await this.#processing;
+    await this.#publisher.waitUntilSettled();
   }
 
-  /** Replaces the permissions of the client. Closes the session if it has a subscription or group that is now forbidden. */
+  /**
+   * Replaces the permissions of the client. Closes the session if it has a subscription or group that is now forbidden.
+   */
   async changeAccess(access: Access): Promise<void> {
     this.session.access = access;
-    this.session.isChecked = false;
-    const work = this.#check(access);
-    const isWanted = () => this.session.isOpen && this.session.access === access;
-    if (!someSteps(work)) await this.#shared.work.finish(work, isWanted);
+    this.session.areFiltersAuthorized = false;
+    const task = this.#recheckAccess(access);
+    const shouldContinue = () => this.session.isOpen && this.session.access === access;
+    if (!runFewSteps(task)) await this.#context.longTasks.finish(task, shouldContinue);
   }
 
-  *#check(access: Access): Work {
-    const filter = yield* this.#subscriptions.forbidden(access);
+  *#recheckAccess(access: Access): SlicedTask {
+    const filter = yield* this.#subscriptions.findForbiddenFilter(access);
     const refusal = filter === undefined
-      ? yield* this.#jobs.refusal(access)
+      ? yield* this.#jobs.findAccessRefusal(access)
       : `may not subscribe to ${JSON.stringify(filter)}`;
     // The permissions may have changed again meanwhile. Then another check is under way.
     if (this.session.access !== access) return;
     // A request under way can add filters that only the old permissions allow.
-    if (refusal === undefined) this.session.isChecked = !this.#isSubscribing;
-    else this.session.close(UNAUTHORIZED, `the permissions have changed: ${this.#name} ${refusal}`);
+    if (refusal === undefined) this.session.areFiltersAuthorized = !this.#isSubscribing;
+    else this.session.close(CLOSE_UNAUTHORIZED, `the permissions have changed: ${this.#name} ${refusal}`);
   }
 
-  /** Stops accepting requests. Resolves when the bus has taken or refused every event that the client has sent before. */
-  async leave(): Promise<void> {
-    this.#isLeaving = true;
-    await this.published();
+  /**
+   * Stops accepting requests. Resolves when the bus has taken or refused every event that the client has sent before.
+   */
+  async drain(): Promise<void> {
+    this.#isDraining = true;
+    await this.waitUntilPublished();
   }
 
   /** Number of its filters. */
@@ -140,13 +151,13 @@ export class ClientRequests implements FilterOwner {
   }
 
   /** Bytes of its messages that wait for the hub or the bus. */
-  get waitingBytes(): number {
-    return this.#waitingBytes + this.#publisher.bytes;
+  get pendingBytes(): number {
+    return this.#queuedBytes + this.#publisher.bytes;
   }
 
   /** Closes the connection, since all clients together have too many filters. */
   dropFilters(): void {
-    this.session.close(1013, MOST_FILTERS);
+    this.session.close(1013, FILTER_QUOTA_REASON);
   }
 
   /**
@@ -154,8 +165,8 @@ export class ClientRequests implements FilterOwner {
    */
   dropMessages(): void {
     this.session.close(1013, "messages are sent faster than the hub and its bus take them, and most by this client");
-    this.#dropWaiting();
-    this.#publisher.drop();
+    this.#clearQueue();
+    this.#publisher.dropQueued();
   }
 
   /** The client, as the hub reports it. */
@@ -167,7 +178,7 @@ export class ClientRequests implements FilterOwner {
       name,
       address,
       since,
-      filters: listedFilters(filters),
+      filters: truncateFilterList(filters),
       groups: this.#jobs.groups,
       behindMs,
       queuedBytes,
@@ -179,15 +190,15 @@ export class ClientRequests implements FilterOwner {
    * still publishes the events that wait.
    */
   close(): void {
-    if (!this.session.hasLeft) this.#dropWaiting();
+    if (!this.session.isClosedByClient) this.#clearQueue();
     this.#subscriptions.close();
     // If the hub has closed the connection, or is stopping, the jobs are not at fault.
-    this.#jobs.close(this.session.hasLeft && !this.#isLeaving ? "abandon" : "close");
+    this.#jobs.close(this.session.isClosedByClient && !this.#isDraining ? "abandon" : "close");
   }
 
-  #dropWaiting(): void {
-    this.#waiting.clear();
-    this.#waitingBytes = 0;
+  #clearQueue(): void {
+    this.#inboundQueue.clear();
+    this.#queuedBytes = 0;
   }
 
   /**
@@ -197,62 +208,62 @@ export class ClientRequests implements FilterOwner {
    * @param bytes its length
    */
   receive(data: unknown, bytes: number): void {
-    if (this.#isLeaving) {
+    if (this.#isDraining) {
       // A client that gets no answer sends its event again. One that waits for none would lose it, so stop that client.
-      if (refAtEnd(data) !== undefined) return;
+      if (parseTrailingRef(data) !== undefined) return;
       this.session.closeSocket(1001, "the hub is ending");
     }
     // The client waits only briefly for this answer, so it must not wait for the bus.
-    if (data === OFFER) return this.session.tellFrame(frameOf(AGREEMENT));
-    if (this.#working !== undefined || (bytes > LONG_BYTES && isTurnOver())) {
-      this.#wait(data, bytes);
-      this.#working ??= this.#finish();
+    if (data === EXTENSIONS_OFFER) return this.session.sendFrame(createFrame(EXTENSIONS_AGREEMENT));
+    if (this.#processing !== undefined || (bytes > LARGE_MESSAGE_BYTES && isTimeSliceOver())) {
+      this.#enqueue(data, bytes);
+      this.#processing ??= this.#processQueue();
       return;
     }
-    const work = this.#handle(data, bytes);
-    if (work === undefined) return;
-    const isDone = workSlice(work);
-    if (!isDone || this.#subscriptions.starting !== undefined) this.#working = this.#finish(work);
+    const task = this.#handle(data, bytes);
+    if (task === undefined) return;
+    const isDone = runTimeSlice(task);
+    if (!isDone || this.#subscriptions.starting !== undefined) this.#processing = this.#processQueue(task);
   }
 
-  #wait(data: unknown, bytes: number): void {
-    this.#waiting.push({ data, bytes });
-    this.#waitingBytes += bytes + EVENT_BYTES;
-    this.#shared.messages.add(bytes + EVENT_BYTES);
+  #enqueue(data: unknown, bytes: number): void {
+    this.#inboundQueue.push({ data, bytes });
+    this.#queuedBytes += bytes + EVENT_OVERHEAD_BYTES;
+    this.#context.messageQuota.add(bytes + EVENT_OVERHEAD_BYTES);
   }
 
   /** Finishes a sliced task, then handles the messages that have come meanwhile. */
-  async #finish(work?: Work): Promise<void> {
+  async #processQueue(task?: SlicedTask): Promise<void> {
     const isOpen = () => this.session.isOpen;
-    if (work !== undefined) await finishWork(work, isOpen);
+    if (task !== undefined) await finishSlicedTask(task, isOpen);
     await this.#subscriptions.starting;
-    for (let first; (first = this.#waiting.first) !== undefined;) {
-      if (first.bytes > LONG_BYTES) await yieldForLongStep();
-      else if (isTurnOver()) await yieldToEventLoop();
+    for (let first; (first = this.#inboundQueue.first) !== undefined;) {
+      if (first.bytes > LARGE_MESSAGE_BYTES) await yieldForLongStep();
+      else if (isTimeSliceOver()) await yieldToEventLoop();
       // The messages may have been dropped meanwhile.
-      if (this.#waiting.first !== first) break;
-      this.#waiting.shift();
-      this.#waitingBytes -= first.bytes + EVENT_BYTES;
-      const more = this.#handle(first.data, first.bytes);
-      if (more !== undefined && !workSlice(more)) await finishWork(more, isOpen);
+      if (this.#inboundQueue.first !== first) break;
+      this.#inboundQueue.shift();
+      this.#queuedBytes -= first.bytes + EVENT_OVERHEAD_BYTES;
+      const nextTask = this.#handle(first.data, first.bytes);
+      if (nextTask !== undefined && !runTimeSlice(nextTask)) await finishSlicedTask(nextTask, isOpen);
       await this.#subscriptions.starting;
     }
-    this.#working = undefined;
+    this.#processing = undefined;
   }
 
   /** Handles a message. Returns a sliced task for a control message. */
-  #handle(data: unknown, bytes: number): Work | undefined {
+  #handle(data: unknown, bytes: number): SlicedTask | undefined {
     let envelope: Envelope | undefined;
     try {
-      const { maxMessageBytes } = this.#shared.limits;
+      const { maxMessageBytes } = this.#context.limits;
       if (bytes > maxMessageBytes) {
         throw new EnvelopeError(`this message is too large: ${maxMessageBytes} bytes are allowed`, { code: "refused" });
       }
-      envelope = parseEnvelope(textOf(data));
-      if (isControl(envelope)) return this.session.isOpen ? this.#control(envelope) : undefined;
-      this.#publish(envelope, bytes + EVENT_BYTES);
+      envelope = parseEnvelope(decodeMessage(data));
+      if (isControl(envelope)) return this.session.isOpen ? this.#handleControl(envelope) : undefined;
+      this.#publish(envelope, bytes + EVENT_OVERHEAD_BYTES);
     } catch (error) {
-      this.#refuse(error, envelope, envelope?.ref ?? refAtEnd(data));
+      this.#refuse(error, envelope, envelope?.ref ?? parseTrailingRef(data));
     }
     return undefined;
   }
@@ -260,39 +271,39 @@ export class ClientRequests implements FilterOwner {
   #refuse(error: unknown, envelope: Envelope | undefined, ref: unknown): void {
     if (!isRefusal(error)) {
       // This is a bug in the hub. The other clients stay connected.
-      this.#shared.options.log?.(`internal error: ${stackOf(error)}`);
+      this.#context.options.log?.(`internal error: ${errorStack(error)}`);
       return this.session.close(1011, "the hub has failed to handle a message");
     }
-    const subject = envelope && subjectOf(envelope);
-    const culprit = error instanceof EnvelopeError && typeof subject !== "string" ? error.topic : undefined;
+    const requestTopic = envelope && getRequestTopic(envelope);
+    const invalidFilter = error instanceof EnvelopeError && typeof requestTopic !== "string" ? error.topic : undefined;
     this.session.refuse(
       toErrorCode(error),
       error instanceof BusError ? formatPublicError(error) : error.message,
-      culprit ?? subject,
+      invalidFilter ?? requestTopic,
       ref,
     );
   }
 
-  *#control(envelope: Envelope): Work {
+  *#handleControl(envelope: Envelope): SlicedTask {
     const { type, payload, ref } = envelope;
     // The request concerns the events that come after it.
-    this.#shared.scheduler.distribute();
+    this.#context.scheduler.distribute();
     try {
-      const action = ACTIONS.find((name) => type === `__${name}`);
-      if (action !== undefined) return this.#jobs.act(action, payload, ref);
+      const action = JOB_ACTIONS.find((name) => type === `__${name}`);
+      if (action !== undefined) return this.#jobs.handleAction(action, payload, ref);
       switch (type) {
         case "__subscribe":
           return yield* this.#subscribe(payload, ref, this.#isFounding(envelope));
         case "__unsubscribe": {
           const filters = yield* parseTopic(payload, this.#isFounding(envelope));
-          return yield* this.#subscriptions.cancel(filters, membersOf(payload).request);
+          return yield* this.#subscriptions.cancel(filters, toRecord(payload).request);
         }
         case "__work":
-          return yield* this.#jobs.work(payload, ref);
+          return yield* this.#jobs.handleWork(payload, ref);
         case "__leave":
           return this.#jobs.leave(payload, ref);
         case "__ping":
-          return this.session.tell("__pong", payload);
+          return this.session.sendControl("__pong", payload);
         case "__identify":
           this.#identify(ref);
           return;
@@ -311,15 +322,15 @@ export class ClientRequests implements FilterOwner {
     return !this.session.hasSubprotocol && hasFoundingForm(request);
   }
 
-  *#subscribe(payload: unknown, ref: unknown, isFounding: boolean): Work {
+  *#subscribe(payload: unknown, ref: unknown, isFounding: boolean): SlicedTask {
     const request = yield* parseSubscribe(payload, ref, isFounding);
     this.#isSubscribing = true;
     try {
       const { access } = this.session;
       for (const filter of request.filters) {
         if (access?.maySubscribe(filter) === false) {
-          const others = access.insteadOf(filter);
-          throw new EnvelopeError(`${this.#name} may not subscribe to ${JSON.stringify(filter)}${others}`, {
+          const alternatives = access.suggestFilters(filter);
+          throw new EnvelopeError(`${this.#name} may not subscribe to ${JSON.stringify(filter)}${alternatives}`, {
             code: "forbidden",
             topic: filter,
           });
@@ -330,33 +341,35 @@ export class ClientRequests implements FilterOwner {
     } finally {
       this.#isSubscribing = false;
       // The permissions may have changed between two slices.
-      if (!this.session.isChecked && this.session.access !== undefined) yield* this.#check(this.session.access);
+      if (!this.session.areFiltersAuthorized && this.session.access !== undefined) {
+        yield* this.#recheckAccess(this.session.access);
+      }
     }
   }
 
   async #identify(ref: unknown): Promise<void> {
-    const { outage } = this.#shared.monitor;
-    if (outage !== undefined) return this.session.tellError("unavailable", outage, undefined, ref);
+    const { outage } = this.#context.monitor;
+    if (outage !== undefined) return this.session.sendError("unavailable", outage, undefined, ref);
     try {
-      const { bus } = this.#shared;
+      const { bus } = this.#context;
       const identity = await bus.identity();
-      this.session.tell("__identity", { identity, capabilities: listCapabilities(bus.capabilities), ref });
+      this.session.sendControl("__identity", { identity, capabilities: listCapabilities(bus.capabilities), ref });
     } catch (error) {
-      this.session.tellError(toErrorCode(error), formatPublicError(error), undefined, ref);
+      this.session.sendError(toErrorCode(error), formatPublicError(error), undefined, ref);
     }
   }
 
   #publish(envelope: Envelope, bytes: number): void {
-    const topic = topicOf(envelope);
+    const topic = typeAndIdToTopic(envelope);
     checkTopic(topic);
-    const payload = payloadOf(envelope);
+    const payload = decodeEnvelopePayload(envelope);
     const { ref, via, deduplication_id, due, cron, tz } = envelope;
     if (this.session.access?.mayPublish(topic) === false) {
       throw new EnvelopeError(`${this.#name} may not publish ${JSON.stringify(topic)}`, { code: "forbidden" });
     }
     if (via !== undefined && !this.#mayLink) {
       // Not refused permanently: the link retries until the operator trusts it, and does not skip the event.
-      return this.session.tellError(
+      return this.session.sendError(
         "forbidden",
         `cannot publish ${JSON.stringify(topic)} with "via": ${this.#name} is not a link; ` +
           "the operator of this hub can add the word link to its token",
@@ -364,13 +377,13 @@ export class ClientRequests implements FilterOwner {
         ref,
       );
     }
-    const copied = this.#mayLink && envelope.time !== undefined ? canonicalTime(envelope.time) : undefined;
-    const deduplicationId = ownDeduplicationId(this.session.access, deduplication_id);
-    const headers = withPublisher(envelope.headers, this.session.access, this.#shared.bus);
+    const originalTime = this.#mayLink && envelope.time !== undefined ? normalizeTime(envelope.time) : undefined;
+    const deduplicationId = scopeDeduplicationId(this.session.access, deduplication_id);
+    const headers = setPublisherHeader(envelope.headers, this.session.access, this.#context.bus);
     this.#publisher.publish({
       topic,
       payload,
-      options: { via, headers, time: copied, deduplicationId, due, cron, timeZone: tz },
+      options: { via, headers, time: originalTime, deduplicationId, due, cron, timeZone: tz },
       follows: envelope.follows,
       ref,
       bytes,
@@ -393,21 +406,21 @@ function isRefusal(error: unknown): error is Error {
 }
 
 /** The topic or filter of a refused message. */
-function subjectOf(envelope: Envelope): unknown {
+function getRequestTopic(envelope: Envelope): unknown {
   if (!isControl(envelope)) return envelope.id === "" ? envelope.type : `${envelope.type}:${envelope.id}`;
-  return membersOf(envelope.payload).topic;
+  return toRecord(envelope.payload).topic;
 }
 
 /**
  * The `ref` of a message that cannot be read, if it is a number and comes last. The client waits for an answer with it.
  * Only the end is scanned, since the message may be oversized.
  */
-function refAtEnd(data: unknown): number | undefined {
+function parseTrailingRef(data: unknown): number | undefined {
   const [, ref] = /"ref":\s*(\d{1,15})\s*\}\s*$/.exec(typeof data === "string" ? data.slice(-100) : "") ?? [];
   return ref === undefined ? undefined : Number(ref);
 }
 
-function textOf(data: unknown): string {
+function decodeMessage(data: unknown): string {
   if (typeof data === "string") return data;
   if (!(data instanceof ArrayBuffer || ArrayBuffer.isView(data))) throw new EnvelopeError("this is not text");
   try {

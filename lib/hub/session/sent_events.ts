@@ -1,6 +1,6 @@
 /**
- * The events that a client has received while it has replays without a `ref`. Such a client cannot distinguish a replayed
- * event from a live one. So the hub sends an event that matches both only once.
+ * The events that a client has received while it has replays without a `ref`. Such a client cannot distinguish a
+ * replayed event from a live one. So the hub sends an event that matches both only once.
  *
  * @module
  */
@@ -14,8 +14,8 @@ export class SentEvents {
   /** Number of events that have been added. */
   count = 0;
   /** Number of replays that need the ids. */
-  replays = 0;
-  readonly #indexes = new Map<string, number>();
+  replayCount = 0;
+  readonly #indexById = new Map<string, number>();
   /** The ids in their order. Each source has a limit of its own, so that a long replay displaces no live event. */
   readonly #ids = { live: new Queue<string>(), replay: new Queue<string>() };
 
@@ -28,11 +28,11 @@ export class SentEvents {
    * @returns whether the client has yet to receive it
    */
   add(id: string, source: "live" | "replay", firstIndex = 0): boolean {
-    if ((this.#indexes.get(id) ?? -1) >= firstIndex) return false;
-    this.#indexes.set(id, this.count++);
+    if ((this.#indexById.get(id) ?? -1) >= firstIndex) return false;
+    this.#indexById.set(id, this.count++);
     const ids = this.#ids[source];
     ids.push(id);
-    if (ids.size > MAX_IDS) this.#indexes.delete(ids.shift() ?? "");
+    if (ids.size > MAX_IDS) this.#indexById.delete(ids.shift() ?? "");
     return true;
   }
 }

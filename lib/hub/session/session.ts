@@ -9,21 +9,21 @@ import type { ErrorCode } from "../../errors/error_code.ts";
 import { formatPublicError } from "../../errors/public_error.ts";
 import type { GapError, UnreadableEventError } from "../../event/errors.ts";
 import type { BusEvent } from "../../event/event.ts";
-import { ageOf } from "../../server/connection_status.ts";
-import { gapReport, UNREADABLE } from "../../server/redaction.ts";
-import { timeAt } from "../../time/clock.ts";
+import { getAgeMs } from "../../server/connection_status.ts";
+import { REDACTED_UNREADABLE_REASON, toGapReport } from "../../server/redaction.ts";
+import { formatEpochMs } from "../../time/clock.ts";
 import type { Job } from "../../work/job.ts";
 import type { HubContext } from "../context.ts";
 import {
   type BatchCache,
-  controlFrame,
+  createControlFrame,
+  createFrame,
   type DeliveryGroup,
-  type Details,
   type Frame,
-  frameOf,
+  type MetadataLevel,
 } from "../delivery/frames.ts";
 import { SendQueue } from "../delivery/send_queue.ts";
-import { guarded } from "../guarded.ts";
+import { invokeCallback } from "../invoke_callback.ts";
 import type { HubConnection } from "../options.ts";
 import type { SubscribeRequest } from "../protocol/subscribe_request.ts";
 import type { HubSocket, SocketAdapter } from "../transports/socket.ts";
@@ -51,10 +51,10 @@ export interface ClientSessionOptions {
 
 /** The hub closes a connection after so many refused requests in so many milliseconds. */
 const MAX_REFUSALS = 100;
-const REFUSALS_MS = 60_000;
+const REFUSAL_WINDOW_MS = 60_000;
 
 /** The close code of a hub that stops. */
-const GOING_AWAY = 1001;
+const CLOSE_GOING_AWAY = 1001;
 
 /** Maximum number of topics that a `__gap` lists. If there are more, it lists none. */
 const MAX_GAP_TOPICS = 1000;
@@ -66,54 +66,54 @@ export class ClientSession implements HubConnection {
   /** The IP address of the client, if it is known. */
   readonly address: string | undefined;
   /** When the client connected: ISO 8601, UTC. */
-  readonly since: string = timeAt(Date.now());
+  readonly since: string = formatEpochMs(Date.now());
   /** The current permissions of the client. Without them, the client may do everything. */
   access: Access | undefined;
   /**
    * Whether `access` allows every filter of the client. After a change of the permissions, it takes a while to check
    * thousands of filters.
    */
-  isChecked = true;
+  areFiltersAuthorized = true;
   /** The filters whose events the fan-out delivers. Only it changes them. */
   readonly liveFilters = new Set<string>();
   /** Lists the filters that are in replays. The subscriptions of the client set it. */
   listReplayedFilters: () => Iterable<string> = () => [];
   /** Exists while an event can come both live and from a replay without a `ref`. */
-  sent: SentEvents | undefined;
+  sentEvents: SentEvents | undefined;
   /** The metadata that the client receives with each event. */
-  details: Details = "none";
+  metadataLevel: MetadataLevel = "none";
   /** Whether the handshake has selected one of Ollie's subprotocols. */
   readonly hasSubprotocol: boolean;
-  readonly #shared: HubContext;
+  readonly #context: HubContext;
   readonly #adapter: SocketAdapter;
   readonly #queue: SendQueue;
   readonly #onClose: () => void;
   /** When requests were refused, in milliseconds, the oldest first. */
-  readonly #refusals: number[] = [];
+  readonly #refusalTimes: number[] = [];
   #isOpen = true;
   /** Whether the client has closed the session, and not the hub. */
-  hasLeft = false;
+  isClosedByClient = false;
 
   /**
-   * @param shared state that all sessions use
+   * @param context state that all sessions use
    * @param options of this client
    */
-  constructor(shared: HubContext, options: ClientSessionOptions) {
+  constructor(context: HubContext, options: ClientSessionOptions) {
     const { id, socket, adapter, access, address, batches, hasSubprotocol, onClose } = options;
     this.hasSubprotocol = hasSubprotocol;
     this.id = id;
     this.socket = socket;
     this.access = access;
     this.address = address;
-    this.#shared = shared;
+    this.#context = context;
     this.#adapter = adapter;
     this.#onClose = onClose;
     this.#queue = new SendQueue(adapter, {
-      writeBudget: shared.writeBudget,
-      unread: shared.unread,
+      writeBudget: context.writeBudget,
+      backlogBudget: context.backlogBudget,
       batches,
-      onSent: (time) => shared.lateness.record(time, this.since),
-      onStall: (reason) => this.#endSlow(reason),
+      onSent: (time) => context.deliveryLatency.record(time, this.since),
+      onStall: (reason) => this.#closeSlowConsumer(reason),
     });
   }
 
@@ -131,7 +131,7 @@ export class ClientSession implements HubConnection {
 
   /** Age of the oldest event that is queued, in milliseconds. */
   get behindMs(): number {
-    return ageOf(this.#queue.oldest);
+    return getAgeMs(this.#queue.oldestEventTime);
   }
 
   /** Whether the session has not closed. */
@@ -145,34 +145,36 @@ export class ClientSession implements HubConnection {
   deliver(group: DeliveryGroup): void {
     if (!this.#isOpen) return;
     // If the topic does not allow all events, their payloads may allow some.
-    if (this.sent !== undefined || !this.mayReceive(group)) {
+    if (this.sentEvents !== undefined || !this.mayReceive(group)) {
       for (const [index, { encoded: { event } }] of group.events.entries()) {
-        if (!this.mayReceive(event) || this.sent?.add(event.id, "live") === false) continue;
-        this.#send(this.#counted(group.frames(this.details).list[index]));
+        if (!this.mayReceive(event) || this.sentEvents?.add(event.id, "live") === false) continue;
+        this.#send(this.#countFrame(group.frames(this.metadataLevel).list[index]));
       }
       return;
     }
-    const frames = group.frames(this.details);
-    this.#count(frames.list.length, frames.bytes);
-    if (this.#queue.bytes + frames.bytes > this.#shared.limits.maxQueueBytes) {
+    const frames = group.frames(this.metadataLevel);
+    this.#countDelivered(frames.list.length, frames.bytes);
+    if (this.#queue.bytes + frames.bytes > this.#context.limits.maxQueueBytes) {
       for (const frame of frames.list) this.#send(frame);
     } else {
       this.#queue.pushAll(frames);
-      this.#shared.scheduler.add(this.#queue);
+      this.#context.scheduler.add(this.#queue);
     }
   }
 
-  /** Sends an event of a replay. The replay awaits {@linkcode room}, so its events need no other limit. */
+  /** Sends an event of a replay. The replay awaits {@linkcode waitForCapacity}, so its events need no other limit. */
   deliverStored(event: BusEvent, position: Position | undefined, ref: unknown): void {
-    if (this.#isOpen) this.#push(this.#counted(this.#shared.frames.event(event).frame(this.details, position, ref)));
+    if (this.#isOpen) {
+      this.#push(this.#countFrame(this.#context.frameCache.event(event).frame(this.metadataLevel, position, ref)));
+    }
   }
 
   /** Reports a live event that cannot be read, in its place. */
   deliverUnreadable(error: UnreadableEventError, position: Position | undefined): void {
     const isForClient = error.event === undefined
       ? this.liveFilters.size > 0
-      : this.sent?.add(error.event.id, "live") ?? true;
-    if (isForClient) this.tellUnreadable(error, position);
+      : this.sentEvents?.add(error.event.id, "live") ?? true;
+    if (isForClient) this.sendUnreadable(error, position);
   }
 
   /**
@@ -183,43 +185,43 @@ export class ClientSession implements HubConnection {
    * @param position the position after the gap
    */
   deliverGap(gap: GapError, topics: readonly string[] | undefined, position: Position | undefined): void {
-    if (this.liveFilters.size > 0) this.tellGap(gap, topics, { position });
+    if (this.liveFilters.size > 0) this.sendGap(gap, topics, { position });
   }
 
   /** Reports a subscription to the caller of the hub. */
   reportSubscribed(filter: string): void {
-    const { options } = this.#shared;
-    guarded(options, () => options.onSubscribe?.(this, filter));
+    const { options } = this.#context;
+    invokeCallback(options, () => options.onSubscribe?.(this, filter));
   }
 
   /**
-   * Sends a job. The caller awaits {@linkcode room} first.
+   * Sends a job. The caller awaits {@linkcode waitForCapacity} first.
    *
    * @param name with which the client answers it
    * @param job the job
    */
   deliverJob(name: string, job: Job): void {
-    const { text } = this.#shared.frames.event(job).frame("via");
+    const { text } = this.#context.frameCache.event(job).frame("via");
     const { group, attempt } = job;
     const head = JSON.stringify({ group, job: name, attempt }).slice(0, -1);
-    const frame = frameOf(`{"type":"__job","id":"","payload":${head},"event":${text}}}`);
-    this.tellFrame(this.#counted(frame));
+    const frame = createFrame(`{"type":"__job","id":"","payload":${head},"event":${text}}}`);
+    this.sendFrame(this.#countFrame(frame));
   }
 
   /** Whether the client may receive an event that one of its filters matches. */
   mayReceive({ topic, payload }: { readonly topic: string; readonly payload?: Uint8Array | "lost" }): boolean {
     if (this.access === undefined) return true;
-    return this.isChecked ? this.access.mayReceive(topic, payload) : this.access.mayRead(topic, payload);
+    return this.areFiltersAuthorized ? this.access.mayReceive(topic, payload) : this.access.mayRead(topic, payload);
   }
 
-  #counted(frame: Frame): Frame {
-    this.#count(1, frame.bytes);
+  #countFrame(frame: Frame): Frame {
+    this.#countDelivered(1, frame.bytes);
     return frame;
   }
 
-  #count(events: number, bytes: number): void {
-    this.#shared.counters.delivered += events;
-    this.#shared.counters.deliveredBytes += bytes;
+  #countDelivered(events: number, bytes: number): void {
+    this.#context.counters.delivered += events;
+    this.#context.counters.deliveredBytes += bytes;
   }
 
   // The queue.
@@ -227,37 +229,37 @@ export class ClientSession implements HubConnection {
   /** Queues a frame, unless that exceeds the limit. A frame longer than the limit is queued if nothing else is. */
   #send(frame: Frame): void {
     if (!this.#isOpen) return;
-    if (this.#overflows(frame)) {
+    if (this.#wouldOverflow(frame)) {
       this.#queue.flush();
-      if (this.#overflows(frame)) return this.#endSlow("events came faster than they were read");
+      if (this.#wouldOverflow(frame)) return this.#closeSlowConsumer("events came faster than they were read");
     }
     this.#push(frame);
   }
 
-  #overflows(frame: Frame): boolean {
-    return this.#queue.bytes > 0 && this.#queue.bytes + frame.bytes > this.#shared.limits.maxQueueBytes;
+  #wouldOverflow(frame: Frame): boolean {
+    return this.#queue.bytes > 0 && this.#queue.bytes + frame.bytes > this.#context.limits.maxQueueBytes;
   }
 
   /** Closes the connection of a client that reads too slowly. */
-  #endSlow(reason: string): void {
+  #closeSlowConsumer(reason: string): void {
     if (!this.#isOpen) return;
-    this.#shared.counters.slowConsumers++;
+    this.#context.counters.slowConsumers++;
     const { queuedBytes } = this;
     this.close(1013, reason);
-    guarded(this.#shared.options, () => this.#shared.options.onBackpressure?.(this, queuedBytes));
+    invokeCallback(this.#context.options, () => this.#context.options.onBackpressure?.(this, queuedBytes));
   }
 
   #push(frame: Frame): void {
     this.#queue.push(frame);
-    this.#shared.scheduler.add(this.#queue);
+    this.#context.scheduler.add(this.#queue);
   }
 
   /** Resolves when there is capacity for stored events; `undefined` if there is. */
-  room(): Promise<void> | undefined {
+  waitForCapacity(): Promise<void> | undefined {
     if (!this.#isOpen) return undefined;
-    const room = this.#queue.room();
-    if (room !== undefined) this.#shared.scheduler.add(this.#queue);
-    return room;
+    const capacity = this.#queue.waitForCapacity();
+    if (capacity !== undefined) this.#context.scheduler.add(this.#queue);
+    return capacity;
   }
 
   /**
@@ -269,11 +271,11 @@ export class ClientSession implements HubConnection {
   close(code?: number, reason = ""): void {
     if (!this.#isOpen) return;
     this.#isOpen = false;
-    this.hasLeft = code === undefined;
+    this.isClosedByClient = code === undefined;
     this.#queue.close();
-    this.#shared.scheduler.delete(this.#queue);
+    this.#context.scheduler.delete(this.#queue);
     if (code !== undefined) this.#adapter.close(code, reason);
-    if (code !== undefined && code !== GOING_AWAY) this.#shared.logDrop(this, reason);
+    if (code !== undefined && code !== CLOSE_GOING_AWAY) this.#context.logDrop(this, reason);
     this.#onClose();
   }
 
@@ -285,51 +287,53 @@ export class ClientSession implements HubConnection {
   // Control messages.
 
   /** Sends a control message, after the events that came before it. */
-  tell(type: string, payload: unknown): void {
-    this.tellFrame(controlFrame(type, payload));
+  sendControl(type: string, payload: unknown): void {
+    this.sendFrame(createControlFrame(type, payload));
   }
 
   /** Does the same with a message that several clients receive. */
-  tellFrame(frame: Frame): void {
-    this.#shared.scheduler.distribute();
+  sendFrame(frame: Frame): void {
+    this.#context.scheduler.distribute();
     this.#send(frame);
   }
 
   /** Reports an error. `refused` means that the same request would fail again. */
-  tellError(code: ErrorCode, reason: string, topic?: unknown, ref?: unknown, refused = false): void {
-    this.#shared.counters.errors++;
-    this.tell("__error", { code, reason, topic, ref, ...refused ? { refused } : {} });
+  sendError(code: ErrorCode, reason: string, topic?: unknown, ref?: unknown, refused = false): void {
+    this.#context.counters.errors++;
+    this.sendControl("__error", { code, reason, topic, ref, ...refused ? { refused } : {} });
   }
 
   /** Refuses a request that was wrong or is not allowed. Closes the session after too many. */
   refuse(code: ErrorCode, reason: string, topic: unknown, ref: unknown): void {
-    this.tellError(code, reason, topic, ref, true);
+    this.sendError(code, reason, topic, ref, true);
     const now = performance.now();
-    this.#refusals.push(now);
-    if (this.#refusals.length < MAX_REFUSALS) return;
-    if (now - this.#refusals[0] <= REFUSALS_MS) {
+    this.#refusalTimes.push(now);
+    if (this.#refusalTimes.length < MAX_REFUSALS) return;
+    if (now - this.#refusalTimes[0] <= REFUSAL_WINDOW_MS) {
       // The client needs the answers, so that it does not ask the same again.
       this.#queue.flush();
       this.close(1008, `${MAX_REFUSALS} errors in a minute; the last: ${reason}`);
     }
-    this.#refusals.shift();
+    this.#refusalTimes.shift();
   }
 
   /** Reports an event that cannot be read, in its place, if the client may receive it. */
-  tellUnreadable(error: UnreadableEventError, position: Position | undefined, ref?: unknown): void {
+  sendUnreadable(error: UnreadableEventError, position: Position | undefined, ref?: unknown): void {
     const { event } = error;
     if (!this.#isOpen || (event !== undefined && !this.mayReceive({ topic: event.topic, payload: "lost" }))) return;
-    const reason = event === undefined && this.access !== undefined ? UNREADABLE : formatPublicError(error);
-    this.tellError(error.code, reason, undefined, ref);
-    if (position !== undefined && this.details !== "none") this.tell("__position", { ref, position });
+    const reason = event === undefined && this.access !== undefined
+      ? REDACTED_UNREADABLE_REASON
+      : formatPublicError(error);
+    this.sendError(error.code, reason, undefined, ref);
+    if (position !== undefined && this.metadataLevel !== "none") this.sendControl("__position", { ref, position });
   }
 
   /** Reports a gap, unless the client may receive none of its topics. */
-  tellGap(gap: GapError, matched: readonly string[] | undefined, members: object): void {
+  sendGap(gap: GapError, matched: readonly string[] | undefined, members: object): void {
     const topics = matched?.filter((topic) => this.mayReceive({ topic, payload: "lost" }));
     if (topics?.length === 0) return;
-    const listed = topics !== undefined && topics.length <= MAX_GAP_TOPICS ? topics : undefined;
-    this.tell("__gap", { ...gapReport(gap, this.access !== undefined), topics: listed, ...members });
+    const listedTopics = topics !== undefined && topics.length <= MAX_GAP_TOPICS ? topics : undefined;
+    this.sendControl("__gap", { ...toGapReport(gap, this.access !== undefined), topics: listedTopics, ...members });
   }
 
   /**
@@ -338,7 +342,7 @@ export class ClientSession implements HubConnection {
    * @param request what the answer repeats
    * @param position that of the live events, if the request begins now
    */
-  tellSubscribed({ topic, ref, until }: SubscribeRequest, position?: Position): void {
-    this.tell("__subscribed", { topic, ref, position, until: typeof until === "object" ? until.before : until });
+  sendSubscribed({ topic, ref, until }: SubscribeRequest, position?: Position): void {
+    this.sendControl("__subscribed", { topic, ref, position, until: typeof until === "object" ? until.before : until });
   }
 }

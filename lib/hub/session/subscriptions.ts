@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { type Work, workSlice } from "../../async/event_loop.ts";
+import { runTimeSlice, type SlicedTask } from "../../async/event_loop.ts";
 import type { Access } from "../../auth/access.ts";
 import { toErrorCode } from "../../errors/error_code.ts";
 import { formatPublicError } from "../../errors/public_error.ts";
@@ -22,22 +22,22 @@ import type { ClientSession } from "./session.ts";
 export class SessionSubscriptions {
   readonly #session: ClientSession;
   readonly #fanOut: FanOut;
-  readonly #shared: HubContext;
+  readonly #context: HubContext;
   readonly #replays: SessionReplays;
   #starting: Promise<void> | undefined;
   /** Ends the wait for the bus. */
-  #endWait: (() => void) | undefined;
-  #isLeaving = false;
+  #cancelWait: (() => void) | undefined;
+  #isClosing = false;
 
   /**
    * @param session of the client
    * @param fanOut source of live events
-   * @param shared state that all sessions use
+   * @param context state that all sessions use
    */
-  constructor(session: ClientSession, fanOut: FanOut, shared: HubContext) {
+  constructor(session: ClientSession, fanOut: FanOut, context: HubContext) {
     this.#session = session;
     this.#fanOut = fanOut;
-    this.#shared = shared;
+    this.#context = context;
     this.#replays = new SessionReplays(session, fanOut);
     session.listReplayedFilters = () => this.#replays.filters;
   }
@@ -60,24 +60,24 @@ export class SessionSubscriptions {
    *
    * @throws {EnvelopeError} If the client would have too many filters.
    */
-  *add(request: SubscribeRequest): Work {
+  *add(request: SubscribeRequest): SlicedTask {
     const session = this.#session;
     const { liveFilters } = session;
     const isLive = (request.from ?? "now") === "now" && request.until === undefined;
     const added: string[] = [];
     for (const filter of request.filters) {
-      const isKnown = request.until === undefined && (liveFilters.has(filter) || this.#replays.willBeLive(filter));
-      if (!isKnown) added.push(filter);
+      const isSubscribed = request.until === undefined && (liveFilters.has(filter) || this.#replays.willBeLive(filter));
+      if (!isSubscribed) added.push(filter);
       yield;
     }
-    const { maxSubscriptions } = this.#shared.limits;
+    const { maxSubscriptions } = this.#context.limits;
     if (this.count + added.length > maxSubscriptions) {
       throw new EnvelopeError(`a connection may subscribe to ${maxSubscriptions} filters, and no more`);
     }
-    this.#shared.filters.add(added.length);
+    this.#context.filterQuota.add(added.length);
     if (!session.isOpen) return;
-    if (request.via) session.details = "via";
-    if (!isLive) return yield* this.#replays.add(new Replay(request, session, this.#fanOut, this.#shared));
+    if (request.via) session.metadataLevel = "via";
+    if (!isLive) return yield* this.#replays.add(new Replay(request, session, this.#fanOut, this.#context));
     const starting: Promise<void>[] = [];
     for (const filter of added) {
       const started = this.#fanOut.subscribe(filter, session);
@@ -87,24 +87,28 @@ export class SessionSubscriptions {
       if (!session.isOpen) return;
       yield;
     }
-    if (request.from !== undefined && session.details === "none") session.details = "position";
-    if (starting.length === 0) return this.#answer(request);
-    if (this.#isLeaving) return;
-    this.#starting = this.#start(request, added, starting);
+    if (request.from !== undefined && session.metadataLevel === "none") session.metadataLevel = "position";
+    if (starting.length === 0) return this.#confirmSubscription(request);
+    if (this.#isClosing) return;
+    this.#starting = this.#confirmWhenStarted(request, added, starting);
   }
 
   /**
    * Answers a request when the bus has subscribed. If the server of the bus refuses one filter, the client gets none of
    * the request.
    */
-  async #start(request: SubscribeRequest, added: readonly string[], starting: readonly Promise<void>[]): Promise<void> {
-    const { promise: leaving, resolve } = Promise.withResolvers<void>();
-    this.#endWait = resolve;
+  async #confirmWhenStarted(
+    request: SubscribeRequest,
+    added: readonly string[],
+    starting: readonly Promise<void>[],
+  ): Promise<void> {
+    const { promise: cancelled, resolve } = Promise.withResolvers<void>();
+    this.#cancelWait = resolve;
     try {
-      await Promise.race([Promise.all(starting), leaving]);
-      if (!this.#isLeaving) this.#answer(request);
+      await Promise.race([Promise.all(starting), cancelled]);
+      if (!this.#isClosing) this.#confirmSubscription(request);
     } catch (error) {
-      await this.#shared.work.finish(this.#cancelLive(added));
+      await this.#context.longTasks.finish(this.#cancelLive(added));
       this.#session.refuse(toErrorCode(error), formatPublicError(error), request.topic, request.ref);
     }
     this.#starting = undefined;
@@ -113,18 +117,18 @@ export class SessionSubscriptions {
   /**
    * No longer waits for the bus, since the connection is about to close. The server of the bus may take long to answer.
    */
-  leave(): void {
-    this.#isLeaving = true;
-    this.#endWait?.();
+  stopWaiting(): void {
+    this.#isClosing = true;
+    this.#cancelWait?.();
   }
 
   /** Answers a request for live events, if it asked for that. */
-  #answer(request: SubscribeRequest): void {
-    if (request.from !== undefined) this.#session.tellSubscribed(request, this.#fanOut.position);
+  #confirmSubscription(request: SubscribeRequest): void {
+    if (request.from !== undefined) this.#session.sendSubscribed(request, this.#fanOut.position);
   }
 
   /** Finds a filter that the client has and may not subscribe to. */
-  *forbidden(access: Access): Work<string | undefined> {
+  *findForbiddenFilter(access: Access): SlicedTask<string | undefined> {
     const { liveFilters } = this.#session;
     // Other filters can wait, since the session checks the topic of each event meanwhile.
     if (liveFilters.has(PRESENCE_TOPIC) && !access.mayReadPresence) return PRESENCE_TOPIC;
@@ -144,7 +148,7 @@ export class SessionSubscriptions {
    * @param filters live or in replays
    * @param ref if it is given, cancels the filters only in the replay of that request
    */
-  *cancel(filters: readonly string[], ref: unknown): Work {
+  *cancel(filters: readonly string[], ref: unknown): SlicedTask {
     for (const filter of filters) {
       this.#replays.cancel(filter, ref);
       if (ref === undefined) this.#fanOut.unsubscribe(filter, this.#session);
@@ -154,14 +158,14 @@ export class SessionSubscriptions {
 
   /** Unsubscribes from everything, once the session has closed. */
   close(): void {
-    this.leave();
+    this.stopWaiting();
     this.#replays.close();
     // A closed session ignores events, so the rest can wait.
-    const work = this.#cancelLive(this.#session.liveFilters);
-    if (!workSlice(work)) this.#shared.work.finish(work);
+    const task = this.#cancelLive(this.#session.liveFilters);
+    if (!runTimeSlice(task)) this.#context.longTasks.finish(task);
   }
 
-  *#cancelLive(filters: Iterable<string>): Work {
+  *#cancelLive(filters: Iterable<string>): SlicedTask {
     for (const filter of filters) {
       this.#fanOut.unsubscribe(filter, this.#session);
       yield;

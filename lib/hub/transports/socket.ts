@@ -24,7 +24,7 @@ export interface TextSocket {
   /** The type in which it returns binary messages. */
   binaryType?: string;
   /** Adds a listener, where the socket itself reports messages. */
-  addEventListener?: TellsEvents;
+  addEventListener?: AddEventListener;
 }
 
 /**
@@ -39,7 +39,7 @@ export interface MessagePortSocket {
   /** Starts to receive messages. */
   start?(): unknown;
   /** Adds a listener. */
-  addEventListener: TellsEvents;
+  addEventListener: AddEventListener;
 }
 
 /** Any socket that a hub accepts. */
@@ -47,7 +47,7 @@ export type HubSocket = TextSocket | MessagePortSocket;
 
 /** The type of `addEventListener` on all platforms. */
 // deno-lint-ignore no-explicit-any -- each platform has its own type of event, and a listener for one of them takes no other
-export type TellsEvents = (type: any, listener: (event: any) => void, options?: { once: true }) => unknown;
+export type AddEventListener = (type: any, listener: (event: any) => void, options?: { once: true }) => unknown;
 
 const OPEN = 1;
 
@@ -67,7 +67,7 @@ export class SocketAdapter {
   }
 
   /** Whether {@linkcode sendAll} sends all frames in one write. */
-  get sendsTogether(): boolean {
+  get coalescesWrites(): boolean {
     return "sendAll" in this.#socket;
   }
 
@@ -105,7 +105,7 @@ export class SocketAdapter {
     const socket = this.#socket;
     try {
       if ("postMessage" in socket) socket.close?.();
-      else socket.close(code, shortened(reason));
+      else socket.close(code, truncateCloseReason(reason));
     } catch {
       // The socket had not opened, or has closed.
     }
@@ -114,25 +114,30 @@ export class SocketAdapter {
   /**
    * Adds listeners, where the socket itself reports messages.
    *
-   * @param received is called with each message
-   * @param closed is called when the socket has closed
-   * @param busy returns a promise while messages should wait at the client. Only a socket with `hold` can do that
+   * @param onMessage is called with each message
+   * @param onClose is called when the socket has closed
+   * @param getBackpressure returns a promise while messages should wait at the client. Only a socket with `hold` can do
+   * that
    */
-  listen(received: (data: unknown) => void, closed: () => void, busy: () => Promise<unknown> | undefined): void {
+  listen(
+    onMessage: (data: unknown) => void,
+    onClose: () => void,
+    getBackpressure: () => Promise<unknown> | undefined,
+  ): void {
     const socket = this.#socket;
     if ("binaryType" in socket) socket.binaryType = "arraybuffer";
     socket.addEventListener?.("message", (event: { readonly data: unknown }) => {
-      received(event.data);
-      const until = busy();
+      onMessage(event.data);
+      const until = getBackpressure();
       if (until !== undefined && "hold" in socket) socket.hold?.(until);
     });
-    socket.addEventListener?.("close", closed);
-    socket.addEventListener?.("error", closed);
+    socket.addEventListener?.("close", onClose);
+    socket.addEventListener?.("error", onClose);
     if ("postMessage" in socket) socket.start?.();
   }
 }
 
-function shortened(reason: string): string {
+function truncateCloseReason(reason: string): string {
   const bytes = new TextEncoder().encode(reason);
   if (bytes.length <= MAX_REASON_BYTES) return reason;
   return `${new TextDecoder().decode(bytes.subarray(0, MAX_REASON_BYTES - 6)).replace(/\ufffd$/, "")}...`;

@@ -13,7 +13,7 @@
 import { Buffer, isUtf8 } from "node:buffer";
 import process from "node:process";
 import type * as Mqtt from "npm:mqtt-packet@9.0.2";
-import { messageOf } from "../../runtime/errors.ts";
+import { errorMessage } from "../../runtime/errors.ts";
 // This module also replaces `process.env` while it loads, so it must have finished.
 import "../../network/ws.ts";
 import { MqttError, Reason } from "./reason.ts";
@@ -22,8 +22,8 @@ export type { Mqtt };
 
 // The dependencies of the library read two variables while they load. Deno throws if the program may not read them.
 const { env } = process;
-const unset = { value: "", writable: true, configurable: true };
-process.env = Object.create(env, { DEBUG: unset, READABLE_STREAM: unset });
+const emptyVariable = { value: "", writable: true, configurable: true };
+process.env = Object.create(env, { DEBUG: emptyVariable, READABLE_STREAM: emptyVariable });
 const { default: library } = await import("npm:mqtt-packet@9.0.2").finally(() => void (process.env = env));
 
 // Otherwise the library keeps a buffer for each of 65,536 numbers.
@@ -70,7 +70,7 @@ interface ParserInternals extends Mqtt.Parser {
 // The library does not export the class.
 const Parser = library.parser().constructor as new () => ParserInternals;
 
-function malformed(reason: string): MqttError {
+function createMalformedError(reason: string): MqttError {
   return new MqttError(Reason.malformedPacket, reason);
 }
 
@@ -78,8 +78,8 @@ function malformed(reason: string): MqttError {
 class StrictParser extends Parser {
   #maxFilters = 0;
   /** The properties of the list that is being parsed, without user properties, and the number of these. */
-  #properties = 0;
-  #userProperties = 0;
+  #propertyCount = 0;
+  #userPropertyCount = 0;
 
   parseWhole(bytes: Buffer, dialect: Dialect, maxFilters: number): Mqtt.Packet {
     const { packet } = this;
@@ -98,12 +98,12 @@ class StrictParser extends Parser {
   override _parseString(): string {
     const { packet, _pos: start } = this;
     const text = super._parseString();
-    if (text === null) throw malformed("a packet ends within a field");
-    if (text.includes("\0")) throw malformed("a text has the character U+0000");
+    if (text === null) throw createMalformedError("a packet ends within a field");
+    if (text.includes("\0")) throw createMalformedError("a text has the character U+0000");
     if (text.includes("\ufffd") && !isUtf8(this._list.slice(start + 2, this._pos))) {
-      throw malformed("a text is not UTF-8");
+      throw createMalformedError("a text is not UTF-8");
     }
-    if (filtersIn(packet)?.length === this.#maxFilters) {
+    if (getTopicFilters(packet)?.length === this.#maxFilters) {
       throw new MqttError(
         Reason.quotaExceeded,
         `a packet has more than ${this.#maxFilters} filters, the maximum of a client`,
@@ -123,10 +123,10 @@ class StrictParser extends Parser {
     }
     const end = this._pos + length;
     this._pos = start;
-    this.#properties = this.#userProperties = 0;
+    this.#propertyCount = this.#userPropertyCount = 0;
     const properties = super._parseProperties();
-    if (this._pos !== end) throw malformed("a property goes on after the end of the properties");
-    if (Object.keys(properties).filter((name) => name !== "userProperties").length < this.#properties) {
+    if (this._pos !== end) throw createMalformedError("a property goes on after the end of the properties");
+    if (Object.keys(properties).filter((name) => name !== "userProperties").length < this.#propertyCount) {
       throw new MqttError(Reason.protocolError, "a packet has a property twice");
     }
     return properties;
@@ -134,15 +134,15 @@ class StrictParser extends Parser {
 
   /** Parses the value of a property. */
   override _parseByType(type: string): unknown {
-    if (type !== "pair") this.#properties++;
-    else this.#userProperties++;
-    if (Math.max(this.#properties, this.#userProperties) > MAX_USER_PROPERTIES) {
+    if (type !== "pair") this.#propertyCount++;
+    else this.#userPropertyCount++;
+    if (Math.max(this.#propertyCount, this.#userPropertyCount) > MAX_USER_PROPERTIES) {
       throw new MqttError(Reason.packetTooLarge, `a packet has more than ${MAX_USER_PROPERTIES} properties`);
     }
     const start = this._pos;
     const value = super._parseByType(type);
     if (this._pos === start || value === null || (type === "var" && value === false)) {
-      throw malformed("a packet ends within a field");
+      throw createMalformedError("a packet ends within a field");
     }
     return value;
   }
@@ -150,7 +150,7 @@ class StrictParser extends Parser {
   /** Ends a packet. */
   override _newPacket(): boolean {
     if (this.packet.cmd !== "publish" && this._pos < this._list.length) {
-      throw malformed("a packet goes on after its last field");
+      throw createMalformedError("a packet goes on after its last field");
     }
     return super._newPacket();
   }
@@ -158,7 +158,7 @@ class StrictParser extends Parser {
 
 const parser = new StrictParser().parser({});
 
-function filtersIn(packet: Mqtt.Packet): readonly unknown[] | undefined {
+function getTopicFilters(packet: Mqtt.Packet): readonly unknown[] | undefined {
   if (packet.cmd === "subscribe") return packet.subscriptions;
   return packet.cmd === "unsubscribe" ? packet.unsubscriptions : undefined;
 }
@@ -170,11 +170,13 @@ function filtersIn(packet: Mqtt.Packet): readonly unknown[] | undefined {
  * @returns the bytes of the header, and those after it; `undefined` if the header is incomplete
  * @throws {MqttError} If the length has more than four bytes.
  */
-export function sizeOfPacket(bytes: Uint8Array): { readonly head: number; readonly body: number } | undefined {
-  for (let at = 1, body = 0; at < bytes.length; at++) {
-    body += (bytes[at] & 0x7f) << 7 * (at - 1);
-    if (bytes[at] < 0x80) return { head: at + 1, body };
-    if (at === 4) throw malformed("a length has more than four bytes");
+export function parsePacketSize(
+  bytes: Uint8Array,
+): { readonly headerBytes: number; readonly remainingLength: number } | undefined {
+  for (let index = 1, remainingLength = 0; index < bytes.length; index++) {
+    remainingLength += (bytes[index] & 0x7f) << 7 * (index - 1);
+    if (bytes[index] < 0x80) return { headerBytes: index + 1, remainingLength };
+    if (index === 4) throw createMalformedError("a length has more than four bytes");
   }
   return undefined;
 }
@@ -195,20 +197,22 @@ export function parsePacket(bytes: Uint8Array, dialect: Dialect, maxFilters: num
     packet = parser.parseWhole(Buffer.from(new Uint8Array(bytes).buffer), dialect, maxFilters);
   } catch (error) {
     if (error instanceof MqttError) throw error;
-    const reason = messageOf(error);
-    throw reason.startsWith("Invalid protocol") ? unsupported() : malformed(`a packet is malformed: ${reason}`);
+    const reason = errorMessage(error);
+    throw reason.startsWith("Invalid protocol")
+      ? createUnsupportedVersionError()
+      : createMalformedError(`a packet is malformed: ${reason}`);
   }
   // The library returns -1 for an identifier that is cut off.
-  if ((packet.messageId ?? 1) < 1) throw malformed("a packet has no identifier");
-  if (filtersIn(packet)?.length === 0) throw new MqttError(Reason.protocolError, "a packet has no topic filter");
+  if ((packet.messageId ?? 1) < 1) throw createMalformedError("a packet has no identifier");
+  if (getTopicFilters(packet)?.length === 0) throw new MqttError(Reason.protocolError, "a packet has no topic filter");
   if (packet.cmd === "connect") {
-    if (packet.protocolId !== "MQTT" || packet.protocolVersion === 3) throw unsupported();
-    if ((packet.will?.qos ?? 0) > 2) throw malformed("a will has the quality of service 3");
+    if (packet.protocolId !== "MQTT" || packet.protocolVersion === 3) throw createUnsupportedVersionError();
+    if ((packet.will?.qos ?? 0) > 2) throw createMalformedError("a will has the quality of service 3");
   }
   return packet;
 }
 
-function unsupported(): MqttError {
+function createUnsupportedVersionError(): MqttError {
   return new MqttError(Reason.unsupportedProtocolVersion, "this server speaks only MQTT 3.1.1 and 5");
 }
 

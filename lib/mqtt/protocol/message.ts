@@ -8,9 +8,9 @@ import { REPLY_TO } from "../../bus/request.ts";
 import type { BusEvent, EventHeaders } from "../../event/event.ts";
 import { isHeaders, PUBLISHED_BY } from "../../event/headers.ts";
 import { RETAIN_HEADER } from "../../event/retained.ts";
-import { unlessThrown } from "../../runtime/errors.ts";
+import { tryOrUndefined } from "../../runtime/errors.ts";
 import type { Mqtt } from "./codec.ts";
-import { nameOfTopic, topicOfName } from "./topic.ts";
+import { toBusTopic, toMqttTopicName } from "./topic.ts";
 
 /** A message of a client: a PUBLISH, or its will. */
 export type Message = Pick<Mqtt.IPublishPacket, "topic" | "payload" | "properties"> & {
@@ -40,7 +40,7 @@ const Header = {
 const FIELD_HEADERS: ReadonlySet<string> = new Set(Object.values(Header));
 
 /** Maximum value of the Message Expiry Interval, in seconds. */
-const MAX_EXPIRY = 2 ** 32 - 1;
+const MAX_EXPIRY_SECONDS = 2 ** 32 - 1;
 
 /**
  * Returns the headers for the properties of a message.
@@ -48,15 +48,18 @@ const MAX_EXPIRY = 2 ** 32 - 1;
  * @param message any message
  * @throws {MqttError} If the response topic is not a topic name.
  */
-export function propertyHeaders({ properties = {} }: Message): EventHeaders {
+export function propertiesToHeaders({ properties = {} }: Message): EventHeaders {
   const { contentType, responseTopic, correlationData, messageExpiryInterval: expiry } = properties;
   return {
-    ...userHeaders(properties.userProperties ?? {}),
-    ...header(Header.contentType, contentType),
-    ...header(Header.responseTopic, responseTopic === undefined ? undefined : topicOfName(responseTopic)),
-    ...header(Header.correlationData, correlationData?.toString("base64")),
-    ...header(Header.payloadFormat, properties.payloadFormatIndicator ? "utf-8" : undefined),
-    ...header(Header.expires, expiry === undefined ? undefined : new Date(Date.now() + expiry * 1000).toISOString()),
+    ...userPropertiesToHeaders(properties.userProperties ?? {}),
+    ...toOptionalHeader(Header.contentType, contentType),
+    ...toOptionalHeader(Header.responseTopic, responseTopic === undefined ? undefined : toBusTopic(responseTopic)),
+    ...toOptionalHeader(Header.correlationData, correlationData?.toString("base64")),
+    ...toOptionalHeader(Header.payloadFormat, properties.payloadFormatIndicator ? "utf-8" : undefined),
+    ...toOptionalHeader(
+      Header.expires,
+      expiry === undefined ? undefined : new Date(Date.now() + expiry * 1000).toISOString(),
+    ),
   };
 }
 
@@ -64,27 +67,32 @@ export function propertyHeaders({ properties = {} }: Message): EventHeaders {
  * Converts user properties. A header has one value and a name in lower case, but MQTT subscribers must receive the
  * properties unchanged.
  */
-function userHeaders(properties: Mqtt.UserProperties): EventHeaders {
-  const all = Object.entries(properties).filter(([name]) => name.toLowerCase() !== PUBLISHED_BY);
+function userPropertiesToHeaders(properties: Mqtt.UserProperties): EventHeaders {
+  const entries = Object.entries(properties).filter(([name]) => name.toLowerCase() !== PUBLISHED_BY);
   const headers = Object.fromEntries(
-    all.map(([name, values]) => [name.toLowerCase(), [values].flat().join(", ")] as const)
+    entries.map(([name, values]) => [name.toLowerCase(), [values].flat().join(", ")] as const)
       .filter(([name, value]) => name !== Header.retain && !name.startsWith("mqtt-") && isHeaders({ [name]: value })),
   );
-  const isExact = all.every(([name, value]) => headers[name] === value && !FIELD_HEADERS.has(name));
-  return isExact ? headers : { ...headers, [Header.userProperties]: JSON.stringify(Object.fromEntries(all)) };
+  const isLossless = entries.every(([name, value]) => headers[name] === value && !FIELD_HEADERS.has(name));
+  return isLossless ? headers : { ...headers, [Header.userProperties]: JSON.stringify(Object.fromEntries(entries)) };
 }
 
 /** Returns the user properties of an event: those of its MQTT publisher, and its other headers. */
-function userPropertiesOf(headers: EventHeaders): Mqtt.UserProperties | undefined {
-  const exact = entriesIn(headers[Header.userProperties]).filter(([name]) => name.toLowerCase() !== PUBLISHED_BY);
-  const names = new Set(exact.map(([name]) => name.toLowerCase()));
-  const all = [...exact, ...Object.entries(headers).filter(([name]) => !FIELD_HEADERS.has(name) && !names.has(name))];
+function toUserProperties(headers: EventHeaders): Mqtt.UserProperties | undefined {
+  const original = parseUserProperties(headers[Header.userProperties]).filter(([name]) =>
+    name.toLowerCase() !== PUBLISHED_BY
+  );
+  const names = new Set(original.map(([name]) => name.toLowerCase()));
+  const entries = [
+    ...original,
+    ...Object.entries(headers).filter(([name]) => !FIELD_HEADERS.has(name) && !names.has(name)),
+  ];
   // For an empty object, the library encodes no packet at all.
-  return all.length === 0 ? undefined : Object.fromEntries(all);
+  return entries.length === 0 ? undefined : Object.fromEntries(entries);
 }
 
 /** Parses user properties. Leaves out what MQTT cannot carry, since any publisher can write the header. */
-function entriesIn(json = "{}"): [name: string, values: string[]][] {
+function parseUserProperties(json = "{}"): [name: string, values: string[]][] {
   const isText = (value: unknown): value is string => typeof value === "string" && !value.includes("\0");
   try {
     return Object.entries(JSON.parse(json)).flatMap(([name, value]) => {
@@ -102,15 +110,15 @@ function entriesIn(json = "{}"): [name: string, values: string[]][] {
  * @param message any message
  * @param clientId the identifier of its publisher, if {@linkcode isPublishedBy} must recognize the event
  */
-export function flagHeaders({ qos = 0, retain }: Message, clientId: string | undefined): EventHeaders {
+export function flagsToHeaders({ qos = 0, retain }: Message, clientId: string | undefined): EventHeaders {
   return {
-    ...header(Header.retain, retain ? "true" : undefined),
-    ...header(Header.qos, qos === 1 ? undefined : `${qos}`),
-    ...header(Header.client, clientId === undefined ? undefined : encodeURIComponent(clientId)),
+    ...toOptionalHeader(Header.retain, retain ? "true" : undefined),
+    ...toOptionalHeader(Header.qos, qos === 1 ? undefined : `${qos}`),
+    ...toOptionalHeader(Header.client, clientId === undefined ? undefined : encodeURIComponent(clientId)),
   };
 }
 
-function header(name: string, value: string | undefined): EventHeaders {
+function toOptionalHeader(name: string, value: string | undefined): EventHeaders {
   return value === undefined ? {} : { [name]: value };
 }
 
@@ -121,17 +129,17 @@ export function isPublishedBy({ headers }: BusEvent, clientId: string): boolean 
 }
 
 /** Returns the quality of service of an event for a subscription: that of its publisher, up to a maximum. */
-export function qosOf({ headers }: BusEvent, max: Mqtt.QoS): Mqtt.QoS {
+export function getDeliveryQos({ headers }: BusEvent, max: Mqtt.QoS): Mqtt.QoS {
   const published = headers?.[Header.qos];
   if (max === 0 || published === "0") return 0;
   return published === "2" ? max : 1;
 }
 
 /** Returns the seconds until an event expires: 0 if it has expired, and `undefined` if it never does. */
-export function secondsLeft({ headers }: BusEvent): number | undefined {
+export function getSecondsUntilExpiry({ headers }: BusEvent): number | undefined {
   const expires = Date.parse(headers?.[Header.expires] ?? "");
   if (Number.isNaN(expires)) return undefined;
-  return Math.min(Math.max(Math.ceil((expires - Date.now()) / 1000), 0), MAX_EXPIRY);
+  return Math.min(Math.max(Math.ceil((expires - Date.now()) / 1000), 0), MAX_EXPIRY_SECONDS);
 }
 
 /**
@@ -140,28 +148,28 @@ export function secondsLeft({ headers }: BusEvent): number | undefined {
  * @param event any event
  * @returns `undefined` if the topic of the event has no name in MQTT
  */
-export function messageOfEvent(event: BusEvent): Message | undefined {
-  const topic = nameOfTopic(event.topic);
+export function toMqttMessage(event: BusEvent): Message | undefined {
+  const topic = toMqttTopicName(event.topic);
   if (topic === undefined) return undefined;
   const { buffer, byteOffset, length } = event.payload;
-  return { topic, payload: Buffer.from(buffer, byteOffset, length), properties: propertiesOf(event) };
+  return { topic, payload: Buffer.from(buffer, byteOffset, length), properties: toMqttProperties(event) };
 }
 
-function propertiesOf(event: BusEvent): Message["properties"] {
+function toMqttProperties(event: BusEvent): Message["properties"] {
   const { headers } = event;
   if (headers === undefined) return undefined;
   const { [Header.responseTopic]: replyTo, [Header.correlationData]: correlation } = headers;
   return {
     payloadFormatIndicator: headers[Header.payloadFormat] === "utf-8" ? true : undefined,
-    messageExpiryInterval: secondsLeft(event),
+    messageExpiryInterval: getSecondsUntilExpiry(event),
     contentType: headers[Header.contentType],
-    responseTopic: replyTo === undefined ? undefined : nameOfTopic(replyTo),
-    correlationData: correlation === undefined ? undefined : bytesOf(correlation),
-    userProperties: userPropertiesOf(headers),
+    responseTopic: replyTo === undefined ? undefined : toMqttTopicName(replyTo),
+    correlationData: correlation === undefined ? undefined : decodeCorrelationData(correlation),
+    userProperties: toUserProperties(headers),
   };
 }
 
 /** Decodes correlation data. Returns `undefined` if another program has written a header that is not base64. */
-function bytesOf(text: string): Buffer | undefined {
-  return unlessThrown(() => Buffer.from(Uint8Array.fromBase64(text)));
+function decodeCorrelationData(text: string): Buffer | undefined {
+  return tryOrUndefined(() => Buffer.from(Uint8Array.fromBase64(text)));
 }

@@ -4,11 +4,11 @@
  *
  * @module
  */
-import { isTurnOver, yieldToEventLoop } from "../../async/event_loop.ts";
-import { concatenated } from "../../encoding/bytes.ts";
-import { type ByteStream, closeStream, Input } from "../../network/input.ts";
+import { isTimeSliceOver, yieldToEventLoop } from "../../async/event_loop.ts";
+import { concatBytes } from "../../encoding/bytes.ts";
+import { type ByteStream, closeStream, ReadBuffer } from "../../network/byte_stream.ts";
 import type { MemoryBudget, MemoryOwner } from "../../runtime/memory_budget.ts";
-import { CONNECT, type Dialect, encodePacket, type Mqtt, parsePacket, sizeOfPacket } from "./codec.ts";
+import { CONNECT, type Dialect, encodePacket, type Mqtt, parsePacket, parsePacketSize } from "./codec.ts";
 import { MqttError, Reason } from "./reason.ts";
 
 /** Options of a {@linkcode PacketStream}. */
@@ -18,20 +18,20 @@ export interface PacketStreamOptions {
   /** Maximum number of topic filters in a packet. */
   readonly maxSubscriptions: number;
   /** The memory budget that the incomplete packets of all connections share until their clients have logged in. */
-  readonly strangersMemory: MemoryBudget;
+  readonly preAuthMemory: MemoryBudget;
   /** The memory budget for large messages that clients have yet to read. */
   readonly unread: MemoryBudget;
 }
 
 /** Maximum bytes of incomplete or unread packets that do not count against the memory budget. */
-const FREE_BYTES = 4096;
+const MAX_UNBUDGETED_BYTES = 4096;
 
 /** Maximum bytes of a CONNECT. Each of its six long fields has 64 KB at most. */
 const MAX_CONNECT_BYTES = 6 * 64 * 1024;
 
 /** If more bytes or packets are queued, events wait. A small packet keeps a larger buffer of the library in memory. */
-const MANY_BYTES = 64 * 1024;
-const MANY_PACKETS = 32;
+const HIGH_WATER_BYTES = 64 * 1024;
+const HIGH_WATER_PACKETS = 32;
 
 /** The packets on a connection. */
 export class PacketStream {
@@ -40,11 +40,11 @@ export class PacketStream {
   /** The memory budget for incomplete packets. It changes between two packets, once the client has logged in. */
   memory: MemoryBudget;
   readonly #stream: ByteStream;
-  readonly #input: Input;
+  readonly #input: ReadBuffer;
   readonly #options: PacketStreamOptions;
-  readonly #owner: MemoryOwner;
+  readonly #memoryOwner: MemoryOwner;
   /** Maximum bytes of a packet that the client accepts. */
-  #maxSentBytes = Infinity;
+  #clientMaxPacketBytes = Infinity;
   #queue: Uint8Array[] = [];
   #queuedBytes = 0;
   #writing: Promise<void> | undefined;
@@ -57,10 +57,10 @@ export class PacketStream {
    * @param drop closes the connection, for a reason
    */
   constructor(stream: ByteStream, options: PacketStreamOptions, drop: (reason: string) => void = () => this.close()) {
-    this.#owner = { drop: () => drop("its packets were incomplete or unread, and so were too many others") };
+    this.#memoryOwner = { drop: () => drop("its packets were incomplete or unread, and so were too many others") };
     this.#stream = stream;
-    this.#input = new Input(stream);
-    this.memory = options.strangersMemory;
+    this.#input = new ReadBuffer(stream);
+    this.memory = options.preAuthMemory;
     this.#options = options;
   }
 
@@ -83,7 +83,7 @@ export class PacketStream {
     const packet = await this.read(Math.min(this.#options.maxPacketBytes, MAX_CONNECT_BYTES));
     if (packet?.cmd !== "connect") return undefined;
     this.dialect = { protocolVersion: packet.protocolVersion === 5 ? 5 : 4, bridgeMode: "bridgeMode" in packet };
-    this.#maxSentBytes = packet.properties?.maximumPacketSize || Infinity;
+    this.#clientMaxPacketBytes = packet.properties?.maximumPacketSize || Infinity;
     return packet;
   }
 
@@ -100,29 +100,29 @@ export class PacketStream {
     try {
       for (;;) {
         const { bytes } = this.#input;
-        const size = sizeOfPacket(bytes);
+        const size = parsePacketSize(bytes);
         if (size !== undefined) {
-          const { head, body } = size;
-          if (body > maxBytes) {
+          const { headerBytes, remainingLength } = size;
+          if (remainingLength > maxBytes) {
             throw new MqttError(
               Reason.packetTooLarge,
-              `a packet has ${body} bytes, and this server accepts ${maxBytes}`,
+              `a packet has ${remainingLength} bytes, and this server accepts ${maxBytes}`,
             );
           }
-          if (bytes.length >= head + body) {
+          if (bytes.length >= headerBytes + remainingLength) {
             // Thousands of clients can complete a packet at the same time.
-            if (isTurnOver()) await yieldToEventLoop();
-            this.#input.consume(head + body);
-            return parsePacket(bytes.subarray(0, head + body), this.dialect, maxSubscriptions);
+            if (isTimeSliceOver()) await yieldToEventLoop();
+            this.#input.consume(headerBytes + remainingLength);
+            return parsePacket(bytes.subarray(0, headerBytes + remainingLength), this.dialect, maxSubscriptions);
           }
           // Count received bytes. If the announced length counted, clients could disconnect others without sending it.
-          if (bytes.length > FREE_BYTES) this.#reserve(bytes.length - received);
+          if (bytes.length > MAX_UNBUDGETED_BYTES) this.#reserveMemory(bytes.length - received);
           received = bytes.length;
         }
         if (!await this.#input.fill()) return undefined;
       }
     } finally {
-      this.memory.give(this.#owner);
+      this.memory.release(this.#memoryOwner);
     }
   }
 
@@ -130,8 +130,8 @@ export class PacketStream {
    * Takes memory for more bytes of an incomplete packet. If there is too little, the connection with the oldest
    * incomplete packet closes.
    */
-  #reserve(bytes: number): void {
-    if (!this.memory.take(this.#owner, bytes)) {
+  #reserveMemory(bytes: number): void {
+    if (!this.memory.reserve(this.#memoryOwner, bytes)) {
       throw new MqttError(Reason.quotaExceeded, "this server receives too much at once; retry later");
     }
   }
@@ -140,21 +140,21 @@ export class PacketStream {
    * Exists while many bytes are queued, and resolves when they are written. Check it again before queuing an event: a
    * thousand subscriptions of the client may wait for the same promise, and the first event may fill the queue.
    */
-  get full(): Promise<void> | undefined {
+  get backpressure(): Promise<void> | undefined {
     // After a failed write, nothing is being written any more.
-    return this.#queuedBytes > MANY_BYTES || this.#queue.length > MANY_PACKETS ? this.#writing : undefined;
+    return this.#queuedBytes > HIGH_WATER_BYTES || this.#queue.length > HIGH_WATER_PACKETS ? this.#writing : undefined;
   }
 
   /** Encodes a packet. Returns `undefined` if it is larger than the client accepts. */
   encode(packet: Mqtt.Packet): Uint8Array | undefined {
     const bytes = encodePacket(packet, this.dialect);
-    return bytes.length > this.#maxSentBytes ? undefined : bytes;
+    return bytes.length > this.#clientMaxPacketBytes ? undefined : bytes;
   }
 
   /** Encodes and writes an answer. Leaves out its properties, such as a reason, if the client accepts too few bytes. */
   send(packet: Mqtt.Packet): Promise<void> {
-    const bare = () => "properties" in packet ? { ...packet, properties: undefined } : packet;
-    return this.write(this.encode(packet) ?? encodePacket(bare(), this.dialect));
+    const stripProperties = () => "properties" in packet ? { ...packet, properties: undefined } : packet;
+    return this.write(this.encode(packet) ?? encodePacket(stripProperties(), this.dialect));
   }
 
   /**
@@ -174,18 +174,18 @@ export class PacketStream {
     const { unread } = this.#options;
     try {
       while (this.#queue.length > 0) {
-        const bytes = concatenated(this.#queue.splice(0));
-        for (let done = 0; done < bytes.length;) {
+        const bytes = concatBytes(this.#queue.splice(0));
+        for (let written = 0; written < bytes.length;) {
           this.#writingSince = performance.now();
           // Renew the reservation: a full budget evicts the oldest one and disconnects its client.
-          unread.give(this.#owner);
-          if (bytes.length > FREE_BYTES) unread.take(this.#owner, bytes.length);
-          done += await this.#stream.write(bytes.subarray(done));
+          unread.release(this.#memoryOwner);
+          if (bytes.length > MAX_UNBUDGETED_BYTES) unread.reserve(this.#memoryOwner, bytes.length);
+          written += await this.#stream.write(bytes.subarray(written));
         }
         this.#queuedBytes -= bytes.length;
       }
     } finally {
-      unread.give(this.#owner);
+      unread.release(this.#memoryOwner);
       this.#writingSince = Infinity;
       this.#writing = undefined;
     }

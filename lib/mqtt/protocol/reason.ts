@@ -68,7 +68,7 @@ const RETURN_CODES: Readonly<Record<number, number>> = {
  *
  * @param reason one of {@linkcode Reason}
  */
-export function connectReturnCode(reason: number): number {
+export function toConnectReturnCode(reason: number): number {
   const serverUnavailable = 3;
   return RETURN_CODES[reason] ?? serverUnavailable;
 }

@@ -6,7 +6,7 @@
  *
  * @module
  */
-import { percentEncoded } from "../../event/topic.ts";
+import { percentEncode } from "../../event/topic.ts";
 import { checkFilter } from "../../filter/filter.ts";
 import { MqttError, Reason } from "./reason.ts";
 
@@ -19,13 +19,13 @@ const PLAIN_TOPIC = /^(?!__)[\w:-]+(?:\.[\w:-]+)*$/;
  * encoded character.
  */
 // deno-lint-ignore no-control-regex
-const ENCODED = /%(?=[0-9A-F]{2})|[.\s\0-\x1f\x7f-\x9f]/g;
+const CHARACTERS_TO_ENCODE = /%(?=[0-9A-F]{2})|[.\s\0-\x1f\x7f-\x9f]/g;
 
 /** A segment that a bus would read as a wildcard. Its last character is encoded. */
 const WILDCARD = /^[*>]$|:\*$/;
 
 /** Stands for an empty level, since no segment is empty. */
-const EMPTY = "%";
+const EMPTY_LEVEL = "%";
 
 /**
  * Maximum characters of a topic name or a topic filter: as many as a filter of a bus may have. To convert the 64 KB
@@ -40,27 +40,27 @@ const MAX_CHARACTERS = 1000;
  * @returns the topic, which may be too long for a bus
  * @throws {MqttError} If the name is empty, much too long, or has a wildcard.
  */
-export function topicOfName(name: string): string {
+export function toBusTopic(name: string): string {
   checkLength(name, Reason.topicNameInvalid);
   if (PLAIN_NAME.test(name)) return name.replaceAll("/", ".");
   const reason = name === "" ? "is empty" : /[+#]/.test(name) ? "has a wildcard" : undefined;
   if (reason !== undefined) {
     throw new MqttError(Reason.topicNameInvalid, `the topic name ${JSON.stringify(name)} ${reason}; use another one`);
   }
-  return name.split("/").map(segmentOf).join(".");
+  return name.split("/").map(encodeLevel).join(".");
 }
 
 /**
  * Converts a topic to a topic name of MQTT.
  *
  * @param topic such as `home.kitchen`
- * @returns the name; `undefined` if {@linkcode topicOfName} converts no name to this topic
+ * @returns the name; `undefined` if {@linkcode toBusTopic} converts no name to this topic
  */
-export function nameOfTopic(topic: string): string | undefined {
+export function toMqttTopicName(topic: string): string | undefined {
   if (PLAIN_TOPIC.test(topic)) return topic.replaceAll(".", "/");
   try {
-    const name = topic.split(".").map(levelOf).join("/");
-    return topicOfName(name) === topic && !name.includes("\0") ? name : undefined;
+    const name = topic.split(".").map(decodeSegment).join("/");
+    return toBusTopic(name) === topic && !name.includes("\0") ? name : undefined;
   } catch (error) {
     // The decoded text is not UTF-8, or not a topic name.
     if (error instanceof URIError || error instanceof MqttError) return undefined;
@@ -75,7 +75,7 @@ export interface BusFilters {
   /** Whether a topic that matches these filters also matches in MQTT, whose wildcards match less. */
   readonly matches: (topic: string) => boolean;
   /** The name of the shared subscription, if the filter begins with `$share/NAME/`. */
-  readonly share: string | undefined;
+  readonly shareName: string | undefined;
 }
 
 /**
@@ -85,26 +85,26 @@ export interface BusFilters {
  * @throws {MqttError} If it is not a filter.
  * @throws {FilterError} If it is too long for a bus.
  */
-export function busFiltersOf(text: string): BusFilters {
+export function toBusFilters(text: string): BusFilters {
   checkLength(text, Reason.topicFilterInvalid);
-  const [prefix = "", share] = /^\$share\/([^/+#]+)\//.exec(text) ?? [];
+  const [prefix = "", shareName] = /^\$share\/([^/+#]+)\//.exec(text) ?? [];
   const filter = text.slice(prefix.length);
   const levels = filter.split("/");
-  const isWrong = filter === "" || filter.startsWith("$share/") ||
-    levels.some((level, at) => /[+#]/.test(level) && level !== "+" && (level !== "#" || at < levels.length - 1));
-  if (isWrong) throw new MqttError(Reason.topicFilterInvalid, `${JSON.stringify(text)} is not a topic filter`);
-  const isOpen = levels.at(-1) === "#";
-  const segments = (isOpen ? levels.slice(0, -1) : levels).map((level, at) =>
-    level === "+" ? "*" : segmentOf(level, at)
+  const isInvalid = filter === "" || filter.startsWith("$share/") ||
+    levels.some((level, index) => /[+#]/.test(level) && level !== "+" && (level !== "#" || index < levels.length - 1));
+  if (isInvalid) throw new MqttError(Reason.topicFilterInvalid, `${JSON.stringify(text)} is not a topic filter`);
+  const hasMultiLevelWildcard = levels.at(-1) === "#";
+  const segments = (hasMultiLevelWildcard ? levels.slice(0, -1) : levels).map((level, index) =>
+    level === "+" ? "*" : encodeLevel(level, index)
   );
   const parent = segments.join(".");
-  const filters = !isOpen ? [parent] : parent === "" ? [">"] : [parent, `${parent}.>`];
+  const filters = !hasMultiLevelWildcard ? [parent] : parent === "" ? [">"] : [parent, `${parent}.>`];
   filters.forEach(checkFilter);
-  return { filters, matches: matcherOf(filter), share };
+  return { filters, matches: createMatcher(filter), shareName };
 }
 
 /** No wildcard matches a `$` at the start of a topic. And `+` matches one level, but the filter `*` of a bus all. */
-function matcherOf(filter: string): BusFilters["matches"] {
+function createMatcher(filter: string): BusFilters["matches"] {
   if (filter === "+") return (topic) => !topic.startsWith("$") && !topic.includes(".");
   return (topic) => !topic.startsWith("$") || filter.startsWith("$");
 }
@@ -118,15 +118,15 @@ export function checkLength(text: string, reason: number): void {
   );
 }
 
-function segmentOf(level: string, at: number): string {
-  if (level === "") return EMPTY;
-  if (level === EMPTY) return percentEncoded(EMPTY);
-  const segment = level.replace(ENCODED, percentEncoded);
-  if (WILDCARD.test(segment)) return `${segment.slice(0, -1)}${percentEncoded(segment.slice(-1))}`;
-  return at === 0 && segment.startsWith("__") ? `${percentEncoded("_")}${segment.slice(1)}` : segment;
+function encodeLevel(level: string, index: number): string {
+  if (level === "") return EMPTY_LEVEL;
+  if (level === EMPTY_LEVEL) return percentEncode(EMPTY_LEVEL);
+  const segment = level.replace(CHARACTERS_TO_ENCODE, percentEncode);
+  if (WILDCARD.test(segment)) return `${segment.slice(0, -1)}${percentEncode(segment.slice(-1))}`;
+  return index === 0 && segment.startsWith("__") ? `${percentEncode("_")}${segment.slice(1)}` : segment;
 }
 
-function levelOf(segment: string): string {
-  if (segment === EMPTY) return "";
+function decodeSegment(segment: string): string {
+  if (segment === EMPTY_LEVEL) return "";
   return segment.replace(/(?:%[0-9A-F]{2})+/g, decodeURIComponent);
 }

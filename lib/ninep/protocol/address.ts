@@ -5,8 +5,8 @@
  */
 import { quoteAddress } from "../../bus/address.ts";
 import { BusError } from "../../errors/bus_error.ts";
-import { hostAndPort, withoutBrackets } from "../../network/address.ts";
-import { reasonOf } from "../../runtime/errors.ts";
+import { joinHostPort, stripBrackets } from "../../network/address.ts";
+import { errorReason } from "../../runtime/errors.ts";
 
 /** A parsed address. */
 export type NinepAddress =
@@ -35,12 +35,12 @@ const LOOPBACK = "127.0.0.1";
 export function parseNinepAddress(address: string, hostname: string = LOOPBACK): NinepAddress {
   const [, path] = /^unix[:!](.+)$/s.exec(address) ?? [];
   if (path !== undefined) return { transport: "unix", path };
-  const [, named, digits] = /^tcp[:!](?:(\[[^\]]+\]|[^:!]*)[:!])?(\d+)$/.exec(address) ?? [];
+  const [, explicitHost, digits] = /^tcp[:!](?:(\[[^\]]+\]|[^:!]*)[:!])?(\d+)$/.exec(address) ?? [];
   const port = Number(digits);
   if (digits === undefined || port > 65_535) {
     throw new BusError("invalid", `${quoteAddress(address)} is not a 9P address; write unix:PATH or tcp:HOST:PORT`);
   }
-  return { transport: "tcp", hostname: withoutBrackets(named ?? "") || hostname, port };
+  return { transport: "tcp", hostname: stripBrackets(explicitHost ?? "") || hostname, port };
 }
 
 /**
@@ -50,7 +50,7 @@ export function parseNinepAddress(address: string, hostname: string = LOOPBACK):
  */
 export function formatNinepAddress(address: NinepAddress): string {
   if (address.transport === "unix") return `unix:${address.path}`;
-  return `tcp:${hostAndPort(address.hostname, address.port)}`;
+  return `tcp:${joinHostPort(address.hostname, address.port)}`;
 }
 
 /**
@@ -60,7 +60,7 @@ export function formatNinepAddress(address: NinepAddress): string {
  * @throws {ConnectionLostError} If no server answers.
  * @throws {BusError} If this process may not connect.
  */
-export async function connectTo(address: NinepAddress): Promise<Deno.Conn> {
+export async function connectToServer(address: NinepAddress): Promise<Deno.Conn> {
   try {
     if (address.transport === "unix") return await Deno.connect(address);
     const connection = await Deno.connect(address);
@@ -68,9 +68,9 @@ export async function connectTo(address: NinepAddress): Promise<Deno.Conn> {
     connection.setNoDelay();
     return connection;
   } catch (error) {
-    const isRefused = error instanceof Deno.errors.PermissionDenied || error instanceof Deno.errors.NotCapable;
-    const message = `cannot connect to ${formatNinepAddress(address)}: ${reasonOf(error)}`;
-    if (isRefused) throw new BusError("forbidden", message, { cause: error });
+    const isDenied = error instanceof Deno.errors.PermissionDenied || error instanceof Deno.errors.NotCapable;
+    const message = `cannot connect to ${formatNinepAddress(address)}: ${errorReason(error)}`;
+    if (isDenied) throw new BusError("forbidden", message, { cause: error });
     throw new ConnectionLostError(message, { cause: error });
   }
 }

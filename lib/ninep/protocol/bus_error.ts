@@ -10,17 +10,17 @@ import { formatPublicError } from "../../errors/public_error.ts";
 import { GapError, UnreadableEventError } from "../../event/errors.ts";
 import { TopicError } from "../../event/topic.ts";
 import { FilterError } from "../../filter/filter.ts";
-import { causesOf, isOutOfFiles } from "../../runtime/errors.ts";
+import { formatCauseChain, isOutOfDescriptors } from "../../runtime/errors.ts";
 import { Errno, NinepError } from "./error.ts";
 
 /** Prefix of the error for an event that cannot be read. The next read returns the event after it. */
-export const UNREADABLE = "unreadable event: ";
+export const UNREADABLE_PREFIX = "unreadable event: ";
 
 /** Prefix of the error for an event that the bus refuses. Writing it again would not help. */
-export const REFUSED = "refused event: ";
+export const REFUSED_PREFIX = "refused event: ";
 
 /** Prefix of the error for a gap. JSON follows it. */
-export const GAP = "events are gone: ";
+export const GAP_PREFIX = "events are gone: ";
 
 const strictUtf8 = new TextDecoder("utf-8", { fatal: true });
 
@@ -28,14 +28,14 @@ const strictUtf8 = new TextDecoder("utf-8", { fatal: true });
  * Decodes text that a client wrote.
  *
  * @param bytes the text
- * @param what its name in the error
+ * @param label its name in the error
  * @throws {NinepError} If it is not UTF-8.
  */
-export function textIn(bytes: Uint8Array, what: string): string {
+export function decodeClientText(bytes: Uint8Array, label: string): string {
   try {
     return strictUtf8.decode(bytes);
   } catch {
-    throw new NinepError(`${what} is not UTF-8`, Errno.EINVAL);
+    throw new NinepError(`${label} is not UTF-8`, Errno.EINVAL);
   }
 }
 
@@ -50,24 +50,24 @@ export function toNinepError(error: unknown): unknown {
     return new NinepError(error.message, Errno.EINVAL, { cause: error });
   }
   if (error instanceof UnreadableEventError) {
-    return new NinepError(`${UNREADABLE}${formatPublicError(error)}`, Errno[ERROR_CODES[error.code].errno], {
+    return new NinepError(`${UNREADABLE_PREFIX}${formatPublicError(error)}`, Errno[ERROR_CODES[error.code].errno], {
       cause: error,
     });
   }
   if (error instanceof RefusedEventError) {
-    return new NinepError(`${REFUSED}${formatPublicError(error)}`, Errno[ERROR_CODES[error.code].errno], {
+    return new NinepError(`${REFUSED_PREFIX}${formatPublicError(error)}`, Errno[ERROR_CODES[error.code].errno], {
       cause: error,
     });
   }
   if (error instanceof GapError) return gapToNinepError(error);
-  if (error instanceof BusError) return new NinepError(formatPublicError(error), errnoOf(error), { cause: error });
+  if (error instanceof BusError) return new NinepError(formatPublicError(error), toErrno(error), { cause: error });
   return error;
 }
 
 /** Returns the number for a failure of a bus. A program can act on those of a directory's file system. */
-function errnoOf(error: BusError): number {
-  if (isOutOfFiles(error)) return Errno.EMFILE;
-  const causes = causesOf(error).split("\n");
+function toErrno(error: BusError): number {
+  if (isOutOfDescriptors(error)) return Errno.EMFILE;
+  const causes = formatCauseChain(error).split("\n");
   const codes = ["ENOSPC", "EDQUOT", "EROFS", "EACCES"] as const;
   return Errno[
     codes.find((code) => causes.some((cause) => cause.startsWith(`${code} `))) ?? ERROR_CODES[error.code].errno
@@ -85,7 +85,7 @@ export function gapToNinepError(gap: GapError, position?: Position): NinepError 
   // A client can make the usual message from the other members.
   const message = gap.message.endsWith(new GapError("", gap).message) ? undefined : formatPublicError(gap);
   const json = JSON.stringify({ after, until: id, time, position, message });
-  return new NinepError(`${GAP}${json}`, Errno.EPIPE, { cause: gap });
+  return new NinepError(`${GAP_PREFIX}${json}`, Errno.EPIPE, { cause: gap });
 }
 
 /**
@@ -99,9 +99,9 @@ export function parseGap(
   text: string,
   address: string,
 ): { readonly gap: GapError; readonly position: Position | undefined } | undefined {
-  if (!text.startsWith(GAP)) return undefined;
+  if (!text.startsWith(GAP_PREFIX)) return undefined;
   try {
-    const { after, until, time, position, message } = JSON.parse(text.slice(GAP.length));
+    const { after, until, time, position, message } = JSON.parse(text.slice(GAP_PREFIX.length));
     if (![until, time].every((word) => typeof word === "string")) return undefined;
     const gap = new GapError(address, {
       after: typeof after === "string" ? after : undefined,
@@ -119,14 +119,14 @@ export function toBusError(error: unknown, address: string): unknown {
   if (!(error instanceof NinepError)) return error;
   const gap = parseGap(error.message, address)?.gap;
   if (gap !== undefined) return gap;
-  if (error.message.startsWith(REFUSED)) {
-    return new RefusedEventError(`${address}: ${error.message.slice(REFUSED.length)}`, {
+  if (error.message.startsWith(REFUSED_PREFIX)) {
+    return new RefusedEventError(`${address}: ${error.message.slice(REFUSED_PREFIX.length)}`, {
       code: error.code,
       cause: error,
     });
   }
-  if (error.message.startsWith(UNREADABLE)) {
-    return new UnreadableEventError(`${address}: ${error.message.slice(UNREADABLE.length)}`, { cause: error });
+  if (error.message.startsWith(UNREADABLE_PREFIX)) {
+    return new UnreadableEventError(`${address}: ${error.message.slice(UNREADABLE_PREFIX.length)}`, { cause: error });
   }
   return new BusError(toErrorCode(error), `${address}: ${error.message}`, { cause: error });
 }

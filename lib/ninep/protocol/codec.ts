@@ -7,9 +7,9 @@ import {
   type Dialect,
   DIRENT,
   type Dirent,
+  type FieldTypes,
   FrameError,
-  type Kinds,
-  layoutOf,
+  getLayout,
   type Message,
   type MessageName,
   MESSAGES,
@@ -19,25 +19,25 @@ import {
   STAT_U,
 } from "./message.ts";
 
-type Steps = readonly (readonly [name: string, kind: keyof Kinds])[];
+type FieldList = readonly (readonly [name: string, kind: keyof FieldTypes])[];
 
 /** The fields of everything in one dialect, in the order in which they are written. */
 class Layouts {
-  readonly byNumber: ReadonlyMap<number, { readonly name: MessageName; readonly steps: Steps }>;
-  readonly byName: Readonly<Record<MessageName, { readonly number: number; readonly steps: Steps }>>;
-  readonly stat: Steps;
+  readonly byNumber: ReadonlyMap<number, { readonly name: MessageName; readonly steps: FieldList }>;
+  readonly byName: Readonly<Record<MessageName, { readonly number: number; readonly steps: FieldList }>>;
+  readonly stat: FieldList;
 
   constructor(dialect: Dialect) {
     const all = Object.entries(MESSAGES).map(([name, row]) => ({
       // The table's keys are the names.
       name: name as MessageName,
       number: row.type,
-      steps: Object.entries(layoutOf(row, dialect)),
+      steps: Object.entries(getLayout(row, dialect)),
     }));
     this.byNumber = new Map(all.map((entry) => [entry.number, entry]));
     // There is an entry for each name.
     this.byName = Object.fromEntries(all.map((entry) => [entry.name, entry])) as unknown as typeof this.byName;
-    this.stat = Object.entries(layoutOf({ fields: STAT, dotu: STAT_U }, dialect));
+    this.stat = Object.entries(getLayout({ fields: STAT, dotu: STAT_U }, dialect));
   }
 }
 
@@ -46,11 +46,11 @@ const LAYOUTS = {
   "9P2000.u": new Layouts("9P2000.u"),
   "9P2000.L": new Layouts("9P2000.L"),
 };
-const DIRENT_STEPS: Steps = Object.entries(DIRENT);
+const DIRENT_FIELDS: FieldList = Object.entries(DIRENT);
 
-const toUtf8 = new TextEncoder();
+const utf8Encoder = new TextEncoder();
 // Not fatal: a mount that sends a name which is not UTF-8 gets an error, and keeps its connection.
-const fromUtf8 = new TextDecoder("utf-8", { ignoreBOM: true });
+const utf8Decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
 /**
  * Decodes one message.
@@ -79,7 +79,9 @@ export function decodeMessage(frame: Uint8Array, dialect: Dialect): Message {
   if (layout === undefined) throw new FrameError(`there is no message of type ${number}`);
   const message: Record<string, unknown> = { type: layout.name, tag };
   decoder.fields(layout.steps, message);
-  if (decoder.left > 0) throw new FrameError(`${decoder.left} bytes follow the fields of a ${layout.name}`);
+  if (decoder.remainingBytes > 0) {
+    throw new FrameError(`${decoder.remainingBytes} bytes follow the fields of a ${layout.name}`);
+  }
   // The type of the message and the layout that decoded it come from the same table.
   return message as Message;
 }
@@ -99,7 +101,7 @@ export function encodeStat(stat: Stat, dialect: Dialect): Uint8Array {
 /** Encodes an entry of a directory for an Rreaddir. */
 export function encodeDirent(dirent: Dirent): Uint8Array {
   const encoder = new Encoder("9P2000.L");
-  encoder.fields(DIRENT_STEPS, dirent);
+  encoder.fields(DIRENT_FIELDS, dirent);
   return encoder.take();
 }
 
@@ -113,7 +115,7 @@ export function encodeDirent(dirent: Dirent): Uint8Array {
 export function decodeStats(data: Uint8Array, dialect: Dialect): Stat[] {
   const decoder = new Decoder(data, dialect);
   const stats: Stat[] = [];
-  while (decoder.left > 0) stats.push(decoder.entry());
+  while (decoder.remainingBytes > 0) stats.push(decoder.entry());
   return stats;
 }
 
@@ -122,7 +124,7 @@ class Decoder {
   readonly #bytes: Uint8Array;
   readonly #view: DataView;
   readonly #dialect: Dialect;
-  #at = 0;
+  #offset = 0;
   #end: number;
 
   constructor(bytes: Uint8Array, dialect: Dialect) {
@@ -132,54 +134,56 @@ class Decoder {
     this.#end = bytes.length;
   }
 
-  get left(): number {
-    return this.#end - this.#at;
+  get remainingBytes(): number {
+    return this.#end - this.#offset;
   }
 
-  fields(steps: Steps, into: Record<string, unknown>): void {
-    for (const [name, kind] of steps) into[name] = this[kind]();
+  fields(steps: FieldList, target: Record<string, unknown>): void {
+    for (const [name, kind] of steps) target[name] = this[kind]();
   }
 
   /** Skips bytes, and returns where they begin. Throws if the frame has fewer. */
-  #pass(bytes: number): number {
-    const at = this.#at;
-    if (bytes > this.#end - at) {
-      throw new FrameError(`a field of ${bytes} bytes reaches beyond its frame, of which ${this.left} are left`);
+  #advance(bytes: number): number {
+    const offset = this.#offset;
+    if (bytes > this.#end - offset) {
+      throw new FrameError(
+        `a field of ${bytes} bytes reaches beyond its frame, of which ${this.remainingBytes} are left`,
+      );
     }
-    this.#at = at + bytes;
-    return at;
+    this.#offset = offset + bytes;
+    return offset;
   }
 
   u8(): number {
-    return this.#view.getUint8(this.#pass(1));
+    return this.#view.getUint8(this.#advance(1));
   }
 
   u16(): number {
-    return this.#view.getUint16(this.#pass(2), true);
+    return this.#view.getUint16(this.#advance(2), true);
   }
 
   u32(): number {
-    return this.#view.getUint32(this.#pass(4), true);
+    return this.#view.getUint32(this.#advance(4), true);
   }
 
   u64(): bigint {
-    return this.#view.getBigUint64(this.#pass(8), true);
+    return this.#view.getBigUint64(this.#advance(8), true);
   }
 
   optional(): number {
-    return this.left === 0 ? 0 : this.u32();
+    return this.remainingBytes === 0 ? 0 : this.u32();
   }
 
   string(): string {
     const length = this.u16();
-    const at = this.#pass(length);
-    return fromUtf8.decode(this.#bytes.subarray(at, at + length));
+    const offset = this.#advance(length);
+    return utf8Decoder.decode(this.#bytes.subarray(offset, offset + length));
   }
 
   data(): Uint8Array {
     const length = this.u32();
-    const at = this.#pass(length);
-    return this.#bytes.subarray(at, at + length);
+    const offset = this.#advance(length);
+    return this.#bytes.subarray(offset, offset + length);
   }
 
   qid(): Qid {
@@ -187,40 +191,40 @@ class Decoder {
   }
 
   qids(): Qid[] {
-    return this.#list(13, () => this.qid());
+    return this.#readList(13, () => this.qid());
   }
 
   names(): string[] {
-    return this.#list(2, () => this.string());
+    return this.#readList(2, () => this.string());
   }
 
   /** Decodes a list. First checks that the frame has room for it, if each element takes at least `bytes`. */
-  #list<Element>(bytes: number, element: () => Element): Element[] {
+  #readList<Element>(bytes: number, element: () => Element): Element[] {
     const length = this.u16();
-    if (length * bytes > this.left) throw new FrameError(`a list of ${length} reaches beyond its frame`);
+    if (length * bytes > this.remainingBytes) throw new FrameError(`a list of ${length} reaches beyond its frame`);
     return Array.from({ length }, element);
   }
 
   stat(): Stat {
-    return this.#within(this.u16(), () => this.entry());
+    return this.#readSized(this.u16(), () => this.entry());
   }
 
   /** Decodes a stat, which begins with its length. */
   entry(): Stat {
     const stat: Record<string, unknown> = {};
-    this.#within(this.u16(), () => this.fields(LAYOUTS[this.#dialect].stat, stat));
+    this.#readSized(this.u16(), () => this.fields(LAYOUTS[this.#dialect].stat, stat));
     // As in decodeMessage.
     return stat as unknown as Stat;
   }
 
   /** Decodes a field that must take exactly the next `bytes`. */
-  #within<Result>(bytes: number, read: () => Result): Result {
-    const outer = this.#end;
-    this.#end = this.#pass(bytes) + bytes;
-    this.#at = this.#end - bytes;
+  #readSized<Result>(bytes: number, read: () => Result): Result {
+    const outerEnd = this.#end;
+    this.#end = this.#advance(bytes) + bytes;
+    this.#offset = this.#end - bytes;
     const result = read();
-    if (this.left > 0) throw new FrameError(`${this.left} bytes follow the fields of a stat`);
-    this.#end = outer;
+    if (this.remainingBytes > 0) throw new FrameError(`${this.remainingBytes} bytes follow the fields of a stat`);
+    this.#end = outerEnd;
     return result;
   }
 }
@@ -233,8 +237,8 @@ export class Encoder {
   #bytes = new Uint8Array(0);
   #view = new DataView(this.#bytes.buffer);
   /** Where the messages begin that have not been taken, and where they end. */
-  #taken = 0;
-  #at = 0;
+  #pendingStart = 0;
+  #offset = 0;
 
   /**
    * @param dialect the dialect of the connection
@@ -247,7 +251,7 @@ export class Encoder {
 
   /** Bytes added since the last {@linkcode take}. */
   get size(): number {
-    return this.#at - this.#taken;
+    return this.#offset - this.#pendingStart;
   }
 
   /**
@@ -256,7 +260,7 @@ export class Encoder {
    * @throws {RangeError} If a string or a list is longer than the protocol allows. Then it adds nothing.
    */
   add(message: Message): void {
-    const start = this.#at;
+    const start = this.#offset;
     const { number, steps } = LAYOUTS[this.dialect].byName[message.type];
     try {
       this.u32(0);
@@ -264,67 +268,67 @@ export class Encoder {
       this.u16(message.tag);
       this.fields(steps, message);
     } catch (error) {
-      this.#at = start;
+      this.#offset = start;
       throw error;
     }
-    this.#view.setUint32(start, this.#at - start, true);
+    this.#view.setUint32(start, this.#offset - start, true);
   }
 
   /** Returns the messages added since the last call. Later messages do not overwrite them. */
   take(): Uint8Array {
-    const taken = this.#bytes.subarray(this.#taken, this.#at);
-    if (this.#at + taken.length > this.#bufferBytes) {
+    const encoded = this.#bytes.subarray(this.#pendingStart, this.#offset);
+    if (this.#offset + encoded.length > this.#bufferBytes) {
       this.#bytes = new Uint8Array(0);
-      this.#at = 0;
+      this.#offset = 0;
     }
-    this.#taken = this.#at;
-    return taken;
+    this.#pendingStart = this.#offset;
+    return encoded;
   }
 
   /** Adds a stat, with its length before it. */
   entry(stat: Stat): void {
-    this.#counted(() => this.fields(LAYOUTS[this.dialect].stat, stat));
+    this.#writeLengthPrefixed(() => this.fields(LAYOUTS[this.dialect].stat, stat));
   }
 
   /** Adds the fields of a message or an entry. */
-  fields(steps: Steps, from: object): void {
+  fields(steps: FieldList, source: object): void {
     // The types of a message and of its layout come from one table, which TypeScript cannot see in a loop.
-    const values = from as Readonly<Record<string, never>>;
+    const values = source as Readonly<Record<string, never>>;
     for (const [name, kind] of steps) this[kind](values[name]);
   }
 
   /** Reserves bytes, and returns their offset. */
-  #pass(bytes: number): number {
-    const at = this.#at;
-    const end = at + bytes;
+  #advance(bytes: number): number {
+    const offset = this.#offset;
+    const end = offset + bytes;
     if (end > this.#bytes.length) {
       const larger = new Uint8Array(Math.max(this.#bufferBytes, 2 * this.#bytes.length, end));
-      larger.set(this.#bytes.subarray(0, at));
+      larger.set(this.#bytes.subarray(0, offset));
       this.#bytes = larger;
       this.#view = new DataView(larger.buffer);
     }
-    this.#at = end;
-    return at;
+    this.#offset = end;
+    return offset;
   }
 
   u8(value = 0): void {
-    const at = this.#pass(1);
-    this.#view.setUint8(at, value);
+    const offset = this.#advance(1);
+    this.#view.setUint8(offset, value);
   }
 
   u16(value = 0): void {
-    const at = this.#pass(2);
-    this.#view.setUint16(at, value, true);
+    const offset = this.#advance(2);
+    this.#view.setUint16(offset, value, true);
   }
 
   u32(value = 0): void {
-    const at = this.#pass(4);
-    this.#view.setUint32(at, value, true);
+    const offset = this.#advance(4);
+    this.#view.setUint32(offset, value, true);
   }
 
   u64(value = 0n): void {
-    const at = this.#pass(8);
-    this.#view.setBigUint64(at, value, true);
+    const offset = this.#advance(8);
+    this.#view.setBigUint64(offset, value, true);
   }
 
   optional(value = 0): void {
@@ -332,17 +336,17 @@ export class Encoder {
   }
 
   string(value = ""): void {
-    this.#counted(() => {
+    this.#writeLengthPrefixed(() => {
       // A UTF-16 code unit takes three bytes at most.
-      const at = this.#pass(value.length * 3);
-      this.#at = at + toUtf8.encodeInto(value, this.#bytes.subarray(at)).written;
+      const offset = this.#advance(value.length * 3);
+      this.#offset = offset + utf8Encoder.encodeInto(value, this.#bytes.subarray(offset)).written;
     });
   }
 
   data(value: Uint8Array): void {
     this.u32(value.length);
-    const at = this.#pass(value.length);
-    this.#bytes.set(value, at);
+    const offset = this.#advance(value.length);
+    this.#bytes.set(value, offset);
   }
 
   qid({ type, version, path }: Qid): void {
@@ -352,30 +356,30 @@ export class Encoder {
   }
 
   qids(value: readonly Qid[]): void {
-    this.#length(value.length);
+    this.#writeListLength(value.length);
     for (const qid of value) this.qid(qid);
   }
 
   names(value: readonly string[]): void {
-    this.#length(value.length);
+    this.#writeListLength(value.length);
     for (const name of value) this.string(name);
   }
 
   stat(value: Stat): void {
-    this.#counted(() => this.entry(value));
+    this.#writeLengthPrefixed(() => this.entry(value));
   }
 
-  #length(length: number): void {
+  #writeListLength(length: number): void {
     if (length > 0xffff) throw new RangeError(`a list in a message can have 65535 items at most, not ${length}`);
     this.u16(length);
   }
 
   /** Adds a field, with its length in bytes before it. */
-  #counted(write: () => void): void {
-    const before = this.#pass(2);
+  #writeLengthPrefixed(write: () => void): void {
+    const lengthOffset = this.#advance(2);
     write();
-    const length = this.#at - before - 2;
+    const length = this.#offset - lengthOffset - 2;
     if (length > 0xffff) throw new RangeError(`a field of a message can be 65535 bytes long at most, not ${length}`);
-    this.#view.setUint16(before, length, true);
+    this.#view.setUint16(lengthOffset, length, true);
   }
 }

@@ -31,12 +31,12 @@ export class NinepError extends Error {
 }
 
 /** The answer to all unanswered and later requests when a server closes. */
-const SERVER_ENDING = "the server is ending";
+const SERVER_SHUTDOWN_MESSAGE = "the server is ending";
 
 /** The server closes. A client reconnects, and repeats its request. */
 export class ServerEndingError extends NinepError {
   constructor() {
-    super(SERVER_ENDING, Errno.EIO, { code: "unavailable" });
+    super(SERVER_SHUTDOWN_MESSAGE, Errno.EIO, { code: "unavailable" });
   }
 }
 
@@ -47,7 +47,9 @@ export const CODES_ANAME = "codes";
 export function parseRerror(ename: string, errno = 0): NinepError {
   const [, word, rest] = /^\[([a-z-]+)\] (.*)/s.exec(ename) ?? [];
   const text = rest ?? ename;
-  return text === SERVER_ENDING ? new ServerEndingError() : new NinepError(text, errno, { code: parseErrorCode(word) });
+  return text === SERVER_SHUTDOWN_MESSAGE
+    ? new ServerEndingError()
+    : new NinepError(text, errno, { code: parseErrorCode(word) });
 }
 
 /** Numbers of errors on Linux. */
@@ -88,7 +90,7 @@ const ERRNO_CODES: Readonly<Record<number, ErrorCode | undefined>> = {
 };
 
 /** The text that a mount maps to each number of the errors that have details. */
-const MOUNT_TEXTS: Readonly<Record<number, string | undefined>> = {
+const LINUX_ERROR_STRINGS: Readonly<Record<number, string | undefined>> = {
   [Errno.ENOENT]: "No such file or directory",
   [Errno.EOPNOTSUPP]: "Operation not supported",
   [Errno.EIO]: "Input/output error",
@@ -105,7 +107,7 @@ const MOUNT_TEXTS: Readonly<Record<number, string | undefined>> = {
 };
 
 /** The errors that need no details. */
-const REFUSALS = {
+const STANDARD_ERRORS = {
   authentication: ["authentication not required", Errno.EOPNOTSUPP],
   badFid: ["fid unknown or out of range", Errno.EBADF],
   badOffset: ["bad offset in directory read", Errno.ESPIPE],
@@ -124,19 +126,19 @@ const REFUSALS = {
 /**
  * Makes one of the common errors.
  *
- * @param which its name in {@linkcode REFUSALS}
+ * @param kind its name in {@linkcode STANDARD_ERRORS}
  */
-export function refusal(which: keyof typeof REFUSALS): NinepError {
-  const [message, errno] = REFUSALS[which];
+export function createStandardError(kind: keyof typeof STANDARD_ERRORS): NinepError {
+  const [message, errno] = STANDARD_ERRORS[kind];
   return new NinepError(message, errno);
 }
 
 /** Whether the text of an error says more than its number: it is not one of the common errors. */
 export function hasDetails({ message }: NinepError): boolean {
-  return !Object.values(REFUSALS).some(([common]) => common === message);
+  return !Object.values(STANDARD_ERRORS).some(([common]) => common === message);
 }
 
 /** Returns the text from which a mount of plain 9P2000 derives the errno. */
-export function mountTextOf({ message, errno }: NinepError): string {
-  return MOUNT_TEXTS[errno] ?? message;
+export function toLinuxErrorString({ message, errno }: NinepError): string {
+  return LINUX_ERROR_STRINGS[errno] ?? message;
 }

@@ -3,12 +3,12 @@
  *
  * @module
  */
-import { type ByteStream, Input } from "../../network/input.ts";
+import { type ByteStream, ReadBuffer } from "../../network/byte_stream.ts";
 import { Encoder } from "./codec.ts";
 import { FrameError, HEADER_BYTES, type Message } from "./message.ts";
 
 /** Splits a stream into frames. */
-export class FrameReader extends Input {
+export class FrameReader extends ReadBuffer {
   /** Maximum bytes of a frame. */
   maxFrameBytes: number;
 
@@ -33,7 +33,7 @@ export class FrameReader extends Input {
     const size = (bytes[0] | bytes[1] << 8 | bytes[2] << 16 | bytes[3] << 24) >>> 0;
     if (size < HEADER_BYTES) throw new FrameError(`a frame says that it has ${size} bytes: it needs ${HEADER_BYTES}`);
     if (size > this.maxFrameBytes) {
-      const other = otherProtocol(bytes.subarray(0, 4));
+      const other = detectOtherProtocol(bytes.subarray(0, 4));
       if (other !== undefined) throw new FrameError(`the peer speaks ${other}, not 9P`);
       throw new FrameError(`a frame says that it has ${size} bytes: ${this.maxFrameBytes} are allowed`);
     }
@@ -50,7 +50,7 @@ const HIGH_WATER_BYTES = 256 * 1024;
 const BUFFER_BYTES = 2048;
 
 /** Recognizes another protocol by its first bytes. Its client is most often at the wrong port. */
-function otherProtocol(start: Uint8Array): string | undefined {
+function detectOtherProtocol(start: Uint8Array): string | undefined {
   if (/^(GET |HEAD|POST|PUT |OPTI|HTTP)/.test(String.fromCharCode(...start))) return "HTTP";
   // The header of a handshake, RFC 8446 section 5.1.
   return start[0] === 0x16 && start[1] === 3 ? "TLS" : undefined;
@@ -61,8 +61,8 @@ export class FrameWriter extends Encoder {
   readonly #stream: ByteStream;
   readonly #onFailure: (error: unknown) => void;
   #writing: Promise<void> | undefined;
-  #queued = false;
-  #room: PromiseWithResolvers<void> | undefined;
+  #isFlushScheduled = false;
+  #drained: PromiseWithResolvers<void> | undefined;
   #failed = false;
 
   /**
@@ -76,8 +76,8 @@ export class FrameWriter extends Encoder {
   }
 
   /** Resolves when the output has drained; `undefined` without backpressure. */
-  get room(): Promise<void> | undefined {
-    return this.#room?.promise;
+  get backpressure(): Promise<void> | undefined {
+    return this.#drained?.promise;
   }
 
   /** Queues a message. A microtask writes the queue. */
@@ -85,19 +85,19 @@ export class FrameWriter extends Encoder {
     if (this.#failed) return;
     this.add(message);
     if (this.size > HIGH_WATER_BYTES) {
-      this.#room ??= Promise.withResolvers();
+      this.#drained ??= Promise.withResolvers();
       this.#write();
     }
-    if (this.#queued) return;
-    this.#queued = true;
+    if (this.#isFlushScheduled) return;
+    this.#isFlushScheduled = true;
     queueMicrotask(() => {
-      this.#queued = false;
+      this.#isFlushScheduled = false;
       this.#write();
     });
   }
 
   /** Resolves when all queued messages have been written or dropped. */
-  async flushed(): Promise<void> {
+  async flush(): Promise<void> {
     this.#write();
     await this.#writing;
   }
@@ -110,8 +110,8 @@ export class FrameWriter extends Encoder {
     try {
       while (this.size > 0) {
         const bytes = this.take();
-        for (let done = 0; done < bytes.length;) done += await this.#stream.write(bytes.subarray(done));
-        if (this.size <= HIGH_WATER_BYTES) this.#makeRoom();
+        for (let written = 0; written < bytes.length;) written += await this.#stream.write(bytes.subarray(written));
+        if (this.size <= HIGH_WATER_BYTES) this.#releaseBackpressure();
       }
     } catch (error) {
       if (this.#failed) return;
@@ -126,11 +126,11 @@ export class FrameWriter extends Encoder {
   close(): void {
     this.#failed = true;
     this.take();
-    this.#makeRoom();
+    this.#releaseBackpressure();
   }
 
-  #makeRoom(): void {
-    this.#room?.resolve();
-    this.#room = undefined;
+  #releaseBackpressure(): void {
+    this.#drained?.resolve();
+    this.#drained = undefined;
   }
 }

@@ -30,7 +30,7 @@ const SETATTR_SIZE = 0x8;
 const BLOCK_BYTES = 4096;
 
 /** The answer to Tstatfs. Like `/proc`, the tree has no blocks. */
-export const FILE_SYSTEM: Fields<"Rstatfs"> = {
+export const STATFS_REPLY: Fields<"Rstatfs"> = {
   // V9FS_MAGIC
   fstype: 0x0102_1997,
   bsize: BLOCK_BYTES,
@@ -44,12 +44,12 @@ export const FILE_SYSTEM: Fields<"Rstatfs"> = {
 };
 
 /** Returns the mode of Topen for the flags of a Tlopen. Both use the same numbers for reading and writing. */
-export function modeOf(flags: number): number {
+export function toOpenMode(flags: number): number {
   return flags & O_ACCMODE | (flags & O_TRUNC ? OTRUNC : 0);
 }
 
 /** Returns the answer to a Tgetattr. */
-export function attributesOf(
+export function toGetattrFields(
   { qid, mode, n_uid = 0, n_gid = 0, length, mtime, mtime_nsec = 0 }: Stat,
 ): Fields<"Rgetattr"> {
   const [seconds, nanoseconds] = [BigInt(mtime), BigInt(mtime_nsec)];
@@ -84,30 +84,30 @@ export function attributesOf(
  * @param stat the attributes of the file
  * @param offset the number of the entry, counted from 1
  */
-export function direntOf({ qid, mode, name }: Stat, offset: bigint): Dirent {
+export function toDirent({ qid, mode, name }: Stat, offset: bigint): Dirent {
   return { qid, offset, type: mode & DMDIR ? DT_DIR : DT_REG, name };
 }
 
 /** The change that a Twstat or Tsetattr asks for, besides times. */
-export interface Change {
+export interface AttributeChange {
   /** The new length; `undefined` to keep it. */
   readonly length: bigint | undefined;
   /** Whether it changes any other attribute, such as the mode or the name. */
-  readonly hasMore: boolean;
+  readonly hasOtherChanges: boolean;
 }
 
 /** Returns the change that a Tsetattr asks for. */
-export function changeOfSetattr({ valid, size }: Fields<"Tsetattr">): Change {
-  return { length: valid & SETATTR_SIZE ? size : undefined, hasMore: (valid & SETATTR_OWNERSHIP) !== 0 };
+export function parseSetattrChange({ valid, size }: Fields<"Tsetattr">): AttributeChange {
+  return { length: valid & SETATTR_SIZE ? size : undefined, hasOtherChanges: (valid & SETATTR_OWNERSHIP) !== 0 };
 }
 
 /** Returns the change that a Twstat asks for. A field with all bits set, or without text, is to stay: stat(5). */
-export function changeOfWstat({ stat }: Fields<"Twstat">): Change {
+export function parseWstatChange({ stat }: Fields<"Twstat">): AttributeChange {
   const { type, dev, qid, mode, length, name, uid, gid, muid, extension = "", n_uid, n_gid, n_muid } = stat;
   const untouched32 = 0xffff_ffff;
   const untouched64 = 0xffff_ffff_ffff_ffffn;
   const keepsOthers = type === 0xffff && qid.type === 0xff && qid.path === untouched64 &&
     [qid.version, dev, mode, n_uid, n_gid, n_muid].every((number = untouched32) => number === untouched32) &&
     [name, uid, gid, muid, extension].every((text) => text === "");
-  return { length: length === untouched64 ? undefined : length, hasMore: !keepsOthers };
+  return { length: length === untouched64 ? undefined : length, hasOtherChanges: !keepsOthers };
 }

@@ -25,7 +25,7 @@ export interface Qid {
 }
 
 /** The type of each kind of field, once decoded. */
-export interface Kinds {
+export interface FieldTypes {
   u8: number;
   u16: number;
   u32: number;
@@ -46,8 +46,8 @@ export interface Kinds {
 }
 
 /** The fields of a message or a stat, in the order of the wire. */
-export type Layout = Readonly<Record<string, keyof Kinds>>;
-type Values<Fields extends Layout> = { readonly [Name in keyof Fields]: Kinds[Fields[Name]] };
+export type Layout = Readonly<Record<string, keyof FieldTypes>>;
+type FieldValues<Fields extends Layout> = { readonly [Name in keyof Fields]: FieldTypes[Fields[Name]] };
 
 /** The attributes of a file, in the order of stat(5), without the length before them. */
 export const STAT = {
@@ -68,7 +68,7 @@ export const STAT = {
 export const STAT_U = { extension: "string", n_uid: "u32", n_gid: "u32", n_muid: "u32" } as const satisfies Layout;
 
 /** The attributes of a file. Only 9P2000.u has the optional ones; missing ones are encoded as 0 or `""`. */
-export interface Stat extends Values<typeof STAT>, Partial<Values<typeof STAT_U>> {
+export interface Stat extends FieldValues<typeof STAT>, Partial<FieldValues<typeof STAT_U>> {
   /** Nanoseconds after `mtime`, which only an Rgetattr has. */
   readonly mtime_nsec?: number;
 }
@@ -77,13 +77,13 @@ export interface Stat extends Values<typeof STAT>, Partial<Values<typeof STAT_U>
 export const DIRENT = { qid: "qid", offset: "u64", type: "u8", name: "string" } as const satisfies Layout;
 
 /** An entry of an Rreaddir. */
-export type Dirent = Values<typeof DIRENT>;
+export type Dirent = FieldValues<typeof DIRENT>;
 
 const TIMES = { atime_sec: "u64", atime_nsec: "u64", mtime_sec: "u64", mtime_nsec: "u64" } as const satisfies Layout;
 const LOCK = { start: "u64", length: "u64", proc_id: "u32", client_id: "string" } as const satisfies Layout;
 
 /** A row of {@linkcode MESSAGES}. */
-interface Row {
+interface MessageDefinition {
   readonly type: number;
   readonly fields: Layout;
   /** The fields that 9P2000.u and 9P2000.L add. */
@@ -207,37 +207,37 @@ export const MESSAGES = {
   Rrenameat: { type: 75, fields: {} },
   Tunlinkat: { type: 76, fields: { fid: "u32", name: "string", flags: "u32" } },
   Runlinkat: { type: 77, fields: {} },
-} as const satisfies Record<string, Row>;
+} as const satisfies Record<string, MessageDefinition>;
 
 /** The name of a message, such as `Tread`. */
 export type MessageName = keyof typeof MESSAGES;
 
 /** The fields of a message besides its type and tag. Missing fields of 9P2000.u are encoded as 0 or `""`. */
 export type Fields<Name extends MessageName> =
-  & Values<typeof MESSAGES[Name]["fields"]>
-  & (typeof MESSAGES[Name] extends { dotu: infer Added extends Layout } ? Partial<Values<Added>> : unknown);
+  & FieldValues<typeof MESSAGES[Name]["fields"]>
+  & (typeof MESSAGES[Name] extends { dotu: infer Added extends Layout } ? Partial<FieldValues<Added>> : unknown);
 
 /** A message of one type. */
-export type MessageOf<Name extends MessageName> = { readonly type: Name; readonly tag: number } & Fields<Name>;
+export type TypedMessage<Name extends MessageName> = { readonly type: Name; readonly tag: number } & Fields<Name>;
 
 /** Any message. */
-export type Message = { [Name in MessageName]: MessageOf<Name> }[MessageName];
+export type Message = { [Name in MessageName]: TypedMessage<Name> }[MessageName];
 
 /** The requests that 9P2000.L replaces. */
-const REPLACED: ReadonlySet<MessageName> = new Set(["Topen", "Tcreate", "Tstat", "Twstat"]);
+const REPLACED_IN_DOTL: ReadonlySet<MessageName> = new Set(["Topen", "Tcreate", "Tstat", "Twstat"]);
 
 /** Whether a dialect has a request. */
-export function hasRequest(dialect: Dialect, name: MessageName): boolean {
-  return dialect === "9P2000.L" ? !REPLACED.has(name) : MESSAGES[name].type >= 100;
+export function supportsRequest(dialect: Dialect, name: MessageName): boolean {
+  return dialect === "9P2000.L" ? !REPLACED_IN_DOTL.has(name) : MESSAGES[name].type >= 100;
 }
 
 /** Returns the fields that a message or a stat has in a dialect. */
-export function layoutOf({ fields, dotu }: Pick<Row, "fields" | "dotu">, dialect: Dialect): Layout {
+export function getLayout({ fields, dotu }: Pick<MessageDefinition, "fields" | "dotu">, dialect: Dialect): Layout {
   return dialect === "9P2000" ? fields : { ...fields, ...dotu };
 }
 
 /** Returns the dialect that a server speaks with a client that offers a version; `undefined` if none: version(5). */
-export function dialectFor(version: string): Dialect | undefined {
+export function negotiateDialect(version: string): Dialect | undefined {
   if (version === "9P2000.u") return version;
   // gVisor and hugelgupf/p9 offer extensions of it, such as 9P2000.L.Google.7.
   if (/^9P2000\.L(?:\.|$)/.test(version)) return "9P2000.L";

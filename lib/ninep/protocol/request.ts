@@ -6,7 +6,7 @@
 import type { SubscribeOptions } from "../../bus/bus.ts";
 import type { Position, StartPosition } from "../../bus/position/position.ts";
 import { parsePeriod } from "../../bus/subscription/period.ts";
-import { filterList } from "../../filter/filter.ts";
+import { toFilterList } from "../../filter/filter.ts";
 import { Errno, NinepError } from "./error.ts";
 
 /** The request of one fid. */
@@ -22,30 +22,30 @@ export interface EventRequest {
   /** Whether to write every payload in base64. */
   readonly base64: boolean;
   /** Whether the first record is the position where the events begin, and each event and gap has its position. */
-  readonly tellsPosition: boolean;
+  readonly reportsPosition: boolean;
 }
 
 /** The request of a client that reads before it writes. */
-export const EVERY_EVENT: EventRequest = {
+export const DEFAULT_REQUEST: EventRequest = {
   filters: [">"],
   from: "now",
   until: undefined,
   base64: false,
-  tellsPosition: false,
+  reportsPosition: false,
 };
 
 /** Maximum characters of a request. */
 const MAX_CHARACTERS = 64 * 1024;
 
 /** Words, which white space separates. An id in quotes may have white space. */
-const WORDS = /after="(?:[^"\\]|\\.)*"(?!\S)|\S+/gs;
+const WORD_PATTERN = /after="(?:[^"\\]|\\.)*"(?!\S)|\S+/gs;
 
 /** An option. A filter of this form is an error. */
-const OPTION = /^(replay|since|after|until|end|payload|tell)=(.*)$/s;
+const OPTION_PATTERN = /^(replay|since|after|until|end|payload|tell)=(.*)$/s;
 
 /** Whether a word of a request is an option, so that it cannot be a filter. */
 export function isOption(word: string): boolean {
-  return OPTION.test(word);
+  return OPTION_PATTERN.test(word);
 }
 
 /**
@@ -61,30 +61,32 @@ export function isOption(word: string): boolean {
  */
 export function parseRequest(text: string): EventRequest {
   checkLength(text);
-  const words = text.match(WORDS) ?? [];
-  if (words.length === 0) throw invalid("the request is empty: write filters, such as > for every event");
+  const words = text.match(WORD_PATTERN) ?? [];
+  if (words.length === 0) {
+    throw createInvalidRequestError("the request is empty: write filters, such as > for every event");
+  }
   const firstOption = words.findIndex(isOption);
   const [filters, optionWords] = firstOption < 0
     ? [words, []]
     : [words.slice(0, firstOption), words.slice(firstOption)];
   const options = new Map<string, string>();
   for (const word of optionWords) {
-    const [, name, value] = OPTION.exec(word) ?? [];
+    const [, name, value] = OPTION_PATTERN.exec(word) ?? [];
     if (name === undefined) {
-      throw invalid(`${JSON.stringify(word)} stands after an option: write filters before options`);
+      throw createInvalidRequestError(`${JSON.stringify(word)} stands after an option: write filters before options`);
     }
-    if (options.has(name)) throw invalid(`${name}= is there more than once; write it once`);
+    if (options.has(name)) throw createInvalidRequestError(`${name}= is there more than once; write it once`);
     options.set(name, name === "after" ? parseId(value) : value);
   }
-  const { from = "now", until } = parsePeriod({ get: (name) => options.get(name), refuse: invalid });
-  if (options.get("end") === "") throw invalid("end= takes a position");
+  const { from = "now", until } = parsePeriod({ get: (name) => options.get(name), refuse: createInvalidRequestError });
+  if (options.get("end") === "") throw createInvalidRequestError("end= takes a position");
   const isSet = (name: string, word: string) => {
     const value = options.get(name) ?? word;
-    if (value !== word) throw invalid(`${name}= takes ${word}, not ${JSON.stringify(value)}`);
+    if (value !== word) throw createInvalidRequestError(`${name}= takes ${word}, not ${JSON.stringify(value)}`);
     return options.has(name);
   };
-  const format = { base64: isSet("payload", "base64"), tellsPosition: isSet("tell", "position") };
-  return { filters: filterList(filters.length > 0 ? filters : ">"), from, until, end: options.get("end"), ...format };
+  const format = { base64: isSet("payload", "base64"), reportsPosition: isSet("tell", "position") };
+  return { filters: toFilterList(filters.length > 0 ? filters : ">"), from, until, end: options.get("end"), ...format };
 }
 
 /**
@@ -94,20 +96,20 @@ export function parseRequest(text: string): EventRequest {
  */
 export function checkLength(text: string): void {
   if (text.length <= MAX_CHARACTERS) return;
-  throw invalid(`the request has ${text.length} characters, and ${MAX_CHARACTERS} are allowed`);
+  throw createInvalidRequestError(`the request has ${text.length} characters, and ${MAX_CHARACTERS} are allowed`);
 }
 
 function parseId(value: string): string {
-  if (value === "" || value === '""') throw invalid("after= takes the id of an event, or a position");
+  if (value === "" || value === '""') throw createInvalidRequestError("after= takes the id of an event, or a position");
   if (!value.startsWith('"')) return value;
   try {
     return JSON.parse(value);
   } catch {
-    throw invalid(`after= takes an id, or a JSON string, not ${value}`);
+    throw createInvalidRequestError(`after= takes an id, or a JSON string, not ${value}`);
   }
 }
 
 /** Returns the error for a request that is malformed. */
-export function invalid(message: string): NinepError {
+export function createInvalidRequestError(message: string): NinepError {
   return new NinepError(message, Errno.EINVAL);
 }

@@ -3,21 +3,21 @@
  *
  * @module
  */
-import { filterList } from "../../filter/filter.ts";
+import { toFilterList } from "../../filter/filter.ts";
 import { parseDuration } from "../../time/duration.ts";
 import { type Fields, OPTION_NAMES, parseJobAction, parseWorkOptions } from "../../work/fields.ts";
 import type { JobAction } from "../../work/job.ts";
 import type { WorkRequest } from "../../work/work.ts";
-import { checkLength, invalid } from "./request.ts";
+import { checkLength, createInvalidRequestError } from "./request.ts";
 
 /** The request of one fid. */
-export interface FileRequest extends Omit<WorkRequest, "group"> {
+export interface WorkFileRequest extends Omit<WorkRequest, "group"> {
   /** Whether to write every payload in base64. */
   readonly base64: boolean;
 }
 
 /** A word, or an option. Its text is a JSON string if it has white space, or would have another meaning. */
-const WORD = /(?:([a-z]+)=)?("(?:[^"\\]|\\.)*"(?!\S)|\S+)/gs;
+const WORD_PATTERN = /(?:([a-z]+)=)?("(?:[^"\\]|\\.)*"(?!\S)|\S+)/gs;
 
 /**
  * Parses a request: `[FILTER...] [OPTION=VALUE...]`.
@@ -25,17 +25,19 @@ const WORD = /(?:([a-z]+)=)?("(?:[^"\\]|\\.)*"(?!\S)|\S+)/gs;
  * @throws {FilterError} If one of the filters is invalid.
  * @throws {NinepError} If an option is invalid or unknown.
  */
-export function parseWorkRequest(line: string): FileRequest {
+export function parseWorkRequest(line: string): WorkFileRequest {
   checkLength(line);
   const filters: string[] = [];
   const options: Record<string, string> = {};
-  for (const [word, name, value] of line.matchAll(WORD)) {
+  for (const [word, name, value] of line.matchAll(WORD_PATTERN)) {
     if (name === undefined && !/^[a-z]+=$/.test(word)) filters.push(unquote(value));
     else if (OPTION_NAMES.includes(name) || word === "payload=base64") options[name] = unquote(value);
-    else throw invalid(`${word} is not an option: write ${OPTION_NAMES.join("=, ")}= or payload=base64`);
+    else {throw createInvalidRequestError(
+        `${word} is not an option: write ${OPTION_NAMES.join("=, ")}= or payload=base64`,
+      );}
   }
   return {
-    filters: filters.length === 0 ? undefined : filterList(filters),
+    filters: filters.length === 0 ? undefined : toFilterList(filters),
     options: parseWorkOptions(toFields(options)),
     base64: "payload" in options,
   };
@@ -54,7 +56,9 @@ export function parseAction(line: string): JobAction | undefined {
   switch (type) {
     case "done":
     case "extend":
-      if (rest !== undefined) throw invalid(`${type} takes no value, but has ${JSON.stringify(rest)}`);
+      if (rest !== undefined) {
+        throw createInvalidRequestError(`${type} takes no value, but has ${JSON.stringify(rest)}`);
+      }
       return { type };
     case "fail":
       return parseJobAction(type, toFields({ reason: rest }));
@@ -77,10 +81,10 @@ function unquote(word: string): string {
   try {
     return word.startsWith('"') ? JSON.parse(word) : word;
   } catch {
-    throw invalid(`${word} is not a JSON string`);
+    throw createInvalidRequestError(`${word} is not a JSON string`);
   }
 }
 
 function toFields(values: Readonly<Record<string, string | undefined>>): Fields {
-  return { get: (name) => values[name], refuse: (name, problem) => invalid(`${name} ${problem}`) };
+  return { get: (name) => values[name], refuse: (name, problem) => createInvalidRequestError(`${name} ${problem}`) };
 }

@@ -8,75 +8,75 @@ import type { Message } from "../protocol/message.ts";
 import type { OpenFile, ReadRequest } from "../tree/file.ts";
 
 /** Sends the replies of a connection. */
-export interface Answers {
+export interface ReplySink {
   /** Sends an answer. */
   send(message: Message): void;
   /** Returns the answer to a request that has failed. */
-  errorFor(tag: number, error: unknown): Message;
+  toErrorReply(tag: number, error: unknown): Message;
   /** Resolves when the output has drained; `undefined` without backpressure. */
-  readonly room: Promise<void> | undefined;
+  readonly backpressure: Promise<void> | undefined;
 }
 
 /** A request that has not been answered. */
-interface Call {
+interface PendingCall {
   /** The tags of the Tflushes that wait for it, in order. */
-  readonly flushes: number[];
+  readonly flushTags: number[];
   /** Cancels the request. Without this function, the request is answered before its Tflush. */
-  readonly forget?: () => void;
+  readonly cancel?: () => void;
   /** The request that a Tflush waits for. */
-  readonly target?: Call;
+  readonly target?: PendingCall;
 }
 
 /** The reply to a Tread or a Treaddir. */
 type ReadReply = "Rread" | "Rreaddir";
 
 /** A read that waits for its answer. It is a class to save memory, since ten thousand may wait. */
-class ReadCall implements ReadRequest, Call {
+class ReadCall implements ReadRequest, PendingCall {
   readonly offset: bigint;
   readonly count: number;
-  readonly flushes: number[] = [];
-  readonly #reply: ReadReply;
+  readonly flushTags: number[] = [];
+  readonly #replyType: ReadReply;
   readonly #tag: number;
   readonly #file: OpenFile;
-  readonly #calls: Calls;
+  readonly #calls: PendingCalls;
 
-  constructor(reply: ReadReply, tag: number, offset: bigint, count: number, file: OpenFile, calls: Calls) {
+  constructor(reply: ReadReply, tag: number, offset: bigint, count: number, file: OpenFile, calls: PendingCalls) {
     this.offset = offset;
     this.count = count;
-    this.#reply = reply;
+    this.#replyType = reply;
     this.#tag = tag;
     this.#file = file;
     this.#calls = calls;
   }
 
-  room(): Promise<void> | undefined {
-    return this.#calls.answers.room;
+  backpressure(): Promise<void> | undefined {
+    return this.#calls.replies.backpressure;
   }
 
   answer(data: Uint8Array): void {
-    this.#calls.settle(this.#tag, this, { type: this.#reply, tag: this.#tag, data });
+    this.#calls.settle(this.#tag, this, { type: this.#replyType, tag: this.#tag, data });
   }
 
   fail(error: unknown): void {
-    this.#calls.settle(this.#tag, this, this.#calls.answers.errorFor(this.#tag, error));
+    this.#calls.settle(this.#tag, this, this.#calls.replies.toErrorReply(this.#tag, error));
   }
 
-  forget(): void {
+  cancel(): void {
     this.#file.flush(this);
   }
 }
 
 /** The unanswered requests, by tag. */
-export class Calls {
+export class PendingCalls {
   /** Sends the replies of a connection. */
-  readonly answers: Answers;
-  readonly #calls = new Map<number, Call>();
+  readonly replies: ReplySink;
+  readonly #calls = new Map<number, PendingCall>();
   /** Resolves when all requests are answered, once the server is closing. */
   #idle: PromiseWithResolvers<void> | undefined;
 
-  /** @param answers sends the replies */
-  constructor(answers: Answers) {
-    this.answers = answers;
+  /** @param replies sends the replies */
+  constructor(replies: ReplySink) {
+    this.replies = replies;
   }
 
   /** Number of unanswered requests. */
@@ -102,7 +102,7 @@ export class Calls {
    * @returns a function that answers it
    */
   add(tag: number): (answer: Message) => void {
-    const call: Call = { flushes: [] };
+    const call: PendingCall = { flushTags: [] };
     this.#calls.set(tag, call);
     return (answer) => this.settle(tag, call, answer);
   }
@@ -113,46 +113,46 @@ export class Calls {
    * @param tag of the request
    * @param result the promise
    * @param answer returns the answer; is not called if the request has been cancelled
-   * @param forget is called once the request is answered or cancelled. Without this, the request cannot be cancelled
+   * @param cancel is called once the request is answered or cancelled. Without this, the request cannot be cancelled
    */
   addPromise<Result>(
     tag: number,
     result: Promise<Result>,
     answer: (result: Result) => Message,
-    forget?: () => void,
+    cancel?: () => void,
   ): void {
-    const call: Call = { flushes: [], forget };
+    const call: PendingCall = { flushTags: [], cancel };
     this.#calls.set(tag, call);
     const settle = (answer: () => Message) => {
       if (this.#calls.get(tag) !== call) return;
       this.settle(tag, call, answer());
-      forget?.();
+      cancel?.();
     };
     result.then((result) => settle(() => answer(result)))
-      .catch((error) => settle(() => this.answers.errorFor(tag, error)));
+      .catch((error) => settle(() => this.replies.toErrorReply(tag, error)));
   }
 
   /** Answers a request and then its Tflushes, unless the request has been answered or cancelled. */
-  settle(tag: number, call: Call, answer: Message | undefined): void {
+  settle(tag: number, call: PendingCall, answer: Message | undefined): void {
     if (this.#calls.get(tag) !== call) return;
     this.#calls.delete(tag);
-    if (this.#calls.size === call.flushes.length) this.#idle?.resolve();
-    if (answer !== undefined) this.answers.send(answer);
-    for (const flush of call.flushes) {
+    if (this.#calls.size === call.flushTags.length) this.#idle?.resolve();
+    if (answer !== undefined) this.replies.send(answer);
+    for (const flush of call.flushTags) {
       this.#calls.delete(flush);
-      this.answers.send({ type: "Rflush", tag: flush });
+      this.replies.send({ type: "Rflush", tag: flush });
     }
   }
 
   /** Answers a Tflush once its target is answered or cancelled. */
   flush(tag: number, oldtag: number): void {
     const old = this.#calls.get(oldtag);
-    if (old === undefined) return this.answers.send({ type: "Rflush", tag });
+    if (old === undefined) return this.replies.send({ type: "Rflush", tag });
     const target = old.target ?? old;
-    target.flushes.push(tag);
-    this.#calls.set(tag, { flushes: [], target });
-    if (old.forget === undefined) return;
-    old.forget();
+    target.flushTags.push(tag);
+    this.#calls.set(tag, { flushTags: [], target });
+    if (old.cancel === undefined) return;
+    old.cancel();
     this.settle(oldtag, old, undefined);
   }
 
@@ -164,15 +164,15 @@ export class Calls {
    */
   async close(error: unknown, graceMs: number): Promise<void> {
     for (const [tag, call] of this.#calls) {
-      if (call.forget === undefined) continue;
-      call.forget();
-      this.settle(tag, call, this.answers.errorFor(tag, error));
+      if (call.cancel === undefined) continue;
+      call.cancel();
+      this.settle(tag, call, this.replies.toErrorReply(tag, error));
     }
     this.#idle = Promise.withResolvers();
     if (this.#calls.size > 0) await waitAtMost(graceMs, this.#idle.promise);
     for (const [tag, call] of this.#calls) {
       // A Tflush is answered along with its target.
-      if (call.target === undefined) this.settle(tag, call, this.answers.errorFor(tag, error));
+      if (call.target === undefined) this.settle(tag, call, this.replies.toErrorReply(tag, error));
     }
   }
 

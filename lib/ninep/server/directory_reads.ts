@@ -8,12 +8,12 @@
  *
  * @module
  */
-import { isTurnOver, yieldToEventLoop } from "../../async/event_loop.ts";
-import { concatenated } from "../../encoding/bytes.ts";
+import { isTimeSliceOver, yieldToEventLoop } from "../../async/event_loop.ts";
+import { concatBytes } from "../../encoding/bytes.ts";
 import type { MemoryOwner } from "../../runtime/memory_budget.ts";
 import { encodeDirent, encodeStat } from "../protocol/codec.ts";
-import { Errno, NinepError, refusal } from "../protocol/error.ts";
-import { direntOf } from "../protocol/linux.ts";
+import { createStandardError, Errno, NinepError } from "../protocol/error.ts";
+import { toDirent } from "../protocol/linux.ts";
 import type { Stat } from "../protocol/message.ts";
 import type { Directory, OpenFile, OpenMode, ReadRequest } from "../tree/file.ts";
 
@@ -29,11 +29,11 @@ const PAGE_BYTES = 64 * 1024;
  * Lets one directory of a connection be listed at a time. If 16,384 fids had a page each, that would take gigabytes,
  * and no listing would end much earlier than the last one.
  */
-export class Listings {
+export class ListingMutex {
   #last = Promise.resolve();
 
   /** Waits until no other directory is being listed. Returns a function that releases the mutex. */
-  async begin(): Promise<() => void> {
+  async acquire(): Promise<() => void> {
     const before = this.#last;
     const { promise, resolve } = Promise.withResolvers<void>();
     this.#last = promise;
@@ -45,55 +45,55 @@ export class Listings {
 /** The reads of one fid. It answers them in the order in which they came. */
 export class DirectoryReads implements OpenFile, MemoryOwner {
   readonly #directory: Directory;
-  readonly #how: OpenMode;
-  readonly #listings: Listings;
+  readonly #openMode: OpenMode;
+  readonly #mutex: ListingMutex;
   /** The unanswered reads, in order. */
-  readonly #waiting = new Set<ReadRequest>();
+  readonly #pendingReads = new Set<ReadRequest>();
   #isAnswering = false;
   /** The entries to be read next, encoded, and those that follow them. */
   #entries: Uint8Array[] = [];
-  #more: AsyncIterator<readonly Stat[]> | undefined;
+  #listing: AsyncIterator<readonly Stat[]> | undefined;
   /** The offset that the next read must have, unless it begins anew. */
   #offset: bigint | undefined;
   /** Number of entries that the listing has returned, and of those that the client has asked to skip. */
-  #listed = 0n;
-  #skipped = 0n;
+  #listedCount = 0n;
+  #skipCount = 0n;
   /** Number of bytes by which the last answer was shorter than its read. */
-  #lacking: number | undefined;
+  #shortfall: number | undefined;
 
   /**
    * @param directory the directory to read
-   * @param how the mode in which it was opened
-   * @param listings serializes the listings of the connection
+   * @param openMode the mode in which it was opened
+   * @param mutex serializes the listings of the connection
    */
-  constructor(directory: Directory, how: OpenMode, listings: Listings) {
+  constructor(directory: Directory, openMode: OpenMode, mutex: ListingMutex) {
     this.#directory = directory;
-    this.#how = how;
-    this.#listings = listings;
+    this.#openMode = openMode;
+    this.#mutex = mutex;
   }
 
   /** Answers with the next entries, or with the first ones if the offset is 0. */
   read(request: ReadRequest): void {
-    this.#waiting.add(request);
+    this.#pendingReads.add(request);
     if (!this.#isAnswering) this.#answerAll();
   }
 
   /** Drops a read. The next one may have the same offset. */
   flush(request: ReadRequest): void {
-    this.#waiting.delete(request);
+    this.#pendingReads.delete(request);
   }
 
   close(): void {
-    for (const request of this.#waiting) request.fail(new NinepError("the file was closed", Errno.EBADF));
-    this.#waiting.clear();
+    for (const request of this.#pendingReads) request.fail(new NinepError("the file was closed", Errno.EBADF));
+    this.#pendingReads.clear();
     this.drop();
-    this.#how.memory.give(this);
+    this.#openMode.memory.release(this);
   }
 
   /** Drops the rest of a listing that the client has not read for long. Only 9P2000.L can continue it. */
   drop(): void {
-    this.#more?.return?.().catch(() => {});
-    this.#more = undefined;
+    this.#listing?.return?.().catch(() => {});
+    this.#listing = undefined;
     this.#entries = [];
     this.#offset = undefined;
   }
@@ -101,86 +101,86 @@ export class DirectoryReads implements OpenFile, MemoryOwner {
   /** Answers the waiting reads. Those of a directory that does not change are answered before the call returns. */
   async #answerAll(): Promise<void> {
     this.#isAnswering = true;
-    this.#how.memory.give(this);
-    for (const request of this.#waiting) {
-      const end = "list" in this.#directory.entries ? await this.#listings.begin() : undefined;
+    this.#openMode.memory.release(this);
+    for (const request of this.#pendingReads) {
+      const unlock = "list" in this.#directory.entries ? await this.#mutex.acquire() : undefined;
       try {
-        if (!this.#waiting.has(request)) continue;
-        if (request.offset === 0n || request.offset !== this.#offset) this.#begin(request.offset);
-        if (this.#more !== undefined) await this.#list(request.count);
-        const room = request.room();
-        if (room !== undefined) await room;
-        if (!this.#waiting.has(request)) continue;
-        const data = this.#take(request.count);
-        this.#waiting.delete(request);
+        if (!this.#pendingReads.has(request)) continue;
+        if (request.offset === 0n || request.offset !== this.#offset) this.#restartListing(request.offset);
+        if (this.#listing !== undefined) await this.#fillPage(request.count);
+        const backpressure = request.backpressure();
+        if (backpressure !== undefined) await backpressure;
+        if (!this.#pendingReads.has(request)) continue;
+        const data = this.#takeEntries(request.count);
+        this.#pendingReads.delete(request);
         request.answer(data);
       } catch (error) {
-        if (this.#waiting.delete(request)) request.fail(error);
+        if (this.#pendingReads.delete(request)) request.fail(error);
       } finally {
-        end?.();
+        unlock?.();
       }
     }
     this.#isAnswering = false;
     // The listing has failed, or the client has closed the directory in the meantime.
     if (this.#offset === undefined) this.drop();
-    const bytes = this.#entries.length * ENTRY_BYTES + (this.#more === undefined ? 0 : LISTING_BYTES);
-    if (bytes > 0) this.#how.memory.take(this, bytes);
+    const bytes = this.#entries.length * ENTRY_BYTES + (this.#listing === undefined ? 0 : LISTING_BYTES);
+    if (bytes > 0) this.#openMode.memory.reserve(this, bytes);
   }
 
-  #begin(offset: bigint): void {
-    if (offset > 0n && this.#how.dialect !== "9P2000.L") throw refusal("badOffset");
+  #restartListing(offset: bigint): void {
+    if (offset > 0n && this.#openMode.dialect !== "9P2000.L") throw createStandardError("badOffset");
     const { entries } = this.#directory;
     this.drop();
-    this.#offset = this.#skipped = offset;
-    this.#listed = 0n;
-    if ("list" in entries) this.#more = entries.list()[Symbol.asyncIterator]();
-    else for (const { stat } of entries.values()) this.#add(stat);
+    this.#offset = this.#skipCount = offset;
+    this.#listedCount = 0n;
+    if ("list" in entries) this.#listing = entries.list()[Symbol.asyncIterator]();
+    else for (const { stat } of entries.values()) this.#addEntry(stat);
   }
 
   /** Adds the next entry of the listing, unless it is to be skipped. Returns the bytes that it has added. */
-  #add(stat: Stat): number {
-    if (++this.#listed <= this.#skipped) return 0;
-    const { dialect } = this.#how;
-    const entry = dialect === "9P2000.L" ? encodeDirent(direntOf(stat, this.#listed)) : encodeStat(stat, dialect);
+  #addEntry(stat: Stat): number {
+    if (++this.#listedCount <= this.#skipCount) return 0;
+    const { dialect } = this.#openMode;
+    const entry = dialect === "9P2000.L" ? encodeDirent(toDirent(stat, this.#listedCount)) : encodeStat(stat, dialect);
     this.#entries.push(entry);
     return entry.length;
   }
 
   /** Lists entries until they fill a read or a page, or there are no more. */
-  async #list(count: number): Promise<void> {
+  async #fillPage(count: number): Promise<void> {
     let bytes = this.#entries.reduce((sum, { length }) => sum + length, 0);
     try {
-      while (this.#more !== undefined && bytes <= Math.min(count, PAGE_BYTES)) {
-        if (isTurnOver()) await yieldToEventLoop();
-        if (this.#more === undefined) return;
-        const { done, value } = await this.#more.next();
+      while (this.#listing !== undefined && bytes <= Math.min(count, PAGE_BYTES)) {
+        if (isTimeSliceOver()) await yieldToEventLoop();
+        if (this.#listing === undefined) return;
+        const { done, value } = await this.#listing.next();
         if (done) {
-          this.#more = undefined;
+          this.#listing = undefined;
           return;
         }
-        for (const stat of value) bytes += this.#add(stat);
+        for (const stat of value) bytes += this.#addEntry(stat);
       }
     } catch (error) {
       // The listing is incomplete, so the client has to begin again at offset 0.
-      this.#offset = this.#more = undefined;
+      this.#offset = this.#listing = undefined;
       throw error;
     }
   }
 
   /** Takes the next entries that fit in a read. */
-  #take(count: number): Uint8Array {
+  #takeEntries(count: number): Uint8Array {
     let taken = 0;
     let bytes = 0;
     for (let entry; (entry = this.#entries[taken]) !== undefined && bytes + entry.length <= count; taken++) {
       bytes += entry.length;
     }
     // Linux's mount fills its buffer by several reads, and needs an answer of 0 bytes once no entry fits into the rest.
-    if (bytes === 0 && count > 0 && count !== this.#lacking && this.#entries.length > 0) {
+    if (bytes === 0 && count > 0 && count !== this.#shortfall && this.#entries.length > 0) {
       throw new NinepError(`a read of ${count} bytes has no room for an entry of the directory`, Errno.EINVAL);
     }
-    const isReaddir = this.#how.dialect === "9P2000.L";
-    this.#lacking = bytes === 0 || isReaddir ? undefined : count - bytes;
+    const isReaddir = this.#openMode.dialect === "9P2000.L";
+    this.#shortfall = bytes === 0 || isReaddir ? undefined : count - bytes;
     this.#offset = (this.#offset ?? 0n) + BigInt(isReaddir ? taken : bytes);
-    return concatenated(this.#entries.splice(0, taken));
+    return concatBytes(this.#entries.splice(0, taken));
   }
 }

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { Errno, NinepError, refusal } from "../protocol/error.ts";
+import { createStandardError, Errno, NinepError } from "../protocol/error.ts";
 import { type Dialect, MAXWELEM, NOFID, type Qid, type Stat } from "../protocol/message.ts";
 import type { Directory, File, OpenFile, OpenMode } from "../tree/file.ts";
 
@@ -13,7 +13,7 @@ export interface Fid {
   /** The directories from the root to the file, and the file. */
   readonly path: readonly (File | Directory)[];
   /** Whether a Twalk without names copied it from the fid of a file: that is how a mount opens files. */
-  readonly copied: boolean;
+  readonly isCloned: boolean;
   /** The file that it has opened, if any. */
   opened: undefined | "opening" | OpenedFile;
 }
@@ -23,7 +23,7 @@ export interface OpenedFile {
   /** The file. */
   readonly file: OpenFile;
   /** The mode in which it was opened. */
-  readonly how: OpenMode;
+  readonly openMode: OpenMode;
 }
 
 /** A walk that has ended, or is under way. */
@@ -42,11 +42,11 @@ export interface Walk {
 /** The fids of one connection by number, up to a limit. */
 export class FidTable {
   readonly #fids = new Map<number, Fid>();
-  readonly #most: number;
+  readonly #maxFids: number;
 
-  /** @param most maximum number of fids */
-  constructor(most: number) {
-    this.#most = most;
+  /** @param maxFids maximum number of fids */
+  constructor(maxFids: number) {
+    this.#maxFids = maxFids;
   }
 
   /** Number of fids. */
@@ -68,7 +68,7 @@ export class FidTable {
    */
   get(number: number): Fid {
     const fid = this.#fids.get(number);
-    if (fid === undefined) throw refusal("badFid");
+    if (fid === undefined) throw createStandardError("badFid");
     return fid;
   }
 
@@ -83,11 +83,11 @@ export class FidTable {
    * @throws {NinepError} If the number is in use or invalid, or if there are too many fids.
    */
   attach(number: number, root: Directory): void {
-    this.#add(number, { path: [root], copied: false, opened: undefined });
+    this.#add(number, { path: [root], isCloned: false, opened: undefined });
   }
 
   /**
-   * Walks from a fid. {@linkcode arrive} then adds the new one.
+   * Walks from a fid. {@linkcode commitWalk} then adds the new one.
    *
    * @param names the steps, which may be `..`
    * @param dialect in 9P2000.L, as in Unix, a walk may begin at an open file and have the step `.`
@@ -102,8 +102,8 @@ export class FidTable {
     if (names.length > MAXWELEM) {
       throw new NinepError(`a walk can take ${MAXWELEM} steps, not ${names.length}`, Errno.EINVAL);
     }
-    if (to !== from && this.#fids.has(to)) throw refusal("fidInUse");
-    return goOn({ from, to, names, dialect, path: [...path], qids: [] });
+    if (to !== from && this.#fids.has(to)) throw createStandardError("fidInUse");
+    return continueWalk({ from, to, names, dialect, path: [...path], qids: [] });
   }
 
   /**
@@ -112,9 +112,9 @@ export class FidTable {
    *
    * @throws {NinepError} If the new fid cannot be added.
    */
-  arrive({ from, to, names, path, qids }: Walk): void {
+  commitWalk({ from, to, names, path, qids }: Walk): void {
     if (qids.length < names.length) return;
-    const fid: Fid = { path, copied: names.length === 0 && path.length > 1, opened: undefined };
+    const fid: Fid = { path, isCloned: names.length === 0 && path.length > 1, opened: undefined };
     if (to === from) this.#fids.set(to, fid);
     else this.#add(to, fid);
   }
@@ -139,61 +139,61 @@ export class FidTable {
   }
 
   #add(number: number, fid: Fid): void {
-    if (number === NOFID) throw refusal("badFid");
-    if (this.#fids.has(number)) throw refusal("fidInUse");
-    if (this.#fids.size >= this.#most) {
-      throw new NinepError(`too many fids: a connection may have ${this.#most}`, Errno.EMFILE);
+    if (number === NOFID) throw createStandardError("badFid");
+    if (this.#fids.has(number)) throw createStandardError("fidInUse");
+    if (this.#fids.size >= this.#maxFids) {
+      throw new NinepError(`too many fids: a connection may have ${this.#maxFids}`, Errno.EMFILE);
     }
     this.#fids.set(number, fid);
   }
 }
 
 /** Returns the file or directory that a fid refers to. */
-export function fileOf({ path }: Fid): File | Directory {
+export function getFile({ path }: Fid): File | Directory {
   return path[path.length - 1];
 }
 
 /** Returns the attributes of the content that a fid has opened, or else those that its walk has found. */
-export function statOfFid(fid: Fid): Stat {
-  return (typeof fid.opened === "object" ? fid.opened.file.stat : undefined) ?? fileOf(fid).stat;
+export function getStat(fid: Fid): Stat {
+  return (typeof fid.opened === "object" ? fid.opened.file.stat : undefined) ?? getFile(fid).stat;
 }
 
 /** Takes the steps of a walk that are left. */
-function goOn(walk: Walk): Walk | Promise<Walk> {
+function continueWalk(walk: Walk): Walk | Promise<Walk> {
   const { names, qids } = walk;
   try {
     while (qids.length < names.length) {
-      const next = step(walk, names[qids.length]);
+      const next = resolveStep(walk, names[qids.length]);
       if (next instanceof Promise) {
-        return next.then((found) => enter(walk, found)).then(goOn, (error) => fail(walk, error));
+        return next.then((found) => appendStep(walk, found)).then(continueWalk, (error) => failWalk(walk, error));
       }
-      enter(walk, next);
+      appendStep(walk, next);
     }
     return walk;
   } catch (error) {
-    return fail(walk, error);
+    return failWalk(walk, error);
   }
 }
 
 /** Ends a walk. Only a failure of the first step is an error: walk(5). */
-function fail(walk: Walk, error: unknown): Walk {
+function failWalk(walk: Walk, error: unknown): Walk {
   if (walk.qids.length === 0) throw error;
   return walk;
 }
 
 /** Finds where one step leads. */
-function step({ path, dialect }: Walk, name: string): ReturnType<Directory["entries"]["get"]> {
-  const here = path[path.length - 1];
-  if (!("entries" in here)) throw refusal("notDirectory");
+function resolveStep({ path, dialect }: Walk, name: string): ReturnType<Directory["entries"]["get"]> {
+  const current = path[path.length - 1];
+  if (!("entries" in current)) throw createStandardError("notDirectory");
   if (name === "." && dialect === "9P2000.L") return path.pop();
-  if (name !== "..") return here.entries.get(name);
+  if (name !== "..") return current.entries.get(name);
   if (path.length > 1) path.pop();
   return path.pop();
 }
 
 /** Takes one step. */
-function enter(walk: Walk, next: File | Directory | undefined): Walk {
-  if (next === undefined) throw refusal("missing");
+function appendStep(walk: Walk, next: File | Directory | undefined): Walk {
+  if (next === undefined) throw createStandardError("missing");
   walk.path.push(next);
   walk.qids.push(next.stat.qid);
   return walk;

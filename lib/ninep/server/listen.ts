@@ -5,13 +5,13 @@
  */
 import { BusError } from "../../errors/bus_error.ts";
 import { toErrorCode } from "../../errors/error_code.ts";
-import { acceptFrom } from "../../network/accept.ts";
-import { reasonOf } from "../../runtime/errors.ts";
+import { acceptConnection } from "../../network/accept.ts";
+import { errorReason } from "../../runtime/errors.ts";
 import { formatNinepAddress, type NinepAddress } from "../protocol/address.ts";
 import { SocketFile } from "./socket_file.ts";
 
 /** A listener of either kind. Disposing of it stops accepting connections. */
-export interface Listening extends Disposable {
+export interface NinepListener extends Disposable {
   /** Where it listens. A port 0 is replaced by the port in use. */
   readonly address: NinepAddress;
   /** Waits for the next connection; `undefined` once the listener has closed. */
@@ -26,17 +26,17 @@ export interface Listening extends Disposable {
  * @param mode permissions of a socket in the file system, as `chmod` takes them
  * @throws {BusError} If another server listens there, or this process may not.
  */
-export async function listenAt(address: NinepAddress, mode: number): Promise<Listening> {
+export async function listenAt(address: NinepAddress, mode: number): Promise<NinepListener> {
   if (address.transport === "tcp") return listen(address);
-  const place = await SocketFile.prepare(address.path, mode);
-  const all = new DisposableStack();
+  const socketFile = await SocketFile.prepare(address.path, mode);
+  const resources = new DisposableStack();
   try {
-    all.use(place);
-    const listening = all.use(listen({ transport: "unix", path: place.path }));
-    place.put();
-    return { address, accept: listening.accept, [Symbol.dispose]: () => all.dispose() };
+    resources.use(socketFile);
+    const listener = resources.use(listen({ transport: "unix", path: socketFile.path }));
+    socketFile.linkIntoPlace();
+    return { address, accept: listener.accept, [Symbol.dispose]: () => resources.dispose() };
   } catch (error) {
-    all.dispose();
+    resources.dispose();
     throw error;
   }
 }
@@ -47,22 +47,22 @@ export async function listenAt(address: NinepAddress, mode: number): Promise<Lis
  * @param address where to listen
  * @throws {BusError} If this process cannot listen there.
  */
-export function listen(address: NinepAddress): Listening {
+export function listen(address: NinepAddress): NinepListener {
   try {
     return address.transport === "unix" ? listenAtPath(address.path) : listenAtPort(address);
   } catch (error) {
-    throw new BusError(toErrorCode(error), `cannot listen at ${formatNinepAddress(address)}: ${reasonOf(error)}`, {
+    throw new BusError(toErrorCode(error), `cannot listen at ${formatNinepAddress(address)}: ${errorReason(error)}`, {
       cause: error,
     });
   }
 }
 
-function listenAtPort({ hostname, port }: NinepAddress & { transport: "tcp" }): Listening {
+function listenAtPort({ hostname, port }: NinepAddress & { transport: "tcp" }): NinepListener {
   const listener = Deno.listen({ hostname, port });
   return {
     address: { transport: "tcp", hostname, port: listener.addr.port },
     accept: async () => {
-      const connection = await acceptFrom(listener);
+      const connection = await acceptConnection(listener);
       connection?.setNoDelay();
       // The host of an idle client may have vanished. The system then closes the connection after some hours.
       connection?.setKeepAlive();
@@ -72,11 +72,11 @@ function listenAtPort({ hostname, port }: NinepAddress & { transport: "tcp" }): 
   };
 }
 
-function listenAtPath(path: string): Listening {
+function listenAtPath(path: string): NinepListener {
   const listener = Deno.listen({ transport: "unix", path });
   return {
     address: { transport: "unix", path },
-    accept: () => acceptFrom(listener),
+    accept: () => acceptConnection(listener),
     [Symbol.dispose]: () => listener.close(),
   };
 }

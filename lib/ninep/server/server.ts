@@ -4,9 +4,9 @@
  *
  * @module
  */
-import { EVICTED, oncePerMinute } from "../../network/accept.ts";
+import { EVICTION_REASON, throttleLog } from "../../network/accept.ts";
+import type { ByteStream } from "../../network/byte_stream.ts";
 import { createDropLog, type DropLog } from "../../network/drop_log.ts";
-import type { ByteStream } from "../../network/input.ts";
 import { MemoryBudget, Quota } from "../../runtime/memory_budget.ts";
 import type { Timer } from "../../time/clock.ts";
 import { ServerEndingError } from "../protocol/error.ts";
@@ -38,11 +38,11 @@ export interface NinepServerOptions {
 }
 
 /** Maximum bytes of all long messages that are partly received. */
-const MAX_MESSAGE_BYTES = 256 * 1024 * 1024;
+const MESSAGE_BUDGET_BYTES = 256 * 1024 * 1024;
 /** Maximum bytes that all open files keep for the next reads of their clients. */
-const MAX_FILE_BYTES = 512 * 1024 * 1024;
+const FILE_BUDGET_BYTES = 512 * 1024 * 1024;
 /** Maximum memory of the fids, filters and unanswered requests of all clients, in kilobytes. */
-const MAX_HELD_KILOBYTES = 1_000_000;
+const STATE_QUOTA_KILOBYTES = 1_000_000;
 
 /** Maximum time for a client's Tversion, in milliseconds. The server then closes the connection. */
 const VERSION_TIMEOUT_MS = 10_000;
@@ -68,19 +68,19 @@ export class NinepServer {
   readonly #options: NinepServerOptions;
   readonly #sessions = new Set<Session>();
   /** Sessions without a version, the oldest first, and the timers that close them. */
-  readonly #silent = new Map<Session, Timer>();
-  readonly #messageMemory = new MemoryBudget(MAX_MESSAGE_BYTES);
-  readonly #fileMemory = new MemoryBudget(MAX_FILE_BYTES);
-  readonly #held = new Quota<Session>({
-    max: MAX_HELD_KILOBYTES,
+  readonly #versionTimers = new Map<Session, Timer>();
+  readonly #messageMemory = new MemoryBudget(MESSAGE_BUDGET_BYTES);
+  readonly #fileMemory = new MemoryBudget(FILE_BUDGET_BYTES);
+  readonly #stateQuota = new Quota<Session>({
+    max: STATE_QUOTA_KILOBYTES,
     clients: () => this.#sessions,
-    heldBy: ({ kilobytes }) => kilobytes,
-    drop: (session) => session.dropAll(),
+    measureUsage: ({ kilobytes }) => kilobytes,
+    drop: (session) => session.dropOverQuota(),
   });
-  readonly #unwritten = { bytes: 0 };
+  readonly #pendingWrites = { bytes: 0 };
   readonly #log: (kind: string, message: string) => void;
   readonly #logDrop: DropLog;
-  #served = 0;
+  #lastConnectionId = 0;
 
   /**
    * @param root the directory to serve
@@ -89,7 +89,7 @@ export class NinepServer {
   constructor(root: Directory, options: NinepServerOptions = {}) {
     this.#root = root;
     this.#options = options;
-    this.#log = oncePerMinute(options.log ?? (() => {}));
+    this.#log = throttleLog(options.log ?? (() => {}));
     this.#logDrop = createDropLog(options.log);
   }
 
@@ -112,31 +112,31 @@ export class NinepServer {
    */
   async serve(stream: ByteStream): Promise<void> {
     const { maxMessageBytes = 1024 * 1024, maxFids = 16_384, trace } = this.#options;
-    const number = ++this.#served;
+    const connectionId = ++this.#lastConnectionId;
     const session = new Session(stream, {
       root: this.#root,
       maxMessageBytes,
       maxFids,
       messageMemory: this.#messageMemory,
       fileMemory: this.#fileMemory,
-      held: this.#held,
-      unwritten: this.#unwritten,
-      trace: trace && ((direction, message) => trace(number, direction, message)),
-      onVersion: () => this.#hasSpoken(session),
-      onDrop: (reason) => this.#logDrop({ id: number, address: stream.remoteAddr?.hostname }, reason),
+      stateQuota: this.#stateQuota,
+      pendingWrites: this.#pendingWrites,
+      trace: trace && ((direction, message) => trace(connectionId, direction, message)),
+      onVersion: () => this.#clearVersionTimer(session),
+      onDrop: (reason) => this.#logDrop({ id: connectionId, address: stream.remoteAddr?.hostname }, reason),
       log: (message) => {
         // Messages of one kind differ in their numbers only.
         const kind = message.replace(/\d+/g, "");
-        this.#log(kind, `connection ${number}: ${message}`);
+        this.#log(kind, `connection ${connectionId}: ${message}`);
       },
     });
     this.#sessions.add(session);
-    const timer = setTimeout(() => session.abandon("the client sent no Tversion in time"), VERSION_TIMEOUT_MS);
-    this.#silent.set(session, timer);
+    const timer = setTimeout(() => session.abort("the client sent no Tversion in time"), VERSION_TIMEOUT_MS);
+    this.#versionTimers.set(session, timer);
     try {
       await session.run();
     } finally {
-      this.#hasSpoken(session);
+      this.#clearVersionTimer(session);
       this.#sessions.delete(session);
     }
   }
@@ -147,22 +147,22 @@ export class NinepServer {
    * @returns whether there was one
    */
   evict(): boolean {
-    const [oldest] = this.#silent.keys();
+    const [oldest] = this.#versionTimers.keys();
     if (oldest === undefined) return false;
-    this.#hasSpoken(oldest);
+    this.#clearVersionTimer(oldest);
     this.#sessions.delete(oldest);
-    oldest.abandon(EVICTED);
+    oldest.abort(EVICTION_REASON);
     return true;
   }
 
-  #hasSpoken(session: Session): void {
-    clearTimeout(this.#silent.get(session));
-    this.#silent.delete(session);
+  #clearVersionTimer(session: Session): void {
+    clearTimeout(this.#versionTimers.get(session));
+    this.#versionTimers.delete(session);
   }
 
   /** Closes every connection. Unanswered requests get an error. */
   async close(): Promise<void> {
-    const ending = new ServerEndingError();
-    await Promise.all(Array.from(this.#sessions, (session) => session.close(ending)));
+    const shutdownError = new ServerEndingError();
+    await Promise.all(Array.from(this.#sessions, (session) => session.close(shutdownError)));
   }
 }

@@ -7,34 +7,39 @@
  *
  * @module
  */
-import { isTurnOver, yieldToEventLoop } from "../../async/event_loop.ts";
+import { isTimeSliceOver, yieldToEventLoop } from "../../async/event_loop.ts";
 import { waitAtMost } from "../../async/timers.ts";
-import type { ByteStream } from "../../network/input.ts";
-import { stackOf } from "../../runtime/errors.ts";
+import type { ByteStream } from "../../network/byte_stream.ts";
+import { errorStack } from "../../runtime/errors.ts";
 import type { MemoryBudget, MemoryOwner, Quota } from "../../runtime/memory_budget.ts";
 import { toNinepError } from "../protocol/bus_error.ts";
 import { decodeMessage } from "../protocol/codec.ts";
-import { CODES_ANAME, Errno, hasDetails, mountTextOf, NinepError, refusal } from "../protocol/error.ts";
+import {
+  CODES_ANAME,
+  createStandardError,
+  Errno,
+  hasDetails,
+  NinepError,
+  toLinuxErrorString,
+} from "../protocol/error.ts";
 import { FrameReader, FrameWriter } from "../protocol/frames.ts";
 import {
-  attributesOf,
-  type Change,
-  changeOfSetattr,
-  changeOfWstat,
-  FILE_SYSTEM,
+  type AttributeChange,
   LOCK_SUCCESS,
   LOCK_UNLOCKED,
-  modeOf,
   O_DIRECTORY,
+  parseSetattrChange,
+  parseWstatChange,
+  STATFS_REPLY,
+  toGetattrFields,
+  toOpenMode,
 } from "../protocol/linux.ts";
 import {
   type Dialect,
-  dialectFor,
   FrameError,
-  hasRequest,
   IOHDRSZ,
   type Message,
-  type MessageOf,
+  negotiateDialect,
   NOFID,
   OEXEC,
   ORCLOSE,
@@ -44,11 +49,13 @@ import {
   OWRITE,
   type Qid,
   type Stat,
+  supportsRequest,
+  type TypedMessage,
 } from "../protocol/message.ts";
 import type { Directory, File, OpenFile, OpenMode, ReadRequest, WriteRequest } from "../tree/file.ts";
-import { type Answers, Calls } from "./calls.ts";
-import { DirectoryReads, Listings } from "./directory_reads.ts";
-import { type Fid, FidTable, fileOf, statOfFid, type Walk } from "./fids.ts";
+import { PendingCalls, type ReplySink } from "./calls.ts";
+import { DirectoryReads, ListingMutex } from "./directory_reads.ts";
+import { type Fid, FidTable, getFile, getStat, type Walk } from "./fids.ts";
 
 /** Options of a {@linkcode Session}. */
 export interface SessionOptions {
@@ -63,9 +70,9 @@ export interface SessionOptions {
   /** Limits the bytes that open files keep for the next reads of their clients. */
   readonly fileMemory: MemoryBudget;
   /** Limits the fids, filters and unanswered requests of all clients. */
-  readonly held: Pick<Quota<unknown>, "add">;
+  readonly stateQuota: Pick<Quota<unknown>, "add">;
   /** Bytes of the unfinished writes of all clients. */
-  readonly unwritten: { bytes: number };
+  readonly pendingWrites: { bytes: number };
   /** Receives each message, in both directions. */
   readonly trace?: (direction: "<-" | "->", message: Message) => void;
   /** Called when a version is agreed on: the client speaks 9P. */
@@ -79,15 +86,15 @@ export interface SessionOptions {
 /** Minimum bytes of a message that the session agrees to. The longest reply without data takes 217. */
 const MIN_MESSAGE_BYTES = 256;
 /** Maximum bytes of a message before a length is agreed on. */
-const FIRST_MESSAGE_BYTES = 8192;
+const INITIAL_MESSAGE_BYTES = 8192;
 /** How long a closing server waits for a client that does not read, or a bus that does not answer, in milliseconds. */
-const GRACE_MS = 500;
+const SHUTDOWN_GRACE_MS = 500;
 /** Bytes of unfinished writes to files above which the session reads no more requests. */
-const MAX_UNWRITTEN_BYTES = 4 * 1024 * 1024;
+const MAX_PENDING_WRITE_BYTES = 4 * 1024 * 1024;
 /** The same for all clients together. Beyond that, each of them may have only {@linkcode MIN_WRITE_BYTES}. */
-const MAX_ALL_UNWRITTEN_BYTES = 256 * 1024 * 1024;
+const MAX_TOTAL_PENDING_WRITE_BYTES = 256 * 1024 * 1024;
 /** Maximum bytes of an incomplete message that is exempt from the memory budget. It fits in the usual buffer. */
-const LONG_MESSAGE_BYTES = 64 * 1024;
+const MAX_UNBUDGETED_BYTES = 64 * 1024;
 /**
  * Minimum bytes that an unfinished write counts as. A write of two bytes can publish an event, which takes a directory
  * 0.1 ms.
@@ -101,22 +108,22 @@ const MAX_LAST_ERROR_CHARACTERS = 2000;
 /** The names of the tree in a Tattach. diod's clients send `ctl` unless the user names another. */
 const TREE_NAMES = ["", "/", "ctl", CODES_ANAME];
 /** Number of requests that are received together, so that a Tflush comes in time for the request before it. */
-const TOGETHER = 16;
+const REQUEST_BATCH_SIZE = 16;
 /** Bytes of a request above which it may take a millisecond, so that the session checks the time slice. */
 const LONG_REQUEST_BYTES = 8 * 1024;
 
 const utf8 = new TextEncoder();
 
 /** One connection. */
-export class Session implements Answers, MemoryOwner {
+export class Session implements ReplySink, MemoryOwner {
   readonly #stream: ByteStream;
   readonly #options: SessionOptions;
   readonly #frames: FrameReader;
   readonly #fids: FidTable;
-  readonly #calls = new Calls(this);
-  readonly #listings = new Listings();
+  readonly #calls = new PendingCalls(this);
+  readonly #listingMutex = new ListingMutex();
   /** The new fids of unanswered walks, by number. Requests for them wait. */
-  readonly #walking = new Map<number, PromiseWithResolvers<void>>();
+  readonly #pendingWalks = new Map<number, PromiseWithResolvers<void>>();
   /** The dialect in use; `undefined` until a version is agreed on. */
   #dialect: Dialect | undefined;
   /** Whether the client has opened a file as a mount does. A mount passes on the number of an error, not its text. */
@@ -125,15 +132,15 @@ export class Session implements Answers, MemoryOwner {
   #sendsCodes = false;
   /** The last error that had details, as a line. A slice of its text would keep all of the text in memory. */
   #lastError: Uint8Array | undefined;
-  #iounit = FIRST_MESSAGE_BYTES - IOHDRSZ;
+  #iounit = INITIAL_MESSAGE_BYTES - IOHDRSZ;
   readonly #output: FrameWriter;
   /** Resolves when the files of all fids that are gone have been closed. */
   #filesClosed: Promise<unknown> = Promise.resolve();
   /** Bytes of unfinished writes to files. */
-  #unwrittenBytes = 0;
-  #written = Promise.withResolvers<void>();
+  #pendingWriteBytes = 0;
+  #writeFinished = Promise.withResolvers<void>();
   /** The answer to new requests, once the server is closing. */
-  #closing: NinepError | undefined;
+  #shutdownError: NinepError | undefined;
   #ended = false;
 
   /**
@@ -144,7 +151,7 @@ export class Session implements Answers, MemoryOwner {
     this.#stream = stream;
     this.#options = options;
     this.#fids = new FidTable(options.maxFids);
-    this.#frames = new FrameReader(stream, FIRST_MESSAGE_BYTES);
+    this.#frames = new FrameReader(stream, INITIAL_MESSAGE_BYTES);
     // A client that cannot be written to has disconnected.
     this.#output = new FrameWriter(stream, () => this.#end());
   }
@@ -160,8 +167,8 @@ export class Session implements Answers, MemoryOwner {
   }
 
   /** Closes the connection, which uses the largest part of the exceeded quota. */
-  dropAll(): void {
-    this.abandon(
+  dropOverQuota(): void {
+    this.abort(
       "the fids, filters and requests of all clients took too much memory, " +
         `and it had the most (${this.kilobytes} KB)`,
     );
@@ -174,40 +181,40 @@ export class Session implements Answers, MemoryOwner {
         let requests = 0;
         for (let frame; (frame = this.#frames.take()) !== undefined;) {
           const message = decodeMessage(frame, this.#output.dialect);
-          const walking = "fid" in message ? this.#walking.get(message.fid) : undefined;
-          if (walking !== undefined) await walking.promise;
+          const pendingWalk = "fid" in message ? this.#pendingWalks.get(message.fid) : undefined;
+          if (pendingWalk !== undefined) await pendingWalk.promise;
           this.#receive(message);
-          this.#options.held.add(1);
-          if (this.#output.room !== undefined) await this.#output.room;
-          while (this.#writesTooMuch && !this.#ended) await this.#written.promise;
+          this.#options.stateQuota.add(1);
+          if (this.#output.backpressure !== undefined) await this.#output.backpressure;
+          while (this.#isWriteBacklogFull && !this.#ended) await this.#writeFinished.promise;
           const isLong = frame.length > LONG_REQUEST_BYTES;
-          if ((++requests % TOGETHER === 0 || isLong) && isTurnOver()) await yieldToEventLoop();
+          if ((++requests % REQUEST_BATCH_SIZE === 0 || isLong) && isTimeSliceOver()) await yieldToEventLoop();
           if (this.#ended) return;
         }
-        this.#options.messageMemory.give(this);
+        this.#options.messageMemory.release(this);
         const { size } = this.#frames;
-        if (size > LONG_MESSAGE_BYTES) this.#options.messageMemory.take(this, size);
+        if (size > MAX_UNBUDGETED_BYTES) this.#options.messageMemory.reserve(this, size);
       }
     } catch (error) {
       if (error instanceof FrameError) {
         this.#options.onDrop(error.message);
-        await waitAtMost(GRACE_MS, this.#output.flushed());
+        await waitAtMost(SHUTDOWN_GRACE_MS, this.#output.flush());
       } else if (!this.#ended && !isDisconnection(error)) {
         // Log the fault instead of throwing it: it must not disturb other clients.
-        this.#options.log(`internal error: ${stackOf(error)}`);
+        this.#options.log(`internal error: ${errorStack(error)}`);
       }
     } finally {
       this.#end();
-      this.#options.messageMemory.give(this);
+      this.#options.messageMemory.release(this);
       // Unfinished writes continue, and take memory. So the connection counts until they are done.
-      while (this.#unwrittenBytes > 0) await this.#written.promise;
+      while (this.#pendingWriteBytes > 0) await this.#writeFinished.promise;
       await this.#filesClosed;
     }
   }
 
   /** Closes the connection, whose partial message the memory budget has evicted. */
   drop(): void {
-    this.abandon("its message was incomplete, and so were too many others");
+    this.abort("its message was incomplete, and so were too many others");
   }
 
   /**
@@ -216,15 +223,15 @@ export class Session implements Answers, MemoryOwner {
    * @param error the answer to unanswered requests
    */
   async close(error: NinepError): Promise<void> {
-    this.#closing = error;
-    await this.#calls.close(error, GRACE_MS);
-    await waitAtMost(GRACE_MS, this.#output.flushed());
+    this.#shutdownError = error;
+    await this.#calls.close(error, SHUTDOWN_GRACE_MS);
+    await waitAtMost(SHUTDOWN_GRACE_MS, this.#output.flush());
     this.#end();
     await this.#filesClosed;
   }
 
   /** Closes the connection at once, and reports why. */
-  abandon(reason: string): void {
+  abort(reason: string): void {
     if (!this.#ended) this.#options.onDrop(reason);
     this.#end();
   }
@@ -233,7 +240,7 @@ export class Session implements Answers, MemoryOwner {
     if (this.#ended) return;
     this.#ended = true;
     this.#reset();
-    this.#wroteSome();
+    this.#notifyWriteFinished();
     this.#output.close();
     this.#stream.close();
   }
@@ -242,26 +249,26 @@ export class Session implements Answers, MemoryOwner {
   #reset(): void {
     // First, so that late answers of the files find no request.
     this.#calls.clear();
-    for (const fid of this.#walking.keys()) this.#arrived(fid);
+    for (const fid of this.#pendingWalks.keys()) this.#unblockFid(fid);
     this.#filesClosed = Promise.all([this.#filesClosed, this.#closeFiles(this.#fids.takeAll())]);
   }
 
   /** Closes the files of fids that are gone. It takes a second to remove a million filters. */
   async #closeFiles(fids: readonly Fid[]): Promise<void> {
-    const how = this.#closing === undefined ? "hangup" : "shutdown";
+    const how = this.#shutdownError === undefined ? "hangup" : "shutdown";
     for (const { opened } of fids) {
       if (typeof opened !== "object") continue;
-      this.#attempt(() => opened.file.close(how));
-      if (isTurnOver()) await yieldToEventLoop();
+      this.#runAndLogErrors(() => opened.file.close(how));
+      if (isTimeSliceOver()) await yieldToEventLoop();
     }
   }
 
   /** Runs an action without an answer, and logs its faults. */
-  async #attempt(work: () => void | Promise<void>): Promise<void> {
+  async #runAndLogErrors(action: () => void | Promise<void>): Promise<void> {
     try {
-      await work();
+      await action();
     } catch (error) {
-      if (!(error instanceof NinepError)) this.#options.log(`internal error: ${stackOf(error)}`);
+      if (!(error instanceof NinepError)) this.#options.log(`internal error: ${errorStack(error)}`);
     }
   }
 
@@ -273,24 +280,24 @@ export class Session implements Answers, MemoryOwner {
   }
 
   /** Resolves when the output has drained; `undefined` without backpressure. */
-  get room(): Promise<void> | undefined {
-    return this.#output.room;
+  get backpressure(): Promise<void> | undefined {
+    return this.#output.backpressure;
   }
 
   /** Returns the Rerror for an error of a request, also of the bus. Logs it if it is a fault of the server. */
-  errorFor(tag: number, error: unknown): Message {
-    const known = toNinepError(error);
-    if (known instanceof NinepError) return this.#rerror(tag, known);
-    this.#options.log(`internal error: ${stackOf(error)}`);
-    return this.#rerror(tag, new NinepError("Input/output error", Errno.EIO));
+  toErrorReply(tag: number, error: unknown): Message {
+    const mapped = toNinepError(error);
+    if (mapped instanceof NinepError) return this.#toRerror(tag, mapped);
+    this.#options.log(`internal error: ${errorStack(error)}`);
+    return this.#toRerror(tag, new NinepError("Input/output error", Errno.EIO));
   }
 
-  #rerror(tag: number, error: NinepError): Message {
+  #toRerror(tag: number, error: NinepError): Message {
     const { message, errno } = error;
     if (hasDetails(error)) this.#lastError = utf8.encode(`${message.slice(0, MAX_LAST_ERROR_CHARACTERS)}\n`);
     const { dialect } = this.#output;
     if (dialect === "9P2000.L") return { type: "Rlerror", tag, ecode: errno };
-    if (dialect === "9P2000" && this.#isMount) return { type: "Rerror", tag, ename: mountTextOf(error), errno };
+    if (dialect === "9P2000" && this.#isMount) return { type: "Rerror", tag, ename: toLinuxErrorString(error), errno };
     const prefix = this.#sendsCodes ? `[${error.code}] ` : "";
     const room = Math.floor((this.#iounit + IOHDRSZ - RERROR_BYTES - prefix.length) / 3);
     // A client parses the JSON of a gap, so it needs all of it.
@@ -300,25 +307,25 @@ export class Session implements Answers, MemoryOwner {
 
   #receive(message: Message): void {
     this.#options.trace?.("<-", message);
-    if (message.type === "Tversion") return this.#version(message);
+    if (message.type === "Tversion") return this.#negotiateVersion(message);
     const { tag } = message;
     try {
       if (this.#calls.has(tag)) throw new NinepError(`duplicate tag: ${tag} has not been answered`, Errno.EINVAL);
       if (this.#dialect === undefined) throw new NinepError("no version is agreed on: send Tversion", Errno.EINVAL);
-      if (this.#closing !== undefined) throw this.#closing;
+      if (this.#shutdownError !== undefined) throw this.#shutdownError;
       this.#dispatch(message, this.#dialect);
     } catch (error) {
       if (error instanceof FrameError) throw error;
-      this.send(this.errorFor(tag, error));
+      this.send(this.toErrorReply(tag, error));
     }
   }
 
   #dispatch(message: Message, dialect: Dialect): void {
     const { type, tag } = message;
-    if (type.startsWith("T") && !hasRequest(dialect, type)) throw refusal("unsupported");
+    if (type.startsWith("T") && !supportsRequest(dialect, type)) throw createStandardError("unsupported");
     if (type === "Tflush") return this.#calls.flush(tag, message.oldtag);
     // diod's clients continue only after ENOENT.
-    if (type === "Tauth") throw refusal(dialect === "9P2000.L" ? "missing" : "authentication");
+    if (type === "Tauth") throw createStandardError(dialect === "9P2000.L" ? "missing" : "authentication");
     if (type === "Tattach") return this.send({ type: "Rattach", tag, qid: this.#attach(message) });
     if (!("fid" in message)) throw new FrameError(`a client sent ${type}, which is for servers`);
     const fid = this.#fids.get(message.fid);
@@ -328,8 +335,8 @@ export class Session implements Answers, MemoryOwner {
       case "Topen":
         return this.#open(message, message.mode, dialect);
       case "Tlopen":
-        if (message.flags & O_DIRECTORY && !("entries" in fileOf(fid))) throw refusal("notDirectory");
-        return this.#open(message, modeOf(message.flags), dialect);
+        if (message.flags & O_DIRECTORY && !("entries" in getFile(fid))) throw createStandardError("notDirectory");
+        return this.#open(message, toOpenMode(message.flags), dialect);
       case "Tread":
       case "Treaddir":
         return this.#read(message, fid);
@@ -340,15 +347,15 @@ export class Session implements Answers, MemoryOwner {
       case "Tstat":
         return this.#stat(tag, fid, (stat) => ({ type: "Rstat", tag, stat }));
       case "Tgetattr":
-        return this.#stat(tag, fid, (stat) => ({ type: "Rgetattr", tag, ...attributesOf(stat) }));
+        return this.#stat(tag, fid, (stat) => ({ type: "Rgetattr", tag, ...toGetattrFields(stat) }));
       case "Twstat":
-        checkChange(fileOf(fid), changeOfWstat(message));
+        checkChange(getFile(fid), parseWstatChange(message));
         return this.send({ type: "Rwstat", tag });
       case "Tsetattr":
-        checkChange(fileOf(fid), changeOfSetattr(message));
+        checkChange(getFile(fid), parseSetattrChange(message));
         return this.send({ type: "Rsetattr", tag });
       case "Tstatfs":
-        return this.send({ type: "Rstatfs", tag, ...FILE_SYSTEM });
+        return this.send({ type: "Rstatfs", tag, ...STATFS_REPLY });
       case "Tfsync":
         // A write has taken effect when it is answered.
         return this.send({ type: "Rfsync", tag });
@@ -365,101 +372,105 @@ export class Session implements Answers, MemoryOwner {
       case "Tmknod":
       case "Tsymlink":
       case "Tlink":
-        throw refusal("permission");
+        throw createStandardError("permission");
       case "Tremove":
-        this.#attempt(() => this.#forgetFid(message.fid));
-        throw refusal("notPermitted");
+        this.#runAndLogErrors(() => this.#releaseFid(message.fid));
+        throw createStandardError("notPermitted");
       case "Tunlinkat":
       case "Trename":
       case "Trenameat":
-        throw refusal("notPermitted");
+        throw createStandardError("notPermitted");
       case "Treadlink":
-        throw refusal("invalid");
+        throw createStandardError("invalid");
       case "Txattrwalk":
       case "Txattrcreate":
-        throw refusal("unsupported");
+        throw createStandardError("unsupported");
     }
   }
 
   /** Resets the session: version(5). */
-  #version({ tag, msize, version }: MessageOf<"Tversion">): void {
+  #negotiateVersion({ tag, msize, version }: TypedMessage<"Tversion">): void {
     this.#reset();
     this.#isMount = false;
     this.#sendsCodes = false;
     this.#lastError = undefined;
-    const agreed = Math.min(msize, this.#options.maxMessageBytes);
-    const dialect = dialectFor(version);
+    const negotiatedMsize = Math.min(msize, this.#options.maxMessageBytes);
+    const dialect = negotiateDialect(version);
     this.#dialect = msize < MIN_MESSAGE_BYTES ? undefined : dialect;
     // A client parses an Rerror in the dialect that it offered, also before a version is agreed on.
     this.#output.dialect = dialect ?? "9P2000";
     if (msize < MIN_MESSAGE_BYTES) {
       const reason = `msize ${msize} is too small: it must be at least ${MIN_MESSAGE_BYTES}`;
-      this.send(this.#rerror(tag, new NinepError(reason, Errno.EINVAL)));
+      this.send(this.#toRerror(tag, new NinepError(reason, Errno.EINVAL)));
     } else {
-      this.send({ type: "Rversion", tag, msize: agreed, version: dialect ?? "unknown" });
+      this.send({ type: "Rversion", tag, msize: negotiatedMsize, version: dialect ?? "unknown" });
     }
     if (this.#dialect === undefined) return;
     this.#options.onVersion();
-    this.#iounit = agreed - IOHDRSZ;
-    this.#frames.maxFrameBytes = agreed;
+    this.#iounit = negotiatedMsize - IOHDRSZ;
+    this.#frames.maxFrameBytes = negotiatedMsize;
   }
 
-  #attach({ fid, afid, aname }: MessageOf<"Tattach">): Qid {
-    if (afid !== NOFID) throw refusal("authentication");
-    if (!TREE_NAMES.includes(aname)) throw refusal("missing");
+  #attach({ fid, afid, aname }: TypedMessage<"Tattach">): Qid {
+    if (afid !== NOFID) throw createStandardError("authentication");
+    if (!TREE_NAMES.includes(aname)) throw createStandardError("missing");
     this.#fids.attach(fid, this.#options.root);
     this.#sendsCodes ||= aname === CODES_ANAME;
     return this.#options.root.stat.qid;
   }
 
-  #walk({ tag, fid, newfid, wname }: MessageOf<"Twalk">, dialect: Dialect): void {
+  #walk({ tag, fid, newfid, wname }: TypedMessage<"Twalk">, dialect: Dialect): void {
     const walk = this.#fids.walk(fid, newfid, wname, dialect);
-    if (!(walk instanceof Promise)) return this.send(this.#arrive(tag, walk));
-    this.#arrived(newfid);
-    this.#walking.set(newfid, Promise.withResolvers());
-    this.#calls.addPromise(tag, walk, (walk) => this.#arrive(tag, walk), () => this.#arrived(newfid));
+    if (!(walk instanceof Promise)) return this.send(this.#finishWalk(tag, walk));
+    this.#unblockFid(newfid);
+    this.#pendingWalks.set(newfid, Promise.withResolvers());
+    this.#calls.addPromise(tag, walk, (walk) => this.#finishWalk(tag, walk), () => this.#unblockFid(newfid));
   }
 
   /** Ends a walk, and returns its answer. */
-  #arrive(tag: number, walk: Walk): Message {
-    this.#fids.arrive(walk);
+  #finishWalk(tag: number, walk: Walk): Message {
+    this.#fids.commitWalk(walk);
     return { type: "Rwalk", tag, wqid: walk.qids };
   }
 
   /** Lets the requests that wait for a fid go on. */
-  #arrived(fid: number): void {
-    this.#walking.get(fid)?.resolve();
-    this.#walking.delete(fid);
+  #unblockFid(fid: number): void {
+    this.#pendingWalks.get(fid)?.resolve();
+    this.#pendingWalks.delete(fid);
   }
 
-  #open({ type, tag, fid: number }: MessageOf<"Topen"> | MessageOf<"Tlopen">, mode: number, dialect: Dialect): void {
+  #open(
+    { type, tag, fid: number }: TypedMessage<"Topen"> | TypedMessage<"Tlopen">,
+    mode: number,
+    dialect: Dialect,
+  ): void {
     const fid = this.#fids.get(number);
     if (fid.opened !== undefined) throw new NinepError("the fid is open already", Errno.EBADF);
     const access = mode & 3;
-    const node = fileOf(fid);
+    const node = getFile(fid);
     const how: OpenMode = {
       read: access !== OWRITE,
       write: access === OWRITE || access === ORDWR,
       dialect,
-      copied: fid.copied,
+      isCloned: fid.isCloned,
       iounit: this.#iounit,
       memory: this.#options.fileMemory,
       lastError: this.#lastError,
     };
     const reply = type === "Topen" ? "Ropen" : "Rlopen";
-    const answer = (): Message => ({ type: reply, tag, qid: statOfFid(fid).qid, iounit: this.#iounit });
+    const answer = (): Message => ({ type: reply, tag, qid: getStat(fid).qid, iounit: this.#iounit });
     if ("entries" in node) {
-      if (access !== OREAD || (mode & OTRUNC) !== 0) throw refusal("isDirectory");
-      if ((mode & ORCLOSE) !== 0) throw refusal("permission");
-      fid.opened = { file: new DirectoryReads(node, how, this.#listings), how };
+      if (access !== OREAD || (mode & OTRUNC) !== 0) throw createStandardError("isDirectory");
+      if ((mode & ORCLOSE) !== 0) throw createStandardError("permission");
+      fid.opened = { file: new DirectoryReads(node, how, this.#listingMutex), openMode: how };
       return this.send(answer());
     }
-    this.#isMount ||= fid.copied;
+    this.#isMount ||= fid.isCloned;
     const truncates = (mode & OTRUNC) !== 0 && !isWritable(node);
-    if (access === OEXEC || truncates || (mode & ORCLOSE) !== 0) throw refusal("permission");
+    if (access === OEXEC || truncates || (mode & ORCLOSE) !== 0) throw createStandardError("permission");
     const file = node.open(how);
     if (!(file instanceof Promise)) {
-      fid.opened = { file, how };
+      fid.opened = { file, openMode: how };
       return this.send(answer());
     }
     fid.opened = "opening";
@@ -469,7 +480,7 @@ export class Session implements Answers, MemoryOwner {
   async #finishOpening(fid: Fid, number: number, opening: Promise<OpenFile>, how: OpenMode): Promise<void> {
     try {
       const file = await opening;
-      fid.opened = { file, how };
+      fid.opened = { file, openMode: how };
       if (this.#fids.has(number, fid)) return;
       // The client has clunked the fid in the meantime.
       await file.close("hangup");
@@ -477,78 +488,82 @@ export class Session implements Answers, MemoryOwner {
       fid.opened = undefined;
       throw error;
     }
-    throw refusal("badFid");
+    throw createStandardError("badFid");
   }
 
   #stat(tag: number, fid: Fid, answer: (stat: Stat) => Message): void {
-    const file = fileOf(fid);
-    const latest = fid.opened === undefined && "open" in file ? file.latestStat?.() : undefined;
-    if (latest === undefined) this.send(answer(statOfFid(fid)));
+    const file = getFile(fid);
+    const latest = fid.opened === undefined && "open" in file ? file.fetchLatestStat?.() : undefined;
+    if (latest === undefined) this.send(answer(getStat(fid)));
     else this.#calls.addPromise(tag, latest, answer, () => {});
   }
 
-  #read({ type, tag, offset, count }: MessageOf<"Tread"> | MessageOf<"Treaddir">, { opened }: Fid): void {
-    const most = Math.min(count, this.#iounit);
-    if (typeof opened !== "object" || !opened.how.read) throw refusal("notOpen");
-    const needsReaddir = opened.how.dialect === "9P2000.L" && opened.file instanceof DirectoryReads;
-    if (needsReaddir !== (type === "Treaddir")) throw refusal(needsReaddir ? "isDirectory" : "notDirectory");
-    const call = this.#calls.addRead(needsReaddir ? "Rreaddir" : "Rread", tag, offset, most, opened.file);
-    this.#ask(call, () => opened.file.read(call));
+  #read({ type, tag, offset, count }: TypedMessage<"Tread"> | TypedMessage<"Treaddir">, { opened }: Fid): void {
+    const maxBytes = Math.min(count, this.#iounit);
+    if (typeof opened !== "object" || !opened.openMode.read) throw createStandardError("notOpen");
+    const needsReaddir = opened.openMode.dialect === "9P2000.L" && opened.file instanceof DirectoryReads;
+    if (needsReaddir !== (type === "Treaddir")) {
+      throw createStandardError(needsReaddir ? "isDirectory" : "notDirectory");
+    }
+    const call = this.#calls.addRead(needsReaddir ? "Rreaddir" : "Rread", tag, offset, maxBytes, opened.file);
+    this.#callFile(call, () => opened.file.read(call));
   }
 
-  #writeFile({ tag, data }: MessageOf<"Twrite">, { opened }: Fid): void {
-    if (typeof opened !== "object") throw refusal("notOpen");
-    if (!opened.how.write) throw refusal(opened.file instanceof DirectoryReads ? "isDirectory" : "notOpen");
-    const answerWith = this.#calls.add(tag);
+  #writeFile({ tag, data }: TypedMessage<"Twrite">, { opened }: Fid): void {
+    if (typeof opened !== "object") throw createStandardError("notOpen");
+    if (!opened.openMode.write) {
+      throw createStandardError(opened.file instanceof DirectoryReads ? "isDirectory" : "notOpen");
+    }
+    const sendReply = this.#calls.add(tag);
     const { length } = data;
     const bytes = Math.max(length, MIN_WRITE_BYTES);
-    const { unwritten } = this.#options;
-    this.#unwrittenBytes += bytes;
-    unwritten.bytes += bytes;
+    const { pendingWrites } = this.#options;
+    this.#pendingWriteBytes += bytes;
+    pendingWrites.bytes += bytes;
     const settle = (answer: Message) => {
-      this.#unwrittenBytes -= bytes;
-      unwritten.bytes -= bytes;
-      this.#wroteSome();
-      answerWith(answer);
+      this.#pendingWriteBytes -= bytes;
+      pendingWrites.bytes -= bytes;
+      this.#notifyWriteFinished();
+      sendReply(answer);
     };
     const request: WriteRequest = {
       data,
       done: () => settle({ type: "Rwrite", tag, count: length }),
-      fail: (error) => settle(this.errorFor(tag, error)),
+      fail: (error) => settle(this.toErrorReply(tag, error)),
     };
-    this.#ask(request, () => opened.file.write?.(request));
+    this.#callFile(request, () => opened.file.write?.(request));
     // The request may have had thousands of filters.
-    this.#options.held.add(opened.file.kilobytes ?? 0);
+    this.#options.stateQuota.add(opened.file.kilobytes ?? 0);
   }
 
   /** Whether the client has so many unfinished writes that the session reads no more requests. */
-  get #writesTooMuch(): boolean {
-    const isFull = this.#options.unwritten.bytes > MAX_ALL_UNWRITTEN_BYTES;
-    return this.#unwrittenBytes > (isFull ? MIN_WRITE_BYTES : MAX_UNWRITTEN_BYTES);
+  get #isWriteBacklogFull(): boolean {
+    const isFull = this.#options.pendingWrites.bytes > MAX_TOTAL_PENDING_WRITE_BYTES;
+    return this.#pendingWriteBytes > (isFull ? MIN_WRITE_BYTES : MAX_PENDING_WRITE_BYTES);
   }
 
-  #wroteSome(): void {
-    this.#written.resolve();
-    this.#written = Promise.withResolvers();
+  #notifyWriteFinished(): void {
+    this.#writeFinished.resolve();
+    this.#writeFinished = Promise.withResolvers();
   }
 
   /** Passes a request to a file, which may also throw. */
-  #ask(request: ReadRequest | WriteRequest, ask: () => void): void {
+  #callFile(request: ReadRequest | WriteRequest, operation: () => void): void {
     try {
-      ask();
+      operation();
     } catch (error) {
       request.fail(error);
     }
   }
 
-  #clunk({ tag, fid }: MessageOf<"Tclunk">): void {
-    const closing = this.#forgetFid(fid);
+  #clunk({ tag, fid }: TypedMessage<"Tclunk">): void {
+    const closing = this.#releaseFid(fid);
     if (closing === undefined) return this.send({ type: "Rclunk", tag });
     this.#calls.addPromise(tag, closing, () => ({ type: "Rclunk", tag }));
   }
 
   /** Releases a fid. Returns a promise if its file takes time to close. */
-  #forgetFid(number: number): Promise<void> | undefined {
+  #releaseFid(number: number): Promise<void> | undefined {
     const { opened } = this.#fids.take(number);
     if (typeof opened !== "object") return undefined;
     return opened.file.close("clunk") ?? undefined;
@@ -556,9 +571,11 @@ export class Session implements Answers, MemoryOwner {
 }
 
 /** Refuses a change of attributes, unless it sets only times and a length of 0, as a mount does for `echo x > file`. */
-function checkChange(file: File | Directory, { length, hasMore }: Change): void {
-  if (hasMore || (length ?? 0n) > 0n) throw refusal("wstat");
-  if (length !== undefined && !isWritable(file)) throw refusal("entries" in file ? "isDirectory" : "permission");
+function checkChange(file: File | Directory, { length, hasOtherChanges }: AttributeChange): void {
+  if (hasOtherChanges || (length ?? 0n) > 0n) throw createStandardError("wstat");
+  if (length !== undefined && !isWritable(file)) {
+    throw createStandardError("entries" in file ? "isDirectory" : "permission");
+  }
 }
 
 /** Whether any client may write to a file. */

@@ -7,9 +7,9 @@
  */
 import { BusError } from "../../errors/bus_error.ts";
 import { toErrorCode } from "../../errors/error_code.ts";
-import { directoryOf, unlessMissing } from "../../files/paths.ts";
-import { isSame } from "../../files/plain_file.ts";
-import { reasonOf } from "../../runtime/errors.ts";
+import { getParentDirectory, ignoreNotFound } from "../../files/paths.ts";
+import { isSameInode } from "../../files/regular_file.ts";
+import { errorReason } from "../../runtime/errors.ts";
 
 /** Maximum bytes of a path: that of the system, less the part that the temporary directory adds. */
 const MAX_SOCKET_PATH_BYTES = 100;
@@ -20,17 +20,17 @@ export class SocketFile implements Disposable {
   readonly #mode: number;
   readonly #directory: string;
   /** The file information of the directory when it was made. */
-  readonly #made: Deno.FileInfo;
+  readonly #directoryInfo: Deno.FileInfo;
   /** The inode of the socket that a killed server has left behind, if there is one. */
-  readonly #stale: number | null | undefined;
+  readonly #staleInode: number | null | undefined;
   #inode: number | null | undefined;
 
-  private constructor(path: string, mode: number, directory: string, stale: number | null | undefined) {
-    this.#made = Deno.lstatSync(directory);
+  private constructor(path: string, mode: number, directory: string, staleIno: number | null | undefined) {
+    this.#directoryInfo = Deno.lstatSync(directory);
     this.#path = path;
     this.#mode = mode;
     this.#directory = directory;
-    this.#stale = stale;
+    this.#staleInode = staleIno;
   }
 
   /**
@@ -48,12 +48,12 @@ export class SocketFile implements Disposable {
       );
     }
     try {
-      const stale = await staleInode(path);
+      const staleIno = await findStaleInode(path);
       const directory = `${path.slice(0, path.lastIndexOf("/") + 1)}.${crypto.randomUUID().slice(0, 4)}`;
       Deno.mkdirSync(directory, { mode: 0o700 });
-      return new SocketFile(path, mode, directory, stale);
+      return new SocketFile(path, mode, directory, staleIno);
     } catch (error) {
-      throw failure(path, error);
+      throw toListenError(path, error);
     }
   }
 
@@ -73,24 +73,27 @@ export class SocketFile implements Disposable {
    *
    * @throws {BusError} If another server has taken the path since, or the link cannot be made.
    */
-  put(): void {
+  linkIntoPlace(): void {
     try {
-      const inode = this.#checked().ino;
+      const inode = this.#verifySocket().ino;
       Deno.chmodSync(this.path, this.#mode);
-      if (this.#stale !== undefined) putAway(this.#path, `${this.#directory}/stale`, this.#stale);
+      if (this.#staleInode !== undefined) moveStaleSocket(this.#path, `${this.#directory}/stale`, this.#staleInode);
       Deno.linkSync(this.path, this.#path);
       this.#inode = inode;
     } catch (error) {
-      throw failure(this.#path, error instanceof Deno.errors.AlreadyExists ? taken(this.#path) : error);
+      throw toListenError(
+        this.#path,
+        error instanceof Deno.errors.AlreadyExists ? createInUseError(this.#path) : error,
+      );
     } finally {
       this.#removeDirectory();
     }
   }
 
   /** Checks the socket before its mode is set: a symbolic link in its place would set the mode of another file. */
-  #checked(): Deno.FileInfo {
+  #verifySocket(): Deno.FileInfo {
     const socket = Deno.lstatSync(this.path);
-    if (socket.isSocket && isSame(Deno.lstatSync(this.#directory), this.#made)) return socket;
+    if (socket.isSocket && isSameInode(Deno.lstatSync(this.#directory), this.#directoryInfo)) return socket;
     throw new Error(`another process has replaced the socket in ${this.#directory}`);
   }
 
@@ -98,22 +101,22 @@ export class SocketFile implements Disposable {
     if (this.#inode === undefined) return this.#removeDirectory();
     try {
       // Keep the socket of another server that has taken the path.
-      if (unlessMissing(() => Deno.lstatSync(this.#path))?.ino === this.#inode) Deno.removeSync(this.#path);
+      if (ignoreNotFound(() => Deno.lstatSync(this.#path))?.ino === this.#inode) Deno.removeSync(this.#path);
     } catch {
       // This process may no longer remove it. The next server replaces it.
     }
   }
 
   #removeDirectory(): void {
-    unlessMissing(() => Deno.removeSync(this.#directory, { recursive: true }));
+    ignoreNotFound(() => Deno.removeSync(this.#directory, { recursive: true }));
   }
 }
 
 /** Finds the socket that a killed server has left behind. Throws if a server answers, or another file is there. */
-async function staleInode(path: string): Promise<number | null | undefined> {
-  const there = unlessMissing(() => Deno.lstatSync(path));
-  if (there === undefined) return undefined;
-  if (!there.isSocket) {
+async function findStaleInode(path: string): Promise<number | null | undefined> {
+  const existing = ignoreNotFound(() => Deno.lstatSync(path));
+  if (existing === undefined) return undefined;
+  if (!existing.isSocket) {
     throw new BusError(
       "conflict",
       `cannot listen at unix:${path}: another file is there; remove it or choose another path`,
@@ -122,32 +125,32 @@ async function staleInode(path: string): Promise<number | null | undefined> {
   try {
     (await Deno.connect({ transport: "unix", path })).close();
   } catch (error) {
-    if (error instanceof Deno.errors.ConnectionRefused) return there.ino;
+    if (error instanceof Deno.errors.ConnectionRefused) return existing.ino;
     if (error instanceof Deno.errors.NotFound) return undefined;
     throw error;
   }
-  throw taken(path);
+  throw createInUseError(path);
 }
 
 /** Moves the stale socket away, unless another server has replaced it. */
-function putAway(path: string, away: string, stale: number | null): void {
-  Deno.renameSync(path, away);
-  if (Deno.lstatSync(away).ino === stale) return;
+function moveStaleSocket(path: string, destination: string, staleIno: number | null): void {
+  Deno.renameSync(path, destination);
+  if (Deno.lstatSync(destination).ino === staleIno) return;
   // This is the socket of another server, which has just replaced the stale one.
-  Deno.linkSync(away, path);
-  throw taken(path);
+  Deno.linkSync(destination, path);
+  throw createInUseError(path);
 }
 
-function taken(path: string): BusError {
+function createInUseError(path: string): BusError {
   return new BusError(
     "conflict",
     `cannot listen at unix:${path}: another server listens there; stop it or choose another path`,
   );
 }
 
-function failure(path: string, error: unknown): BusError {
+function toListenError(path: string, error: unknown): BusError {
   if (error instanceof BusError) return error;
-  const reason = reasonOf(error, directoryOf(path));
+  const reason = errorReason(error, getParentDirectory(path));
   const remedy = error instanceof Deno.errors.PermissionDenied || error instanceof Deno.errors.NotFound
     ? "; choose a path in a directory that you may write to, such as unix:/tmp/ollie.9p"
     : "";

@@ -34,11 +34,11 @@ export class FixedContent implements OpenFile {
  * same content, so each also waits until the connection's output has drained.
  */
 export class ContentReads {
-  readonly #waiting = new Set<ReadRequest>();
+  readonly #pendingReads = new Set<ReadRequest>();
 
   /** Number of unanswered reads. */
   get size(): number {
-    return this.#waiting.size;
+    return this.#pendingReads.size;
   }
 
   /**
@@ -48,26 +48,26 @@ export class ContentReads {
    * @param content returns the answer, or a promise after which to call this function again
    */
   async answer(request: ReadRequest, content: () => Uint8Array | Promise<unknown>): Promise<void> {
-    this.#waiting.add(request);
+    this.#pendingReads.add(request);
     try {
-      while (this.#waiting.has(request)) {
-        const data = request.room() ?? content();
+      while (this.#pendingReads.has(request)) {
+        const data = request.backpressure() ?? content();
         if (data instanceof Promise) await data;
-        else if (this.#waiting.delete(request)) request.answer(data);
+        else if (this.#pendingReads.delete(request)) request.answer(data);
       }
     } catch (error) {
-      if (this.#waiting.delete(request)) request.fail(error);
+      if (this.#pendingReads.delete(request)) request.fail(error);
     }
   }
 
   /** Drops a read. */
   flush(request: ReadRequest): void {
-    this.#waiting.delete(request);
+    this.#pendingReads.delete(request);
   }
 
   /** Answers the waiting reads with an error. */
   close(): void {
-    for (const request of this.#waiting) request.fail(new NinepError("the file was closed", Errno.EBADF));
-    this.#waiting.clear();
+    for (const request of this.#pendingReads) request.fail(new NinepError("the file was closed", Errno.EBADF));
+    this.#pendingReads.clear();
   }
 }

@@ -4,42 +4,42 @@
  *
  * @module
  */
-import { isTurnOver, yieldForLongStep, yieldToEventLoop } from "../../async/event_loop.ts";
+import { isTimeSliceOver, yieldForLongStep, yieldToEventLoop } from "../../async/event_loop.ts";
 import type { Bus } from "../../bus/bus.ts";
 import type { EventCatalog } from "../../bus/catalog.ts";
 import type { Position } from "../../bus/position/position.ts";
-import { REJECT } from "../../bus/subscription/subscription.ts";
+import { REJECT_ON_LOSS } from "../../bus/subscription/subscription.ts";
 import { BusError } from "../../errors/bus_error.ts";
 import { formatPublicError } from "../../errors/public_error.ts";
 import { GapError, UnreadableEventError } from "../../event/errors.ts";
 import type { BusEvent, EventHead } from "../../event/event.ts";
-import { awaitFiles } from "../../files/await_files.ts";
+import { retryWhileOutOfDescriptors } from "../../files/descriptor_retry.ts";
 import { type ResumableSubscription, subscribeResumably } from "../../server/resumable_subscription.ts";
-import { gapToNinepError, textIn } from "../protocol/bus_error.ts";
+import { decodeClientText, gapToNinepError } from "../protocol/bus_error.ts";
 import { Errno, NinepError } from "../protocol/error.ts";
-import { type EventRequest, EVERY_EVENT, parseRequest } from "../protocol/request.ts";
+import { DEFAULT_REQUEST, type EventRequest, parseRequest } from "../protocol/request.ts";
 import type { Counters } from "./counters.ts";
 import type { OpenFile, OpenMode, ReadRequest, WriteRequest } from "./file.ts";
 import { RecordReads } from "./records.ts";
 
 /** Length of a payload above which it takes a millisecond or more to parse or format the event. */
-export const LONG_BYTES = 128 * 1024;
+export const LARGE_PAYLOAD_BYTES = 128 * 1024;
 
 /**
- * Maximum number of long events that stay in memory while fids wait for a time slice to format them. Stored events beyond
- * that are read again.
+ * Maximum number of long events that stay in memory while fids wait for a time slice to format them. Stored events
+ * beyond that are read again.
  */
-const MAX_WAITING = 16;
+const MAX_PINNED_EVENTS = 16;
 
 /** The long events in memory, with the number of fids that wait for each. */
-const waiting = new Map<BusEvent, number>();
+const pinnedEvents = new Map<BusEvent, number>();
 
 /** The format of the events in a file. */
 export interface EventFormat {
   /** Formats an event, with a newline at the end. `position` is given if the client has asked for it. */
-  record(event: BusEvent, request: EventRequest, position: Position | undefined): Uint8Array;
+  formatRecord(event: BusEvent, request: EventRequest, position: Position | undefined): Uint8Array;
   /** Throws if the format has no answer to a request. */
-  check(request: EventRequest): void;
+  checkRequest(request: EventRequest): void;
 }
 
 /** A bus, and what its readers share. */
@@ -55,21 +55,21 @@ export class EventStream implements OpenFile {
   readonly #format: EventFormat;
   readonly #counters: Counters;
   readonly #reads: RecordReads;
-  #request = EVERY_EVENT;
+  #request = DEFAULT_REQUEST;
   /** Whether the next record must be the position where the events begin. */
-  #owesPosition = false;
+  #mustSendPosition = false;
   #isClosed = false;
   /** Whether the subscription has returned the last event of a request with `until=`. */
-  #isOver = false;
+  #isAtEnd = false;
   #subscription: ResumableSubscription | undefined;
   /** Where the next subscription resumes, after one has failed. */
   #resumeAt: Position | undefined;
 
-  private constructor({ bus, counters }: EventSource, format: EventFormat, how: OpenMode) {
+  private constructor({ bus, counters }: EventSource, format: EventFormat, openMode: OpenMode) {
     this.#bus = bus;
     this.#counters = counters;
     this.#format = format;
-    this.#reads = new RecordReads(how, () => this.#next());
+    this.#reads = new RecordReads(openMode, () => this.#nextRecord());
   }
 
   /**
@@ -78,12 +78,12 @@ export class EventStream implements OpenFile {
    *
    * @param source the bus
    * @param format the format of the events
-   * @param how the mode of the file
+   * @param openMode the mode of the file
    * @throws {NinepError} If the bus cannot be subscribed to.
    */
-  static open(source: EventSource, format: EventFormat, how: OpenMode): EventStream | Promise<EventStream> {
-    const stream = new EventStream(source, format, how);
-    return how.write ? stream : stream.#begin().then(() => stream);
+  static open(source: EventSource, format: EventFormat, openMode: OpenMode): EventStream | Promise<EventStream> {
+    const stream = new EventStream(source, format, openMode);
+    return openMode.write ? stream : stream.#ensureSubscribed().then(() => stream);
   }
 
   /** A subscription takes two kilobytes, and each filter up to one. */
@@ -93,22 +93,22 @@ export class EventStream implements OpenFile {
 
   /** Reads an event. A read of 0 bytes is answered once the subscription can miss no event. */
   read(request: ReadRequest): void {
-    if (request.count > 0 || this.#isOver) return this.#reads.read(request);
-    this.#beginInTurn().then(() => request.answer(new Uint8Array(0)), (error) => request.fail(error));
+    if (request.count > 0 || this.#isAtEnd) return this.#reads.read(request);
+    this.#subscribeInTimeSlice().then(() => request.answer(new Uint8Array(0)), (error) => request.fail(error));
   }
 
   /** Replaces the request, and drops the events pending for the old one. */
   write(request: WriteRequest): void {
     try {
-      const asked = parseRequest(textIn(request.data, "the request"));
-      this.#format.check(asked);
-      this.#request = asked;
+      const parsed = parseRequest(decodeClientText(request.data, "the request"));
+      this.#format.checkRequest(parsed);
+      this.#request = parsed;
       this.#resumeAt = undefined;
-      this.#owesPosition = asked.tellsPosition;
+      this.#mustSendPosition = parsed.reportsPosition;
     } catch (error) {
       return request.fail(error);
     }
-    this.#end();
+    this.#reset();
     request.done();
   }
 
@@ -119,19 +119,19 @@ export class EventStream implements OpenFile {
   close(): void {
     this.#isClosed = true;
     // This also releases the memory of a record that has been read in part.
-    this.#end();
-    this.#reads.fail(closed());
+    this.#reset();
+    this.#reads.fail(createClosedError());
   }
 
   /** It takes 20 ms to subscribe with ten thousand filters. */
-  async #beginInTurn(): Promise<void> {
-    if (isTurnOver()) await yieldToEventLoop();
-    if (this.#isClosed) throw closed();
-    await this.#begin();
+  async #subscribeInTimeSlice(): Promise<void> {
+    if (isTimeSliceOver()) await yieldToEventLoop();
+    if (this.#isClosed) throw createClosedError();
+    await this.#ensureSubscribed();
   }
 
   /** Subscribes, if it has not, and waits until no event can be missed. */
-  async #begin(): Promise<void> {
+  async #ensureSubscribed(): Promise<void> {
     const subscription = this.#subscribe();
     try {
       await subscription.ready;
@@ -143,12 +143,12 @@ export class EventStream implements OpenFile {
 
   #subscribe(): ResumableSubscription {
     if (this.#subscription !== undefined) return this.#subscription;
-    const { filters, until, end, tellsPosition } = this.#request;
+    const { filters, until, end, reportsPosition } = this.#request;
     const from = this.#resumeAt === undefined ? this.#request.from : { after: this.#resumeAt };
     try {
-      this.#subscription = tellsPosition || end !== undefined
-        ? subscribeResumably(this.#bus, { filters, from, until, end }, REJECT)
-        : this.#bus.subscribe(filters, { from, until, resumable: true, ...REJECT });
+      this.#subscription = reportsPosition || end !== undefined
+        ? subscribeResumably(this.#bus, { filters, from, until, end }, REJECT_ON_LOSS)
+        : this.#bus.subscribe(filters, { from, until, resumable: true, ...REJECT_ON_LOSS });
     } catch (error) {
       // The bus cannot fulfil this request.
       if (error instanceof BusError) throw new NinepError(formatPublicError(error), Errno.EINVAL, { cause: error });
@@ -159,9 +159,9 @@ export class EventStream implements OpenFile {
   }
 
   /** Cancels the subscription, if there is one, and drops the pending events. */
-  #end(): void {
+  #reset(): void {
     this.#reads.discard();
-    this.#isOver = false;
+    this.#isAtEnd = false;
     this.#unsubscribe();
   }
 
@@ -174,8 +174,8 @@ export class EventStream implements OpenFile {
   }
 
   /** Returns the next record; `undefined` if the client has replaced the request meanwhile. */
-  #next(): Promise<Uint8Array | undefined> {
-    if (this.#owesPosition) return this.#readPosition();
+  #nextRecord(): Promise<Uint8Array | undefined> {
+    if (this.#mustSendPosition) return this.#readPosition();
     try {
       return this.#readRecord(this.#subscribe());
     } catch (error) {
@@ -187,14 +187,16 @@ export class EventStream implements OpenFile {
   #readRecord(subscription: ResumableSubscription): Promise<Uint8Array | undefined> {
     const before = subscription.position;
     return subscription.next().then(({ value: event }) => {
-      const mustYield = event !== undefined && event.payload.length > LONG_BYTES && isTurnOver();
+      const mustYield = event !== undefined && event.payload.length > LARGE_PAYLOAD_BYTES && isTimeSliceOver();
       return mustYield ? this.#toRecordLater(subscription, event, before) : this.#toRecord(subscription, event);
     }, (error) => this.#failRead(subscription, error, subscription.position));
   }
 
-  /** Formats a long event in a later time slice. If it cannot be read again, the next subscription resumes `before` it. */
+  /**
+   * Formats a long event in a later time slice. If it cannot be read again, the next subscription resumes `before` it.
+   */
   #toRecordLater(subscription: ResumableSubscription, event: BusEvent, before: Position | undefined) {
-    return inLongTurn(event, this.#bus, () => subscription === this.#subscription)
+    return yieldBeforeFormatting(event, this.#bus, () => subscription === this.#subscription)
       .then((loaded) => this.#toRecord(subscription, loaded), (error) => this.#failRead(subscription, error, before));
   }
 
@@ -211,7 +213,7 @@ export class EventStream implements OpenFile {
 
   /** The position of the subscription, if the client has asked for it. */
   get #reportedPosition(): Position | undefined {
-    return this.#request.tellsPosition ? this.#subscription?.position : undefined;
+    return this.#request.reportsPosition ? this.#subscription?.position : undefined;
   }
 
   /**
@@ -220,9 +222,9 @@ export class EventStream implements OpenFile {
   async #readPosition(): Promise<Uint8Array | undefined> {
     const request = this.#request;
     try {
-      await this.#begin();
+      await this.#ensureSubscribed();
       if (request !== this.#request) return undefined;
-      this.#owesPosition = false;
+      this.#mustSendPosition = false;
       const bounds = { position: this.#reportedPosition, end: this.#subscription?.end };
       return new TextEncoder().encode(`${JSON.stringify(bounds)}\n`);
     } catch (error) {
@@ -237,36 +239,36 @@ export class EventStream implements OpenFile {
     if (event === undefined) {
       this.#resumeAt = subscription.position;
       this.#unsubscribe();
-      this.#isOver = this.#request.until !== undefined;
-      if (this.#isOver) return new Uint8Array(0);
+      this.#isAtEnd = this.#request.until !== undefined;
+      if (this.#isAtEnd) return new Uint8Array(0);
       throw new NinepError("the bus has closed", Errno.EPIPE);
     }
     this.#counters.delivered++;
-    return this.#format.record(event, this.#request, this.#reportedPosition);
+    return this.#format.formatRecord(event, this.#request, this.#reportedPosition);
   }
 }
 
 /**
- * Waits for a time slice to format a long event, and returns the event. Thousands of fids may each wait with an event of
- * 10 MiB, so most of them do not keep it in memory.
+ * Waits for a time slice to format a long event, and returns the event. Thousands of fids may each wait with an event
+ * of 10 MiB, so most of them do not keep it in memory.
  */
-function inLongTurn(event: BusEvent, { catalog }: Bus, isWanted: () => boolean): Promise<BusEvent> {
-  if (catalog !== undefined && waiting.size >= MAX_WAITING && !waiting.has(event)) {
+function yieldBeforeFormatting(event: BusEvent, { catalog }: Bus, isWanted: () => boolean): Promise<BusEvent> {
+  if (catalog !== undefined && pinnedEvents.size >= MAX_PINNED_EVENTS && !pinnedEvents.has(event)) {
     const { id, time, topic } = event;
-    return readInLongTurn({ id, time, topic }, catalog, isWanted);
+    return reloadAfterYield({ id, time, topic }, catalog, isWanted);
   }
-  waiting.set(event, (waiting.get(event) ?? 0) + 1);
+  pinnedEvents.set(event, (pinnedEvents.get(event) ?? 0) + 1);
   return yieldForLongStep().then(() => {
-    const others = (waiting.get(event) ?? 1) - 1;
-    if (others > 0) waiting.set(event, others);
-    else waiting.delete(event);
+    const others = (pinnedEvents.get(event) ?? 1) - 1;
+    if (others > 0) pinnedEvents.set(event, others);
+    else pinnedEvents.delete(event);
     return event;
   });
 }
 
 /** Reads an event again. The subscription has returned it already, so the client would miss it if that failed. */
-function readInLongTurn(head: EventHead, catalog: EventCatalog, isWanted: () => boolean): Promise<BusEvent> {
-  return awaitFiles(async () => {
+function reloadAfterYield(head: EventHead, catalog: EventCatalog, isWanted: () => boolean): Promise<BusEvent> {
+  return retryWhileOutOfDescriptors(async () => {
     await yieldForLongStep();
     const event = await catalog.read(head);
     if (event === undefined) throw new GapError("the bus", { after: undefined, until: head });
@@ -274,6 +276,6 @@ function readInLongTurn(head: EventHead, catalog: EventCatalog, isWanted: () => 
   }, isWanted);
 }
 
-function closed(): NinepError {
+function createClosedError(): NinepError {
   return new NinepError("the file was closed", Errno.EBADF);
 }

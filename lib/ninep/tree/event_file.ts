@@ -3,22 +3,29 @@
  *
  * @module
  */
-import { isTurnOver, yieldToEventLoop } from "../../async/event_loop.ts";
+import { isTimeSliceOver, yieldToEventLoop } from "../../async/event_loop.ts";
 import type { CatalogEntry, EventCatalog } from "../../bus/catalog.ts";
 import type { MemoryBudget, MemoryOwner } from "../../runtime/memory_budget.ts";
-import { refusal } from "../protocol/error.ts";
+import { createStandardError } from "../protocol/error.ts";
 import type { Stat } from "../protocol/message.ts";
 import { ContentReads } from "./content.ts";
 import type { File, OpenFile, ReadRequest } from "./file.ts";
-import { nanosecondsOf, pathOf, secondsOf, statOf } from "./stat.ts";
+import { createStat, hashQidPath, toMtimeNanoseconds, toMtimeSeconds } from "./stat.ts";
 
 /** Memory of an open file besides the payload, in bytes. */
-const FILE_BYTES = 1024;
+const FILE_OVERHEAD_BYTES = 1024;
 
 /** Returns the attributes of an event's file. Its qid differs from that of an earlier event with the same name. */
-export function eventStat({ name, id, time, bytes }: CatalogEntry): Stat {
-  const [seconds, nanoseconds] = [secondsOf(time), nanosecondsOf(time)];
-  return statOf({ name, permissions: 0o444, path: pathOf(`${name}/${id}`), seconds, nanoseconds, length: bytes });
+export function toEventStat({ name, id, time, bytes }: CatalogEntry): Stat {
+  const [seconds, nanoseconds] = [toMtimeSeconds(time), toMtimeNanoseconds(time)];
+  return createStat({
+    name,
+    permissions: 0o444,
+    path: hashQidPath(`${name}/${id}`),
+    seconds,
+    nanoseconds,
+    length: bytes,
+  });
 }
 
 /**
@@ -27,20 +34,20 @@ export function eventStat({ name, id, time, bytes }: CatalogEntry): Stat {
  * @param catalog reads the payload
  * @param entry the event, with the name of the file
  */
-export function eventFile(catalog: Pick<EventCatalog, "read">, entry: CatalogEntry): File {
+export function createEventFile(catalog: Pick<EventCatalog, "read">, entry: CatalogEntry): File {
   const payload = async () => {
     // It takes 5 ms to read 10 MiB, and thousands of fids may ask for that.
-    if (isTurnOver()) await yieldToEventLoop();
+    if (isTimeSliceOver()) await yieldToEventLoop();
     const event = await catalog.read(entry);
-    if (event === undefined) throw refusal("missing");
+    if (event === undefined) throw createStandardError("missing");
     return event.payload;
   };
-  const stat = eventStat(entry);
+  const stat = toEventStat(entry);
   return {
     stat,
     async open({ write, memory }) {
-      if (write) throw refusal("permission");
-      const file = new OpenEvent(stat, payload, memory);
+      if (write) throw createStandardError("permission");
+      const file = new OpenEventFile(stat, payload, memory);
       await file.load();
       return file;
     },
@@ -51,9 +58,9 @@ export function eventFile(catalog: Pick<EventCatalog, "read">, entry: CatalogEnt
  * The payload, which is read when the client opens the file. If other clients need the memory, it is dropped, and read
  * again for the next Tread.
  */
-class OpenEvent implements OpenFile, MemoryOwner {
+class OpenEventFile implements OpenFile, MemoryOwner {
   readonly stat: Stat;
-  readonly #read: () => Promise<Uint8Array>;
+  readonly #readPayload: () => Promise<Uint8Array>;
   readonly #memory: MemoryBudget;
   readonly #reads = new ContentReads();
   #payload: Uint8Array | undefined;
@@ -62,7 +69,7 @@ class OpenEvent implements OpenFile, MemoryOwner {
 
   constructor(stat: Stat, read: () => Promise<Uint8Array>, memory: MemoryBudget) {
     this.stat = stat;
-    this.#read = read;
+    this.#readPayload = read;
     this.#memory = memory;
   }
 
@@ -72,16 +79,16 @@ class OpenEvent implements OpenFile, MemoryOwner {
   }
 
   async #load(): Promise<void> {
-    const payload = await this.#read();
+    const payload = await this.#readPayload();
     if (this.#isClosed) return;
     this.#payload = payload;
-    this.#keep(payload);
+    this.#renewReservation(payload);
   }
 
   /** The budget evicts the oldest reservation, so renewing it gives LRU order. */
-  #keep({ length }: Uint8Array): void {
-    this.#memory.give(this);
-    this.#memory.take(this, FILE_BYTES + length);
+  #renewReservation({ length }: Uint8Array): void {
+    this.#memory.release(this);
+    this.#memory.reserve(this, FILE_OVERHEAD_BYTES + length);
   }
 
   drop(): void {
@@ -92,7 +99,7 @@ class OpenEvent implements OpenFile, MemoryOwner {
     this.#reads.answer(request, () => {
       const payload = this.#payload;
       if (payload === undefined) return this.load();
-      this.#keep(payload);
+      this.#renewReservation(payload);
       const start = Number(request.offset);
       return payload.subarray(start, start + request.count);
     });
@@ -105,7 +112,7 @@ class OpenEvent implements OpenFile, MemoryOwner {
   close(): void {
     this.#isClosed = true;
     this.#payload = undefined;
-    this.#memory.give(this);
+    this.#memory.release(this);
     this.#reads.close();
   }
 }

@@ -12,17 +12,17 @@ export interface Directory {
   /** Its attributes. */
   readonly stat: Stat;
   /** The files and directories in it. */
-  readonly entries: FixedEntries | ChangingEntries;
+  readonly entries: StaticEntries | DynamicEntries;
 }
 
 /** The files and directories in a directory that does not change, by name. */
-export type FixedEntries = ReadonlyMap<string, File | Directory>;
+export type StaticEntries = ReadonlyMap<string, File | Directory>;
 
 /**
  * The files and directories in a directory that changes. The methods reject with the {@linkcode NinepError} for the
  * client.
  */
-export interface ChangingEntries {
+export interface DynamicEntries {
   /** Finds an entry; `undefined` if there is none of that name. */
   get(name: string): Promise<File | Directory | undefined>;
   /** Lists the attributes of all entries, some at a time. A client reads a long directory page by page. */
@@ -38,14 +38,14 @@ export interface File {
    *
    * @throws {NinepError} If the file is gone.
    */
-  latestStat?(): Promise<Stat>;
+  fetchLatestStat?(): Promise<Stat>;
   /**
    * Opens the file for one fid.
    *
-   * @param how the mode
+   * @param mode the mode
    * @throws {NinepError} If the file cannot be opened so.
    */
-  open(how: OpenMode): OpenFile | Promise<OpenFile>;
+  open(mode: OpenMode): OpenFile | Promise<OpenFile>;
 }
 
 /** The mode in which a file is opened. */
@@ -57,7 +57,7 @@ export interface OpenMode {
   /** The dialect of the connection. */
   readonly dialect: Dialect;
   /** Whether the fid is a copy of another fid of the file. That is how a mount opens files. */
-  readonly copied: boolean;
+  readonly isCloned: boolean;
   /** Maximum bytes of one read or write. */
   readonly iounit: number;
   /** Limits the bytes that open files keep for the next reads of their clients. */
@@ -81,11 +81,11 @@ export interface OpenFile {
   /**
    * Closes the file. Answers the reads that wait with an error, and a write in flight as usual.
    *
-   * @param how `"clunk"` if the client clunked the fid, `"hangup"` if the connection closed or was reset, and
+   * @param mode `"clunk"` if the client clunked the fid, `"hangup"` if the connection closed or was reset, and
    * `"shutdown"` if the server stops
    * @throws {NinepError} The answer to a Tclunk, after which the fid is gone all the same.
    */
-  close(how: CloseCause): void | Promise<void>;
+  close(mode: CloseCause): void | Promise<void>;
 }
 
 /** The reason why a file is closed. */
@@ -98,7 +98,7 @@ export interface ReadRequest {
   /** Maximum bytes of the answer. */
   readonly count: number;
   /** Resolves when the output has drained; `undefined` without backpressure. */
-  room(): Promise<void> | undefined;
+  backpressure(): Promise<void> | undefined;
   /** Answers with data, which must not change any more. */
   answer(data: Uint8Array): void;
   /** Answers with an error. */

@@ -8,13 +8,13 @@
  * @module
  */
 import type { EventCatalog } from "../../bus/catalog.ts";
-import { canonicalTime } from "../../time/parse.ts";
+import { normalizeTime } from "../../time/parse.ts";
 import type { Stat } from "../protocol/message.ts";
-import { eventFile, eventStat } from "./event_file.ts";
+import { createEventFile, toEventStat } from "./event_file.ts";
 import type { Directory } from "./file.ts";
-import { pathOf, secondsOf, statOf } from "./stat.ts";
+import { createStat, hashQidPath, toMtimeSeconds } from "./stat.ts";
 
-const DAY = /^\d{4}-\d\d-\d\d$/;
+const DAY_PATTERN = /^\d{4}-\d\d-\d\d$/;
 
 /**
  * Returns the directory.
@@ -22,40 +22,40 @@ const DAY = /^\d{4}-\d\d-\d\d$/;
  * @param catalog the stored events
  * @param stat the attributes of the directory
  */
-export function logDirectory(catalog: EventCatalog, stat: Stat): Directory {
+export function createLogDirectory(catalog: EventCatalog, stat: Stat): Directory {
   return {
     stat,
     entries: {
       // It would take a listing to check whether a day has events. Without any, its directory is empty.
       // deno-lint-ignore require-await -- ChangingEntries requires a promise
       async get(name) {
-        return DAY.test(name) && canonicalTime(`${name}T00:00Z`) !== undefined
-          ? dayDirectory(catalog, name)
+        return DAY_PATTERN.test(name) && normalizeTime(`${name}T00:00Z`) !== undefined
+          ? createDayDirectory(catalog, name)
           : undefined;
       },
       async *list() {
         // There may be thousands, and the reader may yield to the event loop between two.
-        for (const day of await catalog.days()) yield [dayStat(day)];
+        for (const day of await catalog.days()) yield [toDayStat(day)];
       },
     },
   };
 }
 
-function dayStat(day: string): Stat {
-  const seconds = secondsOf(`${day}T00:00:00Z`);
-  return statOf({ name: day, permissions: 0o555, isDirectory: true, path: pathOf(`log/${day}`), seconds });
+function toDayStat(day: string): Stat {
+  const seconds = toMtimeSeconds(`${day}T00:00:00Z`);
+  return createStat({ name: day, permissions: 0o555, isDirectory: true, path: hashQidPath(`log/${day}`), seconds });
 }
 
-function dayDirectory(catalog: EventCatalog, day: string): Directory {
+function createDayDirectory(catalog: EventCatalog, day: string): Directory {
   return {
-    stat: dayStat(day),
+    stat: toDayStat(day),
     entries: {
       async get(name) {
         const entry = await catalog.find(name);
-        return entry?.time.startsWith(day) ? eventFile(catalog, entry) : undefined;
+        return entry?.time.startsWith(day) ? createEventFile(catalog, entry) : undefined;
       },
       async *list() {
-        for await (const entries of catalog.eventsOf(day)) yield entries.map(eventStat);
+        for await (const entries of catalog.listEvents(day)) yield entries.map(toEventStat);
       },
     },
   };

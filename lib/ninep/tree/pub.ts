@@ -3,17 +3,17 @@
  *
  * @module
  */
-import { isTurnOver, yieldForLongStep, yieldToEventLoop } from "../../async/event_loop.ts";
+import { isTimeSliceOver, yieldForLongStep, yieldToEventLoop } from "../../async/event_loop.ts";
 import { Queue } from "../../async/queue.ts";
 import type { Bus, Published } from "../../bus/bus.ts";
 import { publishInOrder } from "../../bus/publish/in_order.ts";
 import { type EventLine, EventLineError, parseEventLine } from "../../bus/publish/json_line.ts";
 import { checkTopic } from "../../event/topic.ts";
-import { IncompleteBytes, type MemoryBudget, type MemoryOwner } from "../../runtime/memory_budget.ts";
-import { REFUSED, textIn, toNinepError } from "../protocol/bus_error.ts";
+import { type MemoryBudget, type MemoryOwner, ReassemblyBuffer } from "../../runtime/memory_budget.ts";
+import { decodeClientText, REFUSED_PREFIX, toNinepError } from "../protocol/bus_error.ts";
 import { Errno, NinepError } from "../protocol/error.ts";
 import type { Counters } from "./counters.ts";
-import { LONG_BYTES } from "./event.ts";
+import { LARGE_PAYLOAD_BYTES } from "./event.ts";
 import type { CloseCause, OpenFile, OpenMode, ReadRequest, WriteRequest } from "./file.ts";
 import { RecordReads } from "./records.ts";
 
@@ -26,14 +26,14 @@ const MAX_LINE_BYTES = 16 * 1024 * 1024;
 /**
  * Maximum number of published events whose ids the client has yet to read, if it has also opened the file for reading.
  */
-const MAX_UNREAD = 65_536;
+const MAX_UNREAD_RESULTS = 65_536;
 /**
  * Maximum number of events that are kept in memory between the check of their lines and their publication. Those beyond
  * it are parsed again, since an event takes half a kilobyte.
  */
-const MAX_PARSED = 10_000;
+const MAX_CACHED_EVENTS = 10_000;
 /** Number of events that all publishers keep in this way. */
-let parsed = 0;
+let cachedEventCount = 0;
 
 /** The complete lines of a write. Separate arrays of short lines would take fifty times their size. */
 function splitLines(first: Uint8Array, others: Uint8Array): Iterable<Uint8Array> {
@@ -54,32 +54,32 @@ export class LinePublisher implements OpenFile {
   readonly #parse: (line: Uint8Array) => EventLine;
   readonly #counters: Counters;
   readonly #reads: RecordReads | undefined;
-  readonly #results: Results;
+  readonly #results: PublishResults;
   /** The line without a newline yet. */
-  readonly #begun: IncompleteBytes;
+  readonly #partialLine: ReassemblyBuffer;
   /** Resolves when the lines written before have been published. */
   #publishing = Promise.resolve();
 
   /**
    * @param bus the bus to publish on
    * @param parse parses a line, or throws a {@linkcode NinepError}
-   * @param how the mode of the file; if it allows reading, the client can read each event's id and time
+   * @param mode the mode of the file; if it allows reading, the client can read each event's id and time
    * @param counters counts the events
    * @param memory limits the bytes of all lines without a newline
    */
   constructor(
     bus: Pick<Bus, "publish" | "enqueue">,
     parse: (line: Uint8Array) => EventLine,
-    how: OpenMode,
+    mode: OpenMode,
     counters: Counters,
     memory: MemoryBudget,
   ) {
     this.#bus = bus;
     this.#parse = parse;
     this.#counters = counters;
-    this.#begun = new IncompleteBytes(MAX_LINE_BYTES, memory);
-    this.#results = new Results(how.memory);
-    if (how.read) this.#reads = new RecordReads(how, () => this.#results.next());
+    this.#partialLine = new ReassemblyBuffer(MAX_LINE_BYTES, memory);
+    this.#results = new PublishResults(mode.memory);
+    if (mode.read) this.#reads = new RecordReads(mode, () => this.#results.next());
   }
 
   /** Reads the ids and times of the published events, in order: `{"id","time"}`, one a line. */
@@ -91,12 +91,12 @@ export class LinePublisher implements OpenFile {
   write(request: WriteRequest): void {
     let lines: Iterable<Uint8Array>;
     try {
-      if (this.#results.size > MAX_UNREAD) {
+      if (this.#results.size > MAX_UNREAD_RESULTS) {
         throw new NinepError(`read the results of the last ${this.#results.size} events first`, Errno.ENOBUFS);
       }
-      lines = this.#linesWith(request.data);
+      lines = this.#extractLines(request.data);
     } catch (error) {
-      this.#begun.clear();
+      this.#partialLine.clear();
       return request.fail(error);
     }
     this.#publish(lines).then(() => request.done(), (error) => request.fail(error));
@@ -107,95 +107,95 @@ export class LinePublisher implements OpenFile {
   }
 
   /** On a clunk, publishes the line without a newline. After a hangup, that line may be incomplete. */
-  close(how: CloseCause): Promise<void> | undefined {
+  close(mode: CloseCause): Promise<void> | undefined {
     this.#results.close();
     this.#reads?.discard();
     this.#reads?.fail(new NinepError("the file was closed", Errno.EBADF));
-    if (how !== "clunk") this.#begun.clear();
-    if (this.#begun.isDropped) return Promise.reject(tooMuch());
-    if (this.#begun.size === 0) return undefined;
-    return this.#publish([this.#begun.take()]);
+    if (mode !== "clunk") this.#partialLine.clear();
+    if (this.#partialLine.isDropped) return Promise.reject(createPartialLineError());
+    if (this.#partialLine.size === 0) return undefined;
+    return this.#publish([this.#partialLine.take()]);
   }
 
   /** Adds data to the partial line. Returns the complete lines. */
-  #linesWith(data: Uint8Array): Iterable<Uint8Array> {
-    if (this.#begun.isDropped) throw tooMuch();
+  #extractLines(data: Uint8Array): Iterable<Uint8Array> {
+    if (this.#partialLine.isDropped) throw createPartialLineError();
     const first = data.indexOf(NEWLINE);
     if (first < 0) {
-      this.#begin(data);
+      this.#appendToPartialLine(data);
       return [];
     }
     const end = data.lastIndexOf(NEWLINE) + 1;
     let line = data.slice(0, first);
-    if (this.#begun.size > 0) {
-      this.#begin(line);
-      line = this.#begun.take();
+    if (this.#partialLine.size > 0) {
+      this.#appendToPartialLine(line);
+      line = this.#partialLine.take();
     }
-    this.#begin(data.subarray(end));
+    this.#appendToPartialLine(data.subarray(end));
     return first + 1 === end ? [line] : splitLines(line, data.slice(first + 1, end));
   }
 
   /** Adds a chunk to the partial line. */
-  #begin(piece: Uint8Array): void {
-    if (this.#begun.size + piece.length > MAX_LINE_BYTES) {
+  #appendToPartialLine(chunk: Uint8Array): void {
+    if (this.#partialLine.size + chunk.length > MAX_LINE_BYTES) {
       throw new NinepError(
-        `${REFUSED}a line has more than ${MAX_LINE_BYTES} bytes; use payload_base64, or publish the payload's location`,
+        `${REFUSED_PREFIX}a line has more than ${MAX_LINE_BYTES} bytes; use payload_base64, or publish the payload's location`,
         Errno.EFBIG,
       );
     }
-    if (!this.#begun.add(piece)) throw tooMuch();
+    if (!this.#partialLine.add(chunk)) throw createPartialLineError();
   }
 
   /** Publishes lines after those of earlier writes. */
   #publish(lines: Iterable<Uint8Array>): Promise<void> {
-    const before = this.#publishing;
-    const publishing = this.#publishAfter(before, lines);
+    const previousWrites = this.#publishing;
+    const publishing = this.#publishAfter(previousWrites, lines);
     // An invalid line fails before the earlier writes are done.
-    this.#publishing = publishing.catch(() => before);
+    this.#publishing = publishing.catch(() => previousWrites);
     return publishing;
   }
 
   /**
    * Checks all lines, then publishes them in order. Stops at the first failure, whose error counts the events before.
    */
-  async #publishAfter(before: Promise<void>, lines: Iterable<Uint8Array>): Promise<void> {
+  async #publishAfter(previousWrites: Promise<void>, lines: Iterable<Uint8Array>): Promise<void> {
     const events: EventLine[] = [];
     let count = 0;
     let published = 0;
     try {
       for (const line of lines) {
         // A message has room for half a million lines, which take seconds.
-        if (isTurnOver()) await (line.length > LONG_BYTES ? yieldForLongStep() : yieldToEventLoop());
+        if (isTimeSliceOver()) await (line.length > LARGE_PAYLOAD_BYTES ? yieldForLongStep() : yieldToEventLoop());
         const event = this.#parse(line);
         checkTopic(event.topic);
-        if (events.length === count && parsed < MAX_PARSED) {
+        if (events.length === count && cachedEventCount < MAX_CACHED_EVENTS) {
           events.push(event);
-          parsed++;
+          cachedEventCount++;
         }
         count++;
       }
-      await before;
-      const series = Iterator.from(lines).map((line, at) => events[at] ?? this.#parse(line));
+      await previousWrites;
+      const series = Iterator.from(lines).map((line, index) => events[index] ?? this.#parse(line));
       for await (const result of publishInOrder(this.#bus, series)) {
         if (this.#reads !== undefined) this.#results.add(result);
         this.#counters.published++;
         published++;
         // Yield, so that a long write does not starve the subscribers.
-        if (isTurnOver()) await yieldToEventLoop();
+        if (isTimeSliceOver()) await yieldToEventLoop();
       }
     } catch (error) {
       // After an error, a client does not continue the line that it had begun.
-      this.#begun.clear();
-      const refused = toNinepError(error);
-      if (published === 0 || !(refused instanceof NinepError)) throw refused;
-      throw new NinepError(`published ${published} of ${count}: ${refused.message}`, refused.errno);
+      this.#partialLine.clear();
+      const mapped = toNinepError(error);
+      if (published === 0 || !(mapped instanceof NinepError)) throw mapped;
+      throw new NinepError(`published ${published} of ${count}: ${mapped.message}`, mapped.errno);
     } finally {
-      parsed -= events.length;
+      cachedEventCount -= events.length;
     }
   }
 }
 
-function tooMuch(): NinepError {
+function createPartialLineError(): NinepError {
   return new NinepError("too much has been written without a newline", Errno.ENOBUFS);
 }
 
@@ -203,10 +203,10 @@ function tooMuch(): NinepError {
 const RESULT_BYTES = 256;
 
 /** The results of one fid. Those of all fids share the memory for the next reads of clients. */
-export class Results implements MemoryOwner {
+export class PublishResults implements MemoryOwner {
   readonly #memory: MemoryBudget;
   readonly #unread = new Queue<Published>();
-  #wake = Promise.withResolvers<void>();
+  #resultAdded = Promise.withResolvers<void>();
   #isDropped = false;
   #isClosed = false;
 
@@ -224,8 +224,8 @@ export class Results implements MemoryOwner {
   add({ id, time }: Published): void {
     if (this.#isClosed) return;
     this.#unread.push({ id, time });
-    if (!this.#memory.take(this, RESULT_BYTES)) this.drop();
-    this.#wake.resolve();
+    if (!this.#memory.reserve(this, RESULT_BYTES)) this.drop();
+    this.#resultAdded.resolve();
   }
 
   /**
@@ -236,8 +236,8 @@ export class Results implements MemoryOwner {
    */
   async next(): Promise<Uint8Array | undefined> {
     if (this.#unread.size === 0 && !this.#isDropped) {
-      this.#wake = Promise.withResolvers();
-      await this.#wake.promise;
+      this.#resultAdded = Promise.withResolvers();
+      await this.#resultAdded.promise;
     }
     if (this.#isDropped) {
       this.#isDropped = false;
@@ -245,14 +245,14 @@ export class Results implements MemoryOwner {
     }
     const result = this.#unread.shift();
     // Renew the reservation, so that the budget evicts in LRU order.
-    this.#memory.give(this);
-    if (this.#unread.size > 0) this.#memory.take(this, this.#unread.size * RESULT_BYTES);
+    this.#memory.release(this);
+    if (this.#unread.size > 0) this.#memory.reserve(this, this.#unread.size * RESULT_BYTES);
     return result && new TextEncoder().encode(`${JSON.stringify(result)}\n`);
   }
 
   /** Drops the results, which the client has not read for long, and reports that to the next read. */
   drop(): void {
-    this.#memory.give(this);
+    this.#memory.release(this);
     this.#unread.clear();
     this.#isDropped = true;
   }
@@ -260,7 +260,7 @@ export class Results implements MemoryOwner {
   /** Discards the results, also those of events that are still being published. */
   close(): void {
     this.#isClosed = true;
-    this.#memory.give(this);
+    this.#memory.release(this);
     this.#unread.clear();
   }
 }
@@ -273,7 +273,7 @@ export class Results implements MemoryOwner {
  */
 export function parseJsonLine(line: Uint8Array): EventLine {
   try {
-    return parseEventLine(textIn(line, "the line"));
+    return parseEventLine(decodeClientText(line, "the line"));
   } catch (error) {
     throw error instanceof EventLineError ? new NinepError(error.message, Errno.EINVAL) : error;
   }

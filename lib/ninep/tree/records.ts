@@ -5,28 +5,28 @@
  *
  * @module
  */
-import { isTurnOver, yieldToEventLoop } from "../../async/event_loop.ts";
+import { isTimeSliceOver, yieldToEventLoop } from "../../async/event_loop.ts";
 import type { MemoryBudget, MemoryOwner } from "../../runtime/memory_budget.ts";
-import { UNREADABLE } from "../protocol/bus_error.ts";
+import { UNREADABLE_PREFIX } from "../protocol/bus_error.ts";
 import { Errno, NinepError } from "../protocol/error.ts";
 import type { OpenMode, ReadRequest } from "./file.ts";
 
 /** An answer that was shorter than its read. */
-interface ShortAnswer {
+interface ShortRead {
   readonly end: bigint;
-  readonly lacking: number;
+  readonly shortfall: number;
   /** Whether the read was as long as a read can be. */
-  readonly longest: boolean;
+  readonly isMaxCount: boolean;
 }
 
 /** The longest read of a mount through 9pfuse. */
 const FUSE_IOUNIT = 8192;
 
 /** Shared by all, since even an empty array takes 200 bytes. */
-const NOTHING: Uint8Array = new Uint8Array(0);
+const EMPTY_BYTES: Uint8Array = new Uint8Array(0);
 
 /** A record that clients have read in part. Those that read the same event share its bytes. */
-class BegunRecord implements MemoryOwner {
+class PartialRecord implements MemoryOwner {
   readonly #readers = new Set<RecordReads>();
   readonly #memory: MemoryBudget;
   readonly #bytes: number;
@@ -37,91 +37,91 @@ class BegunRecord implements MemoryOwner {
   }
 
   /** Adds a reader, and renews the reservation so that the budget evicts in LRU order. */
-  keepFor(reader: RecordReads): void {
+  retain(reader: RecordReads): void {
     this.#readers.add(reader);
-    this.#memory.give(this);
-    this.#memory.take(this, this.#bytes);
+    this.#memory.release(this);
+    this.#memory.reserve(this, this.#bytes);
   }
 
   release(reader: RecordReads): void {
     this.#readers.delete(reader);
-    if (this.#readers.size === 0) this.#memory.give(this);
+    if (this.#readers.size === 0) this.#memory.release(this);
   }
 
   drop(): void {
-    for (const reader of this.#readers) reader.dropRest();
+    for (const reader of this.#readers) reader.dropRemainder();
   }
 }
 
 /** The partly read records, by their buffers. */
-const begun = new WeakMap<ArrayBufferLike, BegunRecord>();
+const partialRecords = new WeakMap<ArrayBufferLike, PartialRecord>();
 
 /** The reads of one fid. It answers them in the order in which they came. */
 export class RecordReads {
-  readonly #how: OpenMode;
-  readonly #next: () => Promise<Uint8Array | undefined>;
+  readonly #openMode: OpenMode;
+  readonly #nextRecord: () => Promise<Uint8Array | undefined>;
   /** The unanswered reads, in order. */
-  readonly #waiting = new Set<ReadRequest>();
+  readonly #pendingReads = new Set<ReadRequest>();
   /** The rest of the current record. */
-  #rest = NOTHING;
+  #remainder = EMPTY_BYTES;
   /** The current record, once a part of it has been read. */
-  #begun: BegunRecord | undefined;
-  #last: ShortAnswer | undefined;
+  #partialRecord: PartialRecord | undefined;
+  #lastShortRead: ShortRead | undefined;
   /** The answer to the next read, if it is an error. */
   #failure: { readonly error: unknown } | undefined;
   /** Whether there are no more records. */
-  #isOver = false;
+  #isAtEnd = false;
   /** Whether it waits for the next record, a time slice, or the output to drain. */
-  #asking = false;
+  #isBlocked = false;
   /** Whether it has just yielded. It then fetches a record even if the time slice is over. */
-  #hasTurn = false;
+  #hasYielded = false;
   /** Number of calls of {@linkcode discard}. A record that was requested before the last call is dropped. */
-  #discarded = 0;
+  #generation = 0;
 
   /**
-   * @param how the mode of the file
+   * @param openMode the mode of the file
    * @param next returns the next record, an empty one after the last, or `undefined` to be called again. An error is
    * the answer to the oldest read
    */
-  constructor(how: OpenMode, next: () => Promise<Uint8Array | undefined>) {
-    this.#how = how;
-    this.#next = next;
+  constructor(openMode: OpenMode, next: () => Promise<Uint8Array | undefined>) {
+    this.#openMode = openMode;
+    this.#nextRecord = next;
   }
 
   /** Answers a read once there is a record. */
   read(request: ReadRequest): void {
-    if (this.#completes(request)) return request.answer(NOTHING);
-    this.#waiting.add(request);
+    if (this.#continuesShortRead(request)) return request.answer(EMPTY_BYTES);
+    this.#pendingReads.add(request);
     this.#serve();
   }
 
   /** Drops a read. Its record goes to the next one. */
   flush(request: ReadRequest): void {
-    this.#waiting.delete(request);
+    this.#pendingReads.delete(request);
   }
 
   /** Drops the current record. Others may follow, even if that was the last one. */
   discard(): void {
-    this.#discarded++;
-    this.#isOver = false;
-    this.#setRest(NOTHING);
+    this.#generation++;
+    this.#isAtEnd = false;
+    this.#setRemainder(EMPTY_BYTES);
     this.#failure = undefined;
-    this.#last = undefined;
+    this.#lastShortRead = undefined;
   }
 
   /** Drops the rest of a record, and reports that to the next read. */
-  dropRest(): void {
-    this.#setRest(NOTHING);
-    this.#last = undefined;
+  dropRemainder(): void {
+    this.#setRemainder(EMPTY_BYTES);
+    this.#lastShortRead = undefined;
     const message =
-      `${UNREADABLE}its client read it too slowly, and others needed the memory; read it to its end at once`;
+      `${UNREADABLE_PREFIX}its client read it too slowly, and others needed the memory; read it to its end at once`;
     this.#failure = { error: new NinepError(message, Errno.EIO, { code: "unreadable" }) };
   }
 
   /** Answers all waiting reads with an error. */
   fail(error: unknown): void {
-    for (const request of this.#waiting) request.fail(error);
-    this.#waiting.clear();
+    for (const request of this.#pendingReads) request.fail(error);
+    this.#pendingReads.clear();
   }
 
   /**
@@ -137,13 +137,14 @@ export class RecordReads {
    * or for as much as a read can have. In the latter case, the Tread may also be the next read(2) of plan9port's
    * 9pfuse, which needs no such answer. That mount speaks 9P2000, with short messages.
    */
-  #completes({ offset, count }: ReadRequest): boolean {
-    const last = this.#last;
-    this.#last = undefined;
-    const { copied, dialect, iounit } = this.#how;
-    if (last === undefined || !copied || offset !== last.end) return false;
-    if (count === last.lacking) return true;
-    return last.longest && count > last.lacking && (count < iounit || dialect !== "9P2000" || iounit > FUSE_IOUNIT);
+  #continuesShortRead({ offset, count }: ReadRequest): boolean {
+    const last = this.#lastShortRead;
+    this.#lastShortRead = undefined;
+    const { isCloned, dialect, iounit } = this.#openMode;
+    if (last === undefined || !isCloned || offset !== last.end) return false;
+    if (count === last.shortfall) return true;
+    return last.isMaxCount && count > last.shortfall &&
+      (count < iounit || dialect !== "9P2000" || iounit > FUSE_IOUNIT);
   }
 
   /**
@@ -151,55 +152,55 @@ export class RecordReads {
    * ten thousand fids may wait, and a suspended call takes half a kilobyte.
    */
   #serve(): void {
-    for (let request; !this.#asking && (request = this.#waiting.values().next().value) !== undefined;) {
-      const room = request.room();
-      if (room !== undefined) {
-        this.#asking = true;
-        room.then(this.#resume);
+    for (let request; !this.#isBlocked && (request = this.#pendingReads.values().next().value) !== undefined;) {
+      const backpressure = request.backpressure();
+      if (backpressure !== undefined) {
+        this.#isBlocked = true;
+        backpressure.then(this.#resume);
       } else if (this.#failure !== undefined) {
-        this.#waiting.delete(request);
+        this.#pendingReads.delete(request);
         request.fail(this.#failure.error);
         this.#failure = undefined;
-      } else if (this.#rest.length > 0) {
+      } else if (this.#remainder.length > 0) {
         this.#answer(request);
-      } else if (this.#isOver) {
-        this.#waiting.delete(request);
-        request.answer(NOTHING);
-      } else if (!this.#hasTurn && isTurnOver()) {
+      } else if (this.#isAtEnd) {
+        this.#pendingReads.delete(request);
+        request.answer(EMPTY_BYTES);
+      } else if (!this.#hasYielded && isTimeSliceOver()) {
         // Thousands of fids may ask for a stored event at once, and it takes 5 ms to read 10 MiB.
-        this.#asking = true;
+        this.#isBlocked = true;
         yieldToEventLoop().then(() => {
-          this.#hasTurn = true;
+          this.#hasYielded = true;
           this.#resume();
         });
       } else {
-        this.#hasTurn = false;
-        this.#take();
+        this.#hasYielded = false;
+        this.#fetchRecord();
       }
     }
   }
 
   readonly #resume = () => {
-    this.#asking = false;
+    this.#isBlocked = false;
     this.#serve();
   };
 
   /** Requests the next record. If all reads are flushed meanwhile, the record or the error waits for the next read. */
-  #take(): void {
-    this.#asking = true;
-    const discarded = this.#discarded;
-    this.#next().then(
+  #fetchRecord(): void {
+    this.#isBlocked = true;
+    const generation = this.#generation;
+    this.#nextRecord().then(
       (record) => {
-        if (record !== undefined && discarded === this.#discarded) {
-          this.#rest = record;
-          this.#isOver = record.length === 0;
+        if (record !== undefined && generation === this.#generation) {
+          this.#remainder = record;
+          this.#isAtEnd = record.length === 0;
         }
         this.#resume();
         // If the client has cancelled the read, or does not take its answers, the record stays in memory.
-        if (this.#rest === record) this.#setRest(record);
+        if (this.#remainder === record) this.#setRemainder(record);
       },
       (error) => {
-        if (discarded === this.#discarded) this.#failure = { error };
+        if (generation === this.#generation) this.#failure = { error };
         this.#resume();
       },
     );
@@ -207,29 +208,31 @@ export class RecordReads {
 
   #answer(request: ReadRequest): void {
     const { offset, count } = request;
-    const isWhole = this.#rest.length <= count;
-    const data = isWhole ? this.#rest : this.#rest.subarray(0, count);
-    this.#setRest(isWhole ? NOTHING : this.#rest.subarray(count));
-    this.#last = data.length === count
-      ? undefined
-      : { end: offset + BigInt(data.length), lacking: count - data.length, longest: count === this.#how.iounit };
-    this.#waiting.delete(request);
+    const isWhole = this.#remainder.length <= count;
+    const data = isWhole ? this.#remainder : this.#remainder.subarray(0, count);
+    this.#setRemainder(isWhole ? EMPTY_BYTES : this.#remainder.subarray(count));
+    this.#lastShortRead = data.length === count ? undefined : {
+      end: offset + BigInt(data.length),
+      shortfall: count - data.length,
+      isMaxCount: count === this.#openMode.iounit,
+    };
+    this.#pendingReads.delete(request);
     request.answer(data);
   }
 
   /** Sets the rest of a record of which a part has been read. */
-  #setRest(rest: Uint8Array): void {
-    this.#rest = rest;
-    if (rest.length === 0) {
-      this.#begun?.release(this);
-      this.#begun = undefined;
+  #setRemainder(remainder: Uint8Array): void {
+    this.#remainder = remainder;
+    if (remainder.length === 0) {
+      this.#partialRecord?.release(this);
+      this.#partialRecord = undefined;
       return;
     }
-    const { buffer } = rest;
-    if (this.#begun === undefined) {
-      this.#begun = begun.get(buffer) ?? new BegunRecord(this.#how.memory, buffer.byteLength);
-      begun.set(buffer, this.#begun);
+    const { buffer } = remainder;
+    if (this.#partialRecord === undefined) {
+      this.#partialRecord = partialRecords.get(buffer) ?? new PartialRecord(this.#openMode.memory, buffer.byteLength);
+      partialRecords.set(buffer, this.#partialRecord);
     }
-    this.#begun.keepFor(this);
+    this.#partialRecord.retain(this);
   }
 }

@@ -3,15 +3,15 @@
  *
  * @module
  */
-import { hashesOf } from "../../encoding/hash.ts";
-import { millisecondsOf } from "../../time/clock.ts";
+import { computeHashPair } from "../../encoding/hash.ts";
+import { parseEpochMs } from "../../time/clock.ts";
 import { DMDIR, QTDIR, QTFILE, type Stat } from "../protocol/message.ts";
 
 /** The owner that a mount shows: the number that Linux uses for a file without an owner. */
-const NO_USER = 65_534;
+const NOBODY_UID = 65_534;
 
 /** The bit of a qid's path that files of a changing directory have. The others are counted from 0. */
-const CHANGING = 1n << 62n;
+const DYNAMIC_QID_BIT = 1n << 62n;
 
 /** The attributes in which files differ. */
 export interface FileAttributes {
@@ -32,7 +32,7 @@ export interface FileAttributes {
  * Returns the attributes of a file. The version of its qid is always 0, so Linux 6.4 and later do not cache the
  * file, whatever the options of the mount. So a stored event has a path of its own instead.
  */
-export function statOf(attributes: FileAttributes): Stat {
+export function createStat(attributes: FileAttributes): Stat {
   const { name, permissions, isDirectory, path, seconds, nanoseconds, length = 0 } = attributes;
   return {
     type: 0,
@@ -47,9 +47,9 @@ export function statOf(attributes: FileAttributes): Stat {
     gid: "ollie",
     muid: "ollie",
     extension: "",
-    n_uid: NO_USER,
-    n_gid: NO_USER,
-    n_muid: NO_USER,
+    n_uid: NOBODY_UID,
+    n_gid: NOBODY_UID,
+    n_muid: NOBODY_UID,
     ...(nanoseconds === undefined ? {} : { mtime_nsec: nanoseconds }),
   };
 }
@@ -59,9 +59,9 @@ export function statOf(attributes: FileAttributes): Stat {
  *
  * @param text names the file among all of them
  */
-export function pathOf(text: string): bigint {
-  const [high, low] = hashesOf(text, 0);
-  return CHANGING | BigInt(high >>> 2) << 32n | BigInt(low);
+export function hashQidPath(text: string): bigint {
+  const [high, low] = computeHashPair(text, 0);
+  return DYNAMIC_QID_BIT | BigInt(high >>> 2) << 32n | BigInt(low);
 }
 
 /**
@@ -70,12 +70,12 @@ export function pathOf(text: string): bigint {
  * @param time ISO 8601, UTC
  * @returns seconds since 1970, of which a file has 32 bits
  */
-export function secondsOf(time: string): number {
-  return Math.min(Math.max(0, Math.floor(millisecondsOf(time) / 1000)) || 0, 0xffff_ffff);
+export function toMtimeSeconds(time: string): number {
+  return Math.min(Math.max(0, Math.floor(parseEpochMs(time) / 1000)) || 0, 0xffff_ffff);
 }
 
 /** Returns the nanoseconds that an event's time has after its second. */
-export function nanosecondsOf(time: string): number {
+export function toMtimeNanoseconds(time: string): number {
   const [, fraction = ""] = /\.(\d{1,9})/.exec(time) ?? [];
   return Number(fraction.padEnd(9, "0"));
 }

@@ -5,12 +5,12 @@
  */
 import type { Bus, SubscribeOptions } from "../../bus/bus.ts";
 import type { CatalogEntry, EventCatalog } from "../../bus/catalog.ts";
-import { trySubscribe } from "../../bus/subscription/trial.ts";
+import { trySubscribe } from "../../bus/subscription/probe.ts";
 import { BusError } from "../../errors/bus_error.ts";
 import type { BusEvent, EventHead } from "../../event/event.ts";
 import { encodeTopic } from "../../event/topic.ts";
 import { formatTime, systemClock } from "../../time/clock.ts";
-import { canonicalTime } from "../../time/parse.ts";
+import { normalizeTime } from "../../time/parse.ts";
 
 const DAY_MS = 24 * 60 * 60 * 1000;
 const DAY_LENGTH = "2026-12-07".length;
@@ -28,36 +28,42 @@ export class SubscribedCatalog implements EventCatalog {
   async days(): Promise<readonly string[]> {
     const days: string[] = [];
     for (let since = "1970-01-01T00:00:00Z";;) {
-      const first = await this.#find(since, ({ time }) => time >= since);
+      const first = await this.#findFirstEvent(since, ({ time }) => time >= since);
       if (first === undefined) return days;
       days.push(first.time.slice(0, DAY_LENGTH));
-      since = startOfDayAfter(first.time);
+      since = getStartOfNextDay(first.time);
     }
   }
 
-  async *eventsOf(day: string): AsyncIterable<readonly CatalogEntry[]> {
-    const before = startOfDayAfter(day);
+  async *listEvents(day: string): AsyncIterable<readonly CatalogEntry[]> {
+    const before = getStartOfNextDay(day);
     const until = before <= formatTime(systemClock()) ? { before } : "now";
-    for await (const event of this.events({ from: { since: `${day}T00:00:00Z` }, until })) {
-      if (event.time.startsWith(day)) yield [entryOf(event)];
+    for await (const event of this.replayEvents({ from: { since: `${day}T00:00:00Z` }, until })) {
+      if (event.time.startsWith(day)) yield [toCatalogEntry(event)];
     }
   }
 
   async find(name: string): Promise<CatalogEntry | undefined> {
-    const time = canonicalTime(name.slice(0, Math.max(0, name.indexOf("_"))));
+    const time = normalizeTime(name.slice(0, Math.max(0, name.indexOf("_"))));
     if (time === undefined) return undefined;
-    const event = await this.#find(time, (event) => event.time > time || nameOf(event) === name);
-    return event?.time === time ? entryOf(event) : undefined;
+    const event = await this.#findFirstEvent(time, (event) => event.time > time || toFileName(event) === name);
+    return event?.time === time ? toCatalogEntry(event) : undefined;
   }
 
   async read({ id, time, topic }: EventHead): Promise<BusEvent | undefined> {
-    const event = await this.#find(time, (event) => event.time > time || event.id === id, topic);
+    const event = await this.#findFirstEvent(time, (event) => event.time > time || event.id === id, topic);
     return event?.id === id ? event : undefined;
   }
 
   /** Returns the first event since a time that fulfils a condition. */
-  async #find(since: string, isWanted: (event: BusEvent) => boolean, filter?: string): Promise<BusEvent | undefined> {
-    for await (const event of this.events({ from: { since }, until: "now" }, filter)) if (isWanted(event)) return event;
+  async #findFirstEvent(
+    since: string,
+    predicate: (event: BusEvent) => boolean,
+    filter?: string,
+  ): Promise<BusEvent | undefined> {
+    for await (const event of this.replayEvents({ from: { since }, until: "now" }, filter)) {
+      if (predicate(event)) return event;
+    }
   }
 
   /**
@@ -66,7 +72,10 @@ export class SubscribedCatalog implements EventCatalog {
    * @param options where to begin and to end
    * @param filter of the events
    */
-  async *events(options: Pick<SubscribeOptions, "from" | "until">, filter = ">"): AsyncGenerator<BusEvent, undefined> {
+  async *replayEvents(
+    options: Pick<SubscribeOptions, "from" | "until">,
+    filter = ">",
+  ): AsyncGenerator<BusEvent, undefined> {
     try {
       yield* this.#bus.subscribe(filter, { ...options, onGap() {}, onUnreadable() {} });
     } catch (error) {
@@ -77,20 +86,20 @@ export class SubscribedCatalog implements EventCatalog {
   }
 }
 
-function entryOf(event: BusEvent): CatalogEntry {
+function toCatalogEntry(event: BusEvent): CatalogEntry {
   const { id, time, topic, payload } = event;
-  return { id, time, topic, name: nameOf(event), bytes: payload.length };
+  return { id, time, topic, name: toFileName(event), bytes: payload.length };
 }
 
 /**
  * Returns the id of an event if it begins with the time, as that of a directory does. Other ids need the time and topic
  * before them.
  */
-function nameOf({ id, time, topic }: BusEvent): string {
+function toFileName({ id, time, topic }: BusEvent): string {
   if (id.startsWith(time.slice(0, SECOND_LENGTH)) && id.includes("_") && !id.includes("/")) return id;
   return `${time}_${encodeTopic(topic)}_${encodeTopic(id)}`;
 }
 
-function startOfDayAfter(time: string): string {
+function getStartOfNextDay(time: string): string {
   return formatTime(BigInt(Date.parse(time.slice(0, DAY_LENGTH)) + DAY_MS) * 1_000_000n);
 }

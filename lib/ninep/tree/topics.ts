@@ -9,9 +9,9 @@ import type { CatalogEntry, EventCatalog } from "../../bus/catalog.ts";
 import { type BusEvent, type EventHead, isNewer } from "../../event/event.ts";
 import { encodeTopic } from "../../event/topic.ts";
 import type { Timer } from "../../time/clock.ts";
-import { refusal } from "../protocol/error.ts";
+import { createStandardError } from "../protocol/error.ts";
 import type { Stat } from "../protocol/message.ts";
-import { eventFile, eventStat } from "./event_file.ts";
+import { createEventFile, toEventStat } from "./event_file.ts";
 import type { Directory } from "./file.ts";
 import type { SubscribedCatalog } from "./subscribed_catalog.ts";
 
@@ -22,24 +22,24 @@ import type { SubscribedCatalog } from "./subscribed_catalog.ts";
  * @param catalog reads their payloads
  * @param stat the attributes of the directory
  */
-export function topicsDirectory(latest: LatestEvents, catalog: EventCatalog, stat: Stat): Directory {
-  const lastOf = async (name: string) => {
+export function createTopicsDirectory(latest: LatestEvents, catalog: EventCatalog, stat: Stat): Directory {
+  const findLatestFile = async (name: string) => {
     const entry = (await latest.get()).get(name);
-    if (entry === undefined) throw refusal("missing");
-    return eventFile(catalog, entry);
+    if (entry === undefined) throw createStandardError("missing");
+    return createEventFile(catalog, entry);
   };
   return {
     stat,
     entries: {
       async get(name) {
         return {
-          stat: (await lastOf(name)).stat,
-          latestStat: async () => (await lastOf(name)).stat,
-          open: async (how) => await (await lastOf(name)).open(how),
+          stat: (await findLatestFile(name)).stat,
+          fetchLatestStat: async () => (await findLatestFile(name)).stat,
+          open: async (openMode) => await (await findLatestFile(name)).open(openMode),
         };
       },
       async *list() {
-        for (const entry of (await latest.get()).values()) yield [eventStat(entry)];
+        for (const entry of (await latest.get()).values()) yield [toEventStat(entry)];
       },
     },
   };
@@ -49,10 +49,10 @@ export function topicsDirectory(latest: LatestEvents, catalog: EventCatalog, sta
  * Lifetime of the cache, in milliseconds. Until then, topics whose events were all removed are still
  * listed.
  */
-const KEEP_MS = 60_000;
+const CACHE_TTL_MS = 60_000;
 
 /** An event, or the attributes that a directory shows of it. */
-type Shown = EventHead & { readonly bytes: number };
+type EventSummary = EventHead & { readonly bytes: number };
 
 /**
  * The last event of each topic, for the directory `topics`.
@@ -64,9 +64,9 @@ export class LatestEvents {
   readonly #bus: Bus;
   readonly #stored: SubscribedCatalog;
   readonly #entries = new Map<string, CatalogEntry>();
-  #found: Promise<void> | undefined;
+  #loading: Promise<void> | undefined;
   #live: Subscription | undefined;
-  #timer: Timer | undefined;
+  #expiryTimer: Timer | undefined;
 
   /**
    * @param bus the bus
@@ -83,58 +83,58 @@ export class LatestEvents {
    * @throws {BusError} If the bus fails.
    */
   async get(): Promise<ReadonlyMap<string, CatalogEntry>> {
-    await (this.#found ??= this.#find());
+    await (this.#loading ??= this.#load());
     return this.#entries;
   }
 
   /** Records an event that a client has just published, which it may read at once. */
-  published(event: Shown): void {
-    if (this.#found !== undefined) this.#note(event);
+  recordPublished(event: EventSummary): void {
+    if (this.#loading !== undefined) this.#updateEntry(event);
   }
 
   /** Invalidates the cache, and cancels its subscription. */
-  forget(): void {
-    clearTimeout(this.#timer);
+  invalidate(): void {
+    clearTimeout(this.#expiryTimer);
     this.#live?.return();
-    this.#live = this.#found = undefined;
+    this.#live = this.#loading = undefined;
   }
 
-  async #find(): Promise<void> {
+  async #load(): Promise<void> {
     this.#entries.clear();
     let live: Subscription | undefined;
     try {
       live = this.#live = this.#bus.subscribe(">", { onGap() {}, onUnreadable() {} });
       await live.ready;
       this.#follow(live);
-      for await (const event of this.#stored.events({ from: "latest", until: "now" })) this.#noteEvent(event);
-      if (live === this.#live) this.#timer = setTimeout(() => this.forget(), KEEP_MS);
+      for await (const event of this.#stored.replayEvents({ from: "latest", until: "now" })) this.#recordEvent(event);
+      if (live === this.#live) this.#expiryTimer = setTimeout(() => this.invalidate(), CACHE_TTL_MS);
     } catch (error) {
-      if (live === this.#live) this.forget();
+      if (live === this.#live) this.invalidate();
       throw error;
     }
   }
 
   async #follow(live: Subscription): Promise<void> {
     try {
-      for await (const event of live) if (live === this.#live) this.#noteEvent(event);
+      for await (const event of live) if (live === this.#live) this.#recordEvent(event);
     } catch {
       // The next lookup reloads the cache, or reports the failure.
     }
-    if (live === this.#live) this.forget();
+    if (live === this.#live) this.invalidate();
   }
 
-  #noteEvent({ id, time, topic, payload }: BusEvent): void {
-    this.#note({ id, time, topic, bytes: payload.length });
+  #recordEvent({ id, time, topic, payload }: BusEvent): void {
+    this.#updateEntry({ id, time, topic, bytes: payload.length });
   }
 
-  #note(event: Shown): void {
-    const name = fileNameOf(event.topic);
+  #updateEntry(event: EventSummary): void {
+    const name = toFileName(event.topic);
     const last = this.#entries.get(name);
     if (last === undefined || isNewer(event, last)) this.#entries.set(name, { ...event, name });
   }
 }
 
 /** Returns the name of a topic's file. Scripts can write a topic that no file can have as its name. */
-function fileNameOf(topic: string): string {
+function toFileName(topic: string): string {
   return /^\.{0,2}$/.test(topic) ? `%${topic.replaceAll(".", "2E")}` : encodeTopic(topic);
 }

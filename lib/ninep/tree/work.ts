@@ -3,35 +3,35 @@
  *
  * @module
  */
-import { isTurnOver, yieldForLongStep, yieldToEventLoop } from "../../async/event_loop.ts";
+import { isTimeSliceOver, yieldForLongStep, yieldToEventLoop } from "../../async/event_loop.ts";
 import type { Bus } from "../../bus/bus.ts";
-import { concatenated } from "../../encoding/bytes.ts";
+import { concatBytes } from "../../encoding/bytes.ts";
 import type { BusEvent } from "../../event/event.ts";
-import { base64JsonOf, jsonOf } from "../../event/json.ts";
+import { encodeEventBase64Json, encodeEventJson } from "../../event/json.ts";
 import { formatEventText } from "../../event/text.ts";
 import type { MemoryBudget, MemoryOwner } from "../../runtime/memory_budget.ts";
 import { JobSession, type TakenJob } from "../../server/job_session.ts";
 import { isAnswer, type JobAction } from "../../work/job.ts";
-import { groupNames, isGroupName } from "../../work/work.ts";
-import { textIn } from "../protocol/bus_error.ts";
-import { Errno, NinepError, refusal } from "../protocol/error.ts";
+import { isGroupName, listGroupNames } from "../../work/work.ts";
+import { decodeClientText } from "../protocol/bus_error.ts";
+import { createStandardError, Errno, NinepError } from "../protocol/error.ts";
 import type { Stat } from "../protocol/message.ts";
-import { type FileRequest, parseAction, parseWorkRequest } from "../protocol/work_request.ts";
+import { parseAction, parseWorkRequest, type WorkFileRequest } from "../protocol/work_request.ts";
 import { ContentReads } from "./content.ts";
-import { LONG_BYTES } from "./event.ts";
+import { LARGE_PAYLOAD_BYTES } from "./event.ts";
 import type { CloseCause, Directory, File, OpenFile, ReadRequest, WriteRequest } from "./file.ts";
-import { pathOf, statOf } from "./stat.ts";
+import { createStat, hashQidPath } from "./stat.ts";
 
 const JSON_SUFFIX = ".json";
 const NEWLINE = Uint8Array.of(10);
 const utf8 = new TextEncoder();
 
 /** One line, so that a shell's `read` takes the whole job. */
-const toText: JobFormat = (event) => concatenated([formatEventText(event), NEWLINE]);
+const toText: JobFormat = (event) => concatBytes([formatEventText(event), NEWLINE]);
 
 const toJson: JobFormat = (event, attempt, { base64 }) => {
-  const line = base64 ? base64JsonOf(event) : jsonOf(event);
-  return concatenated([line.subarray(0, -1), utf8.encode(`,"attempt":${attempt}}\n`)]);
+  const line = base64 ? encodeEventBase64Json(event) : encodeEventJson(event);
+  return concatBytes([line.subarray(0, -1), utf8.encode(`,"attempt":${attempt}}\n`)]);
 };
 
 /**
@@ -41,9 +41,10 @@ const toJson: JobFormat = (event, attempt, { base64 }) => {
  * @param bus the bus
  * @param stat the attributes of the directory
  */
-export function workDirectory(bus: Bus, stat: Stat): Directory {
+export function createWorkDirectory(bus: Bus, stat: Stat): Directory {
   const { mtime: seconds } = stat;
-  const groupStat = (name: string) => statOf({ name, permissions: 0o666, path: pathOf(`work/${name}`), seconds });
+  const toGroupStat = (name: string) =>
+    createStat({ name, permissions: 0o666, path: hashQidPath(`work/${name}`), seconds });
   return {
     stat,
     entries: {
@@ -51,16 +52,18 @@ export function workDirectory(bus: Bus, stat: Stat): Directory {
       async get(name) {
         const isJson = name.endsWith(JSON_SUFFIX);
         const group = isJson ? name.slice(0, -JSON_SUFFIX.length) : name;
-        return isGroupName(group) ? groupFile(bus, group, isJson ? toJson : toText, groupStat(name)) : undefined;
+        return isGroupName(group)
+          ? createGroupFile(bus, group, isJson ? toJson : toText, toGroupStat(name))
+          : undefined;
       },
       async *list() {
-        for (const name of bus.groups === undefined ? [] : await groupNames(bus.groups)) yield [groupStat(name)];
+        for (const name of bus.groups === undefined ? [] : await listGroupNames(bus.groups)) yield [toGroupStat(name)];
       },
     },
   };
 }
 
-function groupFile(bus: Bus, group: string, format: JobFormat, stat: Stat): File {
+function createGroupFile(bus: Bus, group: string, format: JobFormat, stat: Stat): File {
   return {
     stat,
     open({ write, memory }) {
@@ -71,7 +74,7 @@ function groupFile(bus: Bus, group: string, format: JobFormat, stat: Stat): File
 }
 
 /** Formats the event of a job, with a newline at the end. `attempt` is the number of the attempt. */
-type JobFormat = (event: BusEvent, attempt: number, request: FileRequest) => Uint8Array;
+type JobFormat = (event: BusEvent, attempt: number, request: WorkFileRequest) => Uint8Array;
 
 /** Options of a {@linkcode WorkerFile}. */
 interface WorkerFileOptions {
@@ -99,14 +102,14 @@ class WorkerFile implements OpenFile, MemoryOwner {
   /** Exists while the worker is in the group. A request or a read joins it. */
   #session: JobSession | undefined;
   /** The job that the client has not answered. */
-  #taken: TakenJob | undefined;
+  #currentJob: TakenJob | undefined;
   /** That job as the client reads it. */
   #content: Uint8Array | undefined;
   /**
    * The offset that stands for the start of the content: that of the first read, or of a later one before it. In a
    * mount, reads and writes move the same offset.
    */
-  #start: bigint | undefined;
+  #baseOffset: bigint | undefined;
   /** The wait for the content, which all reads share. */
   #loading: Promise<void> | undefined;
 
@@ -117,15 +120,15 @@ class WorkerFile implements OpenFile, MemoryOwner {
   read(request: ReadRequest): void {
     this.#reads.answer(request, () => {
       if (this.#content === undefined) return this.#loading ??= this.#load().finally(() => this.#loading = undefined);
-      if (this.#start === undefined || request.offset < this.#start) this.#start = request.offset;
-      const begin = Number(request.offset - this.#start);
+      if (this.#baseOffset === undefined || request.offset < this.#baseOffset) this.#baseOffset = request.offset;
+      const begin = Number(request.offset - this.#baseOffset);
       return this.#content.subarray(begin, begin + request.count);
     });
   }
 
   async write(request: WriteRequest): Promise<void> {
     try {
-      const line = textIn(request.data, "the request");
+      const line = decodeClientText(request.data, "the request");
       const action = parseAction(line);
       await (action === undefined ? this.#rejoin(line) : this.#settle(action));
       request.done();
@@ -137,14 +140,14 @@ class WorkerFile implements OpenFile, MemoryOwner {
   /** Drops a read. If no other one waits, the client wants no job now, so the worker leaves. */
   flush(request: ReadRequest): void {
     this.#reads.flush(request);
-    if (this.#reads.size === 0 && this.#taken === undefined) this.#leave().catch(() => {});
+    if (this.#reads.size === 0 && this.#currentJob === undefined) this.#leave().catch(() => {});
   }
 
   /** An unanswered job has failed, also after a clunk: a mount clunks the fids of a process that was killed. */
-  close(how: CloseCause): Promise<void> {
+  close(mode: CloseCause): Promise<void> {
     this.#reads.close();
-    this.#forgetJob();
-    return this.#leave(how === "shutdown" ? "close" : "abandon");
+    this.#clearJob();
+    return this.#leave(mode === "shutdown" ? "close" : "abandon");
   }
 
   drop(): void {
@@ -155,29 +158,33 @@ class WorkerFile implements OpenFile, MemoryOwner {
   async #load(): Promise<void> {
     const { bus: { catalog }, format, memory } = this.#options;
     // It takes a millisecond to open a group. The client may drop its reads meanwhile.
-    if (isTurnOver()) await yieldToEventLoop();
+    if (isTimeSliceOver()) await yieldToEventLoop();
     if (this.#reads.size === 0) return;
-    const isRestored = this.#taken !== undefined;
-    const taken = this.#taken ?? await this.#take();
+    const isRestored = this.#currentJob !== undefined;
+    const taken = this.#currentJob ?? await this.#takeJob();
     if (taken === undefined) return;
     const { name, job } = taken;
     const event = isRestored && catalog !== undefined ? await catalog.read(job) : job;
     // It takes 50 ms to format 10 MiB.
-    if (isTurnOver()) await ((event?.payload.length ?? 0) > LONG_BYTES ? yieldForLongStep() : yieldToEventLoop());
-    if (this.#taken?.name !== name) return;
-    if (event === undefined) throw refusal("missing");
+    if (isTimeSliceOver()) {
+      await ((event?.payload.length ?? 0) > LARGE_PAYLOAD_BYTES ? yieldForLongStep() : yieldToEventLoop());
+    }
+    if (this.#currentJob?.name !== name) return;
+    if (event === undefined) throw createStandardError("missing");
     this.#content = format(event, job.attempt, this.#request);
-    memory.take(this, this.#content.length);
+    memory.reserve(this, this.#content.length);
   }
 
   /** Waits for a job. Returns `undefined` if the worker has left in the meantime. */
-  async #take(): Promise<TakenJob | undefined> {
+  async #takeJob(): Promise<TakenJob | undefined> {
     const session = this.#join();
     try {
       const taken = await session.take();
       if (session !== this.#session) return undefined;
       if (taken === undefined) throw new NinepError("the bus has closed", Errno.EPIPE);
-      this.#taken = this.#options.bus.catalog === undefined ? taken : { ...taken, job: taken.job.withoutPayload() };
+      this.#currentJob = this.#options.bus.catalog === undefined
+        ? taken
+        : { ...taken, job: taken.job.withoutPayload() };
       return taken;
     } catch (error) {
       if (session !== this.#session) return undefined;
@@ -188,14 +195,14 @@ class WorkerFile implements OpenFile, MemoryOwner {
 
   /** Joins the group with a new request. Reads that wait continue to wait. */
   async #rejoin(line: string): Promise<void> {
-    if (this.#taken !== undefined) {
+    if (this.#currentJob !== undefined) {
       throw new NinepError("answer the job first: write done, retry, fail or release", Errno.EINVAL);
     }
     this.#request = parseWorkRequest(line);
-    const left = this.#leave();
+    const leaving = this.#leave();
     const session = this.#join();
     try {
-      await Promise.all([left, session.ready]);
+      await Promise.all([leaving, session.ready]);
     } catch (error) {
       if (session === this.#session) await this.#leave();
       throw error;
@@ -207,28 +214,28 @@ class WorkerFile implements OpenFile, MemoryOwner {
     return this.#session ??= new JobSession(bus, { ...this.#request, group }, { name: "9P client" });
   }
 
-  async #leave(how: "close" | "abandon" = "close"): Promise<void> {
+  async #leave(mode: "close" | "abandon" = "close"): Promise<void> {
     const session = this.#session;
     this.#session = undefined;
-    await session?.[how]();
+    await session?.[mode]();
   }
 
   async #settle(action: JobAction): Promise<void> {
-    const taken = this.#taken;
+    const taken = this.#currentJob;
     if (taken === undefined) throw new NinepError("there is no job to answer: read one first", Errno.EINVAL);
-    const standing = await this.#session?.settle(taken.name, action);
-    if (taken === this.#taken && (standing === "lost" || isAnswer(action))) this.#forgetJob();
-    if (standing === "lost") {
+    const status = await this.#session?.settle(taken.name, action);
+    if (taken === this.#currentJob && (status === "lost" || isAnswer(action))) this.#clearJob();
+    if (status === "lost") {
       throw new NinepError("lost job: the group has taken it back", Errno.EIO, { code: "conflict" });
     }
-    if (standing === "cancelled") {
+    if (status === "cancelled") {
       throw new NinepError("cancelled job: stop it, then write release", Errno.EIO, { code: "closed" });
     }
   }
 
   /** Lets the next read take another job. */
-  #forgetJob(): void {
-    this.#taken = this.#content = this.#start = undefined;
-    this.#options.memory.give(this);
+  #clearJob(): void {
+    this.#currentJob = this.#content = this.#baseOffset = undefined;
+    this.#options.memory.release(this);
   }
 }

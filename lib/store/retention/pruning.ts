@@ -6,9 +6,9 @@
 import { TimeSlice } from "../../async/event_loop.ts";
 import { BusError } from "../../errors/bus_error.ts";
 import { toErrorCode } from "../../errors/error_code.ts";
-import { timeAt } from "../../time/clock.ts";
+import { formatEpochMs } from "../../time/clock.ts";
 import type { EventTable, Row } from "../event_table.ts";
-import { hasLimit, type PrunePolicy, type Rule, RuleEvents, SLICE } from "./rules.ts";
+import { hasLimit, PRUNE_BATCH_SIZE, type PrunePolicy, type Rule, RuleEvents } from "./rules.ts";
 
 /** Limits and options of `prune`. */
 export interface PruneOptions extends PrunePolicy {
@@ -33,7 +33,7 @@ export interface PruneOptions extends PrunePolicy {
 /** Progress of a run. */
 export interface PruneProgress {
   /** The current phase. */
-  readonly doing: "looking" | "removing";
+  readonly phase: "looking" | "removing";
   /** Number of events or files that this phase has handled. */
   readonly done: number;
   /** Their total in this phase, if known. */
@@ -70,7 +70,7 @@ export interface RuleRun {
   /** Number of its events before the run, without those dated in the future. */
   readonly total: number;
   /** Number of these that are left. */
-  readonly left: number;
+  readonly remaining: number;
 }
 
 /** The result of a run, and its cost. */
@@ -79,7 +79,7 @@ export interface PruneRun {
   /** The rules that have a limit, in their order. */
   readonly rules: readonly RuleRun[];
   /** Time spent scanning, in milliseconds. It excludes the removal of events and orphans. */
-  readonly looked: number;
+  readonly scanMs: number;
 }
 
 /** The events of a rule that exceed `keep` or `maxBytes`. */
@@ -93,16 +93,16 @@ interface Excess {
 }
 
 /** One run over one bus. */
-export abstract class Pruning implements PruneRun {
+export abstract class Pruner implements PruneRun {
   /** The counts so far. */
   readonly removed = { events: 0, bytes: 0, orphans: 0, ahead: 0, unfinished: 0, retained: 0 };
   readonly rules: RuleRun[] = [];
   protected readonly options: RunOptions;
   protected readonly timeSlice = new TimeSlice();
   /** Time spent on orphans and on removing, in milliseconds. */
-  protected removing = 0;
+  protected removalMs = 0;
   /** Maximum number of events that are removed at once. */
-  protected readonly maxSliceRows: number = SLICE;
+  protected readonly maxBatchRows: number = PRUNE_BATCH_SIZE;
   #steps = 0;
 
   constructor(options: RunOptions) {
@@ -114,24 +114,24 @@ export abstract class Pruning implements PruneRun {
    *
    * @param total number of all events that the run will have removed after this rule, if that is known
    */
-  protected abstract removeSlice(slice: readonly Row[], table: EventTable, total: number | undefined): Promise<void>;
+  protected abstract removeBatch(batch: readonly Row[], table: EventTable, total: number | undefined): Promise<void>;
 
   /**
    * Returns whether a work group has yet to finish an event.
    *
-   * @param opened takes the resources that the result needs
+   * @param resources takes the resources that the result needs
    */
-  protected abstract findUnfinished(table: EventTable, opened: DisposableStack): Promise<(row: Row) => boolean>;
+  protected abstract findUnfinished(table: EventTable, resources: DisposableStack): Promise<(row: Row) => boolean>;
 
   /** Time spent scanning, in milliseconds. It excludes the removal of events and orphans. */
-  get looked(): number {
-    return this.timeSlice.worked - this.removing;
+  get scanMs(): number {
+    return this.timeSlice.busyMs - this.removalMs;
   }
 
   /** Removes the events that are beyond the limits. It holds a snapshot at times, so it needs its own connection. */
   protected async applyRules(table: EventTable, rules: readonly Rule[]): Promise<void> {
-    for (const [at, rule] of rules.entries()) {
-      if (hasLimit(rule)) await this.#applyRule(table, rule, rules.slice(0, at));
+    for (const [index, rule] of rules.entries()) {
+      if (hasLimit(rule)) await this.#applyRule(table, rule, rules.slice(0, index));
     }
   }
 
@@ -139,8 +139,8 @@ export abstract class Pruning implements PruneRun {
   fail(bus: string, reason: string, cause: unknown): void {
     if (this.options.signal?.aborted) return;
     const { events } = this.removed;
-    const before = events === 0 ? "" : `; ${events} events were removed before that`;
-    throw new BusError(toErrorCode(cause), `cannot prune ${bus}: ${reason}${before}`, { cause });
+    const progressNote = events === 0 ? "" : `; ${events} events were removed before that`;
+    throw new BusError(toErrorCode(cause), `cannot prune ${bus}: ${reason}${progressNote}`, { cause });
   }
 
   /**
@@ -149,10 +149,14 @@ export abstract class Pruning implements PruneRun {
    * If events dated in the future counted as the newest, they would push out all others. So the others count by date,
    * without them. One dated in the future is in excess if it exceeds a limit together with those that arrived later.
    *
-   * @param now the key from which on events are dated in the future
+   * @param futureKey the key from which on events are dated in the future
    */
-  async #findExcess(own: RuleEvents, { keep = Infinity, maxBytes = Infinity }: Rule, now: string): Promise<Excess> {
-    const findLastOver = async (pages: Iterable<Row[]>, events: number, bytes: number) => {
+  async #findExcess(
+    ruleEvents: RuleEvents,
+    { keep = Infinity, maxBytes = Infinity }: Rule,
+    futureKey: string,
+  ): Promise<Excess> {
+    const findLastExcess = async (pages: Iterable<Row[]>, events: number, bytes: number) => {
       let last: Row | undefined;
       for (const rows of pages) {
         for (const row of rows) {
@@ -161,48 +165,50 @@ export abstract class Pruning implements PruneRun {
           events--;
           bytes -= row.bytes;
         }
-        await this.step();
+        await this.reportStep();
       }
       return last;
     };
-    let { events, bytes } = own;
-    for (const rows of own.byDate(now)) {
+    let { events, bytes } = ruleEvents;
+    for (const rows of ruleEvents.readByDate(futureKey)) {
       events -= rows.length;
       for (const row of rows) bytes -= row.bytes;
-      await this.step();
+      await this.reportStep();
     }
-    const byDate = await findLastOver(own.byDate(""), events, bytes);
-    const byArrival = events < own.events ? await findLastOver(own.byArrival(), own.events, own.bytes) : undefined;
+    const byDate = await findLastExcess(ruleEvents.readByDate(""), events, bytes);
+    const byArrival = events < ruleEvents.events
+      ? await findLastExcess(ruleEvents.readByArrival(), ruleEvents.events, ruleEvents.bytes)
+      : undefined;
     return { total: events, lastKey: byDate?.key ?? "", lastSeq: byArrival?.seq ?? 0 };
   }
 
   /** Yields the events that are beyond a limit, by date, with `undefined` after each page. */
-  *#selectBeyond(
+  *#selectExpired(
     table: EventTable,
-    own: RuleEvents,
+    ruleEvents: RuleEvents,
     { olderThanMs }: Rule,
     excess: Excess,
-    now: string,
+    futureKey: string,
   ): Generator<Row | undefined> {
     const oldest = olderThanMs === undefined ? 0 : Math.max(0, Date.now() - olderThanMs);
-    const oldestKey = table.ids.keyBefore(timeAt(oldest));
+    const oldestKey = table.ids.toKeyPrefix(formatEpochMs(oldest));
     // An event is too old, whatever its date, if a later one has been stored for too long.
     let lastOldSeq = 0;
-    present: for (const rows of own.byDate("")) {
+    present: for (const rows of ruleEvents.readByDate("")) {
       for (const row of rows) {
-        const isOver = row.key <= excess.lastKey;
-        if (row.key >= now || (!isOver && row.key >= oldestKey)) break present;
-        const { age, stay } = isOver ? { age: 0, stay: 0 } : readAge(table, row);
-        if (stay > (olderThanMs ?? Infinity)) lastOldSeq = Math.max(lastOldSeq, row.seq);
+        const isExcess = row.key <= excess.lastKey;
+        if (row.key >= futureKey || (!isExcess && row.key >= oldestKey)) break present;
+        const { ageMs, storedMs } = isExcess ? { ageMs: 0, storedMs: 0 } : readAge(table, row);
+        if (storedMs > (olderThanMs ?? Infinity)) lastOldSeq = Math.max(lastOldSeq, row.seq);
         // A write far in the future is from a clock that was wrong. Then the date decides.
-        if (isOver || Math.abs(age) > (olderThanMs ?? Infinity)) yield row;
+        if (isExcess || Math.abs(ageMs) > (olderThanMs ?? Infinity)) yield row;
       }
       yield undefined;
     }
-    for (const rows of own.byDate(now)) {
+    for (const rows of ruleEvents.readByDate(futureKey)) {
       for (const row of rows) {
-        const isOver = row.seq <= Math.max(excess.lastSeq, lastOldSeq);
-        if (isOver || (olderThanMs !== undefined && readAge(table, row).age > olderThanMs)) yield row;
+        const isExcess = row.seq <= Math.max(excess.lastSeq, lastOldSeq);
+        if (isExcess || (olderThanMs !== undefined && readAge(table, row).ageMs > olderThanMs)) yield row;
         else this.removed.ahead++;
       }
       yield undefined;
@@ -210,62 +216,67 @@ export abstract class Pruning implements PruneRun {
   }
 
   /** Removes the events of one rule that are beyond its limits, except for those that have to stay. */
-  async #applyRule(table: EventTable, rule: Rule, earlier: readonly Rule[]): Promise<void> {
+  async #applyRule(table: EventTable, rule: Rule, earlierRules: readonly Rule[]): Promise<void> {
     // The totals and the rows must agree. Otherwise the events that another prune removes meanwhile would count twice.
     using snapshot = new DisposableStack();
     snapshot.use(table.database.snapshot());
-    const own = await RuleEvents.count(table, rule, earlier, () => this.step());
+    const ruleEvents = await RuleEvents.count(table, rule, earlierRules, () => this.reportStep());
     // No skew is allowed here: a clock that is seconds ahead would push out the new events of a busy bus.
-    const now = table.ids.keyBefore(timeAt(Date.now() + 1));
-    const excess = await this.#findExcess(own, rule, now);
+    const futureKey = table.ids.toKeyPrefix(formatEpochMs(Date.now() + 1));
+    const excess = await this.#findExcess(ruleEvents, rule, futureKey);
     snapshot.dispose();
 
-    const before = this.removed.events;
-    const isCounted = rule.olderThanMs === undefined && rule.maxBytes === undefined && excess.total === own.events;
-    const expected = isCounted ? before + excess.total - (rule.keep ?? 0) : undefined;
-    const slice: Row[] = [];
-    const flush = () => slice.length > 0 ? this.removeSlice(slice.splice(0), table, expected) : undefined;
-    using opened = new DisposableStack();
+    const removedBefore = this.removed.events;
+    const isTotalKnown = rule.olderThanMs === undefined && rule.maxBytes === undefined &&
+      excess.total === ruleEvents.events;
+    const expected = isTotalKnown ? removedBefore + excess.total - (rule.keep ?? 0) : undefined;
+    const batch: Row[] = [];
+    const flush = () => batch.length > 0 ? this.removeBatch(batch.splice(0), table, expected) : undefined;
+    using resources = new DisposableStack();
     let isUnfinished: ((row: Row) => boolean) | undefined;
-    for (const row of this.#selectBeyond(table, own, rule, excess, now)) {
-      if (slice.length === this.maxSliceRows) await flush();
+    for (const row of this.#selectExpired(table, ruleEvents, rule, excess, futureKey)) {
+      if (batch.length === this.maxBatchRows) await flush();
       if (row === undefined) {
-        await this.step();
+        await this.reportStep();
         continue;
       }
       if (row.isRetained) {
         // An event that clears a topic can be removed only after the earlier ones.
         if (row.bytes === 0) await flush();
-        if (table.isInForce(row)) {
+        if (table.isEffectiveRetained(row)) {
           this.removed.retained++;
           continue;
         }
       }
       if (rule.keepLatest && table.isLatest(row)) continue;
-      isUnfinished ??= this.options.force ? () => false : await this.findUnfinished(table, opened);
+      isUnfinished ??= this.options.force ? () => false : await this.findUnfinished(table, resources);
       if (isUnfinished(row)) this.removed.unfinished++;
-      else slice.push(row);
+      else batch.push(row);
     }
     await flush();
-    this.rules.push({ rule, total: excess.total, left: Math.max(0, excess.total - (this.removed.events - before)) });
+    this.rules.push({
+      rule,
+      total: excess.total,
+      remaining: Math.max(0, excess.total - (this.removed.events - removedBefore)),
+    });
   }
 
   /** Reports one more step, and yields if the time slice is over. */
-  protected step(): Promise<void> | undefined {
+  protected reportStep(): Promise<void> | undefined {
     const { signal, onProgress } = this.options;
     signal?.throwIfAborted();
-    onProgress?.({ doing: "looking", done: ++this.#steps, total: undefined });
-    return this.rest();
+    onProgress?.({ phase: "looking", done: ++this.#steps, total: undefined });
+    return this.yieldIfExpired();
   }
 
   /** Lets other work run, if the time slice is over. */
-  protected rest(): Promise<void> | undefined {
-    return this.timeSlice.turn();
+  protected yieldIfExpired(): Promise<void> | undefined {
+    return this.timeSlice.yieldIfExpired();
   }
 }
 
 /** Returns the milliseconds since the last write to an event, and since its arrival. A copy can have an old write. */
-function readAge(table: EventTable, { id }: Row): { readonly age: number; readonly stay: number } {
+function readAge(table: EventTable, { id }: Row): { readonly ageMs: number; readonly storedMs: number } {
   const { written = -Infinity, arrived = Infinity } = table.readTimes(id);
-  return { age: Date.now() - written, stay: Date.now() - arrived };
+  return { ageMs: Date.now() - written, storedMs: Date.now() - arrived };
 }

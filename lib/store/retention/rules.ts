@@ -6,8 +6,8 @@
  *
  * @module
  */
-import { compileFilters, filterCovers, filterList } from "../../filter/filter.ts";
-import type { EventTable, Query, Row } from "../event_table.ts";
+import { compileFilters, filterCovers, toFilterList } from "../../filter/filter.ts";
+import type { EventTable, Row, RowQuery } from "../event_table.ts";
 
 /** Limits of a bus. An event over any of them is removed, unless it is the retained one of its topic. */
 export interface PruneLimits {
@@ -42,7 +42,7 @@ export interface Rule extends PruneLimits {
 }
 
 /** Number of events that are read from the table and removed at once. */
-export const SLICE = 256;
+export const PRUNE_BATCH_SIZE = 256;
 
 /** Each page of rows takes a search in each topic of a rule. Larger pages bound the searches for each row to this. */
 const MAX_SEARCHES_PER_ROW = 16;
@@ -62,7 +62,7 @@ export function listRules(policy: PrunePolicy): Rule[] {
   const rules: Rule[] = [];
   for (const rule of [...policy.rules ?? [], ...hasLimit(policy) ? [policy] : []]) {
     const { filter = ">", olderThanMs, keep, maxBytes, keepLatest } = rule;
-    const filters = filterList(filter);
+    const filters = toFilterList(filter);
     const earlier = rules.flatMap(({ filters }) => filters);
     if (filters.length > 0 && filters.every((narrow) => earlier.some((wide) => filterCovers(wide, narrow)))) {
       throw new RangeError(
@@ -85,7 +85,7 @@ export class RuleEvents {
   readonly #upTo: number;
   readonly #applies: (topic: string) => boolean;
   /** The ids of their topics; `undefined` if it is faster to read the rows of all topics. */
-  #topics: number[] | undefined;
+  #topicIds: number[] | undefined;
 
   private constructor(table: EventTable, upTo: number, applies: (topic: string) => boolean) {
     this.#table = table;
@@ -97,50 +97,50 @@ export class RuleEvents {
    * Counts the events of a rule. Call it in a snapshot of the table.
    *
    * @param earlier the rules before it
-   * @param rest is awaited after each batch of topics
+   * @param afterBatch is awaited after each batch of topics
    */
   static async count(
     table: EventTable,
     rule: Rule,
     earlier: readonly Rule[],
-    rest: () => unknown,
+    afterBatch: () => unknown,
   ): Promise<RuleEvents> {
     const matches = compileFilters(rule.filters);
-    const isTaken = compileFilters(earlier.flatMap(({ filters }) => filters));
-    const all = table.totals();
-    const own = new RuleEvents(table, all.upTo, (topic) => matches(topic) && !isTaken(topic));
+    const matchesEarlierRule = compileFilters(earlier.flatMap(({ filters }) => filters));
+    const totals = table.readTotals();
+    const ruleEvents = new RuleEvents(table, totals.upTo, (topic) => matches(topic) && !matchesEarlierRule(topic));
     if (earlier.length === 0 && rule.filters.includes(">")) {
-      own.events = all.events;
-      own.bytes = all.bytes;
-      return own;
+      ruleEvents.events = totals.events;
+      ruleEvents.bytes = totals.bytes;
+      return ruleEvents;
     }
     const ids: number[] = [];
-    for (const topics of table.countTopics(SLICE)) {
+    for (const topics of table.countTopics(PRUNE_BATCH_SIZE)) {
       for (const { id, topic, events, bytes } of topics) {
-        if (!own.#applies(topic)) continue;
+        if (!ruleEvents.#applies(topic)) continue;
         ids.push(id);
-        own.events += events;
-        own.bytes += bytes;
+        ruleEvents.events += events;
+        ruleEvents.bytes += bytes;
       }
-      await rest();
+      await afterBatch();
     }
-    if (ids.length <= all.events - own.events) own.#topics = ids;
-    return own;
+    if (ids.length <= totals.events - ruleEvents.events) ruleEvents.#topicIds = ids;
+    return ruleEvents;
   }
 
   /** Returns the events after a key, by date and in pages. */
-  byDate(key: string): Generator<Row[]> {
-    return this.#readPages((last, query) => this.#table.afterKey(last?.key ?? key, query));
+  readByDate(key: string): Generator<Row[]> {
+    return this.#readPages((last, query) => this.#table.readAfterKey(last?.key ?? key, query));
   }
 
   /** Returns the events in order of arrival, in pages. */
-  byArrival(): Generator<Row[]> {
-    return this.#readPages((last, query) => this.#table.afterSeq(last?.seq ?? 0, query));
+  readByArrival(): Generator<Row[]> {
+    return this.#readPages((last, query) => this.#table.readAfterSeq(last?.seq ?? 0, query));
   }
 
-  *#readPages(read: (last: Row | undefined, query: Query) => Row[]): Generator<Row[]> {
-    const topics = this.#topics;
-    const limit = Math.max(SLICE, Math.ceil((topics?.length ?? 0) / MAX_SEARCHES_PER_ROW));
+  *#readPages(read: (last: Row | undefined, query: RowQuery) => Row[]): Generator<Row[]> {
+    const topics = this.#topicIds;
+    const limit = Math.max(PRUNE_BATCH_SIZE, Math.ceil((topics?.length ?? 0) / MAX_SEARCHES_PER_ROW));
     const query = { filters: [">"], topics, upTo: this.#upTo, removedAfter: Number.MAX_SAFE_INTEGER, limit };
     let last: Row | undefined;
     do {

@@ -7,45 +7,45 @@
  *
  * @module
  */
-import { timeAt } from "../../time/clock.ts";
+import { formatEpochMs } from "../../time/clock.ts";
 import type { EventTable } from "../event_table.ts";
 import { formatPosition, isBelowFloor, locatePosition, type Offset, parsePosition } from "../position.ts";
 
 /** Maximum number of indexes. While the shared one has stalled, each process has its own. */
-const MAX_PLACES = 100;
+const MAX_OFFSETS = 100;
 
 /** A position, as one table sees it. Its text is the group's earliest date, or `-`, and the offsets. */
 export class GroupPosition {
   /** The offset in this table. */
-  readonly place: Offset;
+  readonly offset: Offset;
   readonly #table: EventTable;
   readonly #since: string;
-  readonly #others: readonly string[];
+  readonly #otherOffsets: readonly string[];
 
   /**
    * Returns the text of a new group's position.
    *
-   * @param since the date before which the events do not belong to the group, as `keyBefore` returns it
+   * @param since the date before which the events do not belong to the group, as `toKeyPrefix` returns it
    */
-  static start(table: EventTable, since: string | undefined): string {
+  static formatInitial(table: EventTable, since: string | undefined): string {
     const head = table.head();
-    return since === undefined || head.seq === 0 ? "-" : new GroupPosition(table, since).movedTo(head);
+    return since === undefined || head.seq === 0 ? "-" : new GroupPosition(table, since).formatWithOffset(head);
   }
 
   constructor(table: EventTable, text: string) {
-    const [since, ...places] = text.split(" ");
-    const own = places.find((text) => {
-      const place = parsePosition(text, table.ids);
+    const [since, ...offsets] = text.split(" ");
+    const ownOffset = offsets.find((text) => {
+      const offset = parsePosition(text, table.ids);
       // If the table has lost rows, they may be those of events before the group began.
-      return locatePosition(table, place) === place;
+      return locatePosition(table, offset) === offset;
     });
     this.#table = table;
     this.#since = since;
-    this.#others = places.filter((place) => place !== own);
-    this.place = own === undefined ? this.#beginning() : parsePosition(own, table.ids);
+    this.#otherOffsets = offsets.filter((offset) => offset !== ownOffset);
+    this.offset = ownOffset === undefined ? this.#createInitialOffset() : parsePosition(ownOffset, table.ids);
   }
 
-  #beginning(): Offset {
+  #createInitialOffset(): Offset {
     const { epoch, seq: upTo } = this.#table.head();
     return {
       epoch,
@@ -57,20 +57,20 @@ export class GroupPosition {
   /** Whether an event is before the group's position. */
   hasPassed(id: string): boolean {
     const seq = this.#table.findSeq(id) ?? Infinity;
-    return seq <= this.place.seq || this.excludes(id, seq);
+    return seq <= this.offset.seq || this.excludes(id, seq);
   }
 
   /**
    * Whether an event predates a group that began with `from: "now"`. A later copy has an old date, too.
    */
   excludes(id: string, seq: number): boolean {
-    if (!isBelowFloor(this.place.selection, seq, this.#table.ids.toKey(id))) return false;
+    if (!isBelowFloor(this.offset.selection, seq, this.#table.ids.toKey(id))) return false;
     const { written = 0 } = this.#table.readTimes(id);
-    return this.#table.ids.keyBefore(timeAt(written)) <= this.#since;
+    return this.#table.ids.toKeyPrefix(formatEpochMs(written)) <= this.#since;
   }
 
   /** Returns the text of the position with another offset in this table. */
-  movedTo(place: Offset): string {
-    return [this.#since, formatPosition(place), ...this.#others.slice(0, MAX_PLACES - 1)].join(" ");
+  formatWithOffset(offset: Offset): string {
+    return [this.#since, formatPosition(offset), ...this.#otherOffsets.slice(0, MAX_OFFSETS - 1)].join(" ");
   }
 }

@@ -11,22 +11,22 @@
  */
 import type { SubscribeOptions, Subscription } from "../../bus/bus.ts";
 import type { EventHead } from "../../event/event.ts";
-import { directoryOf, unlessMissing } from "../../files/paths.ts";
-import { openPlain } from "../../files/plain_file.ts";
+import { getParentDirectory, ignoreNotFound } from "../../files/paths.ts";
+import { openRegularFile } from "../../files/regular_file.ts";
 import { createFile, createLockFile, inheritPermissions } from "../../files/writer.ts";
 import { isDiskFull } from "../../runtime/errors.ts";
 import { formatTime, systemClock } from "../../time/clock.ts";
-import type { EventPage, GroupListener, GroupPlace, ProcessLock } from "../../work/group_host.ts";
-import { type EventTable, type IdFormat, PAGE } from "../event_table.ts";
+import type { EventPage, GroupCursor, GroupListener, ProcessLock } from "../../work/group_host.ts";
+import { type EventTable, type IdFormat, ROWS_PER_PAGE } from "../event_table.ts";
 import { GroupPosition } from "./group_position.ts";
 
 /** Age at which the file of a lock is touched, in milliseconds. Programs that clean `/tmp` remove old files. */
-const TOUCH_MS = 3_600_000;
+const LOCK_TOUCH_INTERVAL_MS = 3_600_000;
 
 /** A host whose events are in a table. */
 export abstract class TableHost {
   readonly #ids: IdFormat;
-  readonly #ownKeys = new Set<string>();
+  readonly #ownLockKeys = new Set<string>();
 
   constructor(ids: IdFormat) {
     this.#ids = ids;
@@ -35,7 +35,7 @@ export abstract class TableHost {
   /** The open database of the groups. */
   protected abstract readonly database: { readonly isRemoved: boolean } | undefined;
   /** Queries the table. Returns `undefined` if there is none at the moment. */
-  protected abstract ask<Result>(question: (table: EventTable) => Result): Result | undefined;
+  protected abstract queryTable<Result>(query: (table: EventTable) => Result): Result | undefined;
   /** Returns a stored event. */
   protected abstract findHead(id: string): EventHead | undefined;
   /** Subscribes to events whose payloads are not needed. */
@@ -45,68 +45,76 @@ export abstract class TableHost {
 
   // The events.
 
-  start(_: unknown, from: "start" | "now"): string {
-    const since = from === "now" ? this.#ids.keyBefore(formatTime(systemClock())) : undefined;
-    return this.ask((table) => GroupPosition.start(table, since)) ?? since ?? "-";
+  createStartPosition(_: unknown, from: "start" | "now"): string {
+    const since = from === "now" ? this.#ids.toKeyPrefix(formatTime(systemClock())) : undefined;
+    return this.queryTable((table) => GroupPosition.formatInitial(table, since)) ?? since ?? "-";
   }
 
-  after({ filters, position: text }: GroupPlace): EventPage | undefined {
-    return this.ask((table) => {
+  readNextPage({ filters, position: text }: GroupCursor): EventPage | undefined {
+    return this.queryTable((table) => {
       const position = new GroupPosition(table, text);
-      const { seq, selection } = position.place;
+      const { seq, selection } = position.offset;
       const head = table.head();
       if (seq >= head.seq) return undefined;
-      const rows = table.afterSeq(seq, { filters, upTo: head.seq, removedAfter: selection?.upTo ?? 0, limit: PAGE });
+      const rows = table.readAfterSeq(seq, {
+        filters,
+        upTo: head.seq,
+        removedAfter: selection?.upTo ?? 0,
+        limit: ROWS_PER_PAGE,
+      });
       if (rows.length === 0) return undefined;
       const page = { events: new Array<EventHead>(), removed: new Array<EventHead>() };
       for (const { id, seq, removed, topic = this.#ids.parseTopic?.(id) ?? "" } of rows) {
         if (position.excludes(id, seq)) continue;
         page[removed > 0 ? "removed" : "events"].push({ id, time: this.#ids.parseTime(id), topic });
       }
-      return { ...page, position: position.movedTo({ ...head, seq: rows[PAGE - 1]?.seq ?? head.seq, selection }) };
+      return {
+        ...page,
+        position: position.formatWithOffset({ ...head, seq: rows[ROWS_PER_PAGE - 1]?.seq ?? head.seq, selection }),
+      };
     });
   }
 
-  findAfter({ position }: GroupPlace, id: string): EventHead | undefined {
+  findBacklogEvent({ position }: GroupCursor, id: string): EventHead | undefined {
     const event = this.findHead(id);
-    return event && !this.ask((table) => new GroupPosition(table, position).hasPassed(id)) ? event : undefined;
+    return event && !this.queryTable((table) => new GroupPosition(table, position).hasPassed(id)) ? event : undefined;
   }
 
   isStored(id: string): boolean {
     return this.findHead(id) !== undefined;
   }
 
-  follow({ filters }: GroupPlace, { arrived, failed }: GroupListener, signal: AbortSignal): void {
-    const events = this.subscribe(filters, { resumable: true, signal, onGap: arrived });
+  follow({ filters }: GroupCursor, { onEvents, onError }: GroupListener, signal: AbortSignal): void {
+    const events = this.subscribe(filters, { resumable: true, signal, onGap: onEvents });
     const read = async () => {
       await events.ready;
-      arrived();
-      for await (const _ of events) arrived();
+      onEvents();
+      for await (const _ of events) onEvents();
     };
-    read().catch(failed);
+    read().catch(onError);
   }
 
   // The processes. The system unlocks a file when its process ends, however it ends. A stopped process keeps its jobs.
 
   lockProcess(): ProcessLock {
     const key = crypto.randomUUID();
-    const path = this.#lockPath(key);
+    const path = this.#getLockPath(key);
     const { database } = this;
     const file = this.#createLock(path);
     file.lockSync(true);
-    this.#ownKeys.add(key);
+    this.#ownLockKeys.add(key);
     return {
       key,
       renew() {
         const { nlink, mtime } = file.statSync();
-        if (Math.abs(Date.now() - Number(mtime)) > TOUCH_MS) file.utimeSync(new Date(), new Date());
+        if (Math.abs(Date.now() - Number(mtime)) > LOCK_TOUCH_INTERVAL_MS) file.utimeSync(new Date(), new Date());
         return nlink !== 0 && database?.isRemoved === false;
       },
       [Symbol.dispose]: () => {
         file.close();
-        this.#ownKeys.delete(key);
-        unlessMissing(() => Deno.removeSync(this.#lockPath(key)));
-        this.#keepSpare();
+        this.#ownLockKeys.delete(key);
+        ignoreNotFound(() => Deno.removeSync(this.#getLockPath(key)));
+        this.#ensureSpareFile();
       },
     };
   }
@@ -114,19 +122,19 @@ export abstract class TableHost {
   /** Uses the spare file if no inode is left. Otherwise no worker could start, and prune would keep all events. */
   #createLock(path: string): Deno.FsFile {
     try {
-      const file = createFile(path, "", inheritPermissions(Deno.statSync(directoryOf(path)), "writers' file"));
-      this.#keepSpare();
+      const file = createFile(path, "", inheritPermissions(Deno.statSync(getParentDirectory(path)), "writers' file"));
+      this.#ensureSpareFile();
       return file;
     } catch (error) {
       if (!isDiskFull(error)) throw error;
-      unlessMissing(() => Deno.renameSync(`${this.checkLockDirectory()}/spare`, path));
-      const file = unlessMissing(() => openPlain(path, { read: true, write: true }));
+      ignoreNotFound(() => Deno.renameSync(`${this.checkLockDirectory()}/spare`, path));
+      const file = ignoreNotFound(() => openRegularFile(path, { read: true, write: true }));
       if (file === undefined) throw error;
       return file;
     }
   }
 
-  #keepSpare(): void {
+  #ensureSpareFile(): void {
     try {
       createLockFile(`${this.checkLockDirectory()}/spare`);
     } catch {
@@ -136,18 +144,18 @@ export abstract class TableHost {
 
   /** Also removes the file of a stale lock. */
   isAlive(key: string): boolean {
-    if (this.#ownKeys.has(key)) return true;
+    if (this.#ownLockKeys.has(key)) return true;
     // Another user may have written any text into the database. It could lead out of the directory.
     if (!/^[\w-]+$/.test(key)) return false;
-    return unlessMissing(() => {
-      const path = this.#lockPath(key);
-      using file = openPlain(path);
+    return ignoreNotFound(() => {
+      const path = this.#getLockPath(key);
+      using file = openRegularFile(path);
       if (!file.tryLockSync(false)) return true;
       Deno.removeSync(path);
     }) ?? false;
   }
 
-  #lockPath(key: string): string {
+  #getLockPath(key: string): string {
     return `${this.checkLockDirectory()}/workers/${key}`;
   }
 }

@@ -5,8 +5,8 @@
  * @module
  */
 import type { Sqlite } from "../../files/sqlite.ts";
-import { compileSelector } from "../../work/end_events.ts";
-import { hasFinished, listGroups, unfinishedIds } from "../../work/job_store.ts";
+import { compileSelector } from "../../work/announcements.ts";
+import { hasFinished, listGroups, listUnfinishedIds } from "../../work/job_store.ts";
 import type { EventTable, Row } from "../event_table.ts";
 import { GroupPosition } from "./group_position.ts";
 
@@ -25,7 +25,7 @@ export function compileUnfinished(sql: Sqlite, table: EventTable): (row: Row) =>
       position: new GroupPosition(table, group.position),
     };
   });
-  const unfinished = unfinishedIds(sql);
+  const unfinished = listUnfinishedIds(sql);
   return ({ id, topic = "" }) =>
     unfinished.has(id) || groups.some(({ group, isSelected, position }) => {
       return isSelected(topic) && !position.hasPassed(id) && !hasFinished(sql, group, id);

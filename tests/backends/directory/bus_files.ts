@@ -1,11 +1,11 @@
 /** Creates, lists and reads the event files of a directory bus. */
-import { SHARED_FILE } from "../../../lib/backends/directory/index/database.ts";
+import { SHARED_INDEX_FILE } from "../../../lib/backends/directory/index/database.ts";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import type { SubscribeOptions } from "../../../mod.ts";
 import { exists, temporaryDirectory } from "../../support/temporary.ts";
 
 /** The database of the shared index, within a bus. */
-export const INDEX = `index/${SHARED_FILE}`;
+export const INDEX = `index/${SHARED_INDEX_FILE}`;
 
 /** Returns the name of an event that is dated a number of milliseconds after a moment long ago. */
 export function nameAt(milliseconds: number, topic = "n"): string {

@@ -9,7 +9,7 @@ const NAME = `${DAY}T03:04:05,000000001+00:00_color`;
 
 async function namesOf(catalog: EventCatalog, day: string): Promise<string[]> {
   const names = [];
-  for await (const entries of catalog.eventsOf(day)) names.push(...entries.map(({ name }) => name));
+  for await (const entries of catalog.listEvents(day)) names.push(...entries.map(({ name }) => name));
   return names.sort();
 }
 

@@ -1,6 +1,6 @@
 /** Compares cursors with a model while events are published, removed and read in any order. */
 import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
-import { topicOfName } from "../../../lib/backends/directory/name.ts";
+import { parseNameTopic } from "../../../lib/backends/directory/name.ts";
 import type { GapError } from "../../../mod.ts";
 import { take } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -77,7 +77,7 @@ async function read(
     assert(gone.has(id), `${id} still exists, or was not expected`);
     assert(!untils.has(id), `the gap until ${id} was reported twice`);
     untils.add(id);
-    for (const name of gone) if (topics?.includes(topicOfName(name))) reported.add(name);
+    for (const name of gone) if (topics?.includes(parseNameTopic(name))) reported.add(name);
   };
   await using bus = new DirectoryBus(`${directory}/bus`);
   await using events = bus.subscribe("wanted.*", { cursor: `${directory}/cursor`, until: "now", onGap });

@@ -2,11 +2,11 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import {
   formatName,
-  isLinked,
-  keyOf,
   mayHaveHeaders,
+  mayHaveVia,
   parseName,
-  timeOf,
+  parseNameTime,
+  toSortKey,
 } from "../../../lib/backends/directory/name.ts";
 import { isNewer } from "../../../lib/event/event.ts";
 
@@ -16,14 +16,14 @@ Deno.test("the name of an event is a time in the format of `date --iso-8601=ns`,
   assert.equal(formatName(NS, "color"), "2026-05-03T03:09:37,123456789+00:00_color");
   assert.equal(formatName(NS, "a/b_c"), "2026-05-03T03:09:37,123456789+00:00_a%2Fb_c");
   assert.equal(formatName(NS, "a/b_c", "linked"), "2026-05-03T03:09:37,123456789Z_a%2Fb_c");
-  assert(isLinked(formatName(NS, "n", "linked")) && !isLinked(formatName(NS, "n")));
-  assert(!isLinked(formatName(NS, "Z_Z_Z_Z_Z_Z_Z_Z_Z_Z_Z_Z_Z_Z_Z_Z_Z_Z_Z_Z_Z_Z_")));
+  assert(mayHaveVia(formatName(NS, "n", "linked")) && !mayHaveVia(formatName(NS, "n")));
+  assert(!mayHaveVia(formatName(NS, "Z_Z_Z_Z_Z_Z_Z_Z_Z_Z_Z_Z_Z_Z_Z_Z_Z_Z_Z_Z_Z_Z_")));
 });
 
 Deno.test("a name shows whether files accompany the event", () => {
   const shown = (["published", "headed", "linked"] as const).map((origin) => {
     const name = formatName(NS, "n", origin);
-    return [name.slice(29), isLinked(name), mayHaveHeaders(name)];
+    return [name.slice(29), mayHaveVia(name), mayHaveHeaders(name)];
   });
   assert.deepEqual(shown, [["+00:00_n", false, false], ["+0000_n", false, true], ["Z_n", true, true]]);
 });
@@ -88,9 +88,9 @@ Deno.test("names are sorted by their times in any format", () => {
     "2026-05-03T03:09:37,123456789+00:00_c",
     "2026-05-03T03:09:37.2Z_a",
   ];
-  const times = ordered.toReversed().sort((a, b) => keyOf(a) < keyOf(b) ? -1 : 1).map(timeOf);
+  const times = ordered.toReversed().sort((a, b) => toSortKey(a) < toSortKey(b) ? -1 : 1).map(parseNameTime);
   assert.deepEqual(times, times.toSorted());
-  assert(keyOf(ordered[3]) > keyOf(ordered[2]));
+  assert(toSortKey(ordered[3]) > toSortKey(ordered[2]));
 });
 
 Deno.test("property: `ls`, cursors and clients sort events in the same order", () => {
@@ -102,8 +102,11 @@ Deno.test("property: `ls`, cursors and clients sort events in the same order", (
     const sorted = names.toSorted();
     for (let i = 1; i < sorted.length; i++) {
       const [before, after] = [sorted[i - 1], sorted[i]];
-      assert.equal(keyOf(after) > keyOf(before), before !== after);
-      assert.equal(isNewer({ id: after, time: timeOf(after) }, { id: before, time: timeOf(before) }), before !== after);
+      assert.equal(toSortKey(after) > toSortKey(before), before !== after);
+      assert.equal(
+        isNewer({ id: after, time: parseNameTime(after) }, { id: before, time: parseNameTime(before) }),
+        before !== after,
+      );
     }
   }));
 });

@@ -1,7 +1,7 @@
 /** How a subscription to a directory ends, and which events it leaves out. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { formatName, timeOf } from "../../../lib/backends/directory/name.ts";
+import { formatName, parseNameTime } from "../../../lib/backends/directory/name.ts";
 import { within } from "../../support/deadline.ts";
 import { REJECT } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -33,7 +33,12 @@ Deno.test("a subscriber reads no event from after the end of its subscription", 
   for (const name of after) Deno.symlinkSync("/nowhere", `${directory.path}/events/${name}`);
   await using bus = new DirectoryBus(directory.path);
   for (const resumable of [false, true]) {
-    const events = bus.subscribe(">", { ...REJECT, from: "start", until: { before: timeOf(after[0]) }, resumable });
+    const events = bus.subscribe(">", {
+      ...REJECT,
+      from: "start",
+      until: { before: parseNameTime(after[0]) },
+      resumable,
+    });
     assert.deepEqual(await Array.fromAsync(events, ({ id }) => id), before);
   }
 });

@@ -89,8 +89,8 @@ Deno.test("prune removes nothing from a directory that replaces another during t
   make(other, names);
   const pruning = prune(path, {
     keep: 1,
-    onProgress: ({ doing, done }) => {
-      if (doing !== "removing" || done !== 2) return;
+    onProgress: ({ phase, done }) => {
+      if (phase !== "removing" || done !== 2) return;
       Deno.renameSync(`${path}/events`, `${path}/before`);
       Deno.renameSync(`${other}/events`, `${path}/events`);
     },

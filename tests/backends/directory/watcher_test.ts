@@ -9,18 +9,18 @@ const DIRECTORY = "/bus/events";
 
 const NAME = nameAt(0);
 
-const DEAF: WatchListener = { appeared() {}, vanished() {}, changed() {}, dropped() {}, ended() {} };
+const DEAF: WatchListener = { onFileAdded() {}, onFileRemoved() {}, onChange() {}, onOverflow() {}, onEnd() {} };
 
 /** A watcher, and the names of its callbacks in order. */
 class WatcherScene implements Disposable {
   readonly watch: ScriptedWatch = new ScriptedWatch(DIRECTORY);
   readonly calls: string[] = [];
   readonly watcher: DirectoryWatcher = new DirectoryWatcher(DIRECTORY, undefined, {
-    appeared: (name) => this.calls.push(`appeared ${name}`),
-    vanished: (name) => this.calls.push(`vanished ${name}`),
-    changed: () => this.calls.push("changed"),
-    dropped: () => this.calls.push("dropped"),
-    ended: () => this.calls.push("ended"),
+    onFileAdded: (name) => this.calls.push(`appeared ${name}`),
+    onFileRemoved: (name) => this.calls.push(`vanished ${name}`),
+    onChange: () => this.calls.push("changed"),
+    onOverflow: () => this.calls.push("dropped"),
+    onEnd: () => this.calls.push("ended"),
   });
 
   [Symbol.dispose](): void {
@@ -56,9 +56,9 @@ Deno.test("a watcher remembers a dropped watch event until a listing begins", as
   using scene = new WatcherScene();
   scene.watch.dropped();
   await turn();
-  assert.deepEqual([scene.calls, scene.watcher.hasDropped], [["dropped"], true]);
-  scene.watcher.forgetDrops();
-  assert(!scene.watcher.hasDropped);
+  assert.deepEqual([scene.calls, scene.watcher.hasOverflowed], [["dropped"], true]);
+  scene.watcher.clearOverflow();
+  assert(!scene.watcher.hasOverflowed);
 });
 
 Deno.test("a watcher has reported all earlier files when its barrier has passed", async () => {
@@ -66,12 +66,12 @@ Deno.test("a watcher has reported all earlier files when its barrier has passed"
   const { path } = directory;
   make(path, []);
   const appeared = new Set<string>();
-  const watcher = new DirectoryWatcher(`${path}/events`, path, { ...DEAF, appeared: (name) => appeared.add(name) });
+  const watcher = new DirectoryWatcher(`${path}/events`, path, { ...DEAF, onFileAdded: (name) => appeared.add(name) });
   try {
     for (let count = 1; count <= 50; count++) {
       make(path, [nameAt(count)]);
-      await watcher.barrier();
-      assert(watcher.hasDropped || appeared.size === count, `${appeared.size} of ${count} files were reported`);
+      await watcher.awaitBarrier();
+      assert(watcher.hasOverflowed || appeared.size === count, `${appeared.size} of ${count} files were reported`);
     }
   } finally {
     watcher.close();
@@ -110,7 +110,7 @@ Deno.test("a watcher does not wait for a named pipe that another user has put in
   Deno.chmodSync(directory.path, 0o1777);
   const pipe = `${directory.path}/pipe`;
   const { promise: appeared, resolve } = Promise.withResolvers<string>();
-  const watcher = new DirectoryWatcher(directory.path, undefined, { ...DEAF, appeared: resolve });
+  const watcher = new DirectoryWatcher(directory.path, undefined, { ...DEAF, onFileAdded: resolve });
   try {
     assert((await new Deno.Command("mkfifo", { args: [pipe] }).output()).success);
     Deno.writeTextFileSync(`${directory.path}/${NAME}`, "");

@@ -1,6 +1,6 @@
 /** HubBus, which uses a hub as a bus. */
 import { HubBus } from "../../../lib/hub/mod.ts";
-import { membersOf } from "../../../lib/hub/protocol/envelope.ts";
+import { toRecord } from "../../../lib/hub/protocol/envelope.ts";
 import { BusError, FilterError, openBus, SlowConsumerError, TopicError, UnreadableEventError } from "../../../mod.ts";
 import { RestartedHub, startHub } from "../../hub/running_hub.ts";
 import { eventOf, type Peer, ScriptedHub, timeOf } from "../../hub/scripted_hub.ts";
@@ -257,7 +257,7 @@ Deno.test("a subscriber that pauses keeps some MiB in memory and then receives e
       const peer = await hub.next();
       connections++;
       const asked = await peer.expect("__subscribe");
-      const after = Number(String(membersOf(asked.payload).after ?? "p0").slice(1));
+      const after = Number(String(toRecord(asked.payload).after ?? "p0").slice(1));
       assert(after <= sent);
       peer.subscribed(asked, `p${after}`);
       sent = await flood(peer, after, total);

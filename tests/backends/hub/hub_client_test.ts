@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { parseHubAddress } from "../../../lib/backends/hub/address.ts";
 import { HubClient } from "../../../lib/backends/hub/hub_client.ts";
 import type { HubClientOptions } from "../../../lib/backends/hub/options.ts";
-import { transportTo } from "../../../lib/backends/hub/transport.ts";
+import { createUrlTransport } from "../../../lib/backends/hub/transport.ts";
 import { BusError } from "../../../mod.ts";
 import { ScriptedHub, timeOf } from "../../hub/scripted_hub.ts";
 import { within } from "../../support/deadline.ts";
@@ -19,12 +19,12 @@ class Recorder implements AsyncDisposable {
       this.told.push(line);
       this.#waiting?.();
     };
-    this.client = new HubClient(transportTo(parseHubAddress(url)), {
-      event: (topic, { payload }) => tell(`${topic} ${JSON.stringify(payload)}`),
-      opened: () => tell("opened"),
-      ended: ({ reason }) => tell(`ended: ${reason}`),
-      refused: (filters, reason) => tell(`refused ${filters}: ${reason}`),
-      missed: (reason) => tell(`missed: ${reason}`),
+    this.client = new HubClient(createUrlTransport(parseHubAddress(url)), {
+      onEvent: (topic, { payload }) => tell(`${topic} ${JSON.stringify(payload)}`),
+      onOpen: () => tell("opened"),
+      onClose: ({ reason }) => tell(`ended: ${reason}`),
+      onRefused: (filters, reason) => tell(`refused ${filters}: ${reason}`),
+      onResumeFailure: (reason) => tell(`missed: ${reason}`),
       error: (reason) => tell(`error: ${reason}`),
     }, { ...options, timing: { retryMs: 1, ...options.timing } });
   }
@@ -87,29 +87,29 @@ Deno.test("a client subscribes with one request to the filters added in one turn
   await using recorder = new Recorder(hub.url);
   const { client } = recorder;
   const peer = await hub.next();
-  client.add("a");
-  client.add("b");
-  client.add("a");
+  client.subscribe("a");
+  client.subscribe("b");
+  client.subscribe("a");
   const first = await peer.expect("__subscribe");
   assert.deepEqual(first.payload, { topic: ["a", "b"], replay: 0 });
-  client.add("c");
+  client.subscribe("c");
   await Promise.resolve();
-  client.add("d");
-  client.remove("b");
-  const settled = client.settled();
+  client.subscribe("d");
+  client.unsubscribe("b");
+  const settled = client.waitUntilSubscribed();
   peer.subscribed(first, "7");
   assert.deepEqual((await peer.next()).payload, { topic: ["b"] });
   const second = await peer.expect("__subscribe");
   assert.deepEqual(second.payload, { topic: ["c", "d"], replay: 0 });
   peer.subscribed(second, "8");
   await within(settled, "the filters in force");
-  client.remove("a");
-  client.remove("c");
+  client.unsubscribe("a");
+  client.unsubscribe("c");
   const dropped = await peer.expect("__unsubscribe");
   assert.deepEqual(dropped.payload, { topic: ["a", "c"] });
-  client.remove("d");
-  client.add("d");
-  client.add("e");
+  client.unsubscribe("d");
+  client.subscribe("d");
+  client.subscribe("e");
   assert.deepEqual(await peer.accept("9"), { topic: ["e"], replay: 0 });
 });
 
@@ -117,16 +117,16 @@ Deno.test("a client that reconnects resumes all live filters with one request, a
   await using hub = new ScriptedHub();
   await using recorder = new Recorder(hub.url);
   const { client } = recorder;
-  client.add("n");
+  client.subscribe("n");
   const first = await hub.next();
   await first.accept("p0");
-  client.add("m.*");
+  client.subscribe("m.*");
   await first.accept("p0");
   first.events(1, 3, 2);
   await recorder.until("n 2");
   first.close(1001, "the hub is ending");
   await recorder.until("ended");
-  client.add("new");
+  client.subscribe("new");
   const second = await hub.next();
   const again = await second.expect("__subscribe");
   assert.deepEqual(again.payload, { topic: ["n", "m.*"], after: "p2" });
@@ -149,10 +149,10 @@ Deno.test("a client that has received no event resumes where it subscribed", asy
   ) {
     await using hub = new ScriptedHub();
     await using recorder = new Recorder(hub.url);
-    recorder.client.add("n");
+    recorder.client.subscribe("n");
     const first = await hub.next();
     await first.accept(at);
-    await within(recorder.client.settled(), "the filter in force");
+    await within(recorder.client.waitUntilSubscribed(), "the filter in force");
     first.close();
     const second = await hub.next();
     assert.deepEqual(await second.accept(at), { topic: ["n"], ...beginning });
@@ -166,7 +166,7 @@ Deno.test("a client that has received no event resumes where it subscribed", asy
 Deno.test("a client that cannot resume subscribes from now and reports that events may have been missed", async () => {
   await using hub = new ScriptedHub();
   await using recorder = new Recorder(hub.url);
-  recorder.client.add("n");
+  recorder.client.subscribe("n");
   const first = await hub.next();
   await first.accept();
   first.events(1, 2);
@@ -178,7 +178,10 @@ Deno.test("a client that cannot resume subscribes from now and reports that even
   // The same ids again: such a bus counts from the start after a restart.
   second.events(1, 2);
   await recorder.until("missed");
-  await within(new Promise<void>((resolve) => recorder.client.settled().then(resolve)), "the filter in force");
+  await within(
+    new Promise<void>((resolve) => recorder.client.waitUntilSubscribed().then(resolve)),
+    "the filter in force",
+  );
   second.events(3);
   await recorder.until("n 3");
   assert.deepEqual(recorder.told.slice(-4), ["missed: this bus keeps no events", "n 1", "n 2", "n 3"]);
@@ -187,7 +190,7 @@ Deno.test("a client that cannot resume subscribes from now and reports that even
 Deno.test("a client resumes a replay and its live filters each after their own position, and gets each event once", async () => {
   await using hub = new ScriptedHub();
   await using recorder = new Recorder(hub.url);
-  recorder.client.add("n");
+  recorder.client.subscribe("n");
   const first = await hub.next();
   await first.accept("p0");
   first.close();
@@ -196,7 +199,7 @@ Deno.test("a client resumes a replay and its live filters each after their own p
   const replay = await second.expect("__subscribe");
   second.send({ type: "__subscribed", payload: { ref: replay.ref } });
   second.replay(replay, 1);
-  recorder.client.add("*");
+  recorder.client.subscribe("*");
   await second.accept("p2");
   second.events(3);
   await recorder.until("n 3");
@@ -220,17 +223,17 @@ Deno.test("a client resumes a replay and its live filters each after their own p
 Deno.test("a client asks again for the other filters when the hub refuses one", async () => {
   await using hub = new ScriptedHub();
   await using recorder = new Recorder(hub.url);
-  for (const filter of ["a", "secret", "b"]) recorder.client.add(filter);
-  const settled = recorder.client.settled().catch((error) => error);
+  for (const filter of ["a", "secret", "b"]) recorder.client.subscribe(filter);
+  const settled = recorder.client.waitUntilSubscribed().catch((error) => error);
   const first = await hub.next();
   await first.refuse("you may not", "secret");
   assert.deepEqual(await first.accept("1"), { topic: ["a", "b"], replay: 0 });
   await recorder.until("refused secret: you may not");
   assert.match((await settled).message, /^ws:.*: you may not$/);
-  recorder.client.remove("secret");
-  await within(recorder.client.settled(), "the filters in force");
+  recorder.client.unsubscribe("secret");
+  await within(recorder.client.waitUntilSubscribed(), "the filters in force");
   // The client asks for the refused filter on the next connection again, but not together with the accepted ones.
-  recorder.client.add("secret");
+  recorder.client.subscribe("secret");
   await first.refuse("still not");
   await recorder.until("refused secret: still not");
   first.close();
@@ -242,7 +245,7 @@ Deno.test("a client asks again for the other filters when the hub refuses one", 
 Deno.test("a client reconnects when the hub can no longer serve a subscription", async () => {
   await using hub = new ScriptedHub();
   await using recorder = new Recorder(hub.url, { from: "start" });
-  recorder.client.add("n");
+  recorder.client.subscribe("n");
   const first = await hub.next();
   const { ref } = await first.expect("__subscribe");
   first.send({ type: "__position", payload: { ref, position: "1" } }, { type: "__subscribed", payload: { ref } });
@@ -255,7 +258,7 @@ Deno.test("a client reconnects when the hub can no longer serve a subscription",
 
 Deno.test("a client pings a silent hub, and reconnects if no answer comes", async () => {
   await using hub = new ScriptedHub();
-  await using recorder = new Recorder(hub.url, { timing: { idleMs: 20, answerMs: 1000 } });
+  await using recorder = new Recorder(hub.url, { timing: { idleMs: 20, pongMs: 1000 } });
   const first = await hub.next();
   await first.expect("__ping");
   first.send({ type: "__pong", payload: null });
@@ -307,13 +310,13 @@ Deno.test("a client waits longer after each failed attempt until the hub has ans
   });
   const timing = { retryMs: 4, maxRetryMs: 64 };
   await using recorder = new Recorder(hub.url, { timing });
-  recorder.client.add("n");
+  recorder.client.subscribe("n");
   while (attempts.length < 9) await new Promise((resolve) => setTimeout(resolve, 1));
   // Timers never fire early. After the first few attempts, each wait is at least half of the longest.
   for (let i = 6; i < 9; i++) assert(attempts[i] - attempts[i - 1] >= 31, `${attempts}`);
   refused = false;
   await (await hub.next()).accept("1");
-  await within(recorder.client.settled(), "the filter in force");
+  await within(recorder.client.waitUntilSubscribed(), "the filter in force");
 });
 
 Deno.test("a client sends events in order and resolves each when the hub acknowledges it", async () => {
@@ -365,16 +368,16 @@ Deno.test("a client that subscribes and then publishes sends the subscription fi
   const { client } = recorder;
   const peer = await hub.next();
   await recorder.until("opened");
-  client.add("a");
+  client.subscribe("a");
   const published = [client.publish("n", envelope(1))];
   await peer.accept("1");
   assert.equal(await peer.publish(), 1);
   // A second `__subscribe` waits for the answer to the first, and events published after it wait, too.
-  client.add("b");
+  client.subscribe("b");
   const asked = await peer.expect("__subscribe");
   published.push(client.publish("n", envelope(2)));
   assert.equal(await peer.publish(), 2);
-  client.add("c");
+  client.subscribe("c");
   published.push(client.publish("n", envelope(3)));
   peer.subscribed(asked, "1");
   await peer.accept("1");
@@ -410,9 +413,9 @@ Deno.test("the publish queue and the bytes in flight are bounded", async () => {
   const frames = [];
   // The client sends 256 KiB of events, and no more until an answer arrives.
   for (let i = 0; i < 26; i++) frames.push(await peer.next());
-  client.add("a");
+  client.subscribe("a");
   await peer.accept("1");
-  await within(client.settled(), "the filter in force");
+  await within(client.waitUntilSubscribed(), "the filter in force");
   // By now, any further event would have arrived.
   assert.equal(peer.waiting, 0);
   peer.send({ type: "__published", payload: { ref: frames[0].ref, at: "1" } });
@@ -449,16 +452,16 @@ Deno.test("a client that is closed sends its queued events first", async () => {
   await using hub = new ScriptedHub();
   await using recorder = new Recorder(hub.url);
   const { client } = recorder;
-  client.add("n");
+  client.subscribe("n");
   const peer = await hub.next();
   await peer.accept("1");
-  await within(client.settled(), "the filter in force");
+  await within(client.waitUntilSubscribed(), "the filter in force");
   const published = client.publish("n", envelope("last"));
-  client.add("never asked for");
-  const settled = client.settled();
+  client.subscribe("never asked for");
+  const settled = client.waitUntilSubscribed();
   const closed = client.close();
   assert.throws(() => client.publish("n", envelope("later")), /was closed/);
-  await assert.rejects(client.settled(), /was closed/);
+  await assert.rejects(client.waitUntilSubscribed(), /was closed/);
   await assert.rejects(settled, /was closed/);
   peer.events(5);
   assert.equal(await peer.publish("2"), "last");
@@ -496,8 +499,8 @@ Deno.test("a client that is closed when its next attempt is due does not connect
       throw new Error("the hub is away");
     },
   }, {
-    event() {},
-    ended(_, retryMs = 0) {
+    onEvent() {},
+    onClose(_, retryMs = 0) {
       Deno.stat(".").then(() => {
         client.close();
         closed.resolve(attempts);

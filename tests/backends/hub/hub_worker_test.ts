@@ -1,9 +1,9 @@
 /** Workers and operators at a hub on a directory, and a worker whose network is cut. */
 import assert from "node:assert/strict";
 import { parseHubAddress } from "../../../lib/backends/hub/address.ts";
-import { TIMING } from "../../../lib/backends/hub/options.ts";
-import { transportTo } from "../../../lib/backends/hub/transport.ts";
-import { IDLE_MS } from "../../../lib/http/transports/transport.ts";
+import { DEFAULT_TIMING } from "../../../lib/backends/hub/options.ts";
+import { createUrlTransport } from "../../../lib/backends/hub/transport.ts";
+import { IDLE_TIMEOUT_MS } from "../../../lib/http/transports/transport.ts";
 import { HubBus, serveHub } from "../../../lib/hub/mod.ts";
 import { isLost } from "../../../lib/work/job.ts";
 import { MemoryBus } from "../../../mod.ts";
@@ -23,11 +23,11 @@ testRemoteWork({
 });
 
 Deno.test("a worker whose network is cut aborts its job while the hub still keeps it", async () => {
-  assert.equal(IDLE_MS, 2 * TIMING.idleMs, "a worker infers from its own time how long the hub waits");
+  assert.equal(IDLE_TIMEOUT_MS, 2 * DEFAULT_TIMING.idleMs, "a worker infers from its own time how long the hub waits");
   await using bus = new MemoryBus();
   await using hub = await serveHub(bus, { port: 0, dashboard: false });
   await using network = new Switchboard(Number(new URL(hub.url).port));
-  const transport = transportTo(parseHubAddress(`ws://127.0.0.1:${network.port}`));
+  const transport = createUrlTransport(parseHubAddress(`ws://127.0.0.1:${network.port}`));
   await using client = new HubBus({ ...transport, idleMs: 500 });
   await using jobs = client.work("g", ">", { backoffMs: [1, 1] });
   await jobs.ready;

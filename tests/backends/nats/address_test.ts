@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { parseNatsAddress } from "../../../lib/backends/nats/address.ts";
-import { withoutSecrets } from "../../../lib/bus/address.ts";
+import { redactSecrets } from "../../../lib/bus/address.ts";
 import { BusError, openBus } from "../../../mod.ts";
 
 Deno.test("an address is parsed into servers, prefix and login", () => {
@@ -19,7 +19,7 @@ Deno.test("an address is parsed into servers, prefix and login", () => {
   ) {
     const parsed = parseNatsAddress(address);
     assert.deepEqual([parsed.servers, parsed.prefix, parsed.login, parsed.tls], [servers, prefix, login, false]);
-    assert(!parsed.shown.includes("@"), parsed.shown);
+    assert(!parsed.redacted.includes("@"), parsed.redacted);
   }
   assert.equal(parseNatsAddress("tls://h/x").tls, true);
 });
@@ -67,5 +67,5 @@ Deno.test("a login is removed from any text that contains an address", () => {
       // A server may log what a client has sent.
       ["a".repeat(65_000), "a".repeat(65_000)],
     ]
-  ) assert.equal(withoutSecrets(text), shown);
+  ) assert.equal(redactSecrets(text), shown);
 });

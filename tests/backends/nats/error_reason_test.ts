@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { jetStreamReason, natsReason } from "../../../lib/backends/nats/error_reason.ts";
+import { describeJetStreamError, describeNatsError } from "../../../lib/backends/nats/error_reason.ts";
 import { errors } from "../../../lib/backends/nats/library.ts";
 
 Deno.test("errors of the NATS client have a reason for the user", () => {
@@ -12,18 +12,18 @@ Deno.test("errors of the NATS client have a reason for the user", () => {
       [new Error("Connection refused (os error 111)"), "connection refused"],
       [new Error("maximum messages exceeded"), "maximum messages exceeded"],
     ] as const
-  ) assert.equal(natsReason(error), reason);
+  ) assert.equal(describeNatsError(error), reason);
 });
 
 Deno.test("an untrusted certificate is reported as the reason", () => {
   const error = new Error("invalid peer certificate: Expired");
-  assert.match(natsReason(error), /^its certificate has expired; renew it/);
+  assert.match(describeNatsError(error), /^its certificate has expired; renew it/);
 });
 
 Deno.test("a server without JetStream is reported, with the remedy", () => {
-  assert.match(jetStreamReason(new Error("JetStream not enabled for account")), /start it with -js/);
+  assert.match(describeJetStreamError(new Error("JetStream not enabled for account")), /start it with -js/);
   assert.equal(
-    jetStreamReason(new errors.TimeoutError()),
+    describeJetStreamError(new errors.TimeoutError()),
     "it does not answer; check the address, and the log of the server",
   );
 });

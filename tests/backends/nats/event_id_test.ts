@@ -4,19 +4,19 @@ import {
   formatPosition,
   parseEventId,
   parsePosition,
-  streamIdOf,
+  toStreamId,
 } from "../../../lib/backends/nats/event_id.ts";
 import { BusError } from "../../../lib/errors/bus_error.ts";
 
 Deno.test("an event id holds the sequence and the stream", () => {
-  const parts = { sequence: 42, streamId: streamIdOf("2026-05-08T12:34:56.123456789Z") };
+  const parts = { sequence: 42, streamId: toStreamId("2026-05-08T12:34:56.123456789Z") };
   const id = formatEventId(parts);
   assert.equal(id, "42-didas4dg96hh");
   assert.deepEqual(parseEventId(id), parts);
 });
 
 Deno.test("a stream that was created a nanosecond later has another id", () => {
-  assert.notEqual(streamIdOf("2026-05-08T12:34:56.123456789Z"), streamIdOf("2026-05-08T12:34:56.12345679Z"));
+  assert.notEqual(toStreamId("2026-05-08T12:34:56.123456789Z"), toStreamId("2026-05-08T12:34:56.12345679Z"));
 });
 
 Deno.test("text that is not an event id is refused", () => {

@@ -1,14 +1,14 @@
 import assert from "node:assert/strict";
 import {
-  asHeaders,
+  encodeDeduplicationId,
   encodeHeaders,
   parseHeaders,
   readHeaders,
   type ReceivedHeaders,
-  repeatableMessageId,
+  toMsgHdrs,
 } from "../../../lib/backends/nats/headers.ts";
 import { headers, type MsgHdrs } from "../../../lib/backends/nats/library.ts";
-import { newIdentity } from "../../../lib/bus/identity.ts";
+import { generateIdentity } from "../../../lib/bus/identity.ts";
 import { RefusedEventError } from "../../../mod.ts";
 
 const TIME = "2026-05-08T12:34:56.123456789Z";
@@ -38,7 +38,7 @@ Deno.test("encoded headers keep their bytes when others are encoded", () => {
 
 Deno.test("headers for the client encode to the same bytes", () => {
   const bytes = encodeHeaders("a-1", {});
-  assert.equal((asHeaders(bytes) as unknown as { encode(): Uint8Array }).encode(), bytes);
+  assert.equal((toMsgHdrs(bytes) as unknown as { encode(): Uint8Array }).encode(), bytes);
 });
 
 Deno.test("a dated message id gives the time of an event", () => {
@@ -65,7 +65,7 @@ Deno.test("the time of a copy and that of its original are read if both are time
 });
 
 Deno.test("the buses of an event are read only if all are identities", () => {
-  const via = [newIdentity(), newIdentity()];
+  const via = [generateIdentity(), generateIdentity()];
   assert.deepEqual(read({ "Ollie-Via": via.join(" ") }).via, via);
   assert.equal(read({ "Ollie-Via": `${via[0]} elsewhere` }).via, undefined);
 });
@@ -92,6 +92,6 @@ Deno.test("an event cannot have a header that NATS or Ollie uses", () => {
 });
 
 Deno.test("a repeatable message id is ASCII without a newline", () => {
-  assert.equal(repeatableMessageId("é\r\na b"), "%C3%A9%0D%0Aa%20b");
-  assert.equal(repeatableMessageId("\ud800"), "%EF%BF%BD");
+  assert.equal(encodeDeduplicationId("é\r\na b"), "%C3%A9%0D%0Aa%20b");
+  assert.equal(encodeDeduplicationId("\ud800"), "%EF%BF%BD");
 });

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { nanosecondsOf, normalTime } from "../../../lib/backends/nats/event_id.ts";
+import { normalizeServerTime, parseServerTime } from "../../../lib/backends/nats/event_id.ts";
 
 Deno.test("a server's time is converted to UTC with nine digits", () => {
   for (
@@ -9,9 +9,9 @@ Deno.test("a server's time is converted to UTC with nine digits", () => {
       ["2026-05-08T12:34:56.123456789Z", "2026-05-08T12:34:56.123456789Z"],
       ["2026-05-08T14:34:56.5+02:00", "2026-05-08T12:34:56.500000000Z"],
     ]
-  ) assert.equal(normalTime(written), time);
+  ) assert.equal(normalizeServerTime(written), time);
 });
 
 Deno.test("a server's time for an empty stream counts as 1970", () => {
-  assert.equal(nanosecondsOf("0001-01-01T00:00:00Z"), 0n);
+  assert.equal(parseServerTime("0001-01-01T00:00:00Z"), 0n);
 });

@@ -1,6 +1,11 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { covers, subjectOf, subjectsOf, topicOfSubject } from "../../../lib/backends/nats/subject.ts";
+import {
+  coversSubject,
+  filtersToSubjects,
+  subjectToTopic,
+  topicToSubject,
+} from "../../../lib/backends/nats/subject.ts";
 import { checkTopic } from "../../../lib/event/topic.ts";
 import { compileFilter, filterCovers } from "../../../lib/filter/filter.ts";
 
@@ -22,11 +27,11 @@ const topics = fc.array(
 
 Deno.test("property: each topic can be read back from its subject, which is valid and unique", () => {
   fc.assert(fc.property(topics, topics, (topic, other) => {
-    const subject = subjectOf("a.b", topic);
-    assert.equal(topicOfSubject("a.b", subject), topic);
+    const subject = topicToSubject("a.b", topic);
+    assert.equal(subjectToTopic("a.b", subject), topic);
     // deno-lint-ignore no-control-regex
     assert.match(subject, /^a\.b(\.[^.*>\s\0-\x1f\x7f]+)+$/u);
-    assert.equal(subject === subjectOf("a.b", other), topic === other);
+    assert.equal(subject === topicToSubject("a.b", other), topic === other);
   }));
 });
 
@@ -41,8 +46,8 @@ Deno.test("property: an event that matches a filter has exactly one of the subje
     .map((segments) => segments.join("."));
   fc.assert(
     fc.property(filters, topic, (filters, topic) => {
-      const subjects = subjectsOf("p", filters);
-      const matching = subjects.filter((subject) => covers(subject, subjectOf("p", topic)));
+      const subjects = filtersToSubjects("p", filters);
+      const matching = subjects.filter((subject) => coversSubject(subject, topicToSubject("p", topic)));
       assert(matching.length <= 1, `${topic} has ${matching.join(" and ")}`);
       if (filters.some((filter) => compileFilter(filter)(topic))) assert.equal(matching.length, 1);
     }),
@@ -52,7 +57,7 @@ Deno.test("property: an event that matches a filter has exactly one of the subje
 
 Deno.test("a subject from another program has the topic that it looks like", () => {
   const topicsOf = [["a.color", "color"], ["a.50%", "50%"], ["a.%2e", "%2e"], ["a.x%2Ey", "x%2Ey"], ["a.%20", "%20"]];
-  for (const [subject, topic] of topicsOf) assert.equal(topicOfSubject("a", subject), topic);
+  for (const [subject, topic] of topicsOf) assert.equal(subjectToTopic("a", subject), topic);
 });
 
 Deno.test("filters become few subjects, which neither overlap nor are too long", () => {
@@ -72,15 +77,15 @@ Deno.test("filters become few subjects, which neither overlap nor are too long",
       [Array.from({ length: 17 }, (_, i) => `n${i}`), ["p.>"]],
       [[], []],
     ] as const
-  ) assert.deepEqual(subjectsOf("p", filters), subjects);
-  assert.deepEqual(subjectsOf("p", ["a", "b"], 1), ["p.>"]);
-  assert.deepEqual(subjectsOf("p", ["a", "a"], 1), ["p.a"]);
+  ) assert.deepEqual(filtersToSubjects("p", filters), subjects);
+  assert.deepEqual(filtersToSubjects("p", ["a", "b"], 1), ["p.>"]);
+  assert.deepEqual(filtersToSubjects("p", ["a", "a"], 1), ["p.a"]);
 });
 
 Deno.test("property: one subject covers another as filters do", () => {
   const pattern = fc.tuple(fc.array(fc.constantFrom("a", "b", "*"), { minLength: 1, maxLength: 3 }), fc.boolean())
     .map(([tokens, open]) => ["p", ...tokens, ...open ? [">"] : []].join("."));
   fc.assert(fc.property(pattern, pattern, (wide, narrow) => {
-    assert.equal(covers(wide, narrow), filterCovers(wide, narrow));
+    assert.equal(coversSubject(wide, narrow), filterCovers(wide, narrow));
   }));
 });

@@ -131,7 +131,7 @@ Deno.test("a client gives up a server that does not answer, or is silent later",
   await input.fill();
   output.send({ type: "Rattach", tag: 0, qid: { type: 0, version: 0, path: 0n } });
   await using client = await connecting;
-  client.watch(1);
+  client.startHeartbeat(1);
   await assert.rejects(client.stat("event"), silence);
 });
 

@@ -1,13 +1,13 @@
 /** Addresses of Redis buses. */
 import assert from "node:assert/strict";
-import { nameOfServer, parseRedisAddress } from "../../../lib/backends/redis/address.ts";
+import { formatEndpoint, parseRedisAddress } from "../../../lib/backends/redis/address.ts";
 import { BusError } from "../../../mod.ts";
 
 Deno.test("an address names the servers, the login, the database and the key", () => {
   const read = (address: string) => {
-    const { servers, primary, tls, database, key, login, shown } = parseRedisAddress(address);
+    const { servers, primary, tls, database, key, login, redacted } = parseRedisAddress(address);
     const user = login && `${login.username}:${login.password}`;
-    return [servers.map(nameOfServer).join(" "), primary, tls, database, key, user, shown].join(" | ");
+    return [servers.map(formatEndpoint).join(" "), primary, tls, database, key, user, redacted].join(" | ");
   };
   const expected = {
     "redis://h/app": "h:6379 |  | false | 0 | app |  | redis://h:6379/app",

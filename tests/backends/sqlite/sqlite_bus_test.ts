@@ -75,7 +75,7 @@ test("the catalog lists, finds and reads events by day", async (bus) => {
   await bus.publish("a_b/c", "old", { time: OLD });
   const { time } = await bus.publish("a", "new");
   assert.deepEqual(await bus.catalog.days(), ["2020-05-08", time.slice(0, 10)]);
-  const [entry, ...others] = (await Array.fromAsync(bus.catalog.eventsOf("2020-05-08"))).flat();
+  const [entry, ...others] = (await Array.fromAsync(bus.catalog.listEvents("2020-05-08"))).flat();
   assert.deepEqual([await bus.catalog.find(entry.name), await bus.catalog.find(`x${entry.name}`), others], [
     entry,
     undefined,

@@ -21,7 +21,7 @@ Deno.test("a cursor returns the recorded position and the later events when it i
   const path = `${directory.path}/cursor`;
   {
     using cursor = await CursorFile.open(path);
-    assert.equal(cursor.state.reached, undefined);
+    assert.equal(cursor.state.committed, undefined);
     for (const record of [START, event(2), event(4), at(2), event(5)]) cursor.record(record);
   }
   using cursor = await CursorFile.open(path);
@@ -182,7 +182,7 @@ Deno.test({
     await reader.cancel();
     await holder.status;
     using cursor = await CursorFile.open(path);
-    assert.deepEqual(cursor.state.reached, START);
+    assert.deepEqual(cursor.state.committed, START);
   },
 });
 
@@ -204,5 +204,5 @@ Deno.test("a cursor stays whole when it could not be written for a while", async
     cursor.record(at(count));
   }
   using cursor = await CursorFile.open(path);
-  assert.deepEqual(cursor.state.reached, at(count));
+  assert.deepEqual(cursor.state.committed, at(count));
 });

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
 import { DurableSubscription } from "../../../lib/bus/subscription/durable.ts";
-import { PulledSubscription } from "../../../lib/bus/subscription/subscription.ts";
+import { PullSubscription } from "../../../lib/bus/subscription/subscription.ts";
 import {
   BusError,
   BusEvent,
@@ -165,7 +165,7 @@ Deno.test("several calls of next() with a cursor return the events in order and 
 });
 
 /** A subscription to a list of events, whose ids are rising numbers. A position is such an id. */
-class ListSubscription extends PulledSubscription {
+class ListSubscription extends PullSubscription {
   readonly #rest: BusEvent[];
   #position: string;
 
@@ -174,7 +174,7 @@ class ListSubscription extends PulledSubscription {
     const { from } = options;
     this.#position = typeof from === "object" && "after" in from ? from.after : "0";
     this.#rest = events.filter(({ id }) => Number(id) > Number(this.#position)).reverse();
-    this.begun();
+    this.markReady();
   }
 
   override get position(): string {
@@ -227,8 +227,8 @@ Deno.test("a cursor can be opened again after a signal or an error has ended a l
 });
 
 /** A subscription to a bus that cannot be reached: it does not begin by itself. */
-class AwaySubscription extends PulledSubscription {
-  begin = () => this.begun();
+class AwaySubscription extends PullSubscription {
+  begin = () => this.markReady();
   protected override take = () => undefined;
   protected override release() {}
 }

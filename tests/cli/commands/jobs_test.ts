@@ -1,7 +1,7 @@
 /** `ollie jobs`: the groups of a bus, their jobs, and the actions of an operator. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { MAX_OUTPUT } from "../../../lib/work/job.ts";
+import { MAX_OUTPUT_LENGTH } from "../../../lib/work/job.ts";
 import { make } from "../../backends/directory/bus_files.ts";
 import { OLLIE, ollie, Running } from "../../support/ollie.ts";
 import { takeJob } from "../../support/reading.ts";
@@ -107,10 +107,10 @@ Deno.test("ollie jobs logs -f follows a job through its attempts, and reports ou
   first.log("two");
   await first.retry({ delayMs: 0, reason: "exit status 1" });
   const second = await takeJob(worker);
-  second.log("x".repeat(MAX_OUTPUT + 7));
+  second.log("x".repeat(MAX_OUTPUT_LENGTH + 7));
   await second.ack();
   assert.equal((await logs.status).code, 0);
-  assert.deepEqual(await logs.stdout.rest(), ["two", "x".repeat(MAX_OUTPUT)]);
+  assert.deepEqual(await logs.stdout.rest(), ["two", "x".repeat(MAX_OUTPUT_LENGTH)]);
   assert.deepEqual((await logs.stderr.rest()).map(withoutTimes), [
     `ollie jobs: attempt 1 of ${id}`,
     "ollie jobs: attempt 1 failed: exit status 1",

@@ -1,6 +1,6 @@
 /** The manual page, as the programs that check and show manual pages read it. */
 import assert from "node:assert/strict";
-import { BACKENDS, prefixesOf } from "../../../lib/backends/registry.ts";
+import { BACKENDS, listSchemes } from "../../../lib/backends/registry.ts";
 import { ollie, subcommandNames } from "../../support/ollie.ts";
 
 Deno.test("the manual page describes every subcommand and option", async () => {
@@ -20,7 +20,7 @@ Deno.test("the manual page describes every subcommand and option", async () => {
       "SEE ALSO",
     ]
   ) assert(page.includes(`\n.SH "${heading}"\n`), heading);
-  for (const prefix of BACKENDS.flatMap(prefixesOf)) assert(page.includes(prefix), prefix);
+  for (const prefix of BACKENDS.flatMap(listSchemes)) assert(page.includes(prefix), prefix);
   for (const name of await subcommandNames()) {
     assert(page.includes(`\n.SS "${name}: `), name);
     const { stdout: help } = await ollie([name, "--help"]);

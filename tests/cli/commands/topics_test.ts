@@ -1,7 +1,7 @@
 /** `ollie topics` and `ollie stat`. */
 import assert from "node:assert/strict";
 import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
-import { countOnBus, EventCounts } from "../../../lib/cli/output/event_counts.ts";
+import { countByReplay, EventCounts } from "../../../lib/cli/output/event_counts.ts";
 import { ollie } from "../../support/ollie.ts";
 import { exists, temporaryDirectory } from "../../support/temporary.ts";
 
@@ -107,7 +107,7 @@ Deno.test("topics counts the events of a subscription as it counts those of an i
   await publishThree(directory.path);
   await using bus = new DirectoryBus(directory.path);
   const missing: string[] = [];
-  const sent = await countOnBus(bus, [">"], ({ message }) => missing.push(message));
+  const sent = await countByReplay(bus, [">"], ({ message }) => missing.push(message));
   const listed = new EventCounts((await bus.summary()).topics);
   assert.deepEqual([sent.topics, sent.total, missing], [listed.topics, listed.total, []]);
 });

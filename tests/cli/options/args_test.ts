@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { UsageError } from "../../../lib/cli/errors.ts";
-import { listed, nearest, parseArgs } from "../../../lib/cli/options/args.ts";
+import { findClosestMatch, formatList, parseArgs } from "../../../lib/cli/options/args.ts";
 
 const table = {
   monitor: { short: "m", help: "" },
@@ -66,15 +66,15 @@ Deno.test("an option with a choice of words has their type", () => {
 });
 
 Deno.test(`a list of words ends in "or" or "and"`, () => {
-  assert.equal(listed(["a"], "or"), "a");
-  assert.equal(listed(["a", "b"], "or"), "a or b");
-  assert.equal(listed(["a", "b", "c"], "and"), "a, b and c");
+  assert.equal(formatList(["a"], "or"), "a");
+  assert.equal(formatList(["a", "b"], "or"), "a or b");
+  assert.equal(formatList(["a", "b", "c"], "and"), "a, b and c");
 });
 
 Deno.test("nearest finds a similar word, and nothing if none is similar", () => {
-  assert.equal(nearest("pubb", ["pub", "sub"]), "pub");
-  assert.equal(nearest("upb", ["pub", "sub"]), "pub");
-  assert.equal(nearest("SUB", ["pub", "sub"]), "sub");
-  assert.equal(nearest("", ["pub", "sub"]), undefined);
-  assert.equal(nearest("hub", ["prune", "completions"]), undefined);
+  assert.equal(findClosestMatch("pubb", ["pub", "sub"]), "pub");
+  assert.equal(findClosestMatch("upb", ["pub", "sub"]), "pub");
+  assert.equal(findClosestMatch("SUB", ["pub", "sub"]), "sub");
+  assert.equal(findClosestMatch("", ["pub", "sub"]), undefined);
+  assert.equal(findClosestMatch("hub", ["prune", "completions"]), undefined);
 });

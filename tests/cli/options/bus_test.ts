@@ -7,15 +7,15 @@ import { command as pub } from "../../../lib/cli/commands/pub/mod.ts";
 import { command as serve9p } from "../../../lib/cli/commands/serve9p.ts";
 import { command as sub } from "../../../lib/cli/commands/sub.ts";
 import { UsageError } from "../../../lib/cli/errors.ts";
-import { backendOptionsOf } from "../../../lib/cli/options/backend.ts";
-import { findBus, parseBusArgs } from "../../../lib/cli/options/bus.ts";
+import { getBackendOptions } from "../../../lib/cli/options/backend.ts";
+import { parseBusArgs, resolveBus } from "../../../lib/cli/options/bus.ts";
 import { BusError } from "../../../mod.ts";
 
 Deno.test("a path opens a directory, with and without a scheme", async () => {
   for (
     const [address, path] of [["/tmp/a", "/tmp/a"], ["dir:/tmp/a", "/tmp/a"], ["ab:c", undefined], ["./ab:c", "./ab:c"]]
   ) {
-    const found = findBus(address ?? "", {});
+    const found = resolveBus(address ?? "", {});
     if (path === undefined) await assert.rejects(found, BusError);
     else assert.deepEqual(await found, { path, permissions: ["read", "write"] });
   }
@@ -29,24 +29,28 @@ Deno.test("another address is opened by its backend, with the permissions that i
       ["ws://localhost:8080", HubBus, ["net"]],
     ] as const
   ) {
-    const found = await findBus(address, {});
+    const found = await resolveBus(address, {});
     assert(found.path === undefined && found.bus instanceof type, address);
     assert.deepEqual(found.permissions, permissions);
   }
 });
 
 Deno.test("an option of a backend is parsed, and refused with the address of another", async () => {
-  const { values, given, operands } = await parseBusArgs({ lines: { help: "" } }, ["--stream=A", "--lines", "/tmp/a"]);
-  assert.deepEqual([values, given, operands], [{ lines: true }, { stream: "A" }, ["/tmp/a"]]);
-  await assert.rejects(findBus("/tmp/a", given), UsageError);
-  await assert.rejects(findBus("ws://localhost", given), {
+  const { values, backendFlags, operands } = await parseBusArgs({ lines: { help: "" } }, [
+    "--stream=A",
+    "--lines",
+    "/tmp/a",
+  ]);
+  assert.deepEqual([values, backendFlags, operands], [{ lines: true }, { stream: "A" }, ["/tmp/a"]]);
+  await assert.rejects(resolveBus("/tmp/a", backendFlags), UsageError);
+  await assert.rejects(resolveBus("ws://localhost", backendFlags), {
     message: "--stream needs nats://HOST:PORT/PREFIX, not ws://localhost",
   });
 });
 
 Deno.test("no option of a subcommand has the name of a backend's option", () => {
   for (const command of [pub, sub, serve9p, hub, link]) {
-    const names = Object.keys(backendOptionsOf(command));
+    const names = Object.keys(getBackendOptions(command));
     assert(names.includes("stream"));
     assert.deepEqual(names.filter((name) => Object.hasOwn(command.options, name)), [], command.name);
   }

@@ -35,7 +35,7 @@ Deno.test("a template escapes only the event's own text for a terminal", () => {
 });
 
 Deno.test("a template that ends in a newline or NUL needs no other terminator", () => {
-  const hasEnd = (text: string) => parseTemplate(text, "--format").hasEnd;
+  const hasEnd = (text: string) => parseTemplate(text, "--format").hasTerminator;
   assert.deepEqual(["{id}\\n", "{id}\\0", "{id}\n", "{id}\\n ", "\\n{id}", "{id}"].map(hasEnd), [
     true,
     true,

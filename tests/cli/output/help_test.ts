@@ -1,7 +1,13 @@
 import assert from "node:assert/strict";
 import { BACKENDS } from "../../../lib/backends/registry.ts";
 import type { Command } from "../../../lib/cli/options/command.ts";
-import { backendHelp, commandHelp, splitParagraphs, usageOf, wrapText } from "../../../lib/cli/output/help.ts";
+import {
+  formatBackendHelp,
+  formatCommandHelp,
+  formatOperands,
+  splitParagraphs,
+  wrapText,
+} from "../../../lib/cli/output/help.ts";
 
 const STREAM = { isTerminal: () => false };
 
@@ -22,7 +28,7 @@ const command: Command = {
 
 Deno.test("the help lists the options and operands of the table", () => {
   assert.equal(
-    commandHelp(command, BACKENDS, STREAM),
+    formatCommandHelp(command, BACKENDS, STREAM),
     `Usage: ollie try [OPTIONS] WHAT [WHERE]
 
 Examples:
@@ -48,14 +54,14 @@ More: ollie manual | man -l -
 });
 
 Deno.test("the help of a BUS lists an address of each backend, and its default", () => {
-  const help = commandHelp({ ...command, operands: [{ value: "BUS", optional: true }] }, BACKENDS, STREAM);
+  const help = formatCommandHelp({ ...command, operands: [{ value: "BUS", optional: true }] }, BACKENDS, STREAM);
   assert(help.includes("\nBUS (default: $OLLIE_BUS, or .): PATH, sqlite:FILE, unix:PATH, ws://HOST:PORT,\n"), help);
   assert(!help.includes("mem:"), "no other process can open such a bus");
 });
 
 Deno.test("the help of a BUS lists only the backends that the subcommand takes", () => {
   const operands = [{ value: "BUS", backends: ["directory", "redis"], optional: true } as const];
-  const help = commandHelp({ ...command, operands }, BACKENDS, STREAM);
+  const help = formatCommandHelp({ ...command, operands }, BACKENDS, STREAM);
   assert(help.includes("\nBUS (default: $OLLIE_BUS, or .): PATH, redis://HOST:PORT/KEY\n"), help);
 });
 
@@ -63,7 +69,7 @@ Deno.test("the help describes the options that fit on one screen, and only names
   const options = Object.fromEntries(
     Array.from({ length: 50 }, (_, i) => [`option-${i}`, { value: "N", help: "try" }]),
   );
-  const lines = commandHelp({ ...command, options }, BACKENDS, STREAM).split("\n");
+  const lines = formatCommandHelp({ ...command, options }, BACKENDS, STREAM).split("\n");
   assert(lines.length <= 39, `${lines.length} lines`);
   const [named] = lines.filter((line) => line.startsWith("  and --option-"));
   assert(named !== undefined && lines.some((line) => line.includes("--option-49 N")));
@@ -71,7 +77,7 @@ Deno.test("the help describes the options that fit on one screen, and only names
 
 Deno.test("the help of each backend shows its addresses, its options and examples", () => {
   for (const backend of BACKENDS) {
-    const help = backendHelp(backend, STREAM);
+    const help = formatBackendHelp(backend, STREAM);
     for (const word of [...backend.addresses, "Examples:\n"]) assert(help.includes(word), word);
     for (const { flag } of Object.values(backend.options)) assert(help.includes(`      --${flag}`), flag);
     for (const line of help.split("\n")) assert(line.length <= 80, line);
@@ -79,10 +85,10 @@ Deno.test("the help of each backend shows its addresses, its options and example
 });
 
 Deno.test("the usage line has optional parts in brackets", () => {
-  assert.equal(usageOf([]), "");
-  assert.equal(usageOf([{ value: "A" }]), "A");
-  assert.equal(usageOf([{ value: "A", optional: true }, { value: "B", optional: true }]), "[A [B]]");
-  assert.equal(usageOf([{ value: "A", words: {}, skippable: true }, { value: "B" }]), "[A] B");
+  assert.equal(formatOperands([]), "");
+  assert.equal(formatOperands([{ value: "A" }]), "A");
+  assert.equal(formatOperands([{ value: "A", optional: true }, { value: "B", optional: true }]), "[A [B]]");
+  assert.equal(formatOperands([{ value: "A", words: {}, skippable: true }, { value: "B" }]), "[A] B");
 });
 
 Deno.test("the help breaks lines between words only", () => {

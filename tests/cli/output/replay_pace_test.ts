@@ -7,8 +7,8 @@ const at = (seconds: number) => new Date(Date.UTC(2026, 0, 1) + seconds * 1000).
 Deno.test("each delay counts from the first event, not from the last wait", () => {
   const pace = new ReplayPace(10);
   const began = performance.now();
-  assert(pace.delayBefore(at(0)) <= 0);
-  const delays = [3600, 7200, 86_400].map((seconds) => pace.delayBefore(at(seconds)));
+  assert(pace.computeDelay(at(0)) <= 0);
+  const delays = [3600, 7200, 86_400].map((seconds) => pace.computeDelay(at(seconds)));
   const passed = performance.now() - began;
   for (const [i, expected] of [360_000, 720_000, 8_640_000].entries()) {
     assert(delays[i] <= expected && delays[i] >= expected - passed, `${delays[i]} for ${expected}`);
@@ -17,17 +17,17 @@ Deno.test("each delay counts from the first event, not from the last wait", () =
 
 Deno.test("an event without a date, or dated before the first one, is due at once", () => {
   const pace = new ReplayPace(1);
-  for (const time of [at(10), at(0), ""]) assert(pace.delayBefore(time) <= 0);
+  for (const time of [at(10), at(0), ""]) assert(pace.computeDelay(time) <= 0);
 });
 
 Deno.test("a wait ends when its signal is aborted", async () => {
   const pace = new ReplayPace(0.001);
   const stop = new AbortController();
-  await pace.until(at(0), stop.signal);
-  const waiting = pace.until(at(86_400), stop.signal);
+  await pace.waitUntilDue(at(0), stop.signal);
+  const waiting = pace.waitUntilDue(at(86_400), stop.signal);
   stop.abort();
   await waiting;
-  await pace.until(at(86_400), stop.signal);
+  await pace.waitUntilDue(at(86_400), stop.signal);
 });
 
 Deno.test("a speed is a number with or without its x, or max", () => {

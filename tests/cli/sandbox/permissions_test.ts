@@ -1,6 +1,6 @@
 /** Missing permissions of Deno: ollie reports which one it lacks, and for what. */
 import assert from "node:assert/strict";
-import { missingPermission } from "../../../lib/runtime/errors.ts";
+import { explainPermissionError } from "../../../lib/runtime/errors.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 const SOURCE = new URL("../../../", import.meta.url).pathname;
@@ -133,7 +133,7 @@ Deno.test("ollie names a file of its own that it may not read, and shows its hel
 
 Deno.test("ollie reports a missing permission correctly for names with any characters", () => {
   const requires = (what: string, kind = "read") =>
-    missingPermission(`Requires ${kind} access to "${what}", run again with the --allow-${kind} flag`);
+    explainPermissionError(`Requires ${kind} access to "${what}", run again with the --allow-${kind} flag`);
   assert.equal(requires("/a b"), "Deno does not let this program read /a b: start it with --allow-read");
   assert.equal(requires("/a,b"), "Deno does not let this program read /a,b: start it with --allow-read");
   assert.equal(
@@ -151,14 +151,14 @@ Deno.test("ollie reports a missing permission correctly for names with any chara
   );
   assert.equal(requires("/bin/sh", "run"), "Deno does not let this program do that: start it with --allow-run");
   assert.equal(
-    missingPermission(
+    explainPermissionError(
       'Requires net access to "a:1", specify the required permissions during compilation using `deno compile --allow-net`',
     ),
     "Deno does not let this program use the network at a:1: start it with --allow-net=a:1",
   );
   assert.equal(
-    missingPermission("Requires sys access, run again with the --allow-sys flag"),
+    explainPermissionError("Requires sys access, run again with the --allow-sys flag"),
     "Deno does not let this program do that: start it with --allow-sys",
   );
-  assert.equal(missingPermission("No such file or directory (os error 2)"), undefined);
+  assert.equal(explainPermissionError("No such file or directory (os error 2)"), undefined);
 });

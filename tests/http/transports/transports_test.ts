@@ -1,6 +1,6 @@
 /** The bytes of HTTP on both transports: bodies in pieces, pipelined requests, and clients that leave. */
 import assert from "node:assert/strict";
-import { sizedResponse } from "../../../lib/http/app.ts";
+import { createSizedResponse } from "../../../lib/http/app.ts";
 import { serveOnDeno } from "../../../lib/http/transports/deno.ts";
 import type { HttpServer } from "../../../lib/http/transports/transport.ts";
 import { serveOnWs } from "../../../lib/http/transports/ws.ts";
@@ -46,11 +46,11 @@ class Scene implements AsyncDisposable {
 
   async #respond(request: Request): Promise<Response> {
     const { pathname } = new URL(request.url);
-    if (pathname === "/large") return sizedResponse(LARGE, { headers: {} });
-    if (pathname === "/ignore") return sizedResponse("too large\n", { status: 413, headers: {} });
+    if (pathname === "/large") return createSizedResponse(LARGE, { headers: {} });
+    if (pathname === "/ignore") return createSizedResponse("too large\n", { status: 413, headers: {} });
     if (pathname === "/echo") {
       const text = await request.text().catch(() => undefined);
-      return sizedResponse(`got ${text}\n`, { status: text === undefined ? 400 : 200, headers: {} });
+      return createSizedResponse(`got ${text}\n`, { status: text === undefined ? 400 : 200, headers: {} });
     }
     if (pathname === "/late") {
       this.asked.resolve();

@@ -1,7 +1,7 @@
 /** The counts of the dashboard's chart. */
 import assert from "node:assert/strict";
 import { Activity } from "../../../lib/hub/dashboard/activity.ts";
-import { timeAt } from "../../../lib/time/clock.ts";
+import { formatEpochMs } from "../../../lib/time/clock.ts";
 
 const NOW = Date.UTC(2020, 0, 10, 12);
 const { signal } = new AbortController();
@@ -9,7 +9,7 @@ const { signal } = new AbortController();
 const eventOf = (id: string, secondsAgo: number) => ({
   id,
   topic: "a",
-  time: timeAt(NOW - secondsAgo * 1000),
+  time: formatEpochMs(NOW - secondsAgo * 1000),
   line: "{}",
 });
 
@@ -55,7 +55,7 @@ Deno.test("a short range has bars of a second, also if the bus has old events", 
 Deno.test("bars are partial before the page was opened, in a gap, and without a connection", () => {
   const activity = new Activity(NOW - 119_000);
   activity.addGap(NOW - 50_500, NOW - 49_000);
-  activity.awaySince = NOW - 1000;
+  activity.disconnectedSince = NOW - 1000;
   const partial = activity.bars(NOW, Infinity).filter(({ isPartial }) => isPartial);
   assert.deepEqual(partial.map(({ since }) => (NOW - since) / 1000), [120, 51, 50, 1, 0]);
 });

@@ -6,7 +6,7 @@ import { type EventPage, History } from "../../../lib/hub/dashboard/events/histo
 import { parseSearch } from "../../../lib/hub/dashboard/events/search.ts";
 import { type ReadStored, readStored } from "../../../lib/hub/dashboard/events/stored.ts";
 import { serveHub } from "../../../lib/hub/mod.ts";
-import { timeAt } from "../../../lib/time/clock.ts";
+import { formatEpochMs } from "../../../lib/time/clock.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 const { signal: never } = new AbortController();
@@ -60,7 +60,7 @@ Deno.test("pages follow each other in both directions without missing an event",
 
 Deno.test("the pages of a period end at both of its times", async () => {
   await using hub = await hubWith(0);
-  const at = (second: number) => timeAt(Date.UTC(2020, 0, 1, 0, 0, second));
+  const at = (second: number) => formatEpochMs(Date.UTC(2020, 0, 1, 0, 0, second));
   for (let i = 0; i < 400; i++) await hub.bus.publish("n", `n${i}.`, { time: at(i) });
   const history = new History(hub.read, { filters: [">"], texts: [], matches: () => true }, {
     since: at(50),
@@ -145,7 +145,7 @@ Deno.test("a search reports how far it is, and continues there if it was stopped
     pages.push(page);
     stopped.abort();
   });
-  const [{ events, isEnd, reached }] = pages;
-  assert.deepEqual([pages.length, events, isEnd, reached], [1, [], false, hub.times[99]]);
+  const [{ events, isEnd, searchedTo }] = pages;
+  assert.deepEqual([pages.length, events, isEnd, searchedTo], [1, [], false, hub.times[99]]);
   assert.deepEqual(range(await turn(history, "earlier")), [5, 5, 1]);
 });

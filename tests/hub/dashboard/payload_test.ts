@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
-import { payloadInFull, payloadLine } from "../../../lib/hub/dashboard/events/payload.ts";
-import { envelopeOf } from "../../../lib/hub/protocol/envelope.ts";
+import { formatFullPayload, formatPayloadPreview } from "../../../lib/hub/dashboard/events/payload.ts";
+import { formatEnvelope } from "../../../lib/hub/protocol/envelope.ts";
 
 const utf8 = new TextEncoder();
 
 function envelope(payload: string | Uint8Array): string {
   const bytes = typeof payload === "string" ? utf8.encode(payload) : payload;
-  return envelopeOf({ topic: "color", payload: bytes });
+  return formatEnvelope({ topic: "color", payload: bytes });
 }
 
 Deno.test("payloadLine shows a payload on one line, as it is on the bus", () => {
@@ -21,18 +21,20 @@ Deno.test("payloadLine shows a payload on one line, as it is on the bus", () => 
     "a\tb\u0007c": "a b c",
     "": "",
   };
-  for (const [payload, line] of Object.entries(lines)) assert.equal(payloadLine(envelope(payload)), line, payload);
-  assert.equal(payloadLine(envelope(new Uint8Array([0, 255]))), "binary, 2 bytes");
-  assert.equal(payloadLine(envelope("x".repeat(10_000))).length, 301);
+  for (const [payload, line] of Object.entries(lines)) {
+    assert.equal(formatPayloadPreview(envelope(payload)), line, payload);
+  }
+  assert.equal(formatPayloadPreview(envelope(new Uint8Array([0, 255]))), "binary, 2 bytes");
+  assert.equal(formatPayloadPreview(envelope("x".repeat(10_000))).length, 301);
 });
 
 Deno.test("payloadInFull reads JSON, with its numbers as they were, and leaves other text as it is", () => {
   const text = '{"a":1.0,"b":12345678901234567890}';
-  const { value, whole, kind, size } = payloadInFull(envelope(text));
-  assert.deepEqual([JSON.stringify(value), whole, kind, size], [text, text, "JSON", 34]);
+  const { value, fullText, kind, size } = formatFullPayload(envelope(text));
+  assert.deepEqual([JSON.stringify(value), fullText, kind, size], [text, text, "JSON", 34]);
   const other = { value: undefined, shown: "å\n", whole: "å\n", kind: "text", size: 3 };
-  assert.deepEqual(payloadInFull(envelope("å\n")), other);
-  const { shown: cut, whole: long } = payloadInFull(envelope("x".repeat(200_000)));
+  assert.deepEqual(formatFullPayload(envelope("å\n")), other);
+  const { displayText: cut, fullText: long } = formatFullPayload(envelope("x".repeat(200_000)));
   assert.match(cut, /x\n… cut here: 100000 more characters$/);
   assert.equal(long.length, 200_000);
 });
@@ -40,13 +42,13 @@ Deno.test("payloadInFull reads JSON, with its numbers as they were, and leaves o
 Deno.test("deeply nested JSON is shown as it is", () => {
   for (const depth of [400, 600, 100_000]) {
     const payload = `${"[".repeat(depth)}${Array(100_000).fill(1)}${"]".repeat(depth)}`;
-    assert.equal(payloadLine(envelope(payload)), `${"[".repeat(300)}…`);
-    assert.equal(payloadInFull(envelope(payload)).whole, payload);
+    assert.equal(formatPayloadPreview(envelope(payload)), `${"[".repeat(300)}…`);
+    assert.equal(formatFullPayload(envelope(payload)).fullText, payload);
   }
 });
 
 Deno.test("payloadInFull shows bytes that are not text as a dump", () => {
-  const { shown, kind, size } = payloadInFull(envelope(new Uint8Array([0, 255, 0x6f, 0x6b])));
+  const { displayText, kind, size } = formatFullPayload(envelope(new Uint8Array([0, 255, 0x6f, 0x6b])));
   assert.deepEqual([kind, size], ["binary", 4]);
-  assert.match(shown, /^00000000 {2}00 ff 6f 6b {2,}\.\.ok$/);
+  assert.match(displayText, /^00000000 {2}00 ff 6f 6b {2,}\.\.ok$/);
 });

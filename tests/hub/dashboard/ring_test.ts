@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
-import { Ring } from "../../../lib/hub/dashboard/events/ring.ts";
+import { EventRing } from "../../../lib/hub/dashboard/events/ring.ts";
 
 const event = (order: number, length = 1) => ({ order, topic: "a", time: "", line: "x".repeat(length) });
-const orders = (ring: Ring) => ring.list().map(({ order }) => order);
+const orders = (ring: EventRing) => ring.list().map(({ order }) => order);
 
 Deno.test("a Ring keeps the latest events, by number and size, and returns how many it dropped", () => {
-  const ring = new Ring(3, 10);
+  const ring = new EventRing(3, 10);
   assert.deepEqual([1, 2, 3, 4].map((order) => ring.push(event(order))), [0, 0, 0, 1]);
   assert.deepEqual(orders(ring), [2, 3, 4]);
   assert.equal(ring.push(event(5, 9)), 2);
@@ -17,7 +17,7 @@ Deno.test("a Ring keeps the latest events, by number and size, and returns how m
 });
 
 Deno.test("a Ring keeps the latest events however many there were", () => {
-  const ring = new Ring(3, 1000);
+  const ring = new EventRing(3, 1000);
   for (let order = 0; order < 100; order++) ring.push(event(order));
   assert.deepEqual(orders(ring), [97, 98, 99]);
   ring.clear();

@@ -3,10 +3,13 @@ import assert from "node:assert/strict";
 import served from "../../../lib/hub/dashboard/served.json" with { type: "json" };
 import { serveHub, Tokens } from "../../../lib/hub/mod.ts";
 import { MemoryBus } from "../../../mod.ts";
-import { bundle, servedFiles } from "../../../tools/release/browser_bundle.ts";
+import { buildServedFiles, bundle } from "../../../tools/release/browser_bundle.ts";
 
 Deno.test("the files that a hub serves are the output of `deno task page`", async () => {
-  assert(JSON.stringify(served) === JSON.stringify(await servedFiles()), "served.json is old: run `deno task page`");
+  assert(
+    JSON.stringify(served) === JSON.stringify(await buildServedFiles()),
+    "served.json is old: run `deno task page`",
+  );
 });
 
 Deno.test("the dashboard has the licenses of its packages", () => {

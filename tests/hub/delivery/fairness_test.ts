@@ -1,7 +1,7 @@
 /** One client cannot take the hub's time or memory from the others, nor end their connections. */
 import assert from "node:assert/strict";
 import { existsSync, readdirSync } from "node:fs";
-import { isTurnOver } from "../../../lib/async/event_loop.ts";
+import { isTimeSliceOver } from "../../../lib/async/event_loop.ts";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { Access, Hub } from "../../../lib/hub/mod.ts";
 import { MemoryBus, type Subscription } from "../../../mod.ts";
@@ -92,7 +92,7 @@ Deno.test("a hub on a remote bus publishes an event while a large one waits for 
   const hub = new Hub(bus);
   await hub.ready;
   for (let i = 0; i < 6; i++) {
-    while (!isTurnOver());
+    while (!isTimeSliceOver());
     await within(hub.publish("n", new Uint8Array(1_000_000)), "the event");
   }
   await hub.close();

@@ -1,7 +1,7 @@
 /** The gaps that clients of a hub receive for events that were removed from its directory. */
 import assert from "node:assert/strict";
 import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
-import { PulledSubscription, type ReaderOptions, REJECT } from "../../../lib/bus/subscription/subscription.ts";
+import { PullSubscription, type ReaderOptions, REJECT_ON_LOSS } from "../../../lib/bus/subscription/subscription.ts";
 import { Hub, HubBus, serveHub, Tokens } from "../../../lib/hub/mod.ts";
 import { NinepBus, serveNinep } from "../../../lib/ninep/mod.ts";
 import { Spoke } from "../../../lib/spoke/mod.ts";
@@ -90,7 +90,7 @@ Deno.test("a HubBus reports the same gaps as the directory, and none for events 
     ["start", null],
   ];
   for (const [from, after] of cases) {
-    await using events = bus.subscribe("n", { ...REJECT, from });
+    await using events = bus.subscribe("n", { ...REJECT_ON_LOSS, from });
     if (after !== null) {
       await assert.rejects(
         within(events.next(), "the gap"),
@@ -141,12 +141,12 @@ Deno.test("a Spoke that was away while events were removed reports a gap once", 
 });
 
 /** A subscription that returns the events and errors of the test. */
-class Given extends PulledSubscription {
+class Given extends PullSubscription {
   readonly #given: (BusEvent | Error)[] = [];
 
   constructor(options: ReaderOptions) {
     super(options);
-    this.begun();
+    this.markReady();
   }
 
   give(...given: (BusEvent | Error)[]): void {
@@ -305,7 +305,7 @@ for (const hasLiveFilter of [false, true]) {
 Deno.test("a client accepts a gap from a hub, and rejects a malformed one", async () => {
   await using hub = new ScriptedHub();
   await using bus = new HubBus(hub.url);
-  await using events = bus.subscribe("n", { ...REJECT, from: { after: "0" } });
+  await using events = bus.subscribe("n", { ...REJECT_ON_LOSS, from: { after: "0" } });
   const peer = await hub.next();
   await peer.accept("0");
   for (const payload of [null, {}, { at: 5 }, { at: null }, "x"]) peer.send({ type: "__gap", payload });

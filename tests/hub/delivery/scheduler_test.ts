@@ -1,9 +1,9 @@
 /** When the scheduler flushes queues, and when it pauses the hub. The test controls the clock. */
 import assert from "node:assert/strict";
-import { isTurnOver } from "../../../lib/async/event_loop.ts";
-import { frameOf } from "../../../lib/hub/delivery/frames.ts";
+import { isTimeSliceOver } from "../../../lib/async/event_loop.ts";
+import { createFrame } from "../../../lib/hub/delivery/frames.ts";
 import { Scheduler } from "../../../lib/hub/delivery/scheduler.ts";
-import { SendQueue, UnreadFrames } from "../../../lib/hub/delivery/send_queue.ts";
+import { BacklogBudget, SendQueue } from "../../../lib/hub/delivery/send_queue.ts";
 import { WriteBudget } from "../../../lib/runtime/memory_budget.ts";
 import { until } from "../../support/deadline.ts";
 import { ManualSocket } from "../manual_socket.ts";
@@ -15,12 +15,12 @@ performance.now = () => now;
 class Scene implements AsyncDisposable {
   readonly socket = new ManualSocket();
   readonly stalled: ManualSocket[] = [];
-  readonly unread = new UnreadFrames(300_000);
+  readonly unread = new BacklogBudget(300_000);
   readonly scheduler = new Scheduler({
     distribute: () => this.#distribute(),
-    stallMs: 5000,
-    behindBytes: 100_000,
-    unread: this.unread,
+    stallTimeoutMs: 5000,
+    highWaterBytes: 100_000,
+    backlogBudget: this.unread,
   });
   readonly #queue = this.queueOf(this.socket);
   #gathered: string[] = [];
@@ -28,7 +28,7 @@ class Scene implements AsyncDisposable {
   queueOf(socket: ManualSocket): SendQueue {
     const queue: SendQueue = new SendQueue(socket.adapter, {
       writeBudget: new WriteBudget(),
-      unread: this.unread,
+      backlogBudget: this.unread,
       onStall: () => {
         this.stalled.push(socket);
         queue.close();
@@ -39,14 +39,14 @@ class Scene implements AsyncDisposable {
   }
 
   send(text: string, queue = this.#queue): void {
-    queue.push(frameOf(text));
+    queue.push(createFrame(text));
     this.scheduler.add(queue);
   }
 
   gather(...texts: string[]): void {
     for (const text of texts) {
       this.#gathered.push(text);
-      this.scheduler.gather();
+      this.scheduler.recordBufferedEvent();
     }
   }
 
@@ -56,13 +56,13 @@ class Scene implements AsyncDisposable {
 
   /** Waits for a number of turns of the event loop. */
   async turns(count: number): Promise<void> {
-    for (let turn = 0; turn < count; turn++) await this.scheduler.turn();
+    for (let turn = 0; turn < count; turn++) await this.scheduler.yieldTimeSlice();
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.scheduler.close();
     // The turn that the scheduler has requested still comes, so wait for it.
-    await this.scheduler.turn();
+    await this.scheduler.yieldTimeSlice();
   }
 }
 
@@ -138,11 +138,11 @@ Deno.test("a socket stalls when it has sent nothing for the time allowed", async
 
 Deno.test("if too much is queued for slow clients, those with the largest shares are disconnected", async () => {
   await using scene = new Scene();
-  const shared = Array.from({ length: 5 }, () => frameOf("a".repeat(60_000)));
+  const shared = Array.from({ length: 5 }, () => createFrame("a".repeat(60_000)));
   const sockets = [true, false, true, false].map((isShared) => {
     const socket = new ManualSocket();
     const queue = scene.queueOf(socket);
-    for (const frame of shared) queue.push(isShared ? frame : frameOf(frame.text));
+    for (const frame of shared) queue.push(isShared ? frame : createFrame(frame.text));
     scene.scheduler.add(queue);
     return socket;
   });
@@ -153,15 +153,15 @@ Deno.test("if too much is queued for slow clients, those with the largest shares
 
 Deno.test("the hub pauses after 64 KiB of events", async () => {
   await using scene = new Scene();
-  assert.equal(scene.scheduler.pause(65_535), undefined);
-  const pause = scene.scheduler.pause(1);
+  assert.equal(scene.scheduler.throttle(65_535), undefined);
+  const pause = scene.scheduler.throttle(1);
   assert(pause !== undefined);
   await pause;
-  assert.equal(scene.scheduler.pause(65_535), undefined);
+  assert.equal(scene.scheduler.throttle(65_535), undefined);
   // A flush also ends the turn, so the sockets can send.
   scene.send("a");
   await scene.turns(1);
-  assert.equal(scene.scheduler.pause(65_535), undefined);
+  assert.equal(scene.scheduler.throttle(65_535), undefined);
 });
 
 Deno.test("a pause lasts 4 ms for a client that is behind and reads", async () => {
@@ -169,7 +169,7 @@ Deno.test("a pause lasts 4 ms for a client that is behind and reads", async () =
   for (let i = 0; i < 4; i++) scene.send("a".repeat(60_000));
   await scene.turns(1);
   let isOver = false;
-  const pause = scene.scheduler.pause(65_536)?.then(() => isOver = true);
+  const pause = scene.scheduler.throttle(65_536)?.then(() => isOver = true);
   now += 3;
   await scene.turns(5);
   assert.equal(isOver, false);
@@ -181,25 +181,25 @@ Deno.test("a pause lasts 4 ms for a client that is behind and reads", async () =
 Deno.test("the hub pauses when the turn of the event loop is over, also if no client wants its events", async () => {
   await using scene = new Scene();
   now += 100;
-  assert.equal(scene.scheduler.pause(0), undefined);
+  assert.equal(scene.scheduler.throttle(0), undefined);
   now += 1;
-  assert.equal(scene.scheduler.pause(0), undefined);
+  assert.equal(scene.scheduler.throttle(0), undefined);
   now += 1;
-  await (scene.scheduler.pause(0) ?? assert.fail("the hub has no pause"));
+  await (scene.scheduler.throttle(0) ?? assert.fail("the hub has no pause"));
 });
 
 for (const [eventMs, expected] of [[0, 8], [0.5, 4]]) {
   Deno.test(`the hub reads ${expected} live events of ${eventMs} ms in a turn that other work has used up`, async () => {
     await using scene = new Scene();
-    await scene.scheduler.turn();
-    const turn = scene.scheduler.turn();
-    while (!isTurnOver()) now += 0.25;
+    await scene.scheduler.yieldTimeSlice();
+    const turn = scene.scheduler.yieldTimeSlice();
+    while (!isTimeSliceOver()) now += 0.25;
     await turn;
     let events = 0;
     let pause;
     for (; pause === undefined && events < 100; events++) {
       now += eventMs;
-      pause = scene.scheduler.pause(1);
+      pause = scene.scheduler.throttle(1);
     }
     await pause;
     assert.equal(events, expected);

@@ -1,7 +1,7 @@
 /** The addresses of clients behind proxies: a client cannot choose its own. */
 import assert from "node:assert/strict";
 import { serveHub, Tokens } from "../../../lib/hub/mod.ts";
-import { clientAddressOf } from "../../../lib/hub/routes/client_address.ts";
+import { resolveClientAddress } from "../../../lib/hub/routes/client_address.ts";
 import { AddressRange } from "../../../lib/network/address.ts";
 import type { ConnectionStatus } from "../../../lib/server/connection_status.ts";
 import { MemoryBus } from "../../../mod.ts";
@@ -71,7 +71,7 @@ Deno.test("the address of a client is the one from which it called the first tru
     ] as const
   ) {
     const headers = new Headers(forwarded === undefined ? {} : { "x-forwarded-for": forwarded });
-    assert.equal(clientAddressOf(headers, peer, proxies), client, `${peer} ${forwarded}`);
+    assert.equal(resolveClientAddress(headers, peer, proxies), client, `${peer} ${forwarded}`);
   }
 });
 

@@ -2,8 +2,8 @@
 import { CloudEvent, HTTP, type Message } from "cloudevents";
 import assert from "node:assert/strict";
 import { serveHub } from "../../../lib/hub/mod.ts";
-import { cloudEventOf, parseCloudEvent } from "../../../lib/hub/routes/cloud_event.ts";
-import { eventResponse } from "../../../lib/hub/routes/last_event.ts";
+import { encodeCloudEvent, parseCloudEvent } from "../../../lib/hub/routes/cloud_event.ts";
+import { createEventResponse } from "../../../lib/hub/routes/last_event.ts";
 import { BusEvent, MemoryBus } from "../../../mod.ts";
 import { ServedDirectory } from "../served_directory.ts";
 
@@ -79,14 +79,14 @@ Deno.test("an event that was published as a CloudEvent is read as the same one",
   for (const data of [{ n: [1.5, null] }, "text", 'a "string"']) {
     const sent = new CloudEvent({ ...ORDER, data, datacontenttype: "application/json" });
     const event = await published(HTTP.structured(sent), "/pub/order.new");
-    const response = eventResponse(event, "ollie:0");
+    const response = createEventResponse(event, "ollie:0");
     assert.deepEqual(received(response.headers, await response.text()).toJSON(), { ...sent.toJSON(), count: "5" });
   }
 });
 
 Deno.test("an event that was published as a CloudEvent is returned as a CloudEvent in binary mode", async () => {
   const sent = new CloudEvent({ ...ORDER, subject: "a", data: { n: 1 } });
-  const response = eventResponse(await published(HTTP.structured(sent), "/pub"));
+  const response = createEventResponse(await published(HTTP.structured(sent), "/pub"));
   assert.deepEqual(received(response.headers, await response.text()).toJSON(), {
     ...sent.toJSON(),
     datacontenttype: "application/json",
@@ -126,7 +126,7 @@ function formatted(payload: string | Uint8Array, contentType?: string): Record<s
     headers: contentType === undefined ? undefined : { "content-type": contentType },
   });
   const { specversion: _, id: _id, source: _source, type: _type, time: _time, ...rest } = JSON.parse(
-    new TextDecoder().decode(cloudEventOf(event, "/")),
+    new TextDecoder().decode(encodeCloudEvent(event, "/")),
   );
   return rest;
 }

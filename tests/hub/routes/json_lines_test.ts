@@ -1,10 +1,10 @@
 /** `GET /sub/FILTER` with JSON lines, and the parameters that select the start and the end of a stream. */
 import assert from "node:assert/strict";
-import { isTurnOver } from "../../../lib/async/event_loop.ts";
+import { isTimeSliceOver } from "../../../lib/async/event_loop.ts";
 import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
-import { Access, serveHub, Tokens } from "../../../lib/hub/mod.ts";
-import { increasing } from "../../../lib/time/clock.ts";
 import { systemClock } from "../../../lib/bus/mod.ts";
+import { Access, serveHub, Tokens } from "../../../lib/hub/mod.ts";
+import { createIncreasingClock } from "../../../lib/time/clock.ts";
 import { MemoryBus } from "../../../mod.ts";
 import { make, nameAt } from "../../backends/directory/bus_files.ts";
 import { until, within } from "../../support/deadline.ts";
@@ -122,14 +122,14 @@ Deno.test("a client that polls gets all stored events", async () => {
 /** Permissions that take the rest of the turn to check. */
 class SlowAccess extends Access {
   override mayReceive(topic: string): boolean {
-    while (!isTurnOver());
+    while (!isTimeSliceOver());
     return super.mayReceive(topic);
   }
 }
 
 Deno.test("a client that polls gets all stored events from a busy hub", async () => {
   const access = new SlowAccess({});
-  await using served = await ServedDirectory.start({ tokens: { accessOf: () => Promise.resolve(access) } });
+  await using served = await ServedDirectory.start({ tokens: { authenticate: () => Promise.resolve(access) } });
   for (const payload of ["1", "2", "3", "4", "5"]) await served.bus.publish("n", payload);
   for (const [end, payloads] of [["limit=4", [1, 2, 3, 4]], ["wait=300", [1, 2, 3, 4, 5]]] as const) {
     const lines = await readLines(`${served.url}/sub/n?replay=all&${end}`, { authorization: "Bearer t" });
@@ -198,7 +198,9 @@ Deno.test("a client that polls after the last position gets all events, however 
   for (const payload of ["1", "2", "3", "4", "5"]) await served.bus.publish("é", payload);
   const { payloads, from } = await poll(url, "replay=all");
   assert.deepEqual(payloads, [1, 2, 3, 4, 5]);
-  await using slow = new DirectoryBus(served.path, { clock: increasing(() => systemClock() - 60_000_000_000n) });
+  await using slow = new DirectoryBus(served.path, {
+    clock: createIncreasingClock(() => systemClock() - 60_000_000_000n),
+  });
   for (const payload of ["6", "7", "8", "9", "10"]) await slow.publish("é", payload);
   await until("all are there", async () => (await payloadsOf(`${url}?replay=all&wait=0`)).length === 10);
   await served.bus.publish("é", "11");

@@ -1,10 +1,10 @@
 /** `GET /last/TOPIC`: the last event of a topic, and the next one for a client that waits. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { systemClock } from "../../../lib/bus/mod.ts";
 import type { EventHeaders } from "../../../lib/event/event.ts";
 import { serveHub, Tokens } from "../../../lib/hub/mod.ts";
-import { eventResponse } from "../../../lib/hub/routes/last_event.ts";
-import { systemClock } from "../../../lib/bus/mod.ts";
+import { createEventResponse } from "../../../lib/hub/routes/last_event.ts";
 import { BusEvent, MemoryBus } from "../../../mod.ts";
 import { make, nameAt } from "../../backends/directory/bus_files.ts";
 import { until } from "../../support/deadline.ts";
@@ -191,7 +191,7 @@ function withHeaders(headers: EventHeaders): BusEvent {
 }
 
 Deno.test("a payload that is a web page cannot run scripts, and has no origin", () => {
-  const { headers } = eventResponse(withHeaders({ "content-type": "text/html" }));
+  const { headers } = createEventResponse(withHeaders({ "content-type": "text/html" }));
   assert.equal(headers.get("content-type"), "text/html");
   assert.equal(headers.get("content-security-policy"), "default-src 'none'; sandbox");
   assert.equal(headers.get("cross-origin-resource-policy"), "same-origin");
@@ -199,18 +199,18 @@ Deno.test("a payload that is a web page cannot run scripts, and has no origin", 
 
 Deno.test("a page of the hub cannot load a payload as a script", () => {
   for (const type of ["text/javascript", "application/ecmascript;x=1", "TEXT/LiveScript"]) {
-    const { headers } = eventResponse(withHeaders({ "content-type": type }));
+    const { headers } = createEventResponse(withHeaders({ "content-type": type }));
     assert.equal(headers.get("content-type"), "text/plain; charset=utf-8", type);
   }
 });
 
 Deno.test("a multipart payload cannot set cookies", () => {
-  const { headers } = eventResponse(withHeaders({ "content-type": "multipart/x-mixed-replace; boundary=a" }));
+  const { headers } = createEventResponse(withHeaders({ "content-type": "multipart/x-mixed-replace; boundary=a" }));
   assert.equal(headers.get("content-type"), "text/plain; charset=utf-8");
 });
 
 Deno.test("a browser receives only the headers of an event that describe its payload", () => {
-  const { headers } = eventResponse(withHeaders({
+  const { headers } = createEventResponse(withHeaders({
     "set-cookie": "a=b",
     "etag": '"2"',
     "traceparent": "00-a-b-01",

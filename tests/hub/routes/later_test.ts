@@ -75,7 +75,7 @@ Deno.test("a hub responds with 400 to a request that it cannot repeat", async ()
 Deno.test("a token lists the events that it may read, and cancels those that it may also publish", async () => {
   await using bus = new MemoryBus();
   const access = new Access({ name: "ann", publish: ["own", "blind"], subscribe: ["own", "seen"] });
-  const tokens = { accessOf: (token: string) => Promise.resolve(token === "secret" ? access : undefined) };
+  const tokens = { authenticate: (token: string) => Promise.resolve(token === "secret" ? access : undefined) };
   await using hub = await serveHub(bus, { port: 0, dashboard: false, tokens });
   await using client = new HubBus(hub.url.replace("http", "ws"), { token: "secret" });
   await assert.rejects(client.publish("seen", "", YEARLY), /ann may not publish "seen"/);

@@ -185,7 +185,7 @@ Deno.test("a token with a secret cannot publish without a signature in another w
   assert.match(await response.text(), /the token is only for signed webhooks/);
   assert.deepEqual(bus.options, []);
   // MQTT, and a `Hub` in another server, ask this.
-  assert.equal((await tokens.accessOf("github-t0ken"))?.mayPublish("hook.a"), false);
+  assert.equal((await tokens.authenticate("github-t0ken"))?.mayPublish("hook.a"), false);
 });
 
 Deno.test("a WebSocket is closed when its token gets a secret", async () => {

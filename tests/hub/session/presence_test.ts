@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { Queue } from "../../../lib/async/queue.ts";
 import { ClientAccess } from "../../../lib/auth/client_access.ts";
-import { clientTable } from "../../../lib/cli/commands/clients.ts";
+import { formatClientTable } from "../../../lib/cli/commands/clients.ts";
 import { ActiveResponses } from "../../../lib/http/active_responses.ts";
 import { createHubHandler, type ServedHub, serveHub, Tokens } from "../../../lib/hub/mod.ts";
 import type { ConnectionStatus, PresenceChange } from "../../../lib/server/connection_status.ts";
@@ -148,11 +148,11 @@ Deno.test("a client that polls stays connected between two requests, and leaves 
   const answers = new ActiveResponses(new ClientAccess(undefined, false), () => {}, (change, { id }) => {
     changes.push(`${change} ${id}`);
     if (change === "left") left.resolve();
-  }, { awayMs: 100 });
+  }, { pollGraceMs: 100 });
   const request = new Request("http://localhost/");
   const reader = { request, access: undefined, kind: "poll", filters: ["color"], mayRead: () => true } as const;
   const nothing = (): Promise<BusEvent | undefined> => Promise.resolve(undefined);
-  const poll = () => answers.wait(reader, 60_000, nothing);
+  const poll = () => answers.waitForEvent(reader, 60_000, nothing);
   await Promise.all([poll(), poll()]);
   await Promise.all([poll(), poll()]);
   assert.deepEqual([answers.size, answers.clients.length], [0, 2]);
@@ -195,7 +195,7 @@ Deno.test("the table of clients on a terminal shows for how long each is connect
   } as const;
   const now = Date.parse("2026-01-01T02:00:00Z");
   assert.equal(
-    clientTable([{ ...client, behindMs: 5000 }], now, true),
+    formatClientTable([{ ...client, behindMs: 5000 }], now, true),
     "ID  KIND       NAME   ADDRESS    SINCE  BEHIND  TO\n7   websocket  a\\x1b  192.0.2.7     2h      5s  color\n",
   );
 });

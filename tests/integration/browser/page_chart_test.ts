@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
 import { DirectoryBus } from "../../../lib/backends/directory/directory_bus.ts";
-import { timeAt } from "../../../lib/time/clock.ts";
+import { formatEpochMs } from "../../../lib/time/clock.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { connected, startBrowser, startHub, Tabs } from "./browser.ts";
 import { says, tailIs } from "./page_parts.ts";
@@ -46,7 +46,7 @@ Deno.test({ name: "the chart of the dashboard" }, async (t) => {
   };
   const { path } = stack.use(temporaryDirectory());
   const bus = stack.use(new DirectoryBus(`${path}/bus`));
-  const record = (payload: string, time: number) => bus.publish("n", payload, { time: timeAt(time) });
+  const record = (payload: string, time: number) => bus.publish("n", payload, { time: formatEpochMs(time) });
   // The page begins with the last 50, so it receives some of them twice.
   for (let i = 0; i < 60; i++) await record("old", at(6, 12, i));
   await record("before", at(8, 9) - 1);
@@ -101,7 +101,7 @@ Deno.test({ name: "the chart of the dashboard" }, async (t) => {
 
   await t.step("it says so if it counts only the last stored events", async () => {
     await using large = new DirectoryBus(`${path}/large`);
-    for (let i = 0; i < 20; i++) await large.publish("n", "x".repeat(1_000_000), { time: timeAt(at(6, 12, i)) });
+    for (let i = 0; i < 20; i++) await large.publish("n", "x".repeat(1_000_000), { time: formatEpochMs(at(6, 12, i)) });
     const page = await open(`${path}/large`);
     await says(page, "#chart-note", /^16 events since .* Only the last 16 stored events and new ones are counted/);
     await pointAt(page, at(6, 12, 30));

@@ -10,7 +10,10 @@ import { TestRedis } from "../redis/redis_server.ts";
 
 const COUNT = 5000;
 
-/** Checks that few subscriptions return an event in the turn in which it comes, and that each returns all events in order. */
+/**
+ * Checks that few subscriptions return an event in the turn in which it comes, and that each returns all events in
+ * order.
+ */
 async function checkTurns(bus: Bus): Promise<void> {
   const subscriptions = Array.from({ length: COUNT }, () => bus.subscribe("n"));
   await Promise.all(subscriptions.map(({ ready }) => ready));

@@ -1,8 +1,8 @@
 /** The completions of each shell, tested in the shell itself. */
-import { BACKENDS, prefixesOf } from "../../../lib/backends/registry.ts";
-import { bashCompletions } from "../../../lib/cli/commands/completions/bash.ts";
-import { fishCompletions } from "../../../lib/cli/commands/completions/fish.ts";
-import { zshCompletions } from "../../../lib/cli/commands/completions/zsh.ts";
+import { BACKENDS, listSchemes } from "../../../lib/backends/registry.ts";
+import { generateBashCompletions } from "../../../lib/cli/commands/completions/bash.ts";
+import { generateFishCompletions } from "../../../lib/cli/commands/completions/fish.ts";
+import { generateZshCompletions } from "../../../lib/cli/commands/completions/zsh.ts";
 import type { DescribedCommand } from "../../../lib/cli/options/command.ts";
 import { ollie, subcommandNames } from "../../support/ollie.ts";
 import { exists, type TemporaryDirectory, temporaryDirectory } from "../../support/temporary.ts";
@@ -22,7 +22,7 @@ function workplace(): TemporaryDirectory {
 /** A table of command lines and the completions of their last words. */
 type Offers = readonly (readonly [line: string, offered: readonly string[]])[];
 
-const ADDRESSES = BACKENDS.filter(({ name, isShared }) => isShared && name !== "directory").flatMap(prefixesOf).sort();
+const ADDRESSES = BACKENDS.filter(({ name, isShared }) => isShared && name !== "directory").flatMap(listSchemes).sort();
 
 /** The options that every subcommand with a BUS has. */
 const BUS = ["--ca", "--channels", "--create-stream", "--replicas", "--keep-events", "--nats-creds", "--stream"];
@@ -155,7 +155,7 @@ const hostile: DescribedCommand = {
   },
   examples: [],
 };
-const MAKERS = { bash: bashCompletions, zsh: zshCompletions, fish: fishCompletions };
+const MAKERS = { bash: generateBashCompletions, zsh: generateZshCompletions, fish: generateFishCompletions };
 
 for (const shell of SHELLS) {
   Deno.test(`${shell} treats special characters in descriptions as text`, async () => {

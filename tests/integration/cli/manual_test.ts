@@ -1,6 +1,6 @@
 /** The manual page in the programs that show it. */
 import assert from "node:assert/strict";
-import { manualPage } from "../../../lib/cli/commands/manual/mod.ts";
+import { formatManualPage } from "../../../lib/cli/commands/manual/mod.ts";
 import type { DescribedCommand } from "../../../lib/cli/options/command.ts";
 import { ollie } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -63,7 +63,7 @@ for (const reader of READERS) {
   });
 
   Deno.test(`${name} shows special characters in descriptions as text`, async () => {
-    const { shown, complaints } = await read(reader, manualPage([hostile], "1.2.3"));
+    const { shown, complaints } = await read(reader, formatManualPage([hostile], "1.2.3"));
     assert.equal(complaints, "");
     if (shown === "") return;
     for (const text of HOSTILE) {

@@ -5,7 +5,9 @@ import { until, within } from "../../support/deadline.ts";
 import { OLLIE, Running } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
-/** Subcommands that copy each event from the bus `from`, or each line of their input, to their output or the bus `to`. */
+/**
+ * Subcommands that copy each event from the bus `from`, or each line of their input, to their output or the bus `to`.
+ */
 const SUBCOMMANDS: readonly ((from: string, to: string) => string[])[] = [
   (from) => ["work", "-g", "g", from, "--", "cat"],
   (from) => ["sub", "-m", from],

@@ -3,7 +3,7 @@
  * cannot reach this checkout. They run with only the permissions that they need.
  */
 import assert from "node:assert/strict";
-import { linkedFrom } from "../../../tools/release/contents.ts";
+import { findLinkedFiles } from "../../../tools/release/contents.ts";
 import { type RunningHub, startHub } from "../../hub/running_hub.ts";
 import { Running } from "../../support/ollie.ts";
 import { type TemporaryDirectory, temporaryDirectory } from "../../support/temporary.ts";
@@ -63,7 +63,7 @@ Deno.test("the package has the files that a program needs and those that its REA
   const files = publishedFiles();
   const entries = Object.values(exports).map((file) => file.slice(2));
   for (const path of ["deno.json", "LICENSE", "README.md", ...entries]) assert(files.includes(path), path);
-  const linked = [...linkedFrom("README.md")];
+  const linked = [...findLinkedFiles("README.md")];
   assert.deepEqual(linked.filter((path) => !files.includes(path)), []);
   const isElsewhere = (path: string) => path.includes("/") && !path.startsWith("lib/");
   assert.deepEqual(files.filter(isElsewhere).sort(), linked.filter(isElsewhere).sort());

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 const PROGRAM = `
-  import { followOwnLink } from "${import.meta.resolve("../../../lib/files/own_link.ts")}";
+  import { followOwnLink } from "${import.meta.resolve("../../../lib/files/trusted_symlink.ts")}";
   try {
     console.log(Deno.readTextFileSync(followOwnLink(Deno.args[0])));
   } catch (error) {

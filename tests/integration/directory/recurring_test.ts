@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { cpSync } from "node:fs";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { BUNDLE, bundleArguments } from "../../../tools/release/program.ts";
+import { BUNDLE, getBundleArguments } from "../../../tools/release/program.ts";
 import { namesIn, payloadsIn } from "../../backends/directory/bus_files.ts";
 import { until } from "../../support/deadline.ts";
 import { OLLIE, Running, startListening, succeed } from "../../support/ollie.ts";
@@ -52,7 +52,7 @@ Deno.test("only a process that meets a recurring event needs croner", async () =
     if (hasCroner) Deno.removeSync(`${bundle}/${name}`);
   }
   const statusOf = async (...args: string[]) => {
-    await using running = new Running([Deno.execPath(), "run", ...bundleArguments(bundle), ...args]);
+    await using running = new Running([Deno.execPath(), "run", ...getBundleArguments(bundle), ...args]);
     return (await running.status).code;
   };
   assert.equal(await statusOf("pub", "-d", "1", path), 0);

@@ -1,6 +1,6 @@
 /**
- * Runs the examples of the README and of docs/guides/mount.md that need a mount, on a Linux kernel. They must print what the
- * pages say.
+ * Runs the examples of the README and of docs/guides/mount.md that need a mount, on a Linux kernel. They must print
+ * what the pages say.
  */
 import assert from "node:assert/strict";
 import { shell, startServer } from "../../support/ollie.ts";

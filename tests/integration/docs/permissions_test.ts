@@ -1,7 +1,12 @@
 /** The table in docs/reference/permissions.md: its flags suffice, and each of their values is needed. */
 import assert from "node:assert/strict";
 import { openBus } from "../../../mod.ts";
-import { flagsOf, permissionTable, type Use, USES } from "../../../tools/docs/permissions.ts";
+import {
+  formatFlags,
+  formatPermissionTable,
+  PERMISSION_CASES,
+  type PermissionCase,
+} from "../../../tools/docs/permissions.ts";
 import { HubProcess } from "../../hub/hub_process.ts";
 import { startIrohHub } from "../../iroh/iroh_hub.ts";
 import { ollie, Running, startServer } from "../../support/ollie.ts";
@@ -66,8 +71,12 @@ async function stage(use: string): Promise<Stage> {
 }
 
 /** Runs ollie from its source with some flags. Returns whether it succeeded, and its error if not. */
-async function attempt(flags: Use["flags"], args: readonly string[], address: string): Promise<true | string> {
-  const words = ["run", "--quiet", "--no-prompt", ...flagsOf(flags), `${ROOT}cli.ts`, ...args];
+async function attempt(
+  flags: PermissionCase["flags"],
+  args: readonly string[],
+  address: string,
+): Promise<true | string> {
+  const words = ["run", "--quiet", "--no-prompt", ...formatFlags(flags), `${ROOT}cli.ts`, ...args];
   if (isServer(args[0]) || args[0] === "link" || args[0] === "work") {
     // A link creates the identity of its source only the first time.
     if (args[0] === "link") {
@@ -100,7 +109,7 @@ function isServer(subcommand: string): boolean {
 }
 
 /** Returns the same flags with one value removed, for each value. */
-function* less(flags: Use["flags"]): Generator<Use["flags"]> {
+function* less(flags: PermissionCase["flags"]): Generator<PermissionCase["flags"]> {
   for (const [name, list] of Object.entries(flags)) {
     const { [name]: _, ...others } = flags;
     const values = list.split(",");
@@ -113,10 +122,10 @@ Deno.test("docs/reference/permissions.md has the generated table", () => {
   // The formatter has aligned the columns of the table in the document.
   const plain = (text: string) => text.replace(/-+/g, "-").replace(/ +/g, " ");
   const document = Deno.readTextFileSync(`${ROOT}docs/reference/permissions.md`);
-  assert(plain(document).includes(plain(permissionTable())), "deno task permissions prints the right table");
+  assert(plain(document).includes(plain(formatPermissionTable())), "deno task permissions prints the right table");
 });
 
-for (const use of USES) {
+for (const use of PERMISSION_CASES) {
   Deno.test(`ollie ${use.args} needs the permissions that the table gives it, and no fewer`, async () => {
     const words = use.args.split(" ");
     await using there = await stage(use.args);
@@ -129,7 +138,7 @@ for (const use of USES) {
     assert.equal(await attempt(flags, args, address), true);
     for (const fewer of less(flags)) {
       const said = await attempt(fewer, args, address);
-      assert.match(String(said), /^ollie[^\n]* --allow-\w+[^\n]*\n$/, flagsOf(fewer).join(" "));
+      assert.match(String(said), /^ollie[^\n]* --allow-\w+[^\n]*\n$/, formatFlags(fewer).join(" "));
     }
   });
 }

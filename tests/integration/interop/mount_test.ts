@@ -19,7 +19,8 @@ const DIALECTS = { "9P2000": ",version=9p2000", "9P2000.u": ",version=9p2000.u",
 const GUESTS = [
   // With `loose` and `fscache`, this kernel does not ask the server whether a file has changed.
   { version: "6.1", dialects: Object.keys(DIALECTS), caches: ["none", "mmap"], invalidWrite: "Invalid argument\n" },
-  // This kernel drops the errno of a write, also that of diod's server: the call returns 0, and the next fails with EIO.
+  // This kernel drops the errno of a write, also that of diod's server: the call returns 0, and the next fails with
+  // EIO.
   {
     version: "6.12",
     dialects: ["9P2000.L"],

@@ -1,6 +1,6 @@
 /** docs/guides/home-server.md, as it is written, on a machine with systemd and the `.deb`. */
 import assert from "node:assert/strict";
-import { BUNDLE, bundleArguments } from "../../../tools/release/program.ts";
+import { BUNDLE, getBundleArguments } from "../../../tools/release/program.ts";
 import { until } from "../../support/deadline.ts";
 import { examplesOf } from "../docs/page.ts";
 import { bootCopy } from "../packages/machine_copy.ts";
@@ -23,7 +23,7 @@ Deno.test("the guide to a home server sets up a hub, a worker, retention and a b
   await run(`mkdir /opt/ollie; cp ${Deno.execPath()} /opt/ollie/deno; cp -r ${BUNDLE} /opt/ollie/bundle
     chmod -R a+rX /opt/ollie
     printf '#!/bin/sh\\nexec /opt/ollie/deno run --quiet %s "$@"\\n' '${
-    bundleArguments("/opt/ollie/bundle").join(" ")
+    getBundleArguments("/opt/ollie/bundle").join(" ")
   }' \\
       > /usr/bin/ollie`);
 

@@ -1,6 +1,6 @@
 /** Clients of a hub on a stream, if the clock of one publisher is behind or ahead. */
 import assert from "node:assert/strict";
-import { asHeaders, encodeHeaders } from "../../../lib/backends/nats/headers.ts";
+import { encodeHeaders, toMsgHdrs } from "../../../lib/backends/nats/headers.ts";
 import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
 import { HubBus, serveHub } from "../../../lib/hub/mod.ts";
 import { SpokeState } from "../../../lib/spoke/mod.ts";
@@ -15,7 +15,7 @@ import { NatsServer } from "./nats_server.ts";
 async function publishBehind(server: NatsServer, topic: string, payload: string, distance = -60_000): Promise<void> {
   const nats = await server.connect();
   const time = formatTime(BigInt(Date.now() + distance) * 1_000_000n);
-  const headers = asHeaders(encodeHeaders(`${time}-other`, {}));
+  const headers = toMsgHdrs(encodeHeaders(`${time}-other`, {}));
   await nats.request(`ollie.${topic}`, payload, { timeout: 5000, headers });
   await nats.close();
 }

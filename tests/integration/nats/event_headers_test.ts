@@ -1,6 +1,6 @@
 /** Headers, times and names of events on a real server, as Ollie and other NATS clients see them. */
 import assert from "node:assert/strict";
-import { asHeaders } from "../../../lib/backends/nats/headers.ts";
+import { toMsgHdrs } from "../../../lib/backends/nats/headers.ts";
 import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
 import { BusEvent, type PublishOptions, RefusedEventError } from "../../../mod.ts";
 import { within } from "../../support/deadline.ts";
@@ -38,7 +38,7 @@ for (const [kind, options] of [["with a stream", STREAM], ["without a stream", {
     const nats = await server.connect();
     const events = bus.subscribe(">", REJECT);
     await events.ready;
-    const raw = (text: string) => asHeaders(new TextEncoder().encode(`NATS/1.0\r\n${text}\r\n\r\n`));
+    const raw = (text: string) => toMsgHdrs(new TextEncoder().encode(`NATS/1.0\r\n${text}\r\n\r\n`));
     nats.publish("ollie.a", "1", { headers: raw("Content-Type: image/png\r\nTraceparent:00-é") });
     nats.publish("ollie.a", "2", { headers: raw("Bad Name: x") });
     const [first, second] = await take(events, 2);
@@ -77,7 +77,7 @@ Deno.test("an event arrives after one with 100,000 headers", async () => {
   await using events = bus.subscribe(">", REJECT);
   await events.ready;
   const lines = Array.from({ length: 100_000 }, (_, i) => `${i}:\r\n`).join("");
-  nats.publish("ollie.a", "1", { headers: asHeaders(new TextEncoder().encode(`NATS/1.0\r\n${lines}\r\n`)) });
+  nats.publish("ollie.a", "1", { headers: toMsgHdrs(new TextEncoder().encode(`NATS/1.0\r\n${lines}\r\n`)) });
   nats.publish("ollie.a", "2");
   await nats.flush();
   await nats.close();

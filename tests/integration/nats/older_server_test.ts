@@ -1,4 +1,7 @@
-/** The main tests again, on the `nats-server` of the distribution. That of Debian 12 is 2.9, the oldest that Ollie supports. */
+/**
+ * The main tests again, on the `nats-server` of the distribution. That of Debian 12 is 2.9, the oldest that Ollie
+ * supports.
+ */
 import { NatsServer } from "./nats_server.ts";
 
 // Each test file has its own copy of the modules.

@@ -1,11 +1,11 @@
 /** The stored events that a subscription to a stream returns: the last of each topic, and those of a period. */
 import assert from "node:assert/strict";
 import { parseEventId } from "../../../lib/backends/nats/event_id.ts";
-import { asHeaders, encodeHeaders } from "../../../lib/backends/nats/headers.ts";
+import { encodeHeaders, toMsgHdrs } from "../../../lib/backends/nats/headers.ts";
 import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
 import { StreamReplay } from "../../../lib/backends/nats/stream/replay.ts";
 import { compileFilters } from "../../../lib/filter/filter.ts";
-import { millisecondsOf, timeAt } from "../../../lib/time/clock.ts";
+import { formatEpochMs, parseEpochMs } from "../../../lib/time/clock.ts";
 import type { Bus, BusEvent, Published, SubscribeOptions } from "../../../mod.ts";
 import { until, within } from "../../support/deadline.ts";
 import { payloadsOf, REJECT, take, textsOf } from "../../support/reading.ts";
@@ -158,9 +158,9 @@ testOnNats("a subscription since a time returns the events dated from it on, the
 testOnNats("events since a time are found even if the server's clock is behind", STREAM, async (bus, server) => {
   await bus.identity();
   const nats = await server.connect();
-  const timeOf = (i: number) => timeAt(Date.now() + 3_600_000 + i * 1000);
+  const timeOf = (i: number) => formatEpochMs(Date.now() + 3_600_000 + i * 1000);
   const times = Array.from({ length: 3000 }, (_, i) => timeOf(i));
-  for (const time of times) nats.publish("ollie.a", time, { headers: asHeaders(encodeHeaders(`${time}-x`, {})) });
+  for (const time of times) nats.publish("ollie.a", time, { headers: toMsgHdrs(encodeHeaders(`${time}-x`, {})) });
   await nats.flush();
   await nats.close();
   // The server stores them a moment after it has received them.
@@ -202,14 +202,14 @@ testOnNats("a subscription until a time in the past ends after the events dated 
 
 for (const [kind, options] of [["with a stream", STREAM], ["without a stream", {}]] as const) {
   testOnNats(`a subscription until a time in the future ends then, ${kind}`, options, async (bus) => {
-    const before = timeAt(Date.now() + 500);
+    const before = formatEpochMs(Date.now() + 500);
     const events = bus.subscribe("a", { ...REJECT, until: { before } });
     await events.ready;
     await publishAll(bus, "a=1", "b=2", "a=3");
     const all = await take(events, Infinity);
     assert.deepEqual(payloadsOf(all.filter(({ time }) => time < before)), payloadsOf(all));
     assert.deepEqual(payloadsOf(all), ["1", "3"].slice(0, all.length));
-    assert(Date.now() >= millisecondsOf(before));
+    assert(Date.now() >= parseEpochMs(before));
   });
 }
 
@@ -355,7 +355,7 @@ testProperty(
 testProperty(
   "after the events since a time, live events follow, and none is missing or repeated",
   async (bus, filter, stored) => {
-    const since = timeAt(Date.now() - 50);
+    const since = formatEpochMs(Date.now() - 50);
     return { since, stored, events: await readSome(bus, filter, { since }) };
   },
   (model, { since, stored, events }) => {

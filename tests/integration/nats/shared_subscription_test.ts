@@ -23,7 +23,7 @@ Deno.test(
       return { reader, filter };
     });
     for (const { reader, filter } of readers) await shared.join(reader, [filter]);
-    shared.lost(new BusError("forbidden", "the credentials have expired"));
+    shared.onLost(new BusError("forbidden", "the credentials have expired"));
     for (const { reader } of readers) await assert.rejects(reader.next(), /expired/);
     await connection.close();
   },

@@ -22,9 +22,9 @@ for (const filter of ["n", ">"]) {
     }
     await streams.deleteMessage("EVENTS", 4);
 
-    const info = stream.info.bind(stream);
+    const info = stream.fetchState.bind(stream);
     let asked = 0;
-    stream.info = async () => {
+    stream.fetchState = async () => {
       // The consumer begins before the first event, and the stream removes the first ones after it has sent them.
       if (++asked === 1) return { ...await info(), last: 0 };
       await until("the last event", async () => {
@@ -61,12 +61,12 @@ Deno.test("a replay reports all events that the stream removes while the server 
   const { streams } = stream.manager;
   for (let number = 1; number <= 9; number++) await connection.nats.request("ollie.n");
   for (const sequence of [3, 6]) await streams.deleteMessage("EVENTS", sequence);
-  const info = stream.info.bind(stream);
-  stream.info = async () => {
+  const info = stream.fetchState.bind(stream);
+  stream.fetchState = async () => {
     await streams.purge("EVENTS", { seq: 8 });
     return await info();
   };
-  const replay = new StreamReplay(stream, stream.subjectsOf([">"]), { after: 0 });
+  const replay = new StreamReplay(stream, stream.toFilterSubjects([">"]), { after: 0 });
   const { arrivals } = await replay.read();
   const [gap] = arrivals.filter((arrival) => arrival instanceof GapError);
   assert.deepEqual([gap.after, gap.until.id].map((id) => parseEventId(id ?? "").sequence), [2, 6]);

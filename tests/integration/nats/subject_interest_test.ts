@@ -19,7 +19,7 @@ async function testInterest(
   const connection = await ServerConnection.open(parseNatsAddress(server.url("p")));
   const received: string[] = [];
   const interest = new SubjectInterest(connection, {
-    all: "p.>",
+    catchAllSubject: "p.>",
     onMessage: (message) => received.push(message.string()),
     onLost: (error) => received.push(error.message),
     ...options,
@@ -35,17 +35,17 @@ async function testInterest(
 Deno.test("each event arrives once, in order, while overlapping subjects come and go", async () => {
   await testInterest({ unusedMs: 1 }, async (interest, received, server) => {
     const nats = await server.connect();
-    await interest.want("p.a.b");
+    await interest.acquire("p.a.b");
     let sent = 0;
     for (let round = 0; round < 500; round++) {
       const held = OVERLAPPING[round % OVERLAPPING.length];
       const next = OVERLAPPING[(round + 1) % OVERLAPPING.length];
       for (let i = 0; i < 20; i++) nats.publish("p.a.b", `${sent++}`);
-      const started = interest.want(next);
+      const started = interest.acquire(next);
       for (let i = 0; i < 20; i++) nats.publish("p.a.b", `${sent++}`);
       await started;
       // The timer drops this subject while events come.
-      interest.unwant(held);
+      interest.release(held);
       if (round % 10 === 0) await new Promise((resolve) => setTimeout(resolve, 2));
     }
     await until("the last event", () => received.at(-1) === `${sent - 1}`);
@@ -58,11 +58,11 @@ Deno.test("a subject that no reader wants is dropped after a while, unless it is
   await testInterest({ unusedMs: 50 }, async (interest, received, server) => {
     const subscriptions = async () => (await server.clients())[0].subscriptions;
     const nats = await server.connect();
-    for (const subject of ["p.a", "p.b", "p.b"]) await interest.want(subject);
-    interest.unwant("p.a");
-    interest.unwant("p.b");
-    assert.equal(interest.want("p.a"), undefined, "the server still sends its events");
-    interest.unwant("p.a");
+    for (const subject of ["p.a", "p.b", "p.b"]) await interest.acquire(subject);
+    interest.release("p.a");
+    interest.release("p.b");
+    assert.equal(interest.acquire("p.a"), undefined, "the server still sends its events");
+    interest.release("p.a");
     await until("the end of one subscription", async () => await subscriptions() === 1);
     nats.publish("p.a", "unwanted");
     nats.publish("p.b", "wanted");
@@ -75,9 +75,9 @@ Deno.test("a subject that no reader wants is dropped after a while, unless it is
 Deno.test("thousands of subjects that are unwanted at once are all dropped", async () => {
   await testInterest({ unusedMs: 1 }, async (interest, _, server) => {
     const subjects = Array.from({ length: 5000 }, (_, i) => [`p.${i}`, `p.${i}.*`]).flat();
-    await Promise.all(subjects.map((subject) => interest.want(subject)));
+    await Promise.all(subjects.map((subject) => interest.acquire(subject)));
     assert.equal((await server.clients())[0].subscriptions, subjects.length);
-    for (const subject of subjects) interest.unwant(subject);
+    for (const subject of subjects) interest.release(subject);
     await until("the end of all subscriptions", async () => (await server.clients())[0].subscriptions === 0);
   });
 });
@@ -86,11 +86,11 @@ Deno.test("all events come while more subjects are wanted than there may be subs
   await testInterest({ unusedMs: 1, maxSubscriptions: 2 }, async (interest, received, server) => {
     const nats = await server.connect();
     const subjects = ["p.a", "p.b", "p.c", "p.d"];
-    for (const subject of subjects) await interest.want(subject);
+    for (const subject of subjects) await interest.acquire(subject);
     assert.equal((await server.clients())[0].subscriptions, 3);
     for (const subject of [...subjects, "p.e"]) nats.publish(subject, subject);
     await until("all events", () => received.length === 5);
-    for (const subject of ["p.c", "p.d"]) interest.unwant(subject);
+    for (const subject of ["p.c", "p.d"]) interest.release(subject);
     await until("the end of one subscription", async () => (await server.clients())[0].subscriptions === 2);
     for (const subject of ["p.e", ...subjects]) nats.publish(subject, subject);
     await until("the wanted events", () => received.length === 7);
@@ -106,13 +106,17 @@ Deno.test("a lost connection that the server believes to be open takes no events
   const connection = await ServerConnection.open(address);
   const received: string[] = [];
   const interest = new SubjectInterest(connection, {
-    all: "p.>",
+    catchAllSubject: "p.>",
     onMessage: (message) => received.push(message.string()),
     onLost: (error) => received.push(error.message),
   });
   const back = Promise.withResolvers<void>();
-  connection.add({ down: () => interest.renew(), up: back.resolve, lost: back.reject });
-  await interest.want("p.*");
+  connection.addListener({
+    onDisconnect: () => interest.replaceQueueGroup(),
+    onReconnect: back.resolve,
+    onLost: back.reject,
+  });
+  await interest.acquire("p.*");
   halfOpen.disconnectClients();
   await within(back.promise, "the new connection");
   await connection.nats.flush();

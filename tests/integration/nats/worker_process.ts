@@ -1,4 +1,7 @@
-/** A worker that takes one job of the group `g` and keeps it. Its argument is the address of the bus, with the stream `EVENTS`. */
+/**
+ * A worker that takes one job of the group `g` and keeps it. Its argument is the address of the bus, with the stream
+ * `EVENTS`.
+ */
 import { NatsBus } from "../../../lib/backends/nats/mod.ts";
 
 const bus = new NatsBus(Deno.args[0], { stream: "EVENTS" });

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { dirname, extname } from "node:path";
 import { gunzipSync } from "node:zlib";
-import { clientPackage } from "../../../tools/release/npm_client.ts";
+import { buildClientPackage } from "../../../tools/release/npm_client.ts";
 import { ROOT } from "../../../tools/release/program.ts";
 import { startHub } from "../../hub/running_hub.ts";
 import { within } from "../../support/deadline.ts";
@@ -17,7 +17,7 @@ const VITE = "vite@8.4.3";
 const TYPESCRIPT = "typescript@7.0.2";
 const OLD_NODE = "node@20.20.2";
 
-const tarball = await clientPackage();
+const tarball = await buildClientPackage();
 
 const SERVICE = `
 import { BusError, Spoke } from "@ollie/client";

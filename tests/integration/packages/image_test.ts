@@ -1,12 +1,12 @@
 /** The container image in Podman: with a read-only root, without privileges, and with the hub as process 1. */
 import assert from "node:assert/strict";
-import { ABOUT } from "../../../tools/release/about.ts";
+import { PACKAGE_METADATA } from "../../../tools/release/about.ts";
 import { writeImage } from "../../../tools/release/image.ts";
 import { until } from "../../support/deadline.ts";
 import { OPTIONS as COMMON, Podman } from "./podman.ts";
 import { executable } from "./unpacked.ts";
 
-const IMAGE = `localhost/ollie:${ABOUT.version}`;
+const IMAGE = `localhost/ollie:${PACKAGE_METADATA.version}`;
 
 const OPTIONS = ["--read-only", "--cap-drop=all", ...COMMON];
 
@@ -16,7 +16,7 @@ Deno.test("the image serves a healthy hub, and stops it on SIGTERM", async () =>
   assert.equal((await podman.run("load", "--quiet", "--input", `${podman.path}/image.tar`)).code, 0);
 
   const help = await podman.run("run", "--rm", ...OPTIONS, IMAGE, "--version");
-  assert.deepEqual(help, { code: 0, stdout: `ollie ${ABOUT.version}`, stderr: "" });
+  assert.deepEqual(help, { code: 0, stdout: `ollie ${PACKAGE_METADATA.version}`, stderr: "" });
 
   const secrets = `${podman.path}/secrets`;
   Deno.mkdirSync(secrets);

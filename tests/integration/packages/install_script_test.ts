@@ -1,6 +1,6 @@
 /** Installs the executable with the install script of a release, which checks its signature. */
 import assert from "node:assert/strict";
-import { ABOUT } from "../../../tools/release/about.ts";
+import { PACKAGE_METADATA } from "../../../tools/release/about.ts";
 import { within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { writeRelease } from "./signed_release.ts";
@@ -20,5 +20,5 @@ Deno.test("the install script of a signed release installs an executable that ru
   );
   const text = new TextDecoder();
   assert.equal(text.decode(stderr), "");
-  assert.equal(text.decode(stdout), `installed ${bin}/ollie\nollie ${ABOUT.version}\ncolor red\n`);
+  assert.equal(text.decode(stdout), `installed ${bin}/ollie\nollie ${PACKAGE_METADATA.version}\ncolor red\n`);
 });

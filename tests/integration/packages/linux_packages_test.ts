@@ -1,6 +1,6 @@
 /** Installs and removes the `.deb` and the `.rpm` in a copy of this machine, in which systemd runs. */
 import assert from "node:assert/strict";
-import { ABOUT } from "../../../tools/release/about.ts";
+import { PACKAGE_METADATA } from "../../../tools/release/about.ts";
 import { bootCopy } from "./machine_copy.ts";
 import { Podman } from "./podman.ts";
 
@@ -23,7 +23,7 @@ for (const format of ["deb", "rpm"] as const) {
     // Debian 11 cannot unpack a .deb with zstd.
     if (format === "deb") assert.equal(await run("grep -ao 'data\\.tar\\.[a-z]*' /mnt/ollie.deb"), "data.tar.gz");
     await run(`${install} /mnt/ollie.${format}`);
-    assert.equal(await run("ollie --version; command -v ollie"), `ollie ${ABOUT.version}\n/usr/bin/ollie`);
+    assert.equal(await run("ollie --version; command -v ollie"), `ollie ${PACKAGE_METADATA.version}\n/usr/bin/ollie`);
     assert.match(await run("man --where ollie"), /^\/usr\/share\/man\/man1\/ollie\.1$/m);
     const completed = `bash -c '. /usr/share/bash-completion/completions/ollie; complete -p ollie'`;
     assert.match(await run(completed), /^complete .* ollie$/);

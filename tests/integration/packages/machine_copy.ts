@@ -1,6 +1,6 @@
 /** A copy of this machine in a container, in which systemd runs. */
 import assert from "node:assert/strict";
-import { linuxPackage } from "../../../tools/release/linux_packages.ts";
+import { buildLinuxPackage } from "../../../tools/release/linux_packages.ts";
 import { until } from "../../support/deadline.ts";
 import { OPTIONS, type Podman } from "./podman.ts";
 import { target, unpackTo } from "./unpacked.ts";
@@ -29,7 +29,7 @@ export async function bootCopy(podman: Podman, format: "deb" | "rpm"): Promise<(
   assert(target !== undefined);
   const { path } = podman;
   await unpackTo(`${path}/unpacked`);
-  await linuxPackage(format, target, `${path}/unpacked`, `${path}/ollie.${format}`, REPOSITORY);
+  await buildLinuxPackage(format, target, `${path}/unpacked`, `${path}/ollie.${format}`, REPOSITORY);
 
   const options = ["--detach", "--name=copy", `--volume=${path}:/mnt:ro`, ...OPTIONS, ...COPY];
   const started = await podman.run("run", ...options, "/lib/systemd/systemd", "--unit=basic.target");

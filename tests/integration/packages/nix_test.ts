@@ -1,6 +1,6 @@
 /** Builds the Nix flake of a release with Nix. A small flake stands in for Nixpkgs, which a test cannot download. */
 import assert from "node:assert/strict";
-import { ABOUT } from "../../../tools/release/about.ts";
+import { PACKAGE_METADATA } from "../../../tools/release/about.ts";
 import { ROOT } from "../../../tools/release/program.ts";
 import { run } from "../../../tools/release/unpack.ts";
 import { within } from "../../support/deadline.ts";
@@ -37,7 +37,7 @@ Deno.test("the Nix flake has a package for each system of Nixpkgs, and its ollie
   const flake = `path:${path}/flake`;
 
   const names = "builtins.mapAttrs (_: packages: packages.ollie.name)";
-  const name = `ollie-${ABOUT.version}`;
+  const name = `ollie-${PACKAGE_METADATA.version}`;
   assert.deepEqual(JSON.parse(await nix(path, "eval", "--json", "--apply", names, `${flake}#packages`)), {
     "aarch64-darwin": name,
     "aarch64-linux": name,
@@ -48,7 +48,7 @@ Deno.test("the Nix flake has a package for each system of Nixpkgs, and its ollie
   await nix(path, "build", "--out-link", `${path}/result`, flake);
   const { stdout } = await new Deno.Command("patchelf", { args: ["--print-interpreter", ollie] }).output();
   assert.equal(new TextDecoder().decode(stdout), `${Deno.realPathSync(`${path}/result`)}/loader\n`);
-  assert.equal(await nix(path, "run", flake, "--", "--version"), `ollie ${ABOUT.version}\n`);
+  assert.equal(await nix(path, "run", flake, "--", "--version"), `ollie ${PACKAGE_METADATA.version}\n`);
   const completions = Array.from(Deno.readDirSync(`${path}/result/share/completions`), ({ name }) => name);
   assert.deepEqual(completions.sort(), ["_ollie", "ollie.bash", "ollie.fish"]);
 

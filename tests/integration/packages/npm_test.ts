@@ -1,7 +1,7 @@
 /** Installs the npm packages from a registry on this machine. */
 import assert from "node:assert/strict";
-import { ABOUT } from "../../../tools/release/about.ts";
-import { mainPackage, platformPackage } from "../../../tools/release/npm.ts";
+import { PACKAGE_METADATA } from "../../../tools/release/about.ts";
+import { buildMainPackage, buildPlatformPackage } from "../../../tools/release/npm.ts";
 import { TARGETS } from "../../../tools/release/targets.ts";
 import { within } from "../../support/deadline.ts";
 import { Running } from "../../support/ollie.ts";
@@ -13,7 +13,7 @@ import { target, unpackTo } from "./unpacked.ts";
 async function publishAll(registry: NpmRegistry, directory: string): Promise<void> {
   const unpacked = `${directory}/unpacked`;
   await unpackTo(unpacked);
-  await registry.publish(await mainPackage(unpacked));
+  await registry.publish(await buildMainPackage(unpacked));
   for (const other of TARGETS) {
     if (other !== target) {
       Deno.mkdirSync(`${directory}/${other.triple}`);
@@ -21,7 +21,9 @@ async function publishAll(registry: NpmRegistry, directory: string): Promise<voi
         Deno.writeTextFileSync(`${directory}/${other.triple}/${name}`, "");
       }
     }
-    await registry.publish(await platformPackage(other, other === target ? unpacked : `${directory}/${other.triple}`));
+    await registry.publish(
+      await buildPlatformPackage(other, other === target ? unpacked : `${directory}/${other.triple}`),
+    );
   }
 }
 
@@ -56,13 +58,13 @@ Deno.test("npm installs the executable for this machine without scripts, and npx
   await using registry = new NpmRegistry();
   await publishAll(registry, directory.path);
   const run = runnerFor(registry, directory.path);
-  const version = { code: 0, stdout: `ollie ${ABOUT.version}\n`, stderr: "" };
+  const version = { code: 0, stdout: `ollie ${PACKAGE_METADATA.version}\n`, stderr: "" };
   const project = `${directory.path}/project`;
   Deno.mkdirSync(project);
   Deno.writeTextFileSync(`${project}/package.json`, "{}");
 
   await t.step("in a project, npx runs the executable without Node", async () => {
-    assert.equal((await run(project, "npm", "install", ABOUT.name)).code, 0);
+    assert.equal((await run(project, "npm", "install", PACKAGE_METADATA.name)).code, 0);
     const installed = Array.from(Deno.readDirSync(`${project}/node_modules/@ollie`), ({ name }) => name).sort();
     assert.deepEqual(installed, [`${target?.os}-${target?.cpu}`, "ollie"]);
     const linked = Deno.realPathSync(`${project}/node_modules/.bin/ollie`);
@@ -73,11 +75,11 @@ Deno.test("npm installs the executable for this machine without scripts, and npx
   });
 
   await t.step("without a project, npx installs and runs it", async () => {
-    assert.deepEqual(await run(directory.path, "npx", ABOUT.name, "--version"), version);
+    assert.deepEqual(await run(directory.path, "npx", PACKAGE_METADATA.name, "--version"), version);
   });
 
   await t.step("a global installation passes on arguments, the exit status and signals", async () => {
-    assert.equal((await run(project, "npm", "install", "--global", ABOUT.name)).code, 0);
+    assert.equal((await run(project, "npm", "install", "--global", PACKAGE_METADATA.name)).code, 0);
     assert(exists(`${directory.path}/global/share/man/man1/ollie.1`));
     const ollie = `${directory.path}/global/bin/ollie`;
     assert.equal((await run(project, ollie, "sub", "--format", "text", "bus")).stdout, "color red\n");
@@ -90,7 +92,7 @@ Deno.test("npm installs the executable for this machine without scripts, and npx
 
   await t.step("ollie names the missing package if npm has not installed the executable", async () => {
     Deno.removeSync(`${project}/node_modules`, { recursive: true });
-    assert.equal((await run(project, "npm", "install", "--omit=optional", ABOUT.name)).code, 0);
+    assert.equal((await run(project, "npm", "install", "--omit=optional", PACKAGE_METADATA.name)).code, 0);
     const { code, stderr } = await run(project, "npx", "ollie", "--version");
     assert.equal(code, 1);
     assert.match(

@@ -1,5 +1,5 @@
 /** An unpacked release for this machine, for tests of the packages that are built from it. */
-import { PRINTED, UNLINKED } from "../../../tools/release/contents.ts";
+import { GENERATED_FILES, UNLINKED_FILES } from "../../../tools/release/contents.ts";
 import { ROOT } from "../../../tools/release/program.ts";
 import { TARGETS } from "../../../tools/release/targets.ts";
 
@@ -10,14 +10,14 @@ export const target = TARGETS.find(({ triple }) => triple === Deno.build.target)
 export const executable = new URL("dist/ollie", ROOT).pathname;
 
 /** Files of the project that the packages contain. */
-const COPIED = ["LICENSE", "README.md", ...UNLINKED];
+const COPIED = ["LICENSE", "README.md", ...UNLINKED_FILES];
 
 /** Creates a directory with the files that the packages take from an archive. */
 export async function unpackTo(directory: string): Promise<void> {
   for (const path of ["completions", "docs/systemd"]) Deno.mkdirSync(`${directory}/${path}`, { recursive: true });
   for (const path of COPIED) Deno.copyFileSync(new URL(path, ROOT), `${directory}/${path}`);
   Deno.copyFileSync(executable, `${directory}/ollie`);
-  for (const [path, args] of Object.entries(PRINTED)) {
+  for (const [path, args] of Object.entries(GENERATED_FILES)) {
     const { stdout } = await new Deno.Command(executable, { args: [...args] }).output();
     Deno.writeFileSync(`${directory}/${path}`, stdout);
   }

@@ -6,7 +6,7 @@ import fc from "fast-check";
 import { Redis } from "ioredis";
 import { RedisBus } from "../../../lib/backends/redis/mod.ts";
 import { isPortableJson } from "../../../lib/encoding/json.ts";
-import { topicOf } from "../../../lib/event/type_and_id.ts";
+import { typeAndIdToTopic } from "../../../lib/event/type_and_id.ts";
 import { serveHub } from "../../../lib/hub/mod.ts";
 import { IDS } from "../../hub/application_ids.ts";
 import { EDGE_VALUES, jsonValue } from "../../hub/json_payloads.ts";
@@ -60,7 +60,7 @@ Deno.test("Yoga receives the events of its id from channels and from a stream", 
   for (const id of IDS) parts.yoga.addEventListener(`k:${id}`, ({ detail }) => heard.push(`${id} ${detail}`));
   await parts.subscribeClient.ping();
   for (const id of IDS) {
-    for (const bus of [parts.bus, stream]) await bus.publish(topicOf({ type: "k", id }), "now");
+    for (const bus of [parts.bus, stream]) await bus.publish(typeAndIdToTopic({ type: "k", id }), "now");
   }
   await stream.publish("k:Living%20Room", "last");
   await until("the last event", () => heard.includes("Living Room last"));

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { createRedisEventTarget } from "@graphql-yoga/redis-event-target";
 import { Redis } from "ioredis";
-import { payloadOfMessage } from "../../../lib/backends/redis/channels/text.ts";
+import { decodeChannelMessage } from "../../../lib/backends/redis/channels/message.ts";
 import { RedisBus } from "../../../lib/backends/redis/mod.ts";
 import { BusError, RefusedEventError } from "../../../mod.ts";
 import { writeAll } from "../../hub/bytes_reader.ts";
@@ -167,7 +167,8 @@ class SilencingProxy implements AsyncDisposable {
 }
 
 Deno.test("only a message that is a JSON string changes when it becomes a payload", () => {
-  const payloadOf = (message: string) => new TextDecoder().decode(payloadOfMessage(new TextEncoder().encode(message)));
+  const payloadOf = (message: string) =>
+    new TextDecoder().decode(decodeChannelMessage(new TextEncoder().encode(message)));
   for (const message of ["", "12", ' {"a": 1}', "plain", '"open', `["a"]`]) assert.equal(payloadOf(message), message);
   for (const message of ['"plain"', ' \n"plain" ']) assert.equal(payloadOf(message), "plain");
 });

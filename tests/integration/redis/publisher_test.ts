@@ -20,7 +20,7 @@ const PATIENCE_MS = 500;
 const PUBLISHERS: Readonly<Record<string, (server: RedisServer) => ChannelPublisher | RedisPublisher>> = {
   channels: (server) => new ChannelPublisher(server, Infinity, PATIENCE_MS),
   "a stream": (server) => {
-    const options = { maxBytes: Infinity, channels: false, retention: undefined, patienceMs: PATIENCE_MS };
+    const options = { maxBytes: Infinity, channels: false, retention: undefined, ackTimeoutMs: PATIENCE_MS };
     return new RedisPublisher(server, new StreamKeys("a"), options);
   },
 };
@@ -53,7 +53,7 @@ Deno.test("a publisher waits long enough for a server that takes no events", asy
   const publisher = PUBLISHERS["a stream"](server);
   await redis.run("CONFIG", "SET", "min-replicas-to-write", "1");
   // While other commands succeed, there is little time between the attempts.
-  const pings = setInterval(() => server.run((connection) => connection.send(["PING"])).catch(() => {}), 5);
+  const pings = setInterval(() => server.runWithRetry((connection) => connection.send(["PING"])).catch(() => {}), 5);
   const waited: Promise<number>[] = [];
   for (let count = 0; count < 50; count++) {
     const began = performance.now();
@@ -115,7 +115,8 @@ Deno.test("a stream remembers each deduplication id of a batch for its own windo
   const all = [days, {}, { deduplicationId: "short" }, days, { headers: { a: "b" } }];
   await Promise.all(all.map((options, at) => bus.publish("n", `${at}`, options)));
   assert.deepEqual(await textsOf(bus.subscribe("n", { from: "start" }), 4), ["0", "1", "2", "4"]);
-  const secondsOf = async (id: string) => Number(await redis.run("TTL", `${new StreamKeys("a").names}${id}`));
+  const secondsOf = async (id: string) =>
+    Number(await redis.run("TTL", `${new StreamKeys("a").deduplicationPrefix}${id}`));
   assert.equal(Math.round(await secondsOf("long") / 3600), 96);
   assert(await secondsOf("short") <= 120);
 });

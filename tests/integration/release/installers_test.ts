@@ -1,15 +1,15 @@
 /** Installs a release from a server on this machine, which publishes it. */
 import assert from "node:assert/strict";
-import { ABOUT } from "../../../tools/release/about.ts";
+import { PACKAGE_METADATA } from "../../../tools/release/about.ts";
 import { pack } from "../../../tools/release/archive.ts";
-import { PRINTED } from "../../../tools/release/contents.ts";
+import { GENERATED_FILES } from "../../../tools/release/contents.ts";
 import { writeInstallers } from "../../../tools/release/installers.ts";
-import { archiveName, directoryName, type Target, TARGETS } from "../../../tools/release/targets.ts";
+import { getArchiveName, getDirectoryName, type Target, TARGETS } from "../../../tools/release/targets.ts";
 import { within } from "../../support/deadline.ts";
 import { exists, temporaryDirectory } from "../../support/temporary.ts";
 
 /** A small program that prints its version, instead of ollie. */
-const PROGRAM = `#!/bin/sh\necho "ollie ${ABOUT.version}"\n`;
+const PROGRAM = `#!/bin/sh\necho "ollie ${PACKAGE_METADATA.version}"\n`;
 
 async function minisign(...args: string[]): Promise<void> {
   const { success, stderr } = await new Deno.Command("minisign", { args, stdin: "null" }).output();
@@ -28,7 +28,7 @@ class PublishedRelease implements AsyncDisposable {
   readonly key = `${this.#directory.path}/minisign.key`;
 
   private constructor() {
-    const prefix = `/releases/download/v${ABOUT.version}/`;
+    const prefix = `/releases/download/v${PACKAGE_METADATA.version}/`;
     this.#server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, ({ url }) => {
       const { pathname } = new URL(url);
       const file = `${this.files}/${pathname.slice(prefix.length)}`;
@@ -49,9 +49,9 @@ class PublishedRelease implements AsyncDisposable {
 
   /** Writes an archive. */
   async writeArchive(target: Target, program: string): Promise<void> {
-    const path = `${directoryName(target)}/${target.executable}`;
+    const path = `${getDirectoryName(target)}/${target.executable}`;
     const file = { path, content: new TextEncoder().encode(program), executable: true };
-    Deno.writeFileSync(`${this.files}/${archiveName(target)}`, await pack(target.format, [file]));
+    Deno.writeFileSync(`${this.files}/${getArchiveName(target)}`, await pack(target.format, [file]));
   }
 
   /** Signs the sums again. */
@@ -92,7 +92,7 @@ Deno.test("the install script installs the executable for this machine, and repl
   const PATH = `${bin}:${Deno.env.get("PATH")}`;
   assert.deepEqual(await release.install({ PATH }), { code: 0, stdout: said, stderr: "" });
   const { stdout } = await new Deno.Command(`${bin}/ollie`).output();
-  assert.equal(new TextDecoder().decode(stdout), `ollie ${ABOUT.version}\n`);
+  assert.equal(new TextDecoder().decode(stdout), `ollie ${PACKAGE_METADATA.version}\n`);
   assert.deepEqual(release.installed, ["ollie"]);
 });
 
@@ -132,7 +132,7 @@ Deno.test("the install script keeps an older executable if it cannot trust or ru
       async (release) => {
         const other = `${release.home}/other.key`;
         await minisign("-G", "-W", "-s", other, "-p", `${other}.pub`);
-        await release.sign(other, `ollie ${ABOUT.version}`);
+        await release.sign(other, `ollie ${PACKAGE_METADATA.version}`);
       },
       /cannot trust \S+SHA256SUMS: its signature is not that of ollie \S+; do not use the files there$/,
     ],
@@ -144,7 +144,7 @@ Deno.test("the install script keeps an older executable if it cannot trust or ru
     [
       "there is no archive",
       async ({ files }) => {
-        for (const target of TARGETS) await Deno.remove(`${files}/${archiveName(target)}`);
+        for (const target of TARGETS) await Deno.remove(`${files}/${getArchiveName(target)}`);
       },
       /cannot download \S+\.tar\.gz$/,
     ],
@@ -181,8 +181,8 @@ Deno.test("the formula for Homebrew is valid Ruby, and has the files and the sum
   assert.equal(pairs.length, 4);
   for (const pair of pairs) assert(sums.includes(`${pair}\n`), pair);
   const installed = Array.from(formula.matchAll(/\.install "([^"]+)"/g), ([, path]) => path);
-  assert.deepEqual(installed.sort(), ["ollie", ...Object.keys(PRINTED)].sort());
+  assert.deepEqual(installed.sort(), ["ollie", ...Object.keys(GENERATED_FILES)].sort());
   // The URL contains the version. `brew audit` rejects a formula that states it again.
   assert.doesNotMatch(formula, /^ *version /m);
-  assert.match(formula, new RegExp(`/releases/download/v${ABOUT.version}/`));
+  assert.match(formula, new RegExp(`/releases/download/v${PACKAGE_METADATA.version}/`));
 });

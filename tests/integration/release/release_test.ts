@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { BUNDLE, ROOT } from "../../../tools/release/program.ts";
-import { archiveName, directoryName, TARGETS } from "../../../tools/release/targets.ts";
+import { getArchiveName, getDirectoryName, TARGETS } from "../../../tools/release/targets.ts";
 import { within } from "../../support/deadline.ts";
 import { exists, temporaryDirectory } from "../../support/temporary.ts";
 import project from "../../../deno.json" with { type: "json" };
@@ -41,7 +41,7 @@ Deno.test("a release for this machine is an archive with a correct checksum, whi
   const args = ["--target", target.triple, "--target", target.triple, "--tag", `v${project.version}`];
   const { code, stdout, stderr } = await release([...args, "--output", output]);
   assert.deepEqual([code, stderr], [0, ""]);
-  const name = archiveName(target);
+  const name = getArchiveName(target);
   const files = [name, "ollie-client.tgz"];
   assert.match(stdout, new RegExp(`^${files.map((file) => `${output}/${file}: \\d+\\.\\d MB\\n`).join("")}$`));
   const written = [...Deno.readDirSync(output)].map(({ name }) => name).sort();
@@ -56,7 +56,7 @@ Deno.test("a release for this machine is an archive with a correct checksum, whi
   assert.equal(checked, files.map((file) => `${file}: OK\n`).join(""));
 
   assert.equal((await run("tar", ["-xzf", name], { cwd: output })).code, 0);
-  const unpacked = `${output}/${directoryName(target)}`;
+  const unpacked = `${output}/${getDirectoryName(target)}`;
   for (const file of ["LICENSE", "README.md"]) {
     assert.equal(Deno.readTextFileSync(`${unpacked}/${file}`), Deno.readTextFileSync(new URL(file, ROOT)));
   }

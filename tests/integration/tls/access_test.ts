@@ -38,8 +38,8 @@ Deno.test("a hub with a certificate accepts https and wss, and neither http nor 
 });
 
 /**
- * Returns a WebSocket over TLS, written by hand, that has subscribed to `color`. The platform's WebSocket cannot be told which
- * certificate to trust.
+ * Returns a WebSocket over TLS, written by hand, that has subscribed to `color`. The platform's WebSocket cannot be
+ * told which certificate to trust.
  */
 async function wssOf(port: number, caCert: string): Promise<{ next(): Promise<string>; close(): void }> {
   const connection = await Deno.connectTls({

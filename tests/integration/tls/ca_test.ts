@@ -4,7 +4,7 @@ import { connect } from "node:tls";
 import { openBus } from "../../../mod.ts";
 import { exportJWK, generateKeyPair, SignJWT } from "jose";
 import { serveHub } from "../../../lib/hub/mod.ts";
-import { certificateProblem } from "../../../lib/network/certificates.ts";
+import { explainCertificateError } from "../../../lib/network/certificates.ts";
 import { Spoke } from "../../../lib/spoke/mod.ts";
 import { check } from "../../cli/commands/hub_check.ts";
 import { HubProcess } from "../../hub/hub_process.ts";
@@ -79,7 +79,7 @@ Deno.test("certificateProblem explains the errors of node:tls", async () => {
     const socket = connect({ host: "localhost", port: web.addr.port, ca: made.text(trusted) });
     const error = await new Promise((resolve) => socket.on("error", resolve).on("secureConnect", resolve));
     socket.destroy();
-    assert.match(certificateProblem(error) ?? `${error}`, message);
+    assert.match(explainCertificateError(error) ?? `${error}`, message);
   }
 });
 

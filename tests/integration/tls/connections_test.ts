@@ -58,9 +58,9 @@ for (const listened of [hostname, `::ffff:${hostname}`]) {
     const kept = await server.accept();
     using stranger = await Deno.connect({ hostname, port });
     (await server.accept()).close();
-    assert.equal(server.listener.closing, 1);
+    assert.equal(server.listener.closingCount, 1);
     await closed(stranger);
-    await until("a free file descriptor", () => server.listener.closing === 0);
+    await until("a free file descriptor", () => server.listener.closingCount === 0);
     using client = await Deno.startTls(slow, { hostname, caCerts });
     await client.write(Uint8Array.of(1, 2, 3));
     assert.equal(await kept.read(new Uint8Array(9)), 3);

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { connectTo, formatNinepAddress, parseNinepAddress } from "../../../lib/ninep/protocol/address.ts";
+import { connectToServer, formatNinepAddress, parseNinepAddress } from "../../../lib/ninep/protocol/address.ts";
 import { listenAt } from "../../../lib/ninep/server/listen.ts";
 import { BusError } from "../../../mod.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -38,7 +38,7 @@ for (const before of ["there is nothing", "a server has left its socket behind"]
       }
       const [accepted, connected] = await Promise.all([
         listening[0].accept(),
-        connectTo({ transport: "unix", path }),
+        connectToServer({ transport: "unix", path }),
       ]);
       accepted?.close();
       connected.close();

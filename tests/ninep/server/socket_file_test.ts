@@ -22,7 +22,10 @@ Deno.test("a file that replaces a new socket does not get the socket's mode", as
     using place = await SocketFile.prepare(`${directory.path}/socket`, 0o666);
     using _listener = Deno.listen({ transport: "unix", path: place.path });
     swap(place);
-    assert.throws(() => place.put(), /cannot listen at unix:.*\/socket: another process has replaced the socket in /);
+    assert.throws(
+      () => place.linkIntoPlace(),
+      /cannot listen at unix:.*\/socket: another process has replaced the socket in /,
+    );
     assert.equal((Deno.statSync(secret).mode ?? 0) & 0o777, 0o600);
   }
 });

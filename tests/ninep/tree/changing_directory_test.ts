@@ -5,14 +5,14 @@ import { type Message, NOFID, NOTAG } from "../../../lib/ninep/protocol/message.
 import { listen } from "../../../lib/ninep/server/listen.ts";
 import { NinepServer } from "../../../lib/ninep/server/server.ts";
 import { EventTree } from "../../../lib/ninep/tree/event_tree.ts";
-import type { ChangingEntries, Directory } from "../../../lib/ninep/tree/file.ts";
+import type { Directory, DynamicEntries } from "../../../lib/ninep/tree/file.ts";
 import { MemoryBus } from "../../../mod.ts";
 import { within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { Conversation } from "../transcript.ts";
 
 /** Creates a server whose root is a changing directory, and a client that has attached to it as fid 0. */
-async function converse(entries: ChangingEntries) {
+async function converse(entries: DynamicEntries) {
   const stack = new AsyncDisposableStack();
   const directory = stack.use(temporaryDirectory());
   const server = new NinepServer({ stat, entries });

@@ -1,13 +1,13 @@
 /** What open files keep for their clients: all of them together have a limit. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { DirectoryReads, Listings } from "../../../lib/ninep/server/directory_reads.ts";
-import { eventFile } from "../../../lib/ninep/tree/event_file.ts";
+import { DirectoryReads, ListingMutex } from "../../../lib/ninep/server/directory_reads.ts";
+import { createEventFile } from "../../../lib/ninep/tree/event_file.ts";
 import { EventTree } from "../../../lib/ninep/tree/event_tree.ts";
 import type { Directory, File, OpenFile, OpenMode } from "../../../lib/ninep/tree/file.ts";
-import { Results } from "../../../lib/ninep/tree/pub.ts";
+import { PublishResults } from "../../../lib/ninep/tree/pub.ts";
 import { RecordReads } from "../../../lib/ninep/tree/records.ts";
-import { statOf } from "../../../lib/ninep/tree/stat.ts";
+import { createStat } from "../../../lib/ninep/tree/stat.ts";
 import { MemoryBudget } from "../../../lib/runtime/memory_budget.ts";
 import { MemoryBus } from "../../../mod.ts";
 import { until } from "../../support/deadline.ts";
@@ -19,14 +19,20 @@ const how = (memory: MemoryBudget): OpenMode => ({
   write: false,
   dialect: "9P2000",
   iounit: 100,
-  copied: false,
+  isCloned: false,
   memory,
 });
 
 /** Reads some bytes as a text. */
 function read(file: Pick<OpenFile, "read">, count: number, offset = 0n): Promise<string> {
   return new Promise((resolve, fail) =>
-    file.read({ offset, count, room: () => undefined, answer: (data) => resolve(new TextDecoder().decode(data)), fail })
+    file.read({
+      offset,
+      count,
+      backpressure: () => undefined,
+      answer: (data) => resolve(new TextDecoder().decode(data)),
+      fail,
+    })
   );
 }
 
@@ -40,7 +46,9 @@ Deno.test("an open event whose payload was dropped to make room for another one 
     },
   };
   const open = async (id: string) =>
-    await eventFile(catalog, { id, name: id, time: "2026-05-08T12:34:56Z", topic: "n", bytes: 8000 }).open(how(memory));
+    await createEventFile(catalog, { id, name: id, time: "2026-05-08T12:34:56Z", topic: "n", bytes: 8000 }).open(
+      how(memory),
+    );
   const a = await open("a");
   assert.equal(await read(a, 3), "aaa");
   const b = await open("b");
@@ -78,7 +86,7 @@ Deno.test("an event whose read was cancelled is dropped if others need the memor
       asked.resolve();
       return record.promise;
     });
-    const request = { offset: 0n, count: 1, room: () => undefined, answer() {}, fail() {} };
+    const request = { offset: 0n, count: 1, backpressure: () => undefined, answer() {}, fail() {} };
     file.read(request);
     await asked.promise;
     file.flush(request);
@@ -107,11 +115,11 @@ Deno.test("a listing that was dropped for others must begin again", async () => 
   const entries = {
     get: () => Promise.resolve(undefined),
     async *list() {
-      for (const name of ["a", "b", "c"]) yield [statOf({ name, permissions: 0o444, path: 1n, seconds: 0 })];
+      for (const name of ["a", "b", "c"]) yield [createStat({ name, permissions: 0o444, path: 1n, seconds: 0 })];
     },
   };
-  const stat = statOf({ name: "/", permissions: 0o555, isDirectory: true, path: 0n, seconds: 0 });
-  const [first, second] = [0, 1].map(() => new DirectoryReads({ stat, entries }, how(memory), new Listings()));
+  const stat = createStat({ name: "/", permissions: 0o555, isDirectory: true, path: 0n, seconds: 0 });
+  const [first, second] = [0, 1].map(() => new DirectoryReads({ stat, entries }, how(memory), new ListingMutex()));
   const { length } = await read(first, 100);
   assert.match(await read(second, 100), /a/);
   await assert.rejects(read(first, 100, BigInt(length)), { message: "bad offset in directory read" });
@@ -124,9 +132,9 @@ Deno.test("a listing that was dropped for others must begin again", async () => 
 
 Deno.test("results that were dropped for others are reported, and those after them are not lost", async () => {
   const memory = new MemoryBudget(1000);
-  const [first, second] = [0, 1].map(() => new Results(memory));
+  const [first, second] = [0, 1].map(() => new PublishResults(memory));
   const published = (id: string) => ({ id, time: "2026-05-08T12:34:56Z" });
-  const next = async (results: Results) => new TextDecoder().decode(await results.next());
+  const next = async (results: PublishResults) => new TextDecoder().decode(await results.next());
   first.add(published("a"));
   for (const id of ["b", "c", "d"]) second.add(published(id));
   await assert.rejects(next(first), { message: "the results were unread for too long; the events are published" });
@@ -162,7 +170,7 @@ Deno.test("the directory of work groups does not look at their jobs", async () =
   await jobs.ready;
   bus.groups.list = () => Promise.reject(new Error("it looks at the jobs"));
   const work = new EventTree(bus).root.entries.get("work") as Directory;
-  const reads = new DirectoryReads(work, how(new MemoryBudget(1_000_000)), new Listings());
+  const reads = new DirectoryReads(work, how(new MemoryBudget(1_000_000)), new ListingMutex());
   assert.match(await read(reads, 100), /\0g/);
   reads.close();
 });

@@ -1,4 +1,7 @@
-/** What `ollie sub --cursor` delivers when watch events are dropped, processes are killed, and files arrive with old names. */
+/**
+ * What `ollie sub --cursor` delivers when watch events are dropped, processes are killed, and files arrive with old
+ * names.
+ */
 import assert from "node:assert/strict";
 import { formatName } from "../../../lib/backends/directory/name.ts";
 import { systemClock } from "../../../lib/time/clock.ts";

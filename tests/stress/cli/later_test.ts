@@ -1,7 +1,7 @@
 /** Delayed events, while the processes that publish them race or are killed. */
 import assert from "node:assert/strict";
 import { DirectoryDelayedEvents } from "../../../lib/backends/directory/delayed/delayed_events.ts";
-import { timeAt } from "../../../lib/time/clock.ts";
+import { formatEpochMs } from "../../../lib/time/clock.ts";
 import { namesIn } from "../../backends/directory/bus_files.ts";
 import { until } from "../../support/deadline.ts";
 import { OLLIE, ollie, Running } from "../../support/ollie.ts";
@@ -12,7 +12,7 @@ const MANY = 1000;
 /** Adds delayed events that are due already. Returns their payloads. */
 function addDue(bus: string): Promise<string[]> {
   const delayed = new DirectoryDelayedEvents(bus);
-  const due = timeAt(Date.now() - 1000);
+  const due = formatEpochMs(Date.now() - 1000);
   return Promise.all(Array.from({ length: MANY }, async (_, i) => {
     const payload = String(i).padStart(4, "0");
     await delayed.add("n", new TextEncoder().encode(payload), due, { headers: { number: payload } });

@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { cpSync, globSync } from "node:fs";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { Spoke } from "../../../lib/spoke/mod.ts";
-import { BUNDLE, bundleArguments, IMPORT_MAP, ROOT } from "../../../tools/release/program.ts";
+import { BUNDLE, getBundleArguments, IMPORT_MAP, ROOT } from "../../../tools/release/program.ts";
 import { TestRedis } from "../../integration/redis/redis_server.ts";
 import { end, ollie, Running, subcommandNames } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -31,7 +31,7 @@ function bundleWith(directory: string, code: string, functions: readonly string[
     const changed = text.replace(start, `$& ${code}`);
     if (changed !== text) Deno.writeTextFileSync(path, `import { attack } from "./attack.ts"; ${changed}`);
   }
-  return [Deno.execPath(), "run", "--quiet", ...bundleArguments(directory)];
+  return [Deno.execPath(), "run", "--quiet", ...getBundleArguments(directory)];
 }
 
 /** Starts a server with a hole, runs the attack, and returns the result of each attempt. */
@@ -151,7 +151,7 @@ Deno.test("a server loads only the interfaces that its command line names", asyn
   }
   const cases = { "hub": ["Hub"], "serve9p": ["Listening"], "ntfy": ["Ntfy"], "hub --mqtt 0": ["Hub", "Mqtt"] };
   for (const [command, loaded] of Object.entries(cases)) {
-    const args = [...bundleArguments(bundle.path), ...command.split(" "), "--listen", "0"];
+    const args = [...getBundleArguments(bundle.path), ...command.split(" "), "--listen", "0"];
     await using server = new Running([Deno.execPath(), "run", "--quiet", ...args]);
     await server.listening();
     await end(server);

@@ -1,4 +1,7 @@
-/** Subscriptions to a large directory must not block their process. The clock of these tests only moves when work is done. */
+/**
+ * Subscriptions to a large directory must not block their process. The clock of these tests only moves when work is
+ * done.
+ */
 import assert from "node:assert/strict";
 import { yieldToEventLoop } from "../../../lib/async/event_loop.ts";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";

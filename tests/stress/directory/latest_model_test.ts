@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
-import { timeOf, topicOfName } from "../../../lib/backends/directory/name.ts";
+import { parseNameTime, parseNameTopic } from "../../../lib/backends/directory/name.ts";
 import type { SubscribeOptions } from "../../../lib/bus/bus.ts";
 import { namesIn } from "../../backends/directory/bus_files.ts";
 import { until, within } from "../../support/deadline.ts";
@@ -34,7 +34,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
 
 /** Returns the last event of each topic, in order. */
 function latestOf(names: readonly string[]): string[] {
-  return [...new Map(names.map((name) => [topicOfName(name), name])).values()].sort();
+  return [...new Map(names.map((name) => [parseNameTopic(name), name])).values()].sort();
 }
 
 /** The other process. */
@@ -109,7 +109,7 @@ class Reader {
     const isOwed = (name: string) =>
       this.#from === "latest"
         ? !this.#before.has(name)
-        : typeof this.#from === "object" && "since" in this.#from && timeOf(name) >= this.#from.since;
+        : typeof this.#from === "object" && "since" in this.#from && parseNameTime(name) >= this.#from.since;
     const stored = this.#from === "latest" ? latestOf(there) : [];
     const owed = new Set([...there.filter(isOwed), ...stored]);
     await until(`the rest of ${[...owed]}`, () => owed.difference(new Set(this.ids)).size === 0);
@@ -141,7 +141,7 @@ Deno.test("subscriptions that begin with the last events or at a time neither mi
         await until("the live events", () => names.every((name) => first.ids.includes(name)));
         return names;
       };
-      const since = () => ({ since: timeOf(namesIn(path).at(-3) ?? "") || "2000-01-01T00:00:00.000000000Z" });
+      const since = () => ({ since: parseNameTime(namesIn(path).at(-3) ?? "") || "2000-01-01T00:00:00.000000000Z" });
 
       for (const step of steps) {
         if ("publish" in step) {
@@ -161,7 +161,9 @@ Deno.test("subscriptions that begin with the last events or at a time neither mi
         } else {
           const names = await settle();
           const from = step.ask === "latest" ? "latest" : since();
-          const expected = from === "latest" ? latestOf(names) : names.filter((name) => timeOf(name) >= from.since);
+          const expected = from === "latest"
+            ? latestOf(names)
+            : names.filter((name) => parseNameTime(name) >= from.since);
           const events = busFor(step.isNew).subscribe(">", { from, until: "now" });
           const ids = (await within(Array.fromAsync(events), "the end")).map(({ id }) => id);
           assert.deepEqual(ids, expected);

@@ -1,4 +1,6 @@
-/** Connections whose clients do not read long frames or bodies. All connections of a server share a memory for these. */
+/**
+ * Connections whose clients do not read long frames or bodies. All connections of a server share a memory for these.
+ */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { NodeStream } from "../../../lib/network/node_stream.ts";

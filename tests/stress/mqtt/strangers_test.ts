@@ -11,7 +11,7 @@ import { SharedFeeds } from "../../../lib/mqtt/feed.ts";
 import { serveMqtt, Tokens } from "../../../lib/mqtt/mod.ts";
 import { PacketStream } from "../../../lib/mqtt/protocol/packet_stream.ts";
 import { Sessions } from "../../../lib/mqtt/sessions.ts";
-import { Input } from "../../../lib/network/input.ts";
+import { ReadBuffer } from "../../../lib/network/byte_stream.ts";
 import { MemoryBudget } from "../../../lib/runtime/memory_budget.ts";
 import { FilterQuota } from "../../../lib/server/filter_quota.ts";
 import { MemoryBus } from "../../../mod.ts";
@@ -79,13 +79,13 @@ function hostOf(bus: MemoryBus, filters: FilterQuota): ConnectionHost {
     sessions: new Sessions(10),
     sharedFeeds: new SharedFeeds(),
     memory: new MemoryBudget(10_000),
-    strangersMemory: new MemoryBudget(10_000),
+    preAuthMemory: new MemoryBudget(10_000),
     unread: new MemoryBudget(1_000_000),
     maxPacketBytes: 1000,
     maxSubscriptions: 10,
     filters,
-    logIn: () => Promise.resolve({ access: undefined, keep: () => () => {} }),
-    connected: () => {},
+    logIn: () => Promise.resolve({ access: undefined, watchAccess: () => () => {} }),
+    onAuthenticated: () => {},
     warn: () => {},
     report: () => {},
     logDrop: () => {},
@@ -118,9 +118,9 @@ Deno.test("connections that exceed a time limit are closed", async () => {
     using _ = client;
     const begun = new Uint8Array(4);
     if (answer.length > 0) await client.read(begun);
-    connection.check(now + openMs);
+    connection.checkTimeouts(now + openMs);
     assert.deepEqual([...begun].slice(0, answer.length), answer);
-    connection.check(performance.now() + closedMs);
+    connection.checkTimeouts(performance.now() + closedMs);
     await within(running, "the end of the connection");
     assert.deepEqual(await ending(client), []);
   }
@@ -260,7 +260,7 @@ const PINGREQ = 0xc0;
 const LIMITS = {
   maxPacketBytes: 1_048_576,
   maxSubscriptions: 1000,
-  strangersMemory: new MemoryBudget(1_048_576),
+  preAuthMemory: new MemoryBudget(1_048_576),
   unread: new MemoryBudget(1_048_576),
 };
 
@@ -293,7 +293,7 @@ Deno.test("other connections have their turn while a hundred strangers complete 
 Deno.test("a client that leaves a byte after a large packet keeps no large buffer", async () => {
   let capacity = 0;
   const read = (into: Uint8Array) => Promise.resolve(capacity = into.length);
-  const input = new Input({ read, write: ({ length }) => Promise.resolve(length), close: () => {} });
+  const input = new ReadBuffer({ read, write: ({ length }) => Promise.resolve(length), close: () => {} });
   while (input.size < 1_000_000) await input.fill();
   input.consume(input.size - 1);
   await input.fill();

@@ -1,6 +1,6 @@
 /** Limits of memory: neither a client nor a server can make the other one hold more than it should. */
 import assert from "node:assert/strict";
-import type { ByteStream } from "../../../lib/network/input.ts";
+import type { ByteStream } from "../../../lib/network/byte_stream.ts";
 import { NinepBus } from "../../../lib/ninep/mod.ts";
 import type { Message } from "../../../lib/ninep/protocol/message.ts";
 import { NinepServer } from "../../../lib/ninep/server/server.ts";
@@ -235,8 +235,8 @@ Deno.test("if incomplete messages take too much memory, the server closes the co
       maxFids: 1,
       messageMemory: memory,
       fileMemory: memory,
-      held: { add() {} },
-      unwritten: { bytes: 0 },
+      stateQuota: { add() {} },
+      pendingWrites: { bytes: 0 },
       onVersion() {},
       log: (line) => log.push(line),
       onDrop: (reason) => log.push(reason),
@@ -273,8 +273,8 @@ Deno.test("fids, filters and requests that wait count for the memory of a connec
     maxFids: 10,
     messageMemory: memory,
     fileMemory: memory,
-    held: { add() {} },
-    unwritten: { bytes: 0 },
+    stateQuota: { add() {} },
+    pendingWrites: { bytes: 0 },
     trace: (direction) => received += direction === "<-" ? 1 : 0,
     onDrop() {},
     onVersion() {},
@@ -284,7 +284,7 @@ Deno.test("fids, filters and requests that wait count for the memory of a connec
   await until("the requests", () => received === requests.length);
   // Three fids, a subscription with three filters, and eight reads.
   assert.equal(session.kilobytes, 3 + (2 + 3) + 8 / 4);
-  session.abandon("the test has ended");
+  session.abort("the test has ended");
   assert.equal(session.kilobytes, 0);
   await ended;
 });

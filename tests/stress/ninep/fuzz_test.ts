@@ -4,9 +4,9 @@
  */
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import type { ByteStream } from "../../../lib/network/input.ts";
+import type { ByteStream } from "../../../lib/network/byte_stream.ts";
 import { decodeMessage } from "../../../lib/ninep/protocol/codec.ts";
-import { type Dialect, dialectFor, FrameError, type Message } from "../../../lib/ninep/protocol/message.ts";
+import { type Dialect, FrameError, type Message, negotiateDialect } from "../../../lib/ninep/protocol/message.ts";
 import { NinepServer } from "../../../lib/ninep/server/server.ts";
 import { EventTree } from "../../../lib/ninep/tree/event_tree.ts";
 import { MemoryBus } from "../../../mod.ts";
@@ -156,7 +156,7 @@ function encodeAll(messages: readonly Message[]): Uint8Array[] {
   let dialect: Dialect = "9P2000";
   return messages.map((message) => {
     const frame = encodeMessage(message, dialect);
-    if (message.type === "Tversion") dialect = dialectFor(message.version) ?? "9P2000";
+    if (message.type === "Tversion") dialect = negotiateDialect(message.version) ?? "9P2000";
     return frame;
   });
 }

@@ -2,7 +2,7 @@
  * A bus at a 9P server that stops and restarts: which errors subscribers and publishers receive, and which they do not.
  */
 import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
-import { REJECT } from "../../../lib/bus/subscription/subscription.ts";
+import { REJECT_ON_LOSS } from "../../../lib/bus/subscription/subscription.ts";
 import { NinepBus, type ServedNinep, serveNinep } from "../../../lib/ninep/mod.ts";
 import { listenAt } from "../../../lib/ninep/server/listen.ts";
 import { NinepServer } from "../../../lib/ninep/server/server.ts";
@@ -62,7 +62,7 @@ for (const [where, from, past] of START_PARAMETERS) {
     await using place = await new Place().start();
     for (const payload of ["0", "1"]) await place.bus.publish("n", payload);
     await using bus = new NinepBus(place.address);
-    await using events = bus.subscribe("n", { ...REJECT, from });
+    await using events = bus.subscribe("n", { ...REJECT_ON_LOSS, from });
     await events.ready;
     const got = await textsOf(events, past.length);
     const published = ["0", "1"];
@@ -83,7 +83,7 @@ for (const [where, from, past] of START_PARAMETERS) {
     await using place = await new Place().start();
     for (const payload of ["0", "1"]) await place.bus.publish("n", payload);
     await using bus = new NinepBus(place.address);
-    await using events = bus.subscribe(">", { ...REJECT, from });
+    await using events = bus.subscribe(">", { ...REJECT_ON_LOSS, from });
     await events.ready;
     await take(events, past.length);
     await place.stop();
@@ -99,7 +99,7 @@ Deno.test("a subscription to the latest events does not go back to earlier ones 
   await using place = await new Place().start();
   for (const [topic, payload] of [["a", "0"], ["b", "1"], ["b", "2"]]) await place.bus.publish(topic, payload);
   await using bus = new NinepBus(place.address);
-  await using events = bus.subscribe(">", { ...REJECT, from: "latest" });
+  await using events = bus.subscribe(">", { ...REJECT_ON_LOSS, from: "latest" });
   assert.deepEqual(await textsOf(events, 2), ["0", "2"]);
   await place.stop();
   for (const payload of ["3", "4"]) await place.bus.publish("b", payload);
@@ -110,7 +110,7 @@ Deno.test("a subscription to the latest events does not go back to earlier ones 
 Deno.test("a subscription from the latest events of an empty bus resumes", async () => {
   await using place = await new Place().start();
   await using bus = new NinepBus(place.address);
-  await using events = bus.subscribe("n", { ...REJECT, from: "latest" });
+  await using events = bus.subscribe("n", { ...REJECT_ON_LOSS, from: "latest" });
   await events.ready;
   await place.stop();
   await place.bus.publish("n", "0");
@@ -123,7 +123,7 @@ Deno.test("a subscription to stored events ends after the last one, also if its 
   const payloads = Array.from({ length: 5 }, (_, i) => `${i} ${"x".repeat(900_000)}`);
   for (const payload of payloads) await place.bus.publish("n", payload);
   await using bus = new NinepBus(place.address);
-  await using events = bus.subscribe("n", { ...REJECT, from: "start", until: "now" });
+  await using events = bus.subscribe("n", { ...REJECT_ON_LOSS, from: "start", until: "now" });
   const got = await textsOf(events, 1);
   await place.stop();
   await place.start();
@@ -134,7 +134,7 @@ Deno.test("a subscription to stored events ends after the last one, also if its 
 Deno.test("a slow subscriber receives each event once when events are published while its 9P server restarts", async () => {
   await using place = await new Place().start();
   await using bus = new NinepBus(place.address);
-  await using events = bus.subscribe("n", REJECT);
+  await using events = bus.subscribe("n", REJECT_ON_LOSS);
   await events.ready;
   const count = 3000;
   const filling = "x".repeat(2000);
@@ -153,7 +153,7 @@ Deno.test("a slow subscriber receives each event once when events are published 
 Deno.test("a late event that is published while a 9P server is down arrives once, as do those around it", async () => {
   await using place = await new Place().start();
   await using bus = new NinepBus(place.address);
-  await using events = bus.subscribe("n", { ...REJECT, from: "start" });
+  await using events = bus.subscribe("n", { ...REJECT_ON_LOSS, from: "start" });
   for (const payload of ["0", "1", "2"]) await place.bus.publish("n", payload);
   const ids = (await take(events, 3)).map(({ id }) => id);
   await place.stop();
@@ -170,7 +170,7 @@ Deno.test("a late event that is published while a 9P server is down arrives once
 Deno.test("a subscription to a 9P server reports a gap when events were removed while the server was down", async () => {
   await using place = await new Place().start();
   await using bus = new NinepBus(place.address);
-  await using events = bus.subscribe("n", REJECT);
+  await using events = bus.subscribe("n", REJECT_ON_LOSS);
   await events.ready;
   await place.stop();
   const ids = [];
@@ -191,7 +191,7 @@ Deno.test("a subscription to a 9P server reports a gap when events were removed 
 Deno.test("a thousand subscriptions to a 9P server resume", async () => {
   await using place = await new Place().start();
   await using bus = new NinepBus(place.address);
-  const subscriptions = Array.from({ length: 1000 }, (_, i) => bus.subscribe(`n.${i}`, REJECT));
+  const subscriptions = Array.from({ length: 1000 }, (_, i) => bus.subscribe(`n.${i}`, REJECT_ON_LOSS));
   await Promise.all(subscriptions.map(({ ready }) => ready));
   await place.stop();
   for (let i = 0; i < subscriptions.length; i++) await place.bus.publish(`n.${i}`, `${i}`);
@@ -202,7 +202,7 @@ Deno.test("a thousand subscriptions to a 9P server resume", async () => {
 Deno.test("a subscription to a 9P server without stored events returns the received events, then fails when the server stops", async () => {
   await using place = await new Place().start(new MemoryBus());
   await using bus = new NinepBus(place.address);
-  await using events = bus.subscribe("n", REJECT);
+  await using events = bus.subscribe("n", REJECT_ON_LOSS);
   await events.ready;
   await bus.publish("n", "0");
   await place.stop();
@@ -216,7 +216,7 @@ Deno.test("a subscription to a 9P server without stored events returns the recei
   );
   assert.deepEqual(await events.next(), { done: true, value: undefined });
   // The bus still works.
-  await using again = bus.subscribe("n", REJECT);
+  await using again = bus.subscribe("n", REJECT_ON_LOSS);
   await again.ready;
   await bus.publish("n", "1");
   assert.deepEqual(await textsOf(again, 1), ["1"]);
@@ -225,7 +225,7 @@ Deno.test("a subscription to a 9P server without stored events returns the recei
 Deno.test("a subscription from the last events of an empty bus receives all that came while its 9P server was down", async () => {
   await using place = await new Place().start();
   await using bus = new NinepBus(place.address);
-  await using events = bus.subscribe("n", { ...REJECT, from: { last: 1 } });
+  await using events = bus.subscribe("n", { ...REJECT_ON_LOSS, from: { last: 1 } });
   await events.ready;
   await place.stop();
   for (const payload of ["0", "1"]) await place.bus.publish("n", payload);
@@ -238,7 +238,7 @@ Deno.test("a bus fails at once if its 9P server has never answered, or closes th
   await using bus = new NinepBus(place.address);
   await assert.rejects(bus.publish("n", "x"), /cannot connect to unix:\S+: no such file or directory/);
   await assert.rejects(bus.identity(), /cannot connect/);
-  await using events = bus.subscribe("n", REJECT);
+  await using events = bus.subscribe("n", REJECT_ON_LOSS);
   await assert.rejects(events.ready, /cannot connect/);
   await assert.rejects(events.next(), /cannot connect/);
   using listening = await listenAt({ transport: "unix", path: place.path }, 0o600);
@@ -250,7 +250,7 @@ Deno.test("a bus fails at once if its 9P server has never answered, or closes th
 Deno.test("a subscription fails when another program answers at the address of its 9P server", async () => {
   await using place = await new Place().start();
   await using bus = new NinepBus(place.address);
-  await using events = bus.subscribe("n", REJECT);
+  await using events = bus.subscribe("n", REJECT_ON_LOSS);
   await events.ready;
   await place.stop();
   using http = Deno.listen({ transport: "unix", path: place.path });
@@ -267,7 +267,7 @@ Deno.test("a subscription fails when another program answers at the address of i
 Deno.test("a subscription fails when its 9P server restarts without the file event", async () => {
   await using place = await new Place().start();
   await using bus = new NinepBus(place.address);
-  await using events = bus.subscribe("n", REJECT);
+  await using events = bus.subscribe("n", REJECT_ON_LOSS);
   await events.ready;
   await place.stop();
   const { root } = new EventTree(place.bus);
@@ -293,7 +293,7 @@ Deno.test("events published while a 9P server is down are on its bus, in order, 
   await place.start();
   const published = await within(Promise.all(publishing), "the answers");
   assert.equal(await identity, await place.bus.identity());
-  await using events = place.bus.subscribe("n", { ...REJECT, from: "start" });
+  await using events = place.bus.subscribe("n", { ...REJECT_ON_LOSS, from: "start" });
   const there = await take(events, 51);
   assert.deepEqual(payloadsOf(there), ["first", ...Array.from({ length: 50 }, (_, i) => `${i}`)]);
   assert.deepEqual(there.slice(1).map(({ id, time }) => ({ id, time })), published);
@@ -332,9 +332,9 @@ Deno.test("a bus can be closed, and a subscription cancelled, while their 9P ser
   const bus = new NinepBus(place.address);
   const stop = new AbortController();
   const [ended, aborted, kept] = [
-    bus.subscribe("n", REJECT),
-    bus.subscribe("n", { ...REJECT, signal: stop.signal }),
-    bus.subscribe("n", REJECT),
+    bus.subscribe("n", REJECT_ON_LOSS),
+    bus.subscribe("n", { ...REJECT_ON_LOSS, signal: stop.signal }),
+    bus.subscribe("n", REJECT_ON_LOSS),
   ];
   await Promise.all([ended.ready, aborted.ready, kept.ready]);
   await place.stop();
@@ -353,7 +353,7 @@ Deno.test("a cursor at a 9P server receives events that arrived with old names b
   await using place = await new Place().start();
   await using bus = new NinepBus(place.address);
   const run = async (count: number) => {
-    const events = bus.subscribe("n", { ...REJECT, cursor: `${place.directory}.cursor` });
+    const events = bus.subscribe("n", { ...REJECT_ON_LOSS, cursor: `${place.directory}.cursor` });
     const read = await take(events, count);
     for (const event of read) await event.ack();
     await events.return();

@@ -20,13 +20,13 @@ const how: OpenMode = {
   write: true,
   dialect: "9P2000",
   iounit: 1_000_000,
-  copied: false,
+  isCloned: false,
   memory: new MemoryBudget(1_000_000_000),
 };
 
 /** Reads the first bytes of a file. */
 function read(file: Pick<OpenFile, "read">, count = 1000): Promise<Uint8Array> {
-  return new Promise((answer, fail) => file.read({ offset: 0n, count, room: () => undefined, answer, fail }));
+  return new Promise((answer, fail) => file.read({ offset: 0n, count, backpressure: () => undefined, answer, fail }));
 }
 
 /** Opens a file, and subscribes to the events that match a filter. */
@@ -124,7 +124,7 @@ Deno.test("if many clients list the same day at once, the server answers in seve
   await using bus = new DirectoryBus(directory.path);
   const { time } = await bus.publish("n", "1");
   const listings = Array.from({ length: 100 }, () => {
-    return bus.catalog.eventsOf(time.slice(0, "2026-12-07".length))[Symbol.asyncIterator]();
+    return bus.catalog.listEvents(time.slice(0, "2026-12-07".length))[Symbol.asyncIterator]();
   });
   const turns = await turnsDuring(Promise.all(listings.map((listing) => listing.next())));
   assert(turns >= 40, `it took ${turns} turns`);

@@ -5,10 +5,10 @@ import type { Spoke } from "../../../lib/spoke/mod.ts";
 import { readEventStream } from "../soak/event_stream.ts";
 
 /** Time between two publishes or attempts of a client, in milliseconds. */
-const INTERVAL_MS = 200;
+const CLIENT_INTERVAL_MS = 200;
 
 /** Number of events that a pipelining publisher sends at once. */
-const BATCH = 3;
+const BATCH_SIZE = 3;
 
 /** An event. No two publishes have the same payload. */
 export interface RecordedEvent {
@@ -65,7 +65,7 @@ export async function postEvents(history: History, url: string, token: string, s
     } catch {
       // The connection has closed, or the time is over.
     }
-    await sleep(INTERVAL_MS);
+    await sleep(CLIENT_INTERVAL_MS);
   }
 }
 
@@ -78,13 +78,13 @@ export async function pipelineEvents(
   let recorded = Promise.resolve();
   for (let count = 1; !signal.aborted; count++) {
     const payload = `${history.name}-${count}`;
-    const answer = publish(payload).catch(() => undefined);
+    const acknowledgement = publish(payload).catch(() => undefined);
     recorded = recorded.then(async () => {
-      const published = await answer;
+      const published = await acknowledgement;
       if (published === undefined) history.rejected++;
       else history.add({ id: published.id, payload });
     });
-    if (count % BATCH === 0) await sleep(INTERVAL_MS);
+    if (count % BATCH_SIZE === 0) await sleep(CLIENT_INTERVAL_MS);
   }
   await recorded;
 }
@@ -99,21 +99,21 @@ export async function followSpoke(history: History, spoke: Spoke): Promise<void>
  * Receives all events as Server-Sent Events, for ever.
  *
  * @param hosts it resumes at each of them in turn
- * @param options `stayMs` is the maximum duration of one connection
+ * @param options `maxConnectionMs` is the maximum duration of one connection
  */
 export async function followEventStream(
   history: History,
   hosts: readonly string[],
-  { token, stayMs }: { readonly token: string; readonly stayMs?: number },
+  { token, maxConnectionMs }: { readonly token: string; readonly maxConnectionMs?: number },
 ): Promise<void> {
-  for (let turn = 0;; turn++) {
+  for (let attempt = 0;; attempt++) {
     const headers = new Headers({ authorization: `Bearer ${token}` });
     const position = history.positions.at(-1);
     if (position !== undefined) headers.set("last-event-id", position);
     try {
-      const response = await fetch(`http://${hosts[turn % hosts.length]}/sub/>?replay=all`, {
+      const response = await fetch(`http://${hosts[attempt % hosts.length]}/sub/>?replay=all`, {
         headers,
-        signal: stayMs === undefined ? undefined : AbortSignal.timeout(stayMs),
+        signal: maxConnectionMs === undefined ? undefined : AbortSignal.timeout(maxConnectionMs),
       });
       for await (const blocks of readEventStream(response)) {
         for (const { id, event, data } of blocks) {
@@ -127,6 +127,6 @@ export async function followEventStream(
     } catch {
       // The hub is not ready, the connection has closed, or the time is over.
     }
-    await sleep(INTERVAL_MS);
+    await sleep(CLIENT_INTERVAL_MS);
   }
 }

@@ -4,7 +4,7 @@ import { sleep } from "../../../lib/async/timers.ts";
 import { examplesOf } from "../../../tests/integration/docs/page.ts";
 import { until } from "../../../tests/support/deadline.ts";
 import { OLLIE_IN_SHELL, shell } from "../../../tests/support/ollie.ts";
-import { Supervised } from "../soak/supervised.ts";
+import { SupervisedProcess } from "../soak/supervised.ts";
 import { addMachine, createSwitch, PRIVATE_DIRECTORY } from "./network.ts";
 
 const GUIDE = "docs/guides/cluster.md";
@@ -16,7 +16,7 @@ export const PROXY = "10.0.0.20";
 export const BUS = "nats://10.0.0.1,10.0.0.2,10.0.0.3/app";
 
 /** The command of the workers. Each tenth job fails once, so that the faults also hit the records of retries. */
-const HANDLER = `#!/bin/sh
+const HANDLER_SCRIPT = `#!/bin/sh
 read -r order
 sleep 0.2
 case $order/$OLLIE_ATTEMPT in *0/1) exit 1; esac
@@ -26,7 +26,7 @@ echo "$order"
 /** A machine and its one program. */
 export interface Host {
   readonly address: string;
-  readonly process: Supervised;
+  readonly process: SupervisedProcess;
 }
 
 /** The parts of a node's `/jsz` that name the leader of each stream. */
@@ -39,7 +39,7 @@ export class Cluster implements AsyncDisposable {
   readonly nodes: Host[] = [];
   readonly hubs: Host[] = [];
   readonly workers: Host[] = [];
-  readonly processes: Supervised[] = [];
+  readonly processes: SupervisedProcess[] = [];
   /** The token of the clients. */
   token = "";
   readonly #log: (text: string) => void;
@@ -69,7 +69,7 @@ export class Cluster implements AsyncDisposable {
 
   /** Starts the guide's worker, and one that uses NATS itself. `onJob` receives the payload of each job that runs. */
   startWorkers(onJob: (payload: string) => void): void {
-    const files = { "ship.sh": HANDLER };
+    const files = { "ship.sh": HANDLER_SCRIPT };
     const command = findExample("ollie work");
     this.workers.push(
       this.#startHost("hub-worker", "10.0.0.31", command, files, onJob),
@@ -114,7 +114,7 @@ export class Cluster implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await Promise.all(this.processes.map((process) => process.end()));
+    await Promise.all(this.processes.map((process) => process.terminate()));
   }
 
   async #runExample(start: string): Promise<string> {
@@ -134,12 +134,12 @@ export class Cluster implements AsyncDisposable {
     const home = `${PRIVATE_DIRECTORY}/${name}`;
     Deno.mkdirSync(home);
     for (const [file, text] of Object.entries(files)) Deno.writeTextFileSync(`${home}/${file}`, text, { mode: 0o700 });
-    const under = [...addMachine(address), "env", "-C", home, `NODE=${name}`, `TOKEN=${this.token}`];
-    const process = new Supervised({
+    const commandPrefix = [...addMachine(address), "env", "-C", home, `NODE=${name}`, `TOKEN=${this.token}`];
+    const process = new SupervisedProcess({
       name,
-      command: () => [...under, "sh", "-c", `exec ${command.replace(/^ollie/, OLLIE_IN_SHELL)}`],
+      command: () => [...commandPrefix, "sh", "-c", `exec ${command.replace(/^ollie/, OLLIE_IN_SHELL)}`],
       onLine,
-      onComplaint: (line) => {
+      onErrorLine: (line) => {
         this.#log(`${name}: ${line}`);
         return false;
       },

@@ -25,7 +25,7 @@ export const BASIC_FAULTS: Readonly<Record<string, Fault>> = {
     await waitForProgress();
   },
   async "cut a hub's node off from its peers"({ cluster, random, waitForProgress }) {
-    using _partition = cutOff(await cluster.findNode(random.pick(cluster.hubs)), cluster.nodes);
+    using _partition = isolate(await cluster.findNode(random.pick(cluster.hubs)), cluster.nodes);
     await waitForProgress();
     await cluster.waitForHubs();
   },
@@ -33,7 +33,7 @@ export const BASIC_FAULTS: Readonly<Record<string, Fault>> = {
     const survivor = random.pick(cluster.nodes);
     using repairs = new DisposableStack();
     for (const node of cluster.nodes) if (node !== survivor) repairs.use(kill(node));
-    await waitForRefusal();
+    await waitForOutage();
   },
   async "pause the leader"({ cluster, waitForProgress }) {
     using _leader = pause(await cluster.findLeader());
@@ -53,23 +53,23 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
     await waitForProgress();
   },
   async "cut a hub off from all nodes"({ cluster, random, waitForProgress }) {
-    using _partition = cutOff(random.pick(cluster.hubs), cluster.nodes);
+    using _partition = isolate(random.pick(cluster.hubs), cluster.nodes);
     await waitForProgress();
   },
   async "cut the leader off from its peers"({ cluster, waitForProgress }) {
-    using _partition = cutOff(await cluster.findLeader(), cluster.nodes);
+    using _partition = isolate(await cluster.findLeader(), cluster.nodes);
     await waitForProgress();
   },
   async "pause both followers"({ cluster }) {
     const leader = await cluster.findLeader();
     using repairs = new DisposableStack();
     for (const node of cluster.nodes) if (node !== leader) repairs.use(pause(node));
-    await waitForRefusal();
+    await waitForOutage();
   },
   async "kill all nodes"({ cluster }) {
     using repairs = new DisposableStack();
     for (const node of cluster.nodes) repairs.use(kill(node));
-    await waitForRefusal();
+    await waitForOutage();
   },
 };
 
@@ -83,11 +83,11 @@ function pause({ process }: Host): Disposable {
   return { [Symbol.dispose]: () => process.resume() };
 }
 
-function cutOff(host: Host, nodes: readonly Host[]): Disposable {
+function isolate(host: Host, nodes: readonly Host[]): Disposable {
   return partition(host.address, nodes.filter((node) => node !== host).map(({ address }) => address));
 }
 
 /** Waits until the proxy has taken all hubs out. A hub itself always answers `/healthz` with 200. */
-function waitForRefusal(): Promise<void> {
+function waitForOutage(): Promise<void> {
   return waitForStatus(`http://${PROXY}/healthz`, 503);
 }

@@ -7,7 +7,7 @@ const UNUSED_MAC = "02:00:00:00:00:00";
  * Prefix for a command that may call {@linkcode createSwitch}. When the command or its parent exits, the kernel
  * removes its processes, its network and its mounts.
  */
-export const UNSHARE = "setpriv --pdeathsig KILL unshare --net --pid --mount-proc --kill-child".split(" ");
+export const UNSHARE_PREFIX = "setpriv --pdeathsig KILL unshare --net --pid --mount-proc --kill-child".split(" ");
 
 /** A directory in memory that only these machines see. `ip netns` keeps its names there. */
 export const PRIVATE_DIRECTORY = "/run";

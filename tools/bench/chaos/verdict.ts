@@ -16,31 +16,33 @@ export function findViolations({ stored, publishers, keyed, subscribers }: Obser
   const payloads = new Map(stored.map(({ id, payload }) => [id, payload]));
   const copies = Map.groupBy(stored, ({ payload }) => payload);
   return {
-    "acknowledged events lost": collect(
+    "acknowledged events lost": collectViolations(
       publishers,
       ({ events }) => events.filter(({ id, payload }) => payloads.get(id) !== payload),
     ),
-    "acknowledged events reordered": collect(publishers, findOutOfOrder),
-    "keys stored twice": collect(
+    "acknowledged events reordered": collectViolations(publishers, findOutOfOrder),
+    "keys stored twice": collectViolations(
       keyed,
       ({ events }) => events.flatMap(({ payload }) => copies.get(payload)?.slice(1) ?? []),
     ),
-    "deliveries missed": collect(subscribers, ({ events }) => {
+    "deliveries missed": collectViolations(subscribers, ({ events }) => {
       const received = new Map(events.map(({ id, payload }) => [id, payload]));
       return stored.filter(({ id, payload }) => received.get(id) !== payload);
     }),
-    "deliveries repeated or reordered": collect(subscribers, findOutOfOrder),
+    "deliveries repeated or reordered": collectViolations(subscribers, findOutOfOrder),
     // No event is ever removed, so each gap is false.
-    "false gaps": collect(subscribers, ({ gaps }) => gaps),
-    "cursors gone back": collect(subscribers, ({ positions }) => {
+    "false gaps": collectViolations(subscribers, ({ gaps }) => gaps),
+    "cursors gone back": collectViolations(subscribers, ({ positions }) => {
       const offsets = positions.map((position) => parsePosition(position).passed);
       return positions.filter((_, index) => index > 0 && offsets[index] < offsets[index - 1]);
     }),
   };
 }
 
-function collect(histories: readonly History[], find: (history: History) => readonly unknown[]): string[] {
-  return histories.flatMap((history) => find(history).map((found) => `${history.name}: ${JSON.stringify(found)}`));
+function collectViolations(histories: readonly History[], find: (history: History) => readonly unknown[]): string[] {
+  return histories.flatMap((history) =>
+    find(history).map((violation) => `${history.name}: ${JSON.stringify(violation)}`)
+  );
 }
 
 /** Returns the pairs of neighbours whose second event is not later in the stream. */

@@ -10,10 +10,10 @@ export type Block = Partial<Record<string, string>>;
  */
 export async function* readEventStream(response: Response): AsyncGenerator<Block[]> {
   if (!response.ok || response.body === null) throw new Error(`${response.status}: ${await response.text()}`);
-  let begun = "";
+  let partialBlock = "";
   for await (const chunk of response.body.pipeThrough(new TextDecoderStream())) {
-    const blocks = (begun + chunk).split("\n\n");
-    begun = blocks.pop() ?? "";
+    const blocks = (partialBlock + chunk).split("\n\n");
+    partialBlock = blocks.pop() ?? "";
     yield blocks.map(parseBlock);
   }
 }

@@ -3,19 +3,19 @@
  * and deliveries. It reads the directory and its index itself, without Ollie.
  */
 import { DatabaseSync } from "node:sqlite";
-import { SHARED_FILE } from "../../../lib/backends/directory/index/database.ts";
-import { nameOfKey, parseName } from "../../../lib/backends/directory/name.ts";
+import { SHARED_INDEX_FILE } from "../../../lib/backends/directory/index/database.ts";
+import { parseName, sortKeyToName } from "../../../lib/backends/directory/name.ts";
 import { isLocked } from "../../../lib/files/sqlite.ts";
 
 /** One event. */
-export interface KnownEvent {
+export interface LedgerEvent {
   /** The name of its file. */
   readonly name: string;
   readonly topic: string;
   /** Its sequence number; `undefined` until the ledger has read it from the index. */
   seq: number | undefined;
   /** A time at which it was in the directory, in milliseconds on the clock of `performance.now()`. */
-  readonly appeared: number;
+  readonly appearedAt: number;
   /** A time before its removal, on the same clock; `undefined` while it exists. */
   removedAfter: number | undefined;
 }
@@ -23,11 +23,11 @@ export interface KnownEvent {
 /** All events of one directory. */
 export class Ledger implements Disposable {
   readonly #bus: string;
-  readonly #events = new Map<string, KnownEvent>();
+  readonly #events = new Map<string, LedgerEvent>();
   /** The events in the last listing, and those found since. */
-  readonly #present = new Set<KnownEvent>();
+  readonly #present = new Set<LedgerEvent>();
   #lastListing = performance.now();
-  #listingBefore = this.#lastListing;
+  #previousListing = this.#lastListing;
   #index: DatabaseSync | undefined;
   #lastSeq = 0;
 
@@ -37,7 +37,7 @@ export class Ledger implements Disposable {
   }
 
   /** All events, in a new array. */
-  get events(): KnownEvent[] {
+  get events(): LedgerEvent[] {
     return [...this.#events.values()];
   }
 
@@ -46,42 +46,42 @@ export class Ledger implements Disposable {
    *
    * @param name the name of its file
    */
-  note(name: string): KnownEvent {
-    const known = this.#events.get(name);
-    if (known !== undefined) return known;
+  record(name: string): LedgerEvent {
+    const existing = this.#events.get(name);
+    if (existing !== undefined) return existing;
     const topic = parseName(name)?.topic ?? "";
-    const event = { name, topic, seq: undefined, appeared: performance.now(), removedAfter: undefined };
+    const event = { name, topic, seq: undefined, appearedAt: performance.now(), removedAfter: undefined };
     this.#events.set(name, event);
     this.#present.add(event);
     return event;
   }
 
   /** Reads the new numbers of the index, which must exist. Call it often, since the index forgets removed events. */
-  readOrder(): void {
-    this.#index ??= new DatabaseSync(`${this.#bus}/index/${SHARED_FILE}`, { readOnly: true });
+  readSequenceNumbers(): void {
+    this.#index ??= new DatabaseSync(`${this.#bus}/index/${SHARED_INDEX_FILE}`, { readOnly: true });
     try {
       const rows = this.#index.prepare("SELECT seq, key FROM log WHERE seq > ? ORDER BY seq").all(this.#lastSeq);
-      for (const { seq, key } of rows) this.note(nameOfKey(String(key))).seq = this.#lastSeq = Number(seq);
+      for (const { seq, key } of rows) this.record(sortKeyToName(String(key))).seq = this.#lastSeq = Number(seq);
     } catch (error) {
       if (!isLocked(error)) throw error;
     }
   }
 
   /** Lists the directory. An event that is missing now has been removed since the last listing. */
-  async list(): Promise<void> {
-    const began = performance.now();
-    const listed = new Set<KnownEvent>();
+  async scanDirectory(): Promise<void> {
+    const startedAt = performance.now();
+    const listed = new Set<LedgerEvent>();
     for await (const { name } of Deno.readDir(`${this.#bus}/events`)) {
-      if (parseName(name) !== undefined) listed.add(this.note(name));
+      if (parseName(name) !== undefined) listed.add(this.record(name));
     }
     for (const event of this.#present) {
-      if (listed.has(event) || event.appeared >= began) continue;
+      if (listed.has(event) || event.appearedAt >= startedAt) continue;
       // An event that is recorded late may have been removed before the last listing.
-      event.removedAfter = event.appeared < this.#lastListing ? this.#lastListing : this.#listingBefore;
+      event.removedAfter = event.appearedAt < this.#lastListing ? this.#lastListing : this.#previousListing;
       this.#present.delete(event);
     }
-    this.#listingBefore = this.#lastListing;
-    this.#lastListing = began;
+    this.#previousListing = this.#lastListing;
+    this.#lastListing = startedAt;
   }
 
   [Symbol.dispose](): void {
@@ -90,6 +90,6 @@ export class Ledger implements Disposable {
 }
 
 /** Returns whether an event was dated long before it appeared. */
-export function isOfThePast({ topic }: KnownEvent): boolean {
+export function isBackdated({ topic }: LedgerEvent): boolean {
   return topic.endsWith(".copy");
 }

@@ -1,14 +1,14 @@
 /** A publisher that may be killed, and whose acknowledgements are recorded. */
 import { sleep } from "../interrupt.ts";
 import type { Ledger } from "./ledger.ts";
-import { Supervised } from "./supervised.ts";
+import { SupervisedProcess } from "./supervised.ts";
 
 /** Maximum time to wait for a burst, in milliseconds. */
-const BURST_MS = 30_000;
+const BURST_TIMEOUT_MS = 30_000;
 
 /** A publisher. */
 export class Publisher {
-  readonly process: Supervised;
+  readonly process: SupervisedProcess;
   /** Number of its acknowledged events. */
   acknowledged = 0;
   #lines = 0;
@@ -19,15 +19,15 @@ export class Publisher {
    * @param ledger records the events
    */
   constructor(name: string, command: readonly string[], ledger: Ledger) {
-    this.process = new Supervised({
+    this.process = new SupervisedProcess({
       name,
       command: () => command,
       onLine: (id) => {
         this.acknowledged++;
-        ledger.note(id);
+        ledger.record(id);
       },
       // These lines appear while a server is down.
-      onComplaint: () => true,
+      onErrorLine: () => true,
       readsInput: true,
     });
   }
@@ -45,11 +45,11 @@ export class Publisher {
   }
 
   /** Publishes many events at once. Waits until all exist, the process is killed, or half a minute has passed. */
-  async burst(count: number): Promise<void> {
+  async publishBurst(count: number): Promise<void> {
     const goal = this.acknowledged + count;
     const { kills } = this.process;
-    const end = performance.now() + BURST_MS;
-    await Promise.race([this.publish(count), sleep(BURST_MS)]);
+    const end = performance.now() + BURST_TIMEOUT_MS;
+    await Promise.race([this.publish(count), sleep(BURST_TIMEOUT_MS)]);
     while (this.acknowledged < goal && kills === this.process.kills && performance.now() < end) await sleep(20);
   }
 }

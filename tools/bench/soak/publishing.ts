@@ -11,25 +11,25 @@
  * ```
  */
 import { formatName } from "../../../lib/backends/directory/name.ts";
-import { increasing, systemClock } from "../../../lib/time/clock.ts";
+import { createIncreasingClock, systemClock } from "../../../lib/time/clock.ts";
 import { openBus } from "../../../mod.ts";
 import { readLines } from "../lines.ts";
 
 type Publish = (line: string) => Promise<string> | string;
 
-const clock = increasing(systemClock);
+const clock = createIncreasingClock(systemClock);
 /** The names of the copied events. */
 const copied = new Set<string>();
 
-async function publisherOf(how: string, where: string, topic: string): Promise<Publish> {
-  switch (how) {
+async function createPublisher(method: string, address: string, topic: string): Promise<Publish> {
+  switch (method) {
     case "bus": {
-      const bus = await openBus(where);
+      const bus = await openBus(address);
       return async (line) => (await bus.publish(topic, line)).id;
     }
     case "post":
       return async (line) => {
-        const response = await fetch(`${where}/pub/${topic}`, { method: "POST", body: line });
+        const response = await fetch(`${address}/pub/${topic}`, { method: "POST", body: line });
         const text = await response.text();
         if (!response.ok) throw new Error(`${response.status}: ${text}`);
         return JSON.parse(text).id;
@@ -37,8 +37,8 @@ async function publisherOf(how: string, where: string, topic: string): Promise<P
     case "plain":
       return (line) => {
         const name = formatName(clock(), topic);
-        Deno.writeTextFileSync(`${where}/tmp/${name}`, line, { createNew: true });
-        Deno.renameSync(`${where}/tmp/${name}`, `${where}/events/${name}`);
+        Deno.writeTextFileSync(`${address}/tmp/${name}`, line, { createNew: true });
+        Deno.renameSync(`${address}/tmp/${name}`, `${address}/events/${name}`);
         return name;
       };
     case "copy":
@@ -47,18 +47,18 @@ async function publisherOf(how: string, where: string, topic: string): Promise<P
         // An event of another age can have had the same time.
         do name = formatName(clock() - BigInt(parseInt(line)) * 1_000_000n, topic); while (copied.has(name));
         copied.add(name);
-        const temporary = `${where}/events/.${name}.${Math.random().toString(36).slice(2, 8)}`;
+        const temporary = `${address}/events/.${name}.${Math.random().toString(36).slice(2, 8)}`;
         Deno.writeTextFileSync(temporary, line, { createNew: true });
-        Deno.renameSync(temporary, `${where}/events/${name}`);
+        Deno.renameSync(temporary, `${address}/events/${name}`);
         return name;
       };
     default:
-      throw new Error(`cannot publish by ${how}`);
+      throw new Error(`cannot publish by ${method}`);
   }
 }
 
-const [how, where, topic] = Deno.args;
-const publish = await publisherOf(how, where, topic);
+const [method, address, topic] = Deno.args;
+const publish = await createPublisher(method, address, topic);
 await readLines(Deno.stdin.readable, async (lines) => {
   for (const line of lines) {
     try {

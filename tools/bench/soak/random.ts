@@ -18,8 +18,8 @@ export class Random {
   }
 
   /** Returns a whole number between two, both included. */
-  between(least: number, most: number): number {
-    return least + Math.floor(this.next() * (most - least + 1));
+  between(min: number, max: number): number {
+    return min + Math.floor(this.next() * (max - min + 1));
   }
 
   /** Returns whether something with this probability happens. */

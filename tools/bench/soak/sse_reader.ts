@@ -10,7 +10,7 @@ let lastId = id;
 let retryMs = 1000;
 
 /** Applies one block of a stream, and returns the line to print. */
-function take(fields: Block): object | undefined {
+function applyBlock(fields: Block): object | undefined {
   if (fields.retry !== undefined) retryMs = Number(fields.retry);
   if (fields.id !== undefined) lastId = fields.id;
   if (fields.data === undefined) return fields.id === undefined ? undefined : { position: lastId };
@@ -19,17 +19,17 @@ function take(fields: Block): object | undefined {
   return { id: JSON.parse(fields.data).at, position: lastId };
 }
 
-async function follow(): Promise<void> {
+async function readStream(): Promise<void> {
   const response = await fetch(url, { headers: lastId === undefined ? {} : { "last-event-id": lastId } });
   for await (const blocks of readEventStream(response)) {
-    const said = blocks.map(take).filter((line) => line !== undefined);
-    if (said.length > 0) console.log(said.map((line) => JSON.stringify(line)).join("\n"));
+    const records = blocks.map(applyBlock).filter((line) => line !== undefined);
+    if (records.length > 0) console.log(records.map((line) => JSON.stringify(line)).join("\n"));
   }
 }
 
 for (;;) {
   try {
-    await follow();
+    await readStream();
   } catch (error) {
     console.error(error instanceof Error ? error.message : error);
   }

@@ -1,6 +1,6 @@
 /** A subscriber that may be killed, and whose output is recorded. */
-import type { KnownEvent, Ledger } from "./ledger.ts";
-import { Supervised } from "./supervised.ts";
+import type { Ledger, LedgerEvent } from "./ledger.ts";
+import { SupervisedProcess } from "./supervised.ts";
 
 /** A gap that a subscriber reported. */
 export interface ReportedGap {
@@ -9,7 +9,7 @@ export interface ReportedGap {
   /** Number of kills of the subscriber before the run that reported it. */
   readonly run: number;
   /** The last event of the gap; `undefined` if the subscriber could not resume. */
-  readonly until: KnownEvent | undefined;
+  readonly until: LedgerEvent | undefined;
   readonly text: string;
 }
 
@@ -23,51 +23,51 @@ export interface SubscriberOptions {
    */
   readonly command: (position: string | undefined) => readonly string[];
   /** Returns whether it must receive an event with this topic. */
-  readonly wants: (topic: string) => boolean;
+  readonly matches: (topic: string) => boolean;
   /**
    * Whether it begins with all stored events. Otherwise, it begins with those that appear after it has reported that it
    * is ready.
    */
   readonly fromStart: boolean;
   /** The server that it needs. */
-  readonly server?: Supervised;
+  readonly server?: SupervisedProcess;
   /** Whether it may be killed, since it can resume from a file or a position. */
   readonly mayBeKilled: boolean;
 }
 
 /** The text of a gap, which is the same on all interfaces. */
-const GAP = /up to ("(?:[^"\\]|\\.)*") were removed/;
+const GAP_PATTERN = /up to ("(?:[^"\\]|\\.)*") were removed/;
 
 /** The texts with which a subscriber reports that it could not resume. */
-const NO_RESUME = /were removed|position|missed/;
+const RESUME_FAILURE_PATTERN = /were removed|position|missed/;
 
 /** Messages that such a process prints in normal operation. */
-const EXPECTED = /fetch failed|closed|refused|restart|connect|reset|ending|ended|listening|subscribed/i;
+const EXPECTED_LOG_PATTERN = /fetch failed|closed|refused|restart|connect|reset|ending|ended|listening|subscribed/i;
 
 /** A subscriber. */
 export class Subscriber {
-  readonly process: Supervised;
+  readonly process: SupervisedProcess;
   readonly options: SubscriberOptions;
   /** When it first received each event. */
-  readonly received = new Map<KnownEvent, number>();
+  readonly received = new Map<LedgerEvent, number>();
   /** The events that it printed last before its kills. Its cursor may lack them. */
-  readonly lastBeforeKills = new Set<KnownEvent>();
+  readonly lastBeforeKills = new Set<LedgerEvent>();
   /** Number of repeated events: the last ones before kills, and others. */
   repeatedAtKills = 0;
-  doubled = 0;
+  duplicates = 0;
   readonly gaps: ReportedGap[] = [];
-  /** Maximum lateness of an event while no fault delayed it, in milliseconds. */
-  latest = 0;
+  /** Maximum latency of an event while no fault delayed it, in milliseconds. */
+  maxDelayMs = 0;
   /** The time at which it last received an event that was new to it. */
   lastDelivery = 0;
   /** The time since which it must receive events. */
-  #owedSince: number;
+  #expectedSince: number;
   readonly #ledger: Ledger;
   readonly #ready = Promise.withResolvers<void>();
   #position: string | undefined;
-  #last: KnownEvent | undefined;
+  #last: LedgerEvent | undefined;
   /** The last event before a kill, as long as it may be repeated. */
-  #atKill: KnownEvent | undefined;
+  #lastBeforeKill: LedgerEvent | undefined;
   /** Number of kills before the present run. */
   #run = 0;
 
@@ -78,13 +78,13 @@ export class Subscriber {
   constructor(options: SubscriberOptions, ledger: Ledger) {
     this.options = options;
     this.#ledger = ledger;
-    this.#owedSince = options.fromStart ? -Infinity : Infinity;
-    this.process = new Supervised({
+    this.#expectedSince = options.fromStart ? -Infinity : Infinity;
+    this.process = new SupervisedProcess({
       name: options.name,
-      command: () => this.#restart(),
+      command: () => this.#prepareRestart(),
       onLine: (line) => this.#receive(line),
-      onComplaint: (line) => {
-        if (!NO_RESUME.test(line)) return EXPECTED.test(line);
+      onErrorLine: (line) => {
+        if (!RESUME_FAILURE_PATTERN.test(line)) return EXPECTED_LOG_PATTERN.test(line);
         this.#addGap(line);
         return true;
       },
@@ -97,20 +97,20 @@ export class Subscriber {
   }
 
   /** Whether it must receive an event, or report a gap for it. */
-  isOwed({ topic, appeared }: KnownEvent): boolean {
-    return appeared >= this.#owedSince && this.options.wants(topic);
+  mustReceive({ topic, appearedAt }: LedgerEvent): boolean {
+    return appearedAt >= this.#expectedSince && this.options.matches(topic);
   }
 
   /** How long ago its latest event appeared, in milliseconds. */
   get lag(): number {
-    return performance.now() - (this.#last?.appeared ?? 0);
+    return performance.now() - (this.#last?.appearedAt ?? 0);
   }
 
   /** Returns the command for the next run. All output of the last one has been read. */
-  #restart(): readonly string[] {
+  #prepareRestart(): readonly string[] {
     // A subscriber that prints its position with each event has no cursor that could lag.
     if (this.process.kills > this.#run && this.#position === undefined && this.#last !== undefined) {
-      this.#atKill = this.#last;
+      this.#lastBeforeKill = this.#last;
       this.lastBeforeKills.add(this.#last);
     }
     this.#run = this.process.kills;
@@ -119,40 +119,40 @@ export class Subscriber {
 
   #receive(line: string): void {
     const { id, gap, position, error } = JSON.parse(line);
-    if (error === undefined) this.#begin();
+    if (error === undefined) this.#markReady();
     else this.process.logLine(error);
     if (gap !== undefined) this.#addGap(gap);
-    if (typeof id === "string") this.#deliver(this.#ledger.note(id));
+    if (typeof id === "string") this.#recordDelivery(this.#ledger.record(id));
     if (typeof position === "string") this.#position = position;
   }
 
-  #begin(): void {
-    if (this.#owedSince === Infinity) this.#owedSince = performance.now();
+  #markReady(): void {
+    if (this.#expectedSince === Infinity) this.#expectedSince = performance.now();
     this.#ready.resolve();
   }
 
-  #deliver(event: KnownEvent): void {
+  #recordDelivery(event: LedgerEvent): void {
     if (!this.received.has(event)) {
       const now = this.lastDelivery = performance.now();
       this.received.set(event, now);
       const { server } = this.options;
       // The subscriber could not have received it before this time.
       const since = Math.max(
-        event.appeared,
+        event.appearedAt,
         this.process.upSince ?? now,
         server === undefined ? 0 : server.upSince ?? now,
       );
-      this.latest = Math.max(this.latest, now - since);
-    } else if (event === this.#atKill) this.repeatedAtKills++;
-    else this.doubled++;
+      this.maxDelayMs = Math.max(this.maxDelayMs, now - since);
+    } else if (event === this.#lastBeforeKill) this.repeatedAtKills++;
+    else this.duplicates++;
     this.#last = event;
-    this.#atKill = undefined;
+    this.#lastBeforeKill = undefined;
   }
 
   #addGap(text: string): void {
-    const [, name] = GAP.exec(text) ?? [];
+    const [, name] = GAP_PATTERN.exec(text) ?? [];
     // An event of a killed publisher may be known only by its removal.
-    const until = name === undefined ? undefined : this.#ledger.note(JSON.parse(name));
+    const until = name === undefined ? undefined : this.#ledger.record(JSON.parse(name));
     this.gaps.push({ time: performance.now(), run: this.#run, until, text });
   }
 }

@@ -2,10 +2,10 @@
 import { readLines } from "../lines.ts";
 
 /** Time before a process that has exited by itself is restarted, in milliseconds. */
-const RESTART_MS = 300;
+const RESTART_DELAY_MS = 300;
 
 /** Number of the first lines of standard error that are kept for the report, and of the last ones. */
-const MAX_COMPLAINTS = 6;
+const MAX_ERROR_LINES = 6;
 
 /** Options of a supervised process. */
 export interface SupervisedOptions {
@@ -16,13 +16,13 @@ export interface SupervisedOptions {
   /** Receives each whole line of standard output. A partial line that a kill has left is dropped. */
   readonly onLine?: (line: string) => void;
   /** Receives each line of standard error. Returns whether the line is expected, so that the report omits it. */
-  readonly onComplaint?: (line: string) => boolean;
+  readonly onErrorLine?: (line: string) => boolean;
   /** Whether it reads its standard input. */
   readonly readsInput?: boolean;
 }
 
 /** A supervised process. All its output is read before it is restarted. */
-export class Supervised {
+export class SupervisedProcess {
   /** Its name in the report. */
   readonly name: string;
   /**
@@ -34,14 +34,14 @@ export class Supervised {
   kills = 0;
   exits = 0;
   /** Unexpected lines of its standard error: the first and the last ones. */
-  readonly complaints: string[] = [];
+  readonly errorLines: string[] = [];
   readonly #options: SupervisedOptions;
   #child: Deno.ChildProcess | undefined;
   #input: WritableStreamDefaultWriter<Uint8Array> | undefined;
   #running: Promise<void> | undefined;
-  #wanted = false;
+  #shouldRun = false;
   #isKilled = false;
-  #downFor = RESTART_MS;
+  #downtimeMs = RESTART_DELAY_MS;
   #wake = Promise.withResolvers<void>();
 
   /** @param options how to run it */
@@ -52,18 +52,18 @@ export class Supervised {
 
   /** Starts the process for the first time. */
   start(): void {
-    this.#wanted = true;
+    this.#shouldRun = true;
     this.#running ??= this.#run();
   }
 
   /**
    * Kills it with SIGKILL, unless it has been killed already.
    *
-   * @param downFor time before its restart in milliseconds
+   * @param downtimeMs time before its restart in milliseconds
    */
-  kill(downFor: number): void {
+  kill(downtimeMs: number): void {
     if (this.#child === undefined || this.#isKilled) return;
-    this.#downFor = downFor;
+    this.#downtimeMs = downtimeMs;
     this.#isKilled = true;
     this.kills++;
     this.#signal("SIGKILL");
@@ -92,8 +92,8 @@ export class Supervised {
   }
 
   /** Ends it without a restart. */
-  async end(): Promise<void> {
-    this.#wanted = false;
+  async terminate(): Promise<void> {
+    this.#shouldRun = false;
     this.#wake.resolve();
     this.#signal("SIGKILL");
     await this.#running;
@@ -108,7 +108,7 @@ export class Supervised {
   }
 
   async #run(): Promise<void> {
-    while (this.#wanted) {
+    while (this.#shouldRun) {
       const [program, ...args] = this.#options.command();
       const child = new Deno.Command(program, {
         args,
@@ -119,7 +119,7 @@ export class Supervised {
       }).spawn();
       this.#child = child;
       this.#isKilled = false;
-      this.#downFor = RESTART_MS;
+      this.#downtimeMs = RESTART_DELAY_MS;
       this.upSince = performance.now();
       this.#input = this.#options.readsInput ? child.stdin.getWriter() : undefined;
       const output = readLines(child.stdout, (lines) => {
@@ -134,22 +134,22 @@ export class Supervised {
       await Promise.all([output, errors]);
       await this.#input?.abort().catch(() => {});
       this.#input = undefined;
-      if (!this.#isKilled && this.#wanted) this.exits++;
-      if (this.#wanted) await this.#rest();
+      if (!this.#isKilled && this.#shouldRun) this.exits++;
+      if (this.#shouldRun) await this.#waitForRestart();
     }
   }
 
-  async #rest(): Promise<void> {
-    const timer = setTimeout(() => this.#wake.resolve(), this.#downFor);
+  async #waitForRestart(): Promise<void> {
+    const timer = setTimeout(() => this.#wake.resolve(), this.#downtimeMs);
     await this.#wake.promise;
     clearTimeout(timer);
-    if (this.#wanted) this.#wake = Promise.withResolvers();
+    if (this.#shouldRun) this.#wake = Promise.withResolvers();
   }
 
   /** Records a line for the report, unless it is expected. */
   logLine(line: string): void {
-    if (line === "" || this.#options.onComplaint?.(line)) return;
-    this.complaints.push(line);
-    if (this.complaints.length > 2 * MAX_COMPLAINTS) this.complaints.splice(MAX_COMPLAINTS, 1);
+    if (line === "" || this.#options.onErrorLine?.(line)) return;
+    this.errorLines.push(line);
+    if (this.errorLines.length > 2 * MAX_ERROR_LINES) this.errorLines.splice(MAX_ERROR_LINES, 1);
   }
 }

@@ -1,20 +1,20 @@
 /** Compares the events that each subscriber should have received with those that it has. */
-import { isOfThePast, type KnownEvent, type Ledger } from "./ledger.ts";
+import { isBackdated, type Ledger, type LedgerEvent } from "./ledger.ts";
 import type { ReportedGap, Subscriber } from "./subscriber.ts";
 
 /** The verdict on one subscriber. */
 export interface Verdict {
   readonly name: string;
   /** Number of events that it had to receive since the faults began. */
-  readonly owed: number;
+  readonly expected: number;
   /** Number of these that it has received. */
   readonly delivered: number;
   /** Events that it has not received, although they still exist, or existed when it received a later one. */
-  readonly lost: readonly KnownEvent[];
+  readonly lost: readonly LedgerEvent[];
   /** Number of events that were removed before it could receive them, within a gap that it reported. */
-  readonly gone: number;
+  readonly inGaps: number;
   /** Events that were removed before it could receive them, and that no reported gap includes. */
-  readonly unreported: readonly KnownEvent[];
+  readonly unreported: readonly LedgerEvent[];
   /** Gaps that do not end with an event that it had to receive, and that was removed before it could. */
   readonly falseGaps: readonly ReportedGap[];
 }
@@ -26,42 +26,44 @@ export interface Verdict {
  * @param ledger all events, listed once more after the last one was published
  * @param start when the faults began, on the clock of `performance.now()`
  */
-export function judge(subscriber: Subscriber, ledger: Ledger, start: number): Verdict {
-  const events = ledger.events.filter((event) => subscriber.isOwed(event));
-  const trueGaps = subscriber.gaps.filter((gap) => isTrue(gap, subscriber));
-  const lost: KnownEvent[] = [];
-  const unreported: KnownEvent[] = [];
-  let gone = 0;
+export function verifySubscriber(subscriber: Subscriber, ledger: Ledger, start: number): Verdict {
+  const events = ledger.events.filter((event) => subscriber.mustReceive(event));
+  const validGaps = subscriber.gaps.filter((gap) => isValidGap(gap, subscriber));
+  const lost: LedgerEvent[] = [];
+  const unreported: LedgerEvent[] = [];
+  let inGaps = 0;
   // The loop goes back from the last event. It remembers when the subscriber first received a later one, and the
   // number of the next delivered event of each topic.
   let passedAt = Infinity;
-  const nextOfTopic = new Map<string, number>();
+  const nextSeqByTopic = new Map<string, number>();
   for (const event of events.sort((a, b) => (b.seq ?? Number.MAX_SAFE_INTEGER) - (a.seq ?? Number.MAX_SAFE_INTEGER))) {
     const receivedAt = subscriber.received.get(event);
     if (receivedAt !== undefined) {
       if (event.seq === undefined) continue;
       passedAt = Math.min(passedAt, receivedAt);
       // Prune goes by date. So it removes the events of other publishers in their order, but copies in any order.
-      if (!isOfThePast(event)) nextOfTopic.set(event.topic, event.seq);
+      if (!isBackdated(event)) nextSeqByTopic.set(event.topic, event.seq);
     } else if (event.removedAfter === undefined || event.removedAfter > passedAt) lost.push(event);
-    else if (trueGaps.some((gap) => includes(gap, event, nextOfTopic.get(event.topic)))) gone++;
+    else if (validGaps.some((gap) => gapCoversEvent(gap, event, nextSeqByTopic.get(event.topic)))) inGaps++;
     else unreported.push(event);
   }
-  const owed = events.filter(({ appeared }) => appeared >= start);
+  const expected = events.filter(({ appearedAt }) => appearedAt >= start);
   return {
     name: subscriber.options.name,
-    owed: owed.length,
-    delivered: owed.filter((event) => subscriber.received.has(event)).length,
+    expected: expected.length,
+    delivered: expected.filter((event) => subscriber.received.has(event)).length,
     lost: lost.reverse(),
-    gone,
+    inGaps,
     unreported: unreported.reverse(),
-    falseGaps: subscriber.gaps.filter((gap) => !trueGaps.includes(gap)),
+    falseGaps: subscriber.gaps.filter((gap) => !validGaps.includes(gap)),
   };
 }
 
-/** Whether a gap ends with a removed event that the subscriber has missed. Only a kill excuses a second report of it. */
-function isTrue({ until, time, run }: ReportedGap, subscriber: Subscriber): boolean {
-  if (until === undefined || !subscriber.isOwed(until) || (until.removedAfter ?? Infinity) > time) return false;
+/**
+ * Whether a gap ends with a removed event that the subscriber has missed. Only a kill excuses a second report of it.
+ */
+function isValidGap({ until, time, run }: ReportedGap, subscriber: Subscriber): boolean {
+  if (until === undefined || !subscriber.mustReceive(until) || (until.removedAfter ?? Infinity) > time) return false;
   const isRepeat = subscriber.gaps.some((gap) => gap.until === until && gap.time < time && gap.run === run);
   return !isRepeat && (!subscriber.received.has(until) || subscriber.lastBeforeKills.has(until));
 }
@@ -73,9 +75,9 @@ function isTrue({ until, time, run }: ReportedGap, subscriber: Subscriber): bool
  * @param event the removed event
  * @param next the number of the next delivered event
  */
-function includes(
+function gapCoversEvent(
   { until, time }: ReportedGap,
-  { seq, removedAfter = Infinity }: KnownEvent,
+  { seq, removedAfter = Infinity }: LedgerEvent,
   next = Infinity,
 ): boolean {
   if (time < removedAfter) return false;

@@ -4,22 +4,22 @@
  *
  * @module
  */
-import { isTurnOver, yieldToEventLoop } from "../../../async/event_loop.ts";
+import { isTimeSliceOver, yieldToEventLoop } from "../../../async/event_loop.ts";
 import type { Published, PublishOptions } from "../../../bus/bus.ts";
-import { byDueTime, type DelayedEvent, type DelayedEvents } from "../../../bus/delayed.ts";
+import { compareByDueTime, type DelayedEvent, type DelayedEvents } from "../../../bus/delayed.ts";
 import { isRecurringId } from "../../../bus/publish/recurrence.ts";
 import { BusError } from "../../../errors/bus_error.ts";
 import { toErrorCode } from "../../../errors/error_code.ts";
 import type { EventParts } from "../../../event/event.ts";
-import { unlessMissing } from "../../../files/paths.ts";
-import { openPlain } from "../../../files/plain_file.ts";
+import { ignoreNotFound } from "../../../files/paths.ts";
+import { openRegularFile } from "../../../files/regular_file.ts";
 import { syncPath } from "../../../files/writer.ts";
-import { messageOf, reasonOf } from "../../../runtime/errors.ts";
+import { errorMessage, errorReason } from "../../../runtime/errors.ts";
 import { type Clock, systemClock } from "../../../time/clock.ts";
-import { momentOf } from "../../../time/parse.ts";
+import { parseEpochNs } from "../../../time/parse.ts";
 import { EventFiles } from "../event_files.ts";
-import { checkPart, isNameInUse, makePart, type Part } from "../layout.ts";
-import { formatName, isLinked, mayHaveHeaders, parseName, timeOf } from "../name.ts";
+import { checkSubdirectory, ensureSubdirectory, isNameInUse, type Subdirectory } from "../layout.ts";
+import { formatName, mayHaveHeaders, mayHaveVia, parseName, parseNameTime } from "../name.ts";
 import { EventWriter, findOrigin } from "../publish/event_writer.ts";
 import { RecurringEvents } from "./recurring_events.ts";
 
@@ -29,23 +29,23 @@ export class DirectoryDelayedEvents implements DelayedEvents {
   readonly path: string;
   /** The recurring events. */
   readonly recurring: RecurringEvents;
-  readonly #bus: string;
+  readonly #busPath: string;
   readonly #writer: EventWriter;
   /** The last requested due time, and the unique timestamp assigned to that event. */
-  #last: { readonly due: string; readonly moment: bigint } | undefined;
+  #lastAssigned: { readonly due: string; readonly timeNs: bigint } | undefined;
 
   /**
-   * @param bus the directory of the bus
+   * @param busPath the directory of the bus
    * @param clock returns the time from which recurring events count
    */
-  constructor(bus: string, clock: Clock = systemClock) {
-    this.recurring = new RecurringEvents(bus, clock);
-    this.#bus = bus;
-    this.path = `${bus}/later`;
+  constructor(busPath: string, clock: Clock = systemClock) {
+    this.recurring = new RecurringEvents(busPath, clock);
+    this.#busPath = busPath;
+    this.path = `${busPath}/later`;
     this.#writer = new EventWriter(this.path, () => {
       // Without `events/`, the directory is not a bus yet, and subscribers would not poll `later/`.
-      makePart(bus, "events");
-      makePart(bus, "later");
+      ensureSubdirectory(busPath, "events");
+      ensureSubdirectory(busPath, "later");
     });
   }
 
@@ -60,18 +60,18 @@ export class DirectoryDelayedEvents implements DelayedEvents {
    */
   async add(topic: string, payload: Uint8Array, due: string, options: PublishOptions): Promise<Published> {
     const { sync, via, headers } = options;
-    const names = this.#namesAt(due, topic, options);
+    const names = this.#generateNames(due, topic, options);
     const name = await this.#writer.write({ payload, sync, via, headers, names });
-    return { id: name, time: timeOf(name) };
+    return { id: name, time: parseNameTime(name) };
   }
 
-  *#namesAt(due: string, topic: string, options: PublishOptions): Generator<string, never> {
-    let moment = this.#last?.due === due ? this.#last.moment + 1n : momentOf(due);
+  *#generateNames(due: string, topic: string, options: PublishOptions): Generator<string, never> {
+    let timeNs = this.#lastAssigned?.due === due ? this.#lastAssigned.timeNs + 1n : parseEpochNs(due);
     // Many events may be due at the same second. A growing step finds a free name soon, and hardly changes their order.
     for (let step = 1;; step *= 2) {
-      this.#last = { due, moment };
-      yield formatName(moment, topic, findOrigin(options));
-      moment += BigInt(Math.ceil(Math.random() * step));
+      this.#lastAssigned = { due, timeNs };
+      yield formatName(timeNs, topic, findOrigin(options));
+      timeNs += BigInt(Math.ceil(Math.random() * step));
     }
   }
 
@@ -81,19 +81,19 @@ export class DirectoryDelayedEvents implements DelayedEvents {
    * @param onFailure receives the error of a recurring event that cannot be read `@default a warning on the console`
    * @throws {BusError} If the directories cannot be read.
    */
-  async list(onFailure = (error: unknown) => console.warn(messageOf(error))): Promise<DelayedEvent[]> {
+  async list(onFailure = (error: unknown) => console.warn(errorMessage(error))): Promise<DelayedEvent[]> {
     try {
       const events = await this.recurring.list(onFailure);
-      for await (const { name: id, isDirectory } of this.look() ? Deno.readDir(`${this.path}/events`) : []) {
+      for await (const { name: id, isDirectory } of this.statDirectory() ? Deno.readDir(`${this.path}/events`) : []) {
         const parsed = isDirectory ? undefined : parseName(id);
         if (parsed !== undefined) events.push({ id, ...parsed });
-        if (isTurnOver()) await yieldToEventLoop();
+        if (isTimeSliceOver()) await yieldToEventLoop();
       }
-      return events.sort(byDueTime);
+      return events.sort(compareByDueTime);
     } catch (error) {
       throw new BusError(
         toErrorCode(error),
-        `cannot list the delayed events in ${this.#bus}: ${reasonOf(error, this.#bus)}`,
+        `cannot list the delayed events in ${this.#busPath}: ${errorReason(error, this.#busPath)}`,
         {
           cause: error,
         },
@@ -103,7 +103,7 @@ export class DirectoryDelayedEvents implements DelayedEvents {
 
   // deno-lint-ignore require-await -- so that an error becomes a rejection
   async read(id: string): Promise<EventParts | undefined> {
-    const event = this.look() === undefined ? "gone" : new EventFiles(this.path).read(id);
+    const event = this.statDirectory() === undefined ? "gone" : new EventFiles(this.path).read(id);
     return typeof event === "string" ? undefined : event;
   }
 
@@ -113,10 +113,10 @@ export class DirectoryDelayedEvents implements DelayedEvents {
    * @returns `undefined` if it is missing
    * @throws {Error} If it is a link or another kind of file.
    */
-  look(): Deno.FileInfo | undefined {
-    return unlessMissing(() => {
-      checkPart(this.#bus, "later");
-      return checkPart(this.path, "events");
+  statDirectory(): Deno.FileInfo | undefined {
+    return ignoreNotFound(() => {
+      checkSubdirectory(this.#busPath, "later");
+      return checkSubdirectory(this.path, "events");
     });
   }
 
@@ -126,12 +126,12 @@ export class DirectoryDelayedEvents implements DelayedEvents {
       // Any other id could be a path traversal.
       if (parseName(id) === undefined || !this.#remove("events", id)) return false;
       await syncPath(`${this.path}/events`);
-      this.removeBeside(id);
+      this.removeSidecars(id);
       return true;
     } catch (error) {
       throw new BusError(
         toErrorCode(error),
-        `cannot cancel the event ${JSON.stringify(id)}: ${reasonOf(error, this.#bus)}`,
+        `cannot cancel the event ${JSON.stringify(id)}: ${errorReason(error, this.#busPath)}`,
         {
           cause: error,
         },
@@ -145,16 +145,16 @@ export class DirectoryDelayedEvents implements DelayedEvents {
    *
    * @throws {Deno.errors.PermissionDenied} If the headers are not readable.
    */
-  checkHeaders(name: string): void {
+  checkHeadersReadable(name: string): void {
     const path = `${this.path}/headers/${name}`;
-    if (mayHaveHeaders(name) && unlessMissing(() => Deno.lstatSync(path))?.isFile) openPlain(path).close();
+    if (mayHaveHeaders(name) && ignoreNotFound(() => Deno.lstatSync(path))?.isFile) openRegularFile(path).close();
   }
 
   /** Removes the sidecar files of an event that has left `later/`. Prune removes any leftovers. */
-  removeBeside(name: string): void {
+  removeSidecars(name: string): void {
     try {
       if (!mayHaveHeaders(name) || isNameInUse(this.path, name)) return;
-      if (isLinked(name)) this.#remove("via", name);
+      if (mayHaveVia(name)) this.#remove("via", name);
       this.#remove("headers", name);
     } catch {
       // They may belong to another user.
@@ -162,11 +162,11 @@ export class DirectoryDelayedEvents implements DelayedEvents {
   }
 
   /** Removes a file. Returns whether it was there. */
-  #remove(part: Part, name: string): boolean {
-    return unlessMissing(() => {
-      checkPart(this.#bus, "later");
-      checkPart(this.path, part);
-      Deno.removeSync(`${this.path}/${part}/${name}`);
+  #remove(subdirectory: Subdirectory, name: string): boolean {
+    return ignoreNotFound(() => {
+      checkSubdirectory(this.#busPath, "later");
+      checkSubdirectory(this.path, subdirectory);
+      Deno.removeSync(`${this.path}/${subdirectory}/${name}`);
       return true;
     }) ?? false;
   }

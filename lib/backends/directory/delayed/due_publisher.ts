@@ -7,14 +7,14 @@
  *
  * @module
  */
-import { isTurnOver, yieldToEventLoop } from "../../../async/event_loop.ts";
+import { isTimeSliceOver, yieldToEventLoop } from "../../../async/event_loop.ts";
 import type { PublishOptions } from "../../../bus/bus.ts";
 import type { DelayedEvent } from "../../../bus/delayed.ts";
 import { encodeTopic } from "../../../event/topic.ts";
-import { unlessMissing } from "../../../files/paths.ts";
-import { type Clock, formatTime, MAX_SKEW_MS, millisecondsOf, systemClock, type Timer } from "../../../time/clock.ts";
+import { ignoreNotFound } from "../../../files/paths.ts";
+import { type Clock, formatTime, MAX_SKEW_MS, parseEpochMs, systemClock, type Timer } from "../../../time/clock.ts";
 import { EventFiles } from "../event_files.ts";
-import { SETTLED_MS } from "../layout.ts";
+import { MTIME_GRANULARITY_MS } from "../layout.ts";
 import { formatName } from "../name.ts";
 import { findOrigin } from "../publish/event_writer.ts";
 import { DirectoryPublisher } from "../publish/publisher.ts";
@@ -24,7 +24,7 @@ import { DirectoryDelayedEvents } from "./delayed_events.ts";
 const MAX_FAILURES = 100;
 
 /** Number of events that share their syncs. */
-const BATCH = 100;
+const SYNC_BATCH_SIZE = 100;
 
 /** Callbacks of a {@linkcode DuePublisher}. */
 export interface DueListener {
@@ -43,14 +43,14 @@ export class DuePublisher extends DirectoryPublisher {
   readonly #clock: Clock;
 
   /**
-   * @param bus the directory of the bus
+   * @param busPath the directory of the bus
    * @param listener receives the results
    * @param clock returns the time
    */
-  constructor(bus: string, listener: DueListener = {}, clock: Clock = systemClock) {
-    super(bus, { clock });
+  constructor(busPath: string, listener: DueListener = {}, clock: Clock = systemClock) {
+    super(busPath, { clock });
     this.#clock = clock;
-    this.delayed = new DirectoryDelayedEvents(bus, clock);
+    this.delayed = new DirectoryDelayedEvents(busPath, clock);
     this.#files = new EventFiles(this.delayed.path);
     this.#listener = listener;
   }
@@ -77,67 +77,79 @@ export class DuePublisher extends DirectoryPublisher {
       }
     };
     const inFlight: Promise<void>[] = [];
-    let done = 0;
-    for (; done < events.length && failures < MAX_FAILURES && !isCancelled(); done++) {
-      const event = events[done];
+    let attempted = 0;
+    for (; attempted < events.length && failures < MAX_FAILURES && !isCancelled(); attempted++) {
+      const event = events[attempted];
       if (event.time > formatTime(this.#clock())) break;
       inFlight.push(publish(event));
       // An occurrence takes several steps, so a later event would overtake it.
-      if (event.cron !== undefined || inFlight.length === BATCH) await Promise.all(inFlight.splice(0));
-      if (isTurnOver()) await yieldToEventLoop();
+      if (event.cron !== undefined || inFlight.length === SYNC_BATCH_SIZE) await Promise.all(inFlight.splice(0));
+      if (isTimeSliceOver()) await yieldToEventLoop();
     }
     await Promise.all(inFlight);
-    events.splice(0, done);
+    events.splice(0, attempted);
     for (const event of recurring) events.splice(events.findLastIndex(({ time }) => time <= event.time) + 1, 0, event);
     return failures === 0;
   }
 
   async #publishDelayed(name: string): Promise<void> {
-    const locate = () => {
+    const resolvePayloadPath = () => {
       // Another user may have replaced the directory with a symbolic link since the listing.
-      this.delayed.look();
+      this.delayed.statDirectory();
       return `${this.delayed.path}/events/${name}`;
     };
-    if (!isFile(locate())) return;
-    const options = this.#files.readBeside(name);
-    if (options.headers === undefined) unlessMissing(() => this.delayed.checkHeaders(name));
+    if (!isFile(resolvePayloadPath())) return;
+    const options = this.#files.readSidecars(name);
+    if (options.headers === undefined) ignoreNotFound(() => this.delayed.checkHeadersReadable(name));
     // The rest of the name stays as it is: a script may have written any topic.
-    if (await this.#publishFile(locate, name.slice(name.indexOf("_") + 1), options)) this.delayed.removeBeside(name);
+    if (await this.#publishFile(resolvePayloadPath, name.slice(name.indexOf("_") + 1), options)) {
+      this.delayed.removeSidecars(name);
+    }
   }
 
   /** Returns when the next occurrence is due; `undefined` if the event has been cancelled. */
   #publishOccurrence(id: string): Promise<string | undefined> {
-    return this.delayed.recurring.advance(id, async ({ locate, topic, ...options }) => {
-      await this.#publishFile(locate, encodeTopic(topic), options);
+    return this.delayed.recurring.advance(id, async ({ resolvePayloadPath, topic, ...options }) => {
+      await this.#publishFile(resolvePayloadPath, encodeTopic(topic), options);
     });
   }
 
   /** Moves a file into `events/`. Returns `false` if another process has published or cancelled it. */
-  async #publishFile(locate: () => string, encodedTopic: string, { via, headers }: PublishOptions): Promise<boolean> {
-    const nextName = () => formatName(this.nextMoment(), "", findOrigin({ via, headers })) + encodedTopic;
+  async #publishFile(
+    resolvePayloadPath: () => string,
+    encodedTopic: string,
+    { via, headers }: PublishOptions,
+  ): Promise<boolean> {
+    const nextName = () => formatName(this.nextTimeNs(), "", findOrigin({ via, headers })) + encodedTopic;
     const names = { next: () => ({ value: nextName() }) };
     try {
-      await this.writer.write({ payload: locate, via, headers, names, onRenamed: this.#listener.onPublished });
+      await this.writer.write({
+        payload: resolvePayloadPath,
+        via,
+        headers,
+        names,
+        onRenamed: this.#listener.onPublished,
+      });
       return true;
     } catch (error) {
-      if (error instanceof Deno.errors.NotFound && !isFile(locate())) return false;
+      if (error instanceof Deno.errors.NotFound && !isFile(resolvePayloadPath())) return false;
       throw error;
     }
   }
 }
 
 function isFile(path: string): boolean {
-  return unlessMissing(() => Deno.lstatSync(path))?.isFile === true;
+  return ignoreNotFound(() => Deno.lstatSync(path))?.isFile === true;
 }
 
 /** Interval between polls of the directory, in milliseconds. */
-const LOOK_MS = 1000;
+const POLL_INTERVAL_MS = 1000;
 
 /** Minimum time between two listings, as a multiple of the duration of one. */
-const SHARE = 20;
+const MIN_LISTING_INTERVAL_FACTOR = 20;
 
 /** Time until events that could not be published are tried again, in milliseconds. */
-const RETRY_MS = 5000;
+const RETRY_DELAY_MS = 5000;
 
 /**
  * Publishes the delayed events of a directory for as long as a process runs.
@@ -146,17 +158,17 @@ const RETRY_MS = 5000;
  * once, but it takes one of the 128 inotify instances that Linux allows each user. So the scheduler polls the
  * modification time of the directory once a second, which takes some microseconds.
  */
-export class DueSchedule implements AsyncDisposable {
+export class DueScheduler implements AsyncDisposable {
   readonly #publisher: DuePublisher;
   /** The delayed events that the last listing showed, in order. */
   #events: DelayedEvent[] = [];
   /**
-   * Latest modification time of the directories at the last listing, in milliseconds since 1970; `undefined` if a later change
-   * may have the same time.
+   * Latest modification time of the directories at the last listing, in milliseconds since 1970; `undefined` if a later
+   * change may have the same time.
    */
-  #listed: number | undefined;
+  #listedMtime: number | undefined;
   /** When the directory may be listed again, on the clock of `performance.now()`. */
-  #listAt = 0;
+  #nextListingAt = 0;
   /** Time of the last poll, in milliseconds since 1970. */
   #polledAt = 0;
   #timer: Timer | undefined;
@@ -164,21 +176,21 @@ export class DueSchedule implements AsyncDisposable {
   #isClosed = false;
 
   /**
-   * @param bus the directory of the bus, which may be missing
+   * @param busPath the directory of the bus, which may be missing
    * @param listener receives the results
    */
-  constructor(bus: string, listener: DueListener = {}) {
-    this.#publisher = new DuePublisher(bus, listener);
-    this.look();
+  constructor(busPath: string, listener: DueListener = {}) {
+    this.#publisher = new DuePublisher(busPath, listener);
+    this.poll();
   }
 
   /** Polls immediately. Call it when this process has added one. */
-  look(): void {
+  poll(): void {
     if (this.#isClosed || this.#running !== undefined) return;
     clearTimeout(this.#timer);
     this.#running = this.#run().finally(() => {
       this.#running = undefined;
-      if (!this.#isClosed) this.#timer = setTimeout(() => this.look(), this.#wait());
+      if (!this.#isClosed) this.#timer = setTimeout(() => this.poll(), this.#computePollDelay());
     });
   }
 
@@ -196,36 +208,40 @@ export class DueSchedule implements AsyncDisposable {
 
   async #run(): Promise<void> {
     try {
-      await this.#list();
+      await this.#listIfChanged();
       if (await this.#publisher.publishDue(this.#events, () => this.#isClosed)) return;
     } catch {
       // The directory cannot be read. Subscribers to the bus get an error about that, so nothing is reported here.
     }
-    this.#listed = undefined;
-    this.#listAt = performance.now() + RETRY_MS;
+    this.#listedMtime = undefined;
+    this.#nextListingAt = performance.now() + RETRY_DELAY_MS;
   }
 
   /** Lists the events if there may be new ones. */
-  async #list(): Promise<void> {
+  async #listIfChanged(): Promise<void> {
     const { delayed } = this.#publisher;
-    const times = [delayed.look(), delayed.recurring.look()].flatMap((info) => info?.mtime?.getTime() ?? []);
-    const modified = times.length === 0 ? undefined : Math.max(...times);
-    if (modified === undefined) this.#events = [];
+    const mtimes = [delayed.statDirectory(), delayed.recurring.statDirectory()].flatMap((info) =>
+      info?.mtime?.getTime() ?? []
+    );
+    const latestMtime = mtimes.length === 0 ? undefined : Math.max(...mtimes);
+    if (latestMtime === undefined) this.#events = [];
     // The times of the recurring events come from a clock that has been set back since.
-    if (this.#polledAt - Date.now() > MAX_SKEW_MS) this.#listed = undefined;
+    if (this.#polledAt - Date.now() > MAX_SKEW_MS) this.#listedMtime = undefined;
     this.#polledAt = Date.now();
-    if (modified === undefined || modified === this.#listed || performance.now() < this.#listAt) return;
-    const began = performance.now();
-    this.#listed = Math.abs(Date.now() - modified) > SETTLED_MS ? modified : undefined;
+    if (latestMtime === undefined || latestMtime === this.#listedMtime || performance.now() < this.#nextListingAt) {
+      return;
+    }
+    const startedAt = performance.now();
+    this.#listedMtime = Math.abs(Date.now() - latestMtime) > MTIME_GRANULARITY_MS ? latestMtime : undefined;
     // The next listing may be able to read an event that this one cannot.
-    this.#events = await delayed.list(() => this.#listed = undefined);
-    this.#listAt = began + (performance.now() - began) * SHARE;
+    this.#events = await delayed.list(() => this.#listedMtime = undefined);
+    this.#nextListingAt = startedAt + (performance.now() - startedAt) * MIN_LISTING_INTERVAL_FACTOR;
   }
 
   /** Returns the time until the next event is due, or until the next poll, in milliseconds. */
-  #wait(): number {
+  #computePollDelay(): number {
     const [next] = this.#events;
-    const due = next === undefined ? Infinity : millisecondsOf(next.time) + 1 - Date.now();
-    return Math.max(0, Math.min(LOOK_MS, due));
+    const dueInMs = next === undefined ? Infinity : parseEpochMs(next.time) + 1 - Date.now();
+    return Math.max(0, Math.min(POLL_INTERVAL_MS, dueInMs));
   }
 }

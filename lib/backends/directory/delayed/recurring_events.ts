@@ -13,7 +13,8 @@
  * That succeeds in one process only, since no name is used twice. Any process may then publish the occurrence. So a
  * process holds no lock, may be killed or stopped anywhere, and never searches `events/` for a published occurrence.
  *
- * If the last occurrence is in the future, the schedule goes on from `since-TIME`. The claim stays, since it may be the current clock that is wrong, as after a boot without a battery. Once the clock is corrected, the claim applies again.
+ * If the last occurrence is in the future, the schedule goes on from `since-TIME`. The claim stays, since it may be the
+ * current clock that is wrong, as after a boot without a battery. Once the clock is corrected, the claim applies again.
  *
  * Cancelling renames the whole directory. After that, each step of an occurrence fails.
  *
@@ -21,73 +22,78 @@
  *
  * @module
  */
-import { isTurnOver, yieldToEventLoop } from "../../../async/event_loop.ts";
+import { isTimeSliceOver, yieldToEventLoop } from "../../../async/event_loop.ts";
 import type { Published, PublishOptions } from "../../../bus/bus.ts";
 import type { DelayedEvent } from "../../../bus/delayed.ts";
 import { type EventLine, parseEventLine } from "../../../bus/publish/json_line.ts";
-import { isRecurringId, type Recurrence, recurringIdOf, scheduleOf } from "../../../bus/publish/recurrence.ts";
+import {
+  deriveRecurringId,
+  isRecurringId,
+  loadCronSchedule,
+  type Recurrence,
+} from "../../../bus/publish/recurrence.ts";
 import { BusError } from "../../../errors/bus_error.ts";
 import { toErrorCode } from "../../../errors/error_code.ts";
 import { MAX_PAYLOAD_BYTES } from "../../../event/event.ts";
 import { checkTopic } from "../../../event/topic.ts";
-import { unlessMissing } from "../../../files/paths.ts";
-import { isSharedDirectory, readPlain } from "../../../files/plain_file.ts";
+import { ignoreNotFound } from "../../../files/paths.ts";
+import { isSharedDirectory, readRegularFile } from "../../../files/regular_file.ts";
 import {
   copyPermissions,
   createFile,
-  discard,
+  createSyncedFile,
+  generateTemporaryPath,
   inheritPermissions,
-  storeFile,
+  removeQuietly,
   syncIfReadable,
   syncPath,
-  temporaryPath,
 } from "../../../files/writer.ts";
-import { hasCode, reasonOf } from "../../../runtime/errors.ts";
-import { type Clock, formatTime, MAX_SKEW_MS, millisecondsOf, timeAt } from "../../../time/clock.ts";
-import { checkPart, fewFilesIn, makePart } from "../layout.ts";
+import { errorReason, hasCode } from "../../../runtime/errors.ts";
+import { type Clock, formatEpochMs, formatTime, MAX_SKEW_MS, parseEpochMs } from "../../../time/clock.ts";
+import { checkSubdirectory, ensureSubdirectory, readSmallDirectory } from "../layout.ts";
 
-const EVENT = "event.json";
-const LAST = /^last-(\d{15}-[0-9a-f-]{36})$/;
-const SINCE = /^since-(\d{1,15})$/;
+const EVENT_FILE = "event.json";
+const LAST_CLAIM_PATTERN = /^last-(\d{15}-[0-9a-f-]{36})$/;
+const SINCE_PATTERN = /^since-(\d{1,15})$/;
 
 /** Maximum bytes of a file with an event: its payload in base64, and its headers. */
-const MAX_BYTES = 2 * MAX_PAYLOAD_BYTES;
+const MAX_EVENT_FILE_BYTES = 2 * MAX_PAYLOAD_BYTES;
 
 /** The content of `event.json`. Its `time` is when it got its expression and zone. */
 type StoredEvent = EventLine & Recurrence & { readonly time: string };
 
 /** A recurring event, as its files were at one moment. */
-interface Series {
+interface SeriesSnapshot {
   readonly event: StoredEvent;
   /** The files in its directory. */
   readonly files: readonly string[];
   /** The claim of the last occurrence. */
   readonly claim: string;
   /** When the next occurrence is due. */
-  readonly next: string;
+  readonly nextDue: string;
 }
 
 /** An occurrence that has been claimed, and not published yet. */
 export interface Occurrence extends Pick<EventLine, "topic" | "headers" | "via"> {
   /** Checks that no link leads to the file with its payload, and returns its path. */
-  readonly locate: () => string;
+  readonly resolvePayloadPath: () => string;
 }
 
 /** The recurring events of one directory. */
 export class RecurringEvents {
-  readonly #bus: string;
-  readonly #later: string;
+  readonly #busPath: string;
+  readonly #laterPath: string;
   readonly #path: string;
   readonly #clock: Clock;
 
   /**
-   * @param bus the directory of the bus
+   * @param busPath the directory of the bus
    * @param clock returns the time
    */
-  constructor(bus: string, clock: Clock) {
-    this.#bus = bus;
-    this.#later = `${bus}/later`;
-    this.#path = `${this.#later}/recurring`;
+  constructor(busPath: string, clock: Clock) {
+    this.#busPath = busPath;
+    this.#laterPath = `${busPath}/later`;
+    this.#path = `${this.#laterPath}/recurring`;
     this.#clock = clock;
   }
 
@@ -103,37 +109,37 @@ export class RecurringEvents {
    */
   async add(topic: string, payload: Uint8Array, options: PublishOptions & Recurrence): Promise<Published> {
     const { cron, timeZone, headers, via } = options;
-    const schedule = await scheduleOf(topic, options);
-    const id = await recurringIdOf(topic, payload, options);
+    const schedule = await loadCronSchedule(topic, options);
+    const id = await deriveRecurringId(topic, payload, options);
     // Without `events/`, the directory is not a bus yet, and subscribers would not poll `later/`.
-    makePart(this.#bus, "events");
-    makePart(this.#bus, "later");
-    makePart(this.#later, "recurring");
-    const old = await this.#read(id);
+    ensureSubdirectory(this.#busPath, "events");
+    ensureSubdirectory(this.#busPath, "later");
+    ensureSubdirectory(this.#laterPath, "recurring");
+    const existing = await this.#read(id);
     // A deployment that runs during a downtime must not drop the occurrence that was missed.
-    const kept = old?.event.cron === cron && old.event.timeZone === timeZone ? old : undefined;
-    const time = kept?.event.time ?? formatTime(this.#clock());
+    const sameSchedule = existing?.event.cron === cron && existing.event.timeZone === timeZone ? existing : undefined;
+    const time = sameSchedule?.event.time ?? formatTime(this.#clock());
     const line = JSON.stringify({ topic, cron, tz: timeZone, time, headers, via, payload_base64: payload.toBase64() });
     while (!await this.#store(id, `${line}\n`));
     await syncPath(this.#path);
-    return { id, time: kept?.next ?? timeAt(schedule.next(millisecondsOf(time))) };
+    return { id, time: sameSchedule?.nextDue ?? formatEpochMs(schedule.next(parseEpochMs(time))) };
   }
 
   /** Stores an event with one rename. Returns `false` if another process has created its directory meanwhile. */
   async #store(id: string, line: string): Promise<boolean> {
     // The last rename changes the time of `recurring/`, so running processes list it again.
-    const [file, directory] = [temporaryPath(EVENT), temporaryPath(id)];
+    const [file, directory] = [generateTemporaryPath(EVENT_FILE), generateTemporaryPath(id)];
     const path = (...names: string[]) => [this.#path, ...names].join("/");
     try {
-      const permissions = inheritPermissions(checkPart(this.#later, "recurring"), "file");
-      await storeFile(path(file), line, permissions);
-      if (this.#check(id) !== undefined && renamed(path(file), path(id, EVENT))) {
+      const permissions = inheritPermissions(checkSubdirectory(this.#laterPath, "recurring"), "file");
+      await createSyncedFile(path(file), line, permissions);
+      if (this.#statEventDirectory(id) !== undefined && tryRename(path(file), path(id, EVENT_FILE))) {
         await syncIfReadable(path(id));
         return true;
       }
-      makePart(this.#later, `recurring/${directory}`);
-      Deno.renameSync(path(file), path(directory, EVENT));
-      createFile(path(directory, `last-${newClaim(0)}`), "", permissions).close();
+      ensureSubdirectory(this.#laterPath, `recurring/${directory}`);
+      Deno.renameSync(path(file), path(directory, EVENT_FILE));
+      createFile(path(directory, `last-${createClaimName(0)}`), "", permissions).close();
       await syncPath(path(directory));
       Deno.renameSync(path(directory), path(id));
       return true;
@@ -141,7 +147,7 @@ export class RecurringEvents {
       if (hasCode(error, "ENOTEMPTY")) return false;
       throw error;
     } finally {
-      for (const name of [file, directory]) discard(path(name));
+      for (const name of [file, directory]) removeQuietly(path(name));
     }
   }
 
@@ -151,10 +157,10 @@ export class RecurringEvents {
    * @returns `undefined` if it is missing
    * @throws {Error} If it is a link or another kind of file.
    */
-  look(): Deno.FileInfo | undefined {
-    return unlessMissing(() => {
-      checkPart(this.#bus, "later");
-      return checkPart(this.#later, "recurring");
+  statDirectory(): Deno.FileInfo | undefined {
+    return ignoreNotFound(() => {
+      checkSubdirectory(this.#busPath, "later");
+      return checkSubdirectory(this.#laterPath, "recurring");
     });
   }
 
@@ -165,28 +171,36 @@ export class RecurringEvents {
    */
   async list(onFailure: (error: unknown) => void): Promise<DelayedEvent[]> {
     const events: DelayedEvent[] = [];
-    if (this.look() === undefined) return events;
+    if (this.statDirectory() === undefined) return events;
     for await (const { name: id } of Deno.readDir(this.#path)) {
       try {
         const series = isRecurringId(id) ? await this.#read(id) : undefined;
         if (series === undefined) continue;
-        const { event: { topic, cron, timeZone }, claim, next } = series;
-        const isWaiting = unlessMissing(() => Deno.lstatSync(`${this.#path}/${id}/${claim}.payload`)) !== undefined;
-        events.push({ id, time: isWaiting ? timeAt(parseInt(claim)) : next, topic, cron, timeZone });
+        const { event: { topic, cron, timeZone }, claim, nextDue } = series;
+        const hasPendingOccurrence = ignoreNotFound(() =>
+          Deno.lstatSync(`${this.#path}/${id}/${claim}.payload`)
+        ) !== undefined;
+        events.push({
+          id,
+          time: hasPendingOccurrence ? formatEpochMs(parseInt(claim)) : nextDue,
+          topic,
+          cron,
+          timeZone,
+        });
       } catch (error) {
         onFailure(error);
       }
-      if (isTurnOver()) await yieldToEventLoop();
+      if (isTimeSliceOver()) await yieldToEventLoop();
     }
     return events;
   }
 
   /** Cancels an event, also an occurrence of it that has been claimed. Returns whether it was there. */
   async cancel(id: string): Promise<boolean> {
-    const cancelled = temporaryPath(`${this.#path}/${id}`);
-    if (this.look() === undefined || !renamed(`${this.#path}/${id}`, cancelled)) return false;
+    const trashPath = generateTemporaryPath(`${this.#path}/${id}`);
+    if (this.statDirectory() === undefined || !tryRename(`${this.#path}/${id}`, trashPath)) return false;
     await syncPath(this.#path);
-    discard(cancelled);
+    removeQuietly(trashPath);
     return true;
   }
 
@@ -201,43 +215,47 @@ export class RecurringEvents {
   async advance(id: string, publish: (occurrence: Occurrence) => Promise<void>): Promise<string | undefined> {
     const before = await this.#read(id);
     const now = formatTime(this.#clock());
-    const isDue = before !== undefined && before.next <= now;
+    const isDue = before !== undefined && before.nextDue <= now;
     if (isDue) await this.#claim(id, before, now);
     const series = isDue ? await this.#read(id) : before;
     if (series === undefined) return undefined;
-    const { claim, next } = series;
+    const { claim, nextDue } = series;
     const path = `${this.#path}/${id}/${claim}.payload`;
-    const head = unlessMissing(() => Deno.lstatSync(path).isFile ? this.#readLine(id, `${claim}.json`) : undefined);
-    const locate = () => {
-      this.#check(id);
+    const head = ignoreNotFound(() =>
+      Deno.lstatSync(path).isFile ? this.#readEventLine(id, `${claim}.json`) : undefined
+    );
+    const resolvePayloadPath = () => {
+      this.#statEventDirectory(id);
       return path;
     };
-    if (head !== undefined) await publish({ locate, topic: head.topic, headers: head.headers, via: head.via });
-    return next;
+    if (head !== undefined) {
+      await publish({ resolvePayloadPath, topic: head.topic, headers: head.headers, via: head.via });
+    }
+    return nextDue;
   }
 
   /** Claims an occurrence, unless another process is faster or has cancelled the event. */
-  async #claim(id: string, { event, files, claim: last }: Series, now: string): Promise<void> {
+  async #claim(id: string, { event, files, claim: lastClaim }: SeriesSnapshot, now: string): Promise<void> {
     const { topic, payload, headers, via } = event;
     const path = (name: string) => `${this.#path}/${id}/${name}`;
-    const claim = newClaim(millisecondsOf(now));
+    const claim = createClaimName(parseEpochMs(now));
     try {
       // A process with more rights must not show a private event to other users.
-      const permissions = copyPermissions(Deno.lstatSync(path(EVENT)));
+      const permissions = copyPermissions(Deno.lstatSync(path(EVENT_FILE)));
       await Promise.all([
-        storeFile(path(`${claim}.payload`), payload, permissions),
-        storeFile(path(`${claim}.json`), JSON.stringify({ topic, headers, via, payload: "" }), permissions),
+        createSyncedFile(path(`${claim}.payload`), payload, permissions),
+        createSyncedFile(path(`${claim}.json`), JSON.stringify({ topic, headers, via, payload: "" }), permissions),
         syncPath(path(".")),
       ]);
-      if (this.#check(id) === undefined) return;
-      Deno.renameSync(path(`last-${last}`), path(`last-${claim}`));
+      if (this.#statEventDirectory(id) === undefined) return;
+      Deno.renameSync(path(`last-${lastClaim}`), path(`last-${claim}`));
     } catch (error) {
-      for (const ending of ["payload", "json"]) discard(path(`${claim}.${ending}`));
+      for (const extension of ["payload", "json"]) removeQuietly(path(`${claim}.${extension}`));
       if (error instanceof Deno.errors.NotFound) return;
       throw error;
     }
     // These files were there before the rename, so their claims can never succeed.
-    for (const name of files) if (name !== EVENT) discard(path(name));
+    for (const name of files) if (name !== EVENT_FILE) removeQuietly(path(name));
     await syncIfReadable(path("."));
   }
 
@@ -246,28 +264,28 @@ export class RecurringEvents {
    *
    * @throws {BusError} If it cannot be read.
    */
-  async #read(id: string): Promise<Series | undefined> {
-    const directory = this.#check(id);
+  async #read(id: string): Promise<SeriesSnapshot | undefined> {
+    const directory = this.#statEventDirectory(id);
     if (directory === undefined) return undefined;
     try {
       // Read the claim first. If the event is cancelled and added again meanwhile, the old claim fails.
-      const files = fewFilesIn(`${this.#path}/${id}`).map(({ name }) => name);
-      const event = this.#readLine(id, EVENT);
+      const files = readSmallDirectory(`${this.#path}/${id}`).map(({ name }) => name);
+      const event = this.#readEventLine(id, EVENT_FILE);
       const { cron, timeZone, time } = event;
       if (cron === undefined || timeZone === undefined || time === undefined) {
-        throw new Error(`${EVENT} lacks "cron", "tz" or "time"`);
+        throw new Error(`${EVENT_FILE} lacks "cron", "tz" or "time"`);
       }
-      const schedule = await scheduleOf(event.topic, { cron, timeZone });
+      const schedule = await loadCronSchedule(event.topic, { cron, timeZone });
       // A listing during a rename may show both names.
-      const claim = files.flatMap((name) => LAST.exec(name)?.[1] ?? []).sort().at(-1);
+      const claim = files.flatMap((name) => LAST_CLAIM_PATTERN.exec(name)?.[1] ?? []).sort().at(-1);
       if (claim === undefined) throw new Error("the file with its last occurrence is missing");
-      const next = timeAt(schedule.next(this.#findStart(id, millisecondsOf(time), parseInt(claim), files)));
-      return { event: { ...event, cron, timeZone, time }, files, claim, next };
+      const nextDue = formatEpochMs(schedule.next(this.#findStart(id, parseEpochMs(time), parseInt(claim), files)));
+      return { event: { ...event, cron, timeZone, time }, files, claim, nextDue };
     } catch (error) {
-      if (this.#check(id)?.ino !== directory.ino) return undefined;
+      if (this.#statEventDirectory(id)?.ino !== directory.ino) return undefined;
       throw new BusError(
         toErrorCode(error),
-        `cannot read the recurring event ${id} in ${this.#bus}: ${reasonOf(error, this.#bus)}; ` +
+        `cannot read the recurring event ${id} in ${this.#busPath}: ${errorReason(error, this.#busPath)}; ` +
           "to remove it, run ollie later cancel",
         { cause: error },
       );
@@ -277,24 +295,24 @@ export class RecurringEvents {
   /**
    * Returns the moment after which the next occurrence is due, in milliseconds since 1970.
    *
-   * @param added when the event got its expression
-   * @param claimed when it last occurred; 0 if it has not
+   * @param addedAt when the event got its expression
+   * @param claimedAt when it last occurred; 0 if it has not
    */
-  #findStart(id: string, added: number, claimed: number, files: readonly string[]): number {
+  #findStart(id: string, addedAt: number, claimedAt: number, files: readonly string[]): number {
     const now = Number(this.#clock() / 1_000_000n);
     const isPlausible = (time: number) => time <= now + MAX_SKEW_MS;
-    if (isPlausible(claimed) && isPlausible(added)) {
+    if (isPlausible(claimedAt) && isPlausible(addedAt)) {
       // A stale `since-TIME` file must not apply to a later clock error.
-      for (const name of files) if (SINCE.test(name)) discard(`${this.#path}/${id}/${name}`);
-      return Math.max(added, claimed);
+      for (const name of files) if (SINCE_PATTERN.test(name)) removeQuietly(`${this.#path}/${id}/${name}`);
+      return Math.max(addedAt, claimedAt);
     }
-    if (isPlausible(claimed) && claimed > 0) return claimed;
-    const recorded = files.map((name) => Number(SINCE.exec(name)?.[1])).filter(isPlausible);
+    if (isPlausible(claimedAt) && claimedAt > 0) return claimedAt;
+    const recorded = files.map((name) => Number(SINCE_PATTERN.exec(name)?.[1])).filter(isPlausible);
     if (recorded.length > 0) return Math.max(...recorded);
     // The clock was corrected a while before this process noticed it.
-    const since = Math.max(isPlausible(added) ? added : 0, now - MAX_SKEW_MS);
+    const since = Math.max(isPlausible(addedAt) ? addedAt : 0, now - MAX_SKEW_MS);
     try {
-      const permissions = inheritPermissions(checkPart(this.#later, `recurring/${id}`), "file");
+      const permissions = inheritPermissions(checkSubdirectory(this.#laterPath, `recurring/${id}`), "file");
       createFile(`${this.#path}/${id}/since-${since}`, "", permissions).close();
     } catch {
       // This process may only read, or another one was faster.
@@ -302,29 +320,29 @@ export class RecurringEvents {
     return since;
   }
 
-  #readLine(id: string, name: string): EventLine {
-    const directory = this.#check(id);
+  #readEventLine(id: string, name: string): EventLine {
+    const directory = this.#statEventDirectory(id);
     if (directory === undefined) throw new Deno.errors.NotFound(`${id} has been cancelled`);
-    const bytes = readPlain(`${this.#path}/${id}/${name}`, isSharedDirectory(directory), MAX_BYTES);
+    const bytes = readRegularFile(`${this.#path}/${id}/${name}`, isSharedDirectory(directory), MAX_EVENT_FILE_BYTES);
     const event = parseEventLine(new TextDecoder().decode(bytes));
     checkTopic(event.topic);
     return event;
   }
 
   /** Checks that no link leads to the directory of an event. Returns `undefined` if it is missing. */
-  #check(id: string): Deno.FileInfo | undefined {
-    return this.look() && unlessMissing(() => checkPart(this.#later, `recurring/${id}`));
+  #statEventDirectory(id: string): Deno.FileInfo | undefined {
+    return this.statDirectory() && ignoreNotFound(() => checkSubdirectory(this.#laterPath, `recurring/${id}`));
   }
 }
 
 /** Returns a name that no other claim has. It begins with a time in milliseconds, by which claims sort. */
-function newClaim(milliseconds: number): string {
+function createClaimName(milliseconds: number): string {
   return `${String(milliseconds).padStart(15, "0")}-${crypto.randomUUID()}`;
 }
 
 /** Renames a file. Returns `false` if it is missing, or its new directory is. */
-function renamed(from: string, to: string): boolean {
-  return unlessMissing(() => {
+function tryRename(from: string, to: string): boolean {
+  return ignoreNotFound(() => {
     Deno.renameSync(from, to);
     return true;
   }) ?? false;

@@ -4,47 +4,48 @@
  * @module
  */
 import { openLockFile } from "../../../files/locked_file.ts";
-import { unlessMissing } from "../../../files/paths.ts";
-import { isSame } from "../../../files/plain_file.ts";
-import { CorruptDatabaseError, isCorrupt, lacksRoom, Sqlite } from "../../../files/sqlite.ts";
+import { ignoreNotFound } from "../../../files/paths.ts";
+import { isSameInode } from "../../../files/regular_file.ts";
+import { CorruptDatabaseError, isCorrupt, isOutOfSpaceError, Sqlite } from "../../../files/sqlite.ts";
 import {
   createFile,
+  generateTemporaryPath,
   inheritPermissions,
   PRIVATE_FILE,
   syncParent,
   syncPath,
-  temporaryPath,
 } from "../../../files/writer.ts";
 import { isDiskFull } from "../../../runtime/errors.ts";
 import {
   checkConnection,
   checkDatabaseFiles,
-  DATABASE_ENDINGS,
+  DATABASE_SUFFIXES,
   padDatabaseName,
   resolveDatabasePath,
 } from "../database_file.ts";
 
 /** The name of the database of the shared index. */
-export const SHARED_FILE: string = padDatabaseName("events");
+export const SHARED_INDEX_FILE: string = padDatabaseName("events");
 
 /** Maximum time to wait for another process that creates the database, in milliseconds. It has to sync. */
-export const LOCK_WAIT_MS = 5000;
+export const INDEX_LOCK_TIMEOUT_MS = 5000;
 
 /** Time for which a check of the files holds, in milliseconds. One event takes several statements. */
-const VERIFY_MS = 0.5;
+const VERIFY_INTERVAL_MS = 0.5;
 
 /**
  * Files that reserve disk space. Removing a pair frees two inodes and some blocks for SQLite's side files.
  * Prune has its own pair, since publishers consume the space that readers have released.
  */
-const RESERVES = { readers: ["reserve.1", "reserve.2"], prune: ["reserve.3", "reserve.4"] };
+const RESERVE_FILES = { readers: ["reserve.1", "reserve.2"], prune: ["reserve.3", "reserve.4"] };
 const RESERVE_BYTES = 64 * 1024;
 
 /** The reason and the remedy if an index stays locked. */
-export const LOCKED = "another process holds the lock of its index; if that process is stopped, continue or kill it";
+export const INDEX_LOCKED_MESSAGE =
+  "another process holds the lock of its index; if that process is stopped, continue or kill it";
 
 /** The open database of an index. */
-export class Database extends Sqlite {
+export class IndexDatabase extends Sqlite {
   /** Its directory; `undefined` if it is in memory. */
   readonly directory: string | undefined;
   /** Whether it has replaced a corrupt database. */
@@ -62,8 +63,8 @@ export class Database extends Sqlite {
   }
 
   /** Creates a database in memory. */
-  static inMemory(schema: readonly string[]): Database {
-    const database = new Database(undefined, ":memory:");
+  static createInMemory(schema: readonly string[]): IndexDatabase {
+    const database = new IndexDatabase(undefined, ":memory:");
     database.exec(schema.join(";"));
     return database;
   }
@@ -76,31 +77,31 @@ export class Database extends Sqlite {
    * @param schema the statements that create the tables
    * @throws {PlantedFileError} If one of the files is not a plain one.
    */
-  static async open(directory: string, name: string, schema: readonly string[]): Promise<Database> {
+  static async open(directory: string, name: string, schema: readonly string[]): Promise<IndexDatabase> {
     const path = resolveDatabasePath(directory, name);
-    const attempt = () => withRoom(directory, () => Database.#openExisting(directory, path, schema));
-    const existing = attempt();
+    const tryOpen = () => retryWithReserve(directory, () => IndexDatabase.#openExisting(directory, path, schema));
+    const existing = tryOpen();
     if (existing !== undefined) return existing;
-    using _lock = await openLockFile(`${directory}/lock`, LOCK_WAIT_MS);
-    const other = attempt();
-    if (other !== undefined) return other;
+    using _lock = await openLockFile(`${directory}/lock`, INDEX_LOCK_TIMEOUT_MS);
+    const createdMeanwhile = tryOpen();
+    if (createdMeanwhile !== undefined) return createdMeanwhile;
     const wasDamaged = checkDatabaseFiles(path)[0] !== undefined;
     await createDatabase(directory, path, schema);
-    const created = attempt();
+    const created = tryOpen();
     if (created === undefined) throw new CorruptDatabaseError("it was changed while it was created");
     created.wasDamaged = wasDamaged;
     return created;
   }
 
-  static #openExisting(directory: string, path: string, schema: readonly string[]): Database | undefined {
+  static #openExisting(directory: string, path: string, schema: readonly string[]): IndexDatabase | undefined {
     if (!checkDatabaseFiles(path)[0]?.size) return undefined;
-    const database = checkConnection(new Database(directory, path), path);
+    const database = checkConnection(new IndexDatabase(directory, path), path);
     try {
       database.#configure();
       // Another user may have added a trigger or a view that never ends.
-      const found = database.schema();
+      const actualSchema = database.readSchema();
       database.#files = checkDatabaseFiles(path);
-      if (found === schema.toSorted().join()) return database;
+      if (actualSchema === schema.toSorted().join()) return database;
     } catch (error) {
       if (!isCorrupt(error)) {
         database.close();
@@ -128,12 +129,14 @@ export class Database extends Sqlite {
   verify(): void {
     if (this.#isClosed) throw new CorruptDatabaseError("it has been closed");
     const now = performance.now();
-    if (now - this.#verifiedAt < VERIFY_MS) return;
+    if (now - this.#verifiedAt < VERIFY_INTERVAL_MS) return;
     this.#files = this.#files.map((before, at) => {
-      const info = unlessMissing(() => Deno.lstatSync(this.#path + DATABASE_ENDINGS[at]));
+      const info = ignoreNotFound(() => Deno.lstatSync(this.#path + DATABASE_SUFFIXES[at]));
       // SQLite itself truncates a long WAL, but never to zero.
-      const size = DATABASE_ENDINGS[at] === "-wal" ? Math.min(before?.size ?? 0, 1) : before?.size ?? 0;
-      if (before === undefined || (info !== undefined && isSame(info, before) && info.size >= size)) return info;
+      const minSize = DATABASE_SUFFIXES[at] === "-wal" ? Math.min(before?.size ?? 0, 1) : before?.size ?? 0;
+      if (before === undefined || (info !== undefined && isSameInode(info, before) && info.size >= minSize)) {
+        return info;
+      }
       throw new CorruptDatabaseError("its files were removed or changed");
     });
     this.#verifiedAt = now;
@@ -151,12 +154,12 @@ export class Database extends Sqlite {
    */
   write<Result>(change: () => Result): Result {
     this.verify();
-    return withRoom(this.directory, () => {
+    return retryWithReserve(this.directory, () => {
       try {
         return this.transaction(change);
       } catch (error) {
         // A restarted WAL reuses its blocks, so the retry needs no new disk space.
-        if (lacksRoom(error)) this.attempt("PRAGMA wal_checkpoint(RESTART)");
+        if (isOutOfSpaceError(error)) this.tryExec("PRAGMA wal_checkpoint(RESTART)");
         throw error;
       }
     });
@@ -175,10 +178,12 @@ export class Database extends Sqlite {
 
   /** Removes the files, unless another process has replaced them already, and closes the database. */
   discard(): void {
-    const [mine] = this.#files;
+    const [openedFile] = this.#files;
     try {
-      const now = unlessMissing(() => Deno.lstatSync(this.#path));
-      if (this.directory !== undefined && mine && now && isSame(mine, now)) removeDatabase(this.#path);
+      const currentFile = ignoreNotFound(() => Deno.lstatSync(this.#path));
+      if (this.directory !== undefined && openedFile && currentFile && isSameInode(openedFile, currentFile)) {
+        removeDatabase(this.#path);
+      }
     } finally {
       this.#files = [];
       this.close();
@@ -204,7 +209,7 @@ async function createDatabase(directory: string, path: string, schema: readonly 
   removeDatabase(path);
   // The name keeps its length, so no user can create a rollback journal for it.
   const temporary = path.replace(/db$/, "nu");
-  unlessMissing(() => Deno.removeSync(temporary));
+  ignoreNotFound(() => Deno.removeSync(temporary));
   createFile(temporary, "", inheritPermissions(Deno.statSync(directory), "writers' file")).close();
   const database = checkConnection(new Sqlite(temporary), temporary);
   try {
@@ -222,45 +227,45 @@ async function createDatabase(directory: string, path: string, schema: readonly 
 
 /** Removes a database. The processes that use it notice that, and make a new one. */
 export function removeDatabase(path: string): void {
-  for (const ending of DATABASE_ENDINGS) unlessMissing(() => Deno.removeSync(path + ending));
+  for (const suffix of DATABASE_SUFFIXES) ignoreNotFound(() => Deno.removeSync(path + suffix));
 }
 
 /** Runs an action. If the disk is full, releases the reserve and retries once. */
-function withRoom<Result>(directory: string | undefined, action: () => Result): Result {
+function retryWithReserve<Result>(directory: string | undefined, action: () => Result): Result {
   try {
     return action();
   } catch (error) {
-    if (directory === undefined || !lacksRoom(error)) throw error;
+    if (directory === undefined || !isOutOfSpaceError(error)) throw error;
     releaseReserve(directory, "readers");
     return action();
   }
 }
 
 /** Checks with a test write whether a disk is full. SQLite reports some other errors with the same message. */
-export function isFull(directory: string): boolean {
-  const probe = temporaryPath(`${directory}/probe`);
+export function probeDiskFull(directory: string): boolean {
+  const probe = generateTemporaryPath(`${directory}/probe`);
   try {
     createFile(probe, new Uint8Array(16 * RESERVE_BYTES), PRIVATE_FILE).close();
     return false;
   } catch (error) {
     return isDiskFull(error);
   } finally {
-    unlessMissing(() => Deno.removeSync(probe));
+    ignoreNotFound(() => Deno.removeSync(probe));
   }
 }
 
 /** Frees reserved disk space. */
-export function releaseReserve(directory: string, whose: keyof typeof RESERVES): void {
-  for (const name of RESERVES[whose]) unlessMissing(() => Deno.removeSync(`${directory}/${name}`));
+export function releaseReserve(directory: string, owner: keyof typeof RESERVE_FILES): void {
+  for (const name of RESERVE_FILES[owner]) ignoreNotFound(() => Deno.removeSync(`${directory}/${name}`));
 }
 
 /** Reserves the space that an index needs once the disk is full. Ignores failures. */
 export function fillReserve(directory: string): void {
-  for (const name of [...RESERVES.prune, ...RESERVES.readers]) {
+  for (const name of [...RESERVE_FILES.prune, ...RESERVE_FILES.readers]) {
     const path = `${directory}/${name}`;
     try {
-      if (unlessMissing(() => Deno.lstatSync(path))?.size === RESERVE_BYTES) continue;
-      unlessMissing(() => Deno.removeSync(path));
+      if (ignoreNotFound(() => Deno.lstatSync(path))?.size === RESERVE_BYTES) continue;
+      ignoreNotFound(() => Deno.removeSync(path));
       // Random bytes, since some file systems allocate no blocks for zeros.
       const content = crypto.getRandomValues(new Uint8Array(RESERVE_BYTES));
       createFile(path, content, inheritPermissions(Deno.statSync(directory), "writers' file")).close();

@@ -1,23 +1,30 @@
 /**
  * The file `DIR/pruned`, which names the last event of each topic to have arrived among those that prune has removed.
- * An index that has never indexed that event may have missed others of the topic, too. This lets readers without the shared index detect gaps. The topics that were pruned longest ago share one record, which stands for all topics.
+ * An index that has never indexed that event may have missed others of the topic, too. This lets readers without the
+ * shared index detect gaps. The topics that were pruned longest ago share one record, which stands for all topics.
  *
  * The order of arrival is not known exactly: a listing orders files by date, and a clock can be set back. So a record
  * names two events, the last by sequence number and the last by the time of its rename. Usually they are the same.
  *
  * @module
  */
-import { readPlainText } from "../../../files/plain_file.ts";
-import { discard, inheritPermissions, storeFile, syncPath, temporaryPath } from "../../../files/writer.ts";
-import { isOutOfFiles } from "../../../runtime/errors.ts";
-import { makePart } from "../layout.ts";
-import { isEventName, topicOfName } from "../name.ts";
+import { readRegularTextFile } from "../../../files/regular_file.ts";
+import {
+  createSyncedFile,
+  generateTemporaryPath,
+  inheritPermissions,
+  removeQuietly,
+  syncPath,
+} from "../../../files/writer.ts";
+import { isOutOfDescriptors } from "../../../runtime/errors.ts";
+import { ensureSubdirectory } from "../layout.ts";
+import { isEventName, parseNameTopic } from "../name.ts";
 
 /** Maximum number of topics with a record of their own. Prune writes the file for each slice of events. */
 const MAX_TOPICS = 500;
 
 /** Maximum bytes of the file: a record has two names, as JSON. */
-const MAX_BYTES = (MAX_TOPICS + 1) * 4096;
+const MAX_FILE_BYTES = (MAX_TOPICS + 1) * 4096;
 
 /** A name in the file. */
 export interface PrunedName {
@@ -47,32 +54,32 @@ export interface Removal {
 }
 
 /** Reads the file. Returns no record if it is missing, or another program has written it. */
-function readRecords(bus: string): LastPruned[] {
+function readRecords(busPath: string): LastPruned[] {
   try {
-    const records: LastPruned[] = JSON.parse(readPlainText(`${bus}/pruned`, MAX_BYTES));
+    const records: LastPruned[] = JSON.parse(readRegularTextFile(`${busPath}/pruned`, MAX_FILE_BYTES));
     const isValid = records.length <= MAX_TOPICS + 1 && records.every(({ byNumber, byTime, time }) => {
       return [byNumber, byTime].every((name) => typeof name === "string" && isEventName(name)) && Number.isFinite(time);
     });
     return isValid ? records : [];
   } catch (error) {
-    if (isOutOfFiles(error)) throw error;
+    if (isOutOfDescriptors(error)) throw error;
     return [];
   }
 }
 
 function findTopic({ isMerged, byNumber }: LastPruned): string | undefined {
-  return isMerged ? undefined : topicOfName(byNumber);
+  return isMerged ? undefined : parseNameTopic(byNumber);
 }
 
 /** Returns the names in the file. */
-export function readPrunedNames(bus: string): PrunedName[] {
-  return readRecords(bus).flatMap((record) => {
+export function readPrunedNames(busPath: string): PrunedName[] {
+  return readRecords(busPath).flatMap((record) => {
     return [...new Set([record.byNumber, record.byTime])].map((name) => ({ name, topic: findTopic(record) }));
   });
 }
 
 /** Creates a record from the removal with the highest sequence number and the one with the latest `ctime`. */
-function chooseLast(removals: readonly Removal[], isMerged: boolean): LastPruned {
+function createRecord(removals: readonly Removal[], isMerged: boolean): LastPruned {
   const byNumber = removals.reduce((a, b) => b.seq > a.seq ? b : a);
   const byTime = removals.reduce((a, b) => (b.time - a.time || b.seq - a.seq) > 0 ? b : a);
   return { isMerged, byNumber: byNumber.name, byTime: byTime.name, time: byTime.time };
@@ -84,11 +91,11 @@ function chooseLast(removals: readonly Removal[], isMerged: boolean): LastPruned
  * @param findSeq returns the sequence number of a previously removed event, if the index has it
  */
 export async function recordPruned(
-  bus: string,
+  busPath: string,
   removals: readonly Removal[],
   findSeq: (name: string) => number | undefined,
 ): Promise<void> {
-  const records = new Map(readRecords(bus).map((record) => [findTopic(record), record]));
+  const records = new Map(readRecords(busPath).map((record) => [findTopic(record), record]));
   const takeRecord = (topic: string | undefined): Removal[] => {
     const old = records.get(topic);
     if (old === undefined) return [];
@@ -98,20 +105,22 @@ export async function recordPruned(
     if (old.time > Date.now()) return [byNumber];
     return [byNumber, { name: old.byTime, seq: findSeq(old.byTime) ?? 0, time: old.time }];
   };
-  for (const [topic, own] of Map.groupBy(removals, ({ name }) => topicOfName(name))) {
-    records.set(topic, chooseLast([...own, ...takeRecord(topic)], false));
+  for (const [topic, topicRemovals] of Map.groupBy(removals, ({ name }) => parseNameTopic(name))) {
+    records.set(topic, createRecord([...topicRemovals, ...takeRecord(topic)], false));
   }
-  const oldest = [...records.keys()].filter((topic) => topic !== undefined).slice(0, -MAX_TOPICS);
-  if (oldest.length > 0) records.set(undefined, chooseLast([undefined, ...oldest].flatMap(takeRecord), true));
-  makePart(bus, "tmp");
-  const temporary = temporaryPath(`${bus}/tmp/pruned`);
+  const oldestTopics = [...records.keys()].filter((topic) => topic !== undefined).slice(0, -MAX_TOPICS);
+  if (oldestTopics.length > 0) {
+    records.set(undefined, createRecord([undefined, ...oldestTopics].flatMap(takeRecord), true));
+  }
+  ensureSubdirectory(busPath, "tmp");
+  const temporary = generateTemporaryPath(`${busPath}/tmp/pruned`);
   try {
     const text = `${JSON.stringify([...records.values()])}\n`;
-    await storeFile(temporary, text, inheritPermissions(Deno.statSync(bus), "file"));
-    Deno.renameSync(temporary, `${bus}/pruned`);
+    await createSyncedFile(temporary, text, inheritPermissions(Deno.statSync(busPath), "file"));
+    Deno.renameSync(temporary, `${busPath}/pruned`);
   } catch (error) {
-    discard(temporary);
+    removeQuietly(temporary);
     throw error;
   }
-  await syncPath(bus);
+  await syncPath(busPath);
 }

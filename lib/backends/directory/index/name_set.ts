@@ -9,12 +9,12 @@
  */
 
 /** 32-bit words in an entry. A first word of 0 marks an empty slot. */
-const ENTRY = 3;
+const WORDS_PER_ENTRY = 3;
 
 /** Minimum number of slots. It must be a power of two. */
 const MIN_SLOTS = 64;
 
-const SEEDS = crypto.getRandomValues(new Uint32Array(ENTRY));
+const SEEDS = crypto.getRandomValues(new Uint32Array(WORDS_PER_ENTRY));
 
 /** A set of names of events: a hash table with linear probing over one typed array. */
 export class NameSet {
@@ -22,44 +22,47 @@ export class NameSet {
   /** Whether the name in each slot has been marked. */
   #marks: Uint8Array | undefined;
   #size = 0;
-  #marked = 0;
-  readonly #key = new Uint32Array(ENTRY);
+  #markedCount = 0;
+  readonly #hash = new Uint32Array(WORDS_PER_ENTRY);
 
-  /** @param expected number of names, if known: a table that has to grow leaves smaller ones to the garbage collector */
-  constructor(expected = 0) {
+  /**
+   * @param expectedSize number of names, if known: a table that has to grow leaves smaller ones to the garbage
+   * collector
+   */
+  constructor(expectedSize = 0) {
     let slots = MIN_SLOTS;
-    while (isFull(expected, slots)) slots *= 2;
-    this.#entries = new Uint32Array(ENTRY * slots);
+    while (exceedsLoadFactor(expectedSize, slots)) slots *= 2;
+    this.#entries = new Uint32Array(WORDS_PER_ENTRY * slots);
   }
 
   /** Number of names that have not been marked. */
-  get unmarked(): number {
-    return this.#size - this.#marked;
+  get unmarkedCount(): number {
+    return this.#size - this.#markedCount;
   }
 
   /** Adds a name, and returns whether it is new. Add none after the first call of {@linkcode mark}. */
   add(name: string): boolean {
-    this.#read(name);
-    const slot = this.#find();
+    this.#hashName(name);
+    const slot = this.#findSlot();
     if (this.#entries[slot] !== 0) return false;
-    this.#entries.set(this.#key, slot);
-    if (isFull(++this.#size, this.#entries.length / ENTRY)) this.#grow();
+    this.#entries.set(this.#hash, slot);
+    if (exceedsLoadFactor(++this.#size, this.#entries.length / WORDS_PER_ENTRY)) this.#grow();
     return true;
   }
 
   /** Marks a name, if the set has it. Returns its previous state. */
   mark(name: string): "missing" | "unmarked" | "marked" {
-    this.#read(name);
-    const slot = this.#find();
+    this.#hashName(name);
+    const slot = this.#findSlot();
     if (this.#entries[slot] === 0) return "missing";
-    this.#marks ??= new Uint8Array(this.#entries.length / ENTRY);
-    if (this.#marks[slot / ENTRY] === 1) return "marked";
-    this.#marks[slot / ENTRY] = 1;
-    this.#marked++;
+    this.#marks ??= new Uint8Array(this.#entries.length / WORDS_PER_ENTRY);
+    if (this.#marks[slot / WORDS_PER_ENTRY] === 1) return "marked";
+    this.#marks[slot / WORDS_PER_ENTRY] = 1;
+    this.#markedCount++;
     return "unmarked";
   }
 
-  #read(name: string): void {
+  #hashName(name: string): void {
     let [a, b, c] = SEEDS;
     for (let i = 0; i < name.length; i++) {
       const code = name.charCodeAt(i);
@@ -70,19 +73,19 @@ export class NameSet {
       c = Math.imul(c ^ code, 0xc2b2ae35);
       c ^= c >>> 16;
     }
-    this.#key[0] = a === 0 ? 1 : a;
-    this.#key[1] = b;
-    this.#key[2] = c;
+    this.#hash[0] = a === 0 ? 1 : a;
+    this.#hash[1] = b;
+    this.#hash[2] = c;
   }
 
   /** Returns the offset of the current hash's entry, or of the empty slot where it belongs. */
-  #find(): number {
-    const [a, b, c] = this.#key;
+  #findSlot(): number {
+    const [a, b, c] = this.#hash;
     const entries = this.#entries;
-    const slots = entries.length / ENTRY;
+    const slots = entries.length / WORDS_PER_ENTRY;
     // The number of slots is a power of two, so the mask wraps around the end of the table.
     for (let slot = (a ^ b ^ c) & (slots - 1);; slot = (slot + 1) & (slots - 1)) {
-      const at = slot * ENTRY;
+      const at = slot * WORDS_PER_ENTRY;
       if (entries[at] === 0 || (entries[at] === a && entries[at + 1] === b && entries[at + 2] === c)) return at;
     }
   }
@@ -90,14 +93,14 @@ export class NameSet {
   #grow(): void {
     const old = this.#entries;
     this.#entries = new Uint32Array(old.length * 2);
-    for (let at = 0; at < old.length; at += ENTRY) {
+    for (let at = 0; at < old.length; at += WORDS_PER_ENTRY) {
       if (old[at] === 0) continue;
-      this.#key.set(old.subarray(at, at + ENTRY));
-      this.#entries.set(this.#key, this.#find());
+      this.#hash.set(old.subarray(at, at + WORDS_PER_ENTRY));
+      this.#entries.set(this.#hash, this.#findSlot());
     }
   }
 }
 
-function isFull(names: number, slots: number): boolean {
-  return names * 3 > slots * 2;
+function exceedsLoadFactor(nameCount: number, slots: number): boolean {
+  return nameCount * 3 > slots * 2;
 }

@@ -3,12 +3,12 @@
  *
  * @module
  */
-import { isCorrupt, isLocked, lacksRoom } from "../../../files/sqlite.ts";
-import { reasonOf } from "../../../runtime/errors.ts";
+import { isCorrupt, isLocked, isOutOfSpaceError } from "../../../files/sqlite.ts";
+import { errorReason } from "../../../runtime/errors.ts";
 import { PlantedFileError } from "../database_file.ts";
 import { fillReserve } from "./database.ts";
 import type { EventIndex } from "./event_index.ts";
-import { list, type ListingOptions, whenUnlocked } from "./listing.ts";
+import { type ListingOptions, rescanDirectory, writeWhenUnlocked } from "./listing.ts";
 import { openSharedIndex } from "./open.ts";
 
 /** The state of an index after {@linkcode repairIndex}. */
@@ -20,44 +20,44 @@ export type IndexState =
 /**
  * Brings an intact index up to date, which keeps all positions. Rebuilds a corrupt one.
  *
- * @param bus the directory of the bus, which has `events/`
+ * @param busPath the directory of the bus, which has `events/`
  * @param options of the listing
  */
-export async function repairIndex(bus: string, options: ListingOptions): Promise<IndexState> {
+export async function repairIndex(busPath: string, options: ListingOptions): Promise<IndexState> {
   let index: EventIndex | undefined;
   try {
-    index = await openSharedIndex(bus);
+    index = await openSharedIndex(busPath);
     if (index === undefined) return { state: "private" };
     let state: "sound" | "rebuilt" = index.database.wasDamaged ? "rebuilt" : "sound";
-    if (!isSound(index)) {
+    if (!passesIntegrityCheck(index)) {
       state = "rebuilt";
       index.database.discard();
-      index = await openSharedIndex(bus);
+      index = await openSharedIndex(busPath);
       if (index === undefined) return { state: "private" };
     }
     const { database } = index;
-    await list(index, options);
-    await whenUnlocked(index, () => database.write(() => {}));
+    await rescanDirectory(index, options);
+    await writeWhenUnlocked(index, () => database.write(() => {}));
     if (database.directory !== undefined) fillReserve(database.directory);
-    return { state, events: index.totals().events };
+    return { state, events: index.readTotals().events };
   } catch (error) {
     if (isLocked(error)) {
       return { state: "unusable", reason: "another process holds its lock", remedy: "continue or kill that process" };
     }
     const remedy = error instanceof PlantedFileError
       ? "remove it"
-      : lacksRoom(error)
+      : isOutOfSpaceError(error)
       ? "if the disk is full, make room with ollie prune"
       : "remove the directory of the index";
-    return { state: "unusable", reason: reasonOf(error, bus), remedy };
+    return { state: "unusable", reason: errorReason(error, busPath), remedy };
   } finally {
     index?.database.close();
   }
 }
 
-function isSound(index: EventIndex): boolean {
+function passesIntegrityCheck(index: EventIndex): boolean {
   try {
-    return index.isSound();
+    return index.isConsistent();
   } catch (error) {
     if (isCorrupt(error)) return false;
     throw error;

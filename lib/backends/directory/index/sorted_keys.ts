@@ -5,8 +5,8 @@
  */
 
 /** Number of keys that are sorted at once, and number of those that are packed into one block. */
-const RUN = 8192;
-const BLOCK = 128;
+const RUN_SIZE = 8192;
+const BLOCK_SIZE = 128;
 
 /** Separates keys. No file name contains it. */
 const SEPARATOR = "\0";
@@ -29,20 +29,20 @@ export class SortedKeys {
   /** Adds a key. */
   add(key: string): void {
     this.size++;
-    if (this.#run.push(key) < RUN) return;
+    if (this.#run.push(key) < RUN_SIZE) return;
     this.#run.sort();
-    for (let at = 0; at < RUN; at += BLOCK) {
-      const keys = this.#run.slice(at, at + BLOCK);
+    for (let at = 0; at < RUN_SIZE; at += BLOCK_SIZE) {
+      const keys = this.#run.slice(at, at + BLOCK_SIZE);
       this.#blocks.push({ first: keys[0], bytes: encoder.encode(keys.join(SEPARATOR)) });
     }
     this.#run = [];
   }
 
   /** Returns the keys in order, in batches of at most `size`. Call it once. */
-  *pieces(size: number): Generator<string[]> {
+  *drainBatches(size: number): Generator<string[]> {
     const blocks = this.#blocks.sort((a, b) => a.first < b.first ? 1 : -1);
     for (let keys = this.#run; keys.length > 0 || blocks.length > 0;) {
-      for (const { bytes } of blocks.splice(-Math.ceil(Math.max(size, RUN) / BLOCK))) {
+      for (const { bytes } of blocks.splice(-Math.ceil(Math.max(size, RUN_SIZE) / BLOCK_SIZE))) {
         keys.push(...decoder.decode(bytes).split(SEPARATOR));
       }
       // No block that is left has a key before the first one of the next block.

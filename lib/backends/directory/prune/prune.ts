@@ -10,47 +10,47 @@
 import { BusError } from "../../../errors/bus_error.ts";
 import { toErrorCode } from "../../../errors/error_code.ts";
 import { openLockFile } from "../../../files/locked_file.ts";
-import { unlessMissing } from "../../../files/paths.ts";
-import { isSame } from "../../../files/plain_file.ts";
-import { isCorrupt, isLocked, lacksRoom } from "../../../files/sqlite.ts";
-import { syncPath, UNFINISHED } from "../../../files/writer.ts";
-import { isDiskFull, messageOf, reasonOf, warn } from "../../../runtime/errors.ts";
+import { ignoreNotFound } from "../../../files/paths.ts";
+import { isSameInode } from "../../../files/regular_file.ts";
+import { isCorrupt, isLocked, isOutOfSpaceError } from "../../../files/sqlite.ts";
+import { syncPath, TEMPORARY_FILE_PREFIX } from "../../../files/writer.ts";
+import { errorMessage, errorReason, isDiskFull, warn } from "../../../runtime/errors.ts";
 import type { EventTable, Row } from "../../../store/event_table.ts";
 import {
   type Pruned,
   type PruneOptions,
+  Pruner,
   type PruneRun,
-  Pruning,
   type RunOptions,
 } from "../../../store/retention/pruning.ts";
 import { listRules, type Rule } from "../../../store/retention/rules.ts";
 import { compileUnfinished } from "../../../store/work/unfinished_events.ts";
 import {
   fillReserve,
-  isFull,
-  LOCK_WAIT_MS,
-  LOCKED,
+  INDEX_LOCK_TIMEOUT_MS,
+  INDEX_LOCKED_MESSAGE,
+  probeDiskFull,
   releaseReserve,
   removeDatabase,
-  SHARED_FILE,
+  SHARED_INDEX_FILE,
 } from "../index/database.ts";
 import type { EventIndex } from "../index/event_index.ts";
 import { recordPruned, type Removal } from "../index/last_pruned.ts";
-import { refresh, whenUnlocked } from "../index/listing.ts";
-import { indexInMemory, sharedIndexPath, trySharedIndex } from "../index/open.ts";
-import { checkPart, isNameInUse, type Part } from "../layout.ts";
-import { isLinked, mayHaveHeaders } from "../name.ts";
-import { removeStaleKeys, type Window } from "../publish/idempotency_key.ts";
+import { refreshIndex, writeWhenUnlocked } from "../index/listing.ts";
+import { createMemoryIndex, findSharedIndexPath, tryOpenSharedIndex } from "../index/open.ts";
+import { checkSubdirectory, isNameInUse, type Subdirectory } from "../layout.ts";
+import { mayHaveHeaders, mayHaveVia } from "../name.ts";
+import { type DeduplicationWindow, removeStaleKeys } from "../publish/idempotency_key.ts";
 import { DirectoryGroupDatabase } from "../work/group_database.ts";
 
 /** Pause for each removed file, in milliseconds. A watch takes as long to handle the removal. */
-const REMOVING_REST_MS = 0.06;
+const PAUSE_PER_REMOVAL_MS = 0.06;
 
 /** Age at which a file without an event counts as abandoned by its writer, in milliseconds. */
-const ORPHAN_MS = 3_600_000;
+const MIN_ORPHAN_AGE_MS = 3_600_000;
 
 /** The name of a temporary file. A user's own files may be beside the subdirectories of a bus. */
-const TEMPORARY = new RegExp(`^${UNFINISHED}.*-[0-9a-f-]{36}$`);
+const TEMPORARY_NAME_PATTERN = new RegExp(`^${TEMPORARY_FILE_PREFIX}.*-[0-9a-f-]{36}$`);
 
 /**
  * Removes old events from a directory, as `ollie prune` does, and the files that killed publishers have left in it.
@@ -85,7 +85,7 @@ export async function prune(directory: string, options: PruneOptions): Promise<P
 }
 
 /** Keeps the shared index open between runs. */
-export interface KeptIndex {
+export interface IndexCache {
   index?: EventIndex;
   /** Whether a run has warned that it cannot record its removals. */
   hasWarned?: boolean;
@@ -94,35 +94,36 @@ export interface KeptIndex {
 /**
  * Does what {@linkcode prune} does, except for the keys, for a caller that prunes repeatedly.
  *
- * @param bus the directory
+ * @param busPath the directory
  * @param rules the limits
  * @param options how to prune
- * @param kept holds the shared index between runs, since each opening that writes takes an epoch; the caller closes it
+ * @param indexCache holds the shared index between runs, since each opening that writes takes an epoch; the caller
+ * closes it
  * @throws {BusError} as {@linkcode prune} does
  */
 export async function pruneOnce(
-  bus: string,
+  busPath: string,
   rules: readonly Rule[],
   options: RunOptions,
-  kept?: KeptIndex,
+  indexCache?: IndexCache,
 ): Promise<PruneRun> {
-  const pruning = new DirectoryPruning(bus, options);
+  const pruning = new DirectoryPruning(busPath, options);
   try {
-    if (unlessMissing(() => Deno.statSync(bus)) === undefined) throw new Error("there is no such directory");
-    if (unlessMissing(() => checkPart(bus, "events")) === undefined) {
+    if (ignoreNotFound(() => Deno.statSync(busPath)) === undefined) throw new Error("there is no such directory");
+    if (ignoreNotFound(() => checkSubdirectory(busPath, "events")) === undefined) {
       throw new Error("it is not a bus, since it has no events/");
     }
     // Remove the orphans first. They may take the space that the index needs.
     if (!options.isQuick) {
       await pruning.removeOrphans();
       // The delayed events stay, but killed publishers may have left files beside them.
-      if (unlessMissing(() => checkPart(bus, "later")) !== undefined) {
-        await new DirectoryPruning(`${bus}/later`, options).removeOrphans();
+      if (ignoreNotFound(() => checkSubdirectory(busPath, "later")) !== undefined) {
+        await new DirectoryPruning(`${busPath}/later`, options).removeOrphans();
       }
     }
-    await pruning.removeEvents(rules, kept);
+    await pruning.removeEvents(rules, indexCache);
   } catch (error) {
-    pruning.fail(bus, isLocked(error) ? LOCKED : reasonOf(error, bus), error);
+    pruning.fail(busPath, isLocked(error) ? INDEX_LOCKED_MESSAGE : errorReason(error, busPath), error);
   }
   return pruning;
 }
@@ -133,118 +134,124 @@ export async function pruneOnce(
  * @returns the number of removed files
  * @throws {BusError} If their directory cannot be read.
  */
-export async function pruneKeys(bus: string, window: Window, signal?: AbortSignal): Promise<number> {
+export async function pruneKeys(busPath: string, window: DeduplicationWindow, signal?: AbortSignal): Promise<number> {
   try {
-    return await removeStaleKeys(bus, window, signal);
+    return await removeStaleKeys(busPath, window, signal);
   } catch (error) {
-    throw new BusError(toErrorCode(error), `cannot prune ${bus}: ${reasonOf(error, bus)}`, { cause: error });
+    throw new BusError(toErrorCode(error), `cannot prune ${busPath}: ${errorReason(error, busPath)}`, { cause: error });
   }
 }
 
 /** One run over one directory. */
-class DirectoryPruning extends Pruning {
+class DirectoryPruning extends Pruner {
   /** The shared index, which records the removals. */
-  #shared: EventIndex | undefined;
+  #sharedIndex: EventIndex | undefined;
   /** Whether the shared index is to be created as soon as there is space for it. */
-  #lacksIndex = false;
+  #needsNewIndex = false;
   /** Why some removals are not in `DIR/pruned`; otherwise `undefined`. */
-  #unrecorded: string | undefined;
-  readonly #bus: string;
+  #recordFailureReason: string | undefined;
+  readonly #busPath: string;
   /** The directories from which files were removed, as they were at the first removal. */
-  readonly #parts = new Map<Part, Deno.FileInfo>();
+  readonly #subdirectories = new Map<Subdirectory, Deno.FileInfo>();
 
-  constructor(bus: string, options: RunOptions) {
+  constructor(busPath: string, options: RunOptions) {
     super(options);
-    this.#bus = bus;
+    this.#busPath = busPath;
   }
 
   /** Removes the files that killed writers have left, and the sidecar files of events that were removed by hand. */
   async removeOrphans(): Promise<void> {
-    const before = this.timeSlice.worked;
-    this.removed.orphans = await this.#removeOrphansIn("tmp", () => true);
-    await this.#removeOrphansIn(".", (name) => TEMPORARY.test(name));
-    await this.#removeOrphansIn("recurring", (name) => name.startsWith(UNFINISHED));
-    for (const part of ["via", "headers"] as const) {
-      await this.#removeOrphansIn(part, (name) => {
-        return unlessMissing(() => Deno.lstatSync(`${this.#bus}/events/${name}`)) === undefined;
+    const workedMsBefore = this.timeSlice.busyMs;
+    this.removed.orphans = await this.#removeOrphanFiles("tmp", () => true);
+    await this.#removeOrphanFiles(".", (name) => TEMPORARY_NAME_PATTERN.test(name));
+    await this.#removeOrphanFiles("recurring", (name) => name.startsWith(TEMPORARY_FILE_PREFIX));
+    for (const subdirectory of ["via", "headers"] as const) {
+      await this.#removeOrphanFiles(subdirectory, (name) => {
+        return ignoreNotFound(() => Deno.lstatSync(`${this.#busPath}/events/${name}`)) === undefined;
       });
     }
-    this.removing += this.timeSlice.worked - before;
+    this.removalMs += this.timeSlice.busyMs - workedMsBefore;
   }
 
-  async #removeOrphansIn(part: Part, isOrphan: (name: string) => boolean): Promise<number> {
-    const directory = `${this.#bus}/${part}`;
-    if (unlessMissing(() => checkPart(this.#bus, part)) === undefined) return 0;
+  async #removeOrphanFiles(subdirectory: Subdirectory, isOrphan: (name: string) => boolean): Promise<number> {
+    const directory = `${this.#busPath}/${subdirectory}`;
+    if (ignoreNotFound(() => checkSubdirectory(this.#busPath, subdirectory)) === undefined) return 0;
     let count = 0;
     for await (const { name, isFile } of Deno.readDir(directory)) {
-      await this.step();
-      const mayRemove = (isFile || name.startsWith(UNFINISHED)) && isOrphan(name);
-      const info = mayRemove ? unlessMissing(() => Deno.lstatSync(`${directory}/${name}`)) : undefined;
+      await this.reportStep();
+      const mayRemove = (isFile || name.startsWith(TEMPORARY_FILE_PREFIX)) && isOrphan(name);
+      const info = mayRemove ? ignoreNotFound(() => Deno.lstatSync(`${directory}/${name}`)) : undefined;
       // A time far in the future is from a clock that was wrong.
-      if (!info?.mtime || Math.abs(Date.now() - info.mtime.getTime()) < ORPHAN_MS) continue;
-      this.#remove(part, name);
+      if (!info?.mtime || Math.abs(Date.now() - info.mtime.getTime()) < MIN_ORPHAN_AGE_MS) continue;
+      this.#remove(subdirectory, name);
       count++;
     }
     return count;
   }
 
-  async removeEvents(rules: readonly Rule[], kept: KeptIndex | undefined): Promise<void> {
-    this.#shared = kept?.index;
+  async removeEvents(rules: readonly Rule[], indexCache: IndexCache | undefined): Promise<void> {
+    this.#sharedIndex = indexCache?.index;
     let index: EventIndex | undefined;
     try {
-      index = await this.timeSlice.waiting(this.#freshIndex());
+      index = await this.timeSlice.awaitUntimed(this.#openFreshIndex());
       await this.applyRules(index, rules);
-      if (this.#unrecorded !== undefined && !kept?.hasWarned) {
-        if (kept !== undefined) kept.hasWarned = true;
+      if (this.#recordFailureReason !== undefined && !indexCache?.hasWarned) {
+        if (indexCache !== undefined) indexCache.hasWarned = true;
         warn({
-          message: `cannot write ${this.#bus}/pruned: ${this.#unrecorded}; ` +
+          message: `cannot write ${this.#busPath}/pruned: ${this.#recordFailureReason}; ` +
             "subscribers without the shared index get no gap error for events that they have not seen",
         });
       }
-      if (this.#shared?.database.directory === undefined || this.options.dryRun) return;
-      fillReserve(this.#shared.database.directory);
-      const forgetTopics = (shared: EventIndex) => shared.database.write(() => shared.forgetOldTopics());
-      while (this.#shared.hasOldTopics && await this.#record(forgetTopics)) await this.step();
+      if (this.#sharedIndex?.database.directory === undefined || this.options.dryRun) return;
+      fillReserve(this.#sharedIndex.database.directory);
+      const forgetTopics = (sharedIndex: EventIndex) =>
+        sharedIndex.database.write(() => sharedIndex.mergeEmptyTopics());
+      while (this.#sharedIndex.hasTooManyEmptyTopics && await this.#tryUpdateSharedIndex(forgetTopics)) {
+        await this.reportStep();
+      }
     } catch (error) {
       if (!isCorrupt(error)) throw error;
-      this.#giveUpIndex();
+      this.#discardIndex();
       throw new Error("its index was damaged, and has been removed; prune again", { cause: error });
     } finally {
-      if (index !== this.#shared) index?.database.close();
-      if (kept === undefined) this.#shared?.database.close();
-      else kept.index = this.#shared;
+      if (index !== this.#sharedIndex) index?.database.close();
+      if (indexCache === undefined) this.#sharedIndex?.database.close();
+      else indexCache.index = this.#sharedIndex;
     }
   }
 
   /** Returns an index that has all events. If the shared one has no space for them, it is one in memory. */
-  async #freshIndex(): Promise<EventIndex> {
+  async #openFreshIndex(): Promise<EventIndex> {
     const { signal, onProgress } = this.options;
-    const refreshed = async (index: EventIndex) => {
-      await refresh(index, { signal, onProgress: (_, done, total) => onProgress?.({ doing: "looking", done, total }) });
+    const updateIndex = async (index: EventIndex) => {
+      await refreshIndex(index, {
+        signal,
+        onProgress: (_, done, total) => onProgress?.({ phase: "looking", done, total }),
+      });
       return index;
     };
     for (const attempt of ["first", "with the reserve"]) {
       try {
-        this.#shared ??= await trySharedIndex(this.#bus);
-        if (this.#shared !== undefined) return await refreshed(this.#shared);
+        this.#sharedIndex ??= await tryOpenSharedIndex(this.#busPath);
+        if (this.#sharedIndex !== undefined) return await updateIndex(this.#sharedIndex);
         break;
       } catch (error) {
-        if (isCorrupt(error)) this.#giveUpIndex();
-        else if (!lacksRoom(error)) throw error;
+        if (isCorrupt(error)) this.#discardIndex();
+        else if (!isOutOfSpaceError(error)) throw error;
         else if (attempt === "first" && !this.options.dryRun) this.#releaseReserve();
-        else if (this.#shared === undefined && isFull(this.#bus)) this.#giveUpIndex();
-        else if (this.#shared === undefined) throw error;
+        else if (this.#sharedIndex === undefined && probeDiskFull(this.#busPath)) this.#discardIndex();
+        else if (this.#sharedIndex === undefined) throw error;
         // Indexing all events would use the disk space that the tombstones need.
-        if (this.#shared !== undefined) break;
+        if (this.#sharedIndex !== undefined) break;
       }
     }
-    return await refreshed(indexInMemory(this.#bus));
+    return await updateIndex(createMemoryIndex(this.#busPath));
   }
 
   /** The directory of the shared index, if there is one. */
   get #indexPath(): string | undefined {
     try {
-      const path = sharedIndexPath(this.#bus);
+      const path = findSharedIndexPath(this.#busPath);
       return path !== undefined && Deno.lstatSync(path).isDirectory ? path : undefined;
     } catch {
       // It is missing.
@@ -258,80 +265,87 @@ class DirectoryPruning extends Pruning {
   }
 
   /** Removes a shared index that cannot record the removals. Subscribers then detect that their positions are lost. */
-  #giveUpIndex(): void {
+  #discardIndex(): void {
     if (this.options.dryRun) return;
     const path = this.#indexPath;
-    if (this.#shared !== undefined) this.#shared.database.discard();
-    else if (path !== undefined) removeDatabase(`${path}/${SHARED_FILE}`);
-    this.#shared = undefined;
-    this.#lacksIndex = true;
+    if (this.#sharedIndex !== undefined) this.#sharedIndex.database.discard();
+    else if (path !== undefined) removeDatabase(`${path}/${SHARED_INDEX_FILE}`);
+    this.#sharedIndex = undefined;
+    this.#needsNewIndex = true;
   }
 
-  protected async findUnfinished(index: EventTable, opened: DisposableStack): Promise<(row: Row) => boolean> {
+  protected async findUnfinished(index: EventTable, resources: DisposableStack): Promise<(row: Row) => boolean> {
     try {
-      const { sql } = opened.use(await DirectoryGroupDatabase.open(this.#bus));
-      return compileUnfinished(sql, this.#shared ?? index);
+      const { sql } = resources.use(await DirectoryGroupDatabase.open(this.#busPath));
+      return compileUnfinished(sql, this.#sharedIndex ?? index);
     } catch (error) {
       if (error instanceof Deno.errors.NotFound) return () => false;
-      throw new Error(`cannot read its work groups: ${messageOf(error)}`, { cause: error });
+      throw new Error(`cannot read its work groups: ${errorMessage(error)}`, { cause: error });
     }
   }
 
-  /** Indexes some events, removes their files, and writes their tombstones. On a full disk, it does so with fewer at a time. */
-  protected async removeSlice(slice: readonly Row[], index: EventTable, total: number | undefined): Promise<void> {
+  /**
+   * Indexes some events, removes their files, and writes their tombstones. On a full disk, it does so with fewer at a
+   * time.
+   */
+  protected async removeBatch(slice: readonly Row[], index: EventTable, total: number | undefined): Promise<void> {
     const { signal, onProgress } = this.options;
     const names = slice.map(({ id }) => id);
-    if (index !== this.#shared && !await this.#record((shared) => shared.add(names))) {
+    if (index !== this.#sharedIndex && !await this.#tryUpdateSharedIndex((sharedIndex) => sharedIndex.add(names))) {
       this.#releaseReserve();
       if (slice.length > 1) {
-        await this.removeSlice(slice.slice(0, slice.length >> 1), index, total);
-        return await this.removeSlice(slice.slice(slice.length >> 1), index, total);
+        await this.removeBatch(slice.slice(0, slice.length >> 1), index, total);
+        return await this.removeBatch(slice.slice(slice.length >> 1), index, total);
       }
-      if (this.#shared !== undefined && !isFull(this.#bus)) throw new Error("its index cannot be written");
-      if (this.#shared !== undefined) this.#giveUpIndex();
+      if (this.#sharedIndex !== undefined && !probeDiskFull(this.#busPath)) {
+        throw new Error("its index cannot be written");
+      }
+      if (this.#sharedIndex !== undefined) this.#discardIndex();
     }
-    const before = this.timeSlice.worked;
+    const workedMsBefore = this.timeSlice.busyMs;
     const removals = this.options.dryRun ? [] : slice.flatMap(({ id: name, seq }) => {
-      const info = unlessMissing(() => Deno.lstatSync(`${this.#bus}/events/${name}`));
+      const info = ignoreNotFound(() => Deno.lstatSync(`${this.#busPath}/events/${name}`));
       return info === undefined ? [] : { name, seq, time: info.ctime?.getTime() ?? 0 };
     });
-    const obstacle = await this.#recordPruned(removals, index);
+    const recordFailure = await this.#recordPruned(removals, index);
     const removed: string[] = [];
-    let sinceRest = 0;
+    let removedSincePause = 0;
     try {
       for (const { id: name, bytes } of slice) {
         signal?.throwIfAborted();
-        onProgress?.({ doing: "removing", done: this.removed.events, total });
+        onProgress?.({ phase: "removing", done: this.removed.events, total });
         if (!this.#remove("events", name)) continue;
         removed.push(name);
         this.removed.events++;
         this.removed.bytes += bytes;
-        const rest = this.timeSlice.turn(++sinceRest * REMOVING_REST_MS);
-        if (rest === undefined) continue;
-        sinceRest = 0;
-        await rest;
+        const pause = this.timeSlice.yieldIfExpired(++removedSincePause * PAUSE_PER_REMOVAL_MS);
+        if (pause === undefined) continue;
+        removedSincePause = 0;
+        await pause;
       }
     } finally {
       await this.#removeSidecars(removed);
       // On a full disk, there may be space now.
-      if (obstacle !== undefined) this.#unrecorded = await this.#recordPruned(removals, index);
+      if (recordFailure !== undefined) this.#recordFailureReason = await this.#recordPruned(removals, index);
       // If there is no space for the record, the next listing adds the tombstones.
-      if (this.#shared !== undefined) await this.#record((shared) => shared.remove(names));
-      this.removing += this.timeSlice.worked - before;
+      if (this.#sharedIndex !== undefined) await this.#tryUpdateSharedIndex((sharedIndex) => sharedIndex.remove(names));
+      this.removalMs += this.timeSlice.busyMs - workedMsBefore;
     }
   }
 
   /** Records removals in `DIR/pruned`. Returns the reason if the disk is full, or this user may not write the file. */
   async #recordPruned(removals: readonly Removal[], index: EventTable): Promise<string | undefined> {
     if (removals.length === 0) return undefined;
-    const directory = this.#shared?.database.directory;
+    const directory = this.#sharedIndex?.database.directory;
     try {
       // Another prune must not replace this record by an older one.
-      using _lock = directory === undefined ? undefined : await openLockFile(`${directory}/lock`, LOCK_WAIT_MS);
-      await this.timeSlice.waiting(recordPruned(this.#bus, removals, (name) => index.findSeq(name)));
+      using _lock = directory === undefined
+        ? undefined
+        : await openLockFile(`${directory}/lock`, INDEX_LOCK_TIMEOUT_MS);
+      await this.timeSlice.awaitUntimed(recordPruned(this.#busPath, removals, (name) => index.findSeq(name)));
     } catch (error) {
       if (!isDiskFull(error) && !(error instanceof Deno.errors.PermissionDenied)) throw error;
-      return reasonOf(error, this.#bus);
+      return errorReason(error, this.#busPath);
     }
   }
 
@@ -339,40 +353,46 @@ class DirectoryPruning extends Pruning {
   async #removeSidecars(removed: readonly string[]): Promise<void> {
     const names = removed.filter(mayHaveHeaders);
     if (names.length === 0 || this.options.dryRun) return;
-    await this.timeSlice.waiting(syncPath(`${this.#bus}/events`));
+    await this.timeSlice.awaitUntimed(syncPath(`${this.#busPath}/events`));
     for (const name of names) {
       // A link may have copied the event again meanwhile.
-      if (isNameInUse(this.#bus, name)) continue;
-      if (isLinked(name)) this.#remove("via", name);
+      if (isNameInUse(this.#busPath, name)) continue;
+      if (mayHaveVia(name)) this.#remove("via", name);
       this.#remove("headers", name);
-      await this.timeSlice.turn();
+      await this.timeSlice.yieldIfExpired();
     }
   }
 
   /** Changes the shared index. Returns whether there was space for that. */
-  async #record(change: (shared: EventIndex) => void): Promise<boolean> {
+  async #tryUpdateSharedIndex(change: (sharedIndex: EventIndex) => void): Promise<boolean> {
     try {
-      if (this.#lacksIndex) this.#shared ??= await trySharedIndex(this.#bus);
-      this.#lacksIndex = false;
-      const shared = this.#shared;
-      if (shared !== undefined && !this.options.dryRun) await whenUnlocked(shared, () => change(shared));
+      if (this.#needsNewIndex) this.#sharedIndex ??= await tryOpenSharedIndex(this.#busPath);
+      this.#needsNewIndex = false;
+      const sharedIndex = this.#sharedIndex;
+      if (sharedIndex !== undefined && !this.options.dryRun) {
+        await writeWhenUnlocked(sharedIndex, () => change(sharedIndex));
+      }
       return true;
     } catch (error) {
-      if (lacksRoom(error)) return false;
+      if (isOutOfSpaceError(error)) return false;
       throw error;
     }
   }
 
   /** Removes a file, unless it is missing. Returns whether it was there. */
-  #remove(part: Part, name: string): boolean {
+  #remove(subdirectory: Subdirectory, name: string): boolean {
     if (this.options.dryRun) return true;
-    return unlessMissing(() => {
+    return ignoreNotFound(() => {
       // Check immediately before the removal. The files in another directory must not be removed.
-      const info = checkPart(this.#bus, part);
-      const first = this.#parts.get(part) ?? info;
-      if (!isSame(info, first)) throw new Error(`${this.#bus}/${part} has been replaced by another directory`);
-      this.#parts.set(part, info);
-      Deno.removeSync(`${this.#bus}/${part}/${name}`, { recursive: name.startsWith(UNFINISHED) });
+      const info = checkSubdirectory(this.#busPath, subdirectory);
+      const first = this.#subdirectories.get(subdirectory) ?? info;
+      if (!isSameInode(info, first)) {
+        throw new Error(`${this.#busPath}/${subdirectory} has been replaced by another directory`);
+      }
+      this.#subdirectories.set(subdirectory, info);
+      Deno.removeSync(`${this.#busPath}/${subdirectory}/${name}`, {
+        recursive: name.startsWith(TEMPORARY_FILE_PREFIX),
+      });
       return true;
     }) ?? false;
   }

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { unlessMissing } from "../../../files/paths.ts";
+import { ignoreNotFound } from "../../../files/paths.ts";
 import type { PruneRun, RunOptions } from "../../../store/retention/pruning.ts";
 import {
   type RetainOptions,
@@ -12,17 +12,17 @@ import {
   type RetentionTarget,
 } from "../../../store/retention/retention.ts";
 import type { Rule } from "../../../store/retention/rules.ts";
-import { Follower } from "../follower.ts";
-import { indexInMemory, sharedIndexPath, trySharedIndex } from "../index/open.ts";
-import { SETTLED_MS } from "../layout.ts";
-import { isBus } from "../presence.ts";
-import { type KeptIndex, pruneKeys, pruneOnce } from "./prune.ts";
+import { DirectoryFollower } from "../follower.ts";
+import { createMemoryIndex, findSharedIndexPath, tryOpenSharedIndex } from "../index/open.ts";
+import { MTIME_GRANULARITY_MS } from "../layout.ts";
+import { isBusDirectory } from "../presence.ts";
+import { type IndexCache, pruneKeys, pruneOnce } from "./prune.ts";
 
 /** Minimum time between two removals of the keys whose two minutes have ended, in milliseconds. */
-const KEYS_WAIT_MS = 60_000;
+const KEY_PRUNE_INTERVAL_MS = 60_000;
 
 /** Time until `deliveries/` is read again after a scan that removed nothing, as a multiple of that scan's duration. */
-const DELIVERIES_REST_FACTOR = 20;
+const DELIVERIES_BACKOFF_FACTOR = 20;
 
 /**
  * Keeps a directory within limits until it is closed, as `--retention` of `ollie hub` does. It removes events when
@@ -49,58 +49,59 @@ export function retain(directory: string, options: RetainOptions): Retention {
 
 class DirectoryTarget implements RetentionTarget {
   readonly name: string;
-  readonly #kept: KeptIndex = {};
+  readonly #indexCache: IndexCache = {};
   /** Keeps the index up to date, if the rules have filters. */
-  #follower: Follower | undefined;
+  #follower: DirectoryFollower | undefined;
   /** When each task may run next, on the clock of `performance.now()`. */
-  readonly #due = { keys: 0, deliveries: 0 };
+  readonly #nextRunAt = { keys: 0, deliveries: 0 };
   /** Whether `deliveries/` may have stale keys. */
   #hasStaleDeliveries = false;
 
-  constructor(bus: string) {
-    this.name = bus;
+  constructor(busPath: string) {
+    this.name = busPath;
   }
 
   exists(): boolean {
-    return isBus(this.name);
+    return isBusDirectory(this.name);
   }
 
   readVersion(): number | undefined {
-    const changed = unlessMissing(() => Deno.statSync(`${this.name}/events`))?.mtime?.getTime();
-    return changed !== undefined && Math.abs(Date.now() - changed) > SETTLED_MS ? changed : undefined;
+    const mtimeMs = ignoreNotFound(() => Deno.statSync(`${this.name}/events`))?.mtime?.getTime();
+    return mtimeMs !== undefined && Math.abs(Date.now() - mtimeMs) > MTIME_GRANULARITY_MS ? mtimeMs : undefined;
   }
 
   async prune(rules: readonly Rule[], options: RunOptions): Promise<PruneRun> {
     if (rules.some(({ filters }) => !filters.includes(">"))) await this.#follow(options.signal);
-    const run = await pruneOnce(this.name, rules, options, this.#kept);
+    const run = await pruneOnce(this.name, rules, options, this.#indexCache);
     this.#hasStaleDeliveries ||= !options.isQuick || run.removed.events > 0;
     return run;
   }
 
   async pruneKeys(signal: AbortSignal): Promise<number> {
-    const due = this.#due;
-    if (this.#hasStaleDeliveries && performance.now() >= due.deliveries) {
-      const began = performance.now();
+    const nextRunAt = this.#nextRunAt;
+    if (this.#hasStaleDeliveries && performance.now() >= nextRunAt.deliveries) {
+      const startedAt = performance.now();
       const removed = await pruneKeys(this.name, "days", signal);
       this.#hasStaleDeliveries = false;
       // This reads each key, which is wasted if the removed events were not webhooks.
-      due.deliveries = performance.now() + (performance.now() - began) * (removed > 0 ? 1 : DELIVERIES_REST_FACTOR);
+      nextRunAt.deliveries = performance.now() +
+        (performance.now() - startedAt) * (removed > 0 ? 1 : DELIVERIES_BACKOFF_FACTOR);
     }
-    if (performance.now() >= due.keys) {
+    if (performance.now() >= nextRunAt.keys) {
       await pruneKeys(this.name, "minutes", signal);
-      due.keys = performance.now() + KEYS_WAIT_MS;
+      nextRunAt.keys = performance.now() + KEY_PRUNE_INTERVAL_MS;
     }
-    return Math.min(due.keys, this.#hasStaleDeliveries ? due.deliveries : Infinity);
+    return Math.min(nextRunAt.keys, this.#hasStaleDeliveries ? nextRunAt.deliveries : Infinity);
   }
 
   /** Watches the directory. Otherwise each run for a busy topic would list the events of all other topics. */
   async #follow(signal: AbortSignal | undefined): Promise<void> {
-    if (sharedIndexPath(this.name) === undefined) return;
-    if (this.#follower === undefined) signal?.addEventListener("abort", () => this.#follower?.rest());
-    this.#follower ??= new Follower(this.name, {
-      open: async () => await trySharedIndex(this.name) ?? indexInMemory(this.name),
+    if (findSharedIndexPath(this.name) === undefined) return;
+    if (this.#follower === undefined) signal?.addEventListener("abort", () => this.#follower?.pause());
+    this.#follower ??= new DirectoryFollower(this.name, {
+      open: async () => await tryOpenSharedIndex(this.name) ?? createMemoryIndex(this.name),
       // The next run follows again, and reports the error.
-      failed: () => this.#follower?.rest(),
+      onError: () => this.#follower?.pause(),
     });
     this.#follower.follow();
     await this.#follower.update();
@@ -108,6 +109,6 @@ class DirectoryTarget implements RetentionTarget {
 
   async close(): Promise<void> {
     await this.#follower?.close();
-    this.#kept.index?.database.close();
+    this.#indexCache.index?.database.close();
   }
 }

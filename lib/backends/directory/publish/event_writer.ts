@@ -12,32 +12,32 @@
  * @module
  */
 import type * as NodeFs from "node:fs";
-import { isTurnOver, yieldToEventLoop } from "../../../async/event_loop.ts";
+import { isTimeSliceOver, yieldToEventLoop } from "../../../async/event_loop.ts";
 import { Queue } from "../../../async/queue.ts";
 import type { PublishOptions } from "../../../bus/bus.ts";
 import { BusError } from "../../../errors/bus_error.ts";
-import { unlessMissing } from "../../../files/paths.ts";
+import { ignoreNotFound } from "../../../files/paths.ts";
 import {
   createFile,
-  discard,
   inheritPermissions,
   type Permissions,
+  removeQuietly,
   syncIfReadable,
   syncPath,
   tryLinkFile,
 } from "../../../files/writer.ts";
-import { isOutOfFiles, reasonOf } from "../../../runtime/errors.ts";
-import { checkPart, makePart } from "../layout.ts";
+import { errorReason, isOutOfDescriptors } from "../../../runtime/errors.ts";
+import { checkSubdirectory, ensureSubdirectory } from "../layout.ts";
 import type { Origin } from "../name.ts";
 
 /** Maximum number of events in a batch. Each holds a file open. */
-const MAX_BATCH = 100;
+const MAX_BATCH_SIZE = 100;
 
 /** Retry interval while another process holds the name of an event, in milliseconds. */
-const POLL_MS = 1;
+const NAME_POLL_INTERVAL_MS = 1;
 
 /** Age at which a temporary file without a lock counts as left by a killed process, in milliseconds. */
-export const ABANDONED_MS = 2000;
+export const ABANDONED_FILE_AGE_MS = 2000;
 
 /** An event that is to be written. Its options have been checked. */
 export interface NewEvent extends Pick<PublishOptions, "sync" | "via" | "headers"> {
@@ -59,13 +59,13 @@ export interface NewEvent extends Pick<PublishOptions, "sync" | "via" | "headers
 }
 
 /** A call of {@linkcode EventWriter.write}. */
-interface Write {
+interface PendingWrite {
   readonly event: NewEvent;
   readonly result: PromiseWithResolvers<string>;
 }
 
 /** An event of a batch. */
-interface Staged extends Write {
+interface StagedWrite extends PendingWrite {
   readonly name: string;
   /** Whether the batch has its files. Otherwise the directory had the event already. */
   readonly isNew: boolean;
@@ -80,10 +80,10 @@ export function findOrigin({ via, headers }: PublishOptions): Origin {
 
 /** Writes the events of one directory, in the order of the calls. Missing directories are created. */
 export class EventWriter {
-  readonly #bus: string;
+  readonly #busPath: string;
   readonly #checkBus: () => void;
-  readonly #queue = new Queue<Write>();
-  readonly #freeNames = new FreeNames();
+  readonly #queue = new Queue<PendingWrite>();
+  readonly #nameChecker = new FreeNameChecker();
   /** The batch between steps 1 and 3. */
   #batch: Batch | undefined;
   /** Resolves when all batches so far have passed step 4. */
@@ -92,11 +92,11 @@ export class EventWriter {
   #isBusSynced = false;
 
   /**
-   * @param bus the directory
+   * @param busPath the directory
    * @param checkBus throws if another user has replaced the directory itself
    */
-  constructor(bus: string, checkBus: () => void = () => {}) {
-    this.#bus = bus;
+  constructor(busPath: string, checkBus: () => void = () => {}) {
+    this.#busPath = busPath;
     this.#checkBus = checkBus;
   }
 
@@ -124,20 +124,22 @@ export class EventWriter {
     // Yield one microtask, so that the caller's next events join this batch.
     await undefined;
     while (this.#queue.size > 0) {
-      const batch = this.#batch = new Batch(this.#bus, this.#checkBus, this.#freeNames);
+      const batch = this.#batch = new Batch(this.#busPath, this.#checkBus, this.#nameChecker);
       const staged = await this.#stage(batch);
       const renamed = await this.#rename(batch, staged);
       this.#batch = undefined;
       this.#acknowledged = this.#acknowledge(renamed, this.#acknowledged);
-      if (staged.length === 0 && this.#queue.size > 0) await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+      if (staged.length === 0 && this.#queue.size > 0) {
+        await new Promise((resolve) => setTimeout(resolve, NAME_POLL_INTERVAL_MS));
+      }
     }
     this.#isRunning = false;
   }
 
   /** Does step 1 for the events at the front of the queue. */
-  async #stage(batch: Batch): Promise<Staged[]> {
-    const staged: Staged[] = [];
-    for (let write; staged.length < MAX_BATCH && (write = this.#queue.first) !== undefined;) {
+  async #stage(batch: Batch): Promise<StagedWrite[]> {
+    const staged: StagedWrite[] = [];
+    for (let write; staged.length < MAX_BATCH_SIZE && (write = this.#queue.first) !== undefined;) {
       let name: string | undefined;
       try {
         // A batch must not wait: its own events may hold the lock that this one needs.
@@ -152,11 +154,11 @@ export class EventWriter {
         }
       } catch (error) {
         // The batch may hold the last file descriptors.
-        if (name !== undefined && isOutOfFiles(error) && staged.length > 0) break;
+        if (name !== undefined && isOutOfDescriptors(error) && staged.length > 0) break;
         this.#queue.shift();
         this.#fail(write, error);
       }
-      if (staged.length > 0 && this.#queue.size > 0 && isTurnOver()) {
+      if (staged.length > 0 && this.#queue.size > 0 && isTimeSliceOver()) {
         await yieldToEventLoop();
         batch.expireChecks();
       }
@@ -165,8 +167,8 @@ export class EventWriter {
   }
 
   /** Does steps 2 and 3. Returns the events that are published. */
-  async #rename(batch: Batch, staged: readonly Staged[]): Promise<Staged[]> {
-    const renamed: Staged[] = [];
+  async #rename(batch: Batch, staged: readonly StagedWrite[]): Promise<StagedWrite[]> {
+    const renamed: StagedWrite[] = [];
     const syncFailure = await batch.sync().then(() => undefined, (error) => ({ error }));
     let chainFailure: typeof syncFailure;
     for (const write of staged) {
@@ -186,52 +188,52 @@ export class EventWriter {
   }
 
   /** Rejects a write, and those in the queue that are chained to it. */
-  #fail({ event, result }: Write, error: unknown): void {
+  #fail({ event, result }: PendingWrite, error: unknown): void {
     result.reject(error);
     if (!event.isChained) return;
     const queued = [...this.#queue];
     this.#queue.clear();
-    for (const later of queued) {
-      if (later.event.isChained) later.result.reject(error);
-      else this.#queue.push(later);
+    for (const laterWrite of queued) {
+      if (laterWrite.event.isChained) laterWrite.result.reject(error);
+      else this.#queue.push(laterWrite);
     }
   }
 
   /**
    * Does step 4, and resolves the writes.
    *
-   * @param earlier step 4 of the earlier batches, which may have more to sync
+   * @param previousBatches step 4 of the earlier batches, which may have more to sync
    */
-  async #acknowledge(renamed: readonly Staged[], earlier: Promise<void>): Promise<void> {
+  async #acknowledge(renamed: readonly StagedWrite[], previousBatches: Promise<void>): Promise<void> {
     for (const { name, event, result } of renamed) if (event.sync === false) result.resolve(name);
-    const waiting = renamed.filter(({ event }) => event.sync !== false);
-    if (waiting.length === 0) return await earlier;
+    const awaitingSync = renamed.filter(({ event }) => event.sync !== false);
+    if (awaitingSync.length === 0) return await previousBatches;
     // The writer of a stored event may have been killed before its syncs, or may have opted out of them.
-    const others = waiting.filter(({ isNew }) => !isNew).flatMap(({ name, event }) => [
+    const extraSyncPaths = awaitingSync.filter(({ isNew }) => !isNew).flatMap(({ name, event }) => [
       `events/${name}`,
-      ...listSidecars(event).flatMap(([part]) => [part, `${part}/${name}`]),
+      ...listSidecars(event).flatMap(([subdirectory]) => [subdirectory, `${subdirectory}/${name}`]),
     ]);
     // Another program may have created the bus a moment ago.
-    if (!this.#isBusSynced) others.push(".", "..");
+    if (!this.#isBusSynced) extraSyncPaths.push(".", "..");
     try {
-      const syncs = others.map((path) => syncIfReadable(`${this.#bus}/${path}`));
-      await Promise.all([syncPath(`${this.#bus}/events`), ...syncs]);
+      const syncs = extraSyncPaths.map((path) => syncIfReadable(`${this.#busPath}/${path}`));
+      await Promise.all([syncPath(`${this.#busPath}/events`), ...syncs]);
       this.#isBusSynced = true;
-      await earlier;
-      for (const { name, result } of waiting) result.resolve(name);
+      await previousBatches;
+      for (const { name, result } of awaitingSync) result.resolve(name);
     } catch (error) {
-      await earlier;
-      const warning = `but it may not survive a power cut: ${reasonOf(error)}`;
-      for (const { name, result } of waiting) {
+      await previousBatches;
+      const warning = `but it may not survive a power cut: ${errorReason(error)}`;
+      for (const { name, result } of awaitingSync) {
         result.reject(new BusError("unknown-outcome", `published as ${name}, ${warning}`, { cause: error }));
       }
     }
   }
 
   #checkSyncable(): void {
-    if (unlessMissing(() => checkPart(this.#bus, "events")) === undefined) return;
+    if (ignoreNotFound(() => checkSubdirectory(this.#busPath, "events")) === undefined) return;
     try {
-      Deno.openSync(`${this.#bus}/events`).close();
+      Deno.openSync(`${this.#busPath}/events`).close();
     } catch (error) {
       if (!(error instanceof Deno.errors.PermissionDenied)) throw error;
       const remedy = "see ollie doctor, or use --no-sync if the user may only write there";
@@ -250,10 +252,10 @@ function listSidecars({ via, headers }: NewEvent): (readonly [Sidecar, string])[
 
 /** The files of one batch. */
 class Batch {
-  readonly #bus: string;
+  readonly #busPath: string;
   readonly #checkBus: () => void;
-  readonly #freeNames: FreeNames;
-  readonly #began = performance.now();
+  readonly #nameChecker: FreeNameChecker;
+  readonly #startedAt = performance.now();
   readonly #names = new Set<string>();
   /** The open files, each with whether to sync it. */
   readonly #files = new Map<Deno.FsFile, boolean>();
@@ -262,12 +264,12 @@ class Batch {
   /** The path of a sidecar file, by its content. Further events with that content get a hard link to it. */
   readonly #sidecars = new Map<string, string>();
   /** The permissions of new files in the directories that have been checked. */
-  readonly #parts = new Map<string, Permissions>();
+  readonly #checkedDirectories = new Map<string, Permissions>();
 
-  constructor(bus: string, checkBus: () => void, freeNames: FreeNames) {
-    this.#bus = bus;
+  constructor(busPath: string, checkBus: () => void, nameChecker: FreeNameChecker) {
+    this.#busPath = busPath;
     this.#checkBus = checkBus;
-    this.#freeNames = freeNames;
+    this.#nameChecker = nameChecker;
   }
 
   has(name: string): boolean {
@@ -277,9 +279,9 @@ class Batch {
   /** Creates the files of an event. Returns `false` if the name is taken. */
   stage(name: string, event: NewEvent): boolean {
     const { payload, sync = true, syncFirst } = event;
-    const permissions = this.#checkPart("events");
-    this.#checkPart("tmp");
-    const temporary = `${this.#bus}/tmp/${name}`;
+    const permissions = this.#checkSubdirectory("events");
+    this.#checkSubdirectory("tmp");
+    const temporary = `${this.#busPath}/tmp/${name}`;
     let file: Deno.FsFile;
     try {
       file = createFile(temporary, payload instanceof Uint8Array ? payload : "", permissions);
@@ -291,17 +293,17 @@ class Batch {
     try {
       // The lock shows that the writer is alive, however long its syncs take.
       file.tryLockSync(true);
-      isFree = this.#freeNames.has(`${this.#bus}/events/${name}`);
+      isFree = this.#nameChecker.isFree(`${this.#busPath}/events/${name}`);
     } finally {
       if (!isFree) {
         file.close();
-        discard(temporary);
+        removeQuietly(temporary);
       }
     }
     if (!isFree) return false;
     this.#files.set(file, sync && payload instanceof Uint8Array);
     try {
-      for (const [part, text] of listSidecars(event)) this.#stageSidecar(part, name, text, sync);
+      for (const [subdirectory, text] of listSidecars(event)) this.#stageSidecar(subdirectory, name, text, sync);
     } catch (error) {
       this.unstage(name, event);
       throw error;
@@ -311,12 +313,12 @@ class Batch {
     return true;
   }
 
-  #stageSidecar(part: Sidecar, name: string, text: string, sync: boolean): void {
-    const permissions = this.#checkPart(part);
-    const path = `${this.#bus}/${part}/${name}`;
-    const key = `${part} ${sync} ${text}`;
-    const same = this.#sidecars.get(key);
-    if (same !== undefined && tryLinkFile(same, path)) return;
+  #stageSidecar(subdirectory: Sidecar, name: string, text: string, sync: boolean): void {
+    const permissions = this.#checkSubdirectory(subdirectory);
+    const path = `${this.#busPath}/${subdirectory}/${name}`;
+    const key = `${subdirectory} ${sync} ${text}`;
+    const identicalPath = this.#sidecars.get(key);
+    if (identicalPath !== undefined && tryLinkFile(identicalPath, path)) return;
     try {
       this.#files.set(createFile(path, text, permissions), sync);
     } catch (error) {
@@ -326,7 +328,7 @@ class Batch {
       this.#files.set(createFile(path, text, permissions), sync);
     }
     this.#sidecars.set(key, path);
-    if (sync) this.#syncs.add(() => syncPath(`${this.#bus}/${part}`));
+    if (sync) this.#syncs.add(() => syncPath(`${this.#busPath}/${subdirectory}`));
   }
 
   /** Syncs the files, and closes them. To close one in `events/` would cause a second watch event. */
@@ -334,49 +336,50 @@ class Batch {
     const files = [...this.#files].filter(([, sync]) => sync).map(([file]) => file.sync());
     const results = await Promise.allSettled([...files, ...this.#syncs.values().map((sync) => sync())]);
     if (results.length > 0) this.expireChecks();
-    using open = new DisposableStack();
-    for (const file of this.#files.keys()) open.use(file);
+    using openFiles = new DisposableStack();
+    for (const file of this.#files.keys()) openFiles.use(file);
     for (const result of results) if (result.status === "rejected") throw result.reason;
     // Without their locks, old files would count as abandoned until they are renamed.
-    if (performance.now() - this.#began < ABANDONED_MS / 2) return;
+    if (performance.now() - this.#startedAt < ABANDONED_FILE_AGE_MS / 2) return;
     for (const file of this.#files.keys()) file.utimeSync(new Date(), new Date());
   }
 
   /** Checks each directory again before its next use. Another user has had the time to replace it by a link. */
   expireChecks(): void {
-    this.#parts.clear();
+    this.#checkedDirectories.clear();
   }
 
   /** Publishes a staged event. */
   rename(name: string, { payload }: NewEvent): void {
-    this.#checkPart("events");
-    this.#checkPart("tmp");
-    const [temporary, published] = [`${this.#bus}/tmp/${name}`, `${this.#bus}/events/${name}`];
+    this.#checkSubdirectory("events");
+    this.#checkSubdirectory("tmp");
+    const [temporary, published] = [`${this.#busPath}/tmp/${name}`, `${this.#busPath}/events/${name}`];
     Deno.renameSync(payload instanceof Uint8Array ? temporary : payload(), published);
-    if (!(payload instanceof Uint8Array)) discard(temporary);
-    this.#freeNames.recordExisting(published);
+    if (!(payload instanceof Uint8Array)) removeQuietly(temporary);
+    this.#nameChecker.recordExisting(published);
   }
 
   /** Removes the files of an event that is not published. */
   unstage(name: string, event: NewEvent): void {
     try {
       // Without the temporary file, another process may have published the same copy. Its sidecar files must stay.
-      Deno.lstatSync(`${this.#bus}/tmp/${name}`);
-      for (const [part] of listSidecars(event)) {
-        checkPart(this.#bus, part);
-        discard(`${this.#bus}/${part}/${name}`);
+      Deno.lstatSync(`${this.#busPath}/tmp/${name}`);
+      for (const [subdirectory] of listSidecars(event)) {
+        checkSubdirectory(this.#busPath, subdirectory);
+        removeQuietly(`${this.#busPath}/${subdirectory}/${name}`);
       }
     } catch {
       // The caller needs the first error.
     }
-    discard(`${this.#bus}/tmp/${name}`);
+    removeQuietly(`${this.#busPath}/tmp/${name}`);
   }
 
   /** Refuses a link in the place of a directory. Returns the permissions of a new file there. */
-  #checkPart(part: "events" | "tmp" | Sidecar): Permissions {
-    if (this.#parts.size === 0) this.#checkBus();
-    const permissions = this.#parts.get(part) ?? inheritPermissions(makePart(this.#bus, part), "file");
-    this.#parts.set(part, permissions);
+  #checkSubdirectory(subdirectory: "events" | "tmp" | Sidecar): Permissions {
+    if (this.#checkedDirectories.size === 0) this.#checkBus();
+    const permissions = this.#checkedDirectories.get(subdirectory) ??
+      inheritPermissions(ensureSubdirectory(this.#busPath, subdirectory), "file");
+    this.#checkedDirectories.set(subdirectory, permissions);
     return permissions;
   }
 }
@@ -391,17 +394,17 @@ const CHECKS_BEFORE_NODE_FS = 700;
  * `existsSync` of Node returns `false` instead, which is fast. But it also returns `false` if it fails. So `false`
  * counts only if `existsSync` has found a file of the previous batch.
  */
-class FreeNames {
-  #existing = "";
+class FreeNameChecker {
+  #existingPath = "";
   /** Whether `existsSync` has found that file. */
-  #works = false;
-  #checks = 0;
+  #isExistsSyncReliable = false;
+  #checkCount = 0;
   #existsSync: typeof NodeFs.existsSync | undefined;
 
   /** Records a file that has just been published. */
   recordExisting(path: string): void {
-    this.#existing = path;
-    this.#works = false;
+    this.#existingPath = path;
+    this.#isExistsSyncReliable = false;
   }
 
   /**
@@ -410,16 +413,16 @@ class FreeNames {
    * @param path the path of the new file
    * @throws {Error} If the directory cannot be read.
    */
-  has(path: string): boolean {
-    if (++this.#checks > CHECKS_BEFORE_NODE_FS) {
+  isFree(path: string): boolean {
+    if (++this.#checkCount > CHECKS_BEFORE_NODE_FS) {
       const existsSync = this.#existsSync ??= globalThis.process.getBuiltinModule("node:fs").existsSync;
-      if ((this.#works ||= existsSync(this.#existing)) && !existsSync(path)) return true;
+      if ((this.#isExistsSyncReliable ||= existsSync(this.#existingPath)) && !existsSync(path)) return true;
     }
     // For the stack of the expected error, Deno would parse a source map. That takes the executable over a millisecond.
     const limit = Error.stackTraceLimit;
     Error.stackTraceLimit = 0;
     try {
-      return unlessMissing(() => Deno.lstatSync(path)) === undefined;
+      return ignoreNotFound(() => Deno.lstatSync(path)) === undefined;
     } finally {
       Error.stackTraceLimit = limit;
     }

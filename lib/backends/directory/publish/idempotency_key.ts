@@ -11,16 +11,16 @@
  *
  * @module
  */
-import { isTurnOver, yieldToEventLoop } from "../../../async/event_loop.ts";
-import { WINDOW_SECONDS } from "../../../bus/publish/options.ts";
+import { isTimeSliceOver, yieldToEventLoop } from "../../../async/event_loop.ts";
+import { DEDUPLICATION_WINDOW_SECONDS } from "../../../bus/publish/options.ts";
 import { writeAllSync } from "../../../encoding/bytes.ts";
 import { openLocked, openLockFile, readLocked } from "../../../files/locked_file.ts";
-import { directoryOf, unlessMissing } from "../../../files/paths.ts";
-import { isSame, readPlainText } from "../../../files/plain_file.ts";
+import { getParentDirectory, ignoreNotFound } from "../../../files/paths.ts";
+import { isSameInode, readRegularTextFile } from "../../../files/regular_file.ts";
 import { createFile, inheritPermissions, syncPath } from "../../../files/writer.ts";
-import { formatTime, millisecondsOf } from "../../../time/clock.ts";
-import { checkPart, makePart } from "../layout.ts";
-import { isEventName, timeOf } from "../name.ts";
+import { formatTime, parseEpochMs } from "../../../time/clock.ts";
+import { checkSubdirectory, ensureSubdirectory } from "../layout.ts";
+import { isEventName, parseNameTime } from "../name.ts";
 
 /** The directory of each window, and the form of the time that names a period between two removals of old files. */
 const WINDOWS = {
@@ -29,27 +29,27 @@ const WINDOWS = {
 } as const;
 
 /** How long an id is remembered. */
-export type Window = keyof typeof WINDOWS;
+export type DeduplicationWindow = keyof typeof WINDOWS;
 
 /** How long a file stays after its window has ended, in milliseconds. The clocks of publishers may differ. */
-const SPARE_MS = 120_000;
+const EXPIRY_MARGIN_MS = 120_000;
 
 /** Maximum bytes of a file: a name and a newline. */
-const MAX_BYTES = 256;
+const MAX_KEY_FILE_BYTES = 256;
 
 /** Maximum time to wait for another publisher with the same id, in milliseconds. It has to sync twice. */
-const LOCK_WAIT_MS = 10_000;
+const LOCK_TIMEOUT_MS = 10_000;
 
 /** Number of stale files that are removed after one sync. */
-const BATCH = 1000;
+const REMOVAL_BATCH_SIZE = 1000;
 
 /** The locked file of one deduplication id. */
 export class IdempotencyKey implements Disposable {
   readonly #file: Deno.FsFile;
   readonly #directory: string;
-  readonly #window: Window;
+  readonly #window: DeduplicationWindow;
 
-  private constructor(file: Deno.FsFile, directory: string, window: Window) {
+  private constructor(file: Deno.FsFile, directory: string, window: DeduplicationWindow) {
     this.#file = file;
     this.#directory = directory;
     this.#window = window;
@@ -58,18 +58,22 @@ export class IdempotencyKey implements Disposable {
   /**
    * Opens and locks the file, which is created if it is missing.
    *
-   * @param bus the directory of the bus
+   * @param busPath the directory of the bus
    * @param deduplicationId any text
    * @param window how long the id is remembered
    * @throws {Deno.errors.Busy} If another process holds the lock for long.
    */
-  static async open(bus: string, deduplicationId: string, window: Window = "minutes"): Promise<IdempotencyKey> {
+  static async open(
+    busPath: string,
+    deduplicationId: string,
+    window: DeduplicationWindow = "minutes",
+  ): Promise<IdempotencyKey> {
     const hash = await crypto.subtle.digest("SHA-256", new TextEncoder().encode(deduplicationId));
     const name = new Uint8Array(hash, 0, 16).toHex();
     const { part } = WINDOWS[window];
-    makePart(bus, part);
-    const directory = `${bus}/${part}`;
-    return new IdempotencyKey(await openLockFile(`${directory}/${name}`, LOCK_WAIT_MS), directory, window);
+    ensureSubdirectory(busPath, part);
+    const directory = `${busPath}/${part}`;
+    return new IdempotencyKey(await openLockFile(`${directory}/${name}`, LOCK_TIMEOUT_MS), directory, window);
   }
 
   /**
@@ -78,18 +82,18 @@ export class IdempotencyKey implements Disposable {
    * @param now the current time, in nanoseconds since 1970
    * @param isPublished whether an event is in the directory
    */
-  published(now: bigint, isPublished: (name: string) => boolean): string | undefined {
-    const text = this.#file.statSync().size > MAX_BYTES ? "" : readLocked(this.#file);
+  findPublishedName(now: bigint, isPublished: (name: string) => boolean): string | undefined {
+    const text = this.#file.statSync().size > MAX_KEY_FILE_BYTES ? "" : readLocked(this.#file);
     // After a power cut, a NUL byte may stand in the place of the newline.
     const [name, ...rest] = text.replaceAll("\0", "").split("\n");
-    const age = millisecondsOf(formatTime(now)) - millisecondsOf(timeOf(name));
+    const age = parseEpochMs(formatTime(now)) - parseEpochMs(parseNameTime(name));
     // The age is NaN if the file is new, or does not hold a name.
-    if (!(Math.abs(age) < 1000 * WINDOW_SECONDS[this.#window])) return undefined;
+    if (!(Math.abs(age) < 1000 * DEDUPLICATION_WINDOW_SECONDS[this.#window])) return undefined;
     return (this.#window === "minutes" && rest.length > 0) || isPublished(name) ? name : undefined;
   }
 
   /** Records the name of an event that is about to be published. */
-  begin(name: string): void {
+  recordName(name: string): void {
     this.#file.truncateSync(0);
     this.#file.seekSync(0, Deno.SeekMode.Start);
     writeAllSync(this.#file, name);
@@ -113,9 +117,9 @@ export class IdempotencyKey implements Disposable {
 }
 
 /** Creates a file, unless it exists. Returns whether it is new. */
-function create(path: string): boolean {
+function tryCreateMarker(path: string): boolean {
   try {
-    createFile(path, "", inheritPermissions(Deno.statSync(directoryOf(path)), "file")).close();
+    createFile(path, "", inheritPermissions(Deno.statSync(getParentDirectory(path)), "file")).close();
     return true;
   } catch (error) {
     if (error instanceof Deno.errors.AlreadyExists) return false;
@@ -126,14 +130,14 @@ function create(path: string): boolean {
 /**
  * Removes the files that no publisher needs any more. Of all processes, the first one in each period does so.
  *
- * @param bus the directory of the bus
+ * @param busPath the directory of the bus
  * @param window selects `keys/` or `deliveries/`
  */
-export async function removeOldKeys(bus: string, window: Window = "minutes"): Promise<void> {
+export async function removeStaleKeysIfDue(busPath: string, window: DeduplicationWindow = "minutes"): Promise<void> {
   const { part, period } = WINDOWS[window];
   try {
-    if (create(`${bus}/${part}/${new Date().toISOString().slice(0, period.length)}`)) {
-      await removeStaleKeys(bus, window);
+    if (tryCreateMarker(`${busPath}/${part}/${new Date().toISOString().slice(0, period.length)}`)) {
+      await removeStaleKeys(busPath, window);
     }
   } catch {
     // The event has been published, and prune removes the files, too.
@@ -144,60 +148,69 @@ export async function removeOldKeys(bus: string, window: Window = "minutes"): Pr
  * Removes the files whose window has ended, and those in `deliveries/` whose events have been removed. A file that a
  * publisher has locked stays, and so does one that this user may not remove.
  *
- * @param bus the directory of the bus
+ * @param busPath the directory of the bus
  * @param window selects `keys/` or `deliveries/`
  * @param signal stops early when aborted
  * @returns the number of removed files
  * @throws {Error} If their directory cannot be read, or is a link.
  */
-export async function removeStaleKeys(bus: string, window: Window, signal?: AbortSignal): Promise<number> {
+export async function removeStaleKeys(
+  busPath: string,
+  window: DeduplicationWindow,
+  signal?: AbortSignal,
+): Promise<number> {
   const { part } = WINDOWS[window];
-  const directory = unlessMissing(() => checkPart(bus, part));
+  const directory = ignoreNotFound(() => checkSubdirectory(busPath, part));
   if (directory === undefined) return 0;
-  const keptMs = 1000 * WINDOW_SECONDS[window] + SPARE_MS;
+  const ttlMs = 1000 * DEDUPLICATION_WINDOW_SECONDS[window] + EXPIRY_MARGIN_MS;
   const isStale = (path: string) => {
     // A time far in the future is from a clock that was wrong.
-    const isExpired = Math.abs(Date.now() - (readModified(path) ?? Date.now())) > keptMs;
-    return isExpired || (window === "days" && hasLostEvent(bus, path));
+    const isExpired = Math.abs(Date.now() - (readMtime(path) ?? Date.now())) > ttlMs;
+    return isExpired || (window === "days" && isEventRemoved(busPath, path));
   };
   const stale: string[] = [];
   let removed = 0;
   const flush = async () => {
     // A power cut must not bring back an event without its key.
-    if (window === "days" && stale.length > 0) await syncPath(`${bus}/events`);
+    if (window === "days" && stale.length > 0) await syncPath(`${busPath}/events`);
     for (const path of stale.splice(0)) {
-      if (!isSame(checkPart(bus, part), directory)) throw new Error(`${bus}/${part} has been replaced`);
+      if (!isSameInode(checkSubdirectory(busPath, part), directory)) {
+        throw new Error(`${busPath}/${part} has been replaced`);
+      }
       if (await removeIfStale(path, isStale)) removed++;
-      if (isTurnOver()) await yieldToEventLoop();
+      if (isTimeSliceOver()) await yieldToEventLoop();
     }
   };
-  for await (const { name } of Deno.readDir(`${bus}/${part}`)) {
+  for await (const { name } of Deno.readDir(`${busPath}/${part}`)) {
     if (signal?.aborted) break;
-    const path = `${bus}/${part}/${name}`;
+    const path = `${busPath}/${part}/${name}`;
     if (isStale(path)) stale.push(path);
-    if (stale.length === BATCH) await flush();
-    if (isTurnOver()) await yieldToEventLoop();
+    if (stale.length === REMOVAL_BATCH_SIZE) await flush();
+    if (isTimeSliceOver()) await yieldToEventLoop();
   }
   await flush();
   return removed;
 }
 
-function readModified(path: string): number | undefined {
-  return unlessMissing(() => Deno.lstatSync(path))?.mtime?.getTime();
+function readMtime(path: string): number | undefined {
+  return ignoreNotFound(() => Deno.lstatSync(path))?.mtime?.getTime();
 }
 
 /** Whether the event of a key was stored, and is not any more. */
-function hasLostEvent(bus: string, path: string): boolean {
+function isEventRemoved(busPath: string, path: string): boolean {
   try {
-    const [name, ...rest] = readPlainText(path, MAX_BYTES).split("\n");
-    return rest.length > 0 && isEventName(name) && readModified(`${bus}/events/${name}`) === undefined;
+    const [name, ...rest] = readRegularTextFile(path, MAX_KEY_FILE_BYTES).split("\n");
+    return rest.length > 0 && isEventName(name) && readMtime(`${busPath}/events/${name}`) === undefined;
   } catch {
     // It is not a key that this user may read. It is removed when its window ends.
     return false;
   }
 }
 
-/** Removes a file, unless a publisher has locked or renewed it. A publisher that waits for the lock creates another file. */
+/**
+ * Removes a file, unless a publisher has locked or renewed it. A publisher that waits for the lock creates another
+ * file.
+ */
 async function removeIfStale(path: string, isStale: (path: string) => boolean): Promise<boolean> {
   try {
     // Publishers lock only the keys, and other users may not open the marker of a period.

@@ -7,11 +7,11 @@ import type { Published, Publisher, PublishOptions } from "../../../bus/bus.ts";
 import { BusError } from "../../../errors/bus_error.ts";
 import { toErrorCode } from "../../../errors/error_code.ts";
 import type { EventParts } from "../../../event/event.ts";
-import { payloadBytes } from "../../../event/payload.ts";
+import { toPayloadBytes } from "../../../event/payload.ts";
 import { checkTopic } from "../../../event/topic.ts";
-import { reasonOf } from "../../../runtime/errors.ts";
-import { type Clock, increasing, systemClock } from "../../../time/clock.ts";
-import { formatName, timeOf } from "../name.ts";
+import { errorReason } from "../../../runtime/errors.ts";
+import { type Clock, createIncreasingClock, systemClock } from "../../../time/clock.ts";
+import { formatName, parseNameTime } from "../name.ts";
 import { EventWriter, findOrigin, type NewEvent } from "./event_writer.ts";
 
 /** Options of a {@linkcode DirectoryPublisher}. */
@@ -35,16 +35,16 @@ export class DirectoryPublisher implements Publisher {
   /** The directory. */
   protected readonly path: string;
   /** Returns a time that no other event of this publisher has. */
-  protected readonly nextMoment: Clock;
+  protected readonly nextTimeNs: Clock;
   protected readonly sync: boolean;
   protected readonly writer: EventWriter;
   readonly #onRenamed: DirectoryPublisherOptions["onRenamed"];
-  readonly #writing = new Set<Promise<Published>>();
+  readonly #pendingWrites = new Set<Promise<Published>>();
 
   /** @param path the directory */
   constructor(path: string, { clock = systemClock, sync = true, onRenamed }: DirectoryPublisherOptions = {}) {
     this.path = path;
-    this.nextMoment = increasing(clock);
+    this.nextTimeNs = createIncreasingClock(clock);
     this.sync = sync;
     this.writer = new EventWriter(path);
     this.#onRenamed = onRenamed;
@@ -59,11 +59,11 @@ export class DirectoryPublisher implements Publisher {
    * event was published but may not survive a power cut. The message says so.
    */
   async publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
-    return await this.#track(this.begin(topic, payload, options));
+    return await this.#track(this.startPublish(topic, payload, options));
   }
 
   enqueue(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
-    return this.#track(this.begin(topic, payload, { ...options, isChained: true }));
+    return this.#track(this.startPublish(topic, payload, { ...options, isChained: true }));
   }
 
   /**
@@ -71,25 +71,25 @@ export class DirectoryPublisher implements Publisher {
    *
    * @param options of the event: `sync`, `via`, and `headers` that have been checked
    */
-  protected begin(topic: string, payload: Uint8Array | string, options: WriteOptions = {}): Promise<Published> {
+  protected startPublish(topic: string, payload: Uint8Array | string, options: WriteOptions = {}): Promise<Published> {
     checkTopic(topic);
-    return this.write(topic, payloadBytes(topic, payload), options, { names: this.freshNames(topic, options) });
+    return this.write(topic, toPayloadBytes(topic, payload), options, { names: this.generateNames(topic, options) });
   }
 
   async #track(writing: Promise<Published>): Promise<Published> {
-    this.#writing.add(writing);
+    this.#pendingWrites.add(writing);
     try {
       return await writing;
     } catch (error) {
       throw this.wrapError(error);
     } finally {
-      this.#writing.delete(writing);
+      this.#pendingWrites.delete(writing);
     }
   }
 
   /** Yields names with the current time. */
-  protected *freshNames(topic: string, options: PublishOptions): Generator<string, never> {
-    for (;;) yield formatName(this.nextMoment(), topic, findOrigin(options));
+  protected *generateNames(topic: string, options: PublishOptions): Generator<string, never> {
+    for (;;) yield formatName(this.nextTimeNs(), topic, findOrigin(options));
   }
 
   /** Writes an event whose options have been checked. */
@@ -99,9 +99,9 @@ export class DirectoryPublisher implements Publisher {
     { sync = this.sync, via, headers, isChained }: WriteOptions,
     naming: Pick<NewEvent, "names" | "ready" | "syncFirst">,
   ): Promise<Published> {
-    const onRenamed = (id: string) => this.#onRenamed?.({ id, time: timeOf(id), topic, payload, via, headers });
+    const onRenamed = (id: string) => this.#onRenamed?.({ id, time: parseNameTime(id), topic, payload, via, headers });
     const name = await this.writer.write({ payload, sync, via, headers, isChained, onRenamed, ...naming });
-    return { id: name, time: timeOf(name) };
+    return { id: name, time: parseNameTime(name) };
   }
 
   /** Converts a system error to a `BusError` that names the bus. */
@@ -110,14 +110,18 @@ export class DirectoryPublisher implements Publisher {
     const remedy = error instanceof Deno.errors.PermissionDenied
       ? "; ollie doctor checks the permissions of a bus"
       : "";
-    return new BusError(toErrorCode(error), `cannot publish to ${this.path}: ${reasonOf(error, this.path)}${remedy}`, {
-      cause: error,
-    });
+    return new BusError(
+      toErrorCode(error),
+      `cannot publish to ${this.path}: ${errorReason(error, this.path)}${remedy}`,
+      {
+        cause: error,
+      },
+    );
   }
 
   /** Waits for the events that are being written. */
   async close(): Promise<void> {
-    await Promise.allSettled(this.#writing);
+    await Promise.allSettled(this.#pendingWrites);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

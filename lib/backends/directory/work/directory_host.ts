@@ -14,30 +14,30 @@
 import { SingleFlight } from "../../../async/single_flight.ts";
 import type { SubscribeOptions, Subscription } from "../../../bus/bus.ts";
 import type { BusEvent, EventHead } from "../../../event/event.ts";
-import { unlessMissing } from "../../../files/paths.ts";
+import { ignoreNotFound } from "../../../files/paths.ts";
 import { isCorrupt } from "../../../files/sqlite.ts";
-import { reasonOf } from "../../../runtime/errors.ts";
+import { errorReason } from "../../../runtime/errors.ts";
 import { TableHost } from "../../../store/work/table_host.ts";
-import type { GroupHost, GroupListener, GroupPlace } from "../../../work/group_host.ts";
-import type { Follower } from "../follower.ts";
+import type { GroupCursor, GroupHost, GroupListener } from "../../../work/group_host.ts";
+import type { DirectoryFollower } from "../follower.ts";
 import type { EventIndex } from "../index/event_index.ts";
-import { checkPart, makePart } from "../layout.ts";
-import { FILE_NAMES, parseName } from "../name.ts";
+import { checkSubdirectory, ensureSubdirectory } from "../layout.ts";
+import { FILE_NAME_ID_FORMAT, parseName } from "../name.ts";
 import { DirectoryGroupDatabase } from "./group_database.ts";
 
-const PARTS = ["work", "work/workers"] as const;
+const WORK_SUBDIRECTORIES = ["work", "work/workers"] as const;
 
 /** Time between two listings while the index has stalled, and so reports no events, in milliseconds. */
-const STALLED_MS = 1000;
+const STALLED_POLL_INTERVAL_MS = 1000;
 
 /** The methods of a bus that its groups need. */
 export interface GroupBus extends Pick<GroupHost, "publish"> {
   readonly path: string;
   /** Returns the follower of the bus's index, or of one in memory while that has stalled. */
-  follower(): Follower;
+  getFollower(): DirectoryFollower;
   /** Whether the bus's index has stalled. */
   isStalled(): boolean;
-  /** Brings the index of {@linkcode follower} up to date, and returns it. */
+  /** Brings the index of {@linkcode getFollower} up to date, and returns it. */
   update(): Promise<EventIndex | undefined>;
   read(name: string): BusEvent | "gone" | "none";
   /** Subscribes to events whose payloads are not needed. */
@@ -51,12 +51,12 @@ export class DirectoryHost extends TableHost implements GroupHost {
   readonly #bus: GroupBus;
   protected database: DirectoryGroupDatabase | undefined;
   /** The index that the last update has filled. */
-  #updated: EventIndex | undefined;
+  #updatedIndex: EventIndex | undefined;
   /** Opens and closes the database one call at a time. */
-  readonly #calls = new SingleFlight();
+  readonly #openCloseQueue = new SingleFlight();
 
   constructor(bus: GroupBus) {
-    super(FILE_NAMES);
+    super(FILE_NAME_ID_FORMAT);
     this.#bus = bus;
     this.name = bus.path;
     this.publish = bus.publish;
@@ -77,10 +77,12 @@ export class DirectoryHost extends TableHost implements GroupHost {
   }
 
   #open(create: boolean): Promise<DirectoryGroupDatabase> {
-    return this.#calls.inTurn(async () => {
+    return this.#openCloseQueue.runExclusive(async () => {
       if (this.database?.isRemoved) this.#close();
       if (create) {
-        for (const part of ["events", ...PARTS] as const) makePart(this.name, part);
+        for (const subdirectory of ["events", ...WORK_SUBDIRECTORIES] as const) {
+          ensureSubdirectory(this.name, subdirectory);
+        }
       }
       return this.database ??= await DirectoryGroupDatabase.open(this.name, create);
     });
@@ -88,7 +90,7 @@ export class DirectoryHost extends TableHost implements GroupHost {
 
   /** Closes the database. The next use opens it again. */
   close(): Promise<void> {
-    return this.#calls.inTurn(() => Promise.resolve(this.#close()));
+    return this.#openCloseQueue.runExclusive(() => Promise.resolve(this.#close()));
   }
 
   #close(): void {
@@ -99,29 +101,32 @@ export class DirectoryHost extends TableHost implements GroupHost {
   // The events.
 
   async update(): Promise<void> {
-    this.#updated = await this.#bus.update();
+    this.#updatedIndex = await this.#bus.update();
   }
 
   get needsUpdate(): boolean {
-    return this.#bus.follower().index !== this.#updated;
+    return this.#bus.getFollower().index !== this.#updatedIndex;
   }
 
   /**
    * Queries the index. Returns `undefined` if it is being replaced. The subscriptions of the groups report the new one.
    */
-  protected ask<Result>(question: (index: EventIndex) => Result): Result | undefined {
-    const follower = this.#bus.follower();
+  protected queryTable<Result>(query: (index: EventIndex) => Result): Result | undefined {
+    const follower = this.#bus.getFollower();
     const { index } = follower;
     try {
-      return index && question(index);
+      return index && query(index);
     } catch (error) {
-      follower.broke(index, error);
+      follower.recoverOrReport(index, error);
     }
   }
 
-  override follow(group: GroupPlace, { arrived, failed }: GroupListener, signal: AbortSignal): void {
-    super.follow(group, { arrived, failed }, signal);
-    const timer = setInterval(() => this.#bus.isStalled() && this.update().then(arrived, failed), STALLED_MS);
+  override follow(group: GroupCursor, { onEvents, onError }: GroupListener, signal: AbortSignal): void {
+    super.follow(group, { onEvents, onError }, signal);
+    const timer = setInterval(
+      () => this.#bus.isStalled() && this.update().then(onEvents, onError),
+      STALLED_POLL_INTERVAL_MS,
+    );
     signal.addEventListener("abort", () => clearInterval(timer));
   }
 
@@ -131,7 +136,7 @@ export class DirectoryHost extends TableHost implements GroupHost {
 
   protected findHead(id: string): EventHead | undefined {
     const name = parseName(id);
-    return name && unlessMissing(() => Deno.lstatSync(`${this.name}/events/${id}`)) && { id, ...name };
+    return name && ignoreNotFound(() => Deno.lstatSync(`${this.name}/events/${id}`)) && { id, ...name };
   }
 
   read(_group: string, id: string): BusEvent | undefined {
@@ -140,12 +145,12 @@ export class DirectoryHost extends TableHost implements GroupHost {
   }
 
   protected checkLockDirectory(): string {
-    for (const part of PARTS) checkPart(this.name, part);
+    for (const subdirectory of WORK_SUBDIRECTORIES) checkSubdirectory(this.name, subdirectory);
     return `${this.name}/work`;
   }
 
   describeError(error: unknown): string {
     const remedy = `; restore ${this.name}/work from a backup, or remove it to begin all groups anew`;
-    return reasonOf(error, this.name) + (isCorrupt(error) ? remedy : "");
+    return errorReason(error, this.name) + (isCorrupt(error) ? remedy : "");
   }
 }

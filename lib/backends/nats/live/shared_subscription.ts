@@ -3,31 +3,31 @@
  *
  * @module
  */
-import { Interest, type Wanted } from "../../../bus/subscription/interest.ts";
+import { Interest, type InterestEntry } from "../../../bus/subscription/interest.ts";
 import { LiveSource } from "../../../bus/subscription/live_source.ts";
-import { queuedBytes } from "../../../bus/subscription/subscription.ts";
+import { estimateQueuedBytes } from "../../../bus/subscription/subscription.ts";
 import { BusError } from "../../../errors/bus_error.ts";
 import type { BusEvent } from "../../../event/event.ts";
 import { FilterTree } from "../../../filter/filter.ts";
-import { increasing, systemClock } from "../../../time/clock.ts";
-import { classifyNatsError, natsReason } from "../error_reason.ts";
+import { createIncreasingClock, systemClock } from "../../../time/clock.ts";
+import { classifyNatsError, describeNatsError } from "../error_reason.ts";
 import type { Msg, Subscription } from "../library.ts";
 import { readLiveMessage } from "../message.ts";
 import type { ConnectionListener, ServerConnection } from "../server_connection.ts";
-import { randomName, subjectOfFilter } from "../subject.ts";
+import { createRandomName, filterToSubject } from "../subject.ts";
 
 /** Maximum bytes of the events that wait until a gap is reported. If there are more, all are delivered before that. */
-const MAX_HELD_BYTES = 4 * 1024 * 1024;
+const MAX_BUFFERED_BYTES = 4 * 1024 * 1024;
 
 /** Receives the events that match the filters of some subscriptions. */
 export class SharedSubscription extends LiveSource implements ConnectionListener {
   readonly #connection: ServerConnection;
   readonly #prefix: string;
   readonly #interest: SubjectInterest;
-  readonly #clock = increasing(systemClock);
+  readonly #clock = createIncreasingClock(systemClock);
   /** The events since the connection was lost, until the gap before them is reported. */
-  #held: BusEvent[] | undefined;
-  #heldBytes = 0;
+  #buffered: BusEvent[] | undefined;
+  #bufferedBytes = 0;
 
   /**
    * @param connection the connection to the server
@@ -39,71 +39,73 @@ export class SharedSubscription extends LiveSource implements ConnectionListener
     this.#connection = connection;
     this.#prefix = prefix;
     this.#interest = new SubjectInterest(connection, {
-      all: subjectOfFilter(prefix, ">"),
+      catchAllSubject: filterToSubject(prefix, ">"),
       onMessage: (message) => this.#receive(message),
-      onLost: (error) => this.lost(error),
+      onLost: (error) => this.onLost(error),
     });
-    connection.add(this);
+    connection.addListener(this);
   }
 
-  override want(filter: string): Promise<void> | undefined {
-    return this.#interest.want(subjectOfFilter(this.#prefix, filter));
+  override addInterest(filter: string): Promise<void> | undefined {
+    return this.#interest.acquire(filterToSubject(this.#prefix, filter));
   }
 
-  override unwant(filter: string): void {
-    this.#interest.unwant(subjectOfFilter(this.#prefix, filter));
+  override removeInterest(filter: string): void {
+    this.#interest.release(filterToSubject(this.#prefix, filter));
   }
 
   /** Checks that the server lets this client receive every event. Call it before adding any filter. */
   override async checkAccess(): Promise<void> {
-    await this.want(">");
-    await this.#interest.drop(subjectOfFilter(this.#prefix, ">"));
+    await this.addInterest(">");
+    await this.#interest.drop(filterToSubject(this.#prefix, ">"));
   }
 
-  down(): void {
-    this.#held ??= [];
-    this.#interest.renew();
+  onDisconnect(): void {
+    this.#buffered ??= [];
+    this.#interest.replaceQueueGroup();
   }
 
   /** The client has subscribed again. Events that were published in between are lost. */
-  async up(): Promise<void> {
-    await this.#gap("was away");
+  async onReconnect(): Promise<void> {
+    await this.#reportGapWhenSubscribed("was away");
   }
 
-  async full(): Promise<void> {
-    if (this.#interest.wantAll()) await this.#gap("refused a subscription beyond its limit");
+  async onSubscriptionLimit(): Promise<void> {
+    if (this.#interest.switchToCatchAll()) {
+      await this.#reportGapWhenSubscribed("refused a subscription beyond its limit");
+    }
   }
 
-  lost(error: BusError): void {
+  onLost(error: BusError): void {
     this.fail(error);
   }
 
   protected override release(): void {
-    this.#connection.delete(this);
+    this.#connection.removeListener(this);
     this.#interest.end();
   }
 
-  async #gap(cause: string): Promise<void> {
+  async #reportGapWhenSubscribed(cause: string): Promise<void> {
     // Events are lost until the servers know all subscriptions. If the connection is lost before that, the next one
     // reports the gap.
-    if (!await this.#interest.settled()) return;
+    if (!await this.#interest.waitUntilSubscribed()) return;
     this.reportGap(cause);
-    this.#deliverHeld();
+    this.#deliverBuffered();
   }
 
-  #deliverHeld(): void {
-    const held = this.#held ?? [];
-    this.#held = undefined;
-    this.#heldBytes = 0;
-    for (const event of held) this.deliver(event);
+  #deliverBuffered(): void {
+    const buffered = this.#buffered ?? [];
+    this.#buffered = undefined;
+    this.#bufferedBytes = 0;
+    for (const event of buffered) this.deliver(event);
   }
 
   #receive(message: Msg): void {
     const event = readLiveMessage(this.#prefix, message, this.#clock);
-    if (this.#held === undefined) return this.deliver(event);
-    this.#held.push(event);
-    this.#heldBytes += queuedBytes(event);
-    if (this.#heldBytes > MAX_HELD_BYTES) this.#deliverHeld();
+    if (this.#buffered === undefined) return this.deliver(event);
+    this.#buffered.push(event);
+    this.#bufferedBytes += estimateQueuedBytes(event);
+    if (this.#bufferedBytes > MAX_BUFFERED_BYTES) this.#deliverBuffered();
   }
 }
 
@@ -120,9 +122,9 @@ const MAX_DRAINING = 1000;
 const MAX_SUBSCRIPTIONS = 100_000;
 
 /** The state of a subject that has readers, or recently had some. */
-interface WantedSubject extends Wanted {
+interface SubjectEntry extends InterestEntry {
   /** Whether its events come by the queue group. */
-  isMember: boolean;
+  isInQueueGroup: boolean;
   /** `undefined` if there were too many subscriptions. The subscription to all events then replaces it. */
   subscription: Subscription | undefined;
 }
@@ -130,7 +132,7 @@ interface WantedSubject extends Wanted {
 /** Options of a {@linkcode SubjectInterest}. */
 export interface SubjectInterestOptions {
   /** The subject that includes all others. */
-  readonly all: string;
+  readonly catchAllSubject: string;
   /** Receives each event once. */
   readonly onMessage: (message: Msg) => void;
   /** Is called when the server has ended a subscription. */
@@ -153,21 +155,21 @@ export interface SubjectInterestOptions {
  * sends the same events again, and these are ignored. None is lost: the subject without wildcards keeps its
  * subscription for as long as a member of the group matches it.
  */
-export class SubjectInterest extends Interest<WantedSubject> {
+export class SubjectInterest extends Interest<SubjectEntry> {
   readonly #connection: ServerConnection;
   readonly #options: SubjectInterestOptions;
   readonly #maxSubscriptions: number;
   /** The subjects with wildcards, until the server has dropped them. */
-  readonly #patterns = new FilterTree<WantedSubject>();
+  readonly #patterns = new FilterTree<SubjectEntry>();
   /** The name of the queue group, which no other connection has. */
-  #group = randomName();
-  #subscriptions = 0;
+  #queueGroup = createRandomName();
+  #subscriptionCount = 0;
   /** Number of members that are being dropped. */
-  #draining = 0;
+  #drainingCount = 0;
   /** Whether the subscription to all events stands for every other one. */
-  #wantsAll = false;
-  /** The result of {@linkcode settled} that all calls before the next microtask share. */
-  #handled: Promise<boolean> | undefined;
+  #isCatchAllOnly = false;
+  /** The result of {@linkcode waitUntilSubscribed} that all calls before the next microtask share. */
+  #pendingFlush: Promise<boolean> | undefined;
 
   /**
    * @param connection the connection to the server
@@ -185,40 +187,40 @@ export class SubjectInterest extends Interest<WantedSubject> {
    * events that come by this member are ignored.
    */
   protected override dropUnused(subject: string): void {
-    const isNeeded = this.wanted.get(subject)?.isMember === false && this.#patterns.match(subject).size > 0;
-    if (isNeeded) this.keep(subject);
+    const isNeeded = this.entries.get(subject)?.isInQueueGroup === false && this.#patterns.match(subject).size > 0;
+    if (isNeeded) this.scheduleDrop(subject);
     else this.drop(subject);
   }
 
   /** Whether the limit of draining subscriptions is reached. */
   protected override get isBusy(): boolean {
-    return this.#draining >= MAX_DRAINING;
+    return this.#drainingCount >= MAX_DRAINING;
   }
 
   /** Drops a subject at once. Resolves when no further event comes for it. */
   async drop(subject: string): Promise<void> {
-    const wanted = this.forget(subject);
-    if (wanted === undefined) return;
-    if (wanted.subscription === undefined) return this.unwant(this.#options.all);
-    this.#subscriptions--;
-    if (!wanted.isMember) return wanted.subscription.unsubscribe();
-    this.#draining++;
+    const entry = this.deleteEntry(subject);
+    if (entry === undefined) return;
+    if (entry.subscription === undefined) return this.release(this.#options.catchAllSubject);
+    this.#subscriptionCount--;
+    if (!entry.isInQueueGroup) return entry.subscription.unsubscribe();
+    this.#drainingCount++;
     // The server may have chosen this member for events in flight. So read it until the server has dropped it.
-    await wanted.subscription.drain().catch(() => {});
-    this.#draining--;
-    this.#patterns.delete(subject, wanted);
+    await entry.subscription.drain().catch(() => {});
+    this.#drainingCount--;
+    this.#patterns.delete(subject, entry);
   }
 
   /**
    * Moves to another queue group while the connection is lost. The server may not know of the loss yet, and would send
    * a part of the events of the group to the old connection.
    */
-  renew(): void {
-    this.#group = randomName();
-    for (const [subject, wanted] of this.wanted) {
-      if (wanted.subscription === undefined || !wanted.isMember) continue;
-      wanted.subscription.unsubscribe();
-      wanted.subscription = this.#subscribe(subject, wanted);
+  replaceQueueGroup(): void {
+    this.#queueGroup = createRandomName();
+    for (const [subject, entry] of this.entries) {
+      if (entry.subscription === undefined || !entry.isInQueueGroup) continue;
+      entry.subscription.unsubscribe();
+      entry.subscription = this.#subscribe(subject, entry);
     }
   }
 
@@ -228,27 +230,27 @@ export class SubjectInterest extends Interest<WantedSubject> {
    *
    * @returns `false` if that has been done before
    */
-  wantAll(): boolean {
-    if (this.#wantsAll) return false;
-    this.#wantsAll = true;
-    const { all } = this.#options;
-    const replaced = [...this.wanted].filter(([subject, { subscription }]) =>
-      subject !== all && subscription !== undefined
+  switchToCatchAll(): boolean {
+    if (this.#isCatchAllOnly) return false;
+    this.#isCatchAllOnly = true;
+    const { catchAllSubject } = this.#options;
+    const replaced = [...this.entries].filter(([subject, { subscription }]) =>
+      subject !== catchAllSubject && subscription !== undefined
     );
-    for (const [subject, wanted] of replaced) {
-      wanted.subscription?.unsubscribe();
-      wanted.subscription = undefined;
-      wanted.isMember = true;
-      this.#patterns.delete(subject, wanted);
-      this.#subscriptions--;
+    for (const [subject, entry] of replaced) {
+      entry.subscription?.unsubscribe();
+      entry.subscription = undefined;
+      entry.isInQueueGroup = true;
+      this.#patterns.delete(subject, entry);
+      this.#subscriptionCount--;
     }
     // The server may have refused this one, too.
-    const refused = this.wanted.get(all);
-    if (refused !== undefined) {
-      refused.subscription?.unsubscribe();
-      refused.subscription = this.#subscribe(all, refused);
+    const catchAllEntry = this.entries.get(catchAllSubject);
+    if (catchAllEntry !== undefined) {
+      catchAllEntry.subscription?.unsubscribe();
+      catchAllEntry.subscription = this.#subscribe(catchAllSubject, catchAllEntry);
     }
-    for (let i = 0; i < replaced.length; i++) this.want(all);
+    for (let i = 0; i < replaced.length; i++) this.acquire(catchAllSubject);
     return true;
   }
 
@@ -256,68 +258,69 @@ export class SubjectInterest extends Interest<WantedSubject> {
   override end(): void {
     super.end();
     if (this.#connection.nats.isClosed()) return;
-    for (const { subscription } of this.wanted.values()) subscription?.unsubscribe();
+    for (const { subscription } of this.entries.values()) subscription?.unsubscribe();
   }
 
-  protected override add(subject: string): WantedSubject {
-    const { all } = this.#options;
+  protected override add(subject: string): SubjectEntry {
+    const { catchAllSubject } = this.#options;
     const isPattern = /[*>]/.test(subject);
-    const hasRoom = subject === all || (!this.#wantsAll && this.#subscriptions < this.#maxSubscriptions);
-    const isMember = isPattern || !hasRoom || this.#patterns.match(subject).size > 0;
-    const wanted: WantedSubject = {
-      readers: 0,
-      isMember,
+    const isWithinLimit = subject === catchAllSubject ||
+      (!this.#isCatchAllOnly && this.#subscriptionCount < this.#maxSubscriptions);
+    const isInQueueGroup = isPattern || !isWithinLimit || this.#patterns.match(subject).size > 0;
+    const entry: SubjectEntry = {
+      refCount: 0,
+      isInQueueGroup,
       subscription: undefined,
       started: undefined,
       refusal: undefined,
     };
-    if (!hasRoom) {
-      wanted.started = this.want(all);
+    if (!isWithinLimit) {
+      entry.started = this.acquire(catchAllSubject);
     } else {
-      this.#subscriptions++;
-      if (isPattern) this.#patterns.add(subject, wanted);
-      wanted.subscription = this.#subscribe(subject, wanted);
-      wanted.started = this.#start(wanted);
+      this.#subscriptionCount++;
+      if (isPattern) this.#patterns.add(subject, entry);
+      entry.subscription = this.#subscribe(subject, entry);
+      entry.started = this.#confirmSubscription(entry);
     }
-    return wanted;
+    return entry;
   }
 
-  #subscribe(subject: string, wanted: WantedSubject): Subscription {
+  #subscribe(subject: string, entry: SubjectEntry): Subscription {
     return this.#connection.nats.subscribe(subject, {
-      queue: wanted.isMember ? this.#group : undefined,
+      queue: entry.isInQueueGroup ? this.#queueGroup : undefined,
       callback: (error, message) => {
         if (error === null) {
-          const isRepeated = wanted.isMember && this.wanted.get(message.subject)?.isMember === false;
-          return isRepeated ? undefined : this.#options.onMessage(message);
+          const isDuplicate = entry.isInQueueGroup && this.entries.get(message.subject)?.isInQueueGroup === false;
+          return isDuplicate ? undefined : this.#options.onMessage(message);
         }
         const refusal = new BusError(
           classifyNatsError(error),
-          `${this.#connection.address} does not send events: ${natsReason(error)}`,
+          `${this.#connection.address} does not send events: ${describeNatsError(error)}`,
         );
-        wanted.refusal = refusal;
-        if (wanted.started === undefined) this.#options.onLost(refusal);
+        entry.refusal = refusal;
+        if (entry.started === undefined) this.#options.onLost(refusal);
       },
     });
   }
 
-  async #start(wanted: WantedSubject): Promise<void> {
-    await this.settled();
-    if (wanted.refusal !== undefined) throw wanted.refusal;
+  async #confirmSubscription(entry: SubjectEntry): Promise<void> {
+    await this.waitUntilSubscribed();
+    if (entry.refusal !== undefined) throw entry.refusal;
   }
 
   /** Waits until the server has subscribed to all subjects. Returns `false` if the connection is lost before that. */
-  settled(): Promise<boolean> {
-    return this.#handled ??= this.#flush();
+  waitUntilSubscribed(): Promise<boolean> {
+    return this.#pendingFlush ??= this.#flush();
   }
 
   async #flush(): Promise<boolean> {
     // Yield one microtask, so that subjects added together share one ping.
     await undefined;
-    this.#handled = undefined;
+    this.#pendingFlush = undefined;
     try {
       // The server handles requests in order. So it has subscribed when it answers the ping.
       await this.#connection.nats.flush();
-      await this.#connection.spread?.();
+      await this.#connection.waitForPropagation?.();
       return true;
     } catch {
       return false;

@@ -10,39 +10,43 @@
 import { waitAtMost } from "../../../async/timers.ts";
 import type { Timer } from "../../../time/clock.ts";
 import type { ServerConnection } from "../server_connection.ts";
-import { randomName } from "../subject.ts";
+import { createRandomName } from "../subject.ts";
 
 /**
  * Maximum time to wait for the other servers, in milliseconds. A server that has just failed does not answer. After an
  * outage, a server may need seconds for the subscriptions of all hubs.
  */
-const PATIENCE_MS = 5000;
+const PROPAGATION_TIMEOUT_MS = 5000;
 
 /**
- * Interval between repeats of a probe message, in milliseconds. The servers may not know the subscription of a new observer yet.
+ * Interval between repeats of a probe message, in milliseconds. The servers may not know the subscription of a new
+ * observer yet.
  */
-const RESEND_MS = 50;
+const RESEND_INTERVAL_MS = 50;
 
 /** Time until the next attempt to connect to a server that was unreachable, in milliseconds. */
-const RETRY_MS = 5000;
+const RECONNECT_DELAY_MS = 5000;
 
 /** A connection to each server of a cluster, called its observer. */
 export class SubscriptionBarrier {
   /** Resolves when it has connected to the servers that can be reached. */
   readonly ready: Promise<unknown>;
-  readonly #subject = `_INBOX.${randomName()}`;
+  readonly #subject = `_INBOX.${createRandomName()}`;
   /** The connections that have received the last probe message. */
-  readonly #witnesses = new Set<ServerConnection>();
-  readonly #connections = new Set<ServerConnection>();
+  readonly #responsiveObservers = new Set<ServerConnection>();
+  readonly #observers = new Set<ServerConnection>();
   readonly #timers = new Set<Timer>();
   /** The observers that have yet to receive each message, and the callback for when all have. */
-  readonly #expected = new Map<string, { readonly missing: Set<ServerConnection>; readonly resolve: () => void }>();
-  #sent = 0;
-  #closed = false;
+  readonly #pendingProbes = new Map<
+    string,
+    { readonly missing: Set<ServerConnection>; readonly resolve: () => void }
+  >();
+  #probeCount = 0;
+  #isClosed = false;
 
-  /** @param servers each connects to one server */
-  constructor(servers: readonly (() => Promise<ServerConnection>)[]) {
-    this.ready = Promise.all(servers.map((open) => this.#connect(open)));
+  /** @param connectors each connects to one server */
+  constructor(connectors: readonly (() => Promise<ServerConnection>)[]) {
+    this.ready = Promise.all(connectors.map((open) => this.#connect(open)));
   }
 
   /**
@@ -50,58 +54,58 @@ export class SubscriptionBarrier {
    *
    * @param connection has sent the subscriptions to its server
    */
-  async learn(connection: ServerConnection): Promise<void> {
-    const missing = new Set([...this.#witnesses].filter(({ isUp }) => isUp));
-    const id = `${++this.#sent}`;
+  async waitForPropagation(connection: ServerConnection): Promise<void> {
+    const missing = new Set([...this.#responsiveObservers].filter(({ isConnected }) => isConnected));
+    const id = `${++this.#probeCount}`;
     const { promise, resolve } = Promise.withResolvers<void>();
     const send = () => connection.nats.isClosed() ? resolve() : connection.nats.publish(this.#subject, id);
     // Send the message even if no observer is responsive. A connection that receives it counts as responsive again.
     send();
     if (missing.size === 0) return;
-    this.#expected.set(id, { missing, resolve });
-    const timer = setInterval(send, RESEND_MS);
-    await waitAtMost(PATIENCE_MS, promise);
+    this.#pendingProbes.set(id, { missing, resolve });
+    const timer = setInterval(send, RESEND_INTERVAL_MS);
+    await waitAtMost(PROPAGATION_TIMEOUT_MS, promise);
     clearInterval(timer);
-    this.#expected.delete(id);
+    this.#pendingProbes.delete(id);
     // These servers are stuck, or do not allow the messages. Do not wait for them again until a message of theirs
     // arrives.
-    for (const witness of missing) this.#witnesses.delete(witness);
+    for (const observer of missing) this.#responsiveObservers.delete(observer);
   }
 
   /** Closes the connections. */
   async close(): Promise<void> {
-    this.#closed = true;
+    this.#isClosed = true;
     this.#timers.forEach(clearTimeout);
-    await Promise.all(Array.from(this.#connections, (connection) => connection.close()));
+    await Promise.all(Array.from(this.#observers, (connection) => connection.close()));
   }
 
   async #connect(open: () => Promise<ServerConnection>): Promise<void> {
     try {
-      const witness = await open();
-      if (this.#closed) return await witness.close();
-      this.#connections.add(witness);
-      witness.nats.subscribe(this.#subject, {
+      const observer = await open();
+      if (this.#isClosed) return await observer.close();
+      this.#observers.add(observer);
+      observer.nats.subscribe(this.#subject, {
         callback: (error, message) => {
-          if (error === null) this.#heard(witness, message.string());
+          if (error === null) this.#receiveProbe(observer, message.string());
         },
       });
       // If the connection is lost meanwhile, the client restores it, with the subscription.
-      await witness.nats.flush().catch(() => {});
-      this.#witnesses.add(witness);
+      await observer.nats.flush().catch(() => {});
+      this.#responsiveObservers.add(observer);
     } catch {
-      if (this.#closed) return;
+      if (this.#isClosed) return;
       const timer = setTimeout(() => {
         this.#timers.delete(timer);
         this.#connect(open);
-      }, RETRY_MS);
+      }, RECONNECT_DELAY_MS);
       this.#timers.add(timer);
     }
   }
 
-  #heard(witness: ServerConnection, id: string): void {
-    this.#witnesses.add(witness);
-    const expected = this.#expected.get(id);
-    expected?.missing.delete(witness);
-    if (expected?.missing.size === 0) expected.resolve();
+  #receiveProbe(observer: ServerConnection, id: string): void {
+    this.#responsiveObservers.add(observer);
+    const probe = this.#pendingProbes.get(id);
+    probe?.missing.delete(observer);
+    if (probe?.missing.size === 0) probe.resolve();
   }
 }

@@ -6,12 +6,12 @@
 import type { Entry, Page } from "../../../bus/subscription/page.ts";
 import { GapError } from "../../../event/errors.ts";
 import type { BusEvent } from "../../../event/event.ts";
-import { formatEventId, type Offset, offsetAfterEvent, offsetAt, parseEventId } from "../event_id.ts";
-import { storedEvent } from "../message.ts";
+import { createOffset, formatEventId, type Offset, parseEventId, toEventOffset } from "../event_id.ts";
+import { fetchStoredEvent } from "../message.ts";
 import type { Stream, StreamState } from "./stream.ts";
 
 /** Removed events of a stream. */
-export interface Removed {
+export interface RemovedRange {
   /** The sequence of the event before them; 0 if there is none. */
   readonly after: number;
   /** The sequence of the last of them. */
@@ -21,7 +21,7 @@ export interface Removed {
 }
 
 /** A jump in the sequence of the received events: the stream may have removed those between two others. */
-export interface Jump {
+export interface SequenceJump {
   /** The index of the event after it. */
   readonly at: number;
   readonly after: number;
@@ -29,8 +29,8 @@ export interface Jump {
 }
 
 /**
- * Inserts one gap for the events that a stream has removed in some jumps. It removes its oldest events. So if there is a
- * gap in any jump, there is one in the first.
+ * Inserts one gap for the events that a stream has removed in some jumps. It removes its oldest events. So if there is
+ * a gap in any jump, there is one in the first.
  *
  * @param jumps in order
  * @param state the events that the stream holds, as it reported after the jumps
@@ -38,28 +38,32 @@ export interface Jump {
 export function insertGap(
   stream: Stream,
   arrivals: readonly (BusEvent | GapError)[],
-  jumps: readonly Jump[],
+  jumps: readonly SequenceJump[],
   { first, firstTime: time }: StreamState,
 ): readonly (BusEvent | GapError)[] {
   const last = jumps.findLast(({ after }) => after < first - 1);
   if (last === undefined) return arrivals;
   const [{ at, after }] = jumps;
-  return arrivals.toSpliced(at, 0, removedGap(stream, { after, until: Math.min(first, last.before) - 1, time }));
+  return arrivals.toSpliced(at, 0, createRemovedGap(stream, { after, until: Math.min(first, last.before) - 1, time }));
 }
 
 /**
  * Assigns offsets to the events and gaps that follow an offset.
  *
- * @param searched the sequence up to which the stream has no other events for the reader
+ * @param scannedSequence the sequence up to which the stream has no other events for the reader
  */
-export function toPage(offset: Offset, arrivals: readonly (BusEvent | GapError)[], searched: number): Page<Offset> {
+export function toPage(
+  offset: Offset,
+  arrivals: readonly (BusEvent | GapError)[],
+  scannedSequence: number,
+): Page<Offset> {
   const entries: Entry<Offset>[] = [];
   for (const content of arrivals) {
     if (content instanceof GapError) {
       const { sequence, streamId } = parseEventId(content.until.id);
-      if (sequence > offset.passed) offset = offsetAt(streamId, sequence);
+      if (sequence > offset.passed) offset = createOffset(streamId, sequence);
     } else {
-      const next = offsetAfterEvent(content);
+      const next = toEventOffset(content);
       const passed = next.sequence - 1;
       // A subscriber that stops before this event gets no gap when the stream removes the unwanted ones.
       if (passed > offset.passed) entries.push({ offset: { ...offset, passed }, content: undefined });
@@ -67,7 +71,7 @@ export function toPage(offset: Offset, arrivals: readonly (BusEvent | GapError)[
     }
     entries.push({ offset, content });
   }
-  return { entries, reached: searched > offset.passed ? { ...offset, passed: searched } : offset };
+  return { entries, reached: scannedSequence > offset.passed ? { ...offset, passed: scannedSequence } : offset };
 }
 
 /**
@@ -76,7 +80,7 @@ export function toPage(offset: Offset, arrivals: readonly (BusEvent | GapError)[
  * @param stream the stream
  * @param removed the events
  */
-export function removedGap(stream: Stream, { after, until, time }: Removed): GapError {
+export function createRemovedGap(stream: Stream, { after, until, time }: RemovedRange): GapError {
   return new GapError(stream.connection.address, {
     after: after === 0 ? undefined : formatEventId({ sequence: after, streamId: stream.id }),
     until: { id: formatEventId({ sequence: until, streamId: stream.id }), time },
@@ -91,7 +95,7 @@ export function removedGap(stream: Stream, { after, until, time }: Removed): Gap
  * @param state the events that it holds
  * @param id the event to resume after
  */
-export function replacedGap(stream: Stream, { first, firstTime }: StreamState, id: string): GapError {
+export function createReplacedGap(stream: Stream, { first, firstTime }: StreamState, id: string): GapError {
   const gap = new GapError(stream.connection.address, {
     after: id,
     until: { id: formatEventId({ sequence: first - 1, streamId: stream.id }), time: firstTime },
@@ -110,8 +114,8 @@ export function replacedGap(stream: Stream, { first, firstTime }: StreamState, i
  *
  * @returns `false`, too, if the event was removed, or the server does not respond
  */
-export async function hasOtherEvent(stream: Stream, { sequence, time }: Offset): Promise<boolean> {
+export async function isSequenceReused(stream: Stream, { sequence, time }: Offset): Promise<boolean> {
   if (time === undefined) return false;
-  const event = await storedEvent(stream, { seq: sequence }).catch(() => undefined);
+  const event = await fetchStoredEvent(stream, { seq: sequence }).catch(() => undefined);
   return event !== undefined && event.time !== time;
 }

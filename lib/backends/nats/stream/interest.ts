@@ -5,13 +5,15 @@
  * @module
  */
 import type { Timer } from "../../../time/clock.ts";
-import { covers, subjectOf, subjectOfFilter } from "../subject.ts";
+import { coversSubject, filterToSubject, topicToSubject } from "../subject.ts";
 import type { Stream } from "./stream.ts";
 
 /** Maximum number of subjects; beyond it, the consumer reads all events. A server needs 8 ms for 100, 387 for 1,000. */
 const MAX_SUBJECTS = 128;
 
-/** Time until unwanted subjects are dropped, in milliseconds. A client that reconnects often finds its subject there. */
+/**
+ * Time until unwanted subjects are dropped, in milliseconds. A client that reconnects often finds its subject there.
+ */
 const LINGER_MS = 1000;
 
 /** The combined filters of one tail's subscribers. They add and delete filters, and the tail applies the changes. */
@@ -20,20 +22,20 @@ export class StreamInterest {
   hasChanged = false;
   readonly #stream: Stream;
   /** Number of filters for each coarse filter. */
-  readonly #counts = new Map<string, number>();
+  readonly #referenceCounts = new Map<string, number>();
   /** The coarse filters that await a consumer. */
   readonly #pending = new Map<string, PromiseWithResolvers<void>>();
   /** The subjects of the current consumer. */
   #subjects: readonly string[] = [];
   /** The subjects whose events the tail passes on while a new consumer catches up; `undefined` stands for all. */
-  #confirmed: readonly string[] | undefined;
+  #confirmedSubjects: readonly string[] | undefined;
   /** Wakes the tail, while one runs. */
   #onChange: (() => void) | undefined;
   #lingerTimer: Timer | undefined;
 
   constructor(stream: Stream) {
     this.#stream = stream;
-    stream.connection.add({ down: this.#stopWaiting, lost: this.#stopWaiting });
+    stream.connection.addListener({ onDisconnect: this.#resolveAllPending, onLost: this.#resolveAllPending });
   }
 
   /** Whether a tail follows these events. */
@@ -46,10 +48,10 @@ export class StreamInterest {
   /** Adds a filter. It has to be deleted as often. */
   add(filter: string): void {
     const coarse = toCoarseFilter(filter);
-    const count = this.#counts.get(coarse) ?? 0;
-    this.#counts.set(coarse, count + 1);
+    const count = this.#referenceCounts.get(coarse) ?? 0;
+    this.#referenceCounts.set(coarse, count + 1);
     // After an outage, the next consumer has the filter, and begins where the last one ended.
-    const mayWait = count === 0 && this.isFollowed && this.#stream.connection.isUp;
+    const mayWait = count === 0 && this.isFollowed && this.#stream.connection.isConnected;
     if (mayWait && !this.#isDelivered(coarse)) {
       this.#pending.set(coarse, Promise.withResolvers());
       this.#reportChange();
@@ -57,22 +59,22 @@ export class StreamInterest {
   }
 
   /** Resolves once the tail has each new event for an added filter; `undefined` if that is so already. */
-  waitFor(filter: string): Promise<void> | undefined {
+  waitUntilActive(filter: string): Promise<void> | undefined {
     return this.#pending.get(toCoarseFilter(filter))?.promise;
   }
 
   /** Deletes an added filter. */
   delete(filter: string): void {
     const coarse = toCoarseFilter(filter);
-    const count = this.#counts.get(coarse) ?? 0;
-    if (count > 1) return void this.#counts.set(coarse, count - 1);
-    this.#counts.delete(coarse);
-    this.#resolve(coarse);
+    const count = this.#referenceCounts.get(coarse) ?? 0;
+    if (count > 1) return void this.#referenceCounts.set(coarse, count - 1);
+    this.#referenceCounts.delete(coarse);
+    this.#resolvePending(coarse);
     if (!this.isFollowed) return;
     this.#lingerTimer ??= setTimeout(() => {
       this.#lingerTimer = undefined;
-      const wanted = this.listSubjects();
-      if (this.#subjects.some((subject) => !wanted.includes(subject))) this.#reportChange();
+      const neededSubjects = this.listSubjects();
+      if (this.#subjects.some((subject) => !neededSubjects.includes(subject))) this.#reportChange();
     }, LINGER_MS);
   }
 
@@ -80,9 +82,9 @@ export class StreamInterest {
   listSubjects(): readonly string[] {
     const { prefix } = this.#stream;
     // No topic has this subject. The consumer's heartbeats still report where the stream ends.
-    if (this.#counts.size === 0) return [`${prefix}.%`];
-    if (this.#counts.size > MAX_SUBJECTS) return [`${prefix}.>`];
-    return this.#stream.subjectsOf([...this.#counts.keys()], MAX_SUBJECTS);
+    if (this.#referenceCounts.size === 0) return [`${prefix}.%`];
+    if (this.#referenceCounts.size > MAX_SUBJECTS) return [`${prefix}.>`];
+    return this.#stream.toFilterSubjects([...this.#referenceCounts.keys()], MAX_SUBJECTS);
   }
 
   // The tail's side.
@@ -93,7 +95,7 @@ export class StreamInterest {
     signal.addEventListener("abort", () => {
       clearTimeout(this.#lingerTimer);
       this.#onChange = this.#lingerTimer = undefined;
-      this.#stopWaiting();
+      this.#resolveAllPending();
     });
   }
 
@@ -104,29 +106,30 @@ export class StreamInterest {
   }
 
   /** Whether the previous consumer covered a topic. Stored events of other topics are older than their subscribers. */
-  wasWanted(topic: string): boolean {
-    return this.#confirmed === undefined || includes(this.#confirmed, subjectOf(this.#stream.prefix, topic));
+  wasSubscribed(topic: string): boolean {
+    return this.#confirmedSubjects === undefined ||
+      isCovered(this.#confirmedSubjects, topicToSubject(this.#stream.prefix, topic));
   }
 
   /** Records that the consumer has caught up, so that the tail passes on all its further events. */
   confirm(): void {
-    if (!this.#stream.connection.isUp) return;
-    this.#confirmed = this.#subjects;
-    for (const coarse of this.#pending.keys()) if (this.#isDelivered(coarse)) this.#resolve(coarse);
+    if (!this.#stream.connection.isConnected) return;
+    this.#confirmedSubjects = this.#subjects;
+    for (const coarse of this.#pending.keys()) if (this.#isDelivered(coarse)) this.#resolvePending(coarse);
   }
 
   /** Subscribers do not wait for a server that is unreachable. They receive all events of the next consumer. */
-  readonly #stopWaiting = () => {
-    this.#confirmed = undefined;
-    for (const coarse of this.#pending.keys()) this.#resolve(coarse);
+  readonly #resolveAllPending = () => {
+    this.#confirmedSubjects = undefined;
+    for (const coarse of this.#pending.keys()) this.#resolvePending(coarse);
   };
 
   #isDelivered(coarse: string): boolean {
-    const subject = subjectOfFilter(this.#stream.prefix, coarse);
-    return includes(this.#subjects, subject) && includes(this.#confirmed ?? this.#subjects, subject);
+    const subject = filterToSubject(this.#stream.prefix, coarse);
+    return isCovered(this.#subjects, subject) && isCovered(this.#confirmedSubjects ?? this.#subjects, subject);
   }
 
-  #resolve(coarse: string): void {
+  #resolvePending(coarse: string): void {
     this.#pending.get(coarse)?.resolve();
     this.#pending.delete(coarse);
   }
@@ -143,6 +146,6 @@ function toCoarseFilter(filter: string): string {
   return dot < 0 ? filter : `${filter.slice(0, dot)}.>`;
 }
 
-function includes(subjects: readonly string[], subject: string): boolean {
-  return subjects.some((wide) => covers(wide, subject));
+function isCovered(subjects: readonly string[], subject: string): boolean {
+  return subjects.some((pattern) => coversSubject(pattern, subject));
 }

@@ -7,15 +7,15 @@ import type { LogQuery } from "../../../bus/subscription/log.ts";
 import { BusEvent } from "../../../event/event.ts";
 import { isLiteral } from "../../../filter/filter.ts";
 import { parseEventId } from "../event_id.ts";
-import { storedEvent } from "../message.ts";
-import { subjectOf } from "../subject.ts";
+import { fetchStoredEvent } from "../message.ts";
+import { topicToSubject } from "../subject.ts";
 import { StreamReplay } from "./replay.ts";
 import type { Stream } from "./stream.ts";
 
 /** The last events. Their topics match the subjects of the filters, which may be more. */
 export interface LatestEvents {
   /** An event that is published meanwhile is among them, or has a higher sequence than this. */
-  readonly upTo: number;
+  readonly maxSequence: number;
   readonly batches: Iterable<readonly BusEvent[]> | AsyncIterable<readonly BusEvent[]>;
 }
 
@@ -24,21 +24,21 @@ export async function findLatest(
   stream: Stream,
   { filters, isLive, signal }: Pick<LogQuery, "filters" | "isLive" | "signal">,
 ): Promise<LatestEvents> {
-  if (filters.length === 0) return { upTo: 0, batches: [] };
-  const found = filters.length === 1 && isLiteral(filters[0]) ? await askForLast(stream, filters[0]) : undefined;
+  if (filters.length === 0) return { maxSequence: 0, batches: [] };
+  const found = filters.length === 1 && isLiteral(filters[0]) ? await fetchLastEvent(stream, filters[0]) : undefined;
   if (found !== undefined) {
-    return { upTo: found.length === 0 ? 0 : parseEventId(found[0].id).sequence, batches: [found] };
+    return { maxSequence: found.length === 0 ? 0 : parseEventId(found[0].id).sequence, batches: [found] };
   }
-  const subjects = stream.subjectsOf(filters);
+  const subjects = stream.toFilterSubjects(filters);
   const replay = new StreamReplay(stream, subjects, "latest", { signal });
-  const count = await replay.pending();
-  const { last } = await stream.insist(() => stream.info(), () => !signal.aborted);
-  if (isLive) return { upTo: last, batches: replay.events(last) };
+  const count = await replay.countPending();
+  const { last } = await stream.requestWithRetry(() => stream.fetchState(), () => !signal.aborted);
+  if (isLive) return { maxSequence: last, batches: replay.readEvents(last) };
 
-  async function* readOneOfEach(): AsyncGenerator<BusEvent[]> {
+  async function* readOnePerTopic(): AsyncGenerator<BusEvent[]> {
     using _ = replay;
     const seen = new Set<string>();
-    for (let stored: readonly string[] | undefined;;) {
+    for (let storedTopics: readonly string[] | undefined;;) {
       const batch = await replay.read();
       const events = batch.arrivals.filter((arrival) => arrival instanceof BusEvent)
         .filter(({ topic }) => !seen.has(topic) && seen.add(topic));
@@ -48,17 +48,19 @@ export async function findLatest(
       // A stream that keeps one event of each topic may have removed an event before it was read. Its successor comes
       // after `last`, so read on until no topic is missing. There may be many topics: list them again only after a
       // batch without a new one, since a missing topic may have been removed.
-      if (stored === undefined || events.length === 0) {
-        stored = await stream.insist(() => stream.topics(subjects), () => !signal.aborted);
+      if (storedTopics === undefined || events.length === 0) {
+        storedTopics = await stream.requestWithRetry(() => stream.listTopics(subjects), () => !signal.aborted);
       }
-      const missing = stored.filter((topic) => !seen.has(topic));
+      const missing = storedTopics.filter((topic) => !seen.has(topic));
       if (missing.length === 0) return;
       if (!batch.isLast || events.length > 0) continue;
       // The replay does not return an event that has become the last of its topic because a later one was deleted.
-      return yield (await Promise.all(missing.map((topic) => askForLast(stream, topic)))).flatMap((last) => last ?? []);
+      return yield (await Promise.all(missing.map((topic) => fetchLastEvent(stream, topic)))).flatMap((last) =>
+        last ?? []
+      );
     }
   }
-  return { upTo: last, batches: readOneOfEach() };
+  return { maxSequence: last, batches: readOnePerTopic() };
 }
 
 /**
@@ -66,9 +68,9 @@ export async function findLatest(
  *
  * @returns the event, or none; `undefined` if the server does not answer, or does not permit the request
  */
-async function askForLast(stream: Stream, topic: string): Promise<BusEvent[] | undefined> {
+async function fetchLastEvent(stream: Stream, topic: string): Promise<BusEvent[] | undefined> {
   try {
-    const event = await storedEvent(stream, { last_by_subj: subjectOf(stream.prefix, topic) });
+    const event = await fetchStoredEvent(stream, { last_by_subj: topicToSubject(stream.prefix, topic) });
     return event === undefined ? [] : [event];
   } catch {
     return undefined;

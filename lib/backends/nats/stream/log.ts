@@ -2,8 +2,8 @@
  * A JetStream stream as a log.
  *
  * A stream has its events in the order in which NATS stored them, and NATS can search it for the time when it stored an
- * event. The event has the time of its publisher, which may differ: the publisher's clock may be ahead, or the event may
- * have been queued while NATS was unreachable.
+ * event. The event has the time of its publisher, which may differ: the publisher's clock may be ahead, or the event
+ * may have been queued while NATS was unreachable.
  *
  * @module
  */
@@ -12,35 +12,37 @@ import type { Page } from "../../../bus/subscription/page.ts";
 import type { Tails } from "../../../bus/subscription/tail.ts";
 import type { GapError } from "../../../event/errors.ts";
 import type { BusEvent } from "../../../event/event.ts";
-import { millisecondsOf, timeAt } from "../../../time/clock.ts";
+import { formatEpochMs, parseEpochMs } from "../../../time/clock.ts";
 import {
+  createOffset,
   formatEventId,
   formatPosition,
   type Offset,
-  offsetAfterEvent,
-  offsetAt,
   parseEventId,
   parsePosition,
+  toEventOffset,
 } from "../event_id.ts";
 import type { PublishedPosition } from "../publisher.ts";
 import type { NatsRetainedEvents } from "../retained_events.ts";
-import { hasOtherEvent, removedGap, replacedGap, toPage } from "./gap.ts";
+import { createRemovedGap, createReplacedGap, isSequenceReused, toPage } from "./gap.ts";
 import { findLatest, type LatestEvents } from "./latest.ts";
 import { StreamReplay } from "./replay.ts";
 import type { StreamSource } from "./sources.ts";
 import type { ConsumerStart, Stream, StreamState } from "./stream.ts";
 
 /** Number of events that a search for the last few reads at first, and its growth from one attempt to the next. */
-const FIRST_WINDOW = 256;
+const INITIAL_WINDOW_SIZE = 256;
 const WINDOW_GROWTH = 4;
 
 /**
- * A search for a time begins this many events before the sequence that NATS finds for it: a publisher may have dated its
- * events later than NATS stored them. NATS sends the headers of these events in some 10 ms.
+ * A search for a time begins this many events before the sequence that NATS finds for it: a publisher may have dated
+ * its events later than NATS stored them. NATS sends the headers of these events in some 10 ms.
  */
-const NEAR_EVENTS = 1000;
+const LOOKBACK_EVENTS = 1000;
 
-/** Assumed maximum time until NATS stores an event, in milliseconds. A cluster may do so after the publish timed out. */
+/**
+ * Assumed maximum time until NATS stores an event, in milliseconds. A cluster may do so after the publish timed out.
+ */
 const MAX_STORE_DELAY_MS = 120_000;
 
 /** Assumed maximum difference between the clocks of a publisher and the server, in milliseconds. */
@@ -79,7 +81,7 @@ export class NatsLog implements Log<Offset> {
 
   async head(): Promise<Offset> {
     const { last } = await this.#readState();
-    return offsetAt(this.#stream.id, last);
+    return createOffset(this.#stream.id, last);
   }
 
   async *scan(after: Offset, end: Offset, hasMore: boolean): AsyncGenerator<Page<Offset>> {
@@ -88,12 +90,12 @@ export class NatsLog implements Log<Offset> {
     const last = await this.#findEnd(end.passed);
     if (after.passed >= last) return;
     const since = typeof from === "object" && "since" in from ? from.since : "";
-    const isWanted = (arrival: BusEvent | GapError) =>
+    const isInRange = (arrival: BusEvent | GapError) =>
       arrival instanceof Error || arrival.time >= since || parseSequence(arrival) > this.#lastStored;
     const subjects = this.#options.listSubjects();
     const replay = new StreamReplay(this.#stream, subjects, { after: after.passed, hasMore }, { signal });
-    for await (const batch of replay.batches(last)) {
-      const page = toPage(after, batch.arrivals.filter(isWanted), batch.isLast ? last : batch.last);
+    for await (const batch of replay.readBatches(last)) {
+      const page = toPage(after, batch.arrivals.filter(isInRange), batch.isLast ? last : batch.last);
       yield page;
       after = page.reached;
     }
@@ -109,18 +111,21 @@ export class NatsLog implements Log<Offset> {
       head.passed,
       isLive && published?.streamId === id ? published.sequence : 0,
     );
-    const now = last === head.passed ? head : offsetAt(id, last);
-    if (from === "now") return { after: now };
-    if (from === "retained") return { after: now, snapshot: { pages: retained.read(this.#query, last) } };
+    const liveStart = last === head.passed ? head : createOffset(id, last);
+    if (from === "now") return { after: liveStart };
+    if (from === "retained") return { after: liveStart, snapshot: { pages: retained.read(this.#query, last) } };
     if (from === "latest") {
-      const { upTo, batches } = await findLatest(this.#stream, this.#query);
-      return { after: upTo > last ? offsetAt(id, upTo) : now, snapshot: { pages: toPages(batches) } };
+      const { maxSequence, batches } = await findLatest(this.#stream, this.#query);
+      return {
+        after: maxSequence > last ? createOffset(id, maxSequence) : liveStart,
+        snapshot: { pages: toPages(batches) },
+      };
     }
     // Events that were removed before the first stored one are no gap for this subscription.
-    if (from === "start") return { after: offsetAt(id, (await this.#readState()).first - 1) };
+    if (from === "start") return { after: createOffset(id, (await this.#readState()).first - 1) };
     if ("after" in from) return await this.#resumeAt(parsePosition(from.after));
-    if ("since" in from) return { after: offsetAt(id, await this.#findSequenceBeforeTime(from.since, last)) };
-    return { after: from.last === 0 ? now : offsetAt(id, await this.#findSequenceBeforeLast(from.last)) };
+    if ("since" in from) return { after: createOffset(id, await this.#findSequenceBeforeTime(from.since, last)) };
+    return { after: from.last === 0 ? liveStart : createOffset(id, await this.#findSequenceBeforeLast(from.last)) };
   }
 
   async #resumeAt(position: Offset): Promise<LogStart<Offset>> {
@@ -131,17 +136,17 @@ export class NatsLog implements Log<Offset> {
       return { after, snapshot: { before: position, pages } };
     };
     const state = await this.#readState(position);
-    const removed = state.first - 1;
-    const isOurs = streamId === stream.id;
-    if (!isOurs || sequence > state.last || await hasOtherEvent(stream, position)) {
-      const after = offsetAt(stream.id, isOurs ? Math.min(sequence, state.last) : removed);
-      return resume(after, replacedGap(stream, state, formatEventId(position)));
+    const lastRemoved = state.first - 1;
+    const isSameStream = streamId === stream.id;
+    if (!isSameStream || sequence > state.last || await isSequenceReused(stream, position)) {
+      const after = createOffset(stream.id, isSameStream ? Math.min(sequence, state.last) : lastRemoved);
+      return resume(after, createReplacedGap(stream, state, formatEventId(position)));
     }
     // Scan skipped events again while they are stored. After a power cut, others may have their numbers.
-    if (sequence >= removed) return resume({ ...position, passed: sequence });
-    if (passed >= removed && passed <= state.last) return resume(position);
-    const gap = removedGap(stream, { after: sequence, until: removed, time: state.firstTime });
-    return resume(offsetAt(stream.id, removed), gap);
+    if (sequence >= lastRemoved) return resume({ ...position, passed: sequence });
+    if (passed >= lastRemoved && passed <= state.last) return resume(position);
+    const gap = createRemovedGap(stream, { after: sequence, until: lastRemoved, time: state.firstTime });
+    return resume(createOffset(stream.id, lastRemoved), gap);
   }
 
   /**
@@ -153,31 +158,32 @@ export class NatsLog implements Log<Offset> {
     const state = await this.#readState();
     const last = await this.#findEnd(state.last);
     const isCounted = ({ topic, time }: BusEvent) => matches(topic) && (before === undefined || time < before);
-    for (let window = Math.max(FIRST_WINDOW, count);; window *= WINDOW_GROWTH) {
+    for (let window = Math.max(INITIAL_WINDOW_SIZE, count);; window *= WINDOW_GROWTH) {
       const after = Math.max(state.first - 1, last - window);
-      const isAll = after === state.first - 1;
+      const coversWholeStream = after === state.first - 1;
       using replay = this.#replayHeaders({ after }, filters);
       // The subjects may match more events than the filters do, but not fewer.
-      if (!isAll && await replay.pending() < count) continue;
+      if (!coversWholeStream && await replay.countPending() < count) continue;
       let found: number[] = [];
-      for await (const events of replay.events(last)) {
+      for await (const events of replay.readEvents(last)) {
         for (const event of events) if (isCounted(event)) found.push(parseSequence(event));
         if (found.length > 2 * count) found = found.slice(-count);
       }
       if (found.length >= count) return found[found.length - count] - 1;
-      if (isAll) return after;
+      if (coversWholeStream) return after;
     }
   }
 
   /**
    * Returns the sequence before the first event that is dated at a time or later; `last` if there is none. If the clock
-   * of a publisher is ahead, this may miss those of its events that NATS stored {@linkcode NEAR_EVENTS} events earlier.
+   * of a publisher is ahead, this may miss those of its events that NATS stored {@linkcode LOOKBACK_EVENTS} events
+   * earlier.
    */
   async #findSequenceBeforeTime(since: string, last: number): Promise<number> {
     using replay = this.#replayHeaders({ since });
-    const start = await replay.start();
-    for (let near = NEAR_EVENTS;; near *= 8) {
-      const after = Math.max(0, start - near);
+    const start = await replay.findStartSequence();
+    for (let lookback = LOOKBACK_EVENTS;; lookback *= 8) {
+      const after = Math.max(0, start - lookback);
       const found = await this.#findSequenceBefore({ after }, last, ({ time }) => time >= since);
       // If even the first event searched matches, earlier ones may match, too: the clock of the server is behind.
       if (found > after || after === 0) return found;
@@ -187,15 +193,21 @@ export class NatsLog implements Log<Offset> {
   /** Returns a sequence up to `last` after which the subscriber wants no event, because of its `until`. */
   async #findEnd(last: number): Promise<number> {
     const { before } = this.#query;
-    const stored = before === undefined ? Infinity : millisecondsOf(before) + MAX_STORE_DELAY_MS + CLOCK_TOLERANCE_MS;
-    if (stored >= Date.now()) return last;
-    return await this.#findSequenceBefore({ since: timeAt(Math.max(0, stored)) }, last, () => true);
+    const latestStoreTime = before === undefined
+      ? Infinity
+      : parseEpochMs(before) + MAX_STORE_DELAY_MS + CLOCK_TOLERANCE_MS;
+    if (latestStoreTime >= Date.now()) return last;
+    return await this.#findSequenceBefore({ since: formatEpochMs(Math.max(0, latestStoreTime)) }, last, () => true);
   }
 
   /** Returns the sequence before the first event that passes a test; `last` if none up to there does. */
-  async #findSequenceBefore(from: ConsumerStart, last: number, test: (event: BusEvent) => boolean): Promise<number> {
-    for await (const events of this.#replayHeaders(from).events(last)) {
-      const first = events.find(test);
+  async #findSequenceBefore(
+    from: ConsumerStart,
+    last: number,
+    predicate: (event: BusEvent) => boolean,
+  ): Promise<number> {
+    for await (const events of this.#replayHeaders(from).readEvents(last)) {
+      const first = events.find(predicate);
       if (first !== undefined) return parseSequence(first) - 1;
     }
     return last;
@@ -204,11 +216,11 @@ export class NatsLog implements Log<Offset> {
   /** A search by time reads all subjects, since NATS takes long to count the events of some. */
   #replayHeaders(from: ConsumerStart, filters: readonly string[] = [">"]): StreamReplay {
     const { signal } = this.#query;
-    return new StreamReplay(this.#stream, this.#stream.subjectsOf(filters), from, { headersOnly: true, signal });
+    return new StreamReplay(this.#stream, this.#stream.toFilterSubjects(filters), from, { headersOnly: true, signal });
   }
 
   #readState(delivered?: Offset): Promise<StreamState> {
-    return this.#stream.insist(() => this.#stream.info(delivered), () => !this.#query.signal.aborted);
+    return this.#stream.requestWithRetry(() => this.#stream.fetchState(delivered), () => !this.#query.signal.aborted);
   }
 }
 
@@ -219,7 +231,7 @@ function parseSequence({ id }: BusEvent): number {
 /** Converts selected events to pages. A subscriber that resumes after one of them gets all later events. */
 async function* toPages(batches: LatestEvents["batches"]): AsyncGenerator<Page<Offset>> {
   for await (const events of batches) {
-    const entries = events.map((content) => ({ offset: offsetAfterEvent(content), content }));
+    const entries = events.map((content) => ({ offset: toEventOffset(content), content }));
     if (entries.length > 0) yield { entries, reached: entries[entries.length - 1].offset };
   }
 }

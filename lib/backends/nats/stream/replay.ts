@@ -6,7 +6,7 @@
 import { BusError } from "../../../errors/bus_error.ts";
 import { GapError } from "../../../event/errors.ts";
 import { BusEvent } from "../../../event/event.ts";
-import { classifyNatsError, natsReason } from "../error_reason.ts";
+import { classifyNatsError, describeNatsError } from "../error_reason.ts";
 import { parseEventId } from "../event_id.ts";
 import type { Msg } from "../library.ts";
 import { readMessage, type StreamMessage } from "../message.ts";
@@ -15,16 +15,16 @@ import { insertGap } from "./gap.ts";
 import type { ConsumerStart, Stream } from "./stream.ts";
 
 /** Maximum number of events in a batch, and their maximum bytes unless a single event is longer. */
-const BATCH = 2000;
-const BATCH_BYTES = 1024 * 1024;
+const MAX_BATCH_SIZE = 2000;
+const MAX_BATCH_BYTES = 1024 * 1024;
 /** Number of events in the first batch, where its bytes cannot be limited. */
-const FIRST_BATCH = 64;
+const INITIAL_BATCH_SIZE = 64;
 /** Maximum number of new consumers in a row that check whether the stream has no more events. */
 const MAX_RECOUNTS = 3;
 /** Interval between checks whether an unanswered request has any events left, in milliseconds. */
-const RECOUNT_MS = 100;
+const RECOUNT_INTERVAL_MS = 100;
 /** Maximum time without an event in a batch, in milliseconds. The check may take twice as long. */
-const STALL_MS = 2500;
+const STALL_TIMEOUT_MS = 2500;
 
 /** Some stored events. */
 export interface Batch {
@@ -59,7 +59,7 @@ export class StreamReplay implements Disposable {
   readonly #headersOnly: boolean;
   readonly #signal: AbortSignal | undefined;
   /** The sequence up to which events have been read; 0 if that is not known yet. */
-  #last: number;
+  #lastSequence: number;
   /** Whether the stream had further events after that one. If none comes, the stream has removed them. */
   #hasMore: boolean;
   /** The leader's last sequence when a replay without an end first ran out of events. */
@@ -68,8 +68,8 @@ export class StreamReplay implements Disposable {
   /** Number of new consumers since the last event. */
   #recounts = 0;
   /** Number of events to ask for at a time, where the bytes of a batch cannot be limited. */
-  #latestBatch = FIRST_BATCH;
-  #closed = false;
+  #adaptiveBatchSize = INITIAL_BATCH_SIZE;
+  #isClosed = false;
   /** Cancels the current request. */
   #abort: (() => void) | undefined;
 
@@ -95,12 +95,12 @@ export class StreamReplay implements Disposable {
     this.#from = from;
     this.#headersOnly = headersOnly;
     this.#reportsGaps = from !== "latest" && "after" in from;
-    this.#last = from !== "latest" && "after" in from ? from.after : 0;
+    this.#lastSequence = from !== "latest" && "after" in from ? from.after : 0;
     this.#hasMore = from !== "latest" && "after" in from && from.hasMore === true;
   }
 
   /** Reads all batches up to a sequence, and closes the replay. */
-  async *batches(until = Infinity): AsyncGenerator<Batch> {
+  async *readBatches(until = Infinity): AsyncGenerator<Batch> {
     using _ = this;
     for (;;) {
       const batch = await this.read(until);
@@ -109,9 +109,11 @@ export class StreamReplay implements Disposable {
     }
   }
 
-  /** Does what {@linkcode batches} does, for a reader that ignores gaps. */
-  async *events(until = Infinity): AsyncGenerator<BusEvent[]> {
-    for await (const { arrivals } of this.batches(until)) yield arrivals.filter((event) => event instanceof BusEvent);
+  /** Does what {@linkcode readBatches} does, for a reader that ignores gaps. */
+  async *readEvents(until = Infinity): AsyncGenerator<BusEvent[]> {
+    for await (const { arrivals } of this.readBatches(until)) {
+      yield arrivals.filter((event) => event instanceof BusEvent);
+    }
   }
 
   /**
@@ -132,21 +134,23 @@ export class StreamReplay implements Disposable {
   }
 
   /** Returns the number of events to come. The subjects may match more events than the filters. */
-  async pending(): Promise<number> {
+  async countPending(): Promise<number> {
     return (this.#consumer ??= await this.#retry(() => this.#createConsumer())).pending;
   }
 
   /** Returns the sequence of the event before the first one to come, or a lower one. */
-  async start(): Promise<number> {
+  async findStartSequence(): Promise<number> {
     return (this.#consumer ??= await this.#retry(() => this.#createConsumer())).start;
   }
 
   /** Cancels the current request and removes the consumer. */
   readonly close = (): void => {
-    this.#closed = true;
+    this.#isClosed = true;
     this.#signal?.removeEventListener("abort", this.close);
     this.#abort?.();
-    if (this.#consumer !== undefined && this.#stream.connection.isUp) this.#stream.removeConsumer(this.#consumer.name);
+    if (this.#consumer !== undefined && this.#stream.connection.isConnected) {
+      this.#stream.removeConsumer(this.#consumer.name);
+    }
     this.#consumer = undefined;
   };
 
@@ -154,46 +158,51 @@ export class StreamReplay implements Disposable {
     this.close();
   }
 
-  #retry<Answer>(ask: () => Promise<Answer>): Promise<Answer> {
-    return this.#stream.insist(() => this.#stream.inTurn(ask), () => !this.#closed);
+  #retry<Result>(sendRequest: () => Promise<Result>): Promise<Result> {
+    return this.#stream.requestWithRetry(() => this.#stream.withReadSlot(sendRequest), () => !this.#isClosed);
   }
 
   async #readBatch(until: number): Promise<Batch> {
     const consumer = this.#consumer ??= await this.#createConsumer();
-    const after = this.#last;
+    const after = this.#lastSequence;
     if (consumer.isNew) this.#hasMore ||= consumer.pending > 0;
     const pulled = consumer.isNew && consumer.pending === 0 ? [] : await this.#pull(consumer);
     consumer.isNew = false;
     const { sequence = 0, pending = 0 } = pulled.at(-1) ?? {};
     const bytes = pulled.reduce((sum, { event }) => sum + event.payload.length, 1);
-    this.#latestBatch = Math.min(BATCH, Math.ceil(BATCH_BYTES * pulled.length / bytes) || FIRST_BATCH);
+    this.#adaptiveBatchSize = Math.min(
+      MAX_BATCH_SIZE,
+      Math.ceil(MAX_BATCH_BYTES * pulled.length / bytes) || INITIAL_BATCH_SIZE,
+    );
     const messages = selectInOrder(pulled, after, until);
     const sequences = messages.map(({ sequence }) => sequence);
     // The expected events have not come, so the jump reaches to the end.
     if (pulled.length === 0 && this.#hasMore) sequences.push(until + 1);
     const jumps = this.#reportsGaps ? findJumps(sequences, after) : [];
     const events = messages.map(({ event }) => event);
-    const arrivals = jumps.length === 0 ? events : insertGap(this.#stream, events, jumps, await this.#stream.info());
+    const arrivals = jumps.length === 0
+      ? events
+      : insertGap(this.#stream, events, jumps, await this.#stream.fetchState());
     const gap = arrivals.find((arrival) => arrival instanceof GapError);
-    const removed = gap === undefined ? 0 : parseEventId(gap.until.id).sequence;
-    const last = Math.max(after, removed, Math.min(sequence, until));
-    const isLagging = pending === 0 && await this.#hasLeaderMore(last || consumer.start, until);
+    const lastRemoved = gap === undefined ? 0 : parseEventId(gap.until.id).sequence;
+    const last = Math.max(after, lastRemoved, Math.min(sequence, until));
+    const isLagging = pending === 0 && await this.#isLeaderAhead(last || consumer.start, until);
     if (isLagging && last === after) {
       this.#stream.removeConsumer(consumer.name);
       throw new Error("the replica lags behind its leader");
     }
-    this.#last = last;
+    this.#lastSequence = last;
     this.#hasMore = pending > 0;
     if (messages.length > 0) this.#recounts = 0;
     const isLast = sequence >= until || (pending === 0 && !isLagging && !this.#recountIfShort(consumer));
-    return { arrivals, last: this.#last, isLast };
+    return { arrivals, last: this.#lastSequence, isLast };
   }
 
   /** Whether the leader has matching events in a range of sequences. The consumer's replica may not have them yet. */
-  async #hasLeaderMore(after: number, until: number): Promise<boolean> {
+  async #isLeaderAhead(after: number, until: number): Promise<boolean> {
     const stream = this.#stream;
     if (!stream.isReplicated || after >= until) return false;
-    const end = until === Infinity ? this.#head ??= (await stream.info()).last : until;
+    const end = until === Infinity ? this.#head ??= (await stream.fetchState()).last : until;
     const next = await Promise.all(this.#subjects.map((subject) => {
       const request = { seq: after + 1, next_by_subj: subject };
       return stream.manager.streams.getMessage(stream.name, request);
@@ -218,8 +227,11 @@ export class StreamReplay implements Disposable {
     const stream = this.#stream;
     // A consumer of the last events needs a subject.
     const config = this.#from === "latest"
-      ? stream.consumer("latest", this.#subjects)
-      : stream.consumer(this.#last > 0 ? { after: this.#last } : this.#from, stream.briefSubjects(this.#subjects));
+      ? stream.createConsumerConfig("latest", this.#subjects)
+      : stream.createConsumerConfig(
+        this.#lastSequence > 0 ? { after: this.#lastSequence } : this.#from,
+        stream.omitRedundantFilter(this.#subjects),
+      );
     const { num_pending, delivered } = await stream.manager.consumers.add(stream.name, {
       ...config,
       name,
@@ -234,56 +246,62 @@ export class StreamReplay implements Disposable {
     const { promise, resolve, reject } = Promise.withResolvers<StreamMessage[]>();
     const messages: StreamMessage[] = [];
     const subject = `${manager.getOptions().apiPrefix}.CONSUMER.MSG.NEXT.${name}.${consumer.name}`;
-    let asked = BATCH;
-    const ask = (batch: number, limit: object) => {
-      asked = batch;
+    let requestedCount = MAX_BATCH_SIZE;
+    const sendRequest = (batch: number, limit: object) => {
+      requestedCount = batch;
       const request = JSON.stringify({ batch, no_wait: true, ...limit });
       connection.nats.publish(subject, request, { reply: inbox.getSubject() });
     };
     const receive = (message: Msg) => {
-      const read = readMessage(this.#stream, message);
-      if (read === undefined) {
+      const parsed = readMessage(this.#stream, message);
+      if (parsed === undefined) {
         const end = parseStatus(message);
         if (end instanceof Error) reject(end);
         // A single event may be longer than the limit of a batch.
-        else if (end === "full" && messages.length === 0) ask(1, {});
+        else if (end === "full" && messages.length === 0) sendRequest(1, {});
         else if (end !== "none") resolve(messages);
         return;
       }
-      if (read.delivered !== ++consumer.delivered) return reject(new Error("an event did not arrive"));
-      messages.push(read);
-      if (messages.length === asked || read.pending === 0) resolve(messages);
+      if (parsed.consumerSequence !== ++consumer.delivered) return reject(new Error("an event did not arrive"));
+      messages.push(parsed);
+      if (messages.length === requestedCount || parsed.pending === 0) resolve(messages);
     };
     let isSilent = false;
     const stallTimer = setInterval(() => {
       if (isSilent) messages.length > 0 ? resolve(messages) : reject(new Error("the server does not answer"));
       isSilent = true;
-    }, STALL_MS);
+    }, STALL_TIMEOUT_MS);
     // NATS 2.9 can count too many events for a filter, and then lets the request wait for one that does not exist.
-    const recountTimer = this.#stream.hasRelease(10) ? undefined : setInterval(async () => {
+    const recountTimer = this.#stream.hasMinorVersion(10) ? undefined : setInterval(async () => {
       const info = await manager.consumers.info(name, consumer.name).catch(() => undefined);
       if (info?.num_pending === 0 && info.delivered.consumer_seq === consumer.delivered) resolve(messages);
-    }, RECOUNT_MS);
+    }, RECOUNT_INTERVAL_MS);
     const inbox = connection.nats.subscribe(`_INBOX.${crypto.randomUUID()}`, {
       callback: (error, message) => {
         isSilent = false;
         if (error === null) receive(message);
         else {reject(
-            new BusError(classifyNatsError(error), `${connection.address} does not send events: ${natsReason(error)}`),
+            new BusError(
+              classifyNatsError(error),
+              `${connection.address} does not send events: ${describeNatsError(error)}`,
+            ),
           );}
       },
     });
     this.#abort = () => reject(new Error("it was cancelled"));
-    const listener: ConnectionListener = { down: () => reject(new Error("the connection has ended")), lost: reject };
-    connection.add(listener);
+    const listener: ConnectionListener = {
+      onDisconnect: () => reject(new Error("the connection has ended")),
+      onLost: reject,
+    };
+    connection.addListener(listener);
     // NATS 2.9 loses the event that exceeds `max_bytes` if it is the last one of its subject.
-    if (this.#from === "latest") ask(this.#latestBatch, {});
-    else ask(BATCH, { max_bytes: BATCH_BYTES });
+    if (this.#from === "latest") sendRequest(this.#adaptiveBatchSize, {});
+    else sendRequest(MAX_BATCH_SIZE, { max_bytes: MAX_BATCH_BYTES });
     return promise.finally(() => {
       clearInterval(stallTimer);
       clearInterval(recountTimer);
       inbox.unsubscribe();
-      connection.delete(listener);
+      connection.removeListener(listener);
     });
   }
 }
@@ -308,8 +326,8 @@ function findJumps(sequences: readonly number[], start: number) {
 }
 
 /**
- * Returns why a batch has ended: no more events, or the byte limit. Returns `"none"` if it has not ended, and an error if
- * the request failed.
+ * Returns why a batch has ended: no more events, or the byte limit. Returns `"none"` if it has not ended, and an error
+ * if the request failed.
  */
 function parseStatus({ headers }: Msg): "end" | "full" | "none" | Error {
   const description = headers?.description ?? "";

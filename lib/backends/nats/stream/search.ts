@@ -6,7 +6,7 @@
  */
 import { BusError } from "../../../errors/bus_error.ts";
 import { isUnavailable } from "../cluster.ts";
-import { classifyNatsError, isForbidden, isWithoutJetStream, natsReason } from "../error_reason.ts";
+import { classifyNatsError, describeNatsError, isForbidden, isJetStreamDisabled } from "../error_reason.ts";
 import {
   type ApiError,
   errors,
@@ -16,16 +16,16 @@ import {
   type StreamConfig,
 } from "../library.ts";
 import type { ServerConnection } from "../server_connection.ts";
-import { covers } from "../subject.ts";
-import { isMissing, requestStreamInfo } from "./stream.ts";
+import { coversSubject } from "../subject.ts";
+import { isStreamNotFound, requestStreamInfo } from "./stream.ts";
 
 /** Maximum time for an answer of JetStream, in milliseconds. */
-const ANSWER_MS = 5000;
+const REQUEST_TIMEOUT_MS = 5000;
 /**
  * The same if the server itself has no JetStream. Another server of its network may have it. If none has, the server
  * reports that at once, unless a client has subscribed to all subjects.
  */
-const REMOTE_ANSWER_MS = 1000;
+const REMOTE_REQUEST_TIMEOUT_MS = 1000;
 
 /** Why a bus has no stream. */
 export interface NoStream {
@@ -44,7 +44,7 @@ export interface NoStream {
  * @throws {BusError} If the server has JetStream, but cannot answer now. A publisher must not mistake that for a bus
  * without acknowledgements.
  */
-export async function searchStream(connection: ServerConnection, prefix: string): Promise<string | NoStream> {
+export async function findStreamName(connection: ServerConnection, prefix: string): Promise<string | NoStream> {
   const { hasJetStream, address } = connection;
   const subject = `${prefix}.>`;
   const missing: NoStream = {
@@ -52,25 +52,29 @@ export async function searchStream(connection: ServerConnection, prefix: string)
     explanation: `no stream stores ${subject}; create one with --create-stream`,
   };
   try {
-    const names = await connection.askJetStream((nats) => listStreams(nats, subject));
+    const names = await connection.requestJetStream((nats) => listStreams(nats, subject));
     if (names.length === 0) return missing;
     if (names.length > 1) {
       const [first, second] = names.map((name) => JSON.stringify(name));
-      return taken(`the streams ${first} and ${second} each store only a part of ${subject}`, "of one of them");
+      return describeConflict(
+        `the streams ${first} and ${second} each store only a part of ${subject}`,
+        "of one of them",
+      );
     }
-    const { config } = await connection.askJetStream((nats) => requestStreamInfo(nats, names[0]));
-    return usableName(config, subject);
+    const { config } = await connection.requestJetStream((nats) => requestStreamInfo(nats, names[0]));
+    return checkStreamUsable(config, subject);
   } catch (error) {
-    if (isMissing(error)) return missing;
+    if (isStreamNotFound(error)) return missing;
     if (isForbidden(error)) {
       return {
         kind: "forbidden",
-        explanation: `this user may not ask for the stream (${natsReason(error)}); permit that, or name the stream ` +
+        explanation:
+          `this user may not ask for the stream (${describeNatsError(error)}); permit that, or name the stream ` +
           "with --stream",
       };
     }
-    const hasNoReceiver = error instanceof errors.RequestError && error.isNoResponders();
-    if (hasNoReceiver || isWithoutJetStream(error) || (!hasJetStream && error instanceof errors.TimeoutError)) {
+    const hasNoResponders = error instanceof errors.RequestError && error.isNoResponders();
+    if (hasNoResponders || isJetStreamDisabled(error) || (!hasJetStream && error instanceof errors.TimeoutError)) {
       return {
         kind: "disabled",
         explanation: "the server has no JetStream for this user; start it with -js, and add --create-stream",
@@ -78,7 +82,7 @@ export async function searchStream(connection: ServerConnection, prefix: string)
     }
     const explanation = connection.isClustered && isUnavailable(error)
       ? "no leader of JetStream answers; check that the nodes run and reach each other"
-      : `${natsReason(error)}; retry when JetStream is available`;
+      : `${describeNatsError(error)}; retry when JetStream is available`;
     throw new BusError(classifyNatsError(error), `cannot find out whether a stream stores ${address}: ${explanation}`, {
       cause: error,
     });
@@ -90,25 +94,28 @@ export async function searchStream(connection: ServerConnection, prefix: string)
  * subscription behind, which counts against the limit of a bus without a stream.
  */
 async function listStreams(nats: NatsConnection, subject: string): Promise<readonly string[]> {
-  const timeout = nats.info?.jetstream ? ANSWER_MS : REMOTE_ANSWER_MS;
-  const answer = await nats.request("$JS.API.STREAM.NAMES", JSON.stringify({ subject }), { noMux: true, timeout });
-  const { streams, error } = answer.json<{ streams?: string[] | null; error?: ApiError }>();
+  const timeout = nats.info?.jetstream ? REQUEST_TIMEOUT_MS : REMOTE_REQUEST_TIMEOUT_MS;
+  const response = await nats.request("$JS.API.STREAM.NAMES", JSON.stringify({ subject }), { noMux: true, timeout });
+  const { streams, error } = response.json<{ streams?: string[] | null; error?: ApiError }>();
   if (error !== undefined) throw new JetStreamApiError(error);
   return streams ?? [];
 }
 
 /** Returns the name of a stream that stores some subjects of a bus, or why the bus cannot use it. */
-function usableName({ name, subjects, retention, no_ack }: StreamConfig, subject: string): string | NoStream {
+function checkStreamUsable({ name, subjects, retention, no_ack }: StreamConfig, subject: string): string | NoStream {
   const stream = `the stream ${JSON.stringify(name)}`;
-  if (!subjects.some((stored) => covers(stored, subject))) {
-    return taken(`${stream} stores only a part of ${subject}, with ${subjects.join(" and ")}`, "of that part");
+  if (!subjects.some((stored) => coversSubject(stored, subject))) {
+    return describeConflict(
+      `${stream} stores only a part of ${subject}, with ${subjects.join(" and ")}`,
+      "of that part",
+    );
   }
   if (retention === RetentionPolicy.Workqueue) {
-    return taken(`${stream} is a work queue, which allows only one reader`, "of another stream");
+    return describeConflict(`${stream} is a work queue, which allows only one reader`, "of another stream");
   }
-  return no_ack ? taken(`${stream} acknowledges no events`, "of another stream") : name;
+  return no_ack ? describeConflict(`${stream} acknowledges no events`, "of another stream") : name;
 }
 
-function taken(reason: string, whose: string): NoStream {
-  return { kind: "taken", explanation: `${reason}; use the prefix ${whose}, or a new one with --create-stream` };
+function describeConflict(reason: string, prefixHint: string): NoStream {
+  return { kind: "taken", explanation: `${reason}; use the prefix ${prefixHint}, or a new one with --create-stream` };
 }

@@ -4,19 +4,19 @@
  *
  * @module
  */
-import { asHeaders, EXPECTED } from "../headers.ts";
+import { EXPECTED_SEQUENCE_HEADER, toMsgHdrs } from "../headers.ts";
 import type { StreamConfig } from "../library.ts";
 import { NatsPublisher } from "../publisher.ts";
-import { isMissing, Stream } from "./stream.ts";
+import { isStreamNotFound, Stream } from "./stream.ts";
 
 /** Maximum bytes of messages that the server has not answered. */
 const MAX_QUEUE_BYTES = 16 * 1024 * 1024;
 
 /** JetStream's error codes for a subject that another process has written to meanwhile. */
-const CHANGED = [10_071, 10_164];
+const WRONG_LAST_SEQUENCE_CODES = [10_071, 10_164];
 
 /** Maximum time for an answer, in milliseconds. */
-const TIMEOUT_MS = 5000;
+const REQUEST_TIMEOUT_MS = 5000;
 
 /** The stream and its publisher. */
 export interface OpenSideStream {
@@ -28,7 +28,7 @@ export interface OpenSideStream {
 export class SideStream {
   /** The prefix of its subjects. No bus has such a prefix. */
   readonly prefix: string;
-  readonly #bus: Stream;
+  readonly #busStream: Stream;
   readonly #name: string;
   readonly #config: Partial<StreamConfig>;
   #opened: OpenSideStream | undefined;
@@ -38,15 +38,15 @@ export class SideStream {
   readonly #opening = new Map<boolean, Promise<OpenSideStream | undefined>>();
 
   /**
-   * @param bus the stream of the bus
+   * @param busStream the stream of the bus
    * @param purpose the last word of its name
    * @param config the options of a new stream
    */
-  constructor(bus: Stream, purpose: string, config: Partial<StreamConfig> = { max_msgs_per_subject: 1 }) {
+  constructor(busStream: Stream, purpose: string, config: Partial<StreamConfig> = { max_msgs_per_subject: 1 }) {
     this.#config = config;
-    this.#bus = bus;
-    this.#name = `${bus.name}-${purpose}`;
-    this.prefix = `_ollie.${purpose}.${bus.name}`;
+    this.#busStream = busStream;
+    this.#name = `${busStream.name}-${purpose}`;
+    this.prefix = `_ollie.${purpose}.${busStream.name}`;
   }
 
   /**
@@ -66,7 +66,7 @@ export class SideStream {
 
   async #open(create: boolean): Promise<OpenSideStream | undefined> {
     if (this.#opened !== undefined && !await this.#isRemoved(this.#opened.stream)) return this.#opened;
-    const { connection, manager, name } = this.#bus;
+    const { connection, manager, name } = this.#busStream;
     const config = create
       ? { ...this.#config, num_replicas: (await manager.streams.info(name)).config.num_replicas }
       : undefined;
@@ -74,15 +74,15 @@ export class SideStream {
       const stream = await Stream.open(connection, this.prefix, { name: this.#name, create, config });
       return this.#opened ??= { stream, publisher: new NatsPublisher(connection, stream, MAX_QUEUE_BYTES) };
     } catch (error) {
-      if (!create && error instanceof Error && isMissing(error.cause)) return undefined;
+      if (!create && error instanceof Error && isStreamNotFound(error.cause)) return undefined;
       throw error;
     }
   }
 
   /** Whether an operator has removed the stream. While the server is unreachable, this returns false. */
   async #isRemoved(stream: Stream): Promise<boolean> {
-    if (!this.#bus.connection.isUp) return false;
-    return await stream.info().then(() => false, isMissing);
+    if (!this.#busStream.connection.isConnected) return false;
+    return await stream.fetchState().then(() => false, isStreamNotFound);
   }
 
   /** Closes the publisher. */
@@ -96,14 +96,14 @@ export class SideStream {
  *
  * @returns the sequence of the new message; `undefined` if another process has changed the subject
  */
-export async function replaceMessage(
+export async function compareAndSwapMessage(
   { connection: { nats } }: Stream,
   { subject, revision }: { readonly subject: string; readonly revision: number },
   payload: Uint8Array | string,
 ): Promise<number | undefined> {
-  const headers = asHeaders(new TextEncoder().encode(`NATS/1.0\r\n${EXPECTED}: ${revision}\r\n\r\n`));
-  const answer = await nats.request(subject, payload, { headers, timeout: TIMEOUT_MS });
-  const { seq, error }: { seq?: number; error?: { err_code: number; description: string } } = answer.json();
+  const headers = toMsgHdrs(new TextEncoder().encode(`NATS/1.0\r\n${EXPECTED_SEQUENCE_HEADER}: ${revision}\r\n\r\n`));
+  const response = await nats.request(subject, payload, { headers, timeout: REQUEST_TIMEOUT_MS });
+  const { seq, error }: { seq?: number; error?: { err_code: number; description: string } } = response.json();
   if (error === undefined) return seq;
-  if (!CHANGED.includes(error.err_code)) throw new Error(error.description);
+  if (!WRONG_LAST_SEQUENCE_CODES.includes(error.err_code)) throw new Error(error.description);
 }

@@ -27,20 +27,20 @@ export type SelectionSource = StreamSource & Pick<Selection, "add" | "delete">;
 export class StreamSources {
   readonly #stream: Stream;
   readonly #interest: StreamInterest;
-  readonly #fixed: Tails<Offset>;
-  readonly #selective: Tails<Offset>;
+  readonly #fixedFilterTails: Tails<Offset>;
+  readonly #selectionTails: Tails<Offset>;
 
   constructor(stream: Stream) {
     this.#stream = stream;
     this.#interest = new StreamInterest(stream);
-    this.#fixed = new Tails((...follower) => followStream(stream, ...follower), { filtersAtServer: true });
-    this.#selective = new Tails((listener, signal) => followStream(stream, listener, signal, this.#interest));
+    this.#fixedFilterTails = new Tails((...args) => followStream(stream, ...args), { filtersAtServer: true });
+    this.#selectionTails = new Tails((listener, signal) => followStream(stream, listener, signal, this.#interest));
   }
 
   /** Returns the source of a subscription; a promise if the tail has yet to read its events. */
   open({ filters, isLive, signal }: LogQuery): StreamSource | Promise<StreamSource> {
-    const listSubjects = () => this.#stream.subjectsOf(filters);
-    if (!isLive || !this.#interest.isFollowed) return { tails: this.#fixed, listSubjects };
+    const listSubjects = () => this.#stream.toFilterSubjects(filters);
+    if (!isLive || !this.#interest.isFollowed) return { tails: this.#fixedFilterTails, listSubjects };
     const { tails, add } = this.select(signal);
     const adding = filters.flatMap((filter) => add(filter) ?? []);
     const source = { tails, listSubjects };
@@ -50,25 +50,25 @@ export class StreamSources {
   /** Returns the source of a selection. Its filters are deleted when the signal is aborted. */
   select(signal: AbortSignal): SelectionSource {
     const interest = this.#interest;
-    const counts = new Map<string, number>();
+    const referenceCounts = new Map<string, number>();
     signal.addEventListener("abort", () => {
-      for (const filter of counts.keys()) interest.delete(filter);
-      counts.clear();
+      for (const filter of referenceCounts.keys()) interest.delete(filter);
+      referenceCounts.clear();
     });
     return {
-      tails: this.#selective,
+      tails: this.#selectionTails,
       listSubjects: () => interest.listSubjects(),
       add(filter) {
         if (signal.aborted) return undefined;
-        const count = counts.get(filter) ?? 0;
-        counts.set(filter, count + 1);
+        const count = referenceCounts.get(filter) ?? 0;
+        referenceCounts.set(filter, count + 1);
         if (count === 0) interest.add(filter);
-        return interest.waitFor(filter);
+        return interest.waitUntilActive(filter);
       },
       delete(filter) {
-        const count = counts.get(filter) ?? 0;
-        if (count > 1) counts.set(filter, count - 1);
-        else if (counts.delete(filter)) interest.delete(filter);
+        const count = referenceCounts.get(filter) ?? 0;
+        if (count > 1) referenceCounts.set(filter, count - 1);
+        else if (referenceCounts.delete(filter)) interest.delete(filter);
       },
     };
   }

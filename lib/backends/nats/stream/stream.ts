@@ -7,8 +7,8 @@ import { Semaphore } from "../../../async/semaphore.ts";
 import { sleep } from "../../../async/timers.ts";
 import { BusError } from "../../../errors/bus_error.ts";
 import { checkLeader, isUnavailable, TOO_FEW_NODES } from "../cluster.ts";
-import { classifyNatsError, isForbidden, jetStreamReason } from "../error_reason.ts";
-import { type EventIdParts, normalTime, streamIdOf } from "../event_id.ts";
+import { classifyNatsError, describeJetStreamError, isForbidden } from "../error_reason.ts";
+import { type EventIdParts, normalizeServerTime, toStreamId } from "../event_id.ts";
 import {
   AckPolicy,
   type ConsumerConfig,
@@ -24,10 +24,10 @@ import {
   type StreamInfo,
 } from "../library.ts";
 import type { ServerConnection } from "../server_connection.ts";
-import { covers, subjectsOf, topicOfSubject } from "../subject.ts";
+import { coversSubject, filtersToSubjects, subjectToTopic } from "../subject.ts";
 
 /** The name of a stream, and whether to create it. */
-export interface StreamChoice {
+export interface StreamOptions {
   /** Its name. */
   readonly name: string;
   /** Whether to create the stream if it is missing. */
@@ -39,7 +39,7 @@ export interface StreamChoice {
 }
 
 /** How a stream accepts events. */
-export interface Admission {
+export interface PublishPolicy {
   /** Whether batches are to be atomic. A single replica has no elections, and would write each batch twice. */
   readonly isAtomic: boolean;
   /** Maximum size of a message with its headers, in bytes. */
@@ -70,17 +70,17 @@ export type ConsumerStart =
   | "latest";
 
 /** Maximum number of replay requests at the same time. After an outage, a thousand subscriptions may resume at once. */
-const MAX_READS = 32;
+const MAX_CONCURRENT_READS = 32;
 
-const NANOSECONDS_A_SECOND = 1e9;
+const NANOSECONDS_PER_SECOND = 1e9;
 /** Time after the last request until the server removes a consumer, in seconds. */
-const CONSUMER_SECONDS = 30;
+const CONSUMER_INACTIVE_SECONDS = 30;
 /** Time until a failed request is retried, in milliseconds. */
-const RETRY_MS = 250;
+const RETRY_DELAY_MS = 250;
 /** Replicas of a new stream in a cluster: the fewest that outlast the loss of a node. */
 const DEFAULT_REPLICAS = 3;
 /** Maximum time for a leader to apply the events that a follower has already delivered, in milliseconds. */
-const APPLY_MS = 3000;
+const LEADER_APPLY_TIMEOUT_MS = 3000;
 /** JetStream's error code for replicas outside a cluster. A leaf node has the name of a cluster, too. */
 const NOT_CLUSTERED = 10_074;
 /** JetStream's error code for a missing stream. */
@@ -98,19 +98,19 @@ export class Stream {
   readonly prefix: string;
   /** JetStream's management requests. */
   readonly manager: JetStreamManager;
-  readonly #choice: StreamChoice;
+  readonly #options: StreamOptions;
   #id = "";
   #duplicateWindowMs = 0;
-  #admission: Admission = { isAtomic: false, maxMessageBytes: Infinity, refusesWhenFull: false };
-  #isOwn = false;
+  #publishPolicy: PublishPolicy = { isAtomic: false, maxMessageBytes: Infinity, refusesWhenFull: false };
+  #isExclusive = false;
   #isReplicated = false;
-  readonly #reads = new Semaphore(MAX_READS);
+  readonly #readSlots = new Semaphore(MAX_CONCURRENT_READS);
 
-  private constructor(connection: ServerConnection, manager: JetStreamManager, choice: StreamChoice, prefix: string) {
+  private constructor(connection: ServerConnection, manager: JetStreamManager, options: StreamOptions, prefix: string) {
     this.connection = connection;
     this.manager = manager;
-    this.name = choice.name;
-    this.#choice = choice;
+    this.name = options.name;
+    this.#options = options;
     this.prefix = prefix;
   }
 
@@ -119,19 +119,19 @@ export class Stream {
    *
    * @throws {BusError} If the stream is missing, or does not store the subjects of this bus.
    */
-  static async open(connection: ServerConnection, prefix: string, choice: StreamChoice): Promise<Stream> {
-    const { name, replicas } = choice;
-    const where = `the stream ${JSON.stringify(name)} at ${connection.address}`;
+  static async open(connection: ServerConnection, prefix: string, options: StreamOptions): Promise<Stream> {
+    const { name, replicas } = options;
+    const description = `the stream ${JSON.stringify(name)} at ${connection.address}`;
     try {
       const manager = await jetstreamManager(connection.nats, { checkAPI: false });
-      const stream = new Stream(connection, manager, choice, prefix);
-      const info = await stream.#find();
-      stream.#learn(info);
+      const stream = new Stream(connection, manager, options, prefix);
+      const info = await stream.#findOrCreate();
+      stream.#applyInfo(info);
       const subjects = info.config.subjects ?? [];
-      if (!subjects.some((subject) => covers(subject, `${prefix}.>`))) {
+      if (!subjects.some((subject) => coversSubject(subject, `${prefix}.>`))) {
         throw new BusError(
           "conflict",
-          `cannot use ${where}: it stores ${
+          `cannot use ${description}: it stores ${
             subjects.join(" and ") || "no subjects"
           }, not ${prefix}.>; name another one`,
         );
@@ -139,25 +139,29 @@ export class Stream {
       if (replicas !== undefined && info.config.num_replicas < replicas) {
         throw new BusError(
           "conflict",
-          `cannot use ${where} with ${replicas} replicas: it has ${info.config.num_replicas}; ` +
+          `cannot use ${description} with ${replicas} replicas: it has ${info.config.num_replicas}; ` +
             `run nats stream edit ${name} --replicas ${replicas}`,
         );
       }
       return stream;
     } catch (error) {
       if (error instanceof BusError) throw error;
-      if (isMissing(error)) {
-        throw new BusError("not-found", `${where} does not exist; create it with --create-stream`, { cause: error });
+      if (isStreamNotFound(error)) {
+        throw new BusError("not-found", `${description} does not exist; create it with --create-stream`, {
+          cause: error,
+        });
       }
       if (error instanceof JetStreamApiError && [TOO_FEW_NODES, NOT_CLUSTERED].includes(error.code)) {
         throw new BusError(
           "conflict",
-          `cannot create ${where} with ${replicas ?? DEFAULT_REPLICAS} replicas: ${error.message}; ` +
+          `cannot create ${description} with ${replicas ?? DEFAULT_REPLICAS} replicas: ${error.message}; ` +
             "start more nodes, or name fewer with --replicas",
           { cause: error },
         );
       }
-      throw new BusError(classifyNatsError(error), `cannot use ${where}: ${jetStreamReason(error)}`, { cause: error });
+      throw new BusError(classifyNatsError(error), `cannot use ${description}: ${describeJetStreamError(error)}`, {
+        cause: error,
+      });
     }
   }
 
@@ -167,13 +171,13 @@ export class Stream {
   }
 
   /** Whether the stream holds only events of this bus. */
-  get isOwn(): boolean {
-    return this.#isOwn;
+  get isExclusive(): boolean {
+    return this.#isExclusive;
   }
 
   /** How the stream accepts events. */
-  get admission(): Admission {
-    return this.#admission;
+  get publishPolicy(): PublishPolicy {
+    return this.#publishPolicy;
   }
 
   /** Time for which the stream recognizes an event that is sent again, in milliseconds. */
@@ -188,12 +192,12 @@ export class Stream {
    * applied it, so this waits for the leader before it reports a state without the event
    * @throws {Error} If the request fails, or the stream has no leader.
    */
-  async info(delivered?: EventIdParts): Promise<StreamState> {
-    for (let waited = 0;; waited += RETRY_MS) {
-      const state = this.#learn(await requestStreamInfo(this.connection.nats, this.name));
+  async fetchState(delivered?: EventIdParts): Promise<StreamState> {
+    for (let waitedMs = 0;; waitedMs += RETRY_DELAY_MS) {
+      const state = this.#applyInfo(await requestStreamInfo(this.connection.nats, this.name));
       const isBehind = this.#isReplicated && delivered?.streamId === this.#id && state.last < delivered.sequence;
-      if (!isBehind || waited >= APPLY_MS) return state;
-      await sleep(RETRY_MS);
+      if (!isBehind || waitedMs >= LEADER_APPLY_TIMEOUT_MS) return state;
+      await sleep(RETRY_DELAY_MS);
     }
   }
 
@@ -210,18 +214,18 @@ export class Stream {
    */
   async reopen(): Promise<boolean> {
     try {
-      this.#learn(await this.#find());
+      this.#applyInfo(await this.#findOrCreate());
       return true;
     } catch (error) {
-      if (isMissing(error)) return false;
+      if (isStreamNotFound(error)) return false;
       throw error;
     }
   }
 
   /** Whether the server has at least the release 2.`minor`. */
-  hasRelease(minor: number): boolean {
-    const [ownMajor = 0, ownMinor = 0] = (this.connection.nats.info?.version ?? "").split(".").map(Number);
-    return ownMajor > 2 || (ownMajor === 2 && ownMinor >= minor);
+  hasMinorVersion(minor: number): boolean {
+    const [serverMajor = 0, serverMinor = 0] = (this.connection.nats.info?.version ?? "").split(".").map(Number);
+    return serverMajor > 2 || (serverMajor === 2 && serverMinor >= minor);
   }
 
   /**
@@ -230,12 +234,12 @@ export class Stream {
    * @param subjects the subjects of the events to count
    * @throws {Error} If the request fails.
    */
-  async topics(subjects: readonly string[]): Promise<readonly string[]> {
+  async listTopics(subjects: readonly string[]): Promise<readonly string[]> {
     const infos = await Promise.all(
       subjects.map((subject) => this.manager.streams.info(this.name, { subjects_filter: subject })),
     );
     return infos.flatMap(({ state }) => Object.keys(state.subjects ?? {}))
-      .map((subject) => topicOfSubject(this.prefix, subject));
+      .map((subject) => subjectToTopic(this.prefix, subject));
   }
 
   /**
@@ -243,14 +247,14 @@ export class Stream {
    * receives all events of the stream. With a wildcard, NATS first counts the matching events, and then answers: after
    * 3 s for 140,000 events in the middle of a stream, instead of 20 ms.
    */
-  briefSubjects(subjects: readonly string[]): readonly string[] {
-    return this.#isOwn && subjects[0] === `${this.prefix}.>` ? [] : subjects;
+  omitRedundantFilter(subjects: readonly string[]): readonly string[] {
+    return this.#isExclusive && subjects[0] === `${this.prefix}.>` ? [] : subjects;
   }
 
   /** Returns the subjects of a consumer that receives all events for some filters. */
-  subjectsOf(filters: readonly string[], atMost?: number): string[] {
+  toFilterSubjects(filters: readonly string[], maxSubjects?: number): string[] {
     // Older servers accept only one subject for a consumer.
-    return subjectsOf(this.prefix, filters, this.hasRelease(10) ? atMost : 1);
+    return filtersToSubjects(this.prefix, filters, this.hasMinorVersion(10) ? maxSubjects : 1);
   }
 
   /**
@@ -260,13 +264,13 @@ export class Stream {
    * @param start where they begin
    * @param subjects the subjects of the events; none stands for all events of the stream
    */
-  consumer(start: ConsumerStart, subjects: readonly string[]): Partial<ConsumerConfig> {
+  createConsumerConfig(start: ConsumerStart, subjects: readonly string[]): Partial<ConsumerConfig> {
     return {
       ack_policy: AckPolicy.None,
-      ...deliveryFrom(start),
+      ...toDeliverPolicy(start),
       mem_storage: true,
       num_replicas: 1,
-      inactive_threshold: CONSUMER_SECONDS * NANOSECONDS_A_SECOND,
+      inactive_threshold: CONSUMER_INACTIVE_SECONDS * NANOSECONDS_PER_SECOND,
       ...subjects.length > 1 ? { filter_subjects: [...subjects] } : { filter_subject: subjects[0] },
     };
   }
@@ -279,25 +283,27 @@ export class Stream {
   /**
    * Sends a request, and retries it while the server is unreachable or not ready.
    *
-   * @param ask sends the request
-   * @param isWanted whether to retry
+   * @param request sends the request
+   * @param shouldRetry whether to retry
    * @throws {BusError} If the server refuses the request, or the caller stops the retries.
    */
-  async insist<Answer>(ask: () => Promise<Answer>, isWanted: () => boolean): Promise<Answer> {
+  async requestWithRetry<Result>(request: () => Promise<Result>, shouldRetry: () => boolean): Promise<Result> {
     for (;;) {
       try {
-        return await ask();
+        return await request();
       } catch (error) {
         // A request may first have to open a side stream.
-        if (error instanceof BusError && !(isUnavailable(error.cause) && isWanted())) throw error;
-        const where = `the stream ${JSON.stringify(this.name)} at ${this.connection.address}`;
-        if (isMissing(error)) throw new BusError("not-found", `${where} has been removed`, { cause: error });
-        if (isFinal(error) || !isWanted()) {
-          throw new BusError(classifyNatsError(error), `cannot read ${where}: ${jetStreamReason(error)}`, {
+        if (error instanceof BusError && !(isUnavailable(error.cause) && shouldRetry())) throw error;
+        const description = `the stream ${JSON.stringify(this.name)} at ${this.connection.address}`;
+        if (isStreamNotFound(error)) {
+          throw new BusError("not-found", `${description} has been removed`, { cause: error });
+        }
+        if (isPermanentError(error) || !shouldRetry()) {
+          throw new BusError(classifyNatsError(error), `cannot read ${description}: ${describeJetStreamError(error)}`, {
             cause: error,
           });
         }
-        await sleep(RETRY_MS);
+        await sleep(RETRY_DELAY_MS);
       }
     }
   }
@@ -308,31 +314,31 @@ export class Stream {
    * @param action a verb and its object, for the error
    * @throws {BusError} If one fails.
    */
-  async attempt<Answer>(action: string, ask: () => Promise<Answer>): Promise<Answer> {
+  async requestOnce<Result>(action: string, request: () => Promise<Result>): Promise<Result> {
     try {
-      return await ask();
+      return await request();
     } catch (error) {
       if (error instanceof BusError) throw error;
       throw new BusError(
         classifyNatsError(error),
-        `cannot ${action} at ${this.connection.address}: ${jetStreamReason(error)}`,
+        `cannot ${action} at ${this.connection.address}: ${describeJetStreamError(error)}`,
         { cause: error },
       );
     }
   }
 
-  /** Runs a large request when fewer than {@linkcode MAX_READS} others are running. */
-  inTurn<Result>(read: () => Promise<Result>): Promise<Result> {
-    return this.#reads.run(read);
+  /** Runs a large request when fewer than {@linkcode MAX_CONCURRENT_READS} others are running. */
+  withReadSlot<Result>(read: () => Promise<Result>): Promise<Result> {
+    return this.#readSlots.run(read);
   }
 
-  async #find(): Promise<StreamInfo> {
-    const { create, replicas } = this.#choice;
-    const requestInfo = () => this.connection.askJetStream((nats) => requestStreamInfo(nats, this.name));
+  async #findOrCreate(): Promise<StreamInfo> {
+    const { create, replicas } = this.#options;
+    const requestInfo = () => this.connection.requestJetStream((nats) => requestStreamInfo(nats, this.name));
     try {
       return await requestInfo();
     } catch (error) {
-      if (!create || !isMissing(error)) throw error;
+      if (!create || !isStreamNotFound(error)) throw error;
     }
     try {
       return await this.#create(replicas ?? (this.connection.isClustered ? DEFAULT_REPLICAS : 1));
@@ -347,7 +353,7 @@ export class Stream {
   }
 
   #create(replicas: number): Promise<StreamInfo> {
-    return this.connection.askJetStream(async (nats) => {
+    return this.connection.requestJetStream(async (nats) => {
       const { streams } = await jetstreamManager(nats, { checkAPI: false });
       return await streams.add({
         name: this.name,
@@ -355,32 +361,32 @@ export class Stream {
         storage: StorageType.File,
         retention: RetentionPolicy.Limits,
         num_replicas: replicas,
-        ...this.hasRelease(12) ? { allow_atomic: true } : {},
-        ...this.#choice.config,
+        ...this.hasMinorVersion(12) ? { allow_atomic: true } : {},
+        ...this.#options.config,
       });
     });
   }
 
-  #learn({ created, config, state }: StreamInfo): StreamState {
+  #applyInfo({ created, config, state }: StreamInfo): StreamState {
     // The times are always text, but some releases of the client declare them as dates.
-    this.#id = streamIdOf(`${created}`);
+    this.#id = toStreamId(`${created}`);
     this.#duplicateWindowMs = config.duplicate_window / 1e6;
-    this.#admission = {
+    this.#publishPolicy = {
       isAtomic: config.allow_atomic === true && config.num_replicas > 1,
       maxMessageBytes: config.max_msg_size > 0 ? config.max_msg_size : Infinity,
       refusesWhenFull: config.discard === "new",
     };
     const { subjects = [], sources = [], mirror } = config;
-    this.#isOwn = sources.every(({ name }) => name === `${this.name}-later`) && mirror === undefined &&
-      subjects.every((subject) => covers(`${this.prefix}.>`, subject));
+    this.#isExclusive = sources.every(({ name }) => name === `${this.name}-later`) && mirror === undefined &&
+      subjects.every((subject) => coversSubject(`${this.prefix}.>`, subject));
     this.#isReplicated = config.num_replicas > 1;
     const { first_seq, first_ts, last_seq, last_ts, messages } = state;
     return {
       // A stream that was never used has 0 here.
       first: Math.max(first_seq, 1),
-      firstTime: normalTime(`${messages === 0 ? last_ts : first_ts}`),
+      firstTime: normalizeServerTime(`${messages === 0 ? last_ts : first_ts}`),
       last: last_seq,
-      lastTime: normalTime(`${last_ts}`),
+      lastTime: normalizeServerTime(`${last_ts}`),
     };
   }
 }
@@ -397,19 +403,19 @@ export async function requestStreamInfo(nats: NatsConnection, name: string): Pro
   return info;
 }
 
-function deliveryFrom(start: ConsumerStart): Partial<ConsumerConfig> {
+function toDeliverPolicy(start: ConsumerStart): Partial<ConsumerConfig> {
   if (start === "latest") return { deliver_policy: DeliverPolicy.LastPerSubject };
   if ("since" in start) return { deliver_policy: DeliverPolicy.StartTime, opt_start_time: start.since };
   return { deliver_policy: DeliverPolicy.StartSequence, opt_start_seq: start.after + 1 };
 }
 
 /** Whether a retry would fail, too. */
-export function isFinal(error: unknown): boolean {
+export function isPermanentError(error: unknown): boolean {
   if (isForbidden(error) || error instanceof errors.ClosedConnectionError) return true;
   return error instanceof JetStreamApiError && error.status < 500 && error.code !== CONSUMER_NOT_FOUND;
 }
 
 /** Whether an error means that there is no such stream. */
-export function isMissing(error: unknown): boolean {
+export function isStreamNotFound(error: unknown): boolean {
   return error instanceof JetStreamApiError && error.code === STREAM_NOT_FOUND;
 }

@@ -1,6 +1,6 @@
 /**
- * Follows a stream with a push consumer. Its heartbeats report how far the server has scanned for a filter. Without them,
- * removed events of other topics would count as a gap.
+ * Follows a stream with a push consumer. Its heartbeats report how far the server has scanned for a filter. Without
+ * them, removed events of other topics would count as a gap.
  *
  * @see https://docs.nats.io/nats-concepts/jetstream/consumers
  * @module
@@ -10,38 +10,38 @@ import type { TailListener } from "../../../bus/subscription/tail.ts";
 import { BusError } from "../../../errors/bus_error.ts";
 import type { GapError } from "../../../event/errors.ts";
 import type { BusEvent } from "../../../event/event.ts";
-import { classifyNatsError, natsReason } from "../error_reason.ts";
-import { formatEventId, type Offset, offsetAt } from "../event_id.ts";
+import { classifyNatsError, describeNatsError } from "../error_reason.ts";
+import { createOffset, formatEventId, type Offset } from "../event_id.ts";
 import { errors, type Msg, type Subscription } from "../library.ts";
 import { readMessage } from "../message.ts";
 import type { ConnectionListener } from "../server_connection.ts";
-import { hasOtherEvent, insertGap, type Jump, replacedGap, toPage } from "./gap.ts";
+import { createReplacedGap, insertGap, isSequenceReused, type SequenceJump, toPage } from "./gap.ts";
 import { StreamInterest } from "./interest.ts";
 import type { Stream } from "./stream.ts";
 
 /** Maximum time between two messages from the server, in milliseconds. Without events it sends heartbeats. */
-const HEARTBEAT_MS = 2000;
+const HEARTBEAT_INTERVAL_MS = 2000;
 
 /**
  * The same for changing filters, and the minimum that a server accepts. Only heartbeats move the tail past unwanted
  * events. A replay that is ahead waits for that, and a consumer with a new subject reads its events from there.
  */
-const SELECTIVE_HEARTBEAT_MS = 100;
+const SELECTION_HEARTBEAT_INTERVAL_MS = 100;
 
 /**
  * Follows a stream until the signal is aborted. After a reconnect, a lost message or a change of the filters, a new
  * consumer continues.
  *
- * @param wanted fixed filters, or changing ones
+ * @param filters fixed filters, or changing ones
  * @throws {BusError} If the stream is removed or replaced, or the server refuses a request.
  */
 export async function followStream(
   stream: Stream,
   listener: TailListener<Offset>,
   signal: AbortSignal,
-  wanted: readonly string[] | StreamInterest,
+  filters: readonly string[] | StreamInterest,
 ): Promise<void> {
-  const interest = wanted instanceof StreamInterest ? wanted : undefined;
+  const interest = filters instanceof StreamInterest ? filters : undefined;
   let current: PushConsumer | undefined;
   interest?.watch(() => current?.wake(), signal);
   const append = (page: Page<Offset>) => {
@@ -50,12 +50,15 @@ export async function followStream(
   };
   let offset: Offset | undefined;
   while (!signal.aborted) {
-    const subjects = wanted instanceof StreamInterest ? wanted.updateSubjects() : stream.subjectsOf(wanted);
+    const subjects = filters instanceof StreamInterest ? filters.updateSubjects() : stream.toFilterSubjects(filters);
     using consumer = current = new PushConsumer(stream, subjects, signal);
     try {
-      const { after, gaps } = await consumer.ask(async () => {
+      const { after, gaps } = await consumer.requestWithRetry(async () => {
         const start = await findStart(stream, offset);
-        await consumer.create(start.after.sequence, interest === undefined ? HEARTBEAT_MS : SELECTIVE_HEARTBEAT_MS);
+        await consumer.create(
+          start.after.sequence,
+          interest === undefined ? HEARTBEAT_INTERVAL_MS : SELECTION_HEARTBEAT_INTERVAL_MS,
+        );
         return start;
       });
       if (offset === undefined) listener.start(after);
@@ -67,7 +70,7 @@ export async function followStream(
       }
       while (!interest?.hasChanged) offset = append(await consumer.readPage(offset));
       // The next consumer cannot determine whether removed events matched, so this one advances past them first.
-      const { first } = await consumer.ask(() => stream.info());
+      const { first } = await consumer.requestWithRetry(() => stream.fetchState());
       while (offset.passed < first - 1) offset = append(await consumer.readPage(offset));
       offset = skipPassed(offset);
     } catch (error) {
@@ -81,13 +84,13 @@ export async function followStream(
  * events there that are older than its subscription.
  */
 function skipPassed(offset: Offset): Offset {
-  return offset.passed > offset.sequence ? offsetAt(offset.streamId, offset.passed) : offset;
+  return offset.passed > offset.sequence ? createOffset(offset.streamId, offset.passed) : offset;
 }
 
 /** Returns where the next consumer begins, and the gaps that have opened since the last one ended at an offset. */
 async function findStart(stream: Stream, offset: Offset | undefined) {
-  const state = await stream.info(offset);
-  if (offset === undefined) return { after: offsetAt(stream.id, state.last), gaps: [] };
+  const state = await stream.fetchState(offset);
+  if (offset === undefined) return { after: createOffset(stream.id, state.last), gaps: [] };
   const { sequence, streamId, time } = offset;
   if (streamId !== stream.id || state.last < sequence) {
     throw new BusError(
@@ -96,23 +99,26 @@ async function findStart(stream: Stream, offset: Offset | undefined) {
         "and events may have been missed",
     );
   }
-  const isReplaced = await hasOtherEvent(stream, offset);
-  const lost: GapError[] = isReplaced ? [replacedGap(stream, state, formatEventId(offset))] : [];
+  const isReplaced = await isSequenceReused(stream, offset);
+  const replacedGaps: GapError[] = isReplaced ? [createReplacedGap(stream, state, formatEventId(offset))] : [];
   // If the server has lost its last events, it has yet to search those that replace them.
   const after = { ...offset, time: isReplaced ? undefined : time, passed: Math.min(offset.passed, state.last) };
-  return { after, gaps: insertGap(stream, lost, [{ at: lost.length, after: after.passed, before: Infinity }], state) };
+  return {
+    after,
+    gaps: insertGap(stream, replacedGaps, [{ at: replacedGaps.length, after: after.passed, before: Infinity }], state),
+  };
 }
 
 /** A consumer has ended, and another one can continue. */
 class ConsumerLostError extends Error {}
 
 /** The messages that a consumer has received. */
-interface Received {
+interface ReceivedBatch {
   readonly events: BusEvent[];
   /** The positions among them where the stream may have removed events. */
-  readonly jumps: Jump[];
+  readonly jumps: SequenceJump[];
   /** The sequence up to which the server has searched. */
-  searched: number;
+  scannedSequence: number;
 }
 
 /** One JetStream consumer whose events the server pushes. */
@@ -127,13 +133,13 @@ class PushConsumer implements ConnectionListener, Disposable {
   #waiter: { receive?(): void; reject(error: Error): void } | undefined;
   #failure: Error | undefined;
   /** Number of events that it has delivered. */
-  #delivered = 0;
+  #deliveredCount = 0;
   /** Number of events that the stream had for it when it was created. */
-  #stored = 0;
+  #initialBacklog = 0;
   /** Whether the server had further events for it after the last one. */
   #hasPending = false;
-  #wasHeard = true;
-  #silenceTimer: ReturnType<typeof setInterval> | undefined;
+  #hasRecentMessage = true;
+  #heartbeatTimer: ReturnType<typeof setInterval> | undefined;
 
   constructor(stream: Stream, subjects: readonly string[], signal: AbortSignal) {
     this.#stream = stream;
@@ -142,19 +148,19 @@ class PushConsumer implements ConnectionListener, Disposable {
     this.#inbox = stream.connection.nats.subscribe(`_INBOX.${this.#name}`, {
       callback: (error, message) => {
         if (error !== null) {
-          return this.lost(
+          return this.onLost(
             new BusError(
               classifyNatsError(error),
-              `${stream.connection.address} does not send events: ${natsReason(error)}`,
+              `${stream.connection.address} does not send events: ${describeNatsError(error)}`,
             ),
           );
         }
-        this.#wasHeard = true;
+        this.#hasRecentMessage = true;
         this.#messages.push(message);
         this.wake();
       },
     });
-    stream.connection.add(this);
+    stream.connection.addListener(this);
     signal.addEventListener("abort", this.#end);
   }
 
@@ -162,7 +168,7 @@ class PushConsumer implements ConnectionListener, Disposable {
   async create(after: number, heartbeatMs: number): Promise<void> {
     const stream = this.#stream;
     const { num_pending, delivered } = await stream.manager.consumers.add(stream.name, {
-      ...stream.consumer({ after }, this.#subjects),
+      ...stream.createConsumerConfig({ after }, this.#subjects),
       name: this.#name,
       deliver_subject: `_INBOX.${this.#name}`,
       flow_control: true,
@@ -174,25 +180,25 @@ class PushConsumer implements ConnectionListener, Disposable {
     });
     if (this.#failure !== undefined) return;
     this.#hasPending = num_pending > 0;
-    this.#stored = num_pending + delivered.consumer_seq;
-    this.#silenceTimer = setInterval(() => {
-      if (!this.#wasHeard && stream.connection.isUp) this.#end();
-      this.#wasHeard = false;
-    }, 2 * HEARTBEAT_MS);
+    this.#initialBacklog = num_pending + delivered.consumer_seq;
+    this.#heartbeatTimer = setInterval(() => {
+      if (!this.#hasRecentMessage && stream.connection.isConnected) this.#end();
+      this.#hasRecentMessage = false;
+    }, 2 * HEARTBEAT_INTERVAL_MS);
   }
 
   /** Sends a request until it succeeds. Rejects at once when the consumer ends. */
-  ask<Answer>(request: () => Promise<Answer>): Promise<Answer> {
+  requestWithRetry<Result>(request: () => Promise<Result>): Promise<Result> {
     return new Promise((resolve, reject) => {
       if (this.#failure !== undefined) return reject(this.#failure);
       this.#waiter = { reject };
-      this.#stream.insist(request, () => this.#failure === undefined).then(resolve, reject);
+      this.#stream.requestWithRetry(request, () => this.#failure === undefined).then(resolve, reject);
     });
   }
 
   /** Whether it has yet to deliver events that were stored before it was created. */
   get isCatchingUp(): boolean {
-    return this.#delivered < this.#stored;
+    return this.#deliveredCount < this.#initialBacklog;
   }
 
   /**
@@ -202,13 +208,13 @@ class PushConsumer implements ConnectionListener, Disposable {
    */
   async readPage(offset: Offset, interest?: StreamInterest): Promise<Page<Offset>> {
     const stream = this.#stream;
-    const { events, jumps, searched } = await this.#receive(offset.passed);
+    const { events, jumps, scannedSequence } = await this.#receive(offset.passed);
     const arrivals = jumps.length === 0
       ? events
-      : insertGap(stream, events, jumps, await this.ask(() => stream.info()));
-    const wanted = interest &&
-      arrivals.filter((arrival) => arrival instanceof Error || interest.wasWanted(arrival.topic));
-    return toPage(offset, wanted ?? arrivals, searched);
+      : insertGap(stream, events, jumps, await this.requestWithRetry(() => stream.fetchState()));
+    const filtered = interest &&
+      arrivals.filter((arrival) => arrival instanceof Error || interest.wasSubscribed(arrival.topic));
+    return toPage(offset, filtered ?? arrivals, scannedSequence);
   }
 
   /** Ends the wait of {@linkcode readPage} with an empty page. */
@@ -219,76 +225,78 @@ class PushConsumer implements ConnectionListener, Disposable {
   /**
    * Waits for messages, and reads all that have come.
    *
-   * @param searched the sequence up to which the server has searched so far
+   * @param scannedSequence the sequence up to which the server has searched so far
    */
-  async #receive(searched: number): Promise<Received> {
+  async #receive(scannedSequence: number): Promise<ReceivedBatch> {
     if (this.#failure === undefined && this.#messages.length === 0) {
       await new Promise<void>((receive, reject) => this.#waiter = { receive, reject });
     }
     if (this.#failure !== undefined) throw this.#failure;
-    const received: Received = { events: [], jumps: [], searched };
+    const received: ReceivedBatch = { events: [], jumps: [], scannedSequence };
     const messages = this.#messages;
     this.#messages = [];
     for (const message of messages) {
-      const read = readMessage(this.#stream, message);
-      if (read === undefined) {
+      const parsed = readMessage(this.#stream, message);
+      if (parsed === undefined) {
         this.#readStatus(message, received);
         continue;
       }
-      if (read.delivered !== ++this.#delivered) throw new ConsumerLostError();
+      if (parsed.consumerSequence !== ++this.#deliveredCount) throw new ConsumerLostError();
       // On a replica that lags, a consumer may begin earlier than requested.
-      if (read.sequence <= searched) continue;
-      this.#noteJump(received, read.sequence);
-      received.events.push(read.event);
-      received.searched = read.sequence;
-      this.#hasPending = read.pending > 0;
+      if (parsed.sequence <= scannedSequence) continue;
+      this.#recordJump(received, parsed.sequence);
+      received.events.push(parsed.event);
+      received.scannedSequence = parsed.sequence;
+      this.#hasPending = parsed.pending > 0;
     }
     return received;
   }
 
   /** Handles a heartbeat, or a request for flow control. */
-  #readStatus(message: Msg, received: Received): void {
+  #readStatus(message: Msg, received: ReceivedBatch): void {
     const { headers } = message;
     if (headers?.code !== 100) return;
     if (message.reply) message.respond();
-    const stalled = headers.get("Nats-Consumer-Stalled");
-    if (stalled !== "") this.#stream.connection.nats.publish(stalled);
+    const flowControlSubject = headers.get("Nats-Consumer-Stalled");
+    if (flowControlSubject !== "") this.#stream.connection.nats.publish(flowControlSubject);
     const delivered = headers.get("Nats-Last-Consumer");
     if (delivered === "") return;
-    if (Number(delivered) !== this.#delivered) throw new ConsumerLostError();
-    const searched = Number(headers.get("Nats-Last-Stream"));
-    this.#noteJump(received, searched + 1);
-    received.searched = Math.max(received.searched, searched);
+    if (Number(delivered) !== this.#deliveredCount) throw new ConsumerLostError();
+    const scannedSequence = Number(headers.get("Nats-Last-Stream"));
+    this.#recordJump(received, scannedSequence + 1);
+    received.scannedSequence = Math.max(received.scannedSequence, scannedSequence);
     // A server that waits for this client may have more events.
-    this.#hasPending = stalled !== "";
-    if (!this.#hasPending) this.#stored = 0;
+    this.#hasPending = flowControlSubject !== "";
+    if (!this.#hasPending) this.#initialBacklog = 0;
   }
 
   /** Records a jump in the sequence. If the consumer was up to date, a filter explains it: these were other topics. */
-  #noteJump({ events, jumps, searched }: Received, before: number): void {
-    const isUnexplained = this.#hasPending || this.#stream.briefSubjects(this.#subjects).length === 0;
-    if (before > searched + 1 && isUnexplained) jumps.push({ at: events.length, after: searched, before });
+  #recordJump({ events, jumps, scannedSequence }: ReceivedBatch, before: number): void {
+    const isUnexplained = this.#hasPending || this.#stream.omitRedundantFilter(this.#subjects).length === 0;
+    if (before > scannedSequence + 1 && isUnexplained) {
+      jumps.push({ at: events.length, after: scannedSequence, before });
+    }
   }
 
   /** The server may have restarted, and messages may be lost. */
-  up(): void {
+  onReconnect(): void {
     this.#end();
   }
 
-  lost(error: Error): void {
+  onLost(error: Error): void {
     this.#failure ??= error;
     this.#waiter?.reject(this.#failure);
   }
 
-  readonly #end = () => this.lost(new ConsumerLostError());
+  readonly #end = () => this.onLost(new ConsumerLostError());
 
   [Symbol.dispose](): void {
     const { connection } = this.#stream;
     this.#end();
-    clearInterval(this.#silenceTimer);
+    clearInterval(this.#heartbeatTimer);
     this.#signal.removeEventListener("abort", this.#end);
-    connection.delete(this);
+    connection.removeListener(this);
     this.#inbox.unsubscribe();
-    if (connection.isUp) this.#stream.removeConsumer(this.#name);
+    if (connection.isConnected) this.#stream.removeConsumer(this.#name);
   }
 }

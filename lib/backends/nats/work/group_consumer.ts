@@ -9,10 +9,10 @@ import { BusError } from "../../../errors/bus_error.ts";
 import { compileFilters } from "../../../filter/filter.ts";
 import { checkGroupFilters } from "../../../work/errors.ts";
 import type { WorkOptions } from "../../../work/work.ts";
-import { classifyNatsError, natsReason } from "../error_reason.ts";
+import { classifyNatsError, describeNatsError } from "../error_reason.ts";
 import { AckPolicy, type ApiError, type ConsumerInfo, DeliverPolicy, errors, JetStreamApiError } from "../library.ts";
 import type { ConnectionListener } from "../server_connection.ts";
-import { CONSUMER_NOT_FOUND, isFinal, isMissing, type Stream } from "../stream/stream.ts";
+import { CONSUMER_NOT_FOUND, isPermanentError, isStreamNotFound, type Stream } from "../stream/stream.ts";
 
 /**
  * Prefix of the names of consumers that are work groups. Other consumers of the stream may belong to other programs.
@@ -26,21 +26,21 @@ export const CONSUMER_PREFIX = "work-";
 const ACK_WAIT_MS = 30_000;
 
 /** Maximum number of pull requests that wait at the server. Each worker has one or a few. */
-const MAX_REQUESTS = 8192;
+const MAX_WAITING_PULLS = 8192;
 
 /** Maximum time for the server's confirmation of an answer, in milliseconds. */
-const CONFIRM_MS = 5000;
+const REQUEST_TIMEOUT_MS = 5000;
 /** Time until an answer is sent again, in milliseconds. */
-const RETRY_MS = 250;
+const RETRY_DELAY_MS = 250;
 
 /** Why a request fails while there is no connection. */
-const DOWN = "the connection has ended";
+const DISCONNECTED_MESSAGE = "the connection has ended";
 
 /** Describes the consumer to the user of other tools, and holds the filters: subjects cannot express all of them. */
-const DESCRIPTION = /^Ollie's work group on (\S+) for (\[.*\])$/;
+const DESCRIPTION_PATTERN = /^Ollie's work group on (\S+) for (\[.*\])$/;
 
 /** The longest time until another attempt, in milliseconds. A hundred years fit in JetStream's nanoseconds. */
-export const NEVER_MS = 100 * 365 * 86_400_000;
+export const MAX_DELAY_MS = 100 * 365 * 86_400_000;
 
 /** The consumer of one work group. */
 export class GroupConsumer {
@@ -80,7 +80,7 @@ export class GroupConsumer {
    * @returns `undefined` if it is not a work group of this bus
    */
   static from(stream: Stream, info: ConsumerInfo): GroupConsumer | undefined {
-    const [, prefix, filters] = DESCRIPTION.exec(info.config.description ?? "") ?? [];
+    const [, prefix, filters] = DESCRIPTION_PATTERN.exec(info.config.description ?? "") ?? [];
     if (prefix !== stream.prefix || !info.name.startsWith(CONSUMER_PREFIX)) return undefined;
     return new GroupConsumer(stream, info.name.slice(CONSUMER_PREFIX.length), JSON.parse(filters), info);
   }
@@ -100,26 +100,26 @@ export class GroupConsumer {
     filters: readonly string[] | undefined,
     { from = "start", graceMs = 0 }: Pick<WorkOptions, "from" | "graceMs">,
   ): Promise<GroupConsumer> {
-    const info = await consumerInfo(stream, group) ?? await create(stream, group, filters ?? [">"], from);
-    const found = GroupConsumer.from(stream, info);
-    if (found === undefined) {
+    const info = await fetchConsumerInfo(stream, group) ?? await createConsumer(stream, group, filters ?? [">"], from);
+    const consumer = GroupConsumer.from(stream, info);
+    if (consumer === undefined) {
       throw new BusError(
         "conflict",
         `cannot work on the group ${group}: the stream ${JSON.stringify(stream.name)} has a consumer ` +
           `${info.name} for another program or another prefix; use another name`,
       );
     }
-    checkGroupFilters(group, filters, found.filters);
+    checkGroupFilters(group, filters, consumer.filters);
     // The ack-wait must cover the grace period and an equal renewal window, which is capped at the default ack-wait.
-    const neededMs = Math.ceil(graceMs + Math.min(graceMs, ACK_WAIT_MS));
-    if (found.ackWaitMs >= neededMs) return found;
-    const updated = await stream.manager.consumers.update(stream.name, info.name, { ack_wait: neededMs * 1e6 });
-    return new GroupConsumer(stream, group, found.filters, updated);
+    const minAckWaitMs = Math.ceil(graceMs + Math.min(graceMs, ACK_WAIT_MS));
+    if (consumer.ackWaitMs >= minAckWaitMs) return consumer;
+    const updated = await stream.manager.consumers.update(stream.name, info.name, { ack_wait: minAckWaitMs * 1e6 });
+    return new GroupConsumer(stream, group, consumer.filters, updated);
   }
 
   /** Returns the current state of the consumer; `undefined` if it was deleted. */
-  async info(): Promise<ConsumerInfo | undefined> {
-    const info = await consumerInfo(this.stream, this.group);
+  async fetchInfo(): Promise<ConsumerInfo | undefined> {
+    const info = await fetchConsumerInfo(this.stream, this.group);
     // A node that is starting reports a consumer as missing until it has loaded it.
     if (info === undefined && this.stream.connection.isClustered && await this.#isAssigned()) {
       throw new Error("the group has no leader");
@@ -132,8 +132,8 @@ export class GroupConsumer {
     const { connection: { nats }, manager, name } = this.stream;
     const subject = `${manager.getOptions().apiPrefix}.CONSUMER.NAMES.${name}`;
     for (let offset = 0;;) {
-      const answer = await nats.request(subject, JSON.stringify({ offset }), { timeout: CONFIRM_MS });
-      const { consumers, error } = answer.json<{ consumers?: string[] | null; error?: ApiError }>();
+      const response = await nats.request(subject, JSON.stringify({ offset }), { timeout: REQUEST_TIMEOUT_MS });
+      const { consumers, error } = response.json<{ consumers?: string[] | null; error?: ApiError }>();
       if (error !== undefined) throw new JetStreamApiError(error);
       if (!consumers?.length) return false;
       if (consumers.includes(this.name)) return true;
@@ -149,10 +149,10 @@ export class GroupConsumer {
    */
   async hasLostStream(): Promise<boolean> {
     try {
-      await this.stream.info();
+      await this.stream.fetchState();
       return this.stream.id !== this.#streamId;
     } catch (error) {
-      if (isMissing(error)) return true;
+      if (isStreamNotFound(error)) return true;
       throw error;
     }
   }
@@ -164,11 +164,11 @@ export class GroupConsumer {
    * @param text `+ACK`, `-NAK`, `+WPI` or `+TERM`
    * @throws {BusError} If the server has not confirmed it.
    */
-  async answer(subject: string, text: string): Promise<void> {
+  async sendAck(subject: string, text: string): Promise<void> {
     try {
       await this.#request(subject, text);
     } catch (error) {
-      throw this.#failed(error);
+      throw this.#toAckError(error);
     }
   }
 
@@ -178,39 +178,39 @@ export class GroupConsumer {
    *
    * @param subject the reply subject of the delivery
    * @param job the number of the event in the stream, and when it was delivered, in milliseconds since 1970
-   * @param isWanted whether to send it again
+   * @param shouldRetry whether to send it again
    * @throws {BusError} If the server has not confirmed it.
    */
   async acknowledge(
     subject: string,
     { sequence, since }: { readonly sequence: number; readonly since: number },
-    isWanted: () => boolean,
+    shouldRetry: () => boolean,
   ): Promise<void> {
-    for (let isDoubtful = since <= this.stream.connection.upSince;; isDoubtful = true) {
+    for (let mayHaveRestarted = since <= this.stream.connection.connectedAt;; mayHaveRestarted = true) {
       try {
         // A server that was killed may have forgotten the delivery. It confirms nothing then, and delivers the job
         // again.
-        if (isDoubtful && await this.#hasForgotten(sequence)) return;
+        if (mayHaveRestarted && await this.#hasLostDelivery(sequence)) return;
         return await this.#request(subject, "+ACK");
       } catch (error) {
-        if (isFinal(error) || !isWanted()) throw this.#failed(error);
-        await sleep(RETRY_MS);
+        if (isPermanentError(error) || !shouldRetry()) throw this.#toAckError(error);
+        await sleep(RETRY_DELAY_MS);
       }
     }
   }
 
-  async #hasForgotten(sequence: number): Promise<boolean> {
+  async #hasLostDelivery(sequence: number): Promise<boolean> {
     // The client would buffer the request until it times out.
-    if (!this.stream.connection.isUp) throw new Error(DOWN);
+    if (!this.stream.connection.isConnected) throw new Error(DISCONNECTED_MESSAGE);
     if (await this.hasLostStream()) return true;
-    const info = await this.info();
+    const info = await this.fetchInfo();
     return info !== undefined && info.delivered.stream_seq < sequence;
   }
 
-  #failed(error: unknown): BusError {
+  #toAckError(error: unknown): BusError {
     const reason = error instanceof errors.NoRespondersError
       ? "the group has been deleted, or has no leader"
-      : natsReason(error);
+      : describeNatsError(error);
     return new BusError(classifyNatsError(error), `cannot answer a job of the group ${this.group}: ${reason}`, {
       cause: error,
     });
@@ -219,14 +219,17 @@ export class GroupConsumer {
   /** Sends a request. Rejects when the connection ends, since the answer would not come. */
   async #request(subject: string, text: string): Promise<void> {
     const { connection } = this.stream;
-    const { promise: ended, reject } = Promise.withResolvers<never>();
-    const listener: ConnectionListener = { down: () => reject(new Error(DOWN)), lost: reject };
-    if (!connection.isUp) throw new Error(DOWN);
-    connection.add(listener);
+    const { promise: disconnected, reject } = Promise.withResolvers<never>();
+    const listener: ConnectionListener = {
+      onDisconnect: () => reject(new Error(DISCONNECTED_MESSAGE)),
+      onLost: reject,
+    };
+    if (!connection.isConnected) throw new Error(DISCONNECTED_MESSAGE);
+    connection.addListener(listener);
     try {
-      await Promise.race([connection.nats.request(subject, text, { timeout: CONFIRM_MS }), ended]);
+      await Promise.race([connection.nats.request(subject, text, { timeout: REQUEST_TIMEOUT_MS }), disconnected]);
     } finally {
-      connection.delete(listener);
+      connection.removeListener(listener);
     }
   }
 }
@@ -236,7 +239,7 @@ export class GroupConsumer {
  *
  * @returns `undefined` if there is none
  */
-export async function consumerInfo({ manager, name }: Stream, group: string): Promise<ConsumerInfo | undefined> {
+export async function fetchConsumerInfo({ manager, name }: Stream, group: string): Promise<ConsumerInfo | undefined> {
   try {
     return await manager.consumers.info(name, CONSUMER_PREFIX + group);
   } catch (error) {
@@ -245,13 +248,13 @@ export async function consumerInfo({ manager, name }: Stream, group: string): Pr
   }
 }
 
-async function create(
+async function createConsumer(
   stream: Stream,
   group: string,
   filters: readonly string[],
   from: "start" | "now",
 ): Promise<ConsumerInfo> {
-  const subjects = stream.subjectsOf(filters);
+  const subjects = stream.toFilterSubjects(filters);
   try {
     return await stream.manager.consumers.add(stream.name, {
       durable_name: CONSUMER_PREFIX + group,
@@ -263,12 +266,12 @@ async function create(
       max_ack_pending: -1,
       // JetStream would silently drop a job after its last attempt.
       max_deliver: -1,
-      max_waiting: MAX_REQUESTS,
+      max_waiting: MAX_WAITING_PULLS,
       ...subjects.length > 1 ? { filter_subjects: subjects } : { filter_subject: subjects[0] },
     });
   } catch (error) {
     // Another worker may have created the group at the same moment.
-    const info = await consumerInfo(stream, group);
+    const info = await fetchConsumerInfo(stream, group);
     if (info !== undefined) return info;
     throw error;
   }

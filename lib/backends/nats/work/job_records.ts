@@ -12,17 +12,17 @@
 import { SingleFlight } from "../../../async/single_flight.ts";
 import type { BusEvent } from "../../../event/event.ts";
 import type { JobAnswer } from "../../../work/job.ts";
-import { findDelay, formatFiniteJson, toExpiry } from "../../../work/outcomes.ts";
+import { computeNextAttemptDelay, formatFiniteJson, toExpiredLeaseOutcome } from "../../../work/outcomes.ts";
 import type { OpenJobState, WorkOptions } from "../../../work/work.ts";
 import { parseEventId } from "../event_id.ts";
-import { storedEvent } from "../message.ts";
+import { fetchStoredEvent } from "../message.ts";
 import { StreamReplay } from "../stream/replay.ts";
-import { replaceMessage, SideStream } from "../stream/side_stream.ts";
+import { compareAndSwapMessage, SideStream } from "../stream/side_stream.ts";
 import type { Stream } from "../stream/stream.ts";
-import { NEVER_MS } from "./group_consumer.ts";
+import { MAX_DELAY_MS } from "./group_consumer.ts";
 
 /** The end of the subject of a group's count. It has two parts, so a search for the records does not find it. */
-const COUNT = "count.unhandled";
+const COUNT_SUBJECT_SUFFIX = "count.unhandled";
 
 /** A job that workers have tried. */
 export interface JobRecord {
@@ -75,7 +75,7 @@ export function toRecord(job: AttemptedJob, delayMs: number | undefined, since =
   const { id, time, topic, deliveries, failures, reason } = job;
   const state = delayMs === undefined ? "dead" : failures > 0 || delayMs > 0 ? "retrying" : "waiting";
   // A dead job stays with the consumer, so that an operator can have it delivered again.
-  const due = since + Math.min(delayMs ?? NEVER_MS, NEVER_MS);
+  const due = since + Math.min(delayMs ?? MAX_DELAY_MS, MAX_DELAY_MS);
   return { id, time, topic, state, deliveries, failures, reason: reason || undefined, since, due };
 }
 
@@ -89,26 +89,33 @@ export function applyAnswer(
   if (answer.type === "lease") {
     const { secret, leaseMs } = answer;
     const { retries, backoffMs, graceMs, worker } = options;
-    const kept = { retries, backoffMs, graceMs, worker };
-    const lease = { secret, leaseMs, since: now, expires: now + leaseMs, options: kept, lastReason: job.reason };
-    return { ...applyAnswer(job, toExpiry(leaseMs), options, lease.expires), lease };
+    const leaseOptions = { retries, backoffMs, graceMs, worker };
+    const lease = {
+      secret,
+      leaseMs,
+      since: now,
+      expires: now + leaseMs,
+      options: leaseOptions,
+      lastReason: job.reason,
+    };
+    return { ...applyAnswer(job, toExpiredLeaseOutcome(leaseMs), options, lease.expires), lease };
   }
-  const ended = answer.type === "release" ? job : { ...job, failures: job.failures + 1, reason: answer.reason };
-  return toRecord(ended, findDelay(answer, ended.failures, options), now);
+  const afterAttempt = answer.type === "release" ? job : { ...job, failures: job.failures + 1, reason: answer.reason };
+  return toRecord(afterAttempt, computeNextAttemptDelay(answer, afterAttempt.failures, options), now);
 }
 
 /** The records of all groups of a bus. */
 export class JobRecords {
-  readonly #bus: Stream;
-  readonly #side: SideStream;
+  readonly #busStream: Stream;
+  readonly #sideStream: SideStream;
   /** The unhandled deliveries of each group that the server has yet to count. */
-  readonly #uncounted = new Map<string, number>();
-  readonly #counting = new SingleFlight();
+  readonly #pendingCounts = new Map<string, number>();
+  readonly #countUpdates = new SingleFlight();
 
   /** @param stream the stream of the bus */
   constructor(stream: Stream) {
-    this.#bus = stream;
-    this.#side = new SideStream(stream, "work");
+    this.#busStream = stream;
+    this.#sideStream = new SideStream(stream, "work");
   }
 
   /**
@@ -122,22 +129,22 @@ export class JobRecords {
     sequence: number,
     change: (record: JobRecord) => JobRecord | undefined,
   ): Promise<{ readonly before?: JobRecord; readonly after?: JobRecord }> {
-    const subject = this.#subject(group, sequence);
-    const records = await this.#side.open(false);
+    const subject = this.#formatSubject(group, sequence);
+    const records = await this.#sideStream.open(false);
     for (;;) {
-      const event = records && await storedEvent(records.stream, { last_by_subj: subject });
+      const event = records && await fetchStoredEvent(records.stream, { last_by_subj: subject });
       const before = event && this.#parseRecord(event);
       const after = before && change(before);
       if (records === undefined || event === undefined || after === undefined) return { before, after: before };
       const revision = parseEventId(event.id).sequence;
-      const stored = await replaceMessage(records.stream, { subject, revision }, formatFiniteJson(after));
+      const stored = await compareAndSwapMessage(records.stream, { subject, revision }, formatFiniteJson(after));
       if (stored !== undefined) return { before, after };
     }
   }
 
   /** Creates the stream of the records. A cluster may not be able to do that once a node has failed. */
   async create(): Promise<void> {
-    await this.#side.open(true);
+    await this.#sideStream.open(true);
   }
 
   /**
@@ -146,15 +153,18 @@ export class JobRecords {
    * @param deadline until when to retry finding the stream, in milliseconds since 1970
    */
   async write(group: string, record: JobRecord, deadline = 0): Promise<void> {
-    const records = await this.#bus.insist(() => this.#side.open(true), () => Date.now() < deadline);
-    const subject = this.#subject(group, parseEventId(record.id).sequence);
+    const records = await this.#busStream.requestWithRetry(
+      () => this.#sideStream.open(true),
+      () => Date.now() < deadline,
+    );
+    const subject = this.#formatSubject(group, parseEventId(record.id).sequence);
     await records?.publisher.publish(subject, new TextEncoder().encode(formatFiniteJson(record)));
   }
 
   /** Removes the record of a job, or all records of a group. Returns whether there were any. */
   async remove(group: string, job: number | ">"): Promise<boolean> {
-    const records = await this.#side.open(false);
-    const filter = this.#subject(group, job);
+    const records = await this.#sideStream.open(false);
+    const filter = this.#formatSubject(group, job);
     const result = await records?.stream.manager.streams.purge(records.stream.name, { filter });
     return result !== undefined && result.purged > 0;
   }
@@ -165,7 +175,7 @@ export class JobRecords {
   }
 
   /** Returns the sequences of the events that have records in a group. */
-  async sequences(group: string): Promise<ReadonlySet<number>> {
+  async listSequences(group: string): Promise<ReadonlySet<number>> {
     return new Set((await this.#readEvents(group, true)).map(({ topic }) => Number(topic.slice(group.length + 1))));
   }
 
@@ -174,38 +184,40 @@ export class JobRecords {
    * The difference is the number of jobs that are done.
    */
   async readUnhandled(group: string): Promise<number> {
-    const records = await this.#side.open(false);
-    return records === undefined ? 0 : (await readCount(records.stream, this.#subject(group, COUNT))).count;
+    const records = await this.#sideStream.open(false);
+    return records === undefined
+      ? 0
+      : (await readCount(records.stream, this.#formatSubject(group, COUNT_SUBJECT_SUFFIX))).count;
   }
 
   /** Adds to that number. A wrong count hinders no worker, so after a failure, the next call adds these, too. */
   async addUnhandled(group: string, deliveries: number): Promise<void> {
-    const add = (count: number) => this.#uncounted.set(group, (this.#uncounted.get(group) ?? 0) + count);
+    const add = (count: number) => this.#pendingCounts.set(group, (this.#pendingCounts.get(group) ?? 0) + count);
     add(deliveries);
-    await this.#counting.get(group, async () => {
-      const records = await this.#side.open(true);
-      for (let added; records !== undefined && (added = this.#uncounted.get(group));) {
-        const last = await readCount(records.stream, this.#subject(group, COUNT));
-        if (await replaceMessage(records.stream, last, `${last.count + added}`) !== undefined) add(-added);
+    await this.#countUpdates.runShared(group, async () => {
+      const records = await this.#sideStream.open(true);
+      for (let added; records !== undefined && (added = this.#pendingCounts.get(group));) {
+        const last = await readCount(records.stream, this.#formatSubject(group, COUNT_SUBJECT_SUFFIX));
+        if (await compareAndSwapMessage(records.stream, last, `${last.count + added}`) !== undefined) add(-added);
       }
     }).catch(() => {});
   }
 
   /** Closes the publisher of the records. */
   close(): void {
-    this.#side.close();
+    this.#sideStream.close();
   }
 
-  #subject(group: string, job: number | "*" | ">" | typeof COUNT): string {
-    return `${this.#side.prefix}.${group}.${job}`;
+  #formatSubject(group: string, job: number | "*" | ">" | typeof COUNT_SUBJECT_SUFFIX): string {
+    return `${this.#sideStream.prefix}.${group}.${job}`;
   }
 
   /** Reads the messages of a group. */
   async #readEvents(group: string, headersOnly: boolean): Promise<BusEvent[]> {
-    const records = await this.#side.open(false);
+    const records = await this.#sideStream.open(false);
     if (records === undefined) return [];
-    const replay = new StreamReplay(records.stream, [this.#subject(group, "*")], "latest", { headersOnly });
-    return (await Array.fromAsync(replay.events())).flat();
+    const replay = new StreamReplay(records.stream, [this.#formatSubject(group, "*")], "latest", { headersOnly });
+    return (await Array.fromAsync(replay.readEvents())).flat();
   }
 
   /**
@@ -215,7 +227,7 @@ export class JobRecords {
   #parseRecord(event: BusEvent): JobRecord | undefined {
     try {
       const record: JobRecord = event.json();
-      return parseEventId(record.id).streamId === this.#bus.id ? record : undefined;
+      return parseEventId(record.id).streamId === this.#busStream.id ? record : undefined;
     } catch {
       return undefined;
     }

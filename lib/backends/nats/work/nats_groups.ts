@@ -6,8 +6,8 @@
  */
 import { BusError } from "../../../errors/bus_error.ts";
 import type { BusEvent } from "../../../event/event.ts";
-import { timeAt } from "../../../time/clock.ts";
-import { groupInUse, missingGroup } from "../../../work/errors.ts";
+import { formatEpochMs } from "../../../time/clock.ts";
+import { createGroupInUseError, createMissingGroupError } from "../../../work/errors.ts";
 import { RECENT_STATES } from "../../../work/format.ts";
 import type { JobLease, LeaseAction, SettleResult } from "../../../work/job.ts";
 import {
@@ -21,13 +21,13 @@ import {
 } from "../../../work/work.ts";
 import { isEventId, parseEventId } from "../event_id.ts";
 import type { ConsumerInfo } from "../library.ts";
-import { storedEvent } from "../message.ts";
+import { fetchStoredEvent } from "../message.ts";
 import { StreamReplay } from "../stream/replay.ts";
 import type { Stream } from "../stream/stream.ts";
-import { notNow, type Workplace } from "./delivered_job.ts";
-import { consumerInfo, GroupConsumer, NEVER_MS } from "./group_consumer.ts";
+import { formatNak, type GroupContext } from "./delivered_job.ts";
+import { fetchConsumerInfo, GroupConsumer, MAX_DELAY_MS } from "./group_consumer.ts";
 import { applyAnswer, findLease, type JobRecord, type JobRecords, toRecord } from "./job_records.ts";
-import { askWorkers } from "./worker_reports.ts";
+import { queryWorkers } from "./worker_reports.ts";
 
 /** The parts of a bus that its groups use. */
 export interface GroupSource {
@@ -38,12 +38,12 @@ export interface GroupSource {
 }
 
 /** One group, with its present state. */
-interface Group extends Workplace {
+interface Group extends GroupContext {
   readonly info: ConsumerInfo;
 }
 
 /** The jobs of a group that it has delivered and not finished. */
-interface TriedJobs {
+interface DeliveredJobs {
   /** Number of workers. The holder of a lease counts as one. */
   readonly workers: number;
   /** Number of jobs under a lease. */
@@ -77,51 +77,51 @@ export class NatsGroups implements WorkGroups {
     // A list of all jobs, or of all recent ones, has those that NATS keeps.
     const finished = states.find((state) => state === "done" || state === "cancelled");
     if (finished !== undefined && !RECENT_STATES.every((state) => states.includes(state))) {
-      throw noHistory(`list the ${finished} jobs of the group ${name}`);
+      throw createNoHistoryError(`list the ${finished} jobs of the group ${name}`);
     }
-    const group = await this.#find(name);
-    const { jobs } = await readTriedJobs(group);
+    const group = await this.#findGroup(name);
+    const { jobs } = await readDeliveredJobs(group);
     const waiting = states.includes("waiting") ? await readWaitingJobs(group) : [];
     return [...jobs.values(), ...waiting].filter(({ state }) => states.includes(state)).sort(compareJobs);
   }
 
   async job(name: string, id: string): Promise<JobDetails | undefined> {
-    const job = await findJob(await this.#find(name), id);
+    const job = await findJob(await this.#findGroup(name), id);
     return job && { ...job, attempts: [] };
   }
 
   async payload(name: string, id: string): Promise<Uint8Array | undefined> {
-    const group = await this.#find(name);
+    const group = await this.#findGroup(name);
     return await findJob(group, id) && (await readEvent(group, id))?.payload;
   }
 
   async settle(name: string, lease: JobLease, action: LeaseAction): Promise<SettleResult> {
-    const group = await this.#find(name);
+    const group = await this.#findGroup(name);
     const { records } = group;
     const sequence = findSequence(group, lease.id);
     if (sequence === undefined) return "lost";
-    let isHeld = false;
+    let holdsLease = false;
     const { before, after } = await records.update(name, sequence, (record) => {
-      isHeld = acceptsAction(record, lease, action);
-      return isHeld ? applyLeaseAction(record, action) : undefined;
+      holdsLease = acceptsAction(record, lease, action);
+      return holdsLease ? applyLeaseAction(record, action) : undefined;
     });
-    if (!isHeld || before === undefined || after === undefined) return "lost";
+    if (!holdsLease || before === undefined || after === undefined) return "lost";
     if (action.type === "done") {
       // The record goes last, so that the holder can repeat an acknowledgement that has failed.
-      await answer(group, sequence, "+ACK");
+      await sendAck(group, sequence, "+ACK");
       // Of several acknowledgements, only the one that removes the record counts.
       if (!await records.remove(name, sequence)) return "lost";
       await records.addUnhandled(name, -1);
     } else if (after.lease === undefined || after.due < before.due) {
       // For a longer lease, a worker delays the job again. A message from here could overtake the holder's answer.
-      await answer(group, sequence, notNow(after.due - Date.now()));
+      await sendAck(group, sequence, formatNak(after.due - Date.now()));
     }
     return "ok";
   }
 
   async cancel(name: string, ids: readonly string[]): Promise<number> {
-    const group = await this.#find(name);
-    const { jobs, idle } = await readTriedJobs(group);
+    const group = await this.#findGroup(name);
+    const { jobs, idle } = await readDeliveredJobs(group);
     for (const id of ids) {
       if (jobs.get(id)?.state !== "running" && await findWaitingJob(group, id) === undefined) continue;
       throw new BusError(
@@ -130,12 +130,12 @@ export class NatsGroups implements WorkGroups {
           "attempts; to cancel a waiting or running job, use a directory",
       );
     }
-    return await terminate(group, chooseRecords(idle, ids).filter(({ state }) => state !== "dead"));
+    return await terminateJobs(group, selectRecords(idle, ids).filter(({ state }) => state !== "dead"));
   }
 
   async pause(name: string): Promise<void> {
     const { stream, name: consumer } = await this.#findPausable("pause", name);
-    await stream.manager.consumers.pause(stream.name, consumer, new Date(Date.now() + NEVER_MS));
+    await stream.manager.consumers.pause(stream.name, consumer, new Date(Date.now() + MAX_DELAY_MS));
   }
 
   async resume(name: string): Promise<void> {
@@ -144,45 +144,45 @@ export class NatsGroups implements WorkGroups {
   }
 
   async retry(name: string, ids?: readonly string[]): Promise<number> {
-    const group = await this.#find(name);
-    const chosen = chooseRecords((await readTriedJobs(group)).idle, ids);
-    for (const record of chosen) {
+    const group = await this.#findGroup(name);
+    const selected = selectRecords((await readDeliveredJobs(group)).idle, ids);
+    for (const record of selected) {
       await group.records.write(name, toRecord({ ...record, failures: 0, reason: undefined }, 0));
-      await answer(group, parseEventId(record.id).sequence, notNow(0));
+      await sendAck(group, parseEventId(record.id).sequence, formatNak(0));
     }
-    return chosen.length;
+    return selected.length;
   }
 
   async drop(name: string, ids?: readonly string[]): Promise<number> {
-    const group = await this.#find(name);
-    return await terminate(group, chooseRecords((await readTriedJobs(group)).idle, ids));
+    const group = await this.#findGroup(name);
+    return await terminateJobs(group, selectRecords((await readDeliveredJobs(group)).idle, ids));
   }
 
   async delete(name: string): Promise<void> {
-    const group = await this.#find(name);
+    const group = await this.#findGroup(name);
     const { consumer: { stream, name: consumer }, records } = group;
-    const { workers } = await readTriedJobs(group);
-    if (workers > 0) throw groupInUse(name, workers);
+    const { workers } = await readDeliveredJobs(group);
+    if (workers > 0) throw createGroupInUseError(name, workers);
     await stream.manager.consumers.delete(stream.name, consumer);
     await records.remove(name, ">");
   }
 
   async #findPausable(action: string, name: string): Promise<GroupConsumer> {
-    const { consumer } = await this.#find(name);
-    if (consumer.stream.hasRelease(11)) return consumer;
+    const { consumer } = await this.#findGroup(name);
+    if (consumer.stream.hasMinorVersion(11)) return consumer;
     throw new BusError(
       "unsupported",
       `cannot ${action} the group ${name}: this server of NATS cannot pause a consumer; use NATS 2.11 or later`,
     );
   }
 
-  async #find(name: string): Promise<Group> {
+  async #findGroup(name: string): Promise<Group> {
     const { stream, records } = await this.#connect();
     // The ids of events change if the stream was replaced.
-    await stream.info();
-    const info = await consumerInfo(stream, name);
+    await stream.fetchState();
+    const info = await fetchConsumerInfo(stream, name);
     const consumer = info && GroupConsumer.from(stream, info);
-    if (info === undefined || consumer === undefined) throw missingGroup(name);
+    if (info === undefined || consumer === undefined) throw createMissingGroupError(name);
     return { consumer, records, info };
   }
 }
@@ -192,7 +192,7 @@ export class NatsGroups implements WorkGroups {
  *
  * @param action a verb and its object
  */
-function noHistory(action: string): BusError {
+function createNoHistoryError(action: string): BusError {
   return new BusError(
     "unsupported",
     `cannot ${action}: NATS keeps no finished jobs; for a history of jobs, use a directory`,
@@ -217,10 +217,10 @@ function applyLeaseAction(record: JobRecord, action: LeaseAction): JobRecord | u
   return { ...extended, lease: extended.lease && { ...extended.lease, since } };
 }
 
-async function readTriedJobs({ consumer, records }: Group): Promise<TriedJobs> {
-  const { workers, running } = await askWorkers(consumer);
+async function readDeliveredJobs({ consumer, records }: Group): Promise<DeliveredJobs> {
+  const { workers, running } = await queryWorkers(consumer);
   const recorded = await records.list(consumer.group);
-  const { first } = await consumer.stream.info();
+  const { first } = await consumer.stream.fetchState();
   const jobs = new Map(running.map((job) => [job.id, job]));
   const idle: JobRecord[] = [];
   let leased = 0;
@@ -242,33 +242,33 @@ async function readTriedJobs({ consumer, records }: Group): Promise<TriedJobs> {
 function toJobStatus(record: JobRecord): JobStatus {
   const { deliveries: _, lease: _lease, since, due, reason, ...job } = record;
   const lease = findLease(record);
-  const shown = lease === undefined ? reason : lease.lastReason;
-  const status = shown === undefined ? job : { ...job, reason: shown };
+  const reportedReason = lease === undefined ? reason : lease.lastReason;
+  const status = reportedReason === undefined ? job : { ...job, reason: reportedReason };
   if (lease !== undefined) {
     const { options: { worker }, since } = lease;
-    return { ...status, state: "running", failures: job.failures - 1, worker, since: timeAt(since) };
+    return { ...status, state: "running", failures: job.failures - 1, worker, since: formatEpochMs(since) };
   }
-  if (job.state === "dead") return { ...status, since: timeAt(since) };
-  return job.state === "retrying" ? { ...status, due: timeAt(Math.max(due, Date.now())) } : status;
+  if (job.state === "dead") return { ...status, since: formatEpochMs(since) };
+  return job.state === "retrying" ? { ...status, due: formatEpochMs(Math.max(due, Date.now())) } : status;
 }
 
 /** Returns the records with some ids, or else those of all dead jobs. */
-function chooseRecords(records: readonly JobRecord[], ids: readonly string[] | undefined): JobRecord[] {
-  const named = new Set(ids);
-  return records.filter(({ id, state }) => ids === undefined ? state === "dead" : named.has(id));
+function selectRecords(records: readonly JobRecord[], ids: readonly string[] | undefined): JobRecord[] {
+  const idSet = new Set(ids);
+  return records.filter(({ id, state }) => ids === undefined ? state === "dead" : idSet.has(id));
 }
 
 /** Answers the last delivery of a job in place of the worker that has requeued it. */
-async function answer({ consumer, info }: Group, sequence: number, text: string): Promise<void> {
+async function sendAck({ consumer, info }: Group, sequence: number, text: string): Promise<void> {
   // JetStream accepts the number of any later delivery.
   const subject = `$JS.ACK.${consumer.stream.name}.${consumer.name}.1.${sequence}.${info.delivered.consumer_seq}.0.0`;
-  await consumer.answer(subject, text);
+  await consumer.sendAck(subject, text);
 }
 
 /** Ends jobs that no worker has, and returns their number. */
-async function terminate(group: Group, jobs: readonly JobRecord[]): Promise<number> {
+async function terminateJobs(group: Group, jobs: readonly JobRecord[]): Promise<number> {
   for (const { sequence } of jobs.map(({ id }) => parseEventId(id))) {
-    await answer(group, sequence, "+TERM");
+    await sendAck(group, sequence, "+TERM");
     await group.records.remove(group.consumer.group, sequence);
   }
   return jobs.length;
@@ -280,11 +280,11 @@ async function terminate(group: Group, jobs: readonly JobRecord[]): Promise<numb
  * @throws {BusError} If the group has delivered the job, and neither a worker nor a record has it.
  */
 async function findJob(group: Group, id: string): Promise<JobStatus | undefined> {
-  const job = (await readTriedJobs(group)).jobs.get(id) ?? await findWaitingJob(group, id);
+  const job = (await readDeliveredJobs(group)).jobs.get(id) ?? await findWaitingJob(group, id);
   if (job !== undefined || (findSequence(group, id) ?? Infinity) > group.info.delivered.stream_seq) return job;
   const event = await readEvent(group, id);
   if (event !== undefined && !group.consumer.matches(event.topic)) return undefined;
-  throw noHistory(`look up the job ${JSON.stringify(id)} of the group ${group.consumer.group}`);
+  throw createNoHistoryError(`look up the job ${JSON.stringify(id)} of the group ${group.consumer.group}`);
 }
 
 /** Returns a job if no worker has had it yet. */
@@ -298,9 +298,9 @@ async function findWaitingJob(group: Group, id: string): Promise<JobStatus | und
 async function readWaitingJobs({ consumer: { stream, filters, matches }, info }: Group): Promise<JobStatus[]> {
   if (info.num_pending === 0) return [];
   const after = info.delivered.stream_seq;
-  const replay = new StreamReplay(stream, stream.subjectsOf(filters), { after }, { headersOnly: true });
+  const replay = new StreamReplay(stream, stream.toFilterSubjects(filters), { after }, { headersOnly: true });
   const toJobs = (events: readonly BusEvent[]) => events.filter(({ topic }) => matches(topic)).map(toWaitingJob);
-  return (await Array.fromAsync(replay.events(), toJobs)).flat();
+  return (await Array.fromAsync(replay.readEvents(), toJobs)).flat();
 }
 
 function toWaitingJob({ id, time, topic }: BusEvent): JobStatus {
@@ -316,15 +316,15 @@ function findSequence({ consumer: { stream } }: Group, id: string): number | und
 
 async function readEvent(group: Group, id: string): Promise<BusEvent | undefined> {
   const seq = findSequence(group, id);
-  return seq === undefined ? undefined : await storedEvent(group.consumer.stream, { seq });
+  return seq === undefined ? undefined : await fetchStoredEvent(group.consumer.stream, { seq });
 }
 
 async function readStatus(group: Group): Promise<GroupStatus> {
   const { consumer: { stream, group: name, filters }, records, info } = group;
-  const { workers, leased, jobs: byId } = await readTriedJobs(group);
-  const tried = [...byId.values()];
+  const { workers, leased, jobs: byId } = await readDeliveredJobs(group);
+  const deliveredJobs = [...byId.values()];
   const jobs = { waiting: 0, running: 0, retrying: 0, dead: 0 };
-  for (const state of OPEN_JOB_STATES) jobs[state] = tried.filter((job) => job.state === state).length;
+  for (const state of OPEN_JOB_STATES) jobs[state] = deliveredJobs.filter((job) => job.state === state).length;
   // The jobs of a worker that has vanished are pending, and no worker reports them.
   jobs.running = Math.max(jobs.running, info.num_ack_pending - jobs.waiting - jobs.retrying - jobs.dead);
   jobs.waiting += info.num_pending;
@@ -333,9 +333,10 @@ async function readStatus(group: Group): Promise<GroupStatus> {
   const done = Math.max(0, info.delivered.consumer_seq - notDone);
   // The oldest job has been tried, or is the next event of one of the group's subjects.
   const readNext = (subject: string) =>
-    storedEvent(stream, { seq: info.delivered.stream_seq + 1, next_by_subj: subject });
-  const next = info.num_pending === 0 ? [] : await Promise.all(stream.subjectsOf(filters).map(readNext));
-  const [oldest] = [...tried.filter(({ state }) => state !== "dead"), ...next].flatMap((job) => job?.time ?? []).sort();
+    fetchStoredEvent(stream, { seq: info.delivered.stream_seq + 1, next_by_subj: subject });
+  const next = info.num_pending === 0 ? [] : await Promise.all(stream.toFilterSubjects(filters).map(readNext));
+  const [oldest] = [...deliveredJobs.filter(({ state }) => state !== "dead"), ...next].flatMap((job) => job?.time ?? [])
+    .sort();
   const paused = info.paused ?? false;
   return { name, filters, order: "none", paused, workers, jobs, done, ...oldest === undefined ? {} : { oldest } };
 }

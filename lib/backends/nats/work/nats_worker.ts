@@ -6,30 +6,30 @@
  */
 import { sleep, waitAtMost, Wakeup } from "../../../async/timers.ts";
 import { BusError } from "../../../errors/bus_error.ts";
-import { withinLimit } from "../../../event/payload.ts";
+import { enforcePayloadLimit } from "../../../event/payload.ts";
 import { warn } from "../../../runtime/errors.ts";
 import type { Timer } from "../../../time/clock.ts";
 import { Job } from "../../../work/job.ts";
-import { VANISHED } from "../../../work/outcomes.ts";
-import { delayAfterFailure, type Jobs, type WorkOptions, type WorkRequest } from "../../../work/work.ts";
-import { LEAVE_MS, WorkerJobs } from "../../../work/worker_jobs.ts";
+import { WORKER_LOST_REASON } from "../../../work/outcomes.ts";
+import { computeJobBackoffMs, type Jobs, type WorkOptions, type WorkRequest } from "../../../work/work.ts";
+import { LEAVE_TIMEOUT_MS, WorkerJobs } from "../../../work/worker_jobs.ts";
 import type { Msg, Subscription } from "../library.ts";
 import { readMessage } from "../message.ts";
 import type { ConnectionListener } from "../server_connection.ts";
-import { DeliveredJob, type Delivery, type JobHolder, notNow, type Workplace } from "./delivered_job.ts";
+import { DeliveredJob, type Delivery, formatNak, type GroupContext, type JobHolder } from "./delivered_job.ts";
 import { GroupConsumer } from "./group_consumer.ts";
 import { findLease, type JobRecord, toRecord } from "./job_records.ts";
 import type { GroupSource } from "./nats_groups.ts";
-import { reportWorker } from "./worker_reports.ts";
+import { serveWorkerStatus } from "./worker_reports.ts";
 
 /** Number of times that a worker renews its jobs within the group's ack-wait, less its grace period. */
-const RENEWALS = 6;
+const RENEWALS_PER_ACK_WAIT = 6;
 /** Delay before a worker rejoins its group after an interruption, in milliseconds. */
-const RETRY_MS = 250;
+const RETRY_DELAY_MS = 250;
 /** Time until the server ends a request, in milliseconds. The worker then sends another one. */
-const EXPIRES_MS = 60_000;
+const PULL_EXPIRY_MS = 60_000;
 /** Interval between the server's heartbeats while there are no jobs, in milliseconds. */
-const HEARTBEAT_MS = 5000;
+const HEARTBEAT_INTERVAL_MS = 5000;
 
 /**
  * Adds a worker to a group.
@@ -38,7 +38,7 @@ const HEARTBEAT_MS = 5000;
  * @param onLeft is called when the worker has left
  * @throws {BusError} If NATS cannot honour an option.
  */
-export function workOnNats(connect: () => Promise<GroupSource>, request: WorkRequest, onLeft: () => void): Jobs {
+export function startNatsWorker(connect: () => Promise<GroupSource>, request: WorkRequest, onLeft: () => void): Jobs {
   const { group, filters, options } = request;
   checkOptions(group, options);
   let worker: NatsWorker | undefined;
@@ -50,13 +50,13 @@ export function workOnNats(connect: () => Promise<GroupSource>, request: WorkReq
         const consumer = await GroupConsumer.join(stream, group, filters, options);
         if (jobs.signal.aborted) return;
         if (stream.isReplicated) await records.create();
-        const recorded = await records.sequences(group);
-        if (!jobs.signal.aborted) worker = new NatsWorker(jobs, { consumer, records }, recorded, options);
+        const recordedSequences = await records.listSequences(group);
+        if (!jobs.signal.aborted) worker = new NatsWorker(jobs, { consumer, records }, recordedSequences, options);
       };
       // The workers of a hub join again just after a fault, when a cluster may still elect its leaders.
-      await (stream.isReplicated ? stream.insist(joinGroup, () => !jobs.signal.aborted) : joinGroup());
+      await (stream.isReplicated ? stream.requestWithRetry(joinGroup, () => !jobs.signal.aborted) : joinGroup());
     },
-    wanted: () => worker?.wakeup.notify(),
+    onDemand: () => worker?.wakeup.notify(),
     async leave() {
       await worker?.leave();
       onLeft();
@@ -72,17 +72,17 @@ export function workOnNats(connect: () => Promise<GroupSource>, request: WorkReq
  * @throws {BusError} If NATS cannot honour one of them.
  */
 function checkOptions(group: string, options: WorkOptions): void {
-  const refusal = (option: string, reason: string) =>
+  const createOptionError = (option: string, reason: string) =>
     new BusError(
       "unsupported",
       `cannot work on the group ${group} with the option ${option}: ${reason}; leave it out, or use a directory`,
     );
-  if (options.rate) throw refusal("rate", "NATS does not limit the rate of jobs");
-  if (options.announce) throw refusal("announce", "NATS does not publish the end of a job");
-  if (options.history) throw refusal("history", "NATS keeps no finished jobs");
-  if (options.sync) throw refusal("sync", "NATS decides by its own configuration when it writes to its disk");
+  if (options.rate) throw createOptionError("rate", "NATS does not limit the rate of jobs");
+  if (options.announce) throw createOptionError("announce", "NATS does not publish the end of a job");
+  if (options.history) throw createOptionError("history", "NATS keeps no finished jobs");
+  if (options.sync) throw createOptionError("sync", "NATS decides by its own configuration when it writes to its disk");
   if (options.limit) {
-    throw refusal(
+    throw createOptionError(
       "limit",
       "JetStream's max_ack_pending also counts retrying and dead jobs, which would stop the group",
     );
@@ -97,78 +97,78 @@ function checkOptions(group: string, options: WorkOptions): void {
 }
 
 /** A request for jobs: the server sends as many as the worker has asked for, as soon as there are some. */
-interface JobRequest {
+interface PullRequest {
   readonly inbox: Subscription;
   /** Number of jobs that have not come yet. */
-  rest: number;
+  remaining: number;
   /** When the last job or heartbeat arrived, in milliseconds since 1970. */
-  heard: number;
+  lastMessageAt: number;
 }
 
 /** A worker that has joined its group. */
 class NatsWorker implements ConnectionListener, JobHolder {
   readonly options: WorkOptions;
-  readonly held = new Set<DeliveredJob>();
+  readonly activeJobs = new Set<DeliveredJob>();
   /** When it last ran its timer, in milliseconds since 1970. The server has sent each new delivery after that. */
-  #heard = Date.now();
+  #lastRenewalAt = Date.now();
   /** Notified when the worker may need another request. */
   readonly wakeup = new Wakeup();
   readonly #jobs: WorkerJobs;
-  readonly #reports: Subscription;
-  readonly #requests = new Set<JobRequest>();
+  readonly #statusSubscription: Subscription;
+  readonly #requests = new Set<PullRequest>();
   /** Jobs whose records are being read. */
-  readonly #reading = new Set<Promise<void>>();
-  #place: Workplace;
+  readonly #pendingRedeliveries = new Set<Promise<void>>();
+  #context: GroupContext;
   /** Sequences of the jobs that had records when the connection began. */
-  #recorded: ReadonlySet<number>;
+  #recordedSequences: ReadonlySet<number>;
   /** Whether the connection or a request has failed, so that the worker must find its group again. */
   #isInterrupted: boolean;
-  #renewals: Timer;
+  #renewalTimer: Timer;
 
-  constructor(jobs: WorkerJobs, place: Workplace, recorded: ReadonlySet<number>, options: WorkOptions) {
-    const { connection } = place.consumer.stream;
+  constructor(jobs: WorkerJobs, context: GroupContext, recordedSequences: ReadonlySet<number>, options: WorkOptions) {
+    const { connection } = context.consumer.stream;
     this.options = { worker: `process ${Deno.pid}`, ...options };
     this.#jobs = jobs;
-    this.#place = place;
-    this.#recorded = recorded;
-    this.#isInterrupted = !connection.isUp;
-    this.#reports = reportWorker(place.consumer, this.held);
-    this.#renewals = this.#startRenewals();
-    connection.add(this);
+    this.#context = context;
+    this.#recordedSequences = recordedSequences;
+    this.#isInterrupted = !connection.isConnected;
+    this.#statusSubscription = serveWorkerStatus(context.consumer, this.activeJobs);
+    this.#renewalTimer = this.#startRenewals();
+    connection.addListener(this);
     this.#run().catch((error) => jobs.fail(error));
   }
 
-  down(): void {
-    const { stream, group } = this.#place.consumer;
+  onDisconnect(): void {
+    const { stream, group } = this.#context.consumer;
     this.#dropRequests();
     this.#interrupt();
     warn({ message: `${stream.connection.address} is away; a worker of the group ${group} waits for it` });
   }
 
-  lost(error: BusError): void {
+  onLost(error: BusError): void {
     this.#jobs.fail(error);
   }
 
   async leave(): Promise<void> {
-    const { connection } = this.#place.consumer.stream;
-    clearInterval(this.#renewals);
-    connection.delete(this);
-    this.#reports.unsubscribe();
+    const { connection } = this.#context.consumer.stream;
+    clearInterval(this.#renewalTimer);
+    connection.removeListener(this);
+    this.#statusSubscription.unsubscribe();
     this.wakeup.notify();
     // Do not wait for longer: the server also notices by itself that the worker has left.
-    if (connection.isUp) await waitAtMost(LEAVE_MS, this.#giveBack());
-    for (const job of this.held) job.lose();
+    if (connection.isConnected) await waitAtMost(LEAVE_TIMEOUT_MS, this.#releaseJobs());
+    for (const job of this.activeJobs) job.markLost();
     this.#dropRequests();
   }
 
   /** Releases all jobs, also those in flight. */
-  async #giveBack(): Promise<void> {
+  async #releaseJobs(): Promise<void> {
     await Promise.allSettled([
-      ...Array.from(this.held, (job) => job.giveBack(this.options.graceMs)),
+      ...Array.from(this.activeJobs, (job) => job.release(this.options.graceMs)),
       ...Array.from(this.#requests, ({ inbox }) => inbox.drain()),
     ]);
-    await Promise.all(this.#reading);
-    await Promise.all(Array.from(this.held, (job) => job.giveBack()));
+    await Promise.all(this.#pendingRedeliveries);
+    await Promise.all(Array.from(this.activeJobs, (job) => job.release()));
   }
 
   /** Pulls as many jobs as the caller waits for, until the worker leaves. */
@@ -176,12 +176,12 @@ class NatsWorker implements ConnectionListener, JobHolder {
     const { signal } = this.#jobs;
     while (!signal.aborted) {
       if (this.#isInterrupted) {
-        await sleep(RETRY_MS, signal);
-        if (!signal.aborted && this.#place.consumer.stream.connection.isUp) await this.#findGroup();
+        await sleep(RETRY_DELAY_MS, signal);
+        if (!signal.aborted && this.#context.consumer.stream.connection.isConnected) await this.#rejoinGroup();
         continue;
       }
-      let count = this.#jobs.wanted - this.#reading.size;
-      for (const { rest } of this.#requests) count -= rest;
+      let count = this.#jobs.demand - this.#pendingRedeliveries.size;
+      for (const { remaining } of this.#requests) count -= remaining;
       if (count > 0) this.#requestJobs(count);
       await this.wakeup.wait();
     }
@@ -193,86 +193,102 @@ class NatsWorker implements ConnectionListener, JobHolder {
   }
 
   /** Finds the group after an interruption. Another interruption ends the search. */
-  async #findGroup(): Promise<void> {
-    const { consumer, records } = this.#place;
+  async #rejoinGroup(): Promise<void> {
+    const { consumer, records } = this.#context;
     const { stream, group } = consumer;
     this.#isInterrupted = false;
-    const isWanted = () => !this.#jobs.signal.aborted && !this.#isInterrupted;
+    const shouldRetry = () => !this.#jobs.signal.aborted && !this.#isInterrupted;
     try {
-      if (await stream.insist(() => consumer.hasLostStream(), isWanted)) await this.#recreateGroup(isWanted);
-      else if (await stream.insist(() => consumer.info(), isWanted) === undefined) {
+      if (await stream.requestWithRetry(() => consumer.hasLostStream(), shouldRetry)) {
+        await this.#recreateGroup(shouldRetry);
+      } else if (await stream.requestWithRetry(() => consumer.fetchInfo(), shouldRetry) === undefined) {
         throw new BusError("not-found", `the work group ${group} was deleted`);
       }
       // A server that was killed may have forgotten the last deliveries. It then counts them from the beginning.
-      if (isWanted()) this.#recorded = await stream.insist(() => records.sequences(group), isWanted);
+      if (shouldRetry()) {
+        this.#recordedSequences = await stream.requestWithRetry(() => records.listSequences(group), shouldRetry);
+      }
     } catch (error) {
-      if (isWanted()) throw error;
+      if (shouldRetry()) throw error;
     }
   }
 
   /** Creates the group at the start of a new stream, because the server has lost the old one. */
-  async #recreateGroup(isWanted: () => boolean): Promise<void> {
-    const { consumer: { stream, group, filters }, records } = this.#place;
+  async #recreateGroup(shouldRetry: () => boolean): Promise<void> {
+    const { consumer: { stream, group, filters }, records } = this.#context;
     this.#dropRequests();
-    for (const job of this.held) job.lose();
+    for (const job of this.activeJobs) job.markLost();
     const message = `the stream ${JSON.stringify(stream.name)} is gone; the group ${group} waits for it`;
-    for (let polls = 0; isWanted() && !await stream.insist(() => stream.reopen(), isWanted); polls++) {
+    for (let polls = 0; shouldRetry() && !await stream.requestWithRetry(() => stream.reopen(), shouldRetry); polls++) {
       if (polls === 0) warn({ message });
-      await sleep(RETRY_MS, this.#jobs.signal);
+      await sleep(RETRY_DELAY_MS, this.#jobs.signal);
     }
-    if (!isWanted()) return;
+    if (!shouldRetry()) return;
     const options = { ...this.options, from: "start" } as const;
-    const consumer = await stream.insist(() => GroupConsumer.join(stream, group, filters, options), isWanted);
-    if (!isWanted()) return;
-    this.#place = { consumer, records };
-    clearInterval(this.#renewals);
-    this.#renewals = this.#startRenewals();
+    const consumer = await stream.requestWithRetry(
+      () => GroupConsumer.join(stream, group, filters, options),
+      shouldRetry,
+    );
+    if (!shouldRetry()) return;
+    this.#context = { consumer, records };
+    clearInterval(this.#renewalTimer);
+    this.#renewalTimer = this.#startRenewals();
   }
 
   /** Periodically extends the ack deadline of each job, and abandons those about to expire. */
   #startRenewals(): Timer {
-    const renewalMs = (this.#place.consumer.ackWaitMs - (this.options.graceMs ?? 0)) / RENEWALS;
-    this.#heard = Date.now();
+    const renewalMs = (this.#context.consumer.ackWaitMs - (this.options.graceMs ?? 0)) / RENEWALS_PER_ACK_WAIT;
+    this.#lastRenewalAt = Date.now();
     return setInterval(() => {
       const now = Date.now();
       // The process was stopped for long. The jobs in flight may be another worker's by now.
-      if (now - this.#heard > renewalMs * RENEWALS / 2) this.#dropRequests();
-      this.#heard = now;
-      for (const job of this.held) {
-        if (job.mustStopBy(now + renewalMs)) job.lose();
+      if (now - this.#lastRenewalAt > renewalMs * RENEWALS_PER_ACK_WAIT / 2) this.#dropRequests();
+      this.#lastRenewalAt = now;
+      for (const job of this.activeJobs) {
+        if (job.mustStopBy(now + renewalMs)) job.markLost();
         else job.extend().catch(() => {});
       }
       // The server may have forgotten a request.
-      for (const request of this.#requests) if (now - request.heard > 3 * HEARTBEAT_MS) this.#endRequest(request, true);
+      for (const request of this.#requests) {
+        if (now - request.lastMessageAt > 3 * HEARTBEAT_INTERVAL_MS) this.#endRequest(request, true);
+      }
     }, renewalMs);
   }
 
   // Requests.
 
   #requestJobs(count: number): void {
-    const { stream: { connection: { nats }, manager, name: stream }, name } = this.#place.consumer;
+    const { stream: { connection: { nats }, manager, name: stream }, name } = this.#context.consumer;
     const reply = `_INBOX.${crypto.randomUUID()}`;
     const callback = (error: Error | null, message: Msg) => {
       if (error !== null) return this.#endRequest(request, true);
-      request.heard = Date.now();
+      request.lastMessageAt = Date.now();
       // An event has a subject of its own. The server's status messages have that of the request.
       if (message.subject !== reply) {
         this.#receive(message);
-        if (--request.rest === 0) this.#endRequest(request);
+        if (--request.remaining === 0) this.#endRequest(request);
         return;
       }
       // 100 is a heartbeat. With 404 and 408, the request has expired.
       const code = message.headers?.code;
       if (code !== 100) this.#endRequest(request, code !== 404 && code !== 408);
     };
-    const request: JobRequest = { inbox: nats.subscribe(reply, { callback }), rest: count, heard: Date.now() };
+    const request: PullRequest = {
+      inbox: nats.subscribe(reply, { callback }),
+      remaining: count,
+      lastMessageAt: Date.now(),
+    };
     this.#requests.add(request);
-    const body = JSON.stringify({ batch: count, expires: EXPIRES_MS * 1e6, idle_heartbeat: HEARTBEAT_MS * 1e6 });
+    const body = JSON.stringify({
+      batch: count,
+      expires: PULL_EXPIRY_MS * 1e6,
+      idle_heartbeat: HEARTBEAT_INTERVAL_MS * 1e6,
+    });
     nats.publish(`${manager.getOptions().apiPrefix}.CONSUMER.MSG.NEXT.${stream}.${name}`, body, { reply });
   }
 
   /** Ends a request. Its jobs in flight are lost, until the server sends them to another worker. */
-  #endRequest(request: JobRequest, hasFailed = false): void {
+  #endRequest(request: PullRequest, hasFailed = false): void {
     request.inbox.unsubscribe();
     this.#requests.delete(request);
     if (hasFailed) this.#interrupt();
@@ -286,24 +302,31 @@ class NatsWorker implements ConnectionListener, JobHolder {
   // Jobs.
 
   #receive(message: Msg): void {
-    const place = this.#place;
-    const { consumer, records } = place;
-    const read = readMessage(consumer.stream, message);
-    if (read === undefined || message.reply === undefined) return;
-    const delivery = { ...read, subject: message.reply, expires: this.#heard + consumer.ackWaitMs, record: undefined };
-    if (!consumer.matches(read.event.topic)) {
+    const context = this.#context;
+    const { consumer, records } = context;
+    const parsed = readMessage(consumer.stream, message);
+    if (parsed === undefined || message.reply === undefined) return;
+    const delivery = {
+      ...parsed,
+      subject: message.reply,
+      expires: this.#lastRenewalAt + consumer.ackWaitMs,
+      record: undefined,
+    };
+    if (!consumer.matches(parsed.event.topic)) {
       // A subject cannot express each filter.
       message.respond("+ACK");
       records.addUnhandled(consumer.group, 1);
       this.wakeup.notify();
-    } else if (read.deliveries === 1 && !this.#recorded.has(read.sequence)) {
-      this.#deliver(place, delivery);
+    } else if (parsed.deliveries === 1 && !this.#recordedSequences.has(parsed.sequence)) {
+      this.#deliver(context, delivery);
     } else {
-      const reading = this.#redeliver(place, delivery).catch((error) => this.#fail(delivery, error)).finally(() => {
-        this.#reading.delete(reading);
-        this.wakeup.notify();
-      });
-      this.#reading.add(reading);
+      const redelivery = this.#redeliver(context, delivery).catch((error) => this.#fail(delivery, error)).finally(
+        () => {
+          this.#pendingRedeliveries.delete(redelivery);
+          this.wakeup.notify();
+        },
+      );
+      this.#pendingRedeliveries.add(redelivery);
     }
   }
 
@@ -313,44 +336,49 @@ class NatsWorker implements ConnectionListener, JobHolder {
   }
 
   /** Delivers a job that was delivered before, unless it is leased or dead. */
-  async #redeliver(place: Workplace, delivery: Delivery): Promise<void> {
-    const { consumer, records } = place;
+  async #redeliver(context: GroupContext, delivery: Delivery): Promise<void> {
+    const { consumer, records } = context;
     const { group, stream } = consumer;
     const { event: { id, time, topic }, sequence, deliveries, subject } = delivery;
     // Removing an expired lease keeps its holder from answering at the same moment.
     const checkLease = (record: JobRecord) =>
       findLease(record) ? { ...record, deliveries } : record.lease && { ...record, lease: undefined };
     const update = () => records.update(group, sequence, checkLease);
-    let { after: record } = await stream.insist(
+    let { after: record } = await stream.requestWithRetry(
       update,
       () => !this.#jobs.signal.aborted && Date.now() < delivery.expires,
     );
     if (record?.lease !== undefined) {
       // The lease was extended, or the server has forgotten the delay. If this message is lost, the job comes again.
-      await consumer.answer(subject, notNow(record.due - Date.now())).catch(() => {});
+      await consumer.sendAck(subject, formatNak(record.due - Date.now())).catch(() => {});
       return await records.addUnhandled(group, 1);
     }
-    const bury = (dead: JobRecord) =>
-      new DeliveredJob(place, delivery, this).putBack(toRecord({ ...dead, deliveries }, undefined));
+    const markDead = (dead: JobRecord) =>
+      new DeliveredJob(context, delivery, this).requeue(toRecord({ ...dead, deliveries }, undefined));
     // Its last worker or the server has stopped before the job could be parked as dead.
-    if (record?.state === "dead") return await bury(record);
-    const vanished = deliveries - 1 - (record?.deliveries ?? 0);
-    if (vanished > 0) {
+    if (record?.state === "dead") return await markDead(record);
+    const abandonedAttempts = deliveries - 1 - (record?.deliveries ?? 0);
+    if (abandonedAttempts > 0) {
       // JetStream does not report which worker has vanished. A hub assumes that it was a hub, which no job can kill.
-      const failures = (record?.failures ?? 0) + (this.options.proxy ? 0 : vanished);
-      record = toRecord({ id, time, topic, deliveries: deliveries - 1, failures, reason: VANISHED }, 0);
-      await Promise.all([records.write(group, record, delivery.expires), records.addUnhandled(group, vanished)]);
-      if (!this.options.proxy && delayAfterFailure(failures, this.options) === undefined) return await bury(record);
+      const failures = (record?.failures ?? 0) + (this.options.proxy ? 0 : abandonedAttempts);
+      record = toRecord({ id, time, topic, deliveries: deliveries - 1, failures, reason: WORKER_LOST_REASON }, 0);
+      await Promise.all([
+        records.write(group, record, delivery.expires),
+        records.addUnhandled(group, abandonedAttempts),
+      ]);
+      if (!this.options.proxy && computeJobBackoffMs(failures, this.options) === undefined) {
+        return await markDead(record);
+      }
     }
-    this.#deliver(place, { ...delivery, record });
+    this.#deliver(context, { ...delivery, record });
   }
 
-  #deliver(place: Workplace, delivery: Delivery): void {
-    const job = new DeliveredJob(place, delivery, this);
+  #deliver(context: GroupContext, delivery: Delivery): void {
+    const job = new DeliveredJob(context, delivery, this);
     // The message has waited for this process for too long. The server sends it again, and the caller needs another.
     if (job.mustStopBy(Date.now())) return this.wakeup.notify();
-    this.held.add(job);
-    const event = withinLimit(place.consumer.stream.connection.address, delivery.event);
+    this.activeJobs.add(job);
+    const event = enforcePayloadLimit(context.consumer.stream.connection.address, delivery.event);
     if (!(event instanceof Error)) return this.#jobs.deliver(new Job(event, job));
     // Another attempt would fail, too.
     job.answer({ type: "fail", reason: event.message }).catch((error) => this.#fail(delivery, error));

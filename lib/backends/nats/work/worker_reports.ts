@@ -10,29 +10,29 @@ import type { DeliveredJob } from "./delivered_job.ts";
 import type { GroupConsumer } from "./group_consumer.ts";
 
 /** Maximum time for the first answer, in milliseconds. Each further one must come within 300 ms of the one before. */
-const WAIT_MS = 1000;
+const FIRST_RESPONSE_TIMEOUT_MS = 1000;
 
 /** Reports a worker and its jobs to each operator that asks, until the subscription is cancelled. */
-export function reportWorker(consumer: GroupConsumer, jobs: ReadonlySet<DeliveredJob>): Subscription {
+export function serveWorkerStatus(consumer: GroupConsumer, jobs: ReadonlySet<DeliveredJob>): Subscription {
   return consumer.stream.connection.nats.subscribe(formatSubject(consumer), {
-    callback: (error, question) => {
+    callback: (error, request) => {
       if (error !== null) return;
-      question.respond();
-      for (const { status } of jobs) question.respond(JSON.stringify(status));
+      request.respond();
+      for (const { status } of jobs) request.respond(JSON.stringify(status));
     },
   });
 }
 
 /** Returns the number of a group's workers, and their jobs. */
-export async function askWorkers(consumer: GroupConsumer): Promise<{ workers: number; running: JobStatus[] }> {
+export async function queryWorkers(consumer: GroupConsumer): Promise<{ workers: number; running: JobStatus[] }> {
   let workers = 0;
   const running: JobStatus[] = [];
   try {
-    const options = { strategy: "stall", maxWait: WAIT_MS, noMux: true } as const;
-    const answers = await consumer.stream.connection.nats.requestMany(formatSubject(consumer), "", options);
-    for await (const answer of answers) {
-      if (answer.data.length === 0) workers++;
-      else running.push(answer.json());
+    const options = { strategy: "stall", maxWait: FIRST_RESPONSE_TIMEOUT_MS, noMux: true } as const;
+    const responses = await consumer.stream.connection.nats.requestMany(formatSubject(consumer), "", options);
+    for await (const response of responses) {
+      if (response.data.length === 0) workers++;
+      else running.push(response.json());
     }
   } catch (error) {
     if (!(error instanceof errors.NoRespondersError)) throw error;

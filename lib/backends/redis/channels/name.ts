@@ -14,7 +14,7 @@
  *
  * @module
  */
-import { partsOf, topicOf } from "../../../event/type_and_id.ts";
+import { topicToTypeAndId, typeAndIdToTopic } from "../../../event/type_and_id.ts";
 import { isLiteral } from "../../../filter/filter.ts";
 
 /**
@@ -22,35 +22,35 @@ import { isLiteral } from "../../../filter/filter.ts";
  *
  * @param topic any string
  */
-export function channelOf(topic: string): string {
-  const { type, id } = partsOf(topic);
-  const name = changeBeforeLastSegment(type, ":", " ");
+export function topicToChannel(topic: string): string {
+  const { type, id } = topicToTypeAndId(topic);
+  const name = replaceBeforeLastSegment(type, ":", " ");
   return id === "" ? name : `${name}:${id}`;
 }
 
 /**
- * Returns the topic of a channel: the inverse of {@linkcode channelOf}. The channel of another program may have a topic
- * that breaks a rule.
+ * Returns the topic of a channel: the inverse of {@linkcode topicToChannel}. The channel of another program may have a
+ * topic that breaks a rule.
  *
  * @param channel any string
  */
-export function topicOfChannel(channel: string): string {
+export function channelToTopic(channel: string): string {
   const colon = channel.indexOf(":");
   const hasId = colon > 0 && colon < channel.length - 1;
-  const type = changeBeforeLastSegment(hasId ? channel.slice(0, colon) : channel, " ", ":");
-  return topicOf({ type, id: hasId ? channel.slice(colon + 1) : "" });
+  const type = replaceBeforeLastSegment(hasId ? channel.slice(0, colon) : channel, " ", ":");
+  return typeAndIdToTopic({ type, id: hasId ? channel.slice(colon + 1) : "" });
 }
 
-function changeBeforeLastSegment(name: string, from: string, to: string): string {
-  const last = name.lastIndexOf(".") + 1;
-  return `${name.slice(0, last).replaceAll(from, to)}${name.slice(last)}`;
+function replaceBeforeLastSegment(name: string, from: string, to: string): string {
+  const lastSegmentStart = name.lastIndexOf(".") + 1;
+  return `${name.slice(0, lastSegmentStart).replaceAll(from, to)}${name.slice(lastSegmentStart)}`;
 }
 
 /** The wildcards of a filter before its last segment. */
-const WILDCARD = /(?<=^|[.:])\*(?=\.)/;
+const INNER_WILDCARD_PATTERN = /(?<=^|[.:])\*(?=\.)/;
 
 /** Characters that mean something else in a pattern. */
-const SPECIAL = /[\\*?[]/g;
+const GLOB_CHARACTERS = /[\\*?[]/g;
 
 /**
  * Maximum number of wildcards in a pattern. If a filter has more, the last one of the pattern stands for the rest of
@@ -68,20 +68,23 @@ const MAX_WILDCARDS = 3;
  *
  * @example
  * ```ts
- * import { patternOf } from "./name.ts";
+ * import { filterToPattern } from "./name.ts";
  * import assert from "node:assert/strict";
  *
- * assert.equal(patternOf("is.it?.*.>"), "is.it\\?.*.*");
- * assert.equal(patternOf("*.key:%2A"), "*.key:\\*");
+ * assert.equal(filterToPattern("is.it?.*.>"), "is.it\\?.*.*");
+ * assert.equal(filterToPattern("*.key:%2A"), "*.key:\\*");
  * ```
  */
-export function patternOf(filter: string): string {
-  const last = filter.lastIndexOf(".") + 1;
-  const texts = filter.slice(0, last).split(WILDCARD).map((text) => text.replaceAll(":", " "));
-  const before = texts.pop();
-  if (isLiteral(filter.slice(last))) texts.push(`${before}${channelOf(filter).slice(last)}`);
-  // Whether a % encodes a character depends on the rest of the id.
-  else texts.push(`${before}${filter.slice(last, -1).split("%", 1)[0]}`, "");
-  const parts = texts.map((text) => text.replace(SPECIAL, "\\$&"));
+export function filterToPattern(filter: string): string {
+  const lastSegmentStart = filter.lastIndexOf(".") + 1;
+  const literals = filter.slice(0, lastSegmentStart).split(INNER_WILDCARD_PATTERN).map((text) =>
+    text.replaceAll(":", " ")
+  );
+  const lastLiteral = literals.pop();
+  if (isLiteral(filter.slice(lastSegmentStart))) {
+    literals.push(`${lastLiteral}${topicToChannel(filter).slice(lastSegmentStart)}`);
+  } // Whether a % encodes a character depends on the rest of the id.
+  else literals.push(`${lastLiteral}${filter.slice(lastSegmentStart, -1).split("%", 1)[0]}`, "");
+  const parts = literals.map((text) => text.replace(GLOB_CHARACTERS, "\\$&"));
   return (parts.length > MAX_WILDCARDS + 1 ? [...parts.slice(0, MAX_WILDCARDS), ""] : parts).join("*");
 }

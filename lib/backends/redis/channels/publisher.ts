@@ -1,34 +1,34 @@
 /**
- * Publishes events on the channels of Redis. While the server is unreachable, events are queued, and sent again if their
- * acknowledgement was lost.
+ * Publishes events on the channels of Redis. While the server is unreachable, events are queued, and sent again if
+ * their acknowledgement was lost.
  *
  * @module
  */
 import type { Published } from "../../../bus/bus.ts";
 import { RefusedEventError } from "../../../errors/bus_error.ts";
-import { unmarkedId } from "../../../event/event.ts";
-import { formatTime, increasing, systemClock } from "../../../time/clock.ts";
-import { formOf } from "../address.ts";
+import { createFallbackId } from "../../../event/event.ts";
+import { createIncreasingClock, formatTime, systemClock } from "../../../time/clock.ts";
+import { findAddressTemplate } from "../address.ts";
 import type { RedisServer } from "../redis_server.ts";
 import { type UnacknowledgedEvent, UnacknowledgedEvents } from "../unacknowledged_events.ts";
-import { channelOf } from "./name.ts";
-import { channelText } from "./text.ts";
+import { encodeChannelMessage } from "./message.ts";
+import { topicToChannel } from "./name.ts";
 
-const clock = increasing(systemClock);
+const clock = createIncreasingClock(systemClock);
 
 /** Publishes on the channels of one server. */
 export class ChannelPublisher {
   readonly #server: RedisServer;
-  readonly #events: UnacknowledgedEvents;
+  readonly #unacknowledged: UnacknowledgedEvents;
 
   /**
    * @param server the server
    * @param maxBytes maximum bytes in the queue; each event counts as its payload and 256 bytes
-   * @param patienceMs maximum time until an event is acknowledged, in milliseconds `@default {30_000}`
+   * @param ackTimeoutMs maximum time until an event is acknowledged, in milliseconds `@default {30_000}`
    */
-  constructor(server: RedisServer, maxBytes: number, patienceMs?: number) {
+  constructor(server: RedisServer, maxBytes: number, ackTimeoutMs?: number) {
     this.#server = server;
-    this.#events = new UnacknowledgedEvents(server, maxBytes, patienceMs);
+    this.#unacknowledged = new UnacknowledgedEvents(server, maxBytes, ackTimeoutMs);
   }
 
   /**
@@ -41,34 +41,34 @@ export class ChannelPublisher {
    */
   publish(topic: string, payload: Uint8Array): Promise<Published> {
     const { address } = this.#server;
-    const message = channelText(payload);
+    const message = encodeChannelMessage(payload);
     if (message === undefined) {
       throw new RefusedEventError(
-        `cannot publish ${JSON.stringify(topic)} to ${address.shown}: ` +
-          `a channel carries no binary or deeply nested payload; use a stream, as in ${formOf(address)}`,
+        `cannot publish ${JSON.stringify(topic)} to ${address.redacted}: ` +
+          `a channel carries no binary or deeply nested payload; use a stream, as in ${findAddressTemplate(address)}`,
       );
     }
-    const event = this.#events.add(payload);
-    this.#send(event, channelOf(topic), message);
+    const event = this.#unacknowledged.add(payload);
+    this.#send(event, topicToChannel(topic), message);
     return event.result.promise;
   }
 
   /** Resolves when the queue is empty. */
-  settled(): Promise<void> {
-    return this.#events.settled();
+  waitUntilIdle(): Promise<void> {
+    return this.#unacknowledged.waitUntilIdle();
   }
 
   /** Sends an event, and retries while the server is unreachable. */
   async #send(event: UnacknowledgedEvent, channel: string, message: string): Promise<void> {
     try {
-      await this.#server.run(
+      await this.#server.runWithRetry(
         (connection) => connection.send(["PUBLISH", channel, message]),
-        () => this.#events.has(event),
+        () => this.#unacknowledged.has(event),
       );
       const time = formatTime(clock());
-      this.#events.resolve(event, { id: unmarkedId(time), time });
+      this.#unacknowledged.resolve(event, { id: createFallbackId(time), time });
     } catch (error) {
-      this.#events.reject(event, error);
+      this.#unacknowledged.reject(event, error);
     }
   }
 }

@@ -4,34 +4,34 @@
  *
  * @module
  */
-import { Interest, type Wanted } from "../../../bus/subscription/interest.ts";
+import { Interest, type InterestEntry } from "../../../bus/subscription/interest.ts";
 import { LiveSource } from "../../../bus/subscription/live_source.ts";
-import { strictTextOf } from "../../../encoding/bytes.ts";
+import { tryDecodeUtf8 } from "../../../encoding/bytes.ts";
 import { BusError } from "../../../errors/bus_error.ts";
 import { UnreadableEventError } from "../../../event/errors.ts";
-import { BusEvent, unmarkedId } from "../../../event/event.ts";
+import { BusEvent, createFallbackId } from "../../../event/event.ts";
 import { checkTopic, RESERVED_PREFIX, TopicError } from "../../../event/topic.ts";
 import { isLiteral } from "../../../filter/filter.ts";
-import { formatTime, increasing, systemClock } from "../../../time/clock.ts";
-import { ConnectionLostError, FORBIDDEN, isRefusal } from "../errors.ts";
+import { createIncreasingClock, formatTime, systemClock } from "../../../time/clock.ts";
+import { ConnectionLostError, FORBIDDEN_REPLY, isErrorReply } from "../errors.ts";
 import type { RedisConnection, RedisServer } from "../redis_server.ts";
-import { plainBytes, textOf } from "../reply.ts";
-import { channelOf, patternOf, topicOfChannel } from "./name.ts";
-import { payloadOfMessage } from "./text.ts";
+import { replyToText, toUint8Array } from "../reply.ts";
+import { decodeChannelMessage } from "./message.ts";
+import { channelToTopic, filterToPattern, topicToChannel } from "./name.ts";
 
 /** Number of bytes of a channel's name that are read. No topic has so many, and another program may send 512 MB. */
-const NAME_BYTES = 1000;
+const MAX_CHANNEL_NAME_BYTES = 1000;
 
-const clock = increasing(systemClock);
+const clock = createIncreasingClock(systemClock);
 
 /** Receives the messages of the channels that match some subscriptions, on a connection of its own. */
 export class ChannelReader extends LiveSource {
   readonly #server: RedisServer;
   readonly #interest: ChannelInterest;
   /** The channel of the last message. */
-  #channel: string | undefined;
+  #lastChannel: string | undefined;
   /** The channel and pattern subscriptions that have delivered the last event. */
-  readonly #sources = new Set<string>();
+  readonly #lastSources = new Set<string>();
   /** The connection, unless a gap has yet to be reported. */
   #connection: RedisConnection | undefined;
 
@@ -41,9 +41,9 @@ export class ChannelReader extends LiveSource {
    * @param unusedMs how long to receive a channel after its last subscription has ended, in milliseconds
    */
   constructor(server: RedisServer, onEnd: () => void, unusedMs?: number) {
-    super(server.address.shown, onEnd);
+    super(server.address.redacted, onEnd);
     this.#server = server;
-    this.#interest = new ChannelInterest(server.address.shown, this.#receive, unusedMs);
+    this.#interest = new ChannelInterest(server.address.redacted, this.#receive, unusedMs);
     this.#run().catch((error) => {
       this.#interest.fail(error);
       this.fail(error);
@@ -54,12 +54,12 @@ export class ChannelReader extends LiveSource {
     return this.#interest.connected;
   }
 
-  override want(filter: string): Promise<void> | undefined {
-    return this.#interest.want(nameOf(filter));
+  override addInterest(filter: string): Promise<void> | undefined {
+    return this.#interest.acquire(toTaggedName(filter));
   }
 
-  override unwant(filter: string): void {
-    this.#interest.unwant(nameOf(filter));
+  override removeInterest(filter: string): void {
+    this.#interest.release(toTaggedName(filter));
   }
 
   protected override release(): void {
@@ -70,108 +70,108 @@ export class ChannelReader extends LiveSource {
   /** Subscribes, and subscribes again whenever the connection was lost. */
   async #run(): Promise<void> {
     let isFirst = true;
-    await this.#server.run(async (connection) => {
+    await this.#server.runWithRetry(async (connection) => {
       // The last connection may have ended between two copies of an event.
-      this.#channel = undefined;
+      this.#lastChannel = undefined;
       if (isFirst) {
         isFirst = false;
-        this.#interest.begin(connection);
+        this.#interest.setFirstConnection(connection);
       } else {
         // Ignore the events that come before the gap is reported. The gap includes them.
         this.#connection = undefined;
-        await this.#interest.renew(connection);
+        await this.#interest.resubscribe(connection);
         this.reportGap();
       }
       this.#connection = connection;
-      await connection.lost();
+      await connection.rejectWhenLost();
     });
   }
 
   readonly #receive: Receiver = (source, channel, message) => {
-    if (this.#connection === undefined || this.#isRepeated(this.#connection, textOf(channel), source)) return;
-    this.#take(channel, message);
+    if (this.#connection === undefined || this.#isDuplicate(this.#connection, replyToText(channel), source)) return;
+    this.#handleMessage(channel, message);
   };
 
-  #take(name: Uint8Array, message: Uint8Array): void {
-    const channel = textOf(name.subarray(0, NAME_BYTES));
+  #handleMessage(name: Uint8Array, message: Uint8Array): void {
+    const channel = replyToText(name.subarray(0, MAX_CHANNEL_NAME_BYTES));
     // Redis and Sentinel send their own messages on such channels.
     if (channel.startsWith(RESERVED_PREFIX)) return;
-    const topic = topicOfChannel(channel);
+    const topic = channelToTopic(channel);
     const time = formatTime(clock());
-    const event = { id: unmarkedId(time), time, topic };
-    const fault = faultOf(name, topic);
-    if (fault === undefined) {
-      return this.deliver(new BusEvent({ ...event, payload: payloadOfMessage(plainBytes(message)) }));
+    const event = { id: createFallbackId(time), time, topic };
+    const problem = findChannelProblem(name, topic);
+    if (problem === undefined) {
+      return this.deliver(new BusEvent({ ...event, payload: decodeChannelMessage(toUint8Array(message)) }));
     }
     const reason =
-      `cannot read a message of the channel ${JSON.stringify(channel)} at ${this.#server.address.shown}: ` +
-      `${fault}; publish it on another channel`;
+      `cannot read a message of the channel ${JSON.stringify(channel)} at ${this.#server.address.redacted}: ` +
+      `${problem}; publish it on another channel`;
     this.reportUnreadable(topic, new UnreadableEventError(reason, { event }));
   }
 
   /**
-   * Whether a message is a copy of the last event. Redis sends an event once for its channel, if that is subscribed, and
-   * once for each matching pattern. These copies come in a row. So a second copy from the same pattern is the next
+   * Whether a message is a copy of the last event. Redis sends an event once for its channel, if that is subscribed,
+   * and once for each matching pattern. These copies come in a row. So a second copy from the same pattern is the next
    * event of the channel. So is any message after the end of a subscription that has brought a copy.
    */
-  #isRepeated(connection: RedisConnection, channel: string, source: string): boolean {
-    const isRepeated = channel === this.#channel && !this.#sources.has(source) &&
-      this.#sources.values().every((name) => isSubscribed(connection, name));
-    if (!isRepeated) this.#sources.clear();
-    this.#channel = channel;
-    this.#sources.add(source);
-    return isRepeated;
+  #isDuplicate(connection: RedisConnection, channel: string, source: string): boolean {
+    const isDuplicate = channel === this.#lastChannel && !this.#lastSources.has(source) &&
+      this.#lastSources.values().every((name) => isSubscribed(connection, name));
+    if (!isDuplicate) this.#lastSources.clear();
+    this.#lastChannel = channel;
+    this.#lastSources.add(source);
+    return isDuplicate;
   }
 }
 
 /** Returns why no event can have the topic of a channel; `undefined` if it can. */
-function faultOf(name: Uint8Array, topic: string): string | undefined {
+function findChannelProblem(name: Uint8Array, topic: string): string | undefined {
   try {
     checkTopic(topic);
   } catch (error) {
     if (error instanceof TopicError) return error.message;
     throw error;
   }
-  const channel = strictTextOf(name);
+  const channel = tryDecodeUtf8(name);
   if (channel === undefined) return "its name is not UTF-8";
-  return channelOf(topic) === channel ? undefined : "no topic has this channel";
+  return topicToChannel(topic) === channel ? undefined : "no topic has this channel";
 }
 
 /** The first character of a name shows its kind: `key:*` is a pattern, but also the channel of the id `*`. */
-const CHANNEL = "c";
-const PATTERN = "p";
+const CHANNEL_TAG = "c";
+const PATTERN_TAG = "p";
 
 /** The pattern that includes all channels. */
-const ALL = `${PATTERN}*`;
+const CATCH_ALL = `${PATTERN_TAG}*`;
 
 /**
  * Maximum numbers of channels and patterns. For further ones, the server sends all events. Each channel takes 0.2 KB of
  * the server's memory. The server compares each event with the patterns of all clients. With 20 patterns, that takes as
  * long as sending the event.
  */
-const MAX = { channels: 100_000, patterns: 20 };
+const SUBSCRIPTION_LIMITS = { channels: 100_000, patterns: 20 };
 
 /** Receives a message, with the name of the channel or pattern that has brought it. */
 type Receiver = (source: string, channel: Uint8Array, message: Uint8Array) => void;
 
 /** The state of a channel or pattern that has readers, or recently had some. */
-interface WantedChannel extends Wanted {
-  /** The subscription at the server: the channel or pattern itself, or {@linkcode ALL} if there were too many. */
+interface ChannelEntry extends InterestEntry {
+  /** The subscription at the server: the channel or pattern itself, or {@linkcode CATCH_ALL} if there were too many. */
   readonly source: string;
 }
 
 /**
  * The channels and patterns that a bus subscribes to. The server sends no other events.
  */
-class ChannelInterest extends Interest<WantedChannel> {
+class ChannelInterest extends Interest<ChannelEntry> {
   readonly #address: string;
   readonly #receive: Receiver;
-  readonly #first = Promise.withResolvers<RedisConnection>();
-  #connection = this.#first.promise;
+  readonly #firstConnection = Promise.withResolvers<RedisConnection>();
+  #connection = this.#firstConnection.promise;
   /** The numbers of channels and patterns that the server knows. */
-  readonly #known = { channels: 0, patterns: 0 };
+  readonly #subscriptionCounts = { channels: 0, patterns: 0 };
   /** The names whose subscriptions the server has yet to confirm. */
-  readonly #asking = new Set<string>();
+  readonly #unconfirmed = new Set<string>();
 
   /**
    * @param address the address of the bus, for messages
@@ -187,17 +187,17 @@ class ChannelInterest extends Interest<WantedChannel> {
 
   /** Resolves when there is a first connection. Rejects if there will be none. */
   get connected(): Promise<unknown> {
-    return this.#first.promise;
+    return this.#firstConnection.promise;
   }
 
   /** Sends the subscriptions that were queued before the first connection. */
-  begin(connection: RedisConnection): void {
-    this.#first.resolve(connection);
+  setFirstConnection(connection: RedisConnection): void {
+    this.#firstConnection.resolve(connection);
   }
 
   /** Rejects the subscriptions that wait for the first connection. */
   fail(error: unknown): void {
-    this.#first.reject(error);
+    this.#firstConnection.reject(error);
   }
 
   /**
@@ -206,33 +206,35 @@ class ChannelInterest extends Interest<WantedChannel> {
    * @throws {ConnectionLostError} If it is lost, too.
    * @throws {BusError} If the server refuses a subscription that it has accepted before.
    */
-  async renew(connection: RedisConnection): Promise<void> {
+  async resubscribe(connection: RedisConnection): Promise<void> {
     this.#connection = Promise.resolve(connection);
-    const known = [...this.wanted].filter(([name, { source, refusal }]) => source === name && refusal === undefined);
-    await Promise.all(known.map(([name]) => this.#ask(connection, name)));
+    const subscribed = [...this.entries].filter(([name, { source, refusal }]) =>
+      source === name && refusal === undefined
+    );
+    await Promise.all(subscribed.map(([name]) => this.#sendSubscribe(connection, name)));
   }
 
-  protected override add(name: string): WantedChannel {
-    const kind = kindOf(name);
-    if (name !== ALL && this.#known[kind] >= MAX[kind]) {
-      return { readers: 0, started: this.want(ALL), refusal: undefined, source: ALL };
+  protected override add(name: string): ChannelEntry {
+    const kind = parseKind(name);
+    if (name !== CATCH_ALL && this.#subscriptionCounts[kind] >= SUBSCRIPTION_LIMITS[kind]) {
+      return { refCount: 0, started: this.acquire(CATCH_ALL), refusal: undefined, source: CATCH_ALL };
     }
-    this.#known[kind]++;
-    return { readers: 0, started: this.#subscribe(name), refusal: undefined, source: name };
+    this.#subscriptionCounts[kind]++;
+    return { refCount: 0, started: this.#subscribe(name), refusal: undefined, source: name };
   }
 
   protected override dropUnused(name: string): void {
     // If the library unsubscribed before the server has confirmed the subscription, it could skip the next one.
-    if (this.#asking.has(name)) return this.keep(name);
-    const wanted = this.forget(name);
-    if (wanted?.source === name) this.#unsubscribe(name);
-    else if (wanted !== undefined) this.unwant(wanted.source);
+    if (this.#unconfirmed.has(name)) return this.scheduleDrop(name);
+    const entry = this.deleteEntry(name);
+    if (entry?.source === name) this.#unsubscribe(name);
+    else if (entry !== undefined) this.release(entry.source);
   }
 
   async #subscribe(name: string): Promise<void> {
     const connection = await this.#connection;
     try {
-      await this.#ask(connection, name);
+      await this.#sendSubscribe(connection, name);
     } catch (error) {
       if (!(error instanceof ConnectionLostError)) throw error;
       // The next connection subscribes to it, and a gap is reported. If the server was only busy, this connection is
@@ -242,10 +244,10 @@ class ChannelInterest extends Interest<WantedChannel> {
   }
 
   async #unsubscribe(name: string): Promise<void> {
-    this.#known[kindOf(name)]--;
+    this.#subscriptionCounts[parseKind(name)]--;
     try {
       const connection = await this.#connection;
-      const method = name.startsWith(CHANNEL) ? "unsubscribe" : "pUnsubscribe";
+      const method = name.startsWith(CHANNEL_TAG) ? "unsubscribe" : "pUnsubscribe";
       await connection.call(({ client }) => client[method](name.slice(1)));
     } catch {
       // The next connection does not subscribe to it.
@@ -253,37 +255,37 @@ class ChannelInterest extends Interest<WantedChannel> {
   }
 
   /** Subscribes. An error about missing rights names them. */
-  async #ask(connection: RedisConnection, name: string): Promise<void> {
-    const method = name.startsWith(CHANNEL) ? "subscribe" : "pSubscribe";
+  async #sendSubscribe(connection: RedisConnection, name: string): Promise<void> {
+    const method = name.startsWith(CHANNEL_TAG) ? "subscribe" : "pSubscribe";
     const listener = (message: Uint8Array, channel: Uint8Array) => this.#receive(name, channel, message);
-    this.#asking.add(name);
+    this.#unconfirmed.add(name);
     try {
       await connection.call(({ client }) => client[method](name.slice(1), listener, true));
     } catch (error) {
-      if (!isRefusal(error, FORBIDDEN)) throw error;
-      const [shown, right] = [name.slice(1), `&${name.slice(1)}`].map((text) => JSON.stringify(text));
+      if (!isErrorReply(error, FORBIDDEN_REPLY)) throw error;
+      const [quotedName, aclRule] = [name.slice(1), `&${name.slice(1)}`].map((text) => JSON.stringify(text));
       throw new BusError(
         "forbidden",
-        `cannot subscribe to ${shown} at ${this.#address}: the ACL of this user does not allow it; ` +
-          `add the rights +@pubsub and ${right}`,
+        `cannot subscribe to ${quotedName} at ${this.#address}: the ACL of this user does not allow it; ` +
+          `add the rights +@pubsub and ${aclRule}`,
         { cause: error },
       );
     } finally {
-      this.#asking.delete(name);
+      this.#unconfirmed.delete(name);
     }
   }
 }
 
 /** Returns the name of the channel or pattern for a filter. */
-function nameOf(filter: string): string {
-  return isLiteral(filter) ? `${CHANNEL}${channelOf(filter)}` : `${PATTERN}${patternOf(filter)}`;
+function toTaggedName(filter: string): string {
+  return isLiteral(filter) ? `${CHANNEL_TAG}${topicToChannel(filter)}` : `${PATTERN_TAG}${filterToPattern(filter)}`;
 }
 
-function kindOf(name: string): keyof typeof MAX {
-  return name.startsWith(CHANNEL) ? "channels" : "patterns";
+function parseKind(name: string): keyof typeof SUBSCRIPTION_LIMITS {
+  return name.startsWith(CHANNEL_TAG) ? "channels" : "patterns";
 }
 
 /** Whether the server sends a channel or pattern, at this point of its replies. */
 function isSubscribed({ route: { client } }: RedisConnection, name: string): boolean {
-  return client.getPubSubListeners(name.startsWith(CHANNEL) ? "CHANNELS" : "PATTERNS").has(name.slice(1));
+  return client.getPubSubListeners(name.startsWith(CHANNEL_TAG) ? "CHANNELS" : "PATTERNS").has(name.slice(1));
 }

@@ -12,13 +12,13 @@ import type { PublishOptions } from "../../../bus/bus.ts";
 import { parseVia } from "../../../bus/identity.ts";
 import { BusEvent, type EventHeaders, type EventKey } from "../../../event/event.ts";
 import { isHeaders } from "../../../event/headers.ts";
-import { unlessThrown } from "../../../runtime/errors.ts";
-import { canonicalTime } from "../../../time/parse.ts";
-import { itemsOf, plainBytes, type Reply, textOf } from "../reply.ts";
-import { readId, timeOfId } from "./id.ts";
+import { tryOrUndefined } from "../../../runtime/errors.ts";
+import { normalizeTime } from "../../../time/parse.ts";
+import { type Reply, replyToArray, replyToText, toUint8Array } from "../reply.ts";
+import { idToTime, parseIdBytes } from "./id.ts";
 
 /** Returns the fields of an entry besides the topic and the payload: alternating names and values. */
-export function extraFields({ headers, via, time }: PublishOptions): string[] {
+export function encodeOptionalFields({ headers, via, time }: PublishOptions): string[] {
   const fields: string[] = [];
   if (headers !== undefined) fields.push("headers", JSON.stringify(headers));
   if (via !== undefined) fields.push("via", via.join(" "));
@@ -46,17 +46,17 @@ const MAX_FIELD_BYTES = 64 * 1024;
 
 /** Reads the entries in a reply of `XRANGE`, or in that of one stream from `XREAD`. */
 export function parseEntries(reply: Reply | undefined): StreamEntry[] {
-  return itemsOf(reply).map((entry) => {
-    const [id, fields] = itemsOf(entry);
-    return parseEntry(parseKey(id), itemsOf(fields));
+  return replyToArray(reply).map((entry) => {
+    const [id, fields] = replyToArray(entry);
+    return parseEntry(parseKey(id), replyToArray(fields));
   });
 }
 
 function parseKey(reply: Reply): EventKey {
-  const key = reply instanceof Uint8Array ? readId(reply) : undefined;
+  const key = reply instanceof Uint8Array ? parseIdBytes(reply) : undefined;
   if (key !== undefined) return key;
-  const id = textOf(reply);
-  return { id, time: timeOfId(id) };
+  const id = replyToText(reply);
+  return { id, time: idToTime(id) };
 }
 
 function parseEntry({ id, time }: EventKey, fields: readonly Reply[]): StreamEntry {
@@ -72,16 +72,16 @@ function parseEntry({ id, time }: EventKey, fields: readonly Reply[]): StreamEnt
         topic = parseTopic(value);
         break;
       case "payload":
-        if (value instanceof Uint8Array) payload = plainBytes(value);
+        if (value instanceof Uint8Array) payload = toUint8Array(value);
         break;
       case "headers":
-        headers = parseHeaders(shortText(value));
+        headers = parseHeaders(decodeBoundedText(value));
         break;
       case "via":
-        via = parseVia(shortText(value));
+        via = parseVia(decodeBoundedText(value));
         break;
       case "original_time":
-        originalTime = canonicalTime(shortText(value));
+        originalTime = normalizeTime(decodeBoundedText(value));
     }
   }
   const event = topic === "" ? undefined : new BusEvent({ id, time, topic, payload, originalTime, via, headers });
@@ -89,31 +89,33 @@ function parseEntry({ id, time }: EventKey, fields: readonly Reply[]): StreamEnt
 }
 
 /** Returns the text of a field; an empty text if it is too long for any event. */
-function shortText(reply: Reply): string {
-  return reply instanceof Uint8Array && reply.length > MAX_FIELD_BYTES ? "" : textOf(reply);
+function decodeBoundedText(reply: Reply): string {
+  return reply instanceof Uint8Array && reply.length > MAX_FIELD_BYTES ? "" : replyToText(reply);
 }
 
 const utf8 = new TextEncoder();
 
 /** The names of the fields. To compare bytes takes a fifth of the time that it takes to decode them. */
-const NAMES = ["topic", "payload", "headers", "via", "original_time"].map((name) => ({
+const FIELD_NAMES = ["topic", "payload", "headers", "via", "original_time"].map((name) => ({
   name,
   bytes: utf8.encode(name),
 }));
 
 function parseFieldName(reply: Reply): string | undefined {
-  return NAMES.find(({ bytes }) => isSame(bytes, reply))?.name;
+  return FIELD_NAMES.find(({ bytes }) => equalsBytes(bytes, reply))?.name;
 }
 
 /** The last topic. The next event often has the same one. */
-let last = { topic: "", bytes: NO_BYTES };
+let lastTopic = { topic: "", bytes: NO_BYTES };
 
 function parseTopic(reply: Reply): string {
-  if (!isSame(last.bytes, reply)) last = { topic: shortText(reply), bytes: utf8.encode(shortText(reply)) };
-  return last.topic;
+  if (!equalsBytes(lastTopic.bytes, reply)) {
+    lastTopic = { topic: decodeBoundedText(reply), bytes: utf8.encode(decodeBoundedText(reply)) };
+  }
+  return lastTopic.topic;
 }
 
-function isSame(bytes: Uint8Array, reply: Reply): boolean {
+function equalsBytes(bytes: Uint8Array, reply: Reply): boolean {
   if (!(reply instanceof Uint8Array) || reply.length !== bytes.length) return false;
   for (let at = 0; at < bytes.length; at++) if (bytes[at] !== reply[at]) return false;
   return true;
@@ -121,6 +123,6 @@ function isSame(bytes: Uint8Array, reply: Reply): boolean {
 
 /** Returns `undefined` for invalid headers, which other programs may write. */
 function parseHeaders(text: string): EventHeaders | undefined {
-  const headers: unknown = unlessThrown(() => JSON.parse(text));
+  const headers: unknown = tryOrUndefined(() => JSON.parse(text));
   return isHeaders(headers) ? headers : undefined;
 }

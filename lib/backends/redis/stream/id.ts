@@ -8,18 +8,18 @@
  */
 import { BusError } from "../../../errors/bus_error.ts";
 import type { EventKey } from "../../../event/event.ts";
-import { startOfMillisecond } from "../../../time/clock.ts";
+import { formatMillisecondPrefix } from "../../../time/clock.ts";
 
-const ID = /^(\d{1,20})-(\d{1,20})$/;
+const ID_PATTERN = /^(\d{1,20})-(\d{1,20})$/;
 
 /** The position before the first entry that there can be. */
 export const BEFORE_FIRST = "0-0";
 
 /** A position after all entries. */
-export const LAST_ID = `${"9".repeat(20)}-0`;
+export const AFTER_LAST = `${"9".repeat(20)}-0`;
 
 /** The highest number of an entry within a millisecond. */
-const MAX_NUMBER = 2n ** 64n - 1n;
+const MAX_SEQUENCE = 2n ** 64n - 1n;
 
 /**
  * The last millisecond that a time can have, in the year 9999. Another program may choose any id, and all later entries
@@ -27,11 +27,11 @@ const MAX_NUMBER = 2n ** 64n - 1n;
  */
 const MAX_MILLISECONDS = Date.UTC(9999, 11, 31, 23, 59, 59, 999);
 
-const ZERO = 48;
+const DIGIT_ZERO = 48;
 const HYPHEN = 45;
 
 /** Number of nanoseconds in a millisecond. */
-const NANOSECONDS = 1_000_000;
+const NANOSECONDS_PER_MS = 1_000_000;
 
 /**
  * Checks an id.
@@ -39,7 +39,7 @@ const NANOSECONDS = 1_000_000;
  * @throws {BusError} If the text is not the id of an event in a stream.
  */
 export function checkEventId(id: string): void {
-  if (ID.test(id)) return;
+  if (ID_PATTERN.test(id)) return;
   throw new BusError(
     "invalid",
     `${JSON.stringify(id)} is not the id of an event in a Redis stream: such an id looks like 1778243696123-0`,
@@ -56,24 +56,28 @@ export function isAfterId(id: string, other: string): boolean {
 }
 
 /** The last millisecond, as a number and as text, and the time when it began. Events often share one. */
-let last = { number: -1, text: "", start: "" };
+let lastMillisecond = { number: -1, text: "", start: "" };
 
-function millisecond(number: number): typeof last {
-  if (last.number !== number) {
-    last = { number, text: String(number), start: startOfMillisecond(Math.min(number, MAX_MILLISECONDS)) };
+function formatMillisecond(number: number): typeof lastMillisecond {
+  if (lastMillisecond.number !== number) {
+    lastMillisecond = {
+      number,
+      text: String(number),
+      start: formatMillisecondPrefix(Math.min(number, MAX_MILLISECONDS)),
+    };
   }
-  return last;
+  return lastMillisecond;
 }
 
 /** Returns the time of an entry, as events have it. */
-export function timeOfId(id: string): string {
+export function idToTime(id: string): string {
   const at = id.indexOf("-");
-  return timeOf(millisecond(Number(id.slice(0, at))).start, Number(id.slice(at + 1)));
+  return appendNanoseconds(formatMillisecond(Number(id.slice(0, at))).start, Number(id.slice(at + 1)));
 }
 
-function timeOf(start: string, number: number): string {
+function appendNanoseconds(start: string, number: number): string {
   // Another program may choose any number.
-  const nanoseconds = Math.min(number, NANOSECONDS - 1);
+  const nanoseconds = Math.min(number, NANOSECONDS_PER_MS - 1);
   return `${start}${String(nanoseconds).padStart(6, "0")}Z`;
 }
 
@@ -83,15 +87,15 @@ function timeOf(start: string, number: number): string {
  *
  * @returns `undefined` if one of its numbers is too large
  */
-export function readId(bytes: Uint8Array): EventKey | undefined {
+export function parseIdBytes(bytes: Uint8Array): EventKey | undefined {
   let at = 0;
   let milliseconds = 0;
-  for (; at < bytes.length && bytes[at] !== HYPHEN; at++) milliseconds = milliseconds * 10 + (bytes[at] - ZERO);
+  for (; at < bytes.length && bytes[at] !== HYPHEN; at++) milliseconds = milliseconds * 10 + (bytes[at] - DIGIT_ZERO);
   let number = 0;
-  for (at++; at < bytes.length; at++) number = number * 10 + (bytes[at] - ZERO);
+  for (at++; at < bytes.length; at++) number = number * 10 + (bytes[at] - DIGIT_ZERO);
   if (Math.max(milliseconds, number) > Number.MAX_SAFE_INTEGER) return undefined;
-  const { text, start } = millisecond(milliseconds);
-  return { id: `${text}-${number}`, time: timeOf(start, number) };
+  const { text, start } = formatMillisecond(milliseconds);
+  return { id: `${text}-${number}`, time: appendNanoseconds(start, number) };
 }
 
 /**
@@ -99,14 +103,14 @@ export function readId(bytes: Uint8Array): EventKey | undefined {
  *
  * @param time as events have it
  */
-export function idAtTime(time: string): string {
+export function timeToId(time: string): string {
   const [, milliseconds = "", nanoseconds = ""] = /^(.*\.\d{3})(\d{6})Z$/.exec(time) ?? [];
   return `${Math.max(0, Date.parse(`${milliseconds}Z`))}-${Number(nanoseconds)}`;
 }
 
 /** Returns the id right before another one. */
-export function idBefore(id: string): string {
+export function decrementId(id: string): string {
   const [milliseconds, number] = id.split("-").map(BigInt);
   if (number > 0n) return `${milliseconds}-${number - 1n}`;
-  return milliseconds > 0n ? `${milliseconds - 1n}-${MAX_NUMBER}` : BEFORE_FIRST;
+  return milliseconds > 0n ? `${milliseconds - 1n}-${MAX_SEQUENCE}` : BEFORE_FIRST;
 }

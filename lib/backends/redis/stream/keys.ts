@@ -13,7 +13,7 @@ export class StreamKeys {
   /** A hash with the retained event of each topic. */
   readonly retained: string;
   /** Prefix of a key for each deduplication id. */
-  readonly names: string;
+  readonly deduplicationPrefix: string;
   /** The identity of the bus. */
   readonly identity: string;
   /** A key that never exists, for checking that the server accepts writes. */
@@ -26,11 +26,11 @@ export class StreamKeys {
     this.retained = `{${stream}}:retained`;
     this.identity = `{${stream}}:identity`;
     this.probe = `{${stream}}:probe`;
-    this.names = `{${stream}}:name:`;
+    this.deduplicationPrefix = `{${stream}}:name:`;
   }
 
   /** Returns the key for the last batch of a publisher. */
-  publisher(name: string): string {
+  formatBatchKey(name: string): string {
     return `{${this.stream}}:publisher:${name}`;
   }
 }

@@ -9,7 +9,7 @@ import type { Log, LogQuery, LogStart } from "../../../bus/subscription/log.ts";
 import type { Entry, Page } from "../../../bus/subscription/page.ts";
 import type { TailListener, Tails } from "../../../bus/subscription/tail.ts";
 import type { RedisServer } from "../redis_server.ts";
-import { BEFORE_FIRST, idAtTime, isAfterId, LAST_ID } from "./id.ts";
+import { AFTER_LAST, BEFORE_FIRST, isAfterId, timeToId } from "./id.ts";
 import type { StreamKeys } from "./keys.ts";
 import { StreamReader } from "./reader.ts";
 import { readLatest, readRetained } from "./snapshots.ts";
@@ -33,15 +33,15 @@ export class RedisLog implements Log<string> {
   /** The exclusive upper bound of the query. Ids are in the order of their times. */
   readonly #endId: string | undefined;
   /** Whether the next scan begins with whatever is stored, so that the entries removed before it are not a gap. */
-  #beginsAnew = false;
+  #ignoresInitialGap = false;
 
   constructor(query: LogQuery, options: RedisLogOptions) {
     this.#query = query;
     this.#options = options;
-    this.name = options.server.address.shown;
+    this.name = options.server.address.redacted;
     this.tails = options.tails;
     this.#reader = new StreamReader(options.server, options.keys, query.signal);
-    this.#endId = query.before === undefined ? undefined : idAtTime(query.before);
+    this.#endId = query.before === undefined ? undefined : timeToId(query.before);
   }
 
   compare(a: string, b: string): number {
@@ -53,7 +53,7 @@ export class RedisLog implements Log<string> {
   }
 
   async head(): Promise<string> {
-    return (await this.#reader.state()).last;
+    return (await this.#reader.fetchState()).last;
   }
 
   async locate(head: string): Promise<LogStart<string>> {
@@ -61,7 +61,7 @@ export class RedisLog implements Log<string> {
     if (from === "latest" || from === "retained") {
       // A topic may get a newer event meanwhile. A live subscription delivers it later, and any other one here.
       const read = from === "latest" ? readLatest : readRetained;
-      return { after: head, snapshot: { pages: read(this.#options, this.#query, isLive ? head : LAST_ID) } };
+      return { after: head, snapshot: { pages: read(this.#options, this.#query, isLive ? head : AFTER_LAST) } };
     }
     if (from === "now") {
       const { published } = this.#options;
@@ -70,12 +70,12 @@ export class RedisLog implements Log<string> {
       return { after: isStored ? published : head };
     }
     if (typeof from === "object" && "after" in from) return { after: from.after };
-    this.#beginsAnew = true;
-    const { last, removed, first } = await this.#reader.state();
+    this.#ignoresInitialGap = true;
+    const { last, removed, first } = await this.#reader.fetchState();
     if (from !== "start") {
       if ("last" in from && from.last === 0) return { after: last };
-      const wanted = "since" in from ? idAtTime(from.since) : await this.#findFirstOfLast(from.last);
-      const [before] = wanted === undefined ? [] : await this.#reader.readBack(wanted, 1);
+      const firstId = "since" in from ? timeToId(from.since) : await this.#findNthLastId(from.last);
+      const [before] = firstId === undefined ? [] : await this.#reader.readBackwards(firstId, 1);
       if (before !== undefined) return { after: before.offset };
     }
     // Another program may have removed an entry from the middle of the stream.
@@ -83,29 +83,29 @@ export class RedisLog implements Log<string> {
   }
 
   /** Returns the first of the last few entries that match; `undefined` if there are fewer. */
-  async #findFirstOfLast(count: number): Promise<string | undefined> {
-    for (let found = 0, before = this.#endId;;) {
-      const entries = await this.#reader.readBack(before, Infinity);
+  async #findNthLastId(count: number): Promise<string | undefined> {
+    for (let matchCount = 0, before = this.#endId;;) {
+      const entries = await this.#reader.readBackwards(before, Infinity);
       if (entries.length === 0) return undefined;
       for (const { offset, content } of entries) {
-        if (content !== undefined && this.#query.matches(content.topic) && ++found === count) return offset;
+        if (content !== undefined && this.#query.matches(content.topic) && ++matchCount === count) return offset;
         before = offset;
       }
     }
   }
 
   async *scan(after: string, end: string): AsyncGenerator<Page<string>> {
-    let isNew = this.#beginsAnew;
-    this.#beginsAnew = false;
-    const isBeyond = ({ offset }: Entry<string>) =>
+    let isNew = this.#ignoresInitialGap;
+    this.#ignoresInitialGap = false;
+    const isPastEnd = ({ offset }: Entry<string>) =>
       isAfterId(offset, end) || (this.#endId !== undefined && !isAfterId(this.#endId, offset));
     // An offset after the end is read, too: the server may have lost it.
     while (after !== end) {
       const { gap, entries, reached, isLast } = await this.#reader.read(after, { isNew });
       if (gap !== undefined) yield { entries: [gap], reached: gap.offset };
-      if (entries.length > 0 && isBeyond(entries[entries.length - 1])) {
-        const wanted = entries.slice(0, entries.findIndex(isBeyond));
-        return yield { entries: wanted, reached: wanted.at(-1)?.offset ?? gap?.offset ?? after };
+      if (entries.length > 0 && isPastEnd(entries[entries.length - 1])) {
+        const inRange = entries.slice(0, entries.findIndex(isPastEnd));
+        return yield { entries: inRange, reached: inRange.at(-1)?.offset ?? gap?.offset ?? after };
       }
       yield { entries, reached };
       if (isLast) return;
@@ -127,7 +127,7 @@ export async function followStream(
 ): Promise<void> {
   signal.addEventListener("abort", () => server.close());
   const reader = new StreamReader(server, keys, signal);
-  let after = (await reader.state()).last;
+  let after = (await reader.fetchState()).last;
   listener.start(after);
   while (!signal.aborted) {
     const { gap, entries, reached } = await reader.read(after, { waits: true });

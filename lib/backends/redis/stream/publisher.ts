@@ -7,15 +7,15 @@
 import { Queue } from "../../../async/queue.ts";
 import type { Published } from "../../../bus/bus.ts";
 import type { QueueOptions } from "../../../bus/publish/in_order.ts";
-import { WINDOW_SECONDS } from "../../../bus/publish/options.ts";
+import { DEDUPLICATION_WINDOW_SECONDS } from "../../../bus/publish/options.ts";
 import { BusError } from "../../../errors/bus_error.ts";
-import { channelOf } from "../channels/name.ts";
-import { channelText } from "../channels/text.ts";
+import { encodeChannelMessage } from "../channels/message.ts";
+import { topicToChannel } from "../channels/name.ts";
 import type { Argument, RedisServer } from "../redis_server.ts";
-import { textOf } from "../reply.ts";
+import { replyToText } from "../reply.ts";
 import { type UnacknowledgedEvent, UnacknowledgedEvents } from "../unacknowledged_events.ts";
-import { extraFields } from "./entry.ts";
-import { BEFORE_FIRST, isAfterId, timeOfId } from "./id.ts";
+import { encodeOptionalFields } from "./entry.ts";
+import { BEFORE_FIRST, idToTime, isAfterId } from "./id.ts";
 import type { StreamKeys } from "./keys.ts";
 import type { Retention } from "./retention.ts";
 import { RETAIN_FUNCTION } from "./snapshots.ts";
@@ -33,10 +33,10 @@ import { RETAIN_FUNCTION } from "./snapshots.ts";
 // continues after such an error, and marks the id of the event.
 
 /** Time for which the server remembers a publisher's last batch, in seconds. */
-const BATCH_SECONDS = 300;
+const BATCH_TTL_SECONDS = 300;
 
 /** Begins the id of a stored event that the user may not publish on its channel. */
-const NOT_ON_CHANNEL = "!";
+const CHANNEL_DENIED_MARK = "!";
 
 /**
  * Keys: the stream, the publisher's last batch, the last event of each topic, and the retained events.
@@ -71,7 +71,7 @@ while at <= #ARGV do
     added = added + 1
     if name ~= '' then redis.call('SET', ARGV[2] .. name, id, 'EX', ARGV[after]) end
     if ARGV[3] == '1' and type(redis.pcall('PUBLISH', ARGV[at + 4 + more], ARGV[at + 5 + more])) == 'table' then
-      id = '${NOT_ON_CHANNEL}' .. id
+      id = '${CHANNEL_DENIED_MARK}' .. id
     end
   end
   ids[#ids + 1] = id
@@ -80,17 +80,17 @@ end
 for topic, id in pairs(latest) do redis.call('HSET', KEYS[3], topic, id) end
 if added > 0 then redis.call('HINCRBY', KEYS[3], '', added) end
 ids = table.concat(ids, ' ')
-redis.call('SET', KEYS[2], ARGV[1] .. ' ' .. ids, 'EX', ${BATCH_SECONDS})
+redis.call('SET', KEYS[2], ARGV[1] .. ' ' .. ids, 'EX', ${BATCH_TTL_SECONDS})
 return ids`;
 
 /**
  * Maximum number of events in a batch, and of their bytes. The server handles a batch in a millisecond or two, and does
  * nothing else meanwhile.
  */
-const BATCH = 500;
-const BATCH_BYTES = 1024 * 1024;
+const MAX_BATCH_SIZE = 500;
+const MAX_BATCH_BYTES = 1024 * 1024;
 
-interface Waiting {
+interface UnsentEvent {
   readonly event: UnacknowledgedEvent;
   readonly command: readonly Argument[];
 }
@@ -104,7 +104,7 @@ export interface PublisherOptions {
   /** Removes old events. */
   readonly retention: Retention | undefined;
   /** Maximum time until an event is acknowledged, in milliseconds. `@default {30_000}` */
-  readonly patienceMs?: number;
+  readonly ackTimeoutMs?: number;
 }
 
 /** Publishes in one stream. */
@@ -114,12 +114,12 @@ export class RedisPublisher {
   readonly #options: PublisherOptions;
   /** Remembers the last batch of this publisher. */
   readonly #batchKey: string;
-  readonly #events: UnacknowledgedEvents;
+  readonly #unacknowledged: UnacknowledgedEvents;
   /** The events that have yet to be sent. */
-  readonly #waiting = new Queue<Waiting>();
-  #batches = 0;
+  readonly #unsent = new Queue<UnsentEvent>();
+  #batchCount = 0;
   #running: Promise<void> | undefined;
-  #last: string | undefined;
+  #lastId: string | undefined;
 
   /**
    * @param server the server
@@ -130,8 +130,8 @@ export class RedisPublisher {
     this.#server = server;
     this.#keys = keys;
     this.#options = options;
-    this.#events = new UnacknowledgedEvents(server, options.maxBytes, options.patienceMs);
-    this.#batchKey = keys.publisher(crypto.randomUUID());
+    this.#unacknowledged = new UnacknowledgedEvents(server, options.maxBytes, options.ackTimeoutMs);
+    this.#batchKey = keys.formatBatchKey(crypto.randomUUID());
   }
 
   /** Whether events go to channels, too. */
@@ -140,8 +140,8 @@ export class RedisPublisher {
   }
 
   /** The id of the newest event that this publisher has published. */
-  get last(): string | undefined {
-    return this.#last;
+  get lastId(): string | undefined {
+    return this.#lastId;
   }
 
   /**
@@ -153,30 +153,30 @@ export class RedisPublisher {
    * @throws {BusError} If the queue is full, the event is refused, or it is not acknowledged in time.
    */
   publish(topic: string, payload: Uint8Array, options: QueueOptions = {}): Promise<Published> {
-    const event = this.#events.add(payload, options.isChained);
+    const event = this.#unacknowledged.add(payload, options.isChained);
     const { deduplicationId = "", deduplicationWindow = "minutes" } = options;
-    const fields = extraFields(options);
+    const fields = encodeOptionalFields(options);
     const command = [topic, payload, deduplicationId, fields.length, ...fields];
     if (this.#options.channels) {
       // The stream has the bytes themselves.
-      command.push(channelOf(topic), channelText(payload) ?? JSON.stringify(payload.toBase64()));
+      command.push(topicToChannel(topic), encodeChannelMessage(payload) ?? JSON.stringify(payload.toBase64()));
     }
-    if (deduplicationId !== "") command.push(WINDOW_SECONDS[deduplicationWindow]);
-    this.#dropLate();
-    this.#waiting.push({ event, command });
+    if (deduplicationId !== "") command.push(DEDUPLICATION_WINDOW_SECONDS[deduplicationWindow]);
+    this.#dropExpired();
+    this.#unsent.push({ event, command });
     this.#running ??= this.#run();
     return event.result.promise;
   }
 
   /** Resolves when the queue is empty. */
-  async settled(): Promise<void> {
+  async waitUntilIdle(): Promise<void> {
     await this.#running;
   }
 
   /** Deletes the key that deduplicates the last batch. */
   async close(): Promise<void> {
-    if (this.#batches > 0) {
-      await this.#server.run((connection) => connection.send(["DEL", this.#batchKey]), () => false);
+    if (this.#batchCount > 0) {
+      await this.#server.runWithRetry((connection) => connection.send(["DEL", this.#batchKey]), () => false);
     }
   }
 
@@ -188,58 +188,61 @@ export class RedisPublisher {
         const ids = await this.#send(batch);
         for (const [at, { event, command: [topic] }] of batch.entries()) {
           const id = ids[at];
-          if (id.startsWith(NOT_ON_CHANNEL)) this.#events.reject(event, this.#notOnChannel(topic));
-          else this.#events.resolve(event, { id, time: timeOfId(id) });
+          if (id.startsWith(CHANNEL_DENIED_MARK)) {
+            this.#unacknowledged.reject(event, this.#createChannelDeniedError(topic));
+          } else this.#unacknowledged.resolve(event, { id, time: idToTime(id) });
         }
       } catch (error) {
-        for (const { event } of batch) this.#events.reject(event, error);
+        for (const { event } of batch) this.#unacknowledged.reject(event, error);
       }
     }
     this.#running = undefined;
   }
 
-  #takeBatch(): Waiting[] {
-    const batch: Waiting[] = [];
+  #takeBatch(): UnsentEvent[] {
+    const batch: UnsentEvent[] = [];
     let bytes = 0;
-    for (let next; batch.length < BATCH && (next = this.#waiting.first) !== undefined; this.#waiting.shift()) {
-      if (!this.#events.has(next.event)) continue;
+    for (let next; batch.length < MAX_BATCH_SIZE && (next = this.#unsent.first) !== undefined; this.#unsent.shift()) {
+      if (!this.#unacknowledged.has(next.event)) continue;
       bytes += next.event.bytes;
-      if (batch.length > 0 && bytes > BATCH_BYTES) break;
+      if (batch.length > 0 && bytes > MAX_BATCH_BYTES) break;
       batch.push(next);
     }
     return batch;
   }
 
   /** Drops the events that have waited for too long. They are the first ones. */
-  #dropLate(): void {
-    for (let next; (next = this.#waiting.first) !== undefined && !this.#events.has(next.event);) this.#waiting.shift();
+  #dropExpired(): void {
+    for (let next; (next = this.#unsent.first) !== undefined && !this.#unacknowledged.has(next.event);) {
+      this.#unsent.shift();
+    }
   }
 
-  #notOnChannel(topic: Argument): BusError {
-    const { shown } = this.#server.address;
-    const channel = channelOf(`${topic}`);
-    const [name, right] = [channel, `&${channel}`].map((text) => JSON.stringify(text));
+  #createChannelDeniedError(topic: Argument): BusError {
+    const { redacted } = this.#server.address;
+    const channel = topicToChannel(`${topic}`);
+    const [name, aclRule] = [channel, `&${channel}`].map((text) => JSON.stringify(text));
     return new BusError(
       "unknown-outcome",
-      `${shown} has stored the event, but the ACL of this user does not allow the channel ${name}; add the right ${right}`,
+      `${redacted} has stored the event, but the ACL of this user does not allow the channel ${name}; add the right ${aclRule}`,
     );
   }
 
   /** Sends a batch, and retries while the server is unreachable. Returns the ids of its events. */
-  async #send(batch: readonly Waiting[]): Promise<string[]> {
-    const { stream, latest, names, retained } = this.#keys;
+  async #send(batch: readonly UnsentEvent[]): Promise<string[]> {
+    const { stream, latest, deduplicationPrefix, retained } = this.#keys;
     const { channels, retention } = this.#options;
     const command: Argument[] = ["EVAL", PUBLISH_SCRIPT, 4, stream, this.#batchKey, latest, retained];
-    command.push(++this.#batches, names, channels ? 1 : 0);
+    command.push(++this.#batchCount, deduplicationPrefix, channels ? 1 : 0);
     for (const { command: event } of batch) for (const argument of event) command.push(argument);
-    const ids = await this.#server.run(async (connection) => {
+    const ids = await this.#server.runWithRetry(async (connection) => {
       const reply = connection.send(command);
-      retention?.count(batch.length, connection);
-      return textOf(await reply).split(" ");
+      retention?.recordPublished(batch.length, connection);
+      return replyToText(await reply).split(" ");
       // The last event was published last, so it may wait longest.
-    }, () => this.#events.has(batch[batch.length - 1].event));
-    const newest = ids[batch.length - 1].replace(NOT_ON_CHANNEL, "");
-    if (isAfterId(newest, this.#last ?? BEFORE_FIRST)) this.#last = newest;
+    }, () => this.#unacknowledged.has(batch[batch.length - 1].event));
+    const newest = ids[batch.length - 1].replace(CHANNEL_DENIED_MARK, "");
+    if (isAfterId(newest, this.#lastId ?? BEFORE_FIRST)) this.#lastId = newest;
     return ids;
   }
 }

@@ -6,10 +6,10 @@
  */
 import type { Entry } from "../../../bus/subscription/page.ts";
 import { GapError } from "../../../event/errors.ts";
-import { type Argument, countInAttempt, type RedisServer } from "../redis_server.ts";
-import { itemsOf, type Reply, textOf } from "../reply.ts";
+import { type Argument, type RedisServer, reduceCountOnRetry } from "../redis_server.ts";
+import { type Reply, replyToArray, replyToText } from "../reply.ts";
 import { parseEntries, type StreamEntry } from "./entry.ts";
-import { BEFORE_FIRST, idBefore, isAfterId, timeOfId } from "./id.ts";
+import { BEFORE_FIRST, decrementId, idToTime, isAfterId } from "./id.ts";
 import type { StreamKeys } from "./keys.ts";
 
 /**
@@ -26,25 +26,25 @@ local first = found['first-entry']
 return {found['last-generated-id'], found['max-deleted-entry-id'], first and first[1] or ''}`;
 
 /** Returns the first of some ids whose entry exists; an empty text if there is none. */
-const KEPT_SCRIPT = `
+const FIRST_EXISTING_SCRIPT = `
 for _, id in ipairs(ARGV) do
   if redis.call('XRANGE', KEYS[1], id, id)[1] then return id end
 end
 return ''`;
 
 /** Minimum number of entries whose ids are remembered, in case the server loses the last ones. */
-const RECENT_COUNT = 1000;
+const MIN_RECENT_IDS = 1000;
 
 /**
  * Number of entries that are read at first, and at most. Their bytes cannot be limited, so the number follows the size
  * of the last ones.
  */
-const FIRST_COUNT = 32;
-const MAX_COUNT = 1000;
-const PAGE_BYTES = 1024 * 1024;
+const INITIAL_PAGE_SIZE = 32;
+const MAX_PAGE_SIZE = 1000;
+const TARGET_PAGE_BYTES = 1024 * 1024;
 
 /** Maximum time that the server waits for an entry, in milliseconds. Its empty reply then serves as a heartbeat. */
-const BLOCK_MS = 2000;
+const BLOCK_TIMEOUT_MS = 2000;
 
 /** The state of a stream. */
 export interface StreamState {
@@ -71,22 +71,24 @@ export interface StreamPage {
 export class StreamReader {
   readonly #server: RedisServer;
   readonly #key: string;
-  readonly #isWanted: () => boolean;
-  #count = FIRST_COUNT;
+  readonly #shouldRetry: () => boolean;
+  #pageSize = INITIAL_PAGE_SIZE;
   /** The ids of the last entries that were read, the oldest first. The very first id is the position before them. */
-  #recent: string[] = [];
+  #recentIds: string[] = [];
 
   /** @param signal ends the retries */
   constructor(server: RedisServer, { stream }: Pick<StreamKeys, "stream">, signal: AbortSignal) {
     this.#server = server;
     this.#key = stream;
-    this.#isWanted = () => !signal.aborted;
+    this.#shouldRetry = () => !signal.aborted;
   }
 
   /** Returns the state of the stream. */
-  async state(): Promise<StreamState> {
-    return parseState(await this.#server.run((connection) => connection.send(this.#probe("")), this.#isWanted)) ??
-      EMPTY;
+  async fetchState(): Promise<StreamState> {
+    return parseState(
+      await this.#server.runWithRetry((connection) => connection.send(this.#createProbeCommand("")), this.#shouldRetry),
+    ) ??
+      EMPTY_STATE;
   }
 
   /**
@@ -97,27 +99,29 @@ export class StreamReader {
    * is none
    */
   async read(after: string, { isNew = false, waits = false }): Promise<StreamPage> {
-    return await this.#server.run(async (connection, attempts) => {
+    return await this.#server.runWithRetry(async (connection, attempts) => {
       // After a reconnect, the server may have lost entries. So it answers at once.
-      const block = waits && attempts === 0 ? ["BLOCK", BLOCK_MS] : [];
-      const count = countInAttempt(this.#count, attempts);
+      const block = waits && attempts === 0 ? ["BLOCK", BLOCK_TIMEOUT_MS] : [];
+      const count = reduceCountOnRetry(this.#pageSize, attempts);
       // The server runs both commands before those of other clients, since they come together.
-      const [probed, reply] = await Promise.all([
-        isNew ? [] : connection.send(this.#probe(after)),
+      const [probeReply, reply] = await Promise.all([
+        isNew ? [] : connection.send(this.#createProbeCommand(after)),
         connection.send(["XREAD", "COUNT", count, ...block, "STREAMS", this.#key, after]),
       ]);
-      const state = parseState(probed);
+      const state = parseState(probeReply);
       const gap = state && this.#findGap(after, state);
       if (state !== undefined && gap !== undefined && !isAfterId(state.removed, after)) {
         // The server may have lost its last entries. If its clock is behind, the next ones have lower ids. So continue
         // after the last entry that it still has.
-        const kept = textOf(await connection.send(["EVAL", KEPT_SCRIPT, 1, this.#key, ...this.#recent.toReversed()]));
-        const offset = kept === "" && isAfterId(after, state.last) ? state.last : kept;
+        const survivingId = replyToText(
+          await connection.send(["EVAL", FIRST_EXISTING_SCRIPT, 1, this.#key, ...this.#recentIds.toReversed()]),
+        );
+        const offset = survivingId === "" && isAfterId(after, state.last) ? state.last : survivingId;
         if (offset !== "") return { gap: { offset, content: gap }, entries: [], reached: offset, isLast: false };
       }
-      const entries = parseEntries(itemsOf(reply)[1]);
-      this.#adaptCount(entries);
-      this.#remember(after, entries);
+      const entries = parseEntries(replyToArray(reply)[1]);
+      this.#adaptPageSize(entries);
+      this.#recordRecentIds(after, entries);
       // If no entry came, the server has removed all of them, up to its last one.
       const reached = entries.at(-1)?.offset ?? state?.last ?? after;
       const isLast = entries.length < count;
@@ -125,26 +129,26 @@ export class StreamReader {
       // Another program may have removed an entry from the middle of the stream.
       const offset = entries.length === 0 ? reached : isAfterId(entries[0].offset, gap.until.id) ? gap.until.id : after;
       return { gap: { offset, content: gap }, entries, reached, isLast };
-    }, this.#isWanted);
+    }, this.#shouldRetry);
   }
 
   /**
    * Reads entries backwards.
    *
    * @param before the entry after them; `undefined` for the end of the stream
-   * @param most maximum number of entries
+   * @param maxCount maximum number of entries
    * @returns the newest one first
    */
-  async readBack(before: string | undefined, most: number): Promise<readonly StreamEntry[]> {
+  async readBackwards(before: string | undefined, maxCount: number): Promise<readonly StreamEntry[]> {
     // Redis refuses a range that ends before the lowest id.
     if (before === BEFORE_FIRST) return [];
     const command: Argument[] = ["XREVRANGE", this.#key, before === undefined ? "+" : `(${before}`, "-", "COUNT"];
-    const count = Math.min(this.#count, most);
-    const reply = await this.#server.run((connection, attempts) => {
-      return connection.send([...command, countInAttempt(count, attempts)]);
-    }, this.#isWanted);
+    const count = Math.min(this.#pageSize, maxCount);
+    const reply = await this.#server.runWithRetry((connection, attempts) => {
+      return connection.send([...command, reduceCountOnRetry(count, attempts)]);
+    }, this.#shouldRetry);
     const entries = parseEntries(reply);
-    this.#adaptCount(entries);
+    this.#adaptPageSize(entries);
     return entries;
   }
 
@@ -152,45 +156,45 @@ export class StreamReader {
    * Returns the gap after an entry that does not exist any more; `undefined` if no other entry was removed after it.
    */
   #findGap(after: string, { last, removed, first }: StreamState): GapError | undefined {
-    if (after === removed || after === last || (first !== "" && after === idBefore(first))) return undefined;
-    const known = isAfterId(removed, after) ? removed : undefined;
-    if (after === BEFORE_FIRST && known === undefined) return undefined;
+    if (after === removed || after === last || (first !== "" && after === decrementId(first))) return undefined;
+    const lastRemoved = isAfterId(removed, after) ? removed : undefined;
+    if (after === BEFORE_FIRST && lastRemoved === undefined) return undefined;
     // Another program has removed entries, or the server has lost some. It does not report which ones.
-    const until = known ?? (first !== "" && isAfterId(first, after) ? idBefore(first) : after);
-    const gap = new GapError(this.#server.address.shown, {
+    const until = lastRemoved ?? (first !== "" && isAfterId(first, after) ? decrementId(first) : after);
+    const gap = new GapError(this.#server.address.redacted, {
       after: after === BEFORE_FIRST ? undefined : after,
-      until: { id: until, time: timeOfId(until) },
+      until: { id: until, time: idToTime(until) },
     });
-    if (known === undefined) {
+    if (lastRemoved === undefined) {
       gap.message =
-        `${this.#server.address.shown}: the event ${JSON.stringify(after)} is not in the stream any more, ` +
+        `${this.#server.address.redacted}: the event ${JSON.stringify(after)} is not in the stream any more, ` +
         "and the stream does not know which others were removed or lost; events may be missing";
     }
     return gap;
   }
 
-  #probe(id: string): Argument[] {
+  #createProbeCommand(id: string): Argument[] {
     return ["EVAL", PROBE_SCRIPT, 1, this.#key, id];
   }
 
-  #remember(after: string, entries: readonly StreamEntry[]): void {
-    if (this.#recent.length === 0) this.#recent.push(after);
-    for (const { offset } of entries) this.#recent.push(offset);
-    if (this.#recent.length > 2 * RECENT_COUNT) this.#recent = this.#recent.slice(-RECENT_COUNT);
+  #recordRecentIds(after: string, entries: readonly StreamEntry[]): void {
+    if (this.#recentIds.length === 0) this.#recentIds.push(after);
+    for (const { offset } of entries) this.#recentIds.push(offset);
+    if (this.#recentIds.length > 2 * MIN_RECENT_IDS) this.#recentIds = this.#recentIds.slice(-MIN_RECENT_IDS);
   }
 
-  #adaptCount(entries: readonly StreamEntry[]): void {
+  #adaptPageSize(entries: readonly StreamEntry[]): void {
     if (entries.length === 0) return;
     const bytes = entries.reduce((sum, entry) => sum + entry.bytes, 1);
-    const fitting = Math.ceil(PAGE_BYTES * entries.length / bytes);
-    this.#count = Math.max(1, Math.min(MAX_COUNT, fitting, 4 * this.#count));
+    const fittingCount = Math.ceil(TARGET_PAGE_BYTES * entries.length / bytes);
+    this.#pageSize = Math.max(1, Math.min(MAX_PAGE_SIZE, fittingCount, 4 * this.#pageSize));
   }
 }
 
-const EMPTY: StreamState = { last: BEFORE_FIRST, removed: BEFORE_FIRST, first: "" };
+const EMPTY_STATE: StreamState = { last: BEFORE_FIRST, removed: BEFORE_FIRST, first: "" };
 
 /** Reads a reply of {@linkcode PROBE_SCRIPT}; `undefined` if the entry exists. */
 function parseState(reply: Reply): StreamState | undefined {
-  const [last, removed, first] = itemsOf(reply).map(textOf);
+  const [last, removed, first] = replyToArray(reply).map(replyToText);
   return last === undefined ? undefined : { last, removed, first };
 }

@@ -13,8 +13,8 @@ import type { RedisConnection } from "../redis_server.ts";
 import type { StreamKeys } from "./keys.ts";
 
 /** Old events are removed after this number of published ones, or after this time in milliseconds if that is sooner. */
-const EVENTS = 100;
-const PAUSE_MS = 1000;
+const TRIM_INTERVAL_EVENTS = 100;
+const TRIM_INTERVAL_MS = 1000;
 
 /**
  * Keys: the stream, and the last event of each topic. Arguments: the number of events to keep, or else their age in
@@ -47,7 +47,7 @@ return 1`;
 export class Retention {
   readonly #keys: StreamKeys;
   readonly #arguments: readonly [count: string, ageMs: string];
-  #published = EVENTS;
+  #publishedSinceTrim = TRIM_INTERVAL_EVENTS;
   #trimmedAt = 0;
 
   /**
@@ -75,10 +75,10 @@ export class Retention {
    * @param published number of events
    * @param connection the connection on which they have been published
    */
-  count(published: number, connection: RedisConnection): void {
-    this.#published += published;
-    if (this.#published < EVENTS && Date.now() - this.#trimmedAt < PAUSE_MS) return;
-    this.#published = 0;
+  recordPublished(published: number, connection: RedisConnection): void {
+    this.#publishedSinceTrim += published;
+    if (this.#publishedSinceTrim < TRIM_INTERVAL_EVENTS && Date.now() - this.#trimmedAt < TRIM_INTERVAL_MS) return;
+    this.#publishedSinceTrim = 0;
     this.#trimmedAt = Date.now();
     const { stream, latest } = this.#keys;
     // A later publish retries.

@@ -12,8 +12,8 @@ import type { LogQuery } from "../../../bus/subscription/log.ts";
 import type { Page } from "../../../bus/subscription/page.ts";
 import { RETAIN_HEADER } from "../../../event/retained.ts";
 import { isLiteral } from "../../../filter/filter.ts";
-import { type Argument, countInAttempt, type RedisServer } from "../redis_server.ts";
-import { itemsOf, type Reply, textOf } from "../reply.ts";
+import { type Argument, type RedisServer, reduceCountOnRetry } from "../redis_server.ts";
+import { type Reply, replyToArray, replyToText } from "../reply.ts";
 import { parseEntries } from "./entry.ts";
 import { BEFORE_FIRST, isAfterId } from "./id.ts";
 import type { StreamKeys } from "./keys.ts";
@@ -36,7 +36,7 @@ local function retain(hash, id, fields)
 end`;
 
 /** Key: the hash. Arguments: topics. Returns their entries, as `XRANGE` does. */
-const READ_SCRIPT = `
+const READ_RETAINED_SCRIPT = `
 local entries = {}
 for _, packed in ipairs(redis.call('HMGET', KEYS[1], unpack(ARGV))) do
   if packed then entries[#entries + 1] = cmsgpack.unpack(packed) end
@@ -44,7 +44,7 @@ end
 return entries`;
 
 /** Returns whether the hash has counted each event of the stream. */
-const COUNT_SCRIPT = `
+const IS_HASH_COMPLETE_SCRIPT = `
 if redis.call('EXISTS', KEYS[1]) == 0 then return 1 end
 local info = redis.call('XINFO', 'STREAM', KEYS[1])
 for at = 1, #info, 2 do
@@ -53,8 +53,8 @@ end
 return 0`;
 
 /** Number of events that are read at once, and of topics. */
-const EVENTS = 64;
-const TOPICS = 1000;
+const EVENTS_PER_READ = 64;
+const TOPICS_PER_SCAN = 1000;
 
 /** The server and the keys of the events. */
 interface Source {
@@ -65,16 +65,22 @@ interface Source {
 /**
  * Reads the retained events.
  *
- * @param upTo the last entry to read; a topic with a later retained event is left out
+ * @param maxId the last entry to read; a topic with a later retained event is left out
  */
-export async function* readRetained(source: Source, query: LogQuery, upTo: string): AsyncGenerator<Page<undefined>> {
+export async function* readRetained(source: Source, query: LogQuery, maxId: string): AsyncGenerator<Page<undefined>> {
   const { retained } = source.keys;
   const topics = query.filters.every(isLiteral)
     ? [...new Set(query.filters)]
-    : itemsOf(await send(source, query, ["HKEYS", retained])).map(textOf).filter(query.matches);
-  for (let at = 0; at < topics.length; at += EVENTS) {
-    const reply = await send(source, query, ["EVAL", READ_SCRIPT, 1, retained, ...topics.slice(at, at + EVENTS)]);
-    const entries = parseEntries(reply).filter(({ offset }) => !isAfterId(offset, upTo));
+    : replyToArray(await send(source, query, ["HKEYS", retained])).map(replyToText).filter(query.matches);
+  for (let at = 0; at < topics.length; at += EVENTS_PER_READ) {
+    const reply = await send(source, query, [
+      "EVAL",
+      READ_RETAINED_SCRIPT,
+      1,
+      retained,
+      ...topics.slice(at, at + EVENTS_PER_READ),
+    ]);
+    const entries = parseEntries(reply).filter(({ offset }) => !isAfterId(offset, maxId));
     yield { entries: entries.map(({ content }) => ({ offset: undefined, content })), reached: undefined };
   }
 }
@@ -82,17 +88,18 @@ export async function* readRetained(source: Source, query: LogQuery, upTo: strin
 /**
  * Reads the last event of each topic, in order.
  *
- * @param upTo the last entry to read; a topic with a later one may be left out
+ * @param maxId the last entry to read; a topic with a later one may be left out
  */
-export async function* readLatest(source: Source, query: LogQuery, upTo: string): AsyncGenerator<Page<string>> {
+export async function* readLatest(source: Source, query: LogQuery, maxId: string): AsyncGenerator<Page<string>> {
   const { server, keys } = source;
-  const isHashComplete = await send(source, query, ["EVAL", COUNT_SCRIPT, 2, keys.stream, keys.latest]) === 1;
-  const found = isHashComplete ? await findIdsByHash(source, query) : await findIdsByScan(source, query, upTo);
-  const ids = found.filter((id) => !isAfterId(id, upTo)).sort((a, b) => isAfterId(a, b) ? 1 : -1);
+  const isHashComplete =
+    await send(source, query, ["EVAL", IS_HASH_COMPLETE_SCRIPT, 2, keys.stream, keys.latest]) === 1;
+  const found = isHashComplete ? await findIdsByHash(source, query) : await findIdsByScan(source, query, maxId);
+  const ids = found.filter((id) => !isAfterId(id, maxId)).sort((a, b) => isAfterId(a, b) ? 1 : -1);
   for (let at = 0; at < ids.length;) {
-    const replies = await server.run((connection, attempts) => {
-      const some = ids.slice(at, at + countInAttempt(EVENTS, attempts));
-      return Promise.all(some.map((id) => connection.send(["XRANGE", keys.stream, id, id])));
+    const replies = await server.runWithRetry((connection, attempts) => {
+      const batchIds = ids.slice(at, at + reduceCountOnRetry(EVENTS_PER_READ, attempts));
+      return Promise.all(batchIds.map((id) => connection.send(["XRANGE", keys.stream, id, id])));
     }, () => !query.signal.aborted);
     at += replies.length;
     // The reply for a removed event is empty.
@@ -104,7 +111,7 @@ export async function* readLatest(source: Source, query: LogQuery, upTo: string)
 async function findIdsByHash(source: Source, query: LogQuery): Promise<string[]> {
   const { latest } = source.keys;
   if (query.filters.every(isLiteral)) {
-    return itemsOf(await send(source, query, ["HMGET", latest, ...query.filters])).map(textOf).filter((id) =>
+    return replyToArray(await send(source, query, ["HMGET", latest, ...query.filters])).map(replyToText).filter((id) =>
       id !== ""
     );
   }
@@ -112,20 +119,20 @@ async function findIdsByHash(source: Source, query: LogQuery): Promise<string[]>
   const ids = new Map<string, string>();
   let cursor = "0";
   do {
-    const [next, found] = itemsOf(await send(source, query, ["HSCAN", latest, cursor, "COUNT", TOPICS]));
-    const texts = itemsOf(found).map(textOf);
+    const [next, found] = replyToArray(await send(source, query, ["HSCAN", latest, cursor, "COUNT", TOPICS_PER_SCAN]));
+    const texts = replyToArray(found).map(replyToText);
     for (let at = 0; at < texts.length; at += 2) {
       if (texts[at] !== "" && query.matches(texts[at])) ids.set(texts[at], texts[at + 1]);
     }
-    cursor = textOf(next);
+    cursor = replyToText(next);
   } while (cursor !== "0");
   return [...ids.values()];
 }
 
-async function findIdsByScan({ server, keys }: Source, query: LogQuery, upTo: string): Promise<string[]> {
+async function findIdsByScan({ server, keys }: Source, query: LogQuery, maxId: string): Promise<string[]> {
   const reader = new StreamReader(server, keys, query.signal);
   const ids = new Map<string, string>();
-  for (let after = BEFORE_FIRST; !isAfterId(after, upTo);) {
+  for (let after = BEFORE_FIRST; !isAfterId(after, maxId);) {
     const { entries, reached, isLast } = await reader.read(after, { isNew: true });
     for (const { offset, content } of entries) {
       if (content !== undefined && query.matches(content.topic)) ids.set(content.topic, offset);
@@ -137,5 +144,5 @@ async function findIdsByScan({ server, keys }: Source, query: LogQuery, upTo: st
 }
 
 function send({ server }: Source, { signal }: LogQuery, command: readonly Argument[]): Promise<Reply> {
-  return server.run((connection) => connection.send(command), () => !signal.aborted);
+  return server.runWithRetry((connection) => connection.send(command), () => !signal.aborted);
 }

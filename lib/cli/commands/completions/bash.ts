@@ -4,26 +4,26 @@
  *
  * @module
  */
-import { namesOf } from "../../options/args.ts";
+import { listOptionNames } from "../../options/args.ts";
 import type { DescribedCommand } from "../../options/command.ts";
-import { type Offer, offersOf, quoted, subcommandWords } from "./offer.ts";
+import { listCompletions, listSubcommandChoices, quoteForShell, type ValueCompletions } from "./candidates.ts";
 
 /**
  * Returns the script.
  *
  * @param commands all subcommands
  */
-export async function bashCompletions(commands: readonly DescribedCommand[]): Promise<string> {
+export async function generateBashCompletions(commands: readonly DescribedCommand[]): Promise<string> {
   const engine = await Deno.readTextFile(new URL("engine.bash", import.meta.url));
   return `# Completions of ollie for bash, made by \`ollie completions bash\`.
 
-_ollie_subcommands=(${Object.keys(subcommandWords(commands)).map(quoted).join(" ")})
+_ollie_subcommands=(${Object.keys(listSubcommandChoices(commands)).map(quoteForShell).join(" ")})
 
 # Sets names: the options of a subcommand.
 _ollie_names() {
   names=()
   case $1 in
-${commands.map(namesCase).join("")}  esac
+${commands.map(formatNamesCase).join("")}  esac
 }
 
 # Sets $option to an option's long name. Sets $takes to = if the option needs a value, and to =* if it may also be given
@@ -31,14 +31,16 @@ ${commands.map(namesCase).join("")}  esac
 _ollie_option() {
   option=$2 takes=
   case "$1 $2" in
-${commands.flatMap(optionCases).join("")}  esac
+${commands.flatMap(formatOptionCases).join("")}  esac
 }
 
 # Offers completions for a value. $2 is the long name of its option, or the number of its operand.
 _ollie_value() {
   case "$1 $2" in
 ${
-    commands.flatMap(offersOf).map(([place, offer]) => `    ${quoted(place)}) ${callsOf(offer).join("; ")} ;;\n`).join(
+    commands.flatMap(listCompletions).map(([slot, completions]) =>
+      `    ${quoteForShell(slot)}) ${formatCompletionCalls(completions).join("; ")} ;;\n`
+    ).join(
       "",
     )
   }  esac
@@ -47,25 +49,25 @@ ${
 ${engine}`;
 }
 
-function namesCase({ name, options }: DescribedCommand): string {
-  const names = Object.entries(options).flatMap(([long, option]) => namesOf(long, option));
-  return `    ${quoted(name)}) names=(${names.map(quoted).join(" ")}) ;;\n`;
+function formatNamesCase({ name, options }: DescribedCommand): string {
+  const names = Object.entries(options).flatMap(([long, option]) => listOptionNames(long, option));
+  return `    ${quoteForShell(name)}) names=(${names.map(quoteForShell).join(" ")}) ;;\n`;
 }
 
-function optionCases({ name, options }: DescribedCommand): string[] {
+function formatOptionCases({ name, options }: DescribedCommand): string[] {
   return Object.entries(options).map(([long, option]) => {
-    const patterns = namesOf(long, option).map((spelt) => quoted(`${name} ${spelt}`));
-    const takes = option.value === undefined ? "" : ` takes=${quoted(option.many ? "=*" : "=")}`;
-    return `    ${patterns.join(" | ")}) option=${quoted(`--${long}`)}${takes} ;;\n`;
+    const patterns = listOptionNames(long, option).map((spelling) => quoteForShell(`${name} ${spelling}`));
+    const arity = option.value === undefined ? "" : ` takes=${quoteForShell(option.many ? "=*" : "=")}`;
+    return `    ${patterns.join(" | ")}) option=${quoteForShell(`--${long}`)}${arity} ;;\n`;
   });
 }
 
-function callsOf({ words, prefixes, files }: Offer): string[] {
-  const call = (name: string, words: readonly string[]) =>
-    words.length === 0 ? [] : [`${name} "$3" ${words.map(quoted).join(" ")}`];
+function formatCompletionCalls({ words, prefixes, files }: ValueCompletions): string[] {
+  const formatCall = (name: string, words: readonly string[]) =>
+    words.length === 0 ? [] : [`${name} "$3" ${words.map(quoteForShell).join(" ")}`];
   return [
-    ...call("_ollie_offer", Object.keys(words)),
+    ...formatCall("_ollie_offer", Object.keys(words)),
     ...files === "none" ? [] : [`_ollie_${files} "$3"`],
-    ...call("_ollie_prefixes", prefixes),
+    ...formatCall("_ollie_prefixes", prefixes),
   ];
 }

@@ -3,17 +3,17 @@
  *
  * @module
  */
-import { HELP_OPTION, namesOf } from "../../options/args.ts";
-import type { DescribedCommand, Words } from "../../options/command.ts";
-import { type Offer, offersOf, quotedForFish as quoted, subcommandWords } from "./offer.ts";
+import { HELP_OPTION, listOptionNames } from "../../options/args.ts";
+import type { Choices, DescribedCommand } from "../../options/command.ts";
+import { listCompletions, listSubcommandChoices, quoteForFish as quoted, type ValueCompletions } from "./candidates.ts";
 
 /**
  * Returns the script.
  *
  * @param commands all subcommands
  */
-export function fishCompletions(commands: readonly DescribedCommand[]): string {
-  const subcommands = describedWords(subcommandWords(commands));
+export function generateFishCompletions(commands: readonly DescribedCommand[]): string {
+  const subcommands = formatChoices(listSubcommandChoices(commands));
   return `# Completions of ollie for fish, made by \`ollie completions fish\`.
 
 # Whether the command line has this subcommand.
@@ -29,7 +29,7 @@ function __ollie_wants --argument-names subcommand place
     set -l options
     set -l many
     switch $subcommand
-${commands.map(optionsCase).join("")}    end
+${commands.map(formatOptionsCase).join("")}    end
     set -l waiting no
     if not argparse --ignore-unknown $options -- $words 2>/dev/null
         # The last word is an option whose value is next.
@@ -46,7 +46,7 @@ end
 # Prints the completions of a place: the value of an option, or an operand.
 function __ollie_value --argument-names place
     switch $place
-${commands.flatMap(offersOf).map(valueCase).join("")}    end
+${commands.flatMap(listCompletions).map(formatValueCase).join("")}    end
 end
 
 # Prints its arguments, which are starts of words. After unix: or sqlite:, prints names of files instead.
@@ -69,11 +69,11 @@ complete -c ollie -n 'test (count (commandline -opc)) = 1' -a '(__ollie_subcomma
 complete -c ollie -n 'test (count (commandline -opc)) = 1' -s h -l help -d ${quoted(HELP_OPTION.help.help)}
 complete -c ollie -n 'test (count (commandline -opc)) = 1' -s V -l version -d 'show which version this is'
 complete -c ollie -n '__ollie_is help; and test (count (commandline -opc)) = 2' -a '(__ollie_subcommands)'
-${commands.flatMap(completeLines).join("\n")}
+${commands.flatMap(formatCompleteCommands).join("\n")}
 `;
 }
 
-function optionsCase({ name, options }: DescribedCommand): string {
+function formatOptionsCase({ name, options }: DescribedCommand): string {
   const entries = Object.entries(options);
   const specs = entries.flatMap(([long, { short, aliases = [], value }]) =>
     [short === undefined ? long : `${short}/${long}`, ...aliases.map((alias) => alias.replace(/^-+/, ""))]
@@ -84,46 +84,47 @@ function optionsCase({ name, options }: DescribedCommand): string {
   return `        case ${quoted(name)}\n${lines.map((line) => `            ${line}\n`).join("")}`;
 }
 
-function completeLines(command: DescribedCommand): string[] {
+function formatCompleteCommands(command: DescribedCommand): string[] {
   const { name, options, operands } = command;
-  const offers = new Map(offersOf(command));
-  const hasLines = (place: string) => valueCommand(offers.get(place)).length > 0;
-  const argumentsAt = (place: string) => hasLines(place) ? ` -a ${quoted(`(__ollie_value ${quoted(place)})`)}` : "";
+  const completionsBySlot = new Map(listCompletions(command));
+  const hasCandidates = (slot: string) => formatValueCommands(completionsBySlot.get(slot)).length > 0;
+  const formatArguments = (slot: string) =>
+    hasCandidates(slot) ? ` -a ${quoted(`(__ollie_value ${quoted(slot)})`)}` : "";
   return [
     ...Object.entries(options).map(([long, option]) => {
       const { value, help } = option;
-      const place = `${name} --${long}`;
-      const names = namesOf(long, option).map((spelt) =>
-        spelt.startsWith("--") ? ` -l ${quoted(spelt.slice(2))}` : ` -s ${quoted(spelt.slice(1))}`
+      const slot = `${name} --${long}`;
+      const names = listOptionNames(long, option).map((spelling) =>
+        spelling.startsWith("--") ? ` -l ${quoted(spelling.slice(2))}` : ` -s ${quoted(spelling.slice(1))}`
       ).join("");
-      const files = offers.get(place)?.files === "files" ? " -r -F" : " -x";
-      const taken = value === undefined ? "" : files + argumentsAt(place);
-      return `complete -c ollie -n ${quoted(`__ollie_wants ${name} ${long}`)}${names}${taken} -d ${quoted(help)}`;
+      const files = completionsBySlot.get(slot)?.files === "files" ? " -r -F" : " -x";
+      const valueFlags = value === undefined ? "" : files + formatArguments(slot);
+      return `complete -c ollie -n ${quoted(`__ollie_wants ${name} ${long}`)}${names}${valueFlags} -d ${quoted(help)}`;
     }),
-    ...operands.map((_, i) => `${name} ${i + 1}`).filter(hasLines).map((place) =>
-      `complete -c ollie -n ${quoted(`__ollie_wants ${place}`)}${argumentsAt(place)}`
+    ...operands.map((_, i) => `${name} ${i + 1}`).filter(hasCandidates).map((slot) =>
+      `complete -c ollie -n ${quoted(`__ollie_wants ${slot}`)}${formatArguments(slot)}`
     ),
   ];
 }
 
-function valueCase([place, offer]: readonly [string, Offer]): string {
-  const lines = valueCommand(offer);
+function formatValueCase([slot, completions]: readonly [string, ValueCompletions]): string {
+  const lines = formatValueCommands(completions);
   return lines.length === 0
     ? ""
-    : `        case ${quoted(place)}\n${lines.map((line) => `            ${line}\n`).join("")}`;
+    : `        case ${quoted(slot)}\n${lines.map((line) => `            ${line}\n`).join("")}`;
 }
 
 /** Returns the commands that print the completions of a value; none for files, which fish completes itself. */
-function valueCommand(offer: Offer | undefined): string[] {
-  if (offer === undefined) return [];
-  const { words, prefixes, files } = offer;
+function formatValueCommands(completions: ValueCompletions | undefined): string[] {
+  if (completions === undefined) return [];
+  const { words, prefixes, files } = completions;
   return [
-    ...Object.keys(words).length === 0 ? [] : [`printf '%s\\t%s\\n' ${describedWords(words)}`],
+    ...Object.keys(words).length === 0 ? [] : [`printf '%s\\t%s\\n' ${formatChoices(words)}`],
     ...prefixes.length === 0 ? [] : [`__ollie_prefixes ${prefixes.map(quoted).join(" ")}`],
     ...files === "directories" ? ["__fish_complete_directories"] : [],
   ];
 }
 
-function describedWords(words: Words): string {
+function formatChoices(words: Choices): string {
   return Object.entries(words).flat().map(quoted).join(" ");
 }

@@ -6,22 +6,22 @@
  * @module
  */
 import { UsageError } from "../../errors.ts";
-import { checkOperands, HELP_OPTION, listed, parseArgs, parseWord } from "../../options/args.ts";
-import { backendOptionsOf } from "../../options/backend.ts";
-import { type Command, describeAll, type DescribedCommand, type Subcommands } from "../../options/command.ts";
-import { printAnswer } from "../../output/stdout.ts";
-import { keepPermissions } from "../../sandbox/permissions.ts";
-import { bashCompletions } from "./bash.ts";
-import { fishCompletions } from "./fish.ts";
-import { zshCompletions } from "./zsh.ts";
+import { checkOperands, formatList, HELP_OPTION, parseArgs, parseChoice } from "../../options/args.ts";
+import { getBackendOptions } from "../../options/backend.ts";
+import { type Command, type DescribedCommand, loadCommands, type Subcommands } from "../../options/command.ts";
+import { printResult } from "../../output/stdout.ts";
+import { dropPermissionsExcept } from "../../sandbox/permissions.ts";
+import { generateBashCompletions } from "./bash.ts";
+import { generateFishCompletions } from "./fish.ts";
+import { generateZshCompletions } from "./zsh.ts";
 
 const SHELLS = { bash: "4 or later", zsh: "5 or later", fish: "3.4 or later" } as const;
-const MAKERS: Readonly<
+const GENERATORS: Readonly<
   Record<keyof typeof SHELLS, (commands: readonly DescribedCommand[]) => string | Promise<string>>
 > = {
-  bash: bashCompletions,
-  zsh: zshCompletions,
-  fish: fishCompletions,
+  bash: generateBashCompletions,
+  zsh: generateZshCompletions,
+  fish: generateFishCompletions,
 };
 
 const options = {
@@ -61,18 +61,18 @@ export async function run(args: readonly string[], subcommands: Subcommands): Pr
   checkOperands(operands, values.pub ? 0 : 1);
   if (values.pub) {
     const script = await Deno.readTextFile(new URL("ollie_pub.sh", import.meta.url));
-    keepPermissions();
-    await printAnswer(script);
+    dropPermissionsExcept();
+    await printResult(script);
     return 0;
   }
-  if (operands.length === 0) throw new UsageError(`name the shell: ${listed(Object.keys(SHELLS), "or")}`);
-  const shell = parseWord(SHELLS, operands[0], "SHELL");
-  const commands = (await describeAll(subcommands)).map((command) => ({
+  if (operands.length === 0) throw new UsageError(`name the shell: ${formatList(Object.keys(SHELLS), "or")}`);
+  const shell = parseChoice(SHELLS, operands[0], "SHELL");
+  const commands = (await loadCommands(subcommands)).map((command) => ({
     ...command,
-    options: { ...command.options, ...backendOptionsOf(command) },
+    options: { ...command.options, ...getBackendOptions(command) },
   }));
-  const script = await MAKERS[shell](commands);
-  keepPermissions();
-  await printAnswer(script);
+  const script = await GENERATORS[shell](commands);
+  dropPermissionsExcept();
+  await printResult(script);
   return 0;
 }

@@ -3,17 +3,17 @@
  *
  * @module
  */
-import { HELP_OPTION, namesOf } from "../../options/args.ts";
-import type { DescribedCommand, Option, Words } from "../../options/command.ts";
-import { type Offer, offersOf, quoted, subcommandWords } from "./offer.ts";
+import { HELP_OPTION, listOptionNames } from "../../options/args.ts";
+import type { Choices, DescribedCommand, Option } from "../../options/command.ts";
+import { listCompletions, listSubcommandChoices, quoteForShell, type ValueCompletions } from "./candidates.ts";
 
 /**
  * Returns the script: a file `_ollie` for `$fpath`, or a text for `eval`.
  *
  * @param commands all subcommands
  */
-export function zshCompletions(commands: readonly DescribedCommand[]): string {
-  const subcommands = describedWords(subcommandWords(commands));
+export function generateZshCompletions(commands: readonly DescribedCommand[]): string {
+  const subcommands = formatChoices(listSubcommandChoices(commands));
   return `#compdef ollie
 # Completions of ollie for zsh, made by \`ollie completions zsh\`.
 
@@ -21,14 +21,14 @@ _ollie() {
   local curcontext=$curcontext state line
   typeset -A opt_args
   _arguments -C \\
-    '(- *)'{-h,--help}${quoted(`[${escaped(HELP_OPTION.help.help)}]`)} \\
+    '(- *)'{-h,--help}${quoteForShell(`[${escapeSpec(HELP_OPTION.help.help)}]`)} \\
     '(- *)'{-V,--version}'[show which version this is]' \\
     '1: :_ollie_subcommands' \\
     '*:: :->arguments' && return
   [[ $state == arguments ]] || return 1
   case $words[1] in
     help) _arguments '1: :_ollie_subcommands' ;;
-${commands.map(argumentsCase).join("")}  esac
+${commands.map(formatArgumentsCase).join("")}  esac
 }
 
 _ollie_subcommands() {
@@ -40,7 +40,11 @@ _ollie_subcommands() {
 _ollie_value() {
   local -a words
   case "$1 $2" in
-${commands.flatMap(offersOf).map(([place, offer]) => `    ${quoted(place)}) ${callOf(offer)} ;;\n`).join("")}  esac
+${
+    commands.flatMap(listCompletions).map(([slot, completions]) =>
+      `    ${quoteForShell(slot)}) ${formatCompletionCall(completions)} ;;\n`
+    ).join("")
+  }  esac
 }
 
 # Offers words, prefixes such as unix: (and names of files after it), and names of files.
@@ -65,42 +69,42 @@ if [[ $funcstack[1] == _ollie ]]; then _ollie "$@"; else compdef _ollie ollie; f
 `;
 }
 
-function argumentsCase({ name, options, operands }: DescribedCommand): string {
+function formatArgumentsCase({ name, options, operands }: DescribedCommand): string {
   const specs = [
-    ...Object.entries(options).map(([long, option]) => optionSpec(name, long, option)),
-    ...operands.map(({ value }, i) => quoted(`${i + 1}:${valueSpec(name, value, `${i + 1}`)}`)),
+    ...Object.entries(options).map(([long, option]) => formatOptionSpec(name, long, option)),
+    ...operands.map(({ value }, i) => quoteForShell(`${i + 1}:${formatValueSpec(name, value, `${i + 1}`)}`)),
   ];
-  return `    ${quoted(name)})\n      _arguments -s -S ${specs.join(" \\\n        ")} ;;\n`;
+  return `    ${quoteForShell(name)})\n      _arguments -s -S ${specs.join(" \\\n        ")} ;;\n`;
 }
 
-function optionSpec(command: string, long: string, option: Option): string {
+function formatOptionSpec(command: string, long: string, option: Option): string {
   const { value, many, help } = option;
-  const names = namesOf(long, option);
-  const spelt = value === undefined ? names : names.map((name) => `${name}${name.startsWith("--") ? "=" : "+"}`);
-  const alternatives = spelt.length === 1 ? spelt[0] : `{${spelt.join(",")}}`;
-  const taken = value === undefined ? "" : `:${valueSpec(command, value, `--${long}`)}`;
-  const unlessGiven = many ? "*" : `(${names.join(" ")})`;
-  return `${quoted(unlessGiven)}${alternatives}${quoted(`[${escaped(help)}]${taken}`)}`;
+  const names = listOptionNames(long, option);
+  const spellings = value === undefined ? names : names.map((name) => `${name}${name.startsWith("--") ? "=" : "+"}`);
+  const alternatives = spellings.length === 1 ? spellings[0] : `{${spellings.join(",")}}`;
+  const valueSuffix = value === undefined ? "" : `:${formatValueSpec(command, value, `--${long}`)}`;
+  const exclusions = many ? "*" : `(${names.join(" ")})`;
+  return `${quoteForShell(exclusions)}${alternatives}${quoteForShell(`[${escapeSpec(help)}]${valueSuffix}`)}`;
 }
 
 /** The space before the function keeps zsh from adding its own arguments to the call. */
-function valueSpec(command: string, value: string, place: string): string {
-  return `${escaped(value)}: _ollie_value ${command} ${place}`;
+function formatValueSpec(command: string, value: string, slot: string): string {
+  return `${escapeSpec(value)}: _ollie_value ${command} ${slot}`;
 }
 
-function callOf({ value, words, prefixes, files }: Offer): string {
-  const set = Object.keys(words).length === 0 ? "" : `words=(${describedWords(words)}); `;
-  return `${set}_ollie_offer ${[value, files, ...prefixes].map(quoted).join(" ")}`;
+function formatCompletionCall({ value, words, prefixes, files }: ValueCompletions): string {
+  const assignment = Object.keys(words).length === 0 ? "" : `words=(${formatChoices(words)}); `;
+  return `${assignment}_ollie_offer ${[value, files, ...prefixes].map(quoteForShell).join(" ")}`;
 }
 
-function describedWords(words: Words): string {
+function formatChoices(words: Choices): string {
   return Object.entries(words).map(([word, meaning]) => {
     const escapedWord = word.replace(/[\\:]/g, "\\$&");
-    return quoted(meaning === "" ? escapedWord : `${escapedWord}:${meaning.replaceAll("\\", "\\\\")}`);
+    return quoteForShell(meaning === "" ? escapedWord : `${escapedWord}:${meaning.replaceAll("\\", "\\\\")}`);
   }).join(" ");
 }
 
 /** Escapes the special characters in a specification of `_arguments`. */
-function escaped(text: string): string {
+function escapeSpec(text: string): string {
   return text.replace(/[\\:[\]]/g, "\\$&");
 }

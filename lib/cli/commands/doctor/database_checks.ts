@@ -5,7 +5,7 @@
  */
 import { MAX_WAL_BYTES } from "../../../backends/sqlite/checkpointer.ts";
 import { Connection } from "../../../backends/sqlite/connection.ts";
-import { describeError, findFile } from "../../../backends/sqlite/files.ts";
+import { describeError, lstatIfExists } from "../../../backends/sqlite/files.ts";
 import { SCHEMA_VERSION } from "../../../backends/sqlite/schema.ts";
 import { CorruptDatabaseError } from "../../../files/sqlite.ts";
 import { checkTemporaryDirectory } from "./directory_checks.ts";
@@ -13,18 +13,24 @@ import { type Finding, note, ok, problem } from "./finding.ts";
 
 /** Checks a database. To read all of its pages takes seconds for a million events. */
 export async function checkDatabase(path: string): Promise<Finding[]> {
-  if (findFile(path) === undefined) {
+  if (lstatIfExists(path) === undefined) {
     return [problem("database", `there is no file ${path}`, "check the path, or publish an event to create it")];
   }
   try {
     using connection = await Connection.open(path, false);
-    const { table, refusal } = connection;
+    const { table, writeError } = connection;
     const { walBytes } = connection.checkFiles();
     checkIntegrity(connection);
-    const lock = refusal ?? await connection.transact("publish", () => undefined).catch((error: unknown) => error);
+    const lockError = writeError ??
+      await connection.transact("publish", () => undefined).catch((error: unknown) => error);
     return [
-      ok("database", `it is sound, and has ${table.totals().events} events in a schema of version ${SCHEMA_VERSION}`),
-      lock === undefined ? ok("publish", "you can publish") : toFinding(refusal ? note : problem, "publish", lock),
+      ok(
+        "database",
+        `it is sound, and has ${table.readTotals().events} events in a schema of version ${SCHEMA_VERSION}`,
+      ),
+      lockError === undefined
+        ? ok("publish", "you can publish")
+        : toFinding(writeError ? note : problem, "publish", lockError),
       walBytes <= 2 * MAX_WAL_BYTES
         ? ok("log", `its write-ahead log has ${walBytes} bytes`)
         : note("log", `its write-ahead log has ${walBytes} bytes`, "end the program that keeps a transaction open"),
@@ -37,14 +43,14 @@ export async function checkDatabase(path: string): Promise<Finding[]> {
 
 function checkIntegrity(connection: Connection): void {
   try {
-    if (!connection.table.isSound()) throw new CorruptDatabaseError("its integrity check fails");
+    if (!connection.table.isConsistent()) throw new CorruptDatabaseError("its integrity check fails");
   } catch (error) {
-    connection.protectIfDamaged(error);
+    connection.stopWritesIfCorrupt(error);
     throw error;
   }
 }
 
-function toFinding(level: typeof problem, check: string, error: unknown): Finding {
+function toFinding(createFinding: typeof problem, check: string, error: unknown): Finding {
   const [reason, remedy = "check the file"] = describeError(error).split(/; (.*)/s);
-  return level(check, reason, remedy);
+  return createFinding(check, reason, remedy);
 }

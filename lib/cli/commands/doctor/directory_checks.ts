@@ -3,15 +3,15 @@
  *
  * @module
  */
-import { directoryIdentity, hasIdentity } from "../../../backends/directory/identity.ts";
+import { hasIdentity, readOrCreateIdentity } from "../../../backends/directory/identity.ts";
 import { repairIndex } from "../../../backends/directory/index/repair.ts";
-import { checkPart, type Part } from "../../../backends/directory/layout.ts";
-import { isLinked, timeOf } from "../../../backends/directory/name.ts";
-import { isBus } from "../../../backends/directory/presence.ts";
-import { resolvePath, unlessMissing } from "../../../files/paths.ts";
-import { GROUP_WRITE, STICKY } from "../../../files/writer.ts";
-import { reasonOf } from "../../../runtime/errors.ts";
-import { millisecondsOf } from "../../../time/clock.ts";
+import { checkSubdirectory, type Subdirectory } from "../../../backends/directory/layout.ts";
+import { mayHaveVia, parseNameTime } from "../../../backends/directory/name.ts";
+import { isBusDirectory } from "../../../backends/directory/presence.ts";
+import { ignoreNotFound, resolvePath } from "../../../files/paths.ts";
+import { GROUP_WRITE, STICKY_BIT } from "../../../files/writer.ts";
+import { errorReason } from "../../../runtime/errors.ts";
+import { parseEpochMs } from "../../../time/clock.ts";
 import { formatDuration } from "../../../time/duration.ts";
 import { ProgressBar } from "../../output/terminal.ts";
 import { type Finding, note, ok, problem } from "./finding.ts";
@@ -22,22 +22,32 @@ import type { SystemFacts, Usage } from "./system_facts.ts";
 const OTHERS_WRITE = 0o002;
 
 /** Parts of a bus where several users may write. */
-const SHARED_PARTS: readonly Part[] = ["events", "tmp", "headers", "keys", "deliveries", "via", "later", "work"];
+const SHARED_PARTS: readonly Subdirectory[] = [
+  "events",
+  "tmp",
+  "headers",
+  "keys",
+  "deliveries",
+  "via",
+  "later",
+  "work",
+];
 
 /** File systems whose changes by other machines cause no watch events here. */
-const NETWORK = /^(?:nfs|cifs|smb|9p|v9fs|ceph|afs|lustre|gpfs|gfs|ocfs|fuse$|fuse\.|fuseblk|virtiofs|vboxsf)/i;
+const NETWORK_FILE_SYSTEMS =
+  /^(?:nfs|cifs|smb|9p|v9fs|ceph|afs|lustre|gpfs|gfs|ocfs|fuse$|fuse\.|fuseblk|virtiofs|vboxsf)/i;
 
 /** Directories that a boot empties, or whose old files systemd-tmpfiles(8) and macOS remove. */
-const TEMPORARY = ["/tmp", "/var/tmp", "/run/user", "/var/folders"];
+const TEMPORARY_DIRECTORIES = ["/tmp", "/var/tmp", "/run/user", "/var/folders"];
 
 /** How far clocks may differ before a check reports it, in milliseconds. */
 export const CLOCK_TOLERANCE_MS = 2000;
 
 /** Age from which on a file in `tmp/` counts as left by a killed publisher, in milliseconds, as for `ollie prune`. */
-const LEFTOVER_MS = 3_600_000;
+const ORPHAN_AGE_MS = 3_600_000;
 
 /** A check reports a limit if at least this fraction of it is in use. */
-const NEARLY_ALL = 0.95;
+const USAGE_THRESHOLD = 0.95;
 
 /**
  * Checks a directory.
@@ -49,15 +59,15 @@ const NEARLY_ALL = 0.95;
 export async function checkDirectory(path: string, facts: SystemFacts): Promise<readonly Finding[]> {
   let found: boolean;
   try {
-    found = isBus(path);
+    found = isBusDirectory(path);
   } catch (error) {
-    return [problem("bus", `cannot look into ${path}: ${reasonOf(error, path)}`, "ask its owner for access")];
+    return [problem("bus", `cannot look into ${path}: ${errorReason(error, path)}`, "ask its owner for access")];
   }
   if (!found) {
     return [problem("bus", `there is no bus at ${path}`, "check the path, or publish an event to create one")];
   }
   const permissions = await checkPermissions(path, facts.account);
-  const isReadable = isSubset("x", facts.rights["."]) && isSubset("rx", facts.rights.events);
+  const isReadable = hasRights("x", facts.rights["."]) && hasRights("rx", facts.rights.events);
   if (!isReadable && permissions.level === "problem") return [permissions];
   if (!isReadable) {
     return [problem("rights", `you may not read the events in ${path}`, "ask the owner of the directory for access")];
@@ -70,7 +80,7 @@ export async function checkDirectory(path: string, facts: SystemFacts): Promise<
     checkLinks(path),
     await checkIndex(path),
     await checkClock(path),
-    isSubset("rx", facts.rights.tmp) ? await checkLeftovers(path) : undefined,
+    hasRights("rx", facts.rights.tmp) ? await checkOrphanFiles(path) : undefined,
     checkFileSystem(facts),
     checkTemporaryDirectory(path),
     checkUsage("space", "of the disk is", facts.space, "remove events with ollie prune, or other files"),
@@ -91,14 +101,14 @@ export async function checkDirectory(path: string, facts: SystemFacts): Promise<
 }
 
 /** Whether a user has all of some rights. */
-function isSubset(wanted: string, rights: string): boolean {
-  return [...wanted].every((right) => rights.includes(right));
+function hasRights(required: string, rights: string): boolean {
+  return [...required].every((right) => rights.includes(right));
 }
 
 function checkRights(path: string, { rights }: SystemFacts): Finding {
   // A publisher creates a missing tmp/.
-  const hasTmp = unlessMissing(() => Deno.lstatSync(`${path}/tmp`)) !== undefined;
-  if (isSubset("w", rights.events) && (hasTmp ? isSubset("wx", rights.tmp) : isSubset("w", rights["."]))) {
+  const hasTmp = ignoreNotFound(() => Deno.lstatSync(`${path}/tmp`)) !== undefined;
+  if (hasRights("w", rights.events) && (hasTmp ? hasRights("wx", rights.tmp) : hasRights("w", rights["."]))) {
     return ok("rights", "you may read and publish events");
   }
   return note(
@@ -110,9 +120,9 @@ function checkRights(path: string, { rights }: SystemFacts): Finding {
 
 function checkIdentity(path: string): Finding | undefined {
   try {
-    if (hasIdentity(path)) directoryIdentity(path);
+    if (hasIdentity(path)) readOrCreateIdentity(path);
   } catch (error) {
-    const reason = reasonOf(error instanceof Error ? error.cause : error, path).replace(/;.*/s, "");
+    const reason = errorReason(error instanceof Error ? error.cause : error, path).replace(/;.*/s, "");
     return problem("id", `cannot read ${path}/id: ${reason}`, "restore it, or remove it to get a new identity");
   }
 }
@@ -123,7 +133,7 @@ function checkIdentity(path: string): Finding | undefined {
  */
 function checkLinks(path: string): Finding {
   const mode = Deno.statSync(path).mode ?? 0;
-  if ((mode & OTHERS_WRITE) !== 0 && (mode & STICKY) === 0) {
+  if ((mode & OTHERS_WRITE) !== 0 && (mode & STICKY_BIT) === 0) {
     return problem(
       "links",
       "every user may replace events/ and tmp/ by links",
@@ -132,10 +142,10 @@ function checkLinks(path: string): Finding {
   }
   for (const part of SHARED_PARTS) {
     try {
-      const found = unlessMissing(() => checkPart(path, part));
+      const found = ignoreNotFound(() => checkSubdirectory(path, part));
       const mode = found?.mode ?? 0;
       // All workers must be able to replace the files of the groups.
-      if (part !== "work" && (mode & OTHERS_WRITE) !== 0 && (mode & STICKY) === 0) {
+      if (part !== "work" && (mode & OTHERS_WRITE) !== 0 && (mode & STICKY_BIT) === 0) {
         return problem(
           "links",
           `every user may replace the files in ${part}/`,
@@ -143,7 +153,7 @@ function checkLinks(path: string): Finding {
         );
       }
     } catch (error) {
-      return problem("links", reasonOf(error, path), "replace it by a directory");
+      return problem("links", errorReason(error, path), "replace it by a directory");
     }
   }
   const users = (mode & GROUP_WRITE) === 0 ? "no other user" : "no user outside the group";
@@ -179,40 +189,40 @@ async function checkIndex(path: string): Promise<Finding> {
  */
 async function checkClock(path: string): Promise<Finding> {
   const now = Date.now();
-  let ahead = 0;
-  let furthest = 0;
+  let futureEvents = 0;
+  let maxSkewMs = 0;
   let newest = { name: "", at: -Infinity };
   for await (const { name } of Deno.readDir(`${path}/events`)) {
-    const at = millisecondsOf(timeOf(name));
+    const at = parseEpochMs(parseNameTime(name));
     if (at - now > CLOCK_TOLERANCE_MS) {
-      ahead++;
-      furthest = Math.max(furthest, at - now);
-    } else if (at > newest.at && !isLinked(name)) {
+      futureEvents++;
+      maxSkewMs = Math.max(maxSkewMs, at - now);
+    } else if (at > newest.at && !mayHaveVia(name)) {
       newest = { name, at };
     }
   }
-  if (ahead > 0) {
+  if (futureEvents > 0) {
     return problem(
       "clock",
-      `events are dated in the future: ${ahead}, by up to ${formatDuration(furthest)}`,
+      `events are dated in the future: ${futureEvents}, by up to ${formatDuration(maxSkewMs)}`,
       "set the clocks of all publishers by NTP, and this one, which may be behind",
     );
   }
-  const written = unlessMissing(() => Deno.lstatSync(`${path}/events/${newest.name}`))?.mtime?.getTime() ?? 0;
-  const isBehind = newest.name !== "" && written - newest.at > CLOCK_TOLERANCE_MS;
+  const writtenAt = ignoreNotFound(() => Deno.lstatSync(`${path}/events/${newest.name}`))?.mtime?.getTime() ?? 0;
+  const isBehind = newest.name !== "" && writtenAt - newest.at > CLOCK_TOLERANCE_MS;
   if (!isBehind) return ok("clock", "the dates of the events agree with this clock");
   return note(
     "clock",
-    `the newest event was written ${formatDuration(written - newest.at)} after its date`,
+    `the newest event was written ${formatDuration(writtenAt - newest.at)} after its date`,
     "unless it was copied, the clock of its publisher is behind: set it by NTP",
   );
 }
 
-async function checkLeftovers(path: string): Promise<Finding> {
+async function checkOrphanFiles(path: string): Promise<Finding> {
   let count = 0;
   for await (const { name } of Deno.readDir(`${path}/tmp`)) {
-    const changed = unlessMissing(() => Deno.lstatSync(`${path}/tmp/${name}`))?.mtime?.getTime() ?? Infinity;
-    if (Date.now() - changed > LEFTOVER_MS) count++;
+    const modifiedAt = ignoreNotFound(() => Deno.lstatSync(`${path}/tmp/${name}`))?.mtime?.getTime() ?? Infinity;
+    if (Date.now() - modifiedAt > ORPHAN_AGE_MS) count++;
   }
   if (count === 0) return ok("leftovers", "no killed publisher has left a file in tmp/");
   return note(
@@ -224,7 +234,7 @@ async function checkLeftovers(path: string): Promise<Finding> {
 
 function checkFileSystem({ fileSystem }: SystemFacts): Finding | undefined {
   if (fileSystem === undefined) return undefined;
-  if (NETWORK.test(fileSystem)) {
+  if (NETWORK_FILE_SYSTEMS.test(fileSystem)) {
     return note(
       "disk",
       `${fileSystem} reports no events of other machines, so they arrive up to a second late`,
@@ -242,8 +252,8 @@ function checkFileSystem({ fileSystem }: SystemFacts): Finding | undefined {
 }
 
 export function checkTemporaryDirectory(path: string): Finding | undefined {
-  const real = `${resolvePath(path)}/`;
-  const temporary = TEMPORARY.find((directory) => real.startsWith(`${resolvePath(directory)}/`));
+  const realPath = `${resolvePath(path)}/`;
+  const temporary = TEMPORARY_DIRECTORIES.find((directory) => realPath.startsWith(`${resolvePath(directory)}/`));
   if (temporary === undefined) return undefined;
   return note(
     "place",
@@ -252,8 +262,8 @@ export function checkTemporaryDirectory(path: string): Finding | undefined {
   );
 }
 
-function checkUsage(check: string, what: string, usage: Usage | undefined, remedy: string): Finding | undefined {
+function checkUsage(check: string, resource: string, usage: Usage | undefined, remedy: string): Finding | undefined {
   if (usage === undefined) return undefined;
-  const found = `${Math.round(100 * usage.used / usage.total)} % ${what} in use`;
-  return usage.used < NEARLY_ALL * usage.total ? ok(check, found) : problem(check, found, remedy);
+  const found = `${Math.round(100 * usage.used / usage.total)} % ${resource} in use`;
+  return usage.used < USAGE_THRESHOLD * usage.total ? ok(check, found) : problem(check, found, remedy);
 }

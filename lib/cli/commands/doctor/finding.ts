@@ -38,9 +38,9 @@ export function note(check: string, found: string, remedy: string): Finding {
  * Reports an error as a problem.
  *
  * @param error its text, `REASON` or `REASON; REMEDY`
- * @param otherwise the remedy if the error has none
+ * @param defaultRemedy the remedy if the error has none
  */
-export function explainError(check: Finding["check"], error: string, otherwise: string): Finding {
+export function errorToFinding(check: Finding["check"], error: string, defaultRemedy: string): Finding {
   const [found, ...remedies] = error.split("; ");
-  return problem(check, found, remedies.join("; ") || otherwise);
+  return problem(check, found, remedies.join("; ") || defaultRemedy);
 }

@@ -5,20 +5,20 @@
  */
 import { openBus } from "../../../backends/open.ts";
 import { findBackend, locateBus } from "../../../backends/registry.ts";
-import { withoutSecrets } from "../../../bus/address.ts";
+import { redactSecrets } from "../../../bus/address.ts";
 import { formatPortableJson } from "../../../encoding/json.ts";
-import { printable } from "../../../encoding/printable.ts";
-import { messageOf } from "../../../runtime/errors.ts";
+import { toPrintable } from "../../../encoding/printable.ts";
+import { errorMessage } from "../../../runtime/errors.ts";
 import { UsageError } from "../../errors.ts";
-import { checkOperands, formatOptions, HELP_OPTION, parseArgs } from "../../options/args.ts";
+import { checkOperands, createFormatOptions, HELP_OPTION, parseArgs } from "../../options/args.ts";
 import { BACKEND_OPTIONS, checkShared, readBusOptions } from "../../options/backend.ts";
-import { busAddress } from "../../options/bus.ts";
+import { parseBusOperand } from "../../options/bus.ts";
 import type { Command } from "../../options/command.ts";
-import { printAnswer } from "../../output/stdout.ts";
-import { keepPermissions, permissionsFor } from "../../sandbox/permissions.ts";
+import { printResult } from "../../output/stdout.ts";
+import { dropPermissionsExcept, listRequiredPermissions } from "../../sandbox/permissions.ts";
 import { checkDatabase } from "./database_checks.ts";
 import { checkDirectory } from "./directory_checks.ts";
-import { explainError, type Finding } from "./finding.ts";
+import { errorToFinding, type Finding } from "./finding.ts";
 import { checkHub, checkServer } from "./server_checks.ts";
 import { readSystemFacts } from "./system_facts.ts";
 
@@ -28,7 +28,7 @@ const options = {
     many: true,
     help: "read sync_interval at this monitoring URL of a NATS server; may be repeated",
   },
-  ...formatOptions("an object for each check, on a line, with check, level, found and remedy"),
+  ...createFormatOptions("an object for each check, on a line, with check, level, found and remedy"),
   ...HELP_OPTION,
 } as const;
 
@@ -60,48 +60,50 @@ Redis, it checks the replicas, and the settings that decide whether an acknowled
  * @returns the exit status
  */
 export async function run(args: readonly string[]): Promise<number> {
-  const { values, given, operands } = parseArgs(options, args, BACKEND_OPTIONS);
+  const { values, backendFlags, operands } = parseArgs(options, args, BACKEND_OPTIONS);
   checkOperands(operands, 1);
-  const address = busAddress(operands[0], { otherwise: "." });
+  const address = parseBusOperand(operands[0], { defaultAddress: "." });
   const monitors = (values["nats-monitor"] ?? []).map((text) => parseMonitor(text, address));
-  const findings = await examine(address, given, monitors);
-  await printAnswer(findings.map(values.json ? (finding) => `${formatPortableJson(finding)}\n` : lineOf).join(""));
+  const findings = await runChecks(address, backendFlags, monitors);
+  await printResult(
+    findings.map(values.json ? (finding) => `${formatPortableJson(finding)}\n` : formatFinding).join(""),
+  );
   return findings.some(({ level }) => level === "problem") ? 1 : 0;
 }
 
-async function examine(
+async function runChecks(
   address: string,
-  given: Parameters<typeof readBusOptions>[1],
+  backendFlags: Parameters<typeof readBusOptions>[1],
   monitors: readonly URL[],
 ): Promise<readonly Finding[]> {
   const { path, database } = locateBus(address);
   if (database !== undefined) {
-    keepPermissions("read", "write");
+    dropPermissionsExcept("read", "write");
     return await checkDatabase(database);
   }
   if (path !== undefined) {
     // Start the shell first, and then drop the permission to start programs. Other users may have written the files
     // that the checks read.
     const facts = readSystemFacts(path);
-    keepPermissions("read", "write");
+    dropPermissionsExcept("read", "write");
     return await checkDirectory(path, facts);
   }
   const backend = findBackend(address);
   checkShared(address);
-  const options = await readBusOptions(address, given);
-  const permissions = permissionsFor(await backend.access(address));
+  const options = await readBusOptions(address, backendFlags);
+  const permissions = listRequiredPermissions(await backend.access(address));
   // To open a bus may load modules, so it comes first. The checks report its failure.
   const bus = openBus(address, options);
   await Promise.allSettled([bus]);
   const storage = await loadStorageChecks(backend.name);
-  keepPermissions(...permissions);
+  dropPermissionsExcept(...permissions);
   if (backend.name === "hub") return await checkHub(address, bus, options.ca);
-  const findings = await checkServer(withoutSecrets(address), bus);
+  const findings = await checkServer(redactSecrets(address), bus);
   if (storage === undefined || findings.some(({ level }) => level === "problem")) return findings;
   try {
     return [...findings, ...await storage.checkStorage(address, options, monitors)];
   } catch (error) {
-    return [...findings, explainError("storage", messageOf(error), "check the log of the server")];
+    return [...findings, errorToFinding("storage", errorMessage(error), "check the log of the server")];
   }
 }
 
@@ -120,8 +122,8 @@ function parseMonitor(text: string, address: string): URL {
   return url;
 }
 
-function lineOf({ check, level, found, remedy }: Finding): string {
-  return `${level.padEnd(8)} ${check.padEnd(9)} ${printable(found)}${
-    remedy === undefined ? "" : `: ${printable(remedy)}`
+function formatFinding({ check, level, found, remedy }: Finding): string {
+  return `${level.padEnd(8)} ${check.padEnd(9)} ${toPrintable(found)}${
+    remedy === undefined ? "" : `: ${toPrintable(remedy)}`
   }\n`;
 }

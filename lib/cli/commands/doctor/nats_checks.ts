@@ -11,14 +11,14 @@ import { isForbidden } from "../../../backends/nats/error_reason.ts";
 import { StorageType, type StreamConfig, type StreamInfo } from "../../../backends/nats/library.ts";
 import type { NatsOptions } from "../../../backends/nats/options.ts";
 import { ServerConnection } from "../../../backends/nats/server_connection.ts";
-import { searchStream } from "../../../backends/nats/stream/search.ts";
-import { isMissing, requestStreamInfo } from "../../../backends/nats/stream/stream.ts";
-import { ANSWER_TIMEOUT_MS } from "../../../network/answer_timeout.ts";
-import { reasonOf } from "../../../runtime/errors.ts";
-import { explainError, type Finding, note, ok, problem } from "./finding.ts";
+import { findStreamName } from "../../../backends/nats/stream/search.ts";
+import { isStreamNotFound, requestStreamInfo } from "../../../backends/nats/stream/stream.ts";
+import { RESPONSE_TIMEOUT_MS } from "../../../network/response_timeout.ts";
+import { errorReason } from "../../../runtime/errors.ts";
+import { errorToFinding, type Finding, note, ok, problem } from "./finding.ts";
 
 /** Name suffixes of the streams that a bus may have beside its own. `nats stream edit` changes each by itself. */
-const SIDE_STREAMS = ["work", "later", "retained"];
+const SIDE_STREAM_SUFFIXES = ["work", "later", "retained"];
 
 const SYNC_REMEDY = "set sync_interval: always in the jetstream block of each server (NATS 2.10 or later)";
 
@@ -41,16 +41,22 @@ export async function checkStorage(
   const parsed = parseNatsAddress(address);
   const connection = await ServerConnection.open(parsed, options);
   try {
-    const name = options.stream ?? await searchStream(connection, parsed.prefix);
+    const name = options.stream ?? await findStreamName(connection, parsed.prefix);
     if (typeof name !== "string") {
       return [{
-        ...explainError("storage", `the bus has only live events, since ${name.explanation}`, ""),
+        ...errorToFinding("storage", `the bus has only live events, since ${name.explanation}`, ""),
         level: "note",
       }];
     }
-    const info = await connection.askJetStream((nats) => requestStreamInfo(nats, name));
-    const others = await Promise.all(SIDE_STREAMS.map((ending) => checkSideStream(connection, `${name}-${ending}`)));
-    return [...await checkPersistence(info.config, monitors), ...checkReplicas(connection, info), ...others.flat()];
+    const info = await connection.requestJetStream((nats) => requestStreamInfo(nats, name));
+    const sideFindings = await Promise.all(
+      SIDE_STREAM_SUFFIXES.map((suffix) => checkSideStream(connection, `${name}-${suffix}`)),
+    );
+    return [
+      ...await checkPersistence(info.config, monitors),
+      ...checkReplicas(connection, info),
+      ...sideFindings.flat(),
+    ];
   } finally {
     await connection.close();
   }
@@ -67,13 +73,13 @@ async function checkPersistence(config: StreamConfig, monitors: readonly URL[]):
   }
   const stored = ok("storage", `${stream} is in files`);
   if (monitors.length > 0) return [stored, ...await Promise.all(monitors.map(checkSync))];
-  const found = "sync_interval is unknown, and by default a power cut can lose the events of two minutes";
-  return [stored, note("sync", found, "to read it, add --nats-monitor http://HOST:8222 for each server")];
+  const observation = "sync_interval is unknown, and by default a power cut can lose the events of two minutes";
+  return [stored, note("sync", observation, "to read it, add --nats-monitor http://HOST:8222 for each server")];
 }
 
 async function checkSync(monitor: URL): Promise<Finding> {
   try {
-    const response = await fetch(new URL("varz", monitor), { signal: AbortSignal.timeout(ANSWER_TIMEOUT_MS) });
+    const response = await fetch(new URL("varz", monitor), { signal: AbortSignal.timeout(RESPONSE_TIMEOUT_MS) });
     if (!response.ok) throw new Error(`it answers with status ${response.status}`);
     const { jetstream }: Varz = await response.json();
     if (jetstream?.config === undefined) throw new Error("it has no JetStream");
@@ -82,8 +88,8 @@ async function checkSync(monitor: URL): Promise<Finding> {
     const period = sync_interval === undefined ? "minutes" : `${sync_interval / 1e9} s`;
     return note("sync", `a power cut can take the events of the last ${period} from ${monitor.host}`, SYNC_REMEDY);
   } catch (error) {
-    const found = `cannot read the settings of ${monitor.host}: ${reasonOf(error)}`;
-    return problem("sync", found, "name the http_port of a server with --nats-monitor");
+    const observation = `cannot read the settings of ${monitor.host}: ${errorReason(error)}`;
+    return problem("sync", observation, "name the http_port of a server with --nats-monitor");
   }
 }
 
@@ -91,9 +97,13 @@ async function checkSideStream(connection: ServerConnection, name: string): Prom
   try {
     return checkReplicas(connection, await requestStreamInfo(connection.nats, name));
   } catch (error) {
-    if (isMissing(error) || isForbidden(error)) return [];
+    if (isStreamNotFound(error) || isForbidden(error)) return [];
     return [
-      explainError("replicas", `cannot read the stream ${JSON.stringify(name)}: ${reasonOf(error)}`, "start its nodes"),
+      errorToFinding(
+        "replicas",
+        `cannot read the stream ${JSON.stringify(name)}: ${errorReason(error)}`,
+        "start its nodes",
+      ),
     ];
   }
 }

@@ -5,24 +5,24 @@
  * @module
  */
 import { abbreviatePath } from "../../../backends/directory/database_file.ts";
-import { unlessMissing } from "../../../files/paths.ts";
-import { UNFINISHED } from "../../../files/writer.ts";
+import { ignoreNotFound } from "../../../files/paths.ts";
+import { TEMPORARY_FILE_PREFIX } from "../../../files/writer.ts";
 import { type Finding, ok, problem } from "./finding.ts";
 import type { Account } from "./system_facts.ts";
 
 const READ = 4;
 const WRITE = 2;
-const ENTER = 1;
+const EXECUTE = 1;
 
 /** The files of a bus that a subscriber needs, and those that only its writers need. */
-const READERS_NEED = ["events", "headers", "via", "id", "pruned"];
-const WRITERS_NEED = ["tmp", "keys", "deliveries", "cursors", "later", "index", "work"];
+const READER_PATHS = ["events", "headers", "via", "id", "pruned"];
+const WRITER_PATHS = ["tmp", "keys", "deliveries", "cursors", "later", "index", "work"];
 
 /** The files that are changed in place: idempotency keys, and those of the databases. */
 const CHANGED_IN_PLACE = /^(?:(?:keys|deliveries)\/[0-9a-f]{32}$|index\/|work\/)/;
 
 /** The directories whose files only their creator needs. */
-const TEMPORARY = /(?:^|\/)(?:tmp|barriers)$/;
+const TEMPORARY_DIRECTORY = /(?:^|\/)(?:tmp|barriers)$/;
 
 /** A user of the bus. */
 interface User extends Account {
@@ -38,23 +38,27 @@ interface User extends Account {
  * @param account this user
  */
 export async function checkPermissions(bus: string, account: Account | undefined): Promise<Finding> {
-  const top = Deno.statSync(bus);
-  const users = listUsers(top, account);
-  let first: { readonly path: string; readonly info: Deno.FileInfo; readonly user: User } | undefined;
+  const busInfo = Deno.statSync(bus);
+  const users = listUsers(busInfo, account);
+  let firstViolation: { readonly path: string; readonly info: Deno.FileInfo; readonly user: User } | undefined;
   let count = 0;
-  for await (const { path, info } of walk(bus, [...READERS_NEED, ...WRITERS_NEED])) {
-    const user = users.find((user) => !hasRights(user, info, findNeeds(user, path, info)));
+  for await (const { path, info } of walk(bus, [...READER_PATHS, ...WRITER_PATHS])) {
+    const user = users.find((user) => !hasRights(user, info, getRequiredRights(user, path, info)));
     if (user === undefined) continue;
-    first ??= { path, info, user };
+    firstViolation ??= { path, info, user };
     count++;
   }
-  if (first === undefined) return ok("files", "the users of the bus can use all its files");
-  const { path, info, user } = first;
-  const shown = abbreviatePath(`${bus}/${path}`);
-  const verb = hasRights(user, info, info.isDirectory ? READ | ENTER : READ) ? "write to" : "read";
+  if (firstViolation === undefined) return ok("files", "the users of the bus can use all its files");
+  const { path, info, user } = firstViolation;
+  const displayPath = abbreviatePath(`${bus}/${path}`);
+  const verb = hasRights(user, info, info.isDirectory ? READ | EXECUTE : READ) ? "write to" : "read";
   const attributes = `owner ${info.uid}, group ${info.gid}, mode ${((info.mode ?? 0) & 0o7777).toString(8)}`;
   const more = count === 1 ? "" : `, and ${count - 1} more ${count === 2 ? "file is" : "files are"} wrong`;
-  return problem("files", `${user.name} cannot ${verb} ${shown} (${attributes})${more}`, suggestRemedy(bus, top, user));
+  return problem(
+    "files",
+    `${user.name} cannot ${verb} ${displayPath} (${attributes})${more}`,
+    suggestRemedy(bus, busInfo, user),
+  );
 }
 
 function listUsers(bus: Deno.FileInfo, account: Account | undefined): User[] {
@@ -65,13 +69,13 @@ function listUsers(bus: Deno.FileInfo, account: Account | undefined): User[] {
     ...((bus.mode ?? 0) >> 3 & WRITE) === 0 ? [] : [{ uid: null, groups, name: "the group of the bus" }],
   ];
   // The mode does not limit root. Nor does it describe a user who enters by an access control list.
-  return accounts.filter((user) => user.uid !== 0 && hasRights(user, bus, ENTER))
+  return accounts.filter((user) => user.uid !== 0 && hasRights(user, bus, EXECUTE))
     .map((user) => ({ ...user, mayWrite: hasRights(user, bus, WRITE) }));
 }
 
-function findNeeds({ mayWrite }: User, path: string, { isDirectory }: Deno.FileInfo): number {
-  if (!mayWrite && !READERS_NEED.includes(path.split("/", 1)[0])) return 0;
-  if (isDirectory) return READ | ENTER | (mayWrite ? WRITE : 0);
+function getRequiredRights({ mayWrite }: User, path: string, { isDirectory }: Deno.FileInfo): number {
+  if (!mayWrite && !READER_PATHS.includes(path.split("/", 1)[0])) return 0;
+  if (isDirectory) return READ | EXECUTE | (mayWrite ? WRITE : 0);
   return READ | (CHANGED_IN_PLACE.test(path) ? WRITE : 0);
 }
 
@@ -88,10 +92,10 @@ async function* walk(
 ): AsyncGenerator<{ readonly path: string; readonly info: Deno.FileInfo }> {
   try {
     for await (const path of paths) {
-      const info = unlessMissing(() => Deno.lstatSync(`${bus}/${path}`));
+      const info = ignoreNotFound(() => Deno.lstatSync(`${bus}/${path}`));
       if (info === undefined || info.isSymlink) continue;
       yield { path, info };
-      if (info.isDirectory && !TEMPORARY.test(path)) yield* walk(bus, listDirectory(bus, path));
+      if (info.isDirectory && !TEMPORARY_DIRECTORY.test(path)) yield* walk(bus, listDirectory(bus, path));
     }
   } catch (error) {
     // The check of the directory itself reports that.
@@ -101,22 +105,22 @@ async function* walk(
 
 async function* listDirectory(bus: string, path: string): AsyncGenerator<string> {
   for await (const { name } of Deno.readDir(`${bus}/${path}`)) {
-    if (!name.startsWith(UNFINISHED)) yield `${path}/${name}`;
+    if (!name.startsWith(TEMPORARY_FILE_PREFIX)) yield `${path}/${name}`;
   }
 }
 
 /** Returns commands that repair the parts of a bus, and leave other files there alone. */
 function suggestRemedy(bus: string, { uid, gid, mode }: Deno.FileInfo, user: User): string {
-  const isOfGroup = ((mode ?? 0) >> 3 & WRITE) !== 0;
-  if (isOfGroup && user.uid === uid && gid !== null && !user.groups.includes(gid)) {
+  const isGroupWritable = ((mode ?? 0) >> 3 & WRITE) !== 0;
+  if (isGroupWritable && user.uid === uid && gid !== null && !user.groups.includes(gid)) {
     return `add the owner of the bus to the group ${gid}`;
   }
-  const needed = user.mayWrite ? [...READERS_NEED, ...WRITERS_NEED] : READERS_NEED;
-  const parts = needed.filter((part) => unlessMissing(() => Deno.lstatSync(`${bus}/${part}`))).join(" ");
+  const needed = user.mayWrite ? [...READER_PATHS, ...WRITER_PATHS] : READER_PATHS;
+  const parts = needed.filter((part) => ignoreNotFound(() => Deno.lstatSync(`${bus}/${part}`))).join(" ");
   // A writer may plant a link before the command runs. `chmod` follows it, so root must not run that.
   const chmod = !user.mayWrite
     ? `chmod -R a+rX ${parts}`
-    : isOfGroup
+    : isGroupWritable
     ? `chmod -R ug+rwX ${parts} && find ${parts} -type d -exec chmod g+s {} +`
     : `chmod -R u+rwX ${parts}`;
   return `in the bus's directory, run as root: chown -hR ${uid}:${gid} ${parts}; then as its owner: ${chmod}`;

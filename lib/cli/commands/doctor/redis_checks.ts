@@ -5,11 +5,11 @@
  * @see https://redis.io/docs/latest/operate/oss_and_stack/management/replication/
  * @module
  */
-import { formOf, parseRedisAddress } from "../../../backends/redis/address.ts";
-import { isRefusal } from "../../../backends/redis/errors.ts";
+import { findAddressTemplate, parseRedisAddress } from "../../../backends/redis/address.ts";
+import { isErrorReply } from "../../../backends/redis/errors.ts";
 import type { RedisOptions } from "../../../backends/redis/options.ts";
 import { type RedisConnection, RedisServer } from "../../../backends/redis/redis_server.ts";
-import { itemsOf, type Reply, textOf } from "../../../backends/redis/reply.ts";
+import { type Reply, replyToArray, replyToText } from "../../../backends/redis/reply.ts";
 import { Topology } from "../../../backends/redis/topology.ts";
 import { type Finding, note, ok, problem } from "./finding.ts";
 
@@ -17,7 +17,7 @@ import { type Finding, note, ok, problem } from "./finding.ts";
 const CONFIG_NAMES = ["appendfsync", "no-appendfsync-on-rewrite", "save"];
 
 /** Time since a replica's last report from which it lags, in seconds. It reports each second. */
-const LAG_SECONDS = 3;
+const LAG_THRESHOLD_SECONDS = 3;
 
 /** The fields of `INFO` and the values of `CONFIG GET`, as far as this user may read them. */
 type Settings = Readonly<Partial<Record<string, string>>>;
@@ -30,7 +30,7 @@ type Settings = Readonly<Partial<Record<string, string>>>;
 export async function checkStorage(address: string, { ca }: RedisOptions): Promise<readonly Finding[]> {
   const parsed = parseRedisAddress(address);
   if (parsed.key === undefined) {
-    return [note("storage", "channels keep no events", `name a stream, as in ${formOf(parsed)}`)];
+    return [note("storage", "channels keep no events", `name a stream, as in ${findAddressTemplate(parsed)}`)];
   }
   const server = new RedisServer(new Topology(parsed, ca));
   try {
@@ -47,10 +47,10 @@ export async function checkStorage(address: string, { ca }: RedisOptions): Promi
 async function readSettings(connection: RedisConnection): Promise<Settings> {
   // An ACL may forbid a command, and hosted servers often lack CONFIG.
   const query = (...command: string[]): Promise<Reply> =>
-    connection.send(command).catch((error) => isRefusal(error, /^(NOPERM|ERR)/) ? null : Promise.reject(error));
+    connection.send(command).catch((error) => isErrorReply(error, /^(NOPERM|ERR)/) ? null : Promise.reject(error));
   const settings: Record<string, string> = {};
-  for (const [, name, value] of textOf(await query("INFO")).matchAll(/^(\w+):(.*)$/gm)) settings[name] = value;
-  const config = itemsOf(await query("CONFIG", "GET", ...CONFIG_NAMES)).map(textOf);
+  for (const [, name, value] of replyToText(await query("INFO")).matchAll(/^(\w+):(.*)$/gm)) settings[name] = value;
+  const config = replyToArray(await query("CONFIG", "GET", ...CONFIG_NAMES)).map(replyToText);
   for (let index = 0; index < config.length; index += 2) settings[config[index]] = config[index + 1];
   return settings;
 }
@@ -66,8 +66,8 @@ function checkPersistence(settings: Settings): Finding {
   }
   if (appendfsync !== "always") {
     const period = appendfsync === "everysec" ? "two seconds" : "half minute";
-    const found = `with appendfsync ${appendfsync}, a power cut can lose the events of the last ${period}`;
-    return note("storage", found, "set appendfsync always");
+    const observation = `with appendfsync ${appendfsync}, a power cut can lose the events of the last ${period}`;
+    return note("storage", observation, "set appendfsync always");
   }
   return settings["no-appendfsync-on-rewrite"] === "yes"
     ? note("storage", "a power cut during a rewrite of the log can lose events", "set no-appendfsync-on-rewrite no")
@@ -109,7 +109,7 @@ function checkReplica(fields: string): Finding {
   const { ip, port, state, lag }: Settings = Object.fromEntries(fields.split(",").map((field) => field.split("=")));
   const replica = `the replica at port ${port} of ${ip}`;
   if (state !== "online") return note("replicas", `${replica} is still copying the data`, "wait, or check its log");
-  return Number(lag) < LAG_SECONDS
+  return Number(lag) < LAG_THRESHOLD_SECONDS
     ? ok("replicas", `${replica} is online`)
     : note("replicas", `${replica} has not answered for ${lag} s`, "check that server and its network");
 }

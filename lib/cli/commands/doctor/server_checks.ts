@@ -4,16 +4,16 @@
  * @module
  */
 import { parseHubAddress } from "../../../backends/hub/address.ts";
-import { requestFailureReason } from "../../../backends/hub/connect_error.ts";
-import { type HubResponse, requestTo } from "../../../backends/hub/http_request.ts";
+import { explainRequestFailure } from "../../../backends/hub/connect_error.ts";
+import { type HubResponse, sendHubRequest } from "../../../backends/hub/http_request.ts";
 import type { Bus } from "../../../bus/bus.ts";
 import { listCapabilities } from "../../../bus/capabilities.ts";
-import { awaitAnswer, isTimeout } from "../../../network/answer_timeout.ts";
-import { proxyFor } from "../../../network/proxy.ts";
-import { messageOf, unlessThrown } from "../../../runtime/errors.ts";
+import { selectProxy } from "../../../network/proxy.ts";
+import { awaitResponse, isTimeout } from "../../../network/response_timeout.ts";
+import { errorMessage, tryOrUndefined } from "../../../runtime/errors.ts";
 import { VERSION } from "../../../runtime/version.ts";
 import { CLOCK_TOLERANCE_MS } from "./directory_checks.ts";
-import { explainError, type Finding, note, ok, problem } from "./finding.ts";
+import { errorToFinding, type Finding, note, ok, problem } from "./finding.ts";
 
 /** A hub's response to `GET /access`. */
 interface HubAccess {
@@ -28,36 +28,36 @@ interface HubAccess {
  * Checks any server.
  *
  * @param address of the bus, for the results
- * @param opened the bus at that address
+ * @param pendingBus the bus at that address
  */
-export async function checkServer(address: string, opened: Promise<Bus>): Promise<readonly Finding[]> {
-  return [await checkIdentity(address, opened, "start the server, or correct the address")];
+export async function checkServer(address: string, pendingBus: Promise<Bus>): Promise<readonly Finding[]> {
+  return [await checkIdentity(address, pendingBus, "start the server, or correct the address")];
 }
 
 /**
  * Checks a hub.
  *
  * @param address of the hub, as a bus
- * @param opened the bus at that address
+ * @param pendingBus the bus at that address
  * @param ca further certificates to trust, PEM
  */
-export async function checkHub(address: string, opened: Promise<Bus>, ca?: string): Promise<readonly Finding[]> {
+export async function checkHub(address: string, pendingBus: Promise<Bus>, ca?: string): Promise<readonly Finding[]> {
   const parsed = parseHubAddress(address, undefined, ca);
-  const proxy = proxyFor(new URL(parsed.url));
-  const way = proxy === undefined ? "" : ` through ${proxy.name}`;
-  const began = Date.now();
+  const proxy = selectProxy(new URL(parsed.url));
+  const proxySuffix = proxy === undefined ? "" : ` through ${proxy.name}`;
+  const startedAt = Date.now();
   let response: HubResponse;
   try {
-    response = await requestTo(parsed, "GET", "access", undefined);
+    response = await sendHubRequest(parsed, "GET", "access", undefined);
   } catch (error) {
-    const reason = await requestFailureReason(parsed, error);
+    const reason = await explainRequestFailure(parsed, error);
     return [
-      explainError("server", `${parsed.url} cannot be reached: ${reason}`, "start the hub, or correct the address"),
+      errorToFinding("server", `${parsed.url} cannot be reached: ${reason}`, "start the hub, or correct the address"),
     ];
   }
-  const askedAt = (began + Date.now()) / 2;
+  const roundTripMidpoint = (startedAt + Date.now()) / 2;
   const { status, text } = response;
-  const reached = ok("server", `${parsed.url} answers${way}`);
+  const reached = ok("server", `${parsed.url} answers${proxySuffix}`);
   if (status === 401) return [reached, problem("token", text.trimEnd(), "write the token as in ws://:TOKEN@HOST")];
   const access = status === 200 ? parseAccess(text) : undefined;
   if (access === undefined) {
@@ -67,10 +67,10 @@ export async function checkHub(address: string, opened: Promise<Bus>, ca?: strin
     reached,
     ok("token", access.name === undefined ? "the hub asks for no token" : `the hub knows you as ${access.name}`),
     access.outage !== undefined
-      ? explainError("bus", access.outage, "read the hub's log, and run ollie doctor on its bus")
+      ? errorToFinding("bus", access.outage, "read the hub's log, and run ollie doctor on its bus")
       // Some proxies pass HTTP, but no WebSocket.
-      : await checkIdentity(parsed.url, opened, "let the proxy before the hub pass WebSockets"),
-    checkHubClock(access, askedAt),
+      : await checkIdentity(parsed.url, pendingBus, "let the proxy before the hub pass WebSockets"),
+    checkHubClock(access, roundTripMidpoint),
     access.version === VERSION ? ok("version", `the hub has version ${VERSION}, as this program`) : note(
       "version",
       `the hub has version ${access.version}, this program ${VERSION}`,
@@ -80,37 +80,37 @@ export async function checkHub(address: string, opened: Promise<Bus>, ca?: strin
 }
 
 function parseAccess(text: string): HubAccess | undefined {
-  const access: unknown = unlessThrown(() => JSON.parse(text));
+  const access: unknown = tryOrUndefined(() => JSON.parse(text));
   // Only a hub answers with this member.
   if (typeof access !== "object" || access === null || !("subscribe" in access)) return undefined;
   const members: Readonly<Record<string, unknown>> = { ...access };
-  const textOf = (name: string) => typeof members[name] === "string" ? members[name] : undefined;
-  const [name, version, time, outage] = ["name", "version", "time", "outage"].map(textOf);
+  const getString = (name: string) => typeof members[name] === "string" ? members[name] : undefined;
+  const [name, version, time, outage] = ["name", "version", "time", "outage"].map(getString);
   return version === undefined || time === undefined ? undefined : { name, version, time, outage };
 }
 
 /** Pings a bus, and asks for its identity. */
-async function checkIdentity(address: string, opened: Promise<Bus>, remedy: string): Promise<Finding> {
+async function checkIdentity(address: string, pendingBus: Promise<Bus>, remedy: string): Promise<Finding> {
   try {
-    await using bus = await opened;
-    await awaitAnswer(bus.ping());
-    const identity = await awaitAnswer(bus.identity());
+    await using bus = await pendingBus;
+    await awaitResponse(bus.ping());
+    const identity = await awaitResponse(bus.identity());
     const features = listCapabilities(bus.capabilities).join(", ") || "none";
     return ok("bus", `${address} serves the bus ${identity} (capabilities: ${features})`);
   } catch (error) {
     if (isTimeout(error)) return problem("bus", `${address} does not answer`, remedy);
-    return explainError("bus", messageOf(error), remedy);
+    return errorToFinding("bus", errorMessage(error), remedy);
   }
 }
 
 /** @param now the time on this machine when the hub read its clock, in milliseconds since 1970 */
 function checkHubClock({ time }: HubAccess, now: number): Finding {
-  const ahead = Date.parse(time) - now;
-  if (Math.abs(ahead) <= CLOCK_TOLERANCE_MS) return ok("clock", "the clocks of the hub and of this machine agree");
-  const seconds = (Math.abs(ahead) / 1000).toFixed(1);
+  const skewMs = Date.parse(time) - now;
+  if (Math.abs(skewMs) <= CLOCK_TOLERANCE_MS) return ok("clock", "the clocks of the hub and of this machine agree");
+  const seconds = (Math.abs(skewMs) / 1000).toFixed(1);
   return problem(
     "clock",
-    `the clock of the hub is ${seconds} s ${ahead > 0 ? "ahead of" : "behind"} that of this machine`,
+    `the clock of the hub is ${seconds} s ${skewMs > 0 ? "ahead of" : "behind"} that of this machine`,
     "set both by NTP",
   );
 }

@@ -104,23 +104,23 @@ function runScript(directory: string): string {
  */
 export function parseSystemFacts(text: string): SystemFacts {
   const lines = text.split("\n").map((line) => line.split("\t"));
-  const valueOf = (name: string) => lines.find(([found]) => found === name)?.[1] || undefined;
-  const user = valueOf("user");
+  const getValue = (name: string) => lines.find(([key]) => key === name)?.[1] || undefined;
+  const user = getValue("user");
   const watchesUsed = lines.filter(([name]) => name === "used").map(([, count]) => Number(count));
-  const limited = (name: string, used: number): Usage | undefined => {
-    const total = Number(valueOf(name));
+  const toUsage = (name: string, used: number): Usage | undefined => {
+    const total = Number(getValue(name));
     return total > 0 ? { used, total } : undefined;
   };
   return {
     account: user === undefined
       ? undefined
-      : { uid: Number(user), groups: valueOf("groups")?.split(" ").map(Number) ?? [] },
-    rights: { ".": valueOf("may .") ?? "", events: valueOf("may events") ?? "", tmp: valueOf("may tmp") ?? "" },
-    fileSystem: valueOf("type"),
-    space: parseUsage(valueOf("space")),
-    inodes: parseUsage(valueOf("inodes")),
-    watches: limited("watches", watchesUsed.reduce((sum, count) => sum + count, 0)),
-    instances: limited("instances", watchesUsed.length),
+      : { uid: Number(user), groups: getValue("groups")?.split(" ").map(Number) ?? [] },
+    rights: { ".": getValue("may .") ?? "", events: getValue("may events") ?? "", tmp: getValue("may tmp") ?? "" },
+    fileSystem: getValue("type"),
+    space: parseUsage(getValue("space")),
+    inodes: parseUsage(getValue("inodes")),
+    watches: toUsage("watches", watchesUsed.reduce((sum, count) => sum + count, 0)),
+    instances: toUsage("instances", watchesUsed.length),
   };
 }
 

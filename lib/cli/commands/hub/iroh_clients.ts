@@ -5,11 +5,11 @@
  * @module
  */
 import type { ServedIroh, ServeIrohOptions } from "../../../iroh/serve.ts";
-import type { DuplexStream } from "../../../network/input.ts";
+import type { DuplexStream } from "../../../network/byte_stream.ts";
 import { UsageError } from "../../errors.ts";
 import type { OptionTable } from "../../options/command.ts";
 import { parseListenPort } from "../../options/network.ts";
-import { lendStream } from "../../sandbox/stream_port.ts";
+import { exposeStream } from "../../sandbox/stream_port.ts";
 
 /** The options of `ollie hub` for Iroh. */
 export const IROH_OPTIONS = {
@@ -48,16 +48,16 @@ export function parseIrohOptions(values: IrohValues, port: number): ServeIrohOpt
   const { "iroh-key": keyFile, "iroh-listen": listen, "iroh-relay": relay } = values;
   if (!values.iroh) {
     const names = ["iroh-key", "iroh-listen", "iroh-relay"] as const;
-    const alone = names.find((name) => values[name] !== undefined);
-    if (alone !== undefined) throw new UsageError(`--${alone} needs --iroh`);
+    const dependentFlag = names.find((name) => values[name] !== undefined);
+    if (dependentFlag !== undefined) throw new UsageError(`--${dependentFlag} needs --iroh`);
     return undefined;
   }
   if (relay !== undefined && relay !== "default" && !(/^https?:/.test(relay) && URL.canParse(relay))) {
     throw new UsageError(`--iroh-relay takes a URL such as https://relay.example, or default; not ${relay}`);
   }
   // Without a host, Iroh listens at every address.
-  const at = parseListenPort("--iroh-listen", listen ?? String(port), "");
-  return { hostname: at.hostname || undefined, port: at.port, keyFile, relay };
+  const address = parseListenPort("--iroh-listen", listen ?? String(port), "");
+  return { hostname: address.hostname || undefined, port: address.port, keyFile, relay };
 }
 
 /**
@@ -68,12 +68,12 @@ export function parseIrohOptions(values: IrohValues, port: number): ServeIrohOpt
  * @param options as for `serveIroh`
  * @throws {BusError} As `serveIroh` does.
  */
-export async function serveIrohTo(worker: MessagePort, options: ServeIrohOptions): Promise<ServedIroh> {
+export async function forwardIrohClients(worker: MessagePort, options: ServeIrohOptions): Promise<ServedIroh> {
   const url = new URL("../../../iroh/serve.ts", import.meta.url).href;
   const { serveIroh }: typeof import("../../../iroh/serve.ts") = await import(url);
   const accept = (stream: DuplexStream) => {
     const { port1, port2 } = new MessageChannel();
-    lendStream(stream, port1);
+    exposeStream(stream, port1);
     worker.postMessage(stream.idleMs, [port2]);
   };
   return await serveIroh({ accept }, options);

@@ -3,13 +3,18 @@
  *
  * @module
  */
-import { defaultTransport, type HubTransport, MAX_CONNECTIONS, SHORT_CONNECTIONS } from "../../../hub/options.ts";
-import { RESERVED_FILES } from "../../../network/accept.ts";
-import { AddressRange, hostAndPort } from "../../../network/address.ts";
-import { certificateProblem, isAnsweredWithoutTls } from "../../../network/certificates.ts";
+import {
+  chooseDefaultTransport,
+  EXTRA_TCP_CONNECTIONS,
+  type HubTransport,
+  MAX_CONNECTIONS,
+} from "../../../hub/options.ts";
+import { RESERVED_DESCRIPTORS } from "../../../network/accept.ts";
+import { AddressRange, joinHostPort } from "../../../network/address.ts";
+import { explainCertificateError, isNonTlsResponse } from "../../../network/certificates.ts";
 import { formatNinepAddress } from "../../../ninep/protocol/address.ts";
 import { CommandError, UsageError } from "../../errors.ts";
-import { type GivenOptions, HELP_OPTION, parseArgs } from "../../options/args.ts";
+import { type BackendFlags, HELP_OPTION, parseArgs } from "../../options/args.ts";
 import { BACKEND_OPTIONS, readCa } from "../../options/backend.ts";
 import type { Command, OptionValues } from "../../options/command.ts";
 import { readOptionFile } from "../../options/file.ts";
@@ -18,24 +23,24 @@ import { parseListen, parseListenPort, parseMode } from "../../options/network.t
 import { parseBytes, parseCount } from "../../options/quantity.ts";
 import { NO_SYNC_OPTION } from "../../options/sync.ts";
 import { logLine } from "../../output/failure.ts";
-import { LOG_OPTION, useLogFormat } from "../../output/log.ts";
-import { keepPermissions } from "../../sandbox/permissions.ts";
-import { askHealth } from "../../sandbox/port_owner.ts";
-import { ACCESS_OPTIONS, busOperand, prepareServer, runServer } from "../../sandbox/server.ts";
-import { portToServe } from "../../sandbox/server_files.ts";
+import { LOG_OPTION, setLogFormat } from "../../output/log.ts";
+import { dropPermissionsExcept } from "../../sandbox/permissions.ts";
+import { probeHealth } from "../../sandbox/port_owner.ts";
+import { ACCESS_OPTIONS, parseServerBusOperand, prepareServer, runServer } from "../../sandbox/server.ts";
+import { reservePort } from "../../sandbox/server_files.ts";
 import type { Listener } from "../../sandbox/server_worker.ts";
-import { IROH_OPTIONS, parseIrohOptions, serveIrohTo } from "./iroh_clients.ts";
+import { forwardIrohClients, IROH_OPTIONS, parseIrohOptions } from "./iroh_clients.ts";
 
-const WHO = "ollie hub";
+const COMMAND_NAME = "ollie hub";
 
 /** Files that the server opens besides its connections, with a reserve. */
-const SPARE_FILES = 2 * RESERVED_FILES;
+const SPARE_FILES = 2 * RESERVED_DESCRIPTORS;
 
 /** Maximum time for the answer to `--check`, in milliseconds. Docker's limit for a health check is the same. */
-const CHECK_MS = 30_000;
+const HEALTH_CHECK_TIMEOUT_MS = 30_000;
 
 /** Maximum time to find out whether a server that has failed `--check` speaks TLS, in milliseconds. */
-const TLS_PROBE_MS = 1000;
+const TLS_PROBE_TIMEOUT_MS = 1000;
 
 const TRANSPORTS = ["deno", "ws"] as const satisfies readonly HubTransport[];
 
@@ -134,30 +139,33 @@ bus. MQTT and ntfy use the hub's tokens, certificate and origins. 9P has neither
 export async function run(args: readonly string[]): Promise<number> {
   const parsed = parseArgs(options, args, BACKEND_OPTIONS);
   const { values } = parsed;
-  useLogFormat(values.log);
-  const { hostname, port: asked } = parseListenPort("--listen", values.listen ?? "8080");
+  setLogFormat(values.log);
+  const { hostname, port: requestedPort } = parseListenPort("--listen", values.listen ?? "8080");
   if (values.check) {
     // `--check 9000` must not report on port 8080.
-    busOperand(parsed.operands);
-    return await checkHealth(hostname, asked, values.cert, parsed.given);
+    parseServerBusOperand(parsed.operands);
+    return await checkHealth(hostname, requestedPort, values.cert, parsed.backendFlags);
   }
-  const others = parseOtherListeners(values);
-  const mode = parseMode("--9p-mode", values["9p-mode"], { option: "--9p", addresses: others });
+  const otherListeners = parseOtherListeners(values);
+  const mode = parseMode("--9p-mode", values["9p-mode"], { option: "--9p", addresses: otherListeners });
   const maxQueueBytes = parseBytes(values["max-buffer"] ?? "1M", "--max-buffer");
   const { "max-subscriptions": filters } = values;
   const maxSubscriptions = filters === undefined ? undefined : parseCount(filters, "--max-subscriptions");
   const trustedProxies = values["trust-proxy"].map(checkProxy);
-  const transport = parseTransport(values.transport ?? defaultTransport(hostname, trustedProxies));
+  const transport = parseTransport(values.transport ?? chooseDefaultTransport(hostname, trustedProxies));
   // Iroh takes the same port, so choose it here.
-  const port = await portToServe(hostname, asked);
+  const port = await reservePort(hostname, requestedPort);
   const irohOptions = parseIrohOptions(values, port);
-  const server = await prepareServer(WHO, parsed, [{ protocol: "hub", transport: "tcp", hostname, port }, ...others]);
+  const server = await prepareServer(COMMAND_NAME, parsed, [
+    { protocol: "hub", transport: "tcp", hostname, port },
+    ...otherListeners,
+  ]);
   const { maxConnections = MAX_CONNECTIONS } = server.options;
-  const maxTcpConnections = connectionsToOpen(maxConnections, transport === "ws" ? values.cert : undefined);
+  const maxTcpConnections = computeConnectionLimit(maxConnections, transport === "ws" ? values.cert : undefined);
   const reusePort = values["reuse-port"];
   const clients = new MessageChannel();
   // The library of Iroh can be loaded only before the process drops its permissions, and not in the worker.
-  await using iroh = irohOptions && await serveIrohTo(clients.port1, irohOptions);
+  await using iroh = irohOptions && await forwardIrohClients(clients.port1, irohOptions);
   return await runServer(server, {
     options: { transport, reusePort, trustedProxies, maxQueueBytes, maxSubscriptions, maxTcpConnections },
     mode,
@@ -174,11 +182,13 @@ export async function run(args: readonly string[]): Promise<number> {
  */
 function parseOtherListeners(values: OptionValues<typeof options>): Listener[] {
   const listeners = values["9p"].map((text): Listener => ({ protocol: "9P", ...parseListen("--9p", text) }));
-  const onTcp = listeners.find(({ transport }) => transport === "tcp");
-  const guard = (["tokens", "jwks"] as const).find((name) => values[name] !== undefined);
-  if (onTcp !== undefined && guard !== undefined && !values["9p-anonymous"]) {
+  const tcpListener = listeners.find(({ transport }) => transport === "tcp");
+  const authFlag = (["tokens", "jwks"] as const).find((name) => values[name] !== undefined);
+  if (tcpListener !== undefined && authFlag !== undefined && !values["9p-anonymous"]) {
     throw new UsageError(
-      `cannot serve 9P at ${formatNinepAddress(onTcp)} beside --${guard}: 9P has no tokens, so every client that ` +
+      `cannot serve 9P at ${
+        formatNinepAddress(tcpListener)
+      } beside --${authFlag}: 9P has no tokens, so every client that ` +
         "can connect could read and publish everything; use --9p unix:PATH, or accept that with --9p-anonymous",
     );
   }
@@ -199,18 +209,20 @@ function parseOtherListeners(values: OptionValues<typeof options>): Listener[] {
  *
  * @throws {CommandError} If no hub answers.
  */
-async function checkHealth(hostname: string, port: number, cert: string | undefined, given: GivenOptions) {
-  const own = cert === undefined ? [] : [await readOptionFile("--cert", cert)];
-  const trusted = cert === undefined && given.ca === undefined ? undefined : [...own, await readCa(given)].join("\n");
-  keepPermissions("net");
-  const { isHub, error } = await askHealth(hostname, port, CHECK_MS, trusted);
+async function checkHealth(hostname: string, port: number, cert: string | undefined, backendFlags: BackendFlags) {
+  const ownCertificates = cert === undefined ? [] : [await readOptionFile("--cert", cert)];
+  const trusted = cert === undefined && backendFlags.ca === undefined
+    ? undefined
+    : [...ownCertificates, await readCa(backendFlags)].join("\n");
+  dropPermissionsExcept("net");
+  const { isHub, error } = await probeHealth(hostname, port, HEALTH_CHECK_TIMEOUT_MS, trusted);
   if (isHub) return 0;
-  const address = hostAndPort(hostname, port);
-  let problem = certificateProblem(error);
-  if (isAnsweredWithoutTls(error)) problem = "the server there does not speak TLS; leave out --cert and --ca";
+  const address = joinHostPort(hostname, port);
+  let problem = explainCertificateError(error);
+  if (isNonTlsResponse(error)) problem = "the server there does not speak TLS; leave out --cert and --ca";
   else if (trusted === undefined && error !== undefined) {
-    const overTls = await askHealth(hostname, port, TLS_PROBE_MS, "");
-    const hasTls = overTls.isHub || certificateProblem(overTls.error) !== undefined;
+    const overTls = await probeHealth(hostname, port, TLS_PROBE_TIMEOUT_MS, "");
+    const hasTls = overTls.isHub || explainCertificateError(overTls.error) !== undefined;
     if (hasTls) problem = "the server there requires TLS; add its --cert, or --ca with the certificate of the issuer";
   }
   throw new CommandError(
@@ -222,19 +234,19 @@ async function checkHealth(hostname: string, port: number, cert: string | undefi
  * Returns the maximum number of open connections. Not every system lets a server close a connection during its TLS
  * handshake. So the process must be able to open as many files as connections.
  */
-function connectionsToOpen(maxConnections: number, certificate: string | undefined): number {
-  const wanted = maxConnections + SHORT_CONNECTIONS;
-  if (certificate === undefined) return wanted;
-  const openable = countOpenable(certificate, wanted + SPARE_FILES) - SPARE_FILES;
-  if (openable >= wanted) return wanted;
-  const most = Math.max(1, openable);
+function computeConnectionLimit(maxConnections: number, certificate: string | undefined): number {
+  const required = maxConnections + EXTRA_TCP_CONNECTIONS;
+  if (certificate === undefined) return required;
+  const openable = countFreeDescriptors(certificate, required + SPARE_FILES) - SPARE_FILES;
+  if (openable >= required) return required;
+  const limit = Math.max(1, openable);
   logLine(
-    WHO,
-    `this process cannot open enough files for ${maxConnections} connections, and accepts ${most}: ` +
+    COMMAND_NAME,
+    `this process cannot open enough files for ${maxConnections} connections, and accepts ${limit}: ` +
       "raise the limit with ulimit -n, or LimitNOFILE= of a systemd unit",
     { level: "warning" },
   );
-  return most;
+  return limit;
 }
 
 function parseTransport(text: string): HubTransport {
@@ -257,17 +269,17 @@ function checkProxy(text: string): string {
  * So this module opens files to find the limit.
  *
  * @param path a file that can be read
- * @param most the number to stop at
+ * @param limit the number to stop at
  * @returns the number of files, at most `most`
  */
-function countOpenable(path: string, most: number): number {
+function countFreeDescriptors(path: string, limit: number): number {
   using files = new DisposableStack();
-  for (let count = 0; count < most; count++) {
+  for (let count = 0; count < limit; count++) {
     try {
       files.use(Deno.openSync(path));
     } catch {
       return count;
     }
   }
-  return most;
+  return limit;
 }

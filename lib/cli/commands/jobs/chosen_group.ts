@@ -4,16 +4,16 @@
  * @module
  */
 import { RECENT_STATES } from "../../../work/format.ts";
-import { groupNames, type JobDetails, type JobState, type WorkGroups } from "../../../work/work.ts";
+import { type JobDetails, type JobState, listGroupNames, type WorkGroups } from "../../../work/work.ts";
 import { CommandError, UsageError } from "../../errors.ts";
-import { listed } from "../../options/args.ts";
+import { formatList } from "../../options/args.ts";
 import { logLine } from "../../output/failure.ts";
 
 /** The prefix of the subcommand's messages. */
-export const WHO = "ollie jobs";
+export const COMMAND_NAME = "ollie jobs";
 
 /** Why a group lacks a job that it has had. */
-const FORGOTTEN = "a group forgets finished jobs beyond its --history, and on NATS at once";
+const MISSING_JOB_REASON = "a group forgets finished jobs beyond its --history, and on NATS at once";
 
 /**
  * Finds the group for a command line without `-g`: the only one of the bus, or the only one that has the first job.
@@ -32,21 +32,25 @@ export async function chooseGroup(
   action: string,
   ids: readonly string[],
 ): Promise<string> {
-  const all = await groupNames(groups);
-  if (all.length === 0) throw new CommandError(`${address} has no work group; start one with ollie work -g GROUP`);
+  const allGroups = await listGroupNames(groups);
+  if (allGroups.length === 0) {
+    throw new CommandError(`${address} has no work group; start one with ollie work -g GROUP`);
+  }
   const owners = [];
-  if (all.length > 1 && ids.length > 0) {
-    for (const name of all) {
+  if (allGroups.length > 1 && ids.length > 0) {
+    for (const name of allGroups) {
       // NATS rejects for a job that the group has finished. The user gets that error if the group is chosen.
       if (await groups.job(name, ids[0]).then((job) => job !== undefined, () => true)) owners.push(name);
     }
     if (owners.length === 0) {
-      throw new CommandError(`cannot find the job ${JSON.stringify(ids[0])} in any group: ${FORGOTTEN}`);
+      throw new CommandError(`cannot find the job ${JSON.stringify(ids[0])} in any group: ${MISSING_JOB_REASON}`);
     }
   }
-  const names = owners.length > 0 ? owners : all;
+  const names = owners.length > 0 ? owners : allGroups;
   if (names.length === 1) return names[0];
-  throw new UsageError(`name the work group, ${listed(names, "or")}: ollie jobs ${action} -g ${names[0]} ${address}`);
+  throw new UsageError(
+    `name the work group, ${formatList(names, "or")}: ollie jobs ${action} -g ${names[0]} ${address}`,
+  );
 }
 
 /** One group, whose jobs the user looks up. */
@@ -70,9 +74,11 @@ export class ChosenGroup {
   }
 
   /** Returns the ids of the jobs in some states. Reports on standard error if there are none. */
-  async idsIn(states: readonly JobState[]): Promise<readonly string[]> {
+  async listJobIds(states: readonly JobState[]): Promise<readonly string[]> {
     const jobs = await this.groups.jobs(this.name, states);
-    if (jobs.length === 0) logLine(WHO, `no job of ${this.name} is ${listed(states, "or")}; see ${this.listCommand}`);
+    if (jobs.length === 0) {
+      logLine(COMMAND_NAME, `no job of ${this.name} is ${formatList(states, "or")}; see ${this.listCommand}`);
+    }
     return jobs.map(({ id }) => id);
   }
 
@@ -81,12 +87,12 @@ export class ChosenGroup {
    *
    * @throws {CommandError} If the group has no job.
    */
-  async newest(): Promise<string> {
+  async findNewestJobId(): Promise<string> {
     // A waiting job may begin between two lists, so the second one has all states.
     const job = (await this.groups.jobs(this.name, RECENT_STATES)).at(-1) ??
       (await this.groups.jobs(this.name, ["waiting", ...RECENT_STATES])).at(0);
     if (job === undefined) {
-      throw new CommandError(`cannot find a job in ${this.name}: it has had none, or ${FORGOTTEN}`);
+      throw new CommandError(`cannot find a job in ${this.name}: it has had none, or ${MISSING_JOB_REASON}`);
     }
     return job.id;
   }
@@ -95,7 +101,10 @@ export class ChosenGroup {
   async job(id: string): Promise<JobDetails | undefined> {
     const job = await this.groups.job(this.name, id);
     if (job === undefined) {
-      logLine(WHO, `cannot find the job ${JSON.stringify(id)} in ${this.name}: ${FORGOTTEN}; see ${this.listCommand}`);
+      logLine(
+        COMMAND_NAME,
+        `cannot find the job ${JSON.stringify(id)} in ${this.name}: ${MISSING_JOB_REASON}; see ${this.listCommand}`,
+      );
     }
     return job;
   }

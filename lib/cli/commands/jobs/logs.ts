@@ -4,15 +4,15 @@
  * @module
  */
 import { sleep } from "../../../async/timers.ts";
-import { inOneLine, printable } from "../../../encoding/printable.ts";
-import { hasEnded, lacksAttempts, resultText } from "../../../work/format.ts";
+import { toPrintable, toSingleLine } from "../../../encoding/printable.ts";
+import { formatAttemptResult, hasEnded, lacksAttempts } from "../../../work/format.ts";
 import type { Attempt } from "../../../work/work.ts";
 import { logLine } from "../../output/failure.ts";
 import { print } from "../../output/stdout.ts";
-import { type ChosenGroup, WHO } from "./chosen_group.ts";
+import { type ChosenGroup, COMMAND_NAME } from "./chosen_group.ts";
 
 /** Time between two polls of a job, in milliseconds. */
-const FOLLOW_MS = 250;
+const POLL_INTERVAL_MS = 250;
 
 /**
  * Prints the output of jobs, one job after the other.
@@ -34,23 +34,23 @@ export async function printLogs(group: ChosenGroup, ids: readonly string[], foll
 
 /** Returns whether the group has the job and its output. */
 async function printLog(group: ChosenGroup, id: string, follow: boolean): Promise<boolean> {
-  const name = inOneLine(id);
+  const name = toSingleLine(id);
   const printer = new AttemptPrinter(name);
   for (let isFirst = true;; isFirst = false) {
     const job = await group.job(id);
     if (job === undefined) return false;
     if (lacksAttempts(job)) {
       logLine(
-        WHO,
+        COMMAND_NAME,
         `cannot print the output of ${name}: NATS keeps none, and a directory only that of recent jobs; ` +
           "read the output of its worker",
       );
       return false;
     }
-    if (isFirst && job.attempts.length === 0) logLine(WHO, `${name} is ${job.state}, and has had no attempt`);
+    if (isFirst && job.attempts.length === 0) logLine(COMMAND_NAME, `${name} is ${job.state}, and has had no attempt`);
     for (const attempt of job.attempts) await printer.print(attempt);
     if (!follow || hasEnded(job.state)) break;
-    await sleep(FOLLOW_MS);
+    await sleep(POLL_INTERVAL_MS);
   }
   await printer.endLine();
   return true;
@@ -58,48 +58,52 @@ async function printLog(group: ChosenGroup, id: string, follow: boolean): Promis
 
 /** Prints the parts of a job's attempts that it has not printed yet. */
 class AttemptPrinter {
-  readonly #job: string;
+  readonly #jobId: string;
   /** Number of the last attempt that it has begun to print. */
-  #number = 0;
+  #attemptNumber = 0;
   /** Number of characters of that attempt which it has printed or reported as cut. */
   #position = 0;
   #hasEnded = true;
-  #isInLine = false;
+  #isMidLine = false;
 
   /** @param job the job's id, on one line */
   constructor(job: string) {
-    this.#job = job;
+    this.#jobId = job;
   }
 
   async print(attempt: Attempt): Promise<void> {
     const { number, output, skipped, status } = attempt;
-    if (number < this.#number || (number === this.#number && this.#hasEnded)) return;
-    if (number > this.#number) {
-      if (number > this.#number + 1) await this.#note(`the group has forgotten the attempts before ${number}`);
-      await this.#note(`attempt ${number} of ${this.#job}`);
-      this.#number = number;
+    if (number < this.#attemptNumber || (number === this.#attemptNumber && this.#hasEnded)) return;
+    if (number > this.#attemptNumber) {
+      if (number > this.#attemptNumber + 1) {
+        await this.#logNotice(`the group has forgotten the attempts before ${number}`);
+      }
+      await this.#logNotice(`attempt ${number} of ${this.#jobId}`);
+      this.#attemptNumber = number;
       this.#position = 0;
     }
-    if (skipped > this.#position) await this.#note(`${skipped - this.#position} characters of output are cut here`);
+    if (skipped > this.#position) {
+      await this.#logNotice(`${skipped - this.#position} characters of output are cut here`);
+    }
     await this.#write(output.slice(Math.max(0, this.#position - skipped)));
     this.#position = skipped + output.length;
     this.#hasEnded = status !== "running";
-    if (this.#hasEnded) await this.#note(`attempt ${number} ${resultText(attempt)}`);
+    if (this.#hasEnded) await this.#logNotice(`attempt ${number} ${formatAttemptResult(attempt)}`);
   }
 
   /** Ends a line that the output has begun. */
   async endLine(): Promise<void> {
-    if (this.#isInLine) await this.#write("\n");
+    if (this.#isMidLine) await this.#write("\n");
   }
 
-  async #note(message: string): Promise<void> {
+  async #logNotice(message: string): Promise<void> {
     await this.endLine();
-    logLine(WHO, message);
+    logLine(COMMAND_NAME, message);
   }
 
   async #write(text: string): Promise<void> {
     if (text === "") return;
-    await print(Deno.stdout.isTerminal() ? printable(text) : text);
-    this.#isInLine = !text.endsWith("\n");
+    await print(Deno.stdout.isTerminal() ? toPrintable(text) : text);
+    this.#isMidLine = !text.endsWith("\n");
   }
 }

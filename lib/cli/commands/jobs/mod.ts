@@ -6,22 +6,22 @@
 import { DirectoryBus } from "../../../backends/directory/directory_bus.ts";
 import type { Bus } from "../../../bus/bus.ts";
 import { BusError } from "../../../errors/bus_error.ts";
-import { safeJson } from "../../../event/json.ts";
+import { encodeTerminalSafeJson } from "../../../event/json.ts";
 import { NO_WORK_GROUPS } from "../../../work/errors.ts";
 import { JOB_STATES, type JobState, type WorkGroups } from "../../../work/work.ts";
 import { UsageError } from "../../errors.ts";
 import { splitAction } from "../../options/action.ts";
-import { formatOptions, HELP_OPTION, parseArgs } from "../../options/args.ts";
-import { BACKEND_OPTIONS, findAnyBus, type FoundBus } from "../../options/backend.ts";
-import { busAddress, mayBeBus } from "../../options/bus.ts";
+import { createFormatOptions, HELP_OPTION, parseArgs } from "../../options/args.ts";
+import { BACKEND_OPTIONS, resolveAnyBus, type ResolvedBus } from "../../options/backend.ts";
+import { mayBeBus, parseBusOperand } from "../../options/bus.ts";
 import type { Command, OptionValues } from "../../options/command.ts";
 import { requireBus } from "../../options/missing_bus.ts";
 import { logLine } from "../../output/failure.ts";
-import { printAnswer } from "../../output/stdout.ts";
+import { printResult } from "../../output/stdout.ts";
 import { watchText } from "../../output/terminal.ts";
-import { keepPermissions } from "../../sandbox/permissions.ts";
-import { chooseGroup, ChosenGroup, WHO } from "./chosen_group.ts";
-import { describeJob, groupTable, jobAsJson, jobTable } from "./format.ts";
+import { dropPermissionsExcept } from "../../sandbox/permissions.ts";
+import { chooseGroup, ChosenGroup, COMMAND_NAME } from "./chosen_group.ts";
+import { describeJob, formatGroupTable, formatJobJson, formatJobTable } from "./format.ts";
 import { printLogs } from "./logs.ts";
 
 const ACTIONS = {
@@ -38,10 +38,10 @@ const ACTIONS = {
 type Action = keyof typeof ACTIONS;
 
 /** The actions that change jobs, with the words that report their number. */
-const CHANGES = { cancel: "cancelled", retry: "trying again", drop: "dropped" } as const;
+const CHANGE_LABELS = { cancel: "cancelled", retry: "trying again", drop: "dropped" } as const;
 
 /** Why such an action leaves out a job that exists. */
-const OBSTACLES = {
+const SKIP_REASONS = {
   cancel: "they have ended",
   retry: "they are waiting, running or done",
   drop: "a worker has them, or none has tried them yet",
@@ -56,7 +56,7 @@ const STATES = {
   cancelled: "was cancelled by an operator",
 } as const satisfies Record<JobState, string>;
 
-const FORMAT_OPTIONS = formatOptions("an object for each group or job, on a line");
+const FORMAT_OPTIONS = createFormatOptions("an object for each group or job, on a line");
 
 const options = {
   group: { short: "g", value: "GROUP", help: "name the group (default: the only one)" },
@@ -108,48 +108,52 @@ of an attempt's output. NATS keeps no attempts and no output.`,
  */
 export async function run(args: readonly string[]): Promise<number> {
   const isFormat = (word?: string) => word !== undefined && Object.hasOwn(options.format.words, word);
-  const spelt = args.map((arg, at) => arg === "-f" && isFormat(args[at + 1]) ? "--format" : arg);
-  const { values, given, operands } = parseArgs(options, spelt, BACKEND_OPTIONS);
+  const normalizedArgs = args.map((arg, at) => arg === "-f" && isFormat(args[at + 1]) ? "--format" : arg);
+  const { values, backendFlags, operands } = parseArgs(options, normalizedArgs, BACKEND_OPTIONS);
   const [action, rest] = splitAction(ACTIONS, operands);
-  const [operand, ...ids] = action === undefined ? rest : withBus(action, rest);
+  const [operand, ...ids] = action === undefined ? rest : prependDefaultBus(action, rest);
   checkIds(values, action, operand ?? "BUS", ids);
-  const address = busAddress(operand);
+  const address = parseBusOperand(operand);
   checkOptions(values, action);
-  const found = await findAnyBus(address, given, { isOneShot: !values.watch && !values.follow });
-  keepPermissions(...found.permissions);
-  await using bus = open(found);
+  const resolved = await resolveAnyBus(address, backendFlags, { isOneShot: !values.watch && !values.follow });
+  dropPermissionsExcept(...resolved.permissions);
+  await using bus = openExistingBus(resolved);
   const { groups } = bus;
   if (groups === undefined) {
     throw new BusError("unsupported", `cannot list the work groups of ${address}: ${NO_WORK_GROUPS}`);
   }
   const states = JOB_STATES.filter((state) => values.state.includes(state));
   if (action === undefined && values.group === undefined && states.length === 0) {
-    return await list(() => groups.list(), groupTable, values);
+    return await printRows(() => groups.list(), formatGroupTable, values);
   }
   const name = values.group ?? await chooseGroup(groups, address, action ?? "list", ids);
   const group = new ChosenGroup(groups, name, address);
   if (action === undefined || action === "list") {
-    const listed = states.length > 0 ? states : action === "list" ? JOB_STATES : undefined;
-    return await list(() => groups.jobs(name, listed), jobTable, values);
+    const listedStates = states.length > 0 ? states : action === "list" ? JOB_STATES : undefined;
+    return await printRows(() => groups.jobs(name, listedStates), formatJobTable, values);
   }
-  if (isForGroup(action)) return await changeGroup(groups, action, name);
-  const named = states.length > 0 ? await group.idsIn(states) : ids.length > 0 ? [...new Set(ids)] : undefined;
-  if (action === "show") return await show(group, named ?? [await group.newest()], values.json);
-  if (action === "logs") return await printLogs(group, named ?? [await group.newest()], values.follow);
-  return await changeJobs(group, action, named);
+  if (isGroupAction(action)) return await changeGroup(groups, action, name);
+  const selectedIds = states.length > 0
+    ? await group.listJobIds(states)
+    : ids.length > 0
+    ? [...new Set(ids)]
+    : undefined;
+  if (action === "show") return await printJobs(group, selectedIds ?? [await group.findNewestJobId()], values.json);
+  if (action === "logs") return await printLogs(group, selectedIds ?? [await group.findNewestJobId()], values.follow);
+  return await changeJobs(group, action, selectedIds);
 }
 
-function isForGroup(action: Action | undefined): action is "pause" | "resume" | "delete" {
+function isGroupAction(action: Action | undefined): action is "pause" | "resume" | "delete" {
   return action === "pause" || action === "resume" || action === "delete";
 }
 
 /**
  * Adds the default bus to operands that begin with an id: a word without a slash or a scheme that names no directory.
  */
-function withBus(action: Action, operands: readonly string[]): readonly string[] {
+function prependDefaultBus(action: Action, operands: readonly string[]): readonly string[] {
   const [first = ""] = operands;
-  if (mayBeBus(first) || action === "list" || isForGroup(action)) return operands;
-  return [busAddress(undefined), ...operands];
+  if (mayBeBus(first) || action === "list" || isGroupAction(action)) return operands;
+  return [parseBusOperand(undefined), ...operands];
 }
 
 function checkIds({ state }: Values, action: Action | undefined, address: string, ids: readonly string[]): void {
@@ -161,13 +165,13 @@ function checkIds({ state }: Values, action: Action | undefined, address: string
   }
   const unexpected = `unexpected argument ${JSON.stringify(ids[0])}`;
   if (action === undefined) {
-    const meant = Object.hasOwn(ACTIONS, ids[0]) ? ids[0] : "show";
-    throw new UsageError(`${unexpected}: write an action, such as ${meant}, before the bus`);
+    const suggestedAction = Object.hasOwn(ACTIONS, ids[0]) ? ids[0] : "show";
+    throw new UsageError(`${unexpected}: write an action, such as ${suggestedAction}, before the bus`);
   }
   if (action === "list") throw new UsageError(`${unexpected}: list takes no ID; use show for a job`);
-  if (isForGroup(action)) {
-    const forJob = { pause: "cancel", resume: "retry", delete: "drop" }[action];
-    throw new UsageError(`${unexpected}: ${action} is for a whole group, which -g names; use ${forJob} for a job`);
+  if (isGroupAction(action)) {
+    const jobAction = { pause: "cancel", resume: "retry", delete: "drop" }[action];
+    throw new UsageError(`${unexpected}: ${action} is for a whole group, which -g names; use ${jobAction} for a job`);
   }
   if (state.length > 0) throw new UsageError(`${unexpected}: name the jobs by either --state or their ids`);
 }
@@ -175,7 +179,7 @@ function checkIds({ state }: Values, action: Action | undefined, address: string
 function checkOptions({ group, state, follow, watch, json }: Values, action: Action | undefined): void {
   const isList = action === undefined || action === "list";
   if (action === "delete" && group === undefined) throw new UsageError("name the work group: delete -g GROUP");
-  if (state.length > 0 && isForGroup(action)) throw new UsageError(`${action} is for a whole group: omit --state`);
+  if (state.length > 0 && isGroupAction(action)) throw new UsageError(`${action} is for a whole group: omit --state`);
   if (follow && action !== "logs") throw new UsageError("--follow goes with logs; a table follows with --watch");
   if (json && !isList && action !== "show") {
     throw new UsageError(`${action} prints text; use show --json for a job and its output as JSON`);
@@ -185,61 +189,61 @@ function checkOptions({ group, state, follow, watch, json }: Values, action: Act
   }
 }
 
-function open(found: FoundBus): Bus {
-  requireBus(found);
-  return found.path === undefined ? found.bus : new DirectoryBus(found.path);
+function openExistingBus(resolved: ResolvedBus): Bus {
+  requireBus(resolved);
+  return resolved.path === undefined ? resolved.bus : new DirectoryBus(resolved.path);
 }
 
-async function list<Row>(
+async function printRows<Row>(
   read: () => Promise<readonly Row[]>,
-  table: (rows: readonly Row[], now: number, isShown: boolean) => string,
+  formatTable: (rows: readonly Row[], now: number, isTerminal: boolean) => string,
   { watch, json }: Values,
 ): Promise<number> {
-  if (watch) return await watchText(async () => table(await read(), Date.now(), true));
+  if (watch) return await watchText(async () => formatTable(await read(), Date.now(), true));
   const rows = await read();
-  await printAnswer(
+  await printResult(
     json
-      ? safeJson(rows.map((row) => `${JSON.stringify(row)}\n`).join(""))
-      : table(rows, Date.now(), Deno.stdout.isTerminal()),
+      ? encodeTerminalSafeJson(rows.map((row) => `${JSON.stringify(row)}\n`).join(""))
+      : formatTable(rows, Date.now(), Deno.stdout.isTerminal()),
   );
   return 0;
 }
 
-async function show(group: ChosenGroup, ids: readonly string[], json: boolean): Promise<number> {
-  let shown = 0;
+async function printJobs(group: ChosenGroup, ids: readonly string[], json: boolean): Promise<number> {
+  let printedCount = 0;
   for (const id of ids) {
     const job = await group.job(id);
     if (job === undefined) continue;
     const payload = await group.groups.payload(group.name, id);
-    const found = { group: group.name, job, payload };
-    await printAnswer(json ? jobAsJson(found) : `${shown === 0 ? "" : "\n\n"}${describeJob(found)}`);
-    shown++;
+    const resolved = { group: group.name, job, payload };
+    await printResult(json ? formatJobJson(resolved) : `${printedCount === 0 ? "" : "\n\n"}${describeJob(resolved)}`);
+    printedCount++;
   }
-  return shown === ids.length ? 0 : 1;
+  return printedCount === ids.length ? 0 : 1;
 }
 
 async function changeGroup(groups: WorkGroups, action: "pause" | "resume" | "delete", name: string): Promise<number> {
   await groups[action](name);
-  await printAnswer(`${action}d the group ${name}\n`);
+  await printResult(`${action}d the group ${name}\n`);
   return 0;
 }
 
 /** Changes the jobs with some ids, or else all dead jobs. Reports how many of them the action has left out. */
 async function changeJobs(
   { groups, name, listCommand }: ChosenGroup,
-  action: keyof typeof CHANGES,
+  action: keyof typeof CHANGE_LABELS,
   ids: readonly string[] | undefined,
 ): Promise<number> {
   const count = action === "cancel" ? await groups.cancel(name, ids ?? []) : await groups[action](name, ids);
-  await printAnswer(`${CHANGES[action]}: ${count}\n`);
+  await printResult(`${CHANGE_LABELS[action]}: ${count}\n`);
   if (ids === undefined && count === 0) {
-    logLine(WHO, `no job of ${name} is dead; name others by their ids, which ${listCommand} prints`);
+    logLine(COMMAND_NAME, `no job of ${name} is dead; name others by their ids, which ${listCommand} prints`);
   }
   if (ids === undefined || count >= ids.length) return 0;
   logLine(
-    WHO,
+    COMMAND_NAME,
     `cannot ${action} ${ids.length - count} of the jobs: they do not exist, or ${
-      OBSTACLES[action]
+      SKIP_REASONS[action]
     }; see ${listCommand}`,
   );
   return 1;

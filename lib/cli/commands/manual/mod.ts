@@ -6,19 +6,29 @@
 import { BACKENDS } from "../../../backends/registry.ts";
 import type { Backend } from "../../../bus/backend.ts";
 import { VERSION } from "../../../runtime/version.ts";
-import { checkOperands, HELP_OPTION, namesOf, parseArgs } from "../../options/args.ts";
+import { checkOperands, HELP_OPTION, listOptionNames, parseArgs } from "../../options/args.ts";
 import {
+  type Choices,
   type Command,
-  describeAll,
   type DescribedCommand,
+  loadCommands,
   type OptionTable,
   type Subcommands,
-  type Words,
 } from "../../options/command.ts";
-import { splitParagraphs, usageOf } from "../../output/help.ts";
-import { printAnswer } from "../../output/stdout.ts";
-import { keepPermissions } from "../../sandbox/permissions.ts";
-import { bold, explained, header, indented, Marker, paragraph, section, subsection, typed } from "./roff.ts";
+import { formatOperands, splitParagraphs } from "../../output/help.ts";
+import { printResult } from "../../output/stdout.ts";
+import { dropPermissionsExcept } from "../../sandbox/permissions.ts";
+import {
+  bold,
+  formatDefinition,
+  formatExample,
+  formatHeader,
+  formatParagraph,
+  formatSection,
+  formatSubsection,
+  Highlighter,
+  indent,
+} from "./roff.ts";
 
 const options = { ...HELP_OPTION } as const;
 
@@ -44,14 +54,14 @@ export const command: Command = {
 export async function run(args: readonly string[], subcommands: Subcommands): Promise<number> {
   const { operands } = parseArgs(options, args);
   checkOperands(operands, 0);
-  const commands = await describeAll(subcommands);
-  keepPermissions();
-  await printAnswer(manualPage(commands, VERSION));
+  const commands = await loadCommands(subcommands);
+  dropPermissionsExcept();
+  await printResult(formatManualPage(commands, VERSION));
   return 0;
 }
 
 /** Date of its last change. */
-const REVISED = "2026-12-24";
+const REVISION_DATE = "2026-12-24";
 
 /**
  * Returns the page, in man(7).
@@ -59,67 +69,76 @@ const REVISED = "2026-12-24";
  * @param commands all subcommands
  * @param version the version of ollie
  */
-export function manualPage(commands: readonly DescribedCommand[], version: string): string {
-  const marker = new Marker(commands);
-  const text = (...texts: readonly string[]) => texts.map((text) => paragraph(marker.mark(text))).join("");
-  const table = (rows: Words) =>
-    Object.entries(rows).map(([what, meaning]) => explained(bold(what), marker.mark(meaning))).join("");
+export function formatManualPage(commands: readonly DescribedCommand[], version: string): string {
+  const highlighter = new Highlighter(commands);
+  const text = (...texts: readonly string[]) =>
+    texts.map((text) => formatParagraph(highlighter.highlight(text))).join("");
+  const table = (rows: Choices) =>
+    Object.entries(rows).map(([term, meaning]) => formatDefinition(bold(term), highlighter.highlight(meaning))).join(
+      "",
+    );
   return [
-    header("OLLIE", REVISED, `ollie ${version}`),
-    section("NAME", text(`ollie - ${NAME}`)),
-    section("SYNOPSIS", ...commands.map((command) => paragraph(synopsis(command, marker)))),
-    section("DESCRIPTION", text(...DESCRIPTION)),
-    section(
+    formatHeader("OLLIE", REVISION_DATE, `ollie ${version}`),
+    formatSection("NAME", text(`ollie - ${TAGLINE}`)),
+    formatSection("SYNOPSIS", ...commands.map((command) => formatParagraph(formatSynopsis(command, highlighter)))),
+    formatSection("DESCRIPTION", text(...DESCRIPTION)),
+    formatSection(
       "SUBCOMMANDS",
       text("Each of them has --help, too; ollie --help lists them, and ollie --version says which ollie this is."),
-      ...commands.map((command) => subcommand(command, marker)),
+      ...commands.map((command) => formatSubcommand(command, highlighter)),
     ),
-    section("TOPICS AND FILTERS", text(TOPICS), table(FILTERS)),
-    section("ADDRESSES", text("A BUS is given by its address."), ...BACKENDS.map((backend) => bus(backend, marker))),
-    section("EXIT STATUS", table(EXIT_STATUS)),
-    section("ENVIRONMENT", table({ ...ENVIRONMENT, ...backendVariables() })),
-    section("FILES", table(FILES)),
-    section(
+    formatSection("TOPICS AND FILTERS", text(TOPICS), table(FILTERS)),
+    formatSection(
+      "ADDRESSES",
+      text("A BUS is given by its address."),
+      ...BACKENDS.map((backend) => formatBackend(backend, highlighter)),
+    ),
+    formatSection("EXIT STATUS", table(EXIT_STATUS)),
+    formatSection("ENVIRONMENT", table({ ...ENVIRONMENT, ...listBackendVariables() })),
+    formatSection("FILES", table(FILES)),
+    formatSection(
       "EXAMPLES",
       ...commands.flatMap(({ examples }) => examples).map(([command, effect]) =>
-        text(`${capitalized(effect)}:`) + typed(command)
+        text(`${capitalize(effect)}:`) + formatExample(command)
       ),
     ),
-    section("SEE ALSO", paragraph(SEE_ALSO.map(([name, number]) => `${bold(name)}(${number})`).join(", "))),
+    formatSection("SEE ALSO", formatParagraph(SEE_ALSO.map(([name, number]) => `${bold(name)}(${number})`).join(", "))),
   ].join("");
 }
 
 const SEE_ALSO = [["curl", 1], ["inotifywait", 1], ["jq", 1], ["mount", 8]] as const;
 
-function synopsis({ name, operands }: DescribedCommand, marker: Marker): string {
-  return `${bold(`ollie ${name}`)} ${marker.mark(`[OPTIONS] ${usageOf(operands)}`)}`.trimEnd();
+function formatSynopsis({ name, operands }: DescribedCommand, highlighter: Highlighter): string {
+  return `${bold(`ollie ${name}`)} ${highlighter.highlight(`[OPTIONS] ${formatOperands(operands)}`)}`.trimEnd();
 }
 
-function subcommand(command: DescribedCommand, marker: Marker): string {
+function formatSubcommand(command: DescribedCommand, highlighter: Highlighter): string {
   const { name, summary, description, operands, options } = command;
   const choices = operands.flatMap(({ value, words }) =>
-    words === undefined ? [] : [paragraph(marker.mark(`${value} is one of these:`)), indented(wordList(words, marker))]
+    words === undefined
+      ? []
+      : [formatParagraph(highlighter.highlight(`${value} is one of these:`)), indent(formatChoices(words, highlighter))]
   );
-  return subsection(
+  return formatSubsection(
     `${name}: ${summary}`,
-    ...splitParagraphs(description).map((text) => paragraph(marker.mark(text))),
+    ...splitParagraphs(description).map((text) => formatParagraph(highlighter.highlight(text))),
     ...choices,
-    optionList(options, marker),
+    formatOptionList(options, highlighter),
   );
 }
 
 /** Explains the buses of a backend, and the options that go with them. */
-function bus({ addresses, summary, description, options }: Backend, marker: Marker): string {
+function formatBackend({ addresses, summary, description, options }: Backend, highlighter: Highlighter): string {
   const table = Object.values(options).map(({ flag, value, help }) => [flag, { value, help }] as const);
-  return subsection(
+  return formatSubsection(
     `${addresses.join(", ")} - ${summary}`,
-    ...splitParagraphs(description).map((text) => paragraph(marker.mark(text))),
-    optionList(Object.fromEntries(table), marker),
+    ...splitParagraphs(description).map((text) => formatParagraph(highlighter.highlight(text))),
+    formatOptionList(Object.fromEntries(table), highlighter),
   );
 }
 
 /** Explains the environment variables that replace options of backends. */
-function backendVariables(): Words {
+function listBackendVariables(): Choices {
   const options = BACKENDS.flatMap(({ options }) => Object.values(options));
   return Object.fromEntries(
     options.flatMap(({ variable, flag, value }) =>
@@ -128,27 +147,29 @@ function backendVariables(): Words {
   );
 }
 
-function optionList(table: OptionTable, marker: Marker): string {
+function formatOptionList(table: OptionTable, highlighter: Highlighter): string {
   // Every subcommand has --help, which the page explains once.
-  const own = Object.entries(table).filter(([name]) => name !== "help");
-  return own.map(([name, option]) => {
+  const entries = Object.entries(table).filter(([name]) => name !== "help");
+  return entries.map(([name, option]) => {
     const { value, words, help } = option;
-    const spelt = namesOf(name, option).map(bold).join(", ");
-    const taken = value === undefined ? "" : ` ${marker.mark(value)}`;
-    return explained(spelt + taken, marker.mark(help)) + (words === undefined ? "" : indented(wordList(words, marker)));
+    const flags = listOptionNames(name, option).map(bold).join(", ");
+    const placeholder = value === undefined ? "" : ` ${highlighter.highlight(value)}`;
+    return formatDefinition(flags + placeholder, highlighter.highlight(help)) +
+      (words === undefined ? "" : indent(formatChoices(words, highlighter)));
   }).join("");
 }
 
-function wordList(words: Words, marker: Marker): string {
-  return Object.entries(words).map(([word, meaning]) => explained(bold(word), marker.mark(meaning))).join("");
+function formatChoices(words: Choices, highlighter: Highlighter): string {
+  return Object.entries(words).map(([word, meaning]) => formatDefinition(bold(word), highlighter.highlight(meaning)))
+    .join("");
 }
 
-function capitalized(text: string): string {
+function capitalize(text: string): string {
   return text.slice(0, 1).toUpperCase() + text.slice(1);
 }
 
 /** The purpose of ollie, in a few words. */
-const NAME = "an event bus that needs nothing running";
+const TAGLINE = "an event bus that needs nothing running";
 
 /** The purpose of ollie, in paragraphs. */
 const DESCRIPTION: readonly string[] = [
@@ -165,7 +186,7 @@ const TOPICS =
   "topics:";
 
 /** The forms of a filter, with the topics that they match. */
-const FILTERS: Words = {
+const FILTERS: Choices = {
   "*": "as a segment: exactly one segment",
   ">": "as the last segment: one segment or more",
   "name:*": "as a segment: name:ID, with any ID",
@@ -177,7 +198,7 @@ const FILTERS: Words = {
 };
 
 /** Exit statuses. */
-const EXIT_STATUS: Words = {
+const EXIT_STATUS: Choices = {
   "0": "all is well",
   "1": "something failed; standard error says what",
   "2": "the command line is wrong; standard error says how",
@@ -186,7 +207,7 @@ const EXIT_STATUS: Words = {
 };
 
 /** Environment variables. Backends have others. */
-const ENVIRONMENT: Words = {
+const ENVIRONMENT: Choices = {
   OLLIE_BUS: "the address of the bus that a subcommand uses, unless its BUS gives one",
   OLLIE_9P: "the address of the 9P server that ollie 9p uses, unless --address gives one",
   NOTIFY_SOCKET: "where ollie hub, serve9p, mqtt and ntfy notify a service manager, such as systemd, that they listen",
@@ -202,7 +223,7 @@ const ENVIRONMENT: Words = {
 };
 
 /** Files of a directory bus. */
-const FILES: Words = {
+const FILES: Choices = {
   "BUS/tmp/": "events that are being written",
   "BUS/events/":
     "events that have been published. The name of such a file is the time, as TZ=UTC date --iso-8601=ns prints " +

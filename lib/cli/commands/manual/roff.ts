@@ -10,7 +10,7 @@ import { wrapText } from "../../output/help.ts";
 const SOURCE_WIDTH = 78;
 
 /** Characters that are special in roff, or that it would replace by typographic ones. */
-const SPECIAL: Readonly<Record<string, string>> = {
+const ROFF_ESCAPES: Readonly<Record<string, string>> = {
   "\\": "\\e",
   "-": "\\-",
   '"': "\\(dq",
@@ -25,22 +25,22 @@ const SPECIAL: Readonly<Record<string, string>> = {
  *
  * @param text any text; a control character becomes a question mark
  */
-export function escaped(text: string): string {
+export function escapeRoff(text: string): string {
   return text.replace(/[\\"'`^~-]|[^\x20-\x7e]/gu, (character) => {
     const code = character.codePointAt(0) ?? 0;
-    if (code < 0xa0) return SPECIAL[character] ?? "?";
+    if (code < 0xa0) return ROFF_ESCAPES[character] ?? "?";
     return `\\[u${code.toString(16).toUpperCase().padStart(4, "0")}]`;
   });
 }
 
 /** Returns escaped text in bold. */
 export function bold(text: string): string {
-  return `\\fB${escaped(text)}\\fR`;
+  return `\\fB${escapeRoff(text)}\\fR`;
 }
 
 /** Returns escaped text in italics, for a placeholder. */
 function italic(text: string): string {
-  return `\\fI${escaped(text)}\\fR`;
+  return `\\fI${escapeRoff(text)}\\fR`;
 }
 
 /**
@@ -48,12 +48,12 @@ function italic(text: string): string {
  *
  * @param text escaped text
  */
-function filled(text: string): string {
-  return wrapText(text, SOURCE_WIDTH).map((line) => `${guarded(line)}\n`).join("");
+function fillLines(text: string): string {
+  return wrapText(text, SOURCE_WIDTH).map((line) => `${escapeControlLine(line)}\n`).join("");
 }
 
 /** Protects a line that begins with a dot, which would be a command. */
-function guarded(line: string): string {
+function escapeControlLine(line: string): string {
   return line.startsWith(".") ? `\\&${line}` : line;
 }
 
@@ -63,8 +63,8 @@ function guarded(line: string): string {
  * @param title its title, in capitals
  * @param parts the results of the functions below
  */
-export function section(title: string, ...parts: readonly string[]): string {
-  return `.SH "${escaped(title)}"\n${afterHeading(parts)}`;
+export function formatSection(title: string, ...parts: readonly string[]): string {
+  return `.SH "${escapeRoff(title)}"\n${joinSectionBody(parts)}`;
 }
 
 /**
@@ -73,12 +73,12 @@ export function section(title: string, ...parts: readonly string[]): string {
  * @param title its title
  * @param parts the results of the functions below
  */
-export function subsection(title: string, ...parts: readonly string[]): string {
-  return `.SS "${escaped(title)}"\n${afterHeading(parts)}`;
+export function formatSubsection(title: string, ...parts: readonly string[]): string {
+  return `.SS "${escapeRoff(title)}"\n${joinSectionBody(parts)}`;
 }
 
 /** A heading begins a paragraph by itself, so the first part needs no command for that. */
-function afterHeading(parts: readonly string[]): string {
+function joinSectionBody(parts: readonly string[]): string {
   return parts.join("").replace(/^\.PP\n/, "");
 }
 
@@ -87,18 +87,18 @@ function afterHeading(parts: readonly string[]): string {
  *
  * @param text escaped text
  */
-export function paragraph(text: string): string {
-  return `.PP\n${filled(text)}`;
+export function formatParagraph(text: string): string {
+  return `.PP\n${fillLines(text)}`;
 }
 
 /**
  * Returns a term with an indented explanation.
  *
- * @param what escaped text
+ * @param term escaped text
  * @param explanation escaped text
  */
-export function explained(what: string, explanation: string): string {
-  return `.TP\n${guarded(what)}\n${filled(explanation)}`;
+export function formatDefinition(term: string, explanation: string): string {
+  return `.TP\n${escapeControlLine(term)}\n${fillLines(explanation)}`;
 }
 
 /**
@@ -106,8 +106,8 @@ export function explained(what: string, explanation: string): string {
  *
  * @param lines any text
  */
-export function typed(...lines: readonly string[]): string {
-  return `.PP\n.RS 4\n.EX\n${lines.map((line) => `${guarded(escaped(line))}\n`).join("")}.EE\n.RE\n`;
+export function formatExample(...lines: readonly string[]): string {
+  return `.PP\n.RS 4\n.EX\n${lines.map((line) => `${escapeControlLine(escapeRoff(line))}\n`).join("")}.EE\n.RE\n`;
 }
 
 /**
@@ -115,7 +115,7 @@ export function typed(...lines: readonly string[]): string {
  *
  * @param parts the results of the functions above
  */
-export function indented(...parts: readonly string[]): string {
+export function indent(...parts: readonly string[]): string {
   return parts.length === 0 ? "" : `.RS\n${parts.join("")}.RE\n`;
 }
 
@@ -126,15 +126,15 @@ export function indented(...parts: readonly string[]): string {
  * @param date the date of its last change, such as 2026-11-30
  * @param source the program that it belongs to
  */
-export function header(title: string, date: string, source: string): string {
-  return `.TH "${escaped(title)}" 1 "${date}" "${escaped(source)}" "User Commands"\n.nh\n.ad l\n`;
+export function formatHeader(title: string, date: string, source: string): string {
+  return `.TH "${escapeRoff(title)}" 1 "${date}" "${escapeRoff(source)}" "User Commands"\n.nh\n.ad l\n`;
 }
 
 /**
  * Formats text as in manual pages: options bold, placeholders in italics.
  */
-export class Marker {
-  readonly #marked: RegExp;
+export class Highlighter {
+  readonly #pattern: RegExp;
 
   /** @param commands the subcommands whose options and placeholders may occur */
   constructor(commands: readonly Command[]) {
@@ -143,7 +143,7 @@ export class Marker {
     );
     const names = [...new Set(["OPTIONS", ...values])].join("|");
     // A dash within a word does not begin an option.
-    this.#marked = new RegExp(`(?<option>(?<![^\\s(])--?[A-Za-z0-9][a-z0-9-]*)|(?<value>\\b(?:${names})\\b)`, "g");
+    this.#pattern = new RegExp(`(?<option>(?<![^\\s(])--?[A-Za-z0-9][a-z0-9-]*)|(?<value>\\b(?:${names})\\b)`, "g");
   }
 
   /**
@@ -152,14 +152,14 @@ export class Marker {
    * @param text a text of a table; its line breaks do not matter
    * @returns escaped text
    */
-  mark(text: string): string {
+  highlight(text: string): string {
     const line = text.replace(/\s+/g, " ");
-    let marked = "";
+    let highlighted = "";
     let end = 0;
-    for (const { 0: found, index, groups } of line.matchAll(this.#marked)) {
-      marked += escaped(line.slice(end, index)) + (groups?.option === undefined ? italic(found) : bold(found));
-      end = index + found.length;
+    for (const { 0: match, index, groups } of line.matchAll(this.#pattern)) {
+      highlighted += escapeRoff(line.slice(end, index)) + (groups?.option === undefined ? italic(match) : bold(match));
+      end = index + match.length;
     }
-    return marked + escaped(line.slice(end));
+    return highlighted + escapeRoff(line.slice(end));
   }
 }

@@ -4,12 +4,12 @@
  * @module
  */
 import type { PublishOptions } from "../../../bus/bus.ts";
-import { recurrenceOf, scheduleOf } from "../../../bus/publish/recurrence.ts";
+import { loadCronSchedule, resolveRecurrence } from "../../../bus/publish/recurrence.ts";
 import { RefusedEventError } from "../../../errors/bus_error.ts";
-import { timeAt } from "../../../time/clock.ts";
+import { formatEpochMs } from "../../../time/clock.ts";
 import { UsageError } from "../../errors.ts";
 import { parseDuration } from "../../options/quantity.ts";
-import { parseMoment } from "../../options/time.ts";
+import { parseTimeOption } from "../../options/time.ts";
 import { logLine } from "../../output/failure.ts";
 
 /**
@@ -26,9 +26,9 @@ export async function parseTiming(
   { in: delay, at, cron, tz }: { readonly [_ in "in" | "at" | "cron" | "tz"]?: string },
 ): Promise<() => PublishOptions> {
   try {
-    const recurrence = recurrenceOf(topic, { cron, timeZone: tz });
+    const recurrence = resolveRecurrence(topic, { cron, timeZone: tz });
     if (recurrence !== undefined) {
-      await scheduleOf(topic, recurrence);
+      await loadCronSchedule(topic, recurrence);
       return () => recurrence;
     }
   } catch (error) {
@@ -36,10 +36,10 @@ export async function parseTiming(
   }
   if (delay !== undefined) {
     const milliseconds = parseDuration(delay, "--in");
-    return () => ({ due: timeAt(Date.now() + milliseconds) });
+    return () => ({ due: formatEpochMs(Date.now() + milliseconds) });
   }
-  const due = parseMoment(at ?? "", "--at");
+  const due = parseTimeOption(at ?? "", "--at");
   // A script may compute a time that is overdue, and its event must not be lost.
-  if (due < timeAt(Date.now())) logLine("ollie pub", `--at ${at} has passed: publishing now`);
+  if (due < formatEpochMs(Date.now())) logLine("ollie pub", `--at ${at} has passed: publishing now`);
   return () => ({ due });
 }

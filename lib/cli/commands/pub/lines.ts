@@ -10,7 +10,7 @@ import { BusError } from "../../../errors/bus_error.ts";
 import { toErrorCode } from "../../../errors/error_code.ts";
 import { TopicError } from "../../../event/topic.ts";
 import { CommandError } from "../../errors.ts";
-import { inputLineBatches } from "../../input.ts";
+import { readInputLineBatches } from "../../input.ts";
 
 const utf8 = new TextDecoder("utf-8", { fatal: true });
 
@@ -27,22 +27,22 @@ export async function publishLines(
   parse: (line: Uint8Array) => SeriesEvent,
   report: (published: Published, payload: Uint8Array | string) => Promise<void>,
 ): Promise<void> {
-  let number = 1;
-  for await (const lines of inputLineBatches()) {
+  let lineNumber = 1;
+  for await (const lines of readInputLineBatches()) {
     const payloads: (Uint8Array | string)[] = [];
     const events = lines.values().map((line) => {
       const event = parse(line);
       payloads.push(event.payload);
       return event;
     });
-    const first = number;
+    const firstLineNumber = lineNumber;
     try {
       for await (const published of publishInOrder(publisher, events)) {
-        await report(published, payloads[number++ - first]);
+        await report(published, payloads[lineNumber++ - firstLineNumber]);
       }
     } catch (error) {
       if (!(error instanceof EventLineError || error instanceof TopicError || error instanceof BusError)) throw error;
-      throw new CommandError(`line ${number}: ${error.message}; ${describeOtherLines(number, error)}`, {
+      throw new CommandError(`line ${lineNumber}: ${error.message}; ${describeOtherLines(lineNumber, error)}`, {
         cause: error,
       });
     }
@@ -50,10 +50,10 @@ export async function publishLines(
 }
 
 /** Says which lines were published besides the one that has failed. */
-function describeOtherLines(failed: number, error: Error): string {
+function describeOtherLines(failedLine: number, error: Error): string {
   const before = "the lines before it were published";
-  if (toErrorCode(error) !== "unknown-outcome") return failed === 1 ? "nothing was published" : before;
-  return `${failed === 1 ? "" : `${before}, and `}the next lines may be stored, too`;
+  if (toErrorCode(error) !== "unknown-outcome") return failedLine === 1 ? "nothing was published" : before;
+  return `${failedLine === 1 ? "" : `${before}, and `}the next lines may be stored, too`;
 }
 
 /**

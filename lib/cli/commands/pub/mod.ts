@@ -10,15 +10,22 @@ import { writeAllSync } from "../../../encoding/bytes.ts";
 import { type EventHeaders, MAX_PAYLOAD_BYTES } from "../../../event/event.ts";
 import { RETAIN_HEADER } from "../../../event/retained.ts";
 import { checkTopic } from "../../../event/topic.ts";
-import { reasonOf } from "../../../runtime/errors.ts";
+import { errorReason } from "../../../runtime/errors.ts";
 import { CommandError, UsageError } from "../../errors.ts";
 import { readInput } from "../../input.ts";
 import { HELP_OPTION, JSON_OPTION } from "../../options/args.ts";
-import { BUS_VARIABLE, busAddress, findBus, looksLikeBus, parseBusArgs, shellWord } from "../../options/bus.ts";
+import {
+  BUS_VARIABLE,
+  looksLikeBus,
+  parseBusArgs,
+  parseBusOperand,
+  quoteShellWord,
+  resolveBus,
+} from "../../options/bus.ts";
 import type { Command, OptionValues } from "../../options/command.ts";
-import { optionalVariable, traceOf } from "../../options/environment.ts";
+import { parseTraceparent, readOptionalEnv } from "../../options/environment.ts";
 import { NO_SYNC_OPTION, parseSync } from "../../options/sync.ts";
-import { keepPermissions } from "../../sandbox/permissions.ts";
+import { dropPermissionsExcept } from "../../sandbox/permissions.ts";
 
 const options = {
   topic: { short: "t", value: "TOPIC", help: "publish under TOPIC; with it, BUS can be left out" },
@@ -101,42 +108,45 @@ it.`,
  * @returns the exit status
  */
 export async function run(args: readonly string[]): Promise<number> {
-  const { values, given, operands } = await parseBusArgs(options, args);
+  const { values, backendFlags, operands } = await parseBusArgs(options, args);
   if (values.cron !== undefined && !values.cron.includes(" ") && operands.length > 2) {
     throw new UsageError("--cron takes one argument; put the expression in quotes, as in --cron '0 3 * * *'");
   }
-  checkValues(values, operands);
-  const named = values.retain ? [...values.header, `${RETAIN_HEADER}=true`] : values.header;
+  checkConflicts(values, operands);
+  const explicit = values.retain ? [...values.header, `${RETAIN_HEADER}=true`] : values.header;
   // The trace of this process would not be that of a recurring event.
-  const headers = values.json ? undefined : headersOf(named, values.cron === undefined);
-  const address = targetOf("ollie pub", operands, values);
+  const headers = values.json ? undefined : parseHeaders(explicit, values.cron === undefined);
+  const address = parseTargetAddress("ollie pub", operands, values);
   const topic = operands[1] ?? values.topic ?? "event";
   checkTopic(topic);
-  const found = await findBus(address, given, { isOneShot: !values.json && !values.lines, sync: !values["no-sync"] });
-  const sync = parseSync(values, found);
-  if (values.json || (values.at ?? values.cron) !== undefined) (await loadTimeZone()).settleTimeZone();
+  const resolved = await resolveBus(address, backendFlags, {
+    isOneShot: !values.json && !values.lines,
+    sync: !values["no-sync"],
+  });
+  const sync = parseSync(values, resolved);
+  if (values.json || (values.at ?? values.cron) !== undefined) (await loadTimeZone()).initTimeZone();
   const timing = (values.in ?? values.at ?? values.cron) === undefined ? undefined : await loadTiming(topic, values);
   const isPlain = headers === undefined && values.id === undefined && !values.json && timing === undefined;
-  const publisher = found.path === undefined ? found.bus : await openDirectory(found.path, isPlain, sync);
+  const publisher = resolved.path === undefined ? resolved.bus : await openDirectory(resolved.path, isPlain, sync);
   const lines = values.json || values.lines ? await loadLines() : undefined;
-  const shown = values.verbose && found.path === undefined && Deno.stdout.isTerminal()
+  const escapeId = values.verbose && resolved.path === undefined && Deno.stdout.isTerminal()
     // A server chose the id, and could put control characters into it.
-    ? (await import("../../../encoding/printable.ts")).printable
+    ? (await import("../../../encoding/printable.ts")).toPrintable
     : (id: string) => id;
-  keepPermissions(...found.permissions);
+  dropPermissionsExcept(...resolved.permissions);
 
-  if (values.data === undefined) noteInput("ollie pub");
+  if (values.data === undefined) printStdinHint("ollie pub");
   let isFirst = true;
   const report = async (published: Published, payload: Uint8Array | string) => {
-    const missing = isFirst && found.path === undefined ? found.bus.capabilities.missingStream : undefined;
+    const missing = isFirst && resolved.path === undefined ? resolved.bus.capabilities.missingStream : undefined;
     if (missing !== undefined) await warn(`published, but ${missing.address} keeps no events, since ${missing.reason}`);
     isFirst = false;
     if (payload.length > MAX_PAYLOAD_BYTES) {
-      const where =
+      const limitation =
         `only ollie sub -f raw on this directory prints them: everything else accepts at most ${MAX_PAYLOAD_BYTES}`;
-      await warn(`published ${payload.length} bytes, but ${where}`);
+      await warn(`published ${payload.length} bytes, but ${limitation}`);
     }
-    if (values.verbose) print(shown(published.id));
+    if (values.verbose) printId(escapeId(published.id));
   };
   if (lines === undefined) {
     const payload = values.data ?? await readInput();
@@ -147,7 +157,7 @@ export async function run(args: readonly string[]): Promise<number> {
     return 0;
   }
   const parse = values.json
-    ? await lines.createJsonParser(found.path === undefined ? found.bus : undefined)
+    ? await lines.createJsonParser(resolved.path === undefined ? resolved.bus : undefined)
     : (payload: Uint8Array) => ({ topic, payload, headers, ...timing?.() });
   await lines.publishLines(publisher, parse, report);
   // The publisher may still hold the last events.
@@ -158,11 +168,11 @@ export async function run(args: readonly string[]): Promise<number> {
 /**
  * Tells a user on a terminal how to end the input.
  *
- * @param who the program and subcommand
+ * @param commandName the program and subcommand
  */
-export function noteInput(who: string): void {
+export function printStdinHint(commandName: string): void {
   if (Deno.stdin.isTerminal() && Deno.stderr.isTerminal()) {
-    console.error(`${who}: reading standard input, until Ctrl-D`);
+    console.error(`${commandName}: reading standard input, until Ctrl-D`);
   }
 }
 
@@ -170,41 +180,43 @@ export function noteInput(who: string): void {
  * Returns the address of the bus among the operands `BUS TOPIC`. The clients of other buses take `TOPIC PAYLOAD`
  * there, so the errors show the command line that such a user means.
  *
- * @param who the program and subcommand
+ * @param commandName the program and subcommand
  * @param operands as they were given
  * @param values the options that name the topic and the payload
  * @throws {UsageError} If an operand is a payload, or the first one is not a bus.
  */
-export function targetOf(
-  who: string,
+export function parseTargetAddress(
+  commandName: string,
   operands: readonly string[],
   { topic, data }: { readonly topic?: string; readonly data?: string },
 ): string {
   /** Returns the remedy for words that are a topic and then a payload. */
-  const remedy = (bus: string, [topic, ...payload]: readonly string[]) => {
+  const suggestCommand = (bus: string, [topic, ...payload]: readonly string[]) => {
     const text = data === undefined ? payload : [data, ...payload];
-    return `write ${who}${text.length > 0 ? ` -d ${shellWord(text.join(" "))}` : ""} ${bus} ${shellWord(topic)}`;
+    return `write ${commandName}${text.length > 0 ? ` -d ${quoteShellWord(text.join(" "))}` : ""} ${bus} ${
+      quoteShellWord(topic)
+    }`;
   };
-  const named = topic === undefined ? [] : [topic];
+  const explicit = topic === undefined ? [] : [topic];
   const [first, ...others] = operands;
-  if (first === undefined) return busAddress(undefined);
+  if (first === undefined) return parseBusOperand(undefined);
 
   const lastBus = others.findLast(looksLikeBus);
-  const words = [...named, ...operands.filter((operand) => operand !== lastBus)];
-  const anyBus = optionalVariable(BUS_VARIABLE) === undefined ? "/tmp/a" : `"$${BUS_VARIABLE}"`;
+  const words = [...explicit, ...operands.filter((operand) => operand !== lastBus)];
+  const exampleBus = readOptionalEnv(BUS_VARIABLE) === undefined ? "/tmp/a" : `"$${BUS_VARIABLE}"`;
   // If there is a topic and a payload besides it, the first operand is meant as a bus.
-  const mayBeOther = words.length === 1 || (words.length > 1 && data === undefined);
-  const address = busAddress(first, {
-    instead: mayBeOther ? remedy(lastBus === undefined ? anyBus : shellWord(lastBus), words) : undefined,
+  const mayBeTopic = words.length === 1 || (words.length > 1 && data === undefined);
+  const address = parseBusOperand(first, {
+    hint: mayBeTopic ? suggestCommand(lastBus === undefined ? exampleBus : quoteShellWord(lastBus), words) : undefined,
   });
-  const [, payload] = [...named, ...others];
+  const [, payload] = [...explicit, ...others];
   if (payload === undefined) return address;
-  const meant = remedy(shellWord(address), [...named, ...others]);
-  throw new UsageError(`unexpected argument ${JSON.stringify(payload)}: a payload needs -d; ${meant}`);
+  const suggestion = suggestCommand(quoteShellWord(address), [...explicit, ...others]);
+  throw new UsageError(`unexpected argument ${JSON.stringify(payload)}: a payload needs -d; ${suggestion}`);
 }
 
 /** Refuses options that contradict each other. */
-function checkValues(
+function checkConflicts(
   { topic, data, lines, json, id, header, retain, in: delay, at, cron, tz }: OptionValues<typeof options>,
   operands: readonly string[],
 ): void {
@@ -244,15 +256,15 @@ function checkValues(
  * @returns `undefined` if there are none
  * @throws {UsageError} If one of them has no name or no value.
  */
-export function headersOf(texts: readonly string[], isTraced = true): EventHeaders | undefined {
-  const traceparent = isTraced ? traceOf(optionalVariable("TRACEPARENT")) : undefined;
+export function parseHeaders(texts: readonly string[], isTraced = true): EventHeaders | undefined {
+  const traceparent = isTraced ? parseTraceparent(readOptionalEnv("TRACEPARENT")) : undefined;
   if (texts.length === 0) return traceparent === undefined ? undefined : { traceparent };
-  const named = Object.fromEntries(texts.map((text) => {
+  const explicit = Object.fromEntries(texts.map((text) => {
     const at = text.indexOf("=");
     if (at > 0) return [text.slice(0, at), text.slice(at + 1)];
     throw new UsageError(`--header takes NAME=VALUE, not ${JSON.stringify(text)}`);
   }));
-  return traceparent === undefined ? named : { traceparent, ...named };
+  return traceparent === undefined ? explicit : { traceparent, ...explicit };
 }
 
 /** Opens a directory. Most publishers do not need the modules for headers, keys and copies. */
@@ -279,12 +291,12 @@ async function warn(message: string): Promise<void> {
 }
 
 /** Prints the id of an event. If standard output has no reader any more, publishing continues. */
-function print(id: string): void {
+function printId(id: string): void {
   try {
     writeAllSync(Deno.stdout, `${id}\n`);
   } catch (error) {
     if (error instanceof Deno.errors.BrokenPipe) return;
-    throw new CommandError(`published ${id}, but cannot write to standard output: ${reasonOf(error)}`, {
+    throw new CommandError(`published ${id}, but cannot write to standard output: ${errorReason(error)}`, {
       cause: error,
     });
   }

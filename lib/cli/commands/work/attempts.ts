@@ -15,23 +15,31 @@
  * @module
  */
 import { sleep } from "../../../async/timers.ts";
-import { awaitFiles } from "../../../files/await_files.ts";
-import { cString } from "../../../runtime/libc.ts";
-import type { Child, Children } from "./children.ts";
-import { Descriptor, IS_LINUX, libc, openNamelessFile, openPipe, SystemError, type Variable } from "./system.ts";
+import { retryWhileOutOfDescriptors } from "../../../files/descriptor_retry.ts";
+import { toCString } from "../../../runtime/libc.ts";
+import type { ChildProcess, ChildProcesses } from "./children.ts";
+import {
+  Descriptor,
+  type EnvironmentEntry,
+  IS_LINUX,
+  libc,
+  openAnonymousFile,
+  openPipe,
+  SystemError,
+} from "./system.ts";
 
 /** Time that a process has to exit after SIGTERM, in milliseconds. Then it gets SIGKILL. */
-const TERM_MS = 5000;
+const SIGTERM_GRACE_MS = 5000;
 
 /** Maximum time to end the processes of an attempt, in milliseconds. One of another user cannot be ended at all. */
-export const END_MS = TERM_MS + 1000;
+export const TERMINATION_TIMEOUT_MS = SIGTERM_GRACE_MS + 1000;
 
 /** First and longest time between two checks whether processes have exited, in milliseconds. */
 const POLL_INTERVAL_MS = [5, 250] as const;
 
 /** The descriptors of the lock and the payload in a command. Shell scripts use those up to 9 for themselves. */
-const LOCK = 10;
-const PAYLOAD = 11;
+const LOCK_FD = 10;
+const PAYLOAD_FD = 11;
 
 const AF_UNIX = 1;
 const SOCK_STREAM = 1;
@@ -41,22 +49,23 @@ const EADDRINUSE = 98;
  * A function for `sh` that prints the ids of the processes whose label begins with its argument. Deno lets no program
  * with restricted permissions read `/proc`, and the watchdog needs this function after the worker has vanished.
  */
-const MARKED = IS_LINUX
+const FIND_PROCESSES_SCRIPT = IS_LINUX
   ? `marked() {
   grep -laF "OLLIE_LOCK=$1" /proc/[0-9]*/environ | while IFS=/ read -r _ _ pid _; do echo "$pid"; done
-  ls -l /proc/[0-9]*/fd/0 /proc/[0-9]*/fd/${PAYLOAD} | grep -aF "memfd:$1" | while IFS=/ read -r _ _ pid _; do
+  ls -l /proc/[0-9]*/fd/0 /proc/[0-9]*/fd/${PAYLOAD_FD} | grep -aF "memfd:$1" | while IFS=/ read -r _ _ pid _; do
     # Any user can open a file whose path has a newline, and so forge a line with the id of another process.
-    case $(ls -l "/proc/$pid/fd/0" "/proc/$pid/fd/${PAYLOAD}") in *"memfd:$1"*) echo "$pid" ;; esac
+    case $(ls -l "/proc/$pid/fd/0" "/proc/$pid/fd/${PAYLOAD_FD}") in *"memfd:$1"*) echo "$pid" ;; esac
   done
 } 2>/dev/null`
   : `marked() { ps -axEww -o pid= -o command= | grep "[O]LLIE_LOCK=$1" | while read -r pid _; do echo "$pid"; done; }`;
 
 /**
- * The watchdog, which kills the commands when their worker vanishes, for example by SIGKILL. It sleeps until its input ends,
- * which happens when the worker exits. Then it reads a line of kill targets: labels, and negative numbers of process groups.
- * It ignores the signals that a service manager sends to all processes, since SIGKILL may follow for the worker.
+ * The watchdog, which kills the commands when their worker vanishes, for example by SIGKILL. It sleeps until its input
+ * ends, which happens when the worker exits. Then it reads a line of kill targets: labels, and negative numbers of
+ * process groups. It ignores the signals that a service manager sends to all processes, since SIGKILL may follow for
+ * the worker.
  */
-const GUARD = `${MARKED}
+const WATCHDOG_SCRIPT = `${FIND_PROCESSES_SCRIPT}
 cd /
 trap '' HUP INT TERM
 read -r _
@@ -73,8 +82,10 @@ for mark in $marks; do
   done
 done`;
 
-/** Width of a kill target in that line. SIGKILL can cut a write at the end of a page, and must not leave half a number. */
-const MARK_WIDTH = 64;
+/**
+ * Width of a kill target in that line. SIGKILL can cut a write at the end of a page, and must not leave half a number.
+ */
+const KILL_TARGET_WIDTH = 64;
 
 /** One attempt, which has the lock of its job until it is disposed of. */
 export interface Attempt extends Disposable {
@@ -87,20 +98,25 @@ export interface Attempt extends Disposable {
    * @param outputs its standard output and standard error
    * @throws {CommandError} If it cannot be started.
    */
-  start(command: readonly string[], environment: readonly Variable[], input: Uint8Array, outputs: Descriptor[]): Child;
+  start(
+    command: readonly string[],
+    environment: readonly EnvironmentEntry[],
+    input: Uint8Array,
+    outputs: Descriptor[],
+  ): ChildProcess;
   /** Ends the command and all processes that it has started: with SIGTERM, and after five seconds with SIGKILL. */
-  end(): Promise<void>;
+  terminate(): Promise<void>;
 }
 
 /** The attempts of this process. */
 export class Attempts implements AsyncDisposable {
-  readonly #children: Children;
-  readonly #environment: readonly Variable[];
-  readonly #guard: Child;
-  readonly #toGuard: Descriptor;
+  readonly #children: ChildProcesses;
+  readonly #environment: readonly EnvironmentEntry[];
+  readonly #watchdog: ChildProcess;
+  readonly #watchdogPipe: Descriptor;
   /** The kill targets of the running attempts, and the file in which the watchdog finds them. */
-  readonly #marks = new Set<string>();
-  readonly #marksFile = openNamelessFile("ollie-guard", new Uint8Array());
+  readonly #killTargets = new Set<string>();
+  readonly #killTargetsFile = openAnonymousFile("ollie-guard", new Uint8Array());
 
   /**
    * Starts the watchdog.
@@ -109,101 +125,106 @@ export class Attempts implements AsyncDisposable {
    * @param environment the variables for `sh`
    * @throws {CommandError} If there is no shell.
    */
-  constructor(children: Children, environment: readonly Variable[]) {
+  constructor(children: ChildProcesses, environment: readonly EnvironmentEntry[]) {
     this.#children = children;
     this.#environment = environment;
     const [reader, writer] = openPipe();
     using input = reader;
-    this.#toGuard = writer;
-    this.#guard = children.start(["/bin/sh", "-c", GUARD], environment, { 0: input, 3: this.#marksFile });
+    this.#watchdogPipe = writer;
+    this.#watchdog = children.start(["/bin/sh", "-c", WATCHDOG_SCRIPT], environment, {
+      0: input,
+      3: this.#killTargetsFile,
+    });
   }
 
   /**
    * Begins an attempt, once the processes of earlier ones have been ended.
    *
    * @param key identifies the job among those of all buses and groups, in letters and digits
-   * @param isRepeated whether an attempt has failed. Its processes may have closed the lock
+   * @param isRetry whether an attempt has failed. Its processes may have closed the lock
    * @param signal ends the wait
    * @returns `undefined` if the signal is aborted, or an earlier attempt could not be ended in time
    * @throws {SystemError} If there are too many open files.
    */
-  async begin(key: string, isRepeated: boolean, signal: AbortSignal): Promise<Attempt | undefined> {
+  async begin(key: string, isRetry: boolean, signal: AbortSignal): Promise<Attempt | undefined> {
     const name = `ollie-${key}`;
-    using held = new DisposableStack();
-    const lock = IS_LINUX ? held.use(new Descriptor(libc().socket(AF_UNIX, SOCK_STREAM, 0))) : undefined;
+    using resources = new DisposableStack();
+    const lock = IS_LINUX ? resources.use(new Descriptor(libc().socket(AF_UNIX, SOCK_STREAM, 0))) : undefined;
     let isLocked = lock === undefined || tryLock(lock, name);
     const findEarlier = async () => {
-      const found = await this.#marked(name);
+      const pids = await this.#findProcesses(name);
       // By now, the job may belong to a later attempt.
       if (signal.aborted) return undefined;
-      if (found.length > 0) return found;
+      if (pids.length > 0) return pids;
       // A process without the label may still have the lock.
       isLocked ||= lock !== undefined && tryLock(lock, name);
       return isLocked ? undefined : [];
     };
-    if ((!isLocked || isRepeated) && !await endProcesses(findEarlier)) return undefined;
+    if ((!isLocked || isRetry) && !await terminateProcesses(findEarlier)) return undefined;
     if (signal.aborted) return undefined;
     // The id of this process keeps its watchdog from killing a later attempt.
-    return this.#attempt(`${name}-${Deno.pid}-`, lock, held.move());
+    return this.#createAttempt(`${name}-${Deno.pid}-`, lock, resources.move());
   }
 
-  #attempt(label: string, lock: Descriptor | undefined, held: DisposableStack): Attempt {
-    const guard = (mark: string) => {
-      this.#marks.add(mark);
-      held.defer(() => this.#marks.delete(mark));
-      this.#writeMarks();
+  #createAttempt(label: string, lock: Descriptor | undefined, resources: DisposableStack): Attempt {
+    const addKillTarget = (target: string) => {
+      this.#killTargets.add(target);
+      resources.defer(() => this.#killTargets.delete(target));
+      this.#writeKillTargets();
     };
-    held.defer(() => this.#writeMarks());
-    let group: number | undefined;
+    resources.defer(() => this.#writeKillTargets());
+    let processGroup: number | undefined;
     return {
       start: (command, environment, input, [stdout, stderr]) => {
-        using payload = openNamelessFile(label, input);
-        const descriptors = { 0: payload, 1: stdout, 2: stderr, [LOCK]: lock, [PAYLOAD]: payload };
-        guard(label);
-        const child = this.#children.start(command, [...environment, cString(`OLLIE_LOCK=${label}`)], descriptors);
-        group = child.pid;
-        guard(`-${group}`);
+        using payload = openAnonymousFile(label, input);
+        const descriptors = { 0: payload, 1: stdout, 2: stderr, [LOCK_FD]: lock, [PAYLOAD_FD]: payload };
+        addKillTarget(label);
+        const child = this.#children.start(command, [...environment, toCString(`OLLIE_LOCK=${label}`)], descriptors);
+        processGroup = child.pid;
+        addKillTarget(`-${processGroup}`);
         return child;
       },
-      end: () => group === undefined ? Promise.resolve() : this.#end(group, label),
-      [Symbol.dispose]: () => held.dispose(),
+      terminate: () => processGroup === undefined ? Promise.resolve() : this.#terminate(processGroup, label),
+      [Symbol.dispose]: () => resources.dispose(),
     };
   }
 
-  #writeMarks(): void {
-    const line = Array.from(this.#marks, (mark) => mark.padEnd(MARK_WIDTH)).join("");
-    this.#marksFile.overwrite(new TextEncoder().encode(`${line}\n`));
+  #writeKillTargets(): void {
+    const line = Array.from(this.#killTargets, (target) => target.padEnd(KILL_TARGET_WIDTH)).join("");
+    this.#killTargetsFile.overwrite(new TextEncoder().encode(`${line}\n`));
   }
 
-  async #end(group: number, label: string): Promise<void> {
+  async #terminate(processGroup: number, label: string): Promise<void> {
     await Promise.all([
       // A stopped process gets SIGTERM only when it continues. SIGCONT changes nothing in a running process.
-      endProcesses(() => send(-group, "SIGCONT") ? [-group] : undefined),
-      endProcesses(async () => {
-        const found = await awaitFiles(() => this.#marked(label), () => true);
+      terminateProcesses(() => sendSignal(-processGroup, "SIGCONT") ? [-processGroup] : undefined),
+      terminateProcesses(async () => {
+        const pids = await retryWhileOutOfDescriptors(() => this.#findProcesses(label), () => true);
         // A second SIGTERM would interrupt a process that is cleaning up.
-        return found.length === 0 ? undefined : found.filter((pid) => libc().getpgid(pid) !== group);
+        return pids.length === 0 ? undefined : pids.filter((pid) => libc().getpgid(pid) !== processGroup);
       }),
     ]);
   }
 
   /** Returns the ids of the processes whose label begins with a text. */
-  async #marked(label: string): Promise<number[]> {
+  async #findProcesses(label: string): Promise<number[]> {
     const [reader, writer] = openPipe();
     let text = "";
     const reading = this.#children.read(reader, (bytes) => void (text += new TextDecoder().decode(bytes)));
     {
       using output = writer;
-      this.#children.start(["/bin/sh", "-c", `${MARKED}\nmarked ${label}`], this.#environment, { 1: output });
+      this.#children.start(["/bin/sh", "-c", `${FIND_PROCESSES_SCRIPT}\nmarked ${label}`], this.#environment, {
+        1: output,
+      });
     }
     await reading;
     return Array.from(new Set(text.match(/^\d+$/gm)), Number);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    this.#toGuard[Symbol.dispose]();
-    this.#marksFile[Symbol.dispose]();
-    await this.#guard.status;
+    this.#watchdogPipe[Symbol.dispose]();
+    this.#killTargetsFile[Symbol.dispose]();
+    await this.#watchdog.status;
   }
 }
 
@@ -223,24 +244,24 @@ function tryLock(socket: Descriptor, name: string): boolean {
  * @param find returns the ids of the processes that are left, or the negative one of a group; `undefined` ends the wait
  * @returns whether the wait has ended in time
  */
-async function endProcesses(find: () => number[] | undefined | Promise<number[] | undefined>): Promise<boolean> {
+async function terminateProcesses(find: () => number[] | undefined | Promise<number[] | undefined>): Promise<boolean> {
   const start = performance.now();
-  const [firstMs, longestMs] = POLL_INTERVAL_MS;
+  const [minDelayMs, maxDelayMs] = POLL_INTERVAL_MS;
   for (let polls = 0, isKilled = false;; polls++) {
-    const found = await find();
-    if (found === undefined) return true;
+    const pids = await find();
+    if (pids === undefined) return true;
     const elapsed = performance.now() - start;
-    if (isKilled && elapsed > END_MS) return false;
-    isKilled = elapsed > TERM_MS;
+    if (isKilled && elapsed > TERMINATION_TIMEOUT_MS) return false;
+    isKilled = elapsed > SIGTERM_GRACE_MS;
     // A process that appears later may be a part of another one's cleanup.
     const signals: Deno.Signal[] = isKilled ? ["SIGKILL"] : polls === 0 ? ["SIGTERM", "SIGCONT"] : [];
-    for (const signal of signals) for (const pid of found) send(pid, signal);
-    await sleep(Math.min(longestMs, firstMs * 2 ** polls));
+    for (const signal of signals) for (const pid of pids) sendSignal(pid, signal);
+    await sleep(Math.min(maxDelayMs, minDelayMs * 2 ** polls));
   }
 }
 
 /** Sends a signal to a process, or with a negative id to a group. Returns whether that exists. */
-function send(pid: number, signal: Deno.Signal): boolean {
+function sendSignal(pid: number, signal: Deno.Signal): boolean {
   try {
     Deno.kill(pid, signal);
     return true;

@@ -7,24 +7,24 @@
 import { sleep } from "../../../async/timers.ts";
 import { DirectoryBus } from "../../../backends/directory/directory_bus.ts";
 import type { Bus } from "../../../bus/bus.ts";
-import { identityOf } from "../../../bus/identity.ts";
+import { deriveIdentity } from "../../../bus/identity.ts";
 import { reply } from "../../../bus/request.ts";
 import { BusError } from "../../../errors/bus_error.ts";
 import type { EventParts } from "../../../event/event.ts";
 import { TopicError } from "../../../event/topic.ts";
-import { oncePerMinute } from "../../../network/accept.ts";
+import { throttleLog } from "../../../network/accept.ts";
 import { JobSession, type TakenJob } from "../../../server/job_session.ts";
 import { isAnswer, type Job, type JobAction, type JobAnswer } from "../../../work/job.ts";
 import { logLine } from "../../output/failure.ts";
 import { serveSandboxed } from "../../sandbox/worker.ts";
-import { beginDrain, type CountDeaths } from "./drain.ts";
+import { beginDrain, type CountDeadJobs } from "./drain.ts";
 import type { Handler } from "./handler.ts";
 
 /** First and longest time between two checks whether a group is drained, in milliseconds. */
-const DRAIN_MS = [10, 500] as const;
+const DRAIN_POLL_RANGE_MS = [10, 500] as const;
 
 /** Time for which a job waits if the bus has not reported its identity, in milliseconds. */
-const IDENTITY_MS = 1000;
+const IDENTITY_RETRY_DELAY_MS = 1000;
 
 /** A job for the main thread. */
 export interface ReceivedJob {
@@ -41,13 +41,13 @@ export interface ReceivedJob {
 type Reply = { readonly payload: Uint8Array | string; readonly error?: string };
 
 /** A handled job. */
-export interface Handled {
+export interface HandlerResult {
   readonly answer: JobAnswer;
   readonly reply?: Reply;
 }
 
 /** A message from the main thread: a new worker, with a port of its own. */
-export interface NewWorker {
+export interface StartWorkerMessage {
   readonly settings: Pick<Handler, "group" | "filters" | "concurrency" | "options" | "drains">;
   readonly port: MessagePort;
 }
@@ -56,7 +56,7 @@ export interface NewWorker {
 export type WorkerMessage = "stop" | { readonly name: string; readonly action: JobAction; readonly reply?: Reply };
 
 /** The end of a worker: with an error, or with the number of jobs that have died if it has drained its group. */
-export type WorkerEnd = { readonly type: "ended"; readonly error?: string; readonly died?: number };
+export type WorkerExit = { readonly type: "ended"; readonly error?: string; readonly died?: number };
 
 /** A message of a worker to the main thread. */
 export type WorkerReport =
@@ -65,9 +65,9 @@ export type WorkerReport =
   | ReceivedJob
   /** A job is cancelled, or is not this worker's any more. The worker still waits for its result. */
   | { readonly type: "aborted"; readonly name: string }
-  | WorkerEnd;
+  | WorkerExit;
 
-const warn = oncePerMinute((message) => logLine("ollie work", message, { level: "warning" }));
+const warn = throttleLog((message) => logLine("ollie work", message, { level: "warning" }));
 
 /**
  * Passes jobs to the main thread, and their results back, until the worker is stopped or has drained its group.
@@ -75,14 +75,14 @@ const warn = oncePerMinute((message) => logLine("ollie work", message, { level: 
  * @returns the number of jobs that have died, if it has drained its group
  * @throws {BusError} If the worker cannot continue.
  */
-async function relayJobs(bus: Bus, { settings, port }: NewWorker): Promise<number | undefined> {
+async function relayJobs(bus: Bus, { settings, port }: StartWorkerMessage): Promise<number | undefined> {
   // Each job needs the identity. A server may be back in a moment, but a directory stays as it is.
   if (bus instanceof DirectoryBus) await bus.identity();
-  const countDeaths = settings.drains ? await beginDrain(bus, settings.group) : undefined;
+  const countDeadJobs = settings.drains ? await beginDrain(bus, settings.group) : undefined;
   const session = new JobSession(bus, settings);
   const stopping = new AbortController();
   /** Receives the result of each job that the main thread has, by name. */
-  const pending = new Map<string, (handled: Handled) => void>();
+  const pending = new Map<string, (result: HandlerResult) => void>();
   port.onmessage = ({ data }: MessageEvent<WorkerMessage>) => {
     if (data === "stop") stopping.abort();
     else if (isAnswer(data.action)) pending.get(data.name)?.({ answer: data.action, reply: data.reply });
@@ -95,20 +95,20 @@ async function relayJobs(bus: Bus, { settings, port }: NewWorker): Promise<numbe
     let key;
     try {
       // A server may have restarted with another bus, so ask each time.
-      key = await identityOf(`${await bus.identity()} ${group} ${id}`);
+      key = await deriveIdentity(`${await bus.identity()} ${group} ${id}`);
     } catch (error) {
       if (!(error instanceof BusError)) throw error;
       warn(group, `cannot run the jobs of the group ${group}: ${error.message}; trying again`);
-      return { type: "release", delayMs: IDENTITY_MS, reason: error.message };
+      return { type: "release", delayMs: IDENTITY_RETRY_DELAY_MS, reason: error.message };
     }
     if (signal.aborted) return { type: "release" };
-    signal.addEventListener("abort", () => report(port, { type: "aborted", name }));
+    signal.addEventListener("abort", () => postReport(port, { type: "aborted", name }));
     // The bus may still need its own copy.
     const payload = job.payload.slice();
-    report(port, { type: "job", name, key, attempt, event: { id, time, topic, payload, headers } }, payload.buffer);
-    const handled = await new Promise<Handled>((resolve) => pending.set(name, resolve));
+    postReport(port, { type: "job", name, key, attempt, event: { id, time, topic, payload, headers } }, payload.buffer);
+    const result = await new Promise<HandlerResult>((resolve) => pending.set(name, resolve));
     pending.delete(name);
-    return session.has(name) ? await sendReply(bus, job, handled) : handled.answer;
+    return session.has(name) ? await sendReply(bus, job, result) : result.answer;
   }
 
   const loops = Array.from({ length: settings.concurrency }, async () => {
@@ -117,9 +117,9 @@ async function relayJobs(bus: Bus, { settings, port }: NewWorker): Promise<numbe
     }
   });
   // A failure reaches take(), too.
-  session.ready.then(() => report(port, { type: "ready" }), () => {});
+  session.ready.then(() => postReport(port, { type: "ready" }), () => {});
   try {
-    const [died] = await Promise.all([countDeaths && stopWhenDrained(session, countDeaths, stopping), ...loops]);
+    const [died] = await Promise.all([countDeadJobs && stopWhenDrained(session, countDeadJobs, stopping), ...loops]);
     return died;
   } finally {
     stopping.abort();
@@ -128,27 +128,27 @@ async function relayJobs(bus: Bus, { settings, port }: NewWorker): Promise<numbe
 }
 
 /** Asks the group only while the worker is idle, since counting its jobs takes a while. */
-async function stopWhenDrained(session: JobSession, countDeaths: CountDeaths, stopping: AbortController) {
+async function stopWhenDrained(session: JobSession, countDeadJobs: CountDeadJobs, stopping: AbortController) {
   await session.ready;
-  const [firstMs, longestMs] = DRAIN_MS;
-  for (let delayMs: number = firstMs; !stopping.signal.aborted;) {
-    const { taken } = session;
+  const [minDelayMs, maxDelayMs] = DRAIN_POLL_RANGE_MS;
+  for (let delayMs: number = minDelayMs; !stopping.signal.aborted;) {
+    const { takenCount } = session;
     await sleep(delayMs);
-    const isIdle = () => session.taken === taken && session.size === 0;
-    const died = isIdle() ? await countDeaths() : undefined;
+    const isIdle = () => session.takenCount === takenCount && session.size === 0;
+    const died = isIdle() ? await countDeadJobs() : undefined;
     // A job that has arrived meanwhile is not a part of the result.
     if (died !== undefined && isIdle()) {
       stopping.abort();
       return died;
     }
-    delayMs = session.taken === taken ? Math.min(2 * delayMs, longestMs) : firstMs;
+    delayMs = session.takenCount === takenCount ? Math.min(2 * delayMs, maxDelayMs) : minDelayMs;
   }
 }
 
 /** Answers a request. If the bus does not take the answer, the job has failed. */
-async function sendReply(bus: Bus, job: Job, { answer, reply: answered }: Handled): Promise<JobAnswer> {
+async function sendReply(bus: Bus, job: Job, { answer, reply: response }: HandlerResult): Promise<JobAnswer> {
   try {
-    if (answered !== undefined) await reply(bus, job, answered.payload, answered.error);
+    if (response !== undefined) await reply(bus, job, response.payload, response.error);
   } catch (error) {
     // A publisher can write any text as the topic of the answer.
     if (error instanceof TopicError) return answer;
@@ -158,17 +158,17 @@ async function sendReply(bus: Bus, job: Job, { answer, reply: answered }: Handle
   return answer;
 }
 
-function report(port: MessagePort, message: WorkerReport, ...transferred: Transferable[]): void {
+function postReport(port: MessagePort, message: WorkerReport, ...transferred: Transferable[]): void {
   port.postMessage(message, transferred);
 }
 
 /** Runs a worker, and reports its end. */
-async function serveWorker(bus: Bus, worker: NewWorker): Promise<void> {
+async function serveWorker(bus: Bus, worker: StartWorkerMessage): Promise<void> {
   try {
-    report(worker.port, { type: "ended", died: await relayJobs(bus, worker) });
+    postReport(worker.port, { type: "ended", died: await relayJobs(bus, worker) });
   } catch (error) {
     if (!(error instanceof BusError)) throw error;
-    report(worker.port, { type: "ended", error: error.message });
+    postReport(worker.port, { type: "ended", error: error.message });
   }
   worker.port.close();
 }
@@ -176,7 +176,7 @@ async function serveWorker(bus: Bus, worker: NewWorker): Promise<void> {
 serveSandboxed<MessagePort>(async (port, supervisor) => {
   const bus = await Promise.race([supervisor.openBus(), supervisor.stopped]);
   if (bus === undefined) return;
-  port.onmessage = ({ data }: MessageEvent<NewWorker>) => serveWorker(bus, data);
+  port.onmessage = ({ data }: MessageEvent<StartWorkerMessage>) => serveWorker(bus, data);
   supervisor.ready();
   await supervisor.stopped;
   port.close();

@@ -3,10 +3,18 @@
  *
  * @module
  */
-import { reasonOf } from "../../../runtime/errors.ts";
+import { errorReason } from "../../../runtime/errors.ts";
 import { CommandError } from "../../errors.ts";
 import { onSignal } from "../../signals.ts";
-import { type Descriptor, type Descriptors, libc, openPipe, spawn, SystemError, type Variable } from "./system.ts";
+import {
+  type Descriptor,
+  type Descriptors,
+  type EnvironmentEntry,
+  libc,
+  openPipe,
+  spawn,
+  SystemError,
+} from "./system.ts";
 
 const ENOENT = 2;
 const ENOEXEC = 8;
@@ -14,7 +22,7 @@ const WNOHANG = 1;
 const POLLIN = 1;
 
 /** Names of the signals that have the same numbers on Linux and macOS. */
-const SIGNALS: Readonly<Record<number, Deno.Signal | undefined>> = {
+const SIGNAL_NAMES: Readonly<Record<number, Deno.Signal | undefined>> = {
   1: "SIGHUP",
   2: "SIGINT",
   3: "SIGQUIT",
@@ -39,27 +47,27 @@ export interface ExitStatus {
 }
 
 /** A process that has been started. */
-export interface Child {
+export interface ChildProcess {
   /** Its process id, which is also the number of its process group. */
   readonly pid: number;
   readonly status: Promise<ExitStatus>;
 }
 
 /** All child processes of this process. It reaps each one that exits, so `Deno.Command` cannot be used beside it. */
-export class Children implements Disposable {
+export class ChildProcesses implements Disposable {
   readonly #running = new Map<number, (status: ExitStatus) => void>();
-  readonly #listener = onSignal("SIGCHLD", () => this.#collect());
+  readonly #listener = onSignal("SIGCHLD", () => this.#reap());
   /** Callbacks that wait for a pipe to become readable, by descriptor. */
-  readonly #awaited = new Map<number, () => void>();
+  readonly #readWaiters = new Map<number, () => void>();
   /** A byte in this pipe interrupts poll(2), so that the next call includes another pipe. */
-  readonly #wake = openPipe();
+  readonly #wakePipe = openPipe();
   /** As large as a pipe of Linux. */
   readonly #buffer = new Uint8Array(65_536);
   #isPolling = false;
 
   constructor() {
     // A shell that started this process with `exec` may have left children.
-    this.#collect();
+    this.#reap();
   }
 
   /**
@@ -67,7 +75,7 @@ export class Children implements Disposable {
    *
    * @throws {CommandError} If it cannot be started.
    */
-  start(command: readonly string[], environment: readonly Variable[], descriptors: Descriptors): Child {
+  start(command: readonly string[], environment: readonly EnvironmentEntry[], descriptors: Descriptors): ChildProcess {
     try {
       const pid = spawn(command, environment, descriptors);
       return { pid, status: new Promise((resolve) => this.#running.set(pid, resolve)) };
@@ -80,19 +88,19 @@ export class Children implements Disposable {
       const missing = /\s/.test(command[0])
         ? "there is no such program; to run a command line, write -- sh -c 'COMMAND'"
         : "there is no such program, or its first line names one that is missing";
-      const reason = error.number === ENOENT ? missing : reasonOf(error);
+      const reason = error.number === ENOENT ? missing : errorReason(error);
       throw new CommandError(`cannot run ${command[0]}: ${reason}`, { cause: error });
     }
   }
 
   /** Reaps all exited children. Process 1 also inherits the orphans of others, which would stay as zombies. */
-  #collect(): void {
+  #reap(): void {
     const status = new Int32Array(1);
     for (let pid; (pid = libc().waitpid(-1, status, WNOHANG)) > 0;) {
       const signal = status[0] & 0x7f;
       this.#running.get(pid)?.({
         code: status[0] >> 8,
-        signal: signal === 0 ? undefined : SIGNALS[signal] ?? `signal ${signal}`,
+        signal: signal === 0 ? undefined : SIGNAL_NAMES[signal] ?? `signal ${signal}`,
       });
       this.#running.delete(pid);
     }
@@ -102,26 +110,26 @@ export class Children implements Disposable {
    * Reads a pipe until its last writer has closed it, and then closes it.
    *
    * @param reader its end for reading
-   * @param take receives each chunk; the next one is read when this has returned
+   * @param onChunk receives each chunk; the next one is read when this has returned
    */
-  async read(reader: Descriptor, take: (bytes: Uint8Array) => void | Promise<void>): Promise<void> {
+  async read(reader: Descriptor, onChunk: (bytes: Uint8Array) => void | Promise<void>): Promise<void> {
     using _ = reader;
     for (;;) {
-      await this.#readable(reader);
-      const count = this.#readNow(reader);
+      await this.#waitUntilReadable(reader);
+      const count = this.#readSync(reader);
       if (count <= 0) return;
-      await take(this.#buffer.slice(0, count));
+      await onChunk(this.#buffer.slice(0, count));
     }
   }
 
-  #readNow({ number }: Descriptor): number {
+  #readSync({ number }: Descriptor): number {
     return Number(libc().read(number, this.#buffer, BigInt(this.#buffer.length)));
   }
 
-  #readable({ number }: Descriptor): Promise<void> {
+  #waitUntilReadable({ number }: Descriptor): Promise<void> {
     return new Promise((resolve) => {
-      this.#awaited.set(number, resolve);
-      if (this.#isPolling) libc().write(this.#wake[1].number, this.#buffer, 1n);
+      this.#readWaiters.set(number, resolve);
+      if (this.#isPolling) libc().write(this.#wakePipe[1].number, this.#buffer, 1n);
       else this.#poll();
     });
   }
@@ -129,16 +137,16 @@ export class Children implements Disposable {
   /** Waits for all pipes in one thread. Deno has too few threads to give each pipe its own. */
   async #poll(): Promise<void> {
     this.#isPolling = true;
-    const [wake] = this.#wake;
-    while (this.#awaited.size > 0) {
-      const numbers = [wake.number, ...this.#awaited.keys()];
+    const [wake] = this.#wakePipe;
+    while (this.#readWaiters.size > 0) {
+      const fds = [wake.number, ...this.#readWaiters.keys()];
       // A `struct pollfd` has the descriptor, 16 bits of requested events, and 16 bits of returned ones.
-      const list = Int32Array.from(numbers.flatMap((number) => [number, POLLIN]));
-      await libc().poll(list, numbers.length, -1);
-      for (const number of numbers.filter((_, i) => list[2 * i + 1] !== POLLIN)) {
-        if (number === wake.number) this.#readNow(wake);
-        this.#awaited.get(number)?.();
-        this.#awaited.delete(number);
+      const pollFds = Int32Array.from(fds.flatMap((number) => [number, POLLIN]));
+      await libc().poll(pollFds, fds.length, -1);
+      for (const number of fds.filter((_, i) => pollFds[2 * i + 1] !== POLLIN)) {
+        if (number === wake.number) this.#readSync(wake);
+        this.#readWaiters.get(number)?.();
+        this.#readWaiters.delete(number);
       }
     }
     this.#isPolling = false;

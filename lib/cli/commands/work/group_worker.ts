@@ -5,7 +5,14 @@
  */
 import { Job, type JobAction } from "../../../work/job.ts";
 import { CommandError } from "../../errors.ts";
-import type { Handled, NewWorker, ReceivedJob, WorkerEnd, WorkerMessage, WorkerReport } from "./bus_thread.ts";
+import type {
+  HandlerResult,
+  ReceivedJob,
+  StartWorkerMessage,
+  WorkerExit,
+  WorkerMessage,
+  WorkerReport,
+} from "./bus_thread.ts";
 import type { Handler } from "./handler.ts";
 
 /** Options of {@linkcode runWorker}. */
@@ -19,7 +26,7 @@ export interface WorkerOptions {
   /** Is called once the group exists. */
   onReady(): void;
   /** Handles a job. `key` identifies it among those of all buses and groups. */
-  handle(job: Job, key: string): Promise<Handled>;
+  handle(job: Job, key: string): Promise<HandlerResult>;
 }
 
 /**
@@ -38,29 +45,30 @@ export async function runWorker(
   let failure: unknown;
 
   async function answerJob({ name, key, attempt, event }: ReceivedJob, signal: AbortSignal): Promise<void> {
-    let handled: Handled = { answer: { type: "release" } };
-    const pass = (action: JobAction, reply?: Handled["reply"]) => Promise.resolve(send({ name, action, reply }));
+    let result: HandlerResult = { answer: { type: "release" } };
+    const sendAction = (action: JobAction, reply?: HandlerResult["reply"]) =>
+      Promise.resolve(send({ name, action, reply }));
     const job = new Job(event, {
       group,
       attempt,
       signal,
-      answer: (answer) => pass(answer, handled.reply),
-      extend: () => pass({ type: "extend" }),
-      log: (output) => pass({ type: "log", ...output }),
+      answer: (answer) => sendAction(answer, result.reply),
+      extend: () => sendAction({ type: "extend" }),
+      log: (output) => sendAction({ type: "log", ...output }),
     });
     try {
       // The job may have been in flight when the user cancelled the commands.
-      if (!cancelled.aborted) handled = await handle(job, key);
+      if (!cancelled.aborted) result = await handle(job, key);
     } catch (error) {
       // The next job would meet the same failure.
       failure ??= error;
       send("stop");
     }
-    await job.perform(handled.answer);
+    await job.perform(result.answer);
     running.delete(name);
   }
 
-  const ended = new Promise<WorkerEnd>((resolve) => {
+  const ended = new Promise<WorkerExit>((resolve) => {
     port.onmessage = ({ data }: MessageEvent<WorkerReport>) => {
       if (data.type === "ready") return onReady();
       if (data.type === "ended") return resolve(data);
@@ -70,16 +78,18 @@ export async function runWorker(
     };
   });
   const settings = { group, filters, concurrency, options, drains };
-  thread.postMessage({ settings, port: port2 } satisfies NewWorker, [port2]);
-  const listening = new AbortController();
+  thread.postMessage({ settings, port: port2 } satisfies StartWorkerMessage, [port2]);
+  const listenerScope = new AbortController();
   if (stopped.aborted) send("stop");
-  stopped.addEventListener("abort", () => send("stop"), { signal: listening.signal });
-  cancelled.addEventListener("abort", () => running.forEach(({ stop }) => stop.abort()), { signal: listening.signal });
+  stopped.addEventListener("abort", () => send("stop"), { signal: listenerScope.signal });
+  cancelled.addEventListener("abort", () => running.forEach(({ stop }) => stop.abort()), {
+    signal: listenerScope.signal,
+  });
 
   const { error, died } = await ended;
   // The commands of lost jobs are being ended.
   await Promise.all(Array.from(running.values(), ({ answered }) => answered));
-  listening.abort();
+  listenerScope.abort();
   port.close();
   if (failure !== undefined) throw failure;
   if (error !== undefined) throw new CommandError(error);

@@ -4,16 +4,16 @@
  *
  * @module
  */
-import { messageOf } from "../../../runtime/errors.ts";
+import { errorMessage } from "../../../runtime/errors.ts";
 import { parseWorkOptions } from "../../../work/fields.ts";
-import { checkGroupName, HISTORY, type WorkOptions } from "../../../work/work.ts";
+import { checkGroupName, DEFAULT_JOB_HISTORY, type WorkOptions } from "../../../work/work.ts";
 import { UsageError } from "../../errors.ts";
 import type { OptionTable, OptionValues } from "../../options/command.ts";
 import { FILTER_OPTION, parseFilters } from "../../options/filters.ts";
 import { parseCount, parseTimeout } from "../../options/quantity.ts";
 
 /** Highest exit status of a command. */
-const MAX_STATUS = 255;
+const MAX_EXIT_STATUS = 255;
 
 /** Options of a handler, on the command line and in a file. */
 export const HANDLER_OPTIONS = {
@@ -34,7 +34,7 @@ export const HANDLER_OPTIONS = {
   limit: { value: "N", help: "let the whole group run N jobs at a time; or none" },
   announce: { help: "publish an event when a job ends; its topic is ollie.job.GROUP.STATE" },
   "no-announce": { help: "undo --announce" },
-  history: { value: "N", help: `remember N finished jobs (default: ${HISTORY})` },
+  history: { value: "N", help: `remember N finished jobs (default: ${DEFAULT_JOB_HISTORY})` },
   reply: { help: "answer requests with the output of the command" },
   "no-sync": { help: "do not wait for the disk; a power cut can then repeat the last jobs" },
 } as const satisfies OptionTable;
@@ -69,14 +69,14 @@ export interface Handler {
  * @throws {UsageError} If a value is wrong, or there is no group.
  * @throws {FilterError} If one of the filters is invalid.
  */
-export function readHandler(values: OptionValues<typeof HANDLER_OPTIONS>, command: readonly string[]): Handler {
+export function parseHandler(values: OptionValues<typeof HANDLER_OPTIONS>, command: readonly string[]): Handler {
   const { group, event, jobs, timeout, retries, backoff, order, rate, limit, announce, history, reply } = values;
   if (group === undefined) throw new UsageError("name the work group: -g GROUP");
   if (announce && values["no-announce"]) throw new UsageError("use either --announce or --no-announce");
   try {
     checkGroupName(group);
   } catch (error) {
-    throw new UsageError(messageOf(error));
+    throw new UsageError(errorMessage(error));
   }
   const fields: Readonly<Record<string, string | undefined>> = {
     retries,
@@ -106,6 +106,8 @@ export function readHandler(values: OptionValues<typeof HANDLER_OPTIONS>, comman
 
 function parseStatus(text: string): number {
   const status = parseCount(text, "--dead-on");
-  if (status > MAX_STATUS) throw new UsageError(`--dead-on takes an exit status up to ${MAX_STATUS}, not ${status}`);
+  if (status > MAX_EXIT_STATUS) {
+    throw new UsageError(`--dead-on takes an exit status up to ${MAX_EXIT_STATUS}, not ${status}`);
+  }
   return status;
 }

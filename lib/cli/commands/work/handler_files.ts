@@ -10,22 +10,22 @@
  * @module
  */
 import { sleep } from "../../../async/timers.ts";
-import { isBus } from "../../../backends/directory/presence.ts";
-import { resolvePath, unlessMissing } from "../../../files/paths.ts";
-import { isSharedDirectory, openPlain } from "../../../files/plain_file.ts";
-import { messageOf, reasonOf } from "../../../runtime/errors.ts";
+import { isBusDirectory } from "../../../backends/directory/presence.ts";
+import { ignoreNotFound, resolvePath } from "../../../files/paths.ts";
+import { isSharedDirectory, openRegularFile } from "../../../files/regular_file.ts";
+import { errorMessage, errorReason } from "../../../runtime/errors.ts";
 import { CommandError, UsageError } from "../../errors.ts";
 import { checkOperands, parseArgs } from "../../options/args.ts";
 import { logLine } from "../../output/failure.ts";
 import type { WorkerOptions } from "./group_worker.ts";
-import { type Handler, HANDLER_OPTIONS, readHandler } from "./handler.ts";
+import { type Handler, HANDLER_OPTIONS, parseHandler } from "./handler.ts";
 import { libc } from "./system.ts";
 
 /** Time between two reads of the directory, in milliseconds. */
 const POLL_INTERVAL_MS = 1000;
 
 /** Time to wait before restarting a handler that has stopped with an error, in milliseconds. */
-const RESTART_MS = 10_000;
+const RESTART_DELAY_MS = 10_000;
 
 /** Maximum number of bytes and of lines that may contain the options. */
 const HEAD_BYTES = 4096;
@@ -51,25 +51,25 @@ export type RunHandler = (
  *
  * @param directory as the user has written it
  * @param bus the directory of the worker's bus, if it is one
- * @throws {CommandError} If it is missing or within a bus. A server may write to its bus, so a vulnerability in the server could
- * start programs.
+ * @throws {CommandError} If it is missing or within a bus. A server may write to its bus, so a vulnerability in the
+ * server could start programs.
  */
 export function resolveHandlerDirectory(directory: string, bus: string | undefined): string {
-  const refused = (reason: string) => new CommandError(`cannot run the handlers in ${directory}: ${reason}`);
+  const createError = (reason: string) => new CommandError(`cannot run the handlers in ${directory}: ${reason}`);
   let path: string;
   try {
     path = Deno.realPathSync(directory);
   } catch (error) {
-    throw refused(`${reasonOf(error)}; check the path, or create the directory`);
+    throw createError(`${errorReason(error)}; check the path, or create the directory`);
   }
   const ownBus = bus === undefined ? undefined : resolvePath(bus);
-  const isDirectory = (path: string) => unlessMissing(() => Deno.statSync(path))?.isDirectory === true;
-  if (!isDirectory(path)) throw refused("it is not a directory; name the directory that has the files");
+  const isDirectory = (path: string) => ignoreNotFound(() => Deno.statSync(path))?.isDirectory === true;
+  if (!isDirectory(path)) throw createError("it is not a directory; name the directory that has the files");
   for (const parent of [path, ...listParents(path)]) {
     // A user may have a directory `events` for other purposes.
-    const isOtherBus = isBus(parent) && ["tmp", "index"].some((part) => isDirectory(`${parent}/${part}`));
+    const isOtherBus = isBusDirectory(parent) && ["tmp", "index"].some((part) => isDirectory(`${parent}/${part}`));
     if (parent !== ownBus && !isOtherBus) continue;
-    throw refused(`the servers of the bus ${parent} may write there; move the handlers out of the bus`);
+    throw createError(`the servers of the bus ${parent} may write there; move the handlers out of the bus`);
   }
   return path;
 }
@@ -86,18 +86,18 @@ export async function runHandlerFiles(directory: string, run: RunHandler, stoppe
   const unfinished = new Set<Promise<unknown>>();
   const problems = new Map<string, string>();
   for (; !stopped.aborted; await sleep(POLL_INTERVAL_MS, stopped)) {
-    const found = readHandlerFiles(directory, problems);
+    const handlers = readHandlerFiles(directory, problems);
     for (const [path, { options, stop }] of running) {
-      if (JSON.stringify(found.get(path)) === options) continue;
+      if (JSON.stringify(handlers.get(path)) === options) continue;
       running.delete(path);
       stop.abort();
-      if (!found.has(path)) logLine("ollie work", `${path} takes no more jobs`);
+      if (!handlers.has(path)) logLine("ollie work", `${path} takes no more jobs`);
     }
-    for (const [path, handler] of found) {
+    for (const [path, handler] of handlers) {
       if (running.has(path)) continue;
       const stop = new AbortController();
       running.set(path, { options: JSON.stringify(handler), stop });
-      const ended = keepRunning(path, handler, run, stop.signal).finally(() => unfinished.delete(ended));
+      const ended = superviseHandler(path, handler, run, stop.signal).finally(() => unfinished.delete(ended));
       unfinished.add(ended);
     }
   }
@@ -106,14 +106,19 @@ export async function runHandlerFiles(directory: string, run: RunHandler, stoppe
 }
 
 /** Runs a handler, and restarts it after an error. */
-async function keepRunning(path: string, handler: Handler, run: RunHandler, stopped: AbortSignal): Promise<unknown> {
+async function superviseHandler(
+  path: string,
+  handler: Handler,
+  run: RunHandler,
+  stopped: AbortSignal,
+): Promise<unknown> {
   const onReady = () => logLine("ollie work", `${path} works on the group ${handler.group}`);
   while (!stopped.aborted) {
     try {
       return await run(handler, { stopped, onReady });
     } catch (error) {
-      logLine("ollie work", `${path}: ${messageOf(error)}`);
-      await sleep(RESTART_MS, stopped);
+      logLine("ollie work", `${path}: ${errorMessage(error)}`);
+      await sleep(RESTART_DELAY_MS, stopped);
     }
   }
 }
@@ -131,22 +136,22 @@ function readHandlerFiles(directory: string, problems: Map<string, string>): Map
       return result;
     } catch (error) {
       const isMissing = error instanceof Deno.errors.NotFound;
-      const problem = isMissing ? "is missing; waiting for it" : `is not run: ${reasonOf(error)}`;
+      const problem = isMissing ? "is missing; waiting for it" : `is not run: ${errorReason(error)}`;
       if (problems.get(path) !== problem) logLine("ollie work", `${path} ${problem}`);
       problems.set(path, problem);
     }
   }
-  const user = libc().getuid();
+  const uid = libc().getuid();
   const entries = readOrReport(directory, () => {
-    checkParents(directory, user);
-    checkOwn(directory, user);
+    checkParents(directory, uid);
+    checkOwnership(directory, uid);
     return [...Deno.readDirSync(directory)];
   });
   const handlers = new Map<string, Handler>();
   for (const { name, isDirectory } of entries ?? []) {
     const path = `${directory}/${name}`;
     if (isDirectory || name.startsWith(".")) continue;
-    const handler = readOrReport(path, () => readHandlerFile(path, user));
+    const handler = readOrReport(path, () => readHandlerFile(path, uid));
     if (handler !== undefined) handlers.set(path, handler);
   }
   return handlers;
@@ -155,7 +160,7 @@ function readHandlerFiles(directory: string, problems: Map<string, string>): Map
 /**
  * Reads the options of a handler. Returns `undefined` for another file, since notes and data may be beside handlers.
  */
-function readHandlerFile(path: string, user: number): Handler | undefined {
+function readHandlerFile(path: string, uid: number): Handler | undefined {
   const { isSymlink, isFile, mode } = Deno.lstatSync(path);
   if (!isSymlink && ((mode ?? 0) & EXECUTABLE) === 0) {
     if (isFile && readOptionLines(path).length > 0) {
@@ -163,7 +168,7 @@ function readHandlerFile(path: string, user: number): Handler | undefined {
     }
     return undefined;
   }
-  checkOwn(path, user);
+  checkOwnership(path, uid);
   const options = readOptionLines(path);
   if (options.length === 0) {
     throw new UsageError('its first lines have no options; write a comment such as "# ollie: -g resize -e image.*"');
@@ -171,35 +176,34 @@ function readHandlerFile(path: string, user: number): Handler | undefined {
   const words = Array.from(options.join(" ").matchAll(WORD), ([, single, double, plain]) => single ?? double ?? plain);
   const { values, operands } = parseArgs(HANDLER_OPTIONS, words);
   checkOperands(operands, 0);
-  return readHandler(values, [path]);
+  return parseHandler(values, [path]);
 }
 
 /** Returns the options in the first lines of a file. */
 function readOptionLines(path: string): string[] {
-  using file = openPlain(path);
+  using file = openRegularFile(path);
   const head = new Uint8Array(HEAD_BYTES);
   const lines = new TextDecoder().decode(head.subarray(0, file.readSync(head) ?? 0)).split("\n", HEAD_LINES);
   return lines.flatMap((line) => OPTIONS_LINE.exec(line)?.[1] ?? []);
 }
 
-
 /** The bit of a directory in which users can rename and remove only their own files, as in `/tmp`. */
 const STICKY = 0o1000;
 
-const ROOT_USER = 0;
+const ROOT_UID = 0;
 
 /**
  * Checks that a file or directory belongs to a user or to root, and that no other user can write to it.
  *
  * @param path the file
- * @param user id of the user
+ * @param uid id of the user
  * @throws {CommandError} If it is a link, or another user can change it.
  */
-function checkOwn(path: string, user: number): void {
+function checkOwnership(path: string, uid: number): void {
   const info = Deno.lstatSync(path);
   if (info.isSymlink) throw new CommandError("it is a symbolic link");
-  if (info.uid !== user && info.uid !== ROOT_USER) {
-    throw new CommandError(`it belongs to the user ${info.uid}, and ollie runs as ${user}`);
+  if (info.uid !== uid && info.uid !== ROOT_UID) {
+    throw new CommandError(`it belongs to the user ${info.uid}, and ollie runs as ${uid}`);
   }
   if (isSharedDirectory(info)) throw new CommandError(`other users may write to it; remedy: chmod go-w ${path}`);
 }
@@ -208,15 +212,15 @@ function checkOwn(path: string, user: number): void {
  * Checks that no other user can replace a directory by another one.
  *
  * @param path the directory, without links
- * @param user id of the user
+ * @param uid id of the user
  * @throws {CommandError} If one of its parent directories allows that.
  */
-function checkParents(path: string, user: number): void {
+function checkParents(path: string, uid: number): void {
   for (const parent of listParents(path)) {
     const info = Deno.statSync(parent);
-    const isOwn = info.uid === user || info.uid === ROOT_USER;
+    const hasTrustedOwner = info.uid === uid || info.uid === ROOT_UID;
     const isSticky = ((info.mode ?? 0) & STICKY) !== 0;
-    if (!isOwn || (isSharedDirectory(info) && !isSticky)) {
+    if (!hasTrustedOwner || (isSharedDirectory(info) && !isSticky)) {
       throw new CommandError(`other users may replace it in ${parent}; remedy: chmod go-w ${parent}, or chmod +t`);
     }
   }

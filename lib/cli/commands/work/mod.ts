@@ -7,35 +7,35 @@
  * @module
  */
 import { locateBus } from "../../../backends/registry.ts";
-import { resolvePath, unlessMissing } from "../../../files/paths.ts";
+import { ignoreNotFound, resolvePath } from "../../../files/paths.ts";
 import type { Job } from "../../../work/job.ts";
 import { CommandError, UsageError } from "../../errors.ts";
 import { HELP_OPTION, parseArgs } from "../../options/args.ts";
 import { BACKEND_OPTIONS, checkShared } from "../../options/backend.ts";
-import { busAddress } from "../../options/bus.ts";
+import { parseBusOperand } from "../../options/bus.ts";
 import type { Command, OptionValues } from "../../options/command.ts";
 import { requireBus } from "../../options/missing_bus.ts";
 import { parseSync } from "../../options/sync.ts";
 import { logLine, reportFailure } from "../../output/failure.ts";
-import { keepPermissions } from "../../sandbox/permissions.ts";
+import { dropPermissionsExcept } from "../../sandbox/permissions.ts";
 import { readServedBus, runSandboxed } from "../../sandbox/supervisor.ts";
-import { stopSignals } from "../../signals.ts";
-import { Attempts, END_MS } from "./attempts.ts";
-import { Children } from "./children.ts";
-import { workerEnvironment } from "./environment.ts";
+import { listenForStopSignals } from "../../signals.ts";
+import { Attempts, TERMINATION_TIMEOUT_MS } from "./attempts.ts";
+import { ChildProcesses } from "./children.ts";
+import { buildWorkerEnvironment } from "./environment.ts";
 import { runWorker } from "./group_worker.ts";
-import { type Handler, HANDLER_OPTIONS, readHandler } from "./handler.ts";
+import { type Handler, HANDLER_OPTIONS, parseHandler } from "./handler.ts";
 import { resolveHandlerDirectory, type RunHandler, runHandlerFiles } from "./handler_files.ts";
 import { JobHandler } from "./job_handler.ts";
 import { checkSystem } from "./system.ts";
 
-const WHO = "ollie work";
+const COMMAND_NAME = "ollie work";
 
 /** Maximum time to end the commands and to release their jobs after a second signal, in milliseconds. */
-const GIVE_BACK_MS = 10_000;
+const RELEASE_TIMEOUT_MS = 10_000;
 
 /** Time for which a server keeps the jobs of a worker that it has lost, in milliseconds. */
-const GRACE_MS = END_MS + 1000;
+const DISCONNECT_GRACE_MS = TERMINATION_TIMEOUT_MS + 1000;
 
 // The short help describes only the first options.
 const { group, event, jobs, ...otherOptions } = HANDLER_OPTIONS;
@@ -72,11 +72,15 @@ others are failures. Each event goes to one worker of each group.`,
  * @returns the exit status
  */
 export async function run(args: readonly string[]): Promise<number> {
-  const end = args.indexOf("--");
-  const { values, given, operands } = parseArgs(options, end < 0 ? args : args.slice(0, end), BACKEND_OPTIONS);
+  const separatorIndex = args.indexOf("--");
+  const { values, backendFlags, operands } = parseArgs(
+    options,
+    separatorIndex < 0 ? args : args.slice(0, separatorIndex),
+    BACKEND_OPTIONS,
+  );
   if (operands.length > 1) throw new UsageError(`write -- before the command: -- ${operands.slice(1).join(" ")}`);
-  const address = busAddress(operands[0]);
-  const handler = findHandler(values, end < 0 ? [] : args.slice(end + 1), address);
+  const address = parseBusOperand(operands[0]);
+  const handler = findHandler(values, separatorIndex < 0 ? [] : args.slice(separatorIndex + 1), address);
   checkShared(address);
   const files = locateBus(address);
   // Otherwise a mistyped path would be a new bus, which has no work left.
@@ -84,22 +88,22 @@ export async function run(args: readonly string[]): Promise<number> {
   if ("command" in handler) checkProgram(handler.command[0]);
   checkSystem();
   // Reading the options of the bus may change NO_PROXY.
-  const environment = workerEnvironment(address, given);
-  const served = await readServedBus(address, given);
+  const environment = buildWorkerEnvironment(address, backendFlags);
+  const served = await readServedBus(address, backendFlags);
 
-  using signals = stopSignals();
+  using signals = listenForStopSignals();
   const { stopped, cancelled } = signals;
-  using children = new Children();
+  using children = new ChildProcesses();
   await using attempts = new Attempts(children, environment);
   // The workers of a directory or a database share a machine, where the lock of a job keeps its attempts apart.
-  const graceMs = (files.path ?? files.database) === undefined ? GRACE_MS : undefined;
+  const graceMs = (files.path ?? files.database) === undefined ? DISCONNECT_GRACE_MS : undefined;
   const { port1: thread, port2: remote } = new MessageChannel();
-  let running = 0;
+  let runningJobs = 0;
   const runHandler: RunHandler = (handler, options) => {
-    const commands = new JobHandler(handler, { children, attempts, environment, stopped });
+    const jobHandler = new JobHandler(handler, { children, attempts, environment, stopped });
     const handle = (job: Job, key: string) => {
-      running++;
-      return commands.handle(job, key).finally(() => running--);
+      runningJobs++;
+      return jobHandler.handle(job, key).finally(() => runningJobs--);
     };
     return runWorker({ ...handler, options: { ...handler.options, graceMs } }, {
       ...options,
@@ -108,37 +112,37 @@ export async function run(args: readonly string[]): Promise<number> {
       handle,
     });
   };
-  let failure = 0;
+  let failureStatus = 0;
   const finished = Promise.withResolvers<Deno.Signal>();
   const finish = () => finished.resolve(stopped.reason ?? "SIGTERM");
-  const work = async () => {
-    keepPermissions("run", "ffi", ..."directory" in handler ? ["read"] as const : []);
+  const runHandlers = async () => {
+    dropPermissionsExcept("run", "ffi", ..."directory" in handler ? ["read"] as const : []);
     try {
       if ("directory" in handler) await runHandlerFiles(handler.directory, runHandler, stopped);
-      else failure = await runCommandLine(handler, address, runHandler, stopped);
+      else failureStatus = await runCommandLine(handler, address, runHandler, stopped);
     } catch (error) {
-      failure = reportFailure(WHO, error);
+      failureStatus = reportFailure(COMMAND_NAME, error);
     }
     finish();
   };
   stopped.addEventListener("abort", () => {
-    if (running === 0) return;
-    logLine(WHO, "finishing the commands that run; another signal ends them and gives their jobs back");
+    if (runningJobs === 0) return;
+    logLine(COMMAND_NAME, "finishing the commands that run; another signal ends them and gives their jobs back");
   });
   // Do not wait for longer: an unreachable bus cannot release jobs.
-  cancelled.addEventListener("abort", () => setTimeout(finish, GIVE_BACK_MS));
+  cancelled.addEventListener("abort", () => setTimeout(finish, RELEASE_TIMEOUT_MS));
   const status = await runSandboxed({
-    who: WHO,
+    commandName: COMMAND_NAME,
     module: new URL("./bus_thread.ts", import.meta.url),
     served,
     access: [],
     settings: remote,
     transferred: [remote],
     signal: finished.promise,
-    onReady: () => void work(),
+    onReady: () => void runHandlers(),
   });
   thread.close();
-  return failure || status;
+  return failureStatus || status;
 }
 
 /** Reads the handler of the command line, or finds the directory of those in files. */
@@ -152,10 +156,10 @@ function findHandler(
   parseSync(values, files);
   if (handlers === undefined) {
     if (command.length === 0) throw new UsageError("name the command after --");
-    return { ...readHandler(values, command), drains: values.drain };
+    return { ...parseHandler(values, command), drains: values.drain };
   }
-  const isGiven = Object.values(values).some((value) => Array.isArray(value) ? value.length > 0 : value);
-  if (isGiven || command.length > 0) {
+  const hasOtherOptions = Object.values(values).some((value) => Array.isArray(value) ? value.length > 0 : value);
+  if (hasOtherOptions || command.length > 0) {
     throw new UsageError("--handlers allows no other option and no command: each file has its own options");
   }
   return {
@@ -173,17 +177,22 @@ function findHandler(
  * @throws {CommandError} If the program is missing.
  */
 function checkProgram(program: string): void {
-  if (!program.includes("/") || unlessMissing(() => Deno.statSync(program)) !== undefined) return;
-  const where = program.startsWith("/") ? "" : ` in ${Deno.cwd()}`;
-  throw new CommandError(`cannot run ${program}: there is no such program${where}`);
+  if (!program.includes("/") || ignoreNotFound(() => Deno.statSync(program)) !== undefined) return;
+  const location = program.startsWith("/") ? "" : ` in ${Deno.cwd()}`;
+  throw new CommandError(`cannot run ${program}: there is no such program${location}`);
 }
 
 /** Runs the handler of the command line, and returns the exit status. */
 async function runCommandLine(handler: Handler, address: string, run: RunHandler, stopped: AbortSignal) {
   const { group } = handler;
-  const died = await run(handler, { stopped, onReady: () => logLine(WHO, `working on the group ${group}`) });
-  if (died === undefined) return 0;
-  const deaths = `; ${died} ${died === 1 ? "job has" : "jobs have"} died: see ollie jobs -g ${group} ${address}`;
-  logLine(WHO, `the group ${group} has no work left${died > 0 ? deaths : ""}`);
-  return died > 0 ? 1 : 0;
+  const deadCount = await run(handler, {
+    stopped,
+    onReady: () => logLine(COMMAND_NAME, `working on the group ${group}`),
+  });
+  if (deadCount === undefined) return 0;
+  const deadJobsNote = `; ${deadCount} ${
+    deadCount === 1 ? "job has" : "jobs have"
+  } died: see ollie jobs -g ${group} ${address}`;
+  logLine(COMMAND_NAME, `the group ${group} has no work left${deadCount > 0 ? deadJobsNote : ""}`);
+  return deadCount > 0 ? 1 : 0;
 }

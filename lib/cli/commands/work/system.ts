@@ -6,8 +6,8 @@
  *
  * @module
  */
-import { withoutPermission } from "../../../runtime/errors.ts";
-import { cString, LIBRARY } from "../../../runtime/libc.ts";
+import { formatMissingPermission } from "../../../runtime/errors.ts";
+import { LIBC_PATH, toCString } from "../../../runtime/libc.ts";
 import { CommandError } from "../../errors.ts";
 
 /** Whether the system has `/proc`, files in memory, and names of sockets that are not files. */
@@ -22,7 +22,7 @@ const POSIX_SPAWN_SETSIGDEF = 4;
 const POSIX_SPAWN_SETSIGMASK = 8;
 
 /** Size that suffices for each opaque structure of the C library, in bytes. */
-const STRUCTURE_BYTES = 512;
+const OPAQUE_STRUCT_BYTES = 512;
 
 const SYMBOLS = {
   environ: { type: "pointer" },
@@ -53,11 +53,11 @@ const SYMBOLS = {
   posix_spawnp: { parameters: ["buffer", "buffer", "buffer", "buffer", "buffer", "buffer"], result: "i32" },
 } as const;
 
-let opened: Deno.DynamicLibrary<typeof SYMBOLS> | undefined;
+let library: Deno.DynamicLibrary<typeof SYMBOLS> | undefined;
 
 /** Returns the functions of the C library. */
 export function libc(): Deno.DynamicLibrary<typeof SYMBOLS>["symbols"] {
-  return (opened ??= Deno.dlopen(LIBRARY, SYMBOLS)).symbols;
+  return (library ??= Deno.dlopen(LIBC_PATH, SYMBOLS)).symbols;
 }
 
 /**
@@ -71,7 +71,7 @@ export function checkSystem(): void {
   }
   for (const name of ["run", "ffi"] as const) {
     if (Deno.permissions.querySync({ name }).state === "granted") continue;
-    throw new CommandError(`cannot run commands: ${withoutPermission(name, undefined)}`);
+    throw new CommandError(`cannot run commands: ${formatMissingPermission(name, undefined)}`);
   }
 }
 
@@ -82,13 +82,13 @@ export class SystemError extends Error {
   readonly number: number;
 
   /** @param number the value of `errno` `@default` that of the last call */
-  constructor(number = viewOf(libc().errno()).getInt32()) {
-    super(`${viewOf(libc().strerror(number)).getCString()} (os error ${number})`);
+  constructor(number = toPointerView(libc().errno()).getInt32()) {
+    super(`${toPointerView(libc().strerror(number)).getCString()} (os error ${number})`);
     this.number = number;
   }
 }
 
-function viewOf(pointer: Deno.PointerValue): Deno.UnsafePointerView {
+function toPointerView(pointer: Deno.PointerValue): Deno.UnsafePointerView {
   if (pointer === null) throw new TypeError("the C library has returned a null pointer");
   return new Deno.UnsafePointerView(pointer);
 }
@@ -98,7 +98,7 @@ function viewOf(pointer: Deno.PointerValue): Deno.UnsafePointerView {
  *
  * @throws {SystemError} If the call has failed.
  */
-function checked(result: number | bigint): number {
+function checkResult(result: number | bigint): number {
   if (result < 0) throw new SystemError();
   return Number(result);
 }
@@ -113,7 +113,7 @@ export class Descriptor implements Disposable {
    * @throws {SystemError} If that call has failed.
    */
   constructor(result: number) {
-    this.number = checked(result);
+    this.number = checkResult(result);
     libc().ioctl(this.number, FIOCLEX);
   }
 
@@ -127,8 +127,10 @@ export class Descriptor implements Disposable {
    * @throws {SystemError} If there is no space.
    */
   overwrite(bytes: Uint8Array): void {
-    for (let done = 0; done < bytes.length;) {
-      done += checked(libc().pwrite(this.number, bytes.subarray(done), BigInt(bytes.length - done), BigInt(done)));
+    for (let written = 0; written < bytes.length;) {
+      written += checkResult(
+        libc().pwrite(this.number, bytes.subarray(written), BigInt(bytes.length - written), BigInt(written)),
+      );
     }
   }
 
@@ -145,7 +147,7 @@ export class Descriptor implements Disposable {
  */
 export function openPipe(): [reader: Descriptor, writer: Descriptor] {
   const ends = new Int32Array(2);
-  checked(libc().pipe(ends));
+  checkResult(libc().pipe(ends));
   return [new Descriptor(ends[0]), new Descriptor(ends[1])];
 }
 
@@ -156,26 +158,26 @@ export function openPipe(): [reader: Descriptor, writer: Descriptor] {
  * @param content its bytes, which a reader gets from the first one on
  * @throws {SystemError} If it cannot be written.
  */
-export function openNamelessFile(label: string, content: Uint8Array): Descriptor {
+export function openAnonymousFile(label: string, content: Uint8Array): Descriptor {
   const { memfd_create, mkstemp, unlink } = libc();
-  const path = cString(memfd_create ? label : `/tmp/${label}XXXXXX`);
-  using unfinished = new DisposableStack();
-  const file = unfinished.use(new Descriptor(memfd_create ? memfd_create(path, 0) : mkstemp(path)));
+  const path = toCString(memfd_create ? label : `/tmp/${label}XXXXXX`);
+  using cleanup = new DisposableStack();
+  const file = cleanup.use(new Descriptor(memfd_create ? memfd_create(path, 0) : mkstemp(path)));
   if (!memfd_create) unlink(path);
   file.overwrite(content);
-  unfinished.move();
+  cleanup.move();
   return file;
 }
 
 /** A variable of an environment: `NAME=VALUE` with a NUL at its end. It need not be UTF-8. */
-export type Variable = Uint8Array<ArrayBuffer>;
+export type EnvironmentEntry = Uint8Array<ArrayBuffer>;
 
 /** Returns the environment of this process. */
-export function ownEnvironment(): Variable[] {
-  const list = viewOf(viewOf(libc().environ).getPointer());
+export function readEnvironment(): EnvironmentEntry[] {
+  const list = toPointerView(toPointerView(libc().environ).getPointer());
   const variables = [];
   for (let entry; (entry = list.getPointer(variables.length * BigUint64Array.BYTES_PER_ELEMENT)) !== null;) {
-    const view = viewOf(entry);
+    const view = toPointerView(entry);
     let length = 0;
     while (view.getUint8(length++) !== 0);
     variables.push(new Uint8Array(view.getArrayBuffer(length).slice(0)));
@@ -184,7 +186,7 @@ export function ownEnvironment(): Variable[] {
 }
 
 /** Encodes texts as a `char *[]`: their addresses, a null pointer, and then the texts themselves. */
-function cList(texts: readonly Uint8Array[]): Uint8Array<ArrayBuffer> {
+function toCStringArray(texts: readonly Uint8Array[]): Uint8Array<ArrayBuffer> {
   let offset = (texts.length + 1) * BigUint64Array.BYTES_PER_ELEMENT;
   const list = new Uint8Array(new ArrayBuffer(texts.reduce((sum, { length }) => sum + length, offset)));
   const addresses = new BigUint64Array(list.buffer, 0, texts.length);
@@ -200,14 +202,14 @@ function cList(texts: readonly Uint8Array[]): Uint8Array<ArrayBuffer> {
 let attributes: Uint8Array<ArrayBuffer> | undefined;
 
 /** Returns the attributes of a program with a session of its own, which neither ignores nor blocks a signal. */
-function newAttributes(): Uint8Array<ArrayBuffer> {
-  const made = new Uint8Array(new ArrayBuffer(STRUCTURE_BYTES));
-  const signals = new Uint8Array(STRUCTURE_BYTES);
+function createSpawnAttributes(): Uint8Array<ArrayBuffer> {
+  const struct = new Uint8Array(new ArrayBuffer(OPAQUE_STRUCT_BYTES));
+  const signals = new Uint8Array(OPAQUE_STRUCT_BYTES);
   libc().sigfillset(signals);
-  libc().posix_spawnattr_init(made);
-  libc().posix_spawnattr_setsigdefault(made, signals);
-  libc().posix_spawnattr_setflags(made, POSIX_SPAWN_SETSID | POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETSIGMASK);
-  return made;
+  libc().posix_spawnattr_init(struct);
+  libc().posix_spawnattr_setsigdefault(struct, signals);
+  libc().posix_spawnattr_setflags(struct, POSIX_SPAWN_SETSID | POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETSIGMASK);
+  return struct;
 }
 
 /** The descriptors that a program gets, by its numbers for them. It also inherits the other standard streams. */
@@ -222,21 +224,25 @@ export type Descriptors = Readonly<Record<number, Descriptor | undefined>>;
  * @returns its process id
  * @throws {SystemError} If it cannot be started.
  */
-export function spawn(command: readonly string[], environment: readonly Variable[], descriptors: Descriptors): number {
-  const actions = new Uint8Array(new ArrayBuffer(STRUCTURE_BYTES));
+export function spawn(
+  command: readonly string[],
+  environment: readonly EnvironmentEntry[],
+  descriptors: Descriptors,
+): number {
+  const actions = new Uint8Array(new ArrayBuffer(OPAQUE_STRUCT_BYTES));
   libc().posix_spawn_file_actions_init(actions);
   for (const [target, source] of Object.entries(descriptors)) {
     if (source !== undefined) libc().posix_spawn_file_actions_adddup2(actions, source.number, Number(target));
   }
   const pid = new Int32Array(1);
-  const words = command.map(cString);
+  const argv = command.map(toCString);
   const error = libc().posix_spawnp(
     pid,
-    words[0],
+    argv[0],
     actions,
-    attributes ??= newAttributes(),
-    cList(words),
-    cList(environment),
+    attributes ??= createSpawnAttributes(),
+    toCStringArray(argv),
+    toCStringArray(environment),
   );
   libc().posix_spawn_file_actions_destroy(actions);
   if (error !== 0) throw new SystemError(error);

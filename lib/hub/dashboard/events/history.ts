@@ -5,17 +5,17 @@
  * @module
  */
 import type { SubscribeOptions } from "../../../bus/bus.ts";
-import { millisecondsOf } from "../../../time/clock.ts";
-import type { Period } from "./link.ts";
-import { type PageEvent, Ring } from "./ring.ts";
+import { parseEpochMs } from "../../../time/clock.ts";
+import { EventRing, type PageEvent } from "./ring.ts";
 import type { ReadStored } from "./stored.ts";
+import type { Period } from "./view_hash.ts";
 
 /** Maximum number of events on a page. */
-const PAGE_EVENTS = 200;
+const MAX_PAGE_EVENTS = 200;
 /** Length of the envelopes at which a page is full: a payload may have 10 MiB. */
-const PAGE_CHARACTERS = 8_000_000;
+const MAX_PAGE_CHARACTERS = 8_000_000;
 /** Number of events in the first request when paging backwards. */
-const CHUNK = 2000;
+const INITIAL_CHUNK_EVENTS = 2000;
 
 /** Which events to show. */
 export interface Selection {
@@ -34,7 +34,7 @@ export interface EventPage {
   /** Whether the bus has no further events in this direction. */
   readonly isEnd: boolean;
   /** The time that the search has reached; `undefined` if the page is complete. */
-  readonly reached: string | undefined;
+  readonly searchedTo: string | undefined;
 }
 
 /** Some events of the past, and a position among them. */
@@ -44,9 +44,9 @@ export class History {
   /** No page reaches beyond these times, in milliseconds. */
   readonly #bounds: readonly [since: number, until: number];
   /** The page begins at this time. */
-  #start: string;
+  #pageStart: string;
   /** Where the next page begins. */
-  #next: SubscribeOptions["from"];
+  #nextPageStart: SubscribeOptions["from"];
 
   /**
    * @param readStored source of the events
@@ -55,16 +55,16 @@ export class History {
    */
   constructor(readStored: ReadStored, selection: Selection, { since, until }: Period) {
     const [from, to] = this.#bounds = since && until
-      ? [millisecondsOf(since), millisecondsOf(until)]
+      ? [parseEpochMs(since), parseEpochMs(until)]
       : [-Infinity, Infinity];
     const isWithin = (time: number) => from <= time && time < to;
     this.#readStored = readStored;
     this.#selection = {
       ...selection,
-      matches: (event) => isWithin(millisecondsOf(event.time)) && selection.matches(event),
+      matches: (event) => isWithin(parseEpochMs(event.time)) && selection.matches(event),
     };
-    this.#start = since ?? until ?? new Date().toISOString();
-    this.#next = { since: this.#start };
+    this.#pageStart = since ?? until ?? new Date().toISOString();
+    this.#nextPageStart = { since: this.#pageStart };
   }
 
   /**
@@ -72,31 +72,31 @@ export class History {
    * complete.
    *
    * @param signal ends the reading. The next page then begins after what has been shown
-   * @param show called with the page, the last time when it is complete
+   * @param onPage called with the page, the last time when it is complete
    */
-  async later(signal: AbortSignal, show: (page: EventPage) => void): Promise<void> {
+  async later(signal: AbortSignal, onPage: (page: EventPage) => void): Promise<void> {
     const { filters, texts, matches } = this.#selection;
     const events: PageEvent[] = [];
     let characters = 0;
-    const report = (isEnd: boolean, reached?: string) => {
+    const report = (isEnd: boolean, searchedTo?: string) => {
       const last = events.at(-1)?.id;
       if (last !== undefined) {
-        this.#start = events[0].time;
-        this.#next = { after: last };
-      } else if (reached !== undefined) {
-        this.#next = { since: reached };
+        this.#pageStart = events[0].time;
+        this.#nextPageStart = { after: last };
+      } else if (searchedTo !== undefined) {
+        this.#nextPageStart = { since: searchedTo };
       }
-      show({ events, isEnd, reached });
+      onPage({ events, isEnd, searchedTo });
     };
-    const onReach = (time: string) => report(false, time);
+    const onProgress = (time: string) => report(false, time);
     // The hub would wait for an end in the future.
     const [, until] = this.#bounds;
     const before = until < Date.now() ? new Date(until).toISOString() : undefined;
-    const isEnd = await this.#readStored({ filters, texts, from: this.#next, before, onReach }, (event) => {
+    const isEnd = await this.#readStored({ filters, texts, from: this.#nextPageStart, before, onProgress }, (event) => {
       if (!matches(event)) return true;
       events.push(event);
       characters += event.line.length;
-      return events.length < PAGE_EVENTS && characters < PAGE_CHARACTERS;
+      return events.length < MAX_PAGE_EVENTS && characters < MAX_PAGE_CHARACTERS;
     }, signal);
     if (!signal.aborted) report(isEnd);
   }
@@ -105,40 +105,44 @@ export class History {
    * Reads the page before, as {@linkcode later} reads the next one.
    *
    * @param signal ends the reading. The next call then continues where this one has stopped
-   * @param show called with the page, the last time when it is complete
+   * @param onPage called with the page, the last time when it is complete
    */
-  async earlier(signal: AbortSignal, show: (page: EventPage) => void): Promise<void> {
+  async earlier(signal: AbortSignal, onPage: (page: EventPage) => void): Promise<void> {
     const { filters, texts, matches } = this.#selection;
     let events: readonly PageEvent[] = [];
     let isComplete = false;
-    for (let count = CHUNK; !isComplete;) {
-      const found = new Ring<PageEvent>(PAGE_EVENTS - events.length, PAGE_CHARACTERS);
-      const asked = performance.now();
-      let began = asked;
-      let first: string | undefined;
+    for (let count = INITIAL_CHUNK_EVENTS; !isComplete;) {
+      const found = new EventRing<PageEvent>(MAX_PAGE_EVENTS - events.length, MAX_PAGE_CHARACTERS);
+      const requestedAt = performance.now();
+      let firstResponseAt = requestedAt;
+      let earliestTime: string | undefined;
       let isFull = false;
-      const onReach = (time: string) => {
-        if (first === undefined) began = performance.now();
+      const onProgress = (time: string) => {
+        if (earliestTime === undefined) firstResponseAt = performance.now();
         // The hub selects the events by date, but sends them in the order of their arrival.
-        if (first === undefined || time < first) first = time;
+        if (earliestTime === undefined || time < earliestTime) earliestTime = time;
       };
-      await this.#readStored({ filters, texts, from: { last: count }, before: this.#start, onReach }, (event) => {
-        onReach(event.time);
-        if (matches(event)) isFull = found.insertByDate(event) > 0 || isFull;
-        return true;
-      }, signal);
+      await this.#readStored(
+        { filters, texts, from: { last: count }, before: this.#pageStart, onProgress },
+        (event) => {
+          onProgress(event.time);
+          if (matches(event)) isFull = found.insertByDate(event) > 0 || isFull;
+          return true;
+        },
+        signal,
+      );
       if (signal.aborted) return;
       events = [...found.list(), ...events];
-      isFull ||= events.length >= PAGE_EVENTS;
+      isFull ||= events.length >= MAX_PAGE_EVENTS;
       // A chunk with few events is not the end: the hub also counts events that it does not send to this user.
-      const isEnd = !isFull && (first === undefined || millisecondsOf(first) < this.#bounds[0]);
-      this.#start = (isFull ? events[0].time : first) ?? this.#start;
+      const isEnd = !isFull && (earliestTime === undefined || parseEpochMs(earliestTime) < this.#bounds[0]);
+      this.#pageStart = (isFull ? events[0].time : earliestTime) ?? this.#pageStart;
       const last = events.at(-1)?.id;
-      if (last !== undefined) this.#next = { after: last };
+      if (last !== undefined) this.#nextPageStart = { after: last };
       isComplete = isFull || isEnd;
-      show({ events, isEnd, reached: isComplete ? undefined : this.#start });
+      onPage({ events, isEnd, searchedTo: isComplete ? undefined : this.#pageStart });
       // For each request, the hub has to find its first event. That must take a third of the time at most.
-      if (performance.now() - began < 2 * (began - asked)) count *= 2;
+      if (performance.now() - firstResponseAt < 2 * (firstResponseAt - requestedAt)) count *= 2;
     }
   }
 }

@@ -5,42 +5,44 @@
  * @module
  */
 import { useLayoutEffect, useMemo, useState } from "preact/hooks";
-import { past, rate, showsPast, tail } from "../state.ts";
-import { Button, Name, Panel } from "../widgets/controls.tsx";
+import { formatCount, formatEventTime } from "../format.ts";
+import { historyPager, rate, showsHistory, tail } from "../state.ts";
+import { Button, Panel, TruncatedName } from "../widgets/controls.tsx";
 import { Scroller, useViewport } from "../widgets/scroller.tsx";
-import { countText, timeText } from "../words.ts";
-import { Detail } from "./detail.tsx";
-import { payloadLine } from "./payload.ts";
+import { EventDetail } from "./detail.tsx";
+import { formatPayloadPreview } from "./payload.ts";
 import type { PageEvent } from "./ring.ts";
-import { ROWS } from "./tail.ts";
-import { chosenTopic, go, LIVE } from "./view.ts";
+import { MAX_ROWS } from "./tail.ts";
+import { LIVE_PERIOD, navigate, selectedTopic } from "./view.ts";
 
-const KEYS = "Arrow keys walk through them, Enter opens one.";
+const KEYBOARD_HINT = "Arrow keys walk through them, Enter opens one.";
 
 /** The panel. */
-export function Events() {
-  const topic = chosenTopic.value;
+export function EventsPanel() {
+  const topic = selectedTopic.value;
   const bar = (
     <>
       {topic !== undefined && (
         <Button
           id="chosen"
           aria-description="Shows the events of all topics"
-          onClick={() => go({ topic: undefined })}
+          onClick={() => navigate({ topic: undefined })}
         >
-          <Name name={topic} />
+          <TruncatedName name={topic} />
         </Button>
       )}
-      {showsPast.value ? <PastTools /> : <TailTools />}
+      {showsHistory.value ? <HistoryToolbar /> : <TailToolbar />}
     </>
   );
-  return <Panel id="events" title="Events" bar={bar}>{showsPast.value ? <PastList /> : <TailList />}</Panel>;
+  return <Panel id="events" title="Events" toolbar={bar}>{showsHistory.value ? <HistoryList /> : <TailList />}</Panel>;
 }
 
-function TailTools() {
+function TailToolbar() {
   const isPaused = tail.isPaused.value;
-  const dropped = tail.dropped.value;
-  const limit = dropped === 0 ? `Up to ${countText(ROWS)} are kept` : `Dropped before them: ${countText(dropped)}`;
+  const dropped = tail.droppedCount.value;
+  const limit = dropped === 0
+    ? `Up to ${formatCount(MAX_ROWS)} are kept`
+    : `Dropped before them: ${formatCount(dropped)}`;
   return (
     <>
       <span class="tools">
@@ -48,57 +50,62 @@ function TailTools() {
         <Button onClick={() => tail.clear()}>Clear</Button>
       </span>
       <p id="tail-state" class="row note">
-        {isPaused && `Paused; ${countText(tail.waiting.value)} waiting. ${limit}.`}
+        {isPaused && `Paused; ${formatCount(tail.queuedCount.value)} waiting. ${limit}.`}
       </p>
       <span class="unseen" role="status">{isPaused ? "Paused" : "Live"}</span>
     </>
   );
 }
 
-/** New events come in at the top. They would move the rows that the user reads, so scrolling or opening a row pauses the tail. */
+/**
+ * New events come in at the top. They would move the rows that the user reads, so scrolling or opening a row pauses the
+ * tail.
+ */
 function TailList() {
   const viewport = useViewport();
   const events = tail.events.value;
-  const drawn = events.slice(0, viewport.end);
+  const renderedEvents = events.slice(0, viewport.end);
   const pause = () => tail.setPaused(true);
   useLayoutEffect(() => {
     if (!tail.isPaused.value) viewport.ref.current?.scrollTo(0, 0);
   }, [tail.isPaused.value]);
-  const none = rate.received === 0 ? "No events yet." : "No event matches so far.";
+  const emptyMessage = rate.received === 0 ? "No events yet." : "No event matches so far.";
   return (
-    <Scroller id="tail" label={`Events, newest first. ${KEYS}`} viewport={viewport} onMove={pause}>
-      <ol id="tail" style={{ paddingBottom: `${(events.length - drawn.length) * viewport.rowHeight}px` }}>
-        {drawn.map((event, at) => <Row key={at} event={event} onOpen={pause} />)}
+    <Scroller id="tail" label={`Events, newest first. ${KEYBOARD_HINT}`} viewport={viewport} onMove={pause}>
+      <ol id="tail" style={{ paddingBottom: `${(events.length - renderedEvents.length) * viewport.rowHeight}px` }}>
+        {renderedEvents.map((event, index) => <Row key={index} event={event} onOpen={pause} />)}
       </ol>
-      {events.length === 0 && <p class="empty">{tail.isReading.value ? "Reading earlier events…" : none}</p>}
+      {events.length === 0 && <p class="empty">{tail.isReading.value ? "Reading earlier events…" : emptyMessage}</p>}
     </Scroller>
   );
 }
 
-function PastTools() {
+function HistoryToolbar() {
   return (
     <>
       <span class="tools">
-        <Button onClick={() => past.turn("earlier")}>Earlier</Button>
-        <Button onClick={() => past.turn("later")}>Later</Button>
-        <Button aria-disabled={!past.isReading.value} onClick={() => past.stop()}>Stop</Button>
-        <Button class="primary" onClick={() => go(LIVE)}>Back to live</Button>
+        <Button onClick={() => historyPager.loadPage("earlier")}>Earlier</Button>
+        <Button onClick={() => historyPager.loadPage("later")}>Later</Button>
+        <Button aria-disabled={!historyPager.isReading.value} onClick={() => historyPager.stop()}>Stop</Button>
+        <Button class="primary" onClick={() => navigate(LIVE_PERIOD)}>Back to live</Button>
       </span>
-      <p id="past-state" class="row note" role="status" aria-busy={past.isReading.value}>{past.text.value}</p>
+      <p id="past-state" class="row note" role="status" aria-busy={historyPager.isReading.value}>
+        {historyPager.text.value}
+      </p>
     </>
   );
 }
 
-function PastList() {
+function HistoryList() {
   const viewport = useViewport();
-  const turned = past.turned.value;
+  const pageChange = historyPager.pageChange.value;
   useLayoutEffect(() => {
     const scroller = viewport.ref.current;
-    scroller?.scrollTo(0, turned?.direction === "earlier" ? scroller.scrollHeight : 0);
-  }, [turned]);
+    scroller?.scrollTo(0, pageChange?.direction === "earlier" ? scroller.scrollHeight : 0);
+  }, [pageChange]);
   return (
-    <Scroller id="past" label={`Events of the past, oldest first. ${KEYS}`} viewport={viewport}>
-      <ol id="past">{past.events.value.map((event) => <Row key={event.id} event={event} />)}</ol>
+    <Scroller id="past" label={`Events of the past, oldest first. ${KEYBOARD_HINT}`} viewport={viewport}>
+      <ol id="past">{historyPager.events.value.map((event) => <Row key={event.id} event={event} />)}</ol>
     </Scroller>
   );
 }
@@ -115,10 +122,11 @@ function Row({ event, onOpen }: { event: PageEvent; onOpen?: () => void }) {
   return useMemo(() => (
     <li>
       <button type="button" class="event code" tabindex={-1} aria-expanded={isOpen} onClick={toggle}>
-        <span class="time cut">{timeText(event.time)}</span> <Name class="topic" name={event.topic} />{" "}
-        <span class="payload cut">{payloadLine(event.line)}</span>
+        <span class="time cut">{formatEventTime(event.time)}</span> <TruncatedName class="topic" name={event.topic} />
+        {" "}
+        <span class="payload cut">{formatPayloadPreview(event.line)}</span>
       </button>
-      {isOpen && <Detail event={event} />}
+      {isOpen && <EventDetail event={event} />}
     </li>
   ), [event, isOpen]);
 }

@@ -16,14 +16,14 @@ export interface PageEvent {
 }
 
 /** An event that has been received. */
-export interface Received extends PageEvent {
+export interface SequencedEvent extends PageEvent {
   /** Number of events received before it. */
   readonly order: number;
 }
 
 /** Events in the order in which they were received. The oldest make room for new ones. */
-export class Ring<Kept extends PageEvent = Received> {
-  #items: Kept[] = [];
+export class EventRing<Item extends PageEvent = SequencedEvent> {
+  #items: Item[] = [];
   #characters = 0;
   readonly #maxItems: number;
   readonly #maxCharacters: number;
@@ -43,16 +43,16 @@ export class Ring<Kept extends PageEvent = Received> {
   }
 
   /** Adds an event. Returns how many it dropped to make room. */
-  push(event: Kept): number {
+  push(event: Item): number {
     return this.#add(event, this.#items.length);
   }
 
   /** Does the same, but puts the event before those with a later date. */
-  insertByDate(event: Kept): number {
+  insertByDate(event: Item): number {
     return this.#add(event, this.#items.findLastIndex(({ time }) => time <= event.time) + 1);
   }
 
-  #add(event: Kept, index: number): number {
+  #add(event: Item, index: number): number {
     this.#items.splice(index, 0, event);
     this.#characters += event.line.length;
     let dropped = 0;
@@ -70,7 +70,7 @@ export class Ring<Kept extends PageEvent = Received> {
   }
 
   /** Returns all events, the oldest first. */
-  list(): Kept[] {
+  list(): Item[] {
     return [...this.#items];
   }
 }

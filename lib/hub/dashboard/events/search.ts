@@ -6,7 +6,7 @@
  * @module
  */
 import { compileFilters, isLiteral } from "../../../filter/filter.ts";
-import { MAX_TEXT_CHARACTERS, MAX_TEXTS, searchedText } from "../../protocol/envelope.ts";
+import { extractSearchableText, MAX_SEARCH_TERM_LENGTH, MAX_SEARCH_TERMS } from "../../protocol/envelope.ts";
 
 /** A search that can be applied to events. */
 export interface Search {
@@ -30,23 +30,23 @@ export interface Search {
  *
  * @throws {FilterError} If a word with wildcards is not a filter.
  */
-export function parseSearch(typed: string): Search {
-  const words = typed.split(/\s+/).filter((word) => word !== "");
+export function parseSearch(query: string): Search {
+  const words = query.split(/\s+/).filter((word) => word !== "");
   // In a longer text, a lone > or * is a character as any other.
   const isFilter = (word: string) => !isLiteral(word) && (word.length > 1 || words.length === 1);
   const filters = words.filter(isFilter);
-  const sought = words.filter((word) => !isFilter(word));
-  const patterns = sought.map(patternOf);
+  const terms = words.filter((word) => !isFilter(word));
+  const patterns = terms.map(compileTerm);
   const matchesFilter = filters.length === 0 ? () => true : compileFilters(filters);
   return {
     filters,
     hasText: patterns.length > 0,
-    texts: sought.map(plainPartOf).filter((text) => text !== "").slice(0, MAX_TEXTS),
+    texts: terms.map(findLongestLiteral).filter((text) => text !== "").slice(0, MAX_SEARCH_TERMS),
     matches(topic, line) {
       if (!matchesFilter(topic)) return false;
       const missing = patterns.filter((pattern) => !pattern.test(topic));
       if (missing.length === 0) return true;
-      const payload = searchedText(line);
+      const payload = extractSearchableText(line);
       return missing.every((pattern) => pattern.test(payload));
     },
   };
@@ -56,21 +56,21 @@ export function parseSearch(typed: string): Search {
  * Makes an expression that finds a word in JSON. Programs put spaces around brackets, commas and colons as they like.
  * In a string, quotes and backslashes are escaped.
  */
-function patternOf(word: string): RegExp {
-  const source = word.replace(/[:,{}[\]]+|["\\]|[\^$.*+?()|/]/g, (found, at: number) => {
+function compileTerm(word: string): RegExp {
+  const source = word.replace(/[:,{}[\]]+|["\\]|[\^$.*+?()|/]/g, (found, offset: number) => {
     if (found === '"') return String.raw`\\?"`;
     if (found === "\\") return String.raw`\\{1,2}`;
     if (!/[:,{}[\]]/.test(found)) return `\\${found}`;
-    const signs = Array.from(found, (sign) => sign.replace(/[{}[\]]/, "\\$&")).join("\\s*");
+    const punctuation = Array.from(found, (character) => character.replace(/[{}[\]]/, "\\$&")).join("\\s*");
     // Not at the start: a long run of spaces would be searched again from each of them.
-    return `${at === 0 ? "" : "\\s*"}${signs}${at + found.length === word.length ? "" : "\\s*"}`;
+    return `${offset === 0 ? "" : "\\s*"}${punctuation}${offset + found.length === word.length ? "" : "\\s*"}`;
   });
   return new RegExp(source, "iu");
 }
 
 /** Returns the longest part of a word that is the same in JSON, however a program writes it. */
-function plainPartOf(word: string): string {
+function findLongestLiteral(word: string): string {
   const [longest] = word.split(/[:,{}[\]"\\]/).sort((a, b) => b.length - a.length);
   // Some characters have a length of 2, and must stay whole.
-  return Array.from(longest).slice(0, MAX_TEXT_CHARACTERS / 2).join("");
+  return Array.from(longest).slice(0, MAX_SEARCH_TERM_LENGTH / 2).join("");
 }

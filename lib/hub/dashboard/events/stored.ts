@@ -5,8 +5,8 @@
  */
 import type { HubAddress } from "../../../backends/hub/address.ts";
 import { HubClient } from "../../../backends/hub/hub_client.ts";
-import { readAnswer } from "../../../backends/hub/received.ts";
-import { transportTo } from "../../../backends/hub/transport.ts";
+import { parseControlPayload } from "../../../backends/hub/received_envelope.ts";
+import { createUrlTransport } from "../../../backends/hub/transport.ts";
 import type { SubscribeOptions } from "../../../bus/bus.ts";
 import { BusError } from "../../../errors/bus_error.ts";
 import type { PageEvent } from "./ring.ts";
@@ -32,7 +32,7 @@ export interface StoredRequest {
   /**
    * Called during such a search with the time that it has reached: first that of the first event, then once a second.
    */
-  readonly onReach?: (time: string) => void;
+  readonly onProgress?: (time: string) => void;
 }
 
 /** Reads events, as {@linkcode readStored} does, from the page's hub. */
@@ -54,32 +54,32 @@ export type ReadStored = (
  */
 export async function readStored(
   address: HubAddress,
-  { filters, from, before, texts = [], onReach }: StoredRequest,
+  { filters, from, before, texts = [], onProgress }: StoredRequest,
   onEvent: (event: PageEvent) => boolean,
   signal: AbortSignal,
 ): Promise<boolean> {
   if (filters.length === 0) return true;
   const { promise, resolve, reject } = Promise.withResolvers<boolean>();
-  const client = new HubClient({ ...transportTo(address), name: "the hub" }, {
-    event: (topic, { at, time = "" }, line) => {
+  const client = new HubClient({ ...createUrlTransport(address), name: "the hub" }, {
+    onEvent: (topic, { at, time = "" }, line) => {
       if (onEvent({ id: at, topic, time, line })) return;
       // Closes the client at once, since more events may be in flight.
       client.close();
       resolve(false);
     },
-    finished: () => resolve(true),
-    control: (type, payload) => {
-      const { time } = readAnswer(payload);
-      if (type === "__searched" && time !== undefined) onReach?.(time);
+    onComplete: () => resolve(true),
+    onControl: (type, payload) => {
+      const { time } = parseControlPayload(payload);
+      if (type === "__searched" && time !== undefined) onProgress?.(time);
     },
-    refused: (_filters, reason, code) => reject(new BusError(code, reason)),
-    ended: ({ reason }, retryMs) => {
+    onRefused: (_filters, reason, code) => reject(new BusError(code, reason)),
+    onClose: ({ reason }, retryMs) => {
       if (retryMs === undefined) reject(new BusError("unavailable", reason));
     },
   }, { from, until: before === undefined ? "now" : { before }, texts: texts.length > 0 ? texts : undefined });
   const stop = () => resolve(false);
   signal.addEventListener("abort", stop);
-  for (const filter of filters) client.add(filter);
+  for (const filter of filters) client.subscribe(filter);
   try {
     return signal.aborted ? false : await promise;
   } finally {

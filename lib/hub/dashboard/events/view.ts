@@ -6,30 +6,30 @@
  * @module
  */
 import { computed, signal } from "@preact/signals";
-import { messageOf } from "../../../runtime/errors.ts";
+import { errorMessage } from "../../../runtime/errors.ts";
 import type { Selection } from "./history.ts";
-import { hashOf, type Period, type View, viewOf } from "./link.ts";
 import { parseSearch } from "./search.ts";
+import { formatViewHash, parseViewHash, type Period, type View } from "./view_hash.ts";
 
 /** The period of live events. */
-export const LIVE: Period = { since: undefined, until: undefined };
+export const LIVE_PERIOD: Period = { since: undefined, until: undefined };
 
 /** The view that the URL describes. */
-export const view = signal(viewOf(location.hash));
-addEventListener("popstate", () => view.value = viewOf(location.hash));
+export const view = signal(parseViewHash(location.hash));
+addEventListener("popstate", () => view.value = parseViewHash(location.hash));
 
 /** The only topic whose events are listed, if there is one. */
-export const chosenTopic = computed(() => view.value.topic);
+export const selectedTopic = computed(() => view.value.topic);
 /** The text of the search active. A link may have an invalid one. */
-export const searchText = computed(() => searchError(view.value.search) === undefined ? view.value.search : "");
+export const searchText = computed(() => findSearchError(view.value.search) === undefined ? view.value.search : "");
 /** The search active. */
 export const search = computed(() => parseSearch(searchText.value));
 /** Whether a search or a topic is chosen. */
-export const isNarrowed = computed(() => searchText.value !== "" || chosenTopic.value !== undefined);
+export const isFiltered = computed(() => searchText.value !== "" || selectedTopic.value !== undefined);
 
 /** The events that the search and the topic select. */
 export const selection = computed((): Selection => {
-  const [topic, { filters, texts, matches }] = [chosenTopic.value, search.value];
+  const [topic, { filters, texts, matches }] = [selectedTopic.value, search.value];
   return {
     filters: topic !== undefined ? [topic] : filters.length > 0 ? filters : [">"],
     texts,
@@ -38,23 +38,23 @@ export const selection = computed((): Selection => {
 });
 
 /** Changes the view. The browser can go back to the one before. */
-export function go(change: Partial<View>): void {
-  history.pushState(null, "", hashOf({ ...view.value, ...change }));
-  view.value = viewOf(location.hash);
+export function navigate(change: Partial<View>): void {
+  history.pushState(null, "", formatViewHash({ ...view.value, ...change }));
+  view.value = parseViewHash(location.hash);
 }
 
 /** Changes the search. The browser's history has no entry for each key that the user types. */
 export function setSearch(text: string): void {
   if (text === view.value.search) return;
   view.value = { ...view.value, search: text };
-  history.replaceState(null, "", hashOf(view.value));
+  history.replaceState(null, "", formatViewHash(view.value));
 }
 
 /** Returns why a text is not a search; `undefined` if it is one. */
-export function searchError(text: string): string | undefined {
+export function findSearchError(text: string): string | undefined {
   try {
     parseSearch(text);
   } catch (error) {
-    return messageOf(error);
+    return errorMessage(error);
   }
 }

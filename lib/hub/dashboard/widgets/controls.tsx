@@ -7,10 +7,10 @@
 import type { Signal } from "@preact/signals";
 import type { ComponentChildren, ComponentProps } from "preact";
 import { useId, useLayoutEffect, useRef } from "preact/hooks";
-import { splitName } from "../words.ts";
+import { splitName } from "../format.ts";
 
 /** Properties of a field for names, which a browser must not correct. */
-export const VERBATIM = { autocomplete: "off", autocapitalize: "off", spellcheck: false } as const;
+export const NO_AUTOCORRECT = { autocomplete: "off", autocapitalize: "off", spellcheck: false } as const;
 
 /** A button that submits no form. */
 export function Button(props: ComponentProps<"button">) {
@@ -18,11 +18,11 @@ export function Button(props: ComponentProps<"button">) {
 }
 
 /** A topic, or the name of a group or a client. A narrow column cuts it in the middle. */
-export function Name({ name, class: kind = "" }: { name: string; class?: string }) {
+export function TruncatedName({ name, class: className = "" }: { name: string; class?: string }) {
   const [start, end] = splitName(name);
-  if (end === "") return <span class={`cut ${kind}`} title={name}>{name}</span>;
+  if (end === "") return <span class={`cut ${className}`} title={name}>{name}</span>;
   return (
-    <span class={`name ${kind}`} title={name}>
+    <span class={`name ${className}`} title={name}>
       <span>{start}</span>
       <span>{end}</span>
     </span>
@@ -30,7 +30,7 @@ export function Name({ name, class: kind = "" }: { name: string; class?: string 
 }
 
 /** A list of names and their values. */
-export function Facts({ facts }: { facts: readonly (readonly [ComponentChildren, ComponentChildren])[] }) {
+export function DescriptionList({ facts }: { facts: readonly (readonly [ComponentChildren, ComponentChildren])[] }) {
   return (
     <dl>
       {facts.map(([name, value], index) => (
@@ -43,22 +43,22 @@ export function Facts({ facts }: { facts: readonly (readonly [ComponentChildren,
   );
 }
 
-interface ChoiceProps<Value> {
+interface RadioGroupProps<Value> {
   readonly id?: string;
   readonly legend: string;
   readonly options: readonly (readonly [Value, label: string])[];
-  readonly chosen: Signal<Value>;
+  readonly selected: Signal<Value>;
 }
 
 /** A row of radio buttons. */
-export function Choice<Value>({ id, legend, options, chosen }: ChoiceProps<Value>) {
+export function RadioGroup<Value>({ id, legend, options, selected }: RadioGroupProps<Value>) {
   const name = useId();
   return (
     <fieldset id={id} class="choice">
       <legend class="unseen">{legend}</legend>
       {options.map(([value, label]) => (
         <label key={String(value)}>
-          <input type="radio" name={name} checked={value === chosen.value} onChange={() => chosen.value = value} />
+          <input type="radio" name={name} checked={value === selected.value} onChange={() => selected.value = value} />
           <span>{label}</span>
         </label>
       ))}
@@ -70,17 +70,17 @@ interface PanelProps {
   readonly id: string;
   readonly title: string;
   /** Notes and buttons beside the title. */
-  readonly bar?: ComponentChildren;
+  readonly toolbar?: ComponentChildren;
   readonly children: ComponentChildren;
 }
 
 /** A part of the page, with a title. */
-export function Panel({ id, title, bar, children }: PanelProps) {
+export function Panel({ id, title, toolbar, children }: PanelProps) {
   return (
     <section id={`${id}-panel`} class={`panel ${id}`} aria-label={title}>
       <div class="bar">
         <h2>{title}</h2>
-        {bar}
+        {toolbar}
       </div>
       {children}
     </section>
@@ -88,7 +88,7 @@ export function Panel({ id, title, bar, children }: PanelProps) {
 }
 
 /** A modal dialog, which is open while it is rendered. `onClose` has to remove it. */
-export function Dialog({ id, title, bar, children, onClose }: PanelProps & { onClose(): void }) {
+export function Dialog({ id, title, toolbar, children, onClose }: PanelProps & { onClose(): void }) {
   const ref = useRef<HTMLDialogElement>(null);
   useLayoutEffect(() => {
     const dialog = ref.current;
@@ -100,7 +100,7 @@ export function Dialog({ id, title, bar, children, onClose }: PanelProps & { onC
     <dialog id={id} ref={ref} aria-label={title} onCancel={onClose} onClose={() => ref.current && onClose()}>
       <div class="bar">
         <h2>{title}</h2>
-        {bar}
+        {toolbar}
         <Button class="close" autofocus onClick={onClose}>Close</Button>
       </div>
       {children}

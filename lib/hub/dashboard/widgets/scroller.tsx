@@ -9,11 +9,11 @@ import type { ComponentChildren, RefObject } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 
 /** Selects the button of each row. */
-const ROW = 'button[tabindex="-1"]';
+const ROW_SELECTOR = 'button[tabindex="-1"]';
 /** Height of a row until there is one, in pixels. */
-const ROW_HEIGHT = 24;
+const DEFAULT_ROW_HEIGHT_PX = 24;
 /** Number of rows above and below those in view, for the arrow keys. */
-const BEYOND = 3;
+const OVERSCAN_ROWS = 3;
 
 /** The rows that a long list has to draw, since a frame has no time for thousands. */
 export interface Viewport {
@@ -32,14 +32,14 @@ export interface Viewport {
 export function useViewport(): Viewport {
   const ref = useRef<HTMLDivElement>(null);
   const [start, setStart] = useState(0);
-  const [end, setEnd] = useState(BEYOND);
-  const [rowHeight, setRowHeight] = useState(ROW_HEIGHT);
+  const [end, setEnd] = useState(OVERSCAN_ROWS);
+  const [rowHeight, setRowHeight] = useState(DEFAULT_ROW_HEIGHT_PX);
   const measure = () => {
     if (ref.current === null) return;
     const { scrollTop, clientHeight } = ref.current;
-    const height = ref.current.querySelector<HTMLElement>(ROW)?.offsetHeight || ROW_HEIGHT;
-    setStart(Math.max(0, Math.floor(scrollTop / height) - BEYOND));
-    setEnd(Math.ceil((scrollTop + clientHeight) / height) + BEYOND);
+    const height = ref.current.querySelector<HTMLElement>(ROW_SELECTOR)?.offsetHeight || DEFAULT_ROW_HEIGHT_PX;
+    setStart(Math.max(0, Math.floor(scrollTop / height) - OVERSCAN_ROWS));
+    setEnd(Math.ceil((scrollTop + clientHeight) / height) + OVERSCAN_ROWS);
     setRowHeight(height);
   };
   useLayoutEffect(() => {
@@ -61,8 +61,8 @@ interface ScrollerProps {
 
 /** The element that scrolls. The button of each row has a `tabindex` of -1. */
 export function Scroller({ id, label, viewport, onMove, children }: ScrollerProps) {
-  const own = useRef<HTMLDivElement>(null);
-  const ref = viewport?.ref ?? own;
+  const fallbackRef = useRef<HTMLDivElement>(null);
+  const ref = viewport?.ref ?? fallbackRef;
   // If the focused row was removed, the Tab key would start at the top of the page.
   const hadFocus = ref.current?.contains(document.activeElement);
   useLayoutEffect(() => {
@@ -78,19 +78,25 @@ export function Scroller({ id, label, viewport, onMove, children }: ScrollerProp
     const { key, altKey, ctrlKey, metaKey } = event;
     const [scroller, focused] = [ref.current, document.activeElement];
     if (scroller === null || altKey || ctrlKey || metaKey) return;
-    if (!["ArrowDown", "ArrowUp", "Home", "End"].includes(key) || scroller.querySelector(ROW) === null) return;
+    if (!["ArrowDown", "ArrowUp", "Home", "End"].includes(key) || scroller.querySelector(ROW_SELECTOR) === null) return;
     // A control in an open event has its own keys.
-    if (focused !== scroller && !focused?.matches(ROW)) return;
+    if (focused !== scroller && !focused?.matches(ROW_SELECTOR)) return;
     event.preventDefault();
     if (key === "Home" || key === "End") scroller.scrollTop = key === "Home" ? 0 : scroller.scrollHeight;
     viewport?.measure();
     // Preact draws the rows in a microtask.
     await Promise.resolve();
-    const rows = [...scroller.querySelectorAll<HTMLElement>(ROW)];
-    const at = rows.findIndex((row) => row === focused);
-    const to = key === "Home" ? 0 : key === "End" ? Infinity : key === "ArrowDown" ? at + 1 : at - 1;
-    if (to >= 0) onMove?.();
-    (rows[Math.min(to, rows.length - 1)] ?? scroller).focus();
+    const rows = [...scroller.querySelectorAll<HTMLElement>(ROW_SELECTOR)];
+    const focusedIndex = rows.findIndex((row) => row === focused);
+    const targetIndex = key === "Home"
+      ? 0
+      : key === "End"
+      ? Infinity
+      : key === "ArrowDown"
+      ? focusedIndex + 1
+      : focusedIndex - 1;
+    if (targetIndex >= 0) onMove?.();
+    (rows[Math.min(targetIndex, rows.length - 1)] ?? scroller).focus();
   };
 
   const region = { id: `${id}-scroller`, role: "region", "aria-label": label, tabindex: 0 } as const;

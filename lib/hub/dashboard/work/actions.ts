@@ -4,33 +4,33 @@
  * @module
  */
 import { signal } from "@preact/signals";
-import { messageOf } from "../../../runtime/errors.ts";
+import { errorMessage } from "../../../runtime/errors.ts";
 import type { GroupStatus } from "../../../work/work.ts";
+import { pluralize } from "../format.ts";
 import { connection } from "../state.ts";
-import { things } from "../words.ts";
 
 /** The actions on jobs, with the words that report them. */
-const CHANGES = { cancel: "cancelled", retry: "to be tried again", drop: "dropped" } as const;
+const ACTION_LABELS = { cancel: "cancelled", retry: "to be tried again", drop: "dropped" } as const;
 
 /** An action on jobs. */
-export type Change = keyof typeof CHANGES;
+export type OperatorAction = keyof typeof ACTION_LABELS;
 
 /** Number of actions so far. After each, the page asks for the groups and jobs at once. */
-export const changes = signal(0);
+export const actionCount = signal(0);
 
 /** Pauses or resumes a group. Returns the outcome or the error, as a text. */
 export function togglePause({ name, paused }: GroupStatus): Promise<string> {
   const request = paused ? connection.groups.resume(name) : connection.groups.pause(name);
-  return outcomeOf(request.then(() => paused ? "Resumed" : "Paused: running jobs go on"));
+  return awaitOutcome(request.then(() => paused ? "Resumed" : "Paused: running jobs go on"));
 }
 
 /** Changes some jobs, or all dead ones. Returns the outcome or the error, as a text. */
-export function changeJobs(group: string, change: Change, ids?: readonly string[]): Promise<string> {
+export function changeJobs(group: string, action: OperatorAction, ids?: readonly string[]): Promise<string> {
   const { groups } = connection;
-  const request = change === "cancel" ? groups.cancel(group, ids ?? []) : groups[change](group, ids);
-  return outcomeOf(request.then((count) => `${things(count, "job")} ${CHANGES[change]}`));
+  const request = action === "cancel" ? groups.cancel(group, ids ?? []) : groups[action](group, ids);
+  return awaitOutcome(request.then((count) => `${pluralize(count, "job")} ${ACTION_LABELS[action]}`));
 }
 
-function outcomeOf(request: Promise<string>): Promise<string> {
-  return request.catch(messageOf).finally(() => changes.value++);
+function awaitOutcome(request: Promise<string>): Promise<string> {
+  return request.catch(errorMessage).finally(() => actionCount.value++);
 }

@@ -1,7 +1,7 @@
 /** Prune after a clock was ahead. */
 import assert from "node:assert/strict";
 import { DirectoryBus, prune, type PruneLimits } from "../../../../lib/backends/directory/mod.ts";
-import { formatName, timeOf } from "../../../../lib/backends/directory/name.ts";
+import { formatName, parseNameTime } from "../../../../lib/backends/directory/name.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { make, nameAt, namesIn } from "../bus_files.ts";
 
@@ -60,5 +60,5 @@ Deno.test("the summary names the last arrival as pruned when an earlier one was 
     await prune(path, { keep: 0 });
   }
   await using bus = new DirectoryBus(path);
-  assert.equal((await bus.summary()).pruned, timeOf(nameAt(0)));
+  assert.equal((await bus.summary()).pruned, parseNameTime(nameAt(0)));
 });

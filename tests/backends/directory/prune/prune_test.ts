@@ -153,8 +153,8 @@ Deno.test("a cancelled prune has recorded the events that it has removed", async
   make(directory.path, names);
   const cursor = await cursorAtStart(directory.path);
   const stop = new AbortController();
-  const onProgress = ({ doing, done }: { doing: string; done: number }) => {
-    if (doing === "removing" && done === 300) stop.abort();
+  const onProgress = ({ phase, done }: { phase: string; done: number }) => {
+    if (phase === "removing" && done === 300) stop.abort();
   };
   const { events } = await prune(directory.path, { keep: 1, signal: stop.signal, onProgress });
   assert.equal(events, 301);

@@ -1,7 +1,7 @@
 /** Rules by topic: the events that they select, and the subscribers that get a gap error. */
 import assert from "node:assert/strict";
 import { DirectoryBus, prune, type PrunePolicy, retain } from "../../../../lib/backends/directory/mod.ts";
-import { timeOf } from "../../../../lib/backends/directory/name.ts";
+import { parseNameTime } from "../../../../lib/backends/directory/name.ts";
 import { serveHub } from "../../../../lib/hub/mod.ts";
 import { type Bus, openBus, type SubscribeOptions } from "../../../../mod.ts";
 import { until } from "../../../support/deadline.ts";
@@ -72,7 +72,7 @@ Deno.test("a subscriber that resumes gets a gap error only when its topics were 
     [{ cursor }, [NAMES[0], NAMES[4]], [`gap ${NAMES[3]}`, NAMES[5]]],
     [{ from: { after: NAMES[0] } }, [NAMES[4]], [`gap ${NAMES[3]}`, NAMES[5]]],
     [{ from: { after: NAMES[3] } }, [NAMES[4]], [NAMES[5]]],
-    [{ from: { since: timeOf(NAMES[0]) } }, [NAMES[0], NAMES[4]], [NAMES[5]]],
+    [{ from: { since: parseNameTime(NAMES[0]) } }, [NAMES[0], NAMES[4]], [NAMES[5]]],
   ];
   for (const [options, alerts, sensors] of table) {
     assert.deepEqual(await readStored(path, options, "alerts.>"), alerts);

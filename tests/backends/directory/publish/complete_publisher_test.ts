@@ -1,7 +1,7 @@
 /** Copies of events in a directory, and events that are published once. */
 import assert from "node:assert/strict";
 import { DirectoryBus, prune } from "../../../../lib/backends/directory/mod.ts";
-import { newIdentity } from "../../../../lib/bus/identity.ts";
+import { generateIdentity } from "../../../../lib/bus/identity.ts";
 import { BusError, RefusedEventError } from "../../../../mod.ts";
 import { within } from "../../../support/deadline.ts";
 import { take, textsOf } from "../../../support/reading.ts";
@@ -9,7 +9,7 @@ import { exists, temporaryDirectory } from "../../../support/temporary.ts";
 import { namesIn, payloadsIn } from "../bus_files.ts";
 
 const time = "2026-05-03T03:09:37.000000009Z";
-const via = [newIdentity()];
+const via = [generateIdentity()];
 
 Deno.test("a copy has the time of the event that it is a copy of", async () => {
   using directory = temporaryDirectory();

@@ -1,7 +1,7 @@
 /** Headers of events in a directory: the files in `headers/`. */
 import assert from "node:assert/strict";
 import { DirectoryBus, prune } from "../../../../lib/backends/directory/mod.ts";
-import { newIdentity } from "../../../../lib/bus/identity.ts";
+import { generateIdentity } from "../../../../lib/bus/identity.ts";
 import { type BusEvent, RefusedEventError } from "../../../../mod.ts";
 import { take } from "../../../support/reading.ts";
 import { exists, temporaryDirectory } from "../../../support/temporary.ts";
@@ -27,7 +27,7 @@ Deno.test("an event keeps its headers, and its file holds the payload alone", as
   await using bus = new DirectoryBus(path);
   const { id } = await bus.publish("n", "1", { headers: { ...headers, "Content-Type": "text/plain" } });
   await bus.publish("n", "2", { headers: {} });
-  await bus.publish("n", "3", { headers, via: [newIdentity()] });
+  await bus.publish("n", "3", { headers, via: [generateIdentity()] });
   assert.deepEqual((await storedEvents(path, 3)).map((event) => event.headers), [
     { ...headers, "content-type": "text/plain" },
     undefined,
@@ -111,7 +111,7 @@ Deno.test("prune removes the headers of the events that it removes", async () =>
   using directory = temporaryDirectory();
   const { path } = directory;
   await using bus = new DirectoryBus(path);
-  for (const via of [undefined, [newIdentity()], undefined]) await bus.publish("n", "1", { headers, via });
+  for (const via of [undefined, [generateIdentity()], undefined]) await bus.publish("n", "1", { headers, via });
   assert.equal((await prune(path, { keep: 1 })).events, 2);
   assert.deepEqual(headerFiles(path), namesIn(path));
 });

@@ -7,22 +7,22 @@ import { formatPortableJson } from "../encoding/json.ts";
 import type { BusEvent } from "../event/event.ts";
 import { DIRECT_TOPIC } from "../event/topic.ts";
 import { compileFilters } from "../filter/filter.ts";
-import type { GroupPlace } from "./group_host.ts";
+import type { GroupCursor } from "./group_host.ts";
 import type { JobStatus } from "./work.ts";
 
-const PREFIX = "ollie.job.";
+const ANNOUNCEMENT_PREFIX = "ollie.job.";
 
 /** Number of bytes at the start of an announcement that hold its group, and the id, time and topic of its job. */
 const HEAD_BYTES = 2048;
 
 /** Whether events of a topic announce the ends of jobs. */
 export function isAnnouncement(topic: string): boolean {
-  return topic.startsWith(PREFIX);
+  return topic.startsWith(ANNOUNCEMENT_PREFIX);
 }
 
 /**
- * Returns the topic of the job that an announcement is about; `undefined` if it names none. A server calls this for each of
- * its clients, and a publisher can send megabytes on such a topic. So this does not parse the whole payload.
+ * Returns the topic of the job that an announcement is about; `undefined` if it names none. A server calls this for
+ * each of its clients, and a publisher can send megabytes on such a topic. So this does not parse the whole payload.
  */
 export function findAnnouncedTopic(payload: Uint8Array): string | undefined {
   // Within a string, the quotes would have backslashes. A topic has no character that needs another escape.
@@ -34,11 +34,11 @@ export function findAnnouncedTopic(payload: Uint8Array): string | undefined {
  * Returns whether a group handles a topic. A group for all events would not expect the ends of other groups' jobs, so
  * its filter must ask for them.
  */
-export function compileSelector({ name, filters }: Omit<GroupPlace, "position">): (topic: string) => boolean {
+export function compileSelector({ name, filters }: Omit<GroupCursor, "position">): (topic: string) => boolean {
   const matches = compileFilters(filters);
   return (topic) => {
     if (!isAnnouncement(topic)) return matches(topic);
-    if (topic.startsWith(`${PREFIX}${name}.`)) return false;
+    if (topic.startsWith(`${ANNOUNCEMENT_PREFIX}${name}.`)) return false;
     return filters.some((filter) => filter.startsWith("ollie.") && compileFilters([filter])(topic));
   };
 }
@@ -47,26 +47,26 @@ export function compileSelector({ name, filters }: Omit<GroupPlace, "position">)
  * Returns the event for the end of a job. Its `chain` names the groups whose ends have led to it. If the group is among
  * them, there is no event, which ends the loop of groups that handle each other's ends.
  *
- * @param read reads the event of the job
+ * @param readEvent reads the event of the job
  */
-export function endEvent(
+export function createAnnouncement(
   group: string,
   job: JobStatus,
-  read: () => BusEvent | undefined,
+  readEvent: () => BusEvent | undefined,
 ): { readonly topic: string; readonly payload: string } | undefined {
-  const chain = isAnnouncement(job.topic) ? parseChain(read) : [];
+  const chain = isAnnouncement(job.topic) ? parseChain(readEvent) : [];
   if (chain.includes(group)) return undefined;
   // Every client that may subscribe to `>` receives all announcements, but not the events for a single client.
-  const shown = DIRECT_TOPIC.test(job.topic) ? { state: job.state } : job;
+  const publicStatus = DIRECT_TOPIC.test(job.topic) ? { state: job.state } : job;
   return {
-    topic: `${PREFIX}${group}.${job.state}`,
-    payload: formatPortableJson({ group, ...shown, chain: [...chain, group] }),
+    topic: `${ANNOUNCEMENT_PREFIX}${group}.${job.state}`,
+    payload: formatPortableJson({ group, ...publicStatus, chain: [...chain, group] }),
   };
 }
 
-function parseChain(read: () => BusEvent | undefined): readonly unknown[] {
+function parseChain(readEvent: () => BusEvent | undefined): readonly unknown[] {
   try {
-    const { chain } = JSON.parse(read()?.text() ?? "{}");
+    const { chain } = JSON.parse(readEvent()?.text() ?? "{}");
     return Array.isArray(chain) ? chain : [];
   } catch {
     // Any publisher can use such a topic.

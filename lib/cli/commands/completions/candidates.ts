@@ -3,15 +3,22 @@
  *
  * @module
  */
-import { BACKENDS, prefixesOf } from "../../../backends/registry.ts";
-import { type Command, type DescribedCommand, isBus, mayName, type Value, type Words } from "../../options/command.ts";
+import { BACKENDS, listSchemes } from "../../../backends/registry.ts";
+import {
+  acceptsBackend,
+  type Choices,
+  type Command,
+  type DescribedCommand,
+  isBusOperand,
+  type ValueSpec,
+} from "../../options/command.ts";
 
 /** Completions of one value. */
-export interface Offer {
+export interface ValueCompletions {
   /** Its placeholder. */
   readonly value: string;
   /** Whole words, each with its meaning, which may be empty. */
-  readonly words: Words;
+  readonly words: Choices;
   /** Address prefixes. After `unix:`, the name of a file follows. */
   readonly prefixes: readonly string[];
   /** Which paths the shell completes. */
@@ -24,43 +31,48 @@ export interface Offer {
  * @param command the subcommand
  * @returns their completions by argument slot: `sub --format` for the value of an option, `sub 1` for an operand
  */
-export function offersOf({ name, options, operands }: Command): (readonly [place: string, offer: Offer])[] {
-  const places: (readonly [string, Offer])[] = [
+export function listCompletions(
+  { name, options, operands }: Command,
+): (readonly [place: string, offer: ValueCompletions])[] {
+  const slots: (readonly [string, ValueCompletions])[] = [
     ...Object.entries(options).flatMap(([long, { value, ...option }]) =>
-      value === undefined ? [] : [[`${name} --${long}`, offerOf({ value, ...option })] as const]
+      value === undefined ? [] : [[`${name} --${long}`, toCompletions({ value, ...option })] as const]
     ),
     ...operands.map((operand, i) => {
-      const offer = offerOf(operand);
+      const completions = toCompletions(operand);
       // If the user skips this operand, the next one takes its position.
       return [
         `${name} ${i + 1}`,
-        operand.skippable ? { ...offerOf(operands[i + 1]), words: offer.words } : offer,
+        operand.skippable ? { ...toCompletions(operands[i + 1]), words: completions.words } : completions,
       ] as const;
     }),
   ];
-  return places.flatMap(([place, offer]) => {
-    const isEmpty = Object.keys(offer.words).length === 0 && offer.prefixes.length === 0 && offer.files === "none";
-    return isEmpty ? [] : [[place, offer] as const];
+  return slots.flatMap(([slot, completions]) => {
+    const isEmpty = Object.keys(completions.words).length === 0 && completions.prefixes.length === 0 &&
+      completions.files === "none";
+    return isEmpty ? [] : [[slot, completions] as const];
   });
 }
 
-function offerOf(given: Value): Offer {
-  const { value, words, suggestions = [] } = given;
+function toCompletions(spec: ValueSpec): ValueCompletions {
+  const { value, words, suggestions = [] } = spec;
   return {
     value,
     words: words ?? Object.fromEntries(suggestions.map((suggestion) => [suggestion, ""])),
-    prefixes: addressPrefixes(given),
+    prefixes: listAddressPrefixes(spec),
     files: value === "FILE" || value.startsWith("-- ")
       ? "files"
-      : value === "DIR" || isBus({ value })
+      : value === "DIR" || isBusOperand({ value })
       ? "directories"
       : "none",
   };
 }
 
-function addressPrefixes(value: Value): readonly string[] {
+function listAddressPrefixes(value: ValueSpec): readonly string[] {
   // Directories are completed by name, and `mem:` only where the table of the subcommand suggests it.
-  return BACKENDS.filter((backend) => backend.name !== "directory" && mayName(value, backend)).flatMap(prefixesOf);
+  return BACKENDS.filter((backend) => backend.name !== "directory" && acceptsBackend(value, backend)).flatMap(
+    listSchemes,
+  );
 }
 
 /**
@@ -68,7 +80,7 @@ function addressPrefixes(value: Value): readonly string[] {
  *
  * @param commands all subcommands
  */
-export function subcommandWords(commands: readonly DescribedCommand[]): Words {
+export function listSubcommandChoices(commands: readonly DescribedCommand[]): Choices {
   return {
     ...Object.fromEntries(commands.map(({ name, summary }) => [name, summary])),
     help: "show the help of a subcommand",
@@ -80,7 +92,7 @@ export function subcommandWords(commands: readonly DescribedCommand[]): Words {
  *
  * @param text any text on one line
  */
-export function quoted(text: string): string {
+export function quoteForShell(text: string): string {
   return /^[\w./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }
 
@@ -89,6 +101,6 @@ export function quoted(text: string): string {
  *
  * @param text any text on one line
  */
-export function quotedForFish(text: string): string {
+export function quoteForFish(text: string): string {
   return /^[\w./-]+$/.test(text) ? text : `'${text.replace(/[\\']/g, "\\$&")}'`;
 }

@@ -27,19 +27,19 @@ export interface View extends Period {
  *
  * @param hash the end, from its # on
  */
-export function viewOf(hash: string): View {
-  const members = new URLSearchParams(hash.slice(1));
+export function parseViewHash(hash: string): View {
+  const parameters = new URLSearchParams(hash.slice(1));
   return {
-    search: members.get("search") ?? "",
-    topic: members.get("topic") || undefined,
-    since: parseTime(members.get("since") ?? ""),
-    until: parseTime(members.get("until") ?? ""),
+    search: parameters.get("search") ?? "",
+    topic: parameters.get("topic") || undefined,
+    since: parseTime(parameters.get("since") ?? ""),
+    until: parseTime(parameters.get("until") ?? ""),
   };
 }
 
-/** Formats the end of a URL: the inverse of {@linkcode viewOf}. */
-export function hashOf({ search, topic, since, until }: View): string {
-  const members = new URLSearchParams();
-  for (const [name, value] of Object.entries({ search, topic, since, until })) if (value) members.set(name, value);
-  return `#${members}`;
+/** Formats the end of a URL: the inverse of {@linkcode parseViewHash}. */
+export function formatViewHash({ search, topic, since, until }: View): string {
+  const parameters = new URLSearchParams();
+  for (const [name, value] of Object.entries({ search, topic, since, until })) if (value) parameters.set(name, value);
+  return `#${parameters}`;
 }

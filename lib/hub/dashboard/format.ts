@@ -3,90 +3,90 @@
  *
  * @module
  */
-import { millisecondsOf } from "../../time/clock.ts";
+import { parseEpochMs } from "../../time/clock.ts";
 
-const grouped = new Intl.NumberFormat("en");
+const numberFormat = new Intl.NumberFormat("en");
 
 /** Formats a number, such as `1,000`. */
-export function countText(count: number): string {
-  return grouped.format(count);
+export function formatCount(count: number): string {
+  return numberFormat.format(count);
 }
 
 /**
  * Formats a count with its noun, such as `1,000 events`.
  *
  * @param count the number
- * @param thing the noun, in the singular
+ * @param noun the noun, in the singular
  */
-export function things(count: number, thing: string): string {
-  return `${grouped.format(count)} ${thing}${count === 1 ? "" : "s"}`;
+export function pluralize(count: number, noun: string): string {
+  return `${numberFormat.format(count)} ${noun}${count === 1 ? "" : "s"}`;
 }
 
 /** Formats a number of events a second, with a decimal below 100. */
-export function rateText(rate: number): string {
-  return rate === 0 || rate >= 100 ? grouped.format(Math.round(rate)) : rate.toFixed(1);
+export function formatRate(rate: number): string {
+  return rate === 0 || rate >= 100 ? numberFormat.format(Math.round(rate)) : rate.toFixed(1);
 }
 
 /** Formats how long ago something was, such as `5 min`. */
-export function agoText(milliseconds: number): string {
+export function formatElapsed(milliseconds: number): string {
   const seconds = milliseconds / 1000;
   if (seconds < 1.5) return "now";
   if (seconds < 100) return `${Math.round(seconds)} s`;
   if (seconds < 100 * 60) return `${Math.round(seconds / 60)} min`;
   if (seconds < 48 * 3600) return `${Math.round(seconds / 3600)} h`;
-  return `${grouped.format(Math.round(seconds / 86400))} d`;
+  return `${numberFormat.format(Math.round(seconds / 86400))} d`;
 }
 
 /** Formats how long ago an ISO 8601 time was. */
-export function ageText(time: string): string {
-  return agoText(Date.now() - millisecondsOf(time));
+export function formatAge(time: string): string {
+  return formatElapsed(Date.now() - parseEpochMs(time));
 }
 
 /** Formats a whole number of seconds, minutes, hours or days exactly, such as `30 min`. */
-export function lengthText(milliseconds: number): string {
+export function formatDuration(milliseconds: number): string {
   const units = [[86_400_000, "d"], [3_600_000, "h"], [60_000, "min"]] as const;
   const [size, unit] = units.find(([size]) => milliseconds % size === 0) ?? [1000, "s"];
   return `${milliseconds / size} ${unit}`;
 }
 
 /** Formats a size, such as `1.5 KiB`. */
-export function sizeText(bytes: number): string {
-  if (bytes < 1024) return things(bytes, "byte");
+export function formatSize(bytes: number): string {
+  if (bytes < 1024) return pluralize(bytes, "byte");
   if (bytes < 1024 * 1024) return `${(bytes / 1024).toFixed(1)} KiB`;
   return `${(bytes / 1024 / 1024).toFixed(1)} MiB`;
 }
 
 /** Formats a time in milliseconds since 1970 as a local time, to the second. It has the date unless that is today. */
-export function secondText(milliseconds: number): string {
+export function formatLocalTime(milliseconds: number): string {
   const [date, today] = [new Date(milliseconds), new Date()];
-  const time = [date.getHours(), date.getMinutes(), date.getSeconds()].map(twoDigits).join(":");
+  const time = [date.getHours(), date.getMinutes(), date.getSeconds()].map(padTwoDigits).join(":");
   if (date.toDateString() === today.toDateString()) return time;
-  return `${twoDigits(date.getMonth() + 1)}-${twoDigits(date.getDate())} ${time}`;
+  return `${padTwoDigits(date.getMonth() + 1)}-${padTwoDigits(date.getDate())} ${time}`;
 }
 
-/** Formats an ISO 8601 time as {@linkcode secondText} does, but to the millisecond if it is today. */
-export function timeText(time: string): string {
-  const milliseconds = millisecondsOf(time);
+/** Formats an ISO 8601 time as {@linkcode formatLocalTime} does, but to the millisecond if it is today. */
+export function formatEventTime(time: string): string {
+  const milliseconds = parseEpochMs(time);
   if (Number.isNaN(milliseconds)) return "?";
-  const text = secondText(milliseconds);
+  const text = formatLocalTime(milliseconds);
   return text.includes(" ") ? text : `${text}.${String(milliseconds % 1000).padStart(3, "0")}`;
 }
 
-function twoDigits(number: number): string {
+function padTwoDigits(number: number): string {
   return String(number).padStart(2, "0");
 }
 
 /** Maximum length of a name that is cut at its end. */
-const SHORT = 16;
+const MAX_UNSPLIT_LENGTH = 16;
 
 /** The last segments, if they are short, or else the last characters. The `u` keeps an emoji in one piece. */
-const END = /(?:[.:/][^]{2,12}|[^]{8})$/u;
+const NAME_SUFFIX_PATTERN = /(?:[.:/][^]{2,12}|[^]{8})$/u;
 
 /**
  * Splits a name into the part that a narrow column shortens, and the end that it keeps: `session.77d1….state` says more
  * than `session.77d1.agent…`.
  */
 export function splitName(name: string): readonly [start: string, end: string] {
-  const at = name.length > SHORT ? name.search(END) : name.length;
-  return [name.slice(0, at), name.slice(at)];
+  const splitIndex = name.length > MAX_UNSPLIT_LENGTH ? name.search(NAME_SUFFIX_PATTERN) : name.length;
+  return [name.slice(0, splitIndex), name.slice(splitIndex)];
 }

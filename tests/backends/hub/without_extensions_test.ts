@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { parseHubAddress } from "../../../lib/backends/hub/address.ts";
 import { HubClient } from "../../../lib/backends/hub/hub_client.ts";
 import type { ClientTiming } from "../../../lib/backends/hub/options.ts";
-import { type Transport, transportTo } from "../../../lib/backends/hub/transport.ts";
+import { createUrlTransport, type Transport } from "../../../lib/backends/hub/transport.ts";
 import { Hub, HubBus } from "../../../lib/hub/mod.ts";
 import { Spoke } from "../../../lib/spoke/mod.ts";
 import { GapError, MemoryBus, openBus } from "../../../mod.ts";
@@ -17,12 +17,12 @@ const EVENT = '{"type":"n","id":"","payload":1}';
 /** Connects a client that records its callbacks, and does not wait long for an agreement. */
 function record(hub: string | Transport, timing: Partial<ClientTiming> = {}) {
   const told: string[] = [];
-  const client = new HubClient(typeof hub === "string" ? transportTo(parseHubAddress(hub)) : hub, {
-    event: (topic, { payload }) => told.push(`${topic} ${JSON.stringify(payload)}`),
-    ended: () => told.push("ended"),
-    missed: () => told.push("missed"),
+  const client = new HubClient(typeof hub === "string" ? createUrlTransport(parseHubAddress(hub)) : hub, {
+    onEvent: (topic, { payload }) => told.push(`${topic} ${JSON.stringify(payload)}`),
+    onClose: () => told.push("ended"),
+    onResumeFailure: () => told.push("missed"),
     error: (reason) => told.push(reason),
-  }, { timing: { agreeMs: 1, retryMs: 1, ...timing } });
+  }, { timing: { negotiateMs: 1, retryMs: 1, ...timing } });
   const hears = (line: string) => until(line, () => told.includes(line));
   return { client, told, hears, [Symbol.asyncDispose]: () => client.close() };
 }
@@ -63,10 +63,10 @@ for (const [selection, echoes] of [["no subprotocol", false], ["the first subpro
     await using server = new BareServer({ echoes });
     await using recorder = record(server.url);
     const { client } = recorder;
-    for (const filter of ["n", "key:%2A"]) client.add(filter);
+    for (const filter of ["n", "key:%2A"]) client.subscribe(filter);
     assert.deepEqual(await client.publish("n", EVENT), { id: "", time: "" });
     await recorder.hears("n 1");
-    client.remove("key:%2A");
+    client.unsubscribe("key:%2A");
     await until("the end of the subscription", () => server.received.length === 4);
     assert.deepEqual(server.received, [
       { type: "__subscribe", id: "", payload: { topic: "n:" } },
@@ -79,7 +79,7 @@ for (const [selection, echoes] of [["no subprotocol", false], ["the first subpro
 
 Deno.test("a client neither pings a bare server nor leaves it for its silence", async () => {
   await using server = new BareServer();
-  await using recorder = record(server.url, { idleMs: 0, answerMs: 0 });
+  await using recorder = record(server.url, { idleMs: 0, pongMs: 0 });
   // Each of them waits for a timer, which is due later than that for a ping.
   for (let i = 0; i < 10; i++) await recorder.client.publish("n", EVENT);
   await until("the events", () => server.received.length >= 10);
@@ -90,7 +90,7 @@ Deno.test("a client neither pings a bare server nor leaves it for its silence", 
 Deno.test("a client subscribes again after a reconnect to a bare server, and repeats no event", async () => {
   await using server = new BareServer();
   await using recorder = record(server.url);
-  recorder.client.add("n");
+  recorder.client.subscribe("n");
   await recorder.client.publish("n", EVENT);
   await recorder.hears("n 1");
   server.disconnect();
@@ -103,7 +103,7 @@ Deno.test("a client subscribes again after a reconnect to a bare server, and rep
 Deno.test("a client stays connected whatever text a bare server forwards", async () => {
   await using server = new BareServer();
   await using recorder = record(server.url);
-  recorder.client.add("chat:room:7");
+  recorder.client.subscribe("chat:room:7");
   await server.subscribed("chat:room:7");
   server.forward("chat:room:7", "nonsense");
   server.forward("chat:room:7", '{"type":"chat:room","id":"7","payload":1,"at":"home","time":5}');
@@ -185,8 +185,8 @@ Deno.test("a bus that closes has sent all its events to a bare server", async ()
 
 Deno.test("a client uses the extensions with a hub whose server selects no subprotocol", async () => {
   await using hub = embeddedHub();
-  await using recorder = record(hub.url, { agreeMs: DEADLINE_MS });
-  recorder.client.add(">");
+  await using recorder = record(hub.url, { negotiateMs: DEADLINE_MS });
+  recorder.client.subscribe(">");
   assert.notEqual((await recorder.client.publish("n", EVENT)).id, "");
   await recorder.hears("n 1");
 });
@@ -195,10 +195,10 @@ Deno.test("a client turns to the extensions when a hub agrees late", async () =>
   await using hub = embeddedHub();
   const release = hub.hold();
   await using recorder = record(hub.url);
-  for (const filter of ["n", "m.*"]) recorder.client.add(filter);
-  await assert.rejects(recorder.client.settled(), /no wildcards/);
+  for (const filter of ["n", "m.*"]) recorder.client.subscribe(filter);
+  await assert.rejects(recorder.client.waitUntilSubscribed(), /no wildcards/);
   release();
-  await until("the agreement", () => !recorder.client.isBare);
+  await until("the agreement", () => !recorder.client.lacksExtensions);
   assert.notEqual((await recorder.client.publish("m.a", EVENT.replace('"n"', '"m.a"'))).id, "");
   await recorder.client.publish("n", EVENT);
   await recorder.hears("n 1");
@@ -209,26 +209,29 @@ Deno.test("a client does not take a silent server for a bare one if it has been 
   await using hub = embeddedHub();
   await using recorder = record(hub.url);
   const { client } = recorder;
-  await until("the agreement", () => client.isOpen && !client.isBare);
+  await until("the agreement", () => client.isOpen && !client.lacksExtensions);
   const release = hub.hold();
   hub.sockets[0].close();
   await until("another connection", () => hub.sockets.length === 2);
   const published = client.publish("n", EVENT);
   // A client that connects later gives up its wait later.
   await using other = record(hub.url);
-  await until("the end of the wait", () => other.client.isBare);
+  await until("the end of the wait", () => other.client.lacksExtensions);
   release();
   assert.notEqual((await published).id, "");
 });
 
 Deno.test("a client that has a token does not connect without it", () => {
-  assert.equal(transportTo(parseHubAddress("ws://:secret@127.0.0.1:1")).connectWithoutSubprotocol, undefined);
+  assert.equal(createUrlTransport(parseHubAddress("ws://:secret@127.0.0.1:1")).connectWithoutSubprotocol, undefined);
 });
 
 Deno.test("a client keeps the extensions if its handshake with subprotocols has failed", async () => {
   await using hub = embeddedHub();
-  const transport = { ...transportTo(parseHubAddress(hub.url)), connect: () => new WebSocket("ws://127.0.0.1:1") };
-  await using recorder = record(transport, { agreeMs: DEADLINE_MS });
+  const transport = {
+    ...createUrlTransport(parseHubAddress(hub.url)),
+    connect: () => new WebSocket("ws://127.0.0.1:1"),
+  };
+  await using recorder = record(transport, { negotiateMs: DEADLINE_MS });
   assert.notEqual((await recorder.client.publish("n", EVENT)).id, "");
   assert.deepEqual(recorder.told, []);
 });

@@ -1,16 +1,16 @@
 /**
- * Probes the capabilities of a bus with a subscription that is cancelled at once. A bus in another process has no other way
- * to report that.
+ * Probes the capabilities of a bus with a subscription that is cancelled at once. A bus in another process has no other
+ * way to report that.
  *
  * @module
  */
 import { BusError } from "../../errors/bus_error.ts";
 import type { Bus, SubscribeOptions, Subscription } from "../bus.ts";
 import type { Position } from "../position/position.ts";
-import { REJECT } from "./subscription.ts";
+import { REJECT_ON_LOSS } from "./subscription.ts";
 
 /** The outcome of a probe. */
-export interface Trial {
+export interface SubscriptionProbe {
   /** The reason, if the bus has refused it or cannot be reached. */
   readonly refusal?: BusError;
   /** Its position. A resumable one has a position if the bus keeps events. */
@@ -28,11 +28,11 @@ export async function trySubscribe(
   bus: Bus,
   filters: string | readonly string[],
   options: SubscribeOptions = {},
-): Promise<Trial> {
+): Promise<SubscriptionProbe> {
   // Node 22, in which this may be loaded, does not read `await using`.
   let subscription: Subscription | undefined;
   try {
-    subscription = bus.subscribe(filters, { ...options, ...REJECT });
+    subscription = bus.subscribe(filters, { ...options, ...REJECT_ON_LOSS });
     await (options.until === "now" ? subscription.next() : subscription.ready);
     return { position: subscription.position };
   } catch (error) {

@@ -3,27 +3,27 @@
  *
  * @module
  */
-import { queuedBytes } from "../bus/subscription/subscription.ts";
+import { estimateQueuedBytes } from "../bus/subscription/subscription.ts";
 import type { BusEvent } from "../event/event.ts";
 import type { Row } from "./event_table.ts";
 import type { LoadEvent } from "./log.ts";
 
 /** Time for which an event is kept, in milliseconds. It may be removed meanwhile. */
-const KEEP_MS = 1000;
+const CACHE_TTL_MS = 1000;
 
 /** Maximum bytes of the events that are kept, besides the last one. Each counts as its payload and 256 bytes. */
-const MAX_BYTES = 4 * 1024 * 1024;
+const MAX_CACHE_BYTES = 4 * 1024 * 1024;
 
 /**
  * Events that several subscriptions read at about the same time. After a server was restarted, all its clients resume
  * at once. To read each event for each of them took most of the time, and on a busy bus they never caught up.
  */
-export class SharedEvents {
+export class SharedEventCache {
   readonly #load: LoadEvent;
   readonly #events = new Map<string, BusEvent>();
   #bytes = 0;
   /** When the whole cache expires, on the clock of `performance.now()`. */
-  #forgetAt = 0;
+  #expiresAt = 0;
 
   constructor(load: LoadEvent) {
     this.#load = load;
@@ -32,17 +32,17 @@ export class SharedEvents {
   /** Loads the event of a row, unless it is in the cache. */
   load(row: Row): ReturnType<LoadEvent> {
     const now = performance.now();
-    if (now >= this.#forgetAt || this.#bytes > MAX_BYTES) {
+    if (now >= this.#expiresAt || this.#bytes > MAX_CACHE_BYTES) {
       this.#events.clear();
       this.#bytes = 0;
-      this.#forgetAt = now + KEEP_MS;
+      this.#expiresAt = now + CACHE_TTL_MS;
     }
-    const known = this.#events.get(row.id);
-    if (known !== undefined) return known;
+    const cached = this.#events.get(row.id);
+    if (cached !== undefined) return cached;
     const event = this.#load(row);
     if (typeof event !== "string") {
       this.#events.set(row.id, event);
-      this.#bytes += queuedBytes(event);
+      this.#bytes += estimateQueuedBytes(event);
     }
     return event;
   }

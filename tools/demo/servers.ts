@@ -9,47 +9,49 @@ import { printError } from "../../lib/cli/output/failure.ts";
  * The watchdog's script. It reads the process ids of the servers, and an empty line when all of them have exited. Its
  * input ends when the demo does. It ignores the signals that a terminal sends to all of its programs.
  */
-const KEEPER = `
+const WATCHDOG_SCRIPT = `
 trap '' HUP INT TERM
 while read -r server; do servers="\${server:+$servers $server}"; done
 kill -KILL $servers
 rm -rf "$1"`;
 
 /** A directory and the servers in it. Disposing stops the servers and removes the directory. */
-export class Stage implements AsyncDisposable {
+export class DemoServers implements AsyncDisposable {
   /** The path of the directory. */
   readonly directory: string;
   /** The path of an `ollie` in the directory that users can type. */
   readonly ollie: string;
-  readonly #words: readonly string[];
-  readonly #keeper: Deno.ChildProcess;
+  readonly #command: readonly string[];
+  readonly #watchdog: Deno.ChildProcess;
   readonly #pids: WritableStreamDefaultWriter<Uint8Array>;
   readonly #servers: Deno.ChildProcess[] = [];
-  readonly #fell = Promise.withResolvers<Deno.Signal>();
-  #over = false;
+  readonly #exited = Promise.withResolvers<Deno.Signal>();
+  #isDisposed = false;
 
-  /** @param words the command line of ollie: a program, and the arguments before ollie's own */
-  constructor(words: readonly string[]) {
-    this.#words = words;
+  /** @param command the command line of ollie: a program, and the arguments before ollie's own */
+  constructor(command: readonly string[]) {
+    this.#command = command;
     this.directory = makeDirectory();
-    this.#keeper = new Deno.Command("sh", {
-      args: ["-c", KEEPER, "keeper", this.directory],
+    this.#watchdog = new Deno.Command("sh", {
+      args: ["-c", WATCHDOG_SCRIPT, "keeper", this.directory],
       stdin: "piped",
       stdout: "null",
       stderr: "null",
     }).spawn();
-    this.#pids = this.#keeper.stdin.getWriter();
-    this.#fell.promise.catch(() => {});
+    this.#pids = this.#watchdog.stdin.getWriter();
+    this.#exited.promise.catch(() => {});
     this.ollie = `${this.directory}/ollie`;
-    Deno.writeTextFileSync(this.ollie, `#!/bin/sh\nexec ${words.map(quoted).join(" ")} "$@"\n`, { mode: 0o700 });
+    Deno.writeTextFileSync(this.ollie, `#!/bin/sh\nexec ${command.map(quoteShellWord).join(" ")} "$@"\n`, {
+      mode: 0o700,
+    });
   }
 
   /**
    * Resolves with the signal that ended a server. A terminal sends its signals to the servers and to the demo. Rejects
    * when a server exits by itself.
    */
-  get fell(): Promise<Deno.Signal> {
-    return this.#fell.promise;
+  get exited(): Promise<Deno.Signal> {
+    return this.#exited.promise;
   }
 
   /**
@@ -60,41 +62,41 @@ export class Stage implements AsyncDisposable {
    * @throws {Error} If the server cannot start; the message is its output.
    */
   async start(...args: readonly string[]): Promise<string> {
-    if (this.#over) throw new Error("the demo is over");
-    const [program, ...before] = this.#words;
+    if (this.#isDisposed) throw new Error("the demo is over");
+    const [program, ...leadingArgs] = this.#command;
     const server = new Deno.Command(program, {
-      args: [...before, ...args],
+      args: [...leadingArgs, ...args],
       stdin: "null",
       stdout: "null",
       stderr: "piped",
     }).spawn();
     this.#servers.push(server);
     await this.#pids.write(new TextEncoder().encode(`${server.pid}\n`));
-    const said = server.stderr.pipeThrough(new TextDecoderStream());
-    const address = await listening(said, `ollie ${args[0]}`);
+    const stderr = server.stderr.pipeThrough(new TextDecoderStream());
+    const address = await waitForAddress(stderr, `ollie ${args[0]}`);
     server.status.then(({ code, signal }) => {
-      if (code === 0) this.#fell.resolve("SIGTERM");
-      else if (code === 130) this.#fell.resolve("SIGINT");
-      else if (signal === "SIGHUP") this.#fell.resolve("SIGHUP");
-      else this.#fell.reject(new Error(`ollie ${args[0]} exited by itself (${signal ?? `exit status ${code}`})`));
+      if (code === 0) this.#exited.resolve("SIGTERM");
+      else if (code === 130) this.#exited.resolve("SIGINT");
+      else if (signal === "SIGHUP") this.#exited.resolve("SIGHUP");
+      else this.#exited.reject(new Error(`ollie ${args[0]} exited by itself (${signal ?? `exit status ${code}`})`));
     });
     return address;
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    this.#over = true;
-    for (const server of this.#servers) end(server, "SIGTERM");
+    this.#isDisposed = true;
+    for (const server of this.#servers) sendSignal(server, "SIGTERM");
     await Promise.all(this.#servers.map((server) => server.status));
     // The watchdog forgets the process ids, which other programs may use by now. This fails if it was killed.
     await this.#pids.write(new TextEncoder().encode("\n")).catch(() => {});
     // Synchronously, since a publisher in this process would create the directory again.
     Deno.removeSync(this.directory, { recursive: true });
     // The watchdog is last: another signal may kill the demo at any moment before.
-    end(this.#keeper, "SIGKILL");
+    sendSignal(this.#watchdog, "SIGKILL");
   }
 }
 
-function end(process: Deno.ChildProcess, signal: Deno.Signal): void {
+function sendSignal(process: Deno.ChildProcess, signal: Deno.Signal): void {
   try {
     process.kill(signal);
   } catch {
@@ -114,21 +116,21 @@ function makeDirectory(): string {
 }
 
 /** Waits until a server prints its address, then forwards the rest of its output. */
-async function listening(said: ReadableStream<string>, who: string): Promise<string> {
-  const reader = said.getReader();
+async function waitForAddress(stderr: ReadableStream<string>, commandName: string): Promise<string> {
+  const reader = stderr.getReader();
   let text = "";
   for (;;) {
     const { value, done } = await reader.read();
-    if (done) throw new Error(text.trim() || `${who} exited before it listened`);
+    if (done) throw new Error(text.trim() || `${commandName} exited before it listened`);
     text += value;
     const [, address] = /: listening on (.+?)(?: \(transport .*)?\n/.exec(text) ?? [];
     if (address === undefined) continue;
-    passOn(reader);
+    forwardStderr(reader);
     return address;
   }
 }
 
-async function passOn(reader: ReadableStreamDefaultReader<string>): Promise<void> {
+async function forwardStderr(reader: ReadableStreamDefaultReader<string>): Promise<void> {
   for (let read; !(read = await reader.read()).done;) printError(read.value.trimEnd());
 }
 
@@ -137,6 +139,6 @@ async function passOn(reader: ReadableStreamDefaultReader<string>): Promise<void
  *
  * @param word any text
  */
-export function quoted(word: string): string {
+export function quoteShellWord(word: string): string {
   return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`;
 }

@@ -9,17 +9,17 @@ import { BusError } from "../../errors/bus_error.ts";
 import { type ErrorCode, parseErrorCode } from "../../errors/error_code.ts";
 import type { EventParts } from "../../event/event.ts";
 import { isHeaders } from "../../event/headers.ts";
-import { type Envelope, EnvelopeError, membersOf, payloadOf } from "../../hub/protocol/envelope.ts";
-import { unlessThrown } from "../../runtime/errors.ts";
-import { millisecondsOf } from "../../time/clock.ts";
+import { decodeEnvelopePayload, type Envelope, EnvelopeError, toRecord } from "../../hub/protocol/envelope.ts";
+import { tryOrUndefined } from "../../runtime/errors.ts";
+import { parseEpochMs } from "../../time/clock.ts";
 
 const utf8 = new TextEncoder();
 
 /** The start of the year 10000, in milliseconds since 1970. ISO 8601 writes later times in another form. */
-const YEAR_10000 = 253_402_300_800_000;
+const YEAR_10000_MS = 253_402_300_800_000;
 
 /** An envelope from a hub or a client. */
-export interface Received extends Envelope {
+export interface ReceivedEnvelope extends Envelope {
   /** Id of the event, if the hub sent it. */
   readonly at?: string;
   /** Time of publication, if the hub sent it. */
@@ -31,7 +31,7 @@ export interface Received extends Envelope {
 }
 
 /** The payload of a control envelope. */
-export interface Answer {
+export interface ControlPayload {
   /** The topics or filters that it concerns. */
   readonly topic?: unknown;
   /** `ref` of the request that it answers. */
@@ -67,18 +67,18 @@ export interface Answer {
  * @param parse parses JSON
  * @returns `undefined` if it is not an envelope
  */
-export function readReceived(text: string, parse: (text: string) => unknown): Received | undefined {
-  return receivedIn(unlessThrown(() => parse(text)));
+export function parseReceivedEnvelope(text: string, parse: (text: string) => unknown): ReceivedEnvelope | undefined {
+  return toReceivedEnvelope(tryOrUndefined(() => parse(text)));
 }
 
 /**
  * Reads an envelope that has been parsed.
  *
- * @param said a JSON value
+ * @param value a JSON value
  * @returns `undefined` if it is not an envelope
  */
-export function receivedIn(said: unknown): Received | undefined {
-  const members = membersOf(said);
+export function toReceivedEnvelope(value: unknown): ReceivedEnvelope | undefined {
+  const members = toRecord(value);
   const { type, id = "", payload = null, payload_base64, via, headers, at, time, position, original_time, ref } =
     members;
   if (typeof type !== "string" || type === "" || typeof id !== "string") return undefined;
@@ -108,13 +108,13 @@ export function receivedIn(said: unknown): Received | undefined {
  * @param received the envelope
  * @throws {BusError} If the envelope is not one of a hub.
  */
-export function eventPartsOf(hub: string, topic: string, received: Received): EventParts {
+export function toEventParts(hub: string, topic: string, received: ReceivedEnvelope): EventParts {
   const { at: id, time, original_time: originalTime, via, headers } = received;
   if (id === undefined || time === undefined) {
     throw new BusError("failed", `${hub} sent an event without "at" and "time", so it is not a hub`);
   }
   try {
-    const payload = payloadOf(received);
+    const payload = decodeEnvelopePayload(received);
     return {
       id,
       time,
@@ -135,9 +135,9 @@ export function eventPartsOf(hub: string, topic: string, received: Received): Ev
  *
  * @param payload a JSON value
  */
-export function readAnswer(payload: unknown): Answer {
+export function parseControlPayload(payload: unknown): ControlPayload {
   const { topic, ref, code, reason, refused, identity, capabilities, after, at, topics, position, end, time } =
-    membersOf(
+    toRecord(
       payload,
     );
   return {
@@ -153,13 +153,13 @@ export function readAnswer(payload: unknown): Answer {
     topics: Array.isArray(topics) && topics.every((topic) => typeof topic === "string") ? topics : undefined,
     position: typeof position === "string" ? position : undefined,
     end: typeof end === "string" ? end : undefined,
-    time: timeIn(time),
+    time: validateTimestamp(time),
   };
 }
 
 /** Returns a time that the client can calculate with; `undefined` if the value is not one. */
-function timeIn(value: unknown): string | undefined {
+function validateTimestamp(value: unknown): string | undefined {
   if (typeof value !== "string") return undefined;
-  const milliseconds = millisecondsOf(value);
-  return milliseconds >= 0 && milliseconds < YEAR_10000 ? value : undefined;
+  const milliseconds = parseEpochMs(value);
+  return milliseconds >= 0 && milliseconds < YEAR_10000_MS ? value : undefined;
 }

@@ -5,7 +5,7 @@
  * @module
  */
 import { MAX_PAYLOAD_BYTES } from "../../../event/event.ts";
-import { payloadOfJson, readPayload } from "../../../event/readable_payload.ts";
+import { jsonToPayload, readPayload } from "../../../event/readable_payload.ts";
 
 /**
  * Returns a payload as JSON: itself if it is JSON, and other text as a string.
@@ -13,13 +13,13 @@ import { payloadOfJson, readPayload } from "../../../event/readable_payload.ts";
  * @param payload any bytes
  * @returns `undefined` if it is not text, or is JSON that is too complex
  */
-export function channelText(payload: Uint8Array): string | undefined {
-  const read = readPayload(payload);
-  return read === undefined || read.json !== undefined ? read?.text : JSON.stringify(read.text);
+export function encodeChannelMessage(payload: Uint8Array): string | undefined {
+  const parsed = readPayload(payload);
+  return parsed === undefined || parsed.json !== undefined ? parsed?.text : JSON.stringify(parsed.text);
 }
 
 const QUOTE = 34;
-const SPACES: readonly (number | undefined)[] = Array.from(" \t\r\n", (space) => space.charCodeAt(0));
+const WHITESPACE_BYTES: readonly (number | undefined)[] = Array.from(" \t\r\n", (space) => space.charCodeAt(0));
 
 /** Maximum length of a string with the longest payload: JSON can take six bytes for one. */
 const MAX_STRING_BYTES = 6 * MAX_PAYLOAD_BYTES + 2;
@@ -29,11 +29,11 @@ const MAX_STRING_BYTES = 6 * MAX_PAYLOAD_BYTES + 2;
  *
  * @param message any bytes
  */
-export function payloadOfMessage(message: Uint8Array): Uint8Array {
+export function decodeChannelMessage(message: Uint8Array): Uint8Array {
   // Another program may send 512 MB. Parsing any other value would take a minute, and is not needed.
   let start = 0;
-  while (SPACES.includes(message[start])) start++;
+  while (WHITESPACE_BYTES.includes(message[start])) start++;
   if (message[start] !== QUOTE || message.length > MAX_STRING_BYTES) return message;
   const value = readPayload(message)?.json?.value;
-  return typeof value === "string" ? new TextEncoder().encode(payloadOfJson(value)) : message;
+  return typeof value === "string" ? new TextEncoder().encode(jsonToPayload(value)) : message;
 }

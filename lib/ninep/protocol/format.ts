@@ -7,7 +7,7 @@
 import { DMDIR, type Message, type Qid, QTDIR } from "./message.ts";
 
 /** Maximum bytes of data that a line shows. */
-const MOST_DATA = 200;
+const MAX_PREVIEW_BYTES = 200;
 
 /**
  * Formats a message as a line.
@@ -19,7 +19,7 @@ const MOST_DATA = 200;
  *
  * @example
  * ```ts
- * import { formatMessage } from "./text.ts";
+ * import { formatMessage } from "./format.ts";
  * import assert from "node:assert/strict";
  *
  * assert.equal(
@@ -65,6 +65,6 @@ function formatMode(mode: number): string {
 }
 
 function formatData(data: Uint8Array): string {
-  const shown = JSON.stringify(new TextDecoder().decode(data.subarray(0, MOST_DATA)));
-  return data.length > MOST_DATA ? `${shown}... (${data.length} bytes)` : shown;
+  const preview = JSON.stringify(new TextDecoder().decode(data.subarray(0, MAX_PREVIEW_BYTES)));
+  return data.length > MAX_PREVIEW_BYTES ? `${preview}... (${data.length} bytes)` : preview;
 }

@@ -11,7 +11,7 @@ import type * as NodeFs from "node:fs";
 import { hasCode } from "../runtime/errors.ts";
 
 /** Maximum number of tries if a file is replaced while it is being opened. More replacements are an attack. */
-const MAX_TRIES = 100;
+const MAX_OPEN_ATTEMPTS = 100;
 
 /** The permission bits that let users other than the owner write. */
 const WRITABLE_BY_OTHERS = 0o022;
@@ -23,24 +23,24 @@ const WRITABLE_BY_OTHERS = 0o022;
  * @param options how to open it `@default {{ read: true }}`
  * @returns the file
  * @throws {Deno.errors.NotFound} If it is missing.
- * @throws {NotPlainError} If it is a link, a directory, a pipe, a socket or a device.
+ * @throws {NotRegularFileError} If it is a link, a directory, a pipe, a socket or a device.
  */
-export function openPlain(path: string, options: Deno.OpenOptions = { read: true }): Deno.FsFile {
-  return retried(() => openAs(path, look(path), options));
+export function openRegularFile(path: string, options: Deno.OpenOptions = { read: true }): Deno.FsFile {
+  return retryWhileReplaced(() => openIfUnchanged(path, statRegularFile(path), options));
 }
 
 /** Checks that a path is a regular file. */
-function look(path: string): Deno.FileInfo {
+function statRegularFile(path: string): Deno.FileInfo {
   const info = Deno.lstatSync(path);
-  if (!info.isFile) throw new NotPlainError(info);
+  if (!info.isFile) throw new NotRegularFileError(info);
   return info;
 }
 
 /** Opens a file; returns `undefined` if another one has replaced it since the check. */
-function openAs(path: string, looked: Deno.FileInfo, options: Deno.OpenOptions): Deno.FsFile | undefined {
+function openIfUnchanged(path: string, expected: Deno.FileInfo, options: Deno.OpenOptions): Deno.FsFile | undefined {
   const file = Deno.openSync(path, options);
   try {
-    if (isSame(file.statSync(), looked)) return file;
+    if (isSameInode(file.statSync(), expected)) return file;
   } catch (error) {
     file.close();
     throw error;
@@ -50,8 +50,8 @@ function openAs(path: string, looked: Deno.FileInfo, options: Deno.OpenOptions):
 }
 
 /** Repeats an action on a file until the file is not replaced meanwhile. */
-function retried<Result>(attempt: () => Result | undefined): Result {
-  for (let tries = 0; tries < MAX_TRIES; tries++) {
+function retryWhileReplaced<Result>(attempt: () => Result | undefined): Result {
+  for (let tries = 0; tries < MAX_OPEN_ATTEMPTS; tries++) {
     const result = attempt();
     if (result !== undefined) return result;
   }
@@ -66,29 +66,29 @@ function retried<Result>(attempt: () => Result | undefined): Result {
  * replaces the file after the check does not block. This needs Linux, and takes 13 µs in place of 9
  * @param maxBytes maximum size in bytes
  * @throws {Deno.errors.NotFound} If it is missing.
- * @throws {NotPlainError} If it is a link, a directory, a pipe, a socket or a device.
- * @throws {TooLargeError} If it is larger.
+ * @throws {NotRegularFileError} If it is a link, a directory, a pipe, a socket or a device.
+ * @throws {FileTooLargeError} If it is larger.
  */
-export function readPlain(path: string, isShared = false, maxBytes = Infinity): Uint8Array<ArrayBuffer> {
-  return retried(() => {
-    const looked = look(path);
-    if (looked.size > maxBytes) throw new TooLargeError(looked.size);
-    return readChecked(path, looked, isShared);
+export function readRegularFile(path: string, isShared = false, maxBytes = Infinity): Uint8Array<ArrayBuffer> {
+  return retryWhileReplaced(() => {
+    const expected = statRegularFile(path);
+    if (expected.size > maxBytes) throw new FileTooLargeError(expected.size);
+    return readIfUnchanged(path, expected, isShared);
   });
 }
 
 /** Reads a regular file that the caller has checked. Returns `undefined` if it was replaced or truncated since. */
-export function readChecked(
+export function readIfUnchanged(
   path: string,
-  looked: Deno.FileInfo,
+  expected: Deno.FileInfo,
   isShared: boolean,
 ): Uint8Array<ArrayBuffer> | undefined {
-  return isShared && Deno.build.os === "linux" ? readWithoutWaiting(path, looked) : readOpened(path, looked);
+  return isShared && Deno.build.os === "linux" ? readNonBlocking(path, expected) : readBlocking(path, expected);
 }
 
-/** Reads a file as text, as {@linkcode readPlain} does. */
-export function readPlainText(path: string, maxBytes = Infinity): string {
-  return new TextDecoder().decode(readPlain(path, false, maxBytes));
+/** Reads a file as text, as {@linkcode readRegularFile} does. */
+export function readRegularTextFile(path: string, maxBytes = Infinity): string {
+  return new TextDecoder().decode(readRegularFile(path, false, maxBytes));
 }
 
 /**
@@ -101,13 +101,13 @@ export function isSharedDirectory({ mode }: Deno.FileInfo): boolean {
 }
 
 /** Whether two results of `stat` are of the same file. */
-export function isSame(info: Deno.FileInfo, other: Deno.FileInfo): boolean {
+export function isSameInode(info: Deno.FileInfo, other: Deno.FileInfo): boolean {
   return info.ino === other.ino && info.dev === other.dev;
 }
 
 /** A file is larger than allowed. */
-export class TooLargeError extends Error {
-  /** `"TooLargeError"`. */
+export class FileTooLargeError extends Error {
+  /** `"FileTooLargeError"`. */
   override name = "TooLargeError";
   /** Size of the file in bytes. */
   readonly bytes: number;
@@ -120,20 +120,20 @@ export class TooLargeError extends Error {
 }
 
 /** A path is not a regular file. */
-export class NotPlainError extends Error {
-  /** `"NotPlainError"`. */
+export class NotRegularFileError extends Error {
+  /** `"NotRegularFileError"`. */
   override name = "NotPlainError";
   /** Whether it is a directory. */
   readonly isDirectory: boolean;
 
   /** @param info the file */
   constructor(info: Deno.FileInfo) {
-    super(`it is ${kindOf(info)}, not a file`);
+    super(`it is ${describeFileType(info)}, not a file`);
     this.isDirectory = info.isDirectory;
   }
 }
 
-function kindOf({ isSymlink, isDirectory, isFifo, isSocket }: Deno.FileInfo): string {
+function describeFileType({ isSymlink, isDirectory, isFifo, isSocket }: Deno.FileInfo): string {
   if (isSymlink) return "a symbolic link";
   if (isDirectory) return "a directory";
   if (isFifo) return "a named pipe";
@@ -141,18 +141,18 @@ function kindOf({ isSymlink, isDirectory, isFifo, isSocket }: Deno.FileInfo): st
 }
 
 /** Reads a file; returns `undefined` if it was replaced or truncated since the check. */
-function readOpened(path: string, looked: Deno.FileInfo): Uint8Array<ArrayBuffer> | undefined {
-  using file = openAs(path, looked, { read: true });
-  return file && readWhole(looked.size, (bytes) => file.readSync(bytes));
+function readBlocking(path: string, expected: Deno.FileInfo): Uint8Array<ArrayBuffer> | undefined {
+  using file = openIfUnchanged(path, expected, { read: true });
+  return file && readExactly(expected.size, (bytes) => file.readSync(bytes));
 }
 
 /** Reads a number of bytes; returns `undefined` if there are fewer. */
-function readWhole(size: number, read: (bytes: Uint8Array) => number | null): Uint8Array<ArrayBuffer> | undefined {
+function readExactly(size: number, read: (bytes: Uint8Array) => number | null): Uint8Array<ArrayBuffer> | undefined {
   const bytes = new Uint8Array(size);
-  for (let done = 0; done < size;) {
-    const count = read(bytes.subarray(done));
+  for (let bytesRead = 0; bytesRead < size;) {
+    const count = read(bytes.subarray(bytesRead));
     if (count === null || count === 0) return undefined;
-    done += count;
+    bytesRead += count;
   }
   return bytes;
 }
@@ -160,9 +160,9 @@ function readWhole(size: number, read: (bytes: Uint8Array) => number | null): Ui
 /** Deno's `node:fs`. It takes 20 ms to load, so it is loaded when it is needed. */
 let nodeFs: typeof NodeFs | undefined;
 
-function readWithoutWaiting(path: string, looked: Deno.FileInfo): Uint8Array<ArrayBuffer> | undefined {
+function readNonBlocking(path: string, expected: Deno.FileInfo): Uint8Array<ArrayBuffer> | undefined {
   try {
-    return useDescriptor(path, looked, (fs, file) => readWhole(looked.size, (bytes) => fs.readSync(file, bytes)));
+    return useDescriptor(path, expected, (fs, file) => readExactly(expected.size, (bytes) => fs.readSync(file, bytes)));
   } catch (error) {
     // The file is missing, or a link has replaced it. The next check reports that.
     if (hasCode(error, "ENOENT", "ELOOP")) return undefined;
@@ -174,24 +174,24 @@ function readWithoutWaiting(path: string, looked: Deno.FileInfo): Uint8Array<Arr
  * Opens a file or directory for the calls that Deno has only for paths, where they would follow a link.
  *
  * @param path the file
- * @param looked the file at an earlier check
+ * @param expected the file at an earlier check
  * @param use receives `node:fs` and the descriptor
  * @returns the result of `use`; `undefined` if another file has replaced this one
  */
 export function useDescriptor<Result>(
   path: string,
-  looked: Deno.FileInfo,
+  expected: Deno.FileInfo,
   use: (fs: typeof NodeFs, descriptor: number) => Result,
 ): Result | undefined {
   const fs = nodeFs ??= globalThis.process.getBuiltinModule("node:fs");
   const { O_RDONLY, O_NOFOLLOW, O_NONBLOCK } = fs.constants;
   // Where the flags have no effect, opening a pipe only for reading would block. Opening it for writing as well does
   // not.
-  const flags = Deno.build.os === "linux" ? O_RDONLY | O_NOFOLLOW | O_NONBLOCK : looked.isFile ? "r+" : "r";
+  const flags = Deno.build.os === "linux" ? O_RDONLY | O_NOFOLLOW | O_NONBLOCK : expected.isFile ? "r+" : "r";
   const file = fs.openSync(path, flags);
   try {
     const { ino, dev } = fs.fstatSync(file);
-    return ino === looked.ino && dev === looked.dev ? use(fs, file) : undefined;
+    return ino === expected.ino && dev === expected.dev ? use(fs, file) : undefined;
   } finally {
     fs.closeSync(file);
   }

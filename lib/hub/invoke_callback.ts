@@ -3,21 +3,21 @@
  *
  * @module
  */
-import { stackOf } from "../runtime/errors.ts";
+import { errorStack } from "../runtime/errors.ts";
 import type { HubOptions } from "./options.ts";
 
 /**
  * Runs an action that may call the caller's code. Logs its errors; other connections are unaffected.
  *
  * @param options the log
- * @param action the action
+ * @param callback the action
  * @returns `undefined` if the action threw
  */
-export function guarded<Result>(options: HubOptions, action: () => Result): Result | undefined {
+export function invokeCallback<Result>(options: HubOptions, callback: () => Result): Result | undefined {
   try {
-    return action();
+    return callback();
   } catch (error) {
-    options.log?.(`internal error: ${stackOf(error)}`);
+    options.log?.(`internal error: ${errorStack(error)}`);
     return undefined;
   }
 }

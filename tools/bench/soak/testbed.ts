@@ -1,27 +1,27 @@
 /** The processes of a soak on one directory: servers, publishers and subscribers. */
-import { interrupted } from "../interrupt.ts";
+import { interruptSignal } from "../interrupt.ts";
 import { OLLIE } from "../ollie.ts";
 import { Ledger } from "./ledger.ts";
 import { Publisher } from "./publisher.ts";
 import { Subscriber, type SubscriberOptions } from "./subscriber.ts";
-import { Supervised } from "./supervised.ts";
+import { SupervisedProcess } from "./supervised.ts";
 
 /** The first segment of the topics of all events that are published while subscribers run. */
-const TOPICS = "soak";
+const TOPIC_PREFIX = "soak";
 
 /** Returns the command for a program of the benchmark. */
-function script(name: string, ...args: readonly string[]): string[] {
+function buildScriptCommand(name: string, ...args: readonly string[]): string[] {
   const path = new URL(name, import.meta.url).pathname;
   return [Deno.execPath(), "run", "--quiet", "--no-prompt", "--allow-all", "--unstable-net", path, ...args];
 }
 
 /** The processes and their bus. Nothing runs before {@linkcode start}. */
-export class Scene implements AsyncDisposable {
+export class Testbed implements AsyncDisposable {
   /** The bus. */
   readonly bus: string;
   readonly ledger: Ledger;
-  readonly hub: Supervised;
-  readonly serve9p: Supervised;
+  readonly hub: SupervisedProcess;
+  readonly serve9p: SupervisedProcess;
   readonly subscribers: readonly Subscriber[];
   readonly publishers: readonly Publisher[];
   /** Publishes events with old names. */
@@ -40,55 +40,60 @@ export class Scene implements AsyncDisposable {
     const [http, ws, ninep] = [`http://127.0.0.1:${port}`, `ws://127.0.0.1:${port}`, `unix:${directory}/9p.sock`];
     const isListening = (line: string) => /: (serving|listening on) /.test(line);
     const server = (name: string, ...args: string[]) => {
-      return new Supervised({ name, command: () => [...OLLIE, ...args, bus], onComplaint: isListening });
+      return new SupervisedProcess({ name, command: () => [...OLLIE, ...args, bus], onErrorLine: isListening });
     };
     this.hub = server("hub", "hub", "--listen", `127.0.0.1:${port}`);
     this.serve9p = server("serve9p", "serve9p", "--listen", ninep);
     const { hub, serve9p } = this;
 
     const publisher = (name: string, command: readonly string[]) => new Publisher(name, command, ledger);
-    const ollie = publisher("pub", [...OLLIE, "pub", "--lines", "-v", bus, `${TOPICS}.pub`]);
-    const program = publisher("program", script("publishing.ts", "bus", bus, `${TOPICS}.program`));
-    const plain = publisher("plain", script("publishing.ts", "plain", bus, `${TOPICS}.plain`));
+    const ollie = publisher("pub", [...OLLIE, "pub", "--lines", "-v", bus, `${TOPIC_PREFIX}.pub`]);
+    const program = publisher("program", buildScriptCommand("publishing.ts", "bus", bus, `${TOPIC_PREFIX}.program`));
+    const plain = publisher("plain", buildScriptCommand("publishing.ts", "plain", bus, `${TOPIC_PREFIX}.plain`));
     this.burstPublishers = [ollie, program, plain];
-    this.copier = publisher("copy", script("publishing.ts", "copy", bus, `${TOPICS}.copy`));
+    this.copier = publisher("copy", buildScriptCommand("publishing.ts", "copy", bus, `${TOPIC_PREFIX}.copy`));
     this.publishers = [
       ...this.burstPublishers,
-      publisher("9P", script("publishing.ts", "bus", ninep, `${TOPICS}.9p`)),
-      publisher("POST", script("publishing.ts", "post", http, `${TOPICS}.post`)),
-      publisher("ws", script("publishing.ts", "bus", ws, `${TOPICS}.ws`)),
+      publisher("9P", buildScriptCommand("publishing.ts", "bus", ninep, `${TOPIC_PREFIX}.9p`)),
+      publisher("POST", buildScriptCommand("publishing.ts", "post", http, `${TOPIC_PREFIX}.post`)),
+      publisher("ws", buildScriptCommand("publishing.ts", "bus", ws, `${TOPIC_PREFIX}.ws`)),
     ];
 
-    const all = () => true;
-    const some = (topic: string) => topic.startsWith(`${TOPICS}.`);
-    const sub = (name: string, address: string, rest: Partial<SubscriberOptions>, ...args: string[]) => ({
+    const matchAll = () => true;
+    const matchSoakTopics = (topic: string) => topic.startsWith(`${TOPIC_PREFIX}.`);
+    const defineSubscriber = (
+      name: string,
+      address: string,
+      overrides: Partial<SubscriberOptions>,
+      ...args: string[]
+    ) => ({
       name,
       command: () => [...OLLIE, "sub", "-m", "-H", "-f", "json", ...args, address],
-      wants: all,
+      matches: matchAll,
       fromStart: true,
       mayBeKilled: true,
-      ...rest,
+      ...overrides,
     });
     const [by9p, byHub] = [{ server: serve9p }, { server: hub }];
     const cursor = (name: string) => ["--cursor", `${directory}/cursor-${name}`];
-    const filter = ["-e", `${TOPICS}.>`];
+    const filter = ["-e", `${TOPIC_PREFIX}.>`];
     const options: SubscriberOptions[] = [
-      sub("files, cursor", bus, {}, ...cursor("files")),
-      sub("files, cursor, filter", bus, { wants: some }, ...cursor("filter"), ...filter),
-      sub("files, live", bus, { mayBeKilled: false }),
-      sub("9P, cursor", ninep, by9p, ...cursor("9p")),
-      sub(
+      defineSubscriber("files, cursor", bus, {}, ...cursor("files")),
+      defineSubscriber("files, cursor, filter", bus, { matches: matchSoakTopics }, ...cursor("filter"), ...filter),
+      defineSubscriber("files, live", bus, { mayBeKilled: false }),
+      defineSubscriber("9P, cursor", ninep, by9p, ...cursor("9p")),
+      defineSubscriber(
         "9P, cursor, filter",
         ninep,
-        { ...by9p, wants: some, mayBeKilled: false },
+        { ...by9p, matches: matchSoakTopics, mayBeKilled: false },
         ...cursor("9pf"),
         ...filter,
       ),
-      sub("hub, cursor", ws, byHub, ...cursor("hub")),
+      defineSubscriber("hub, cursor", ws, byHub, ...cursor("hub")),
       {
         name: "hub, Spoke",
-        command: () => script("spoke_reader.ts", ws, `${TOPICS}.>`),
-        wants: some,
+        command: () => buildScriptCommand("spoke_reader.ts", ws, `${TOPIC_PREFIX}.>`),
+        matches: matchSoakTopics,
         fromStart: false,
         ...byHub,
         mayBeKilled: false,
@@ -96,9 +101,9 @@ export class Scene implements AsyncDisposable {
       {
         name: "hub, SSE",
         command: (position) => {
-          return script("sse_reader.ts", `${http}/sub/%3E`, ...position === undefined ? [] : [position]);
+          return buildScriptCommand("sse_reader.ts", `${http}/sub/%3E`, ...position === undefined ? [] : [position]);
         },
-        wants: all,
+        matches: matchAll,
         fromStart: false,
         ...byHub,
         mayBeKilled: true,
@@ -112,23 +117,23 @@ export class Scene implements AsyncDisposable {
     // A subscriber of stored events is ready when it has received one. All of them want this one.
     const [first] = this.burstPublishers;
     first.process.start();
-    await first.burst(1);
-    await this.ledger.list();
+    await first.publishBurst(1);
+    await this.ledger.scanDirectory();
     for (const process of this.#processes) process.start();
     const { promise, reject } = Promise.withResolvers<never>();
-    const onAbort = () => reject(interrupted.reason);
-    interrupted.addEventListener("abort", onAbort);
+    const onAbort = () => reject(interruptSignal.reason);
+    interruptSignal.addEventListener("abort", onAbort);
     await Promise.race([Promise.all(this.subscribers.map(({ ready }) => ready)), promise]);
-    interrupted.removeEventListener("abort", onAbort);
+    interruptSignal.removeEventListener("abort", onAbort);
   }
 
-  get #processes(): readonly Supervised[] {
+  get #processes(): readonly SupervisedProcess[] {
     const others = [...this.subscribers, ...this.publishers, this.copier].map(({ process }) => process);
     return [this.hub, this.serve9p, ...others];
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await Promise.all(this.#processes.map((process) => process.end()));
+    await Promise.all(this.#processes.map((process) => process.terminate()));
     this.ledger[Symbol.dispose]();
   }
 }

@@ -25,7 +25,7 @@ const CODES = {
 } as const;
 
 /** An error for which ntfy has a code of its own. */
-export class Refusal extends HttpError {
+export class NtfyError extends HttpError {
   /** The code in the body of the response. */
   readonly ntfyCode: number;
 
@@ -40,20 +40,20 @@ export class Refusal extends HttpError {
 }
 
 /** Returns the code of any error. ntfy's general code ends in 00 for a bad request, and in 01 for other statuses. */
-export function codeOf(error: HttpError): number {
-  if (error instanceof Refusal) return error.ntfyCode;
+export function getNtfyCode(error: HttpError): number {
+  if (error instanceof NtfyError) return error.ntfyCode;
   return error.status * 100 + (error.status === 400 ? 0 : 1);
 }
 
 /**
  * Checks the topic of a message.
  *
- * @throws {Refusal} If it breaks a rule.
+ * @throws {NtfyError} If it breaks a rule.
  */
 export function checkNtfyTopic(topic: string): void {
   try {
     checkTopic(topic);
   } catch (error) {
-    throw error instanceof TopicError ? new Refusal("topic", error.message) : error;
+    throw error instanceof TopicError ? new NtfyError("topic", error.message) : error;
   }
 }

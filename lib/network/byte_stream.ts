@@ -9,7 +9,7 @@ export interface ByteStream {
   /** The address of the peer. A connection that does not use IP has no `hostname`. */
   readonly remoteAddr?: { readonly transport: string; readonly hostname?: string };
   /** Reads some bytes. Returns how many, or `null` at the end. */
-  read(into: Uint8Array): Promise<number | null>;
+  read(buffer: Uint8Array): Promise<number | null>;
   /** Writes some bytes. Returns how many. */
   write(bytes: Uint8Array): Promise<number>;
   /** Closes both directions. Pending reads and writes end. */
@@ -43,15 +43,15 @@ export function closeStream(stream: ByteStream | undefined): void {
 }
 
 /** Bytes of the buffer of a quiet connection. Ten thousand of them should take little memory. */
-const LEAST_BYTES = 1024;
+const MIN_BUFFER_BYTES = 1024;
 
 /** Bytes of the buffer of a busy connection, unless its user needs more at once. */
-const MOST_BYTES = 64 * 1024;
+const BUSY_BUFFER_BYTES = 64 * 1024;
 
 /** The received bytes of one connection. */
-export class Input {
+export class ReadBuffer {
   readonly #stream: ByteStream;
-  #buffer = new Uint8Array(LEAST_BYTES);
+  #buffer = new Uint8Array(MIN_BUFFER_BYTES);
   #start = 0;
   #end = 0;
 
@@ -85,7 +85,7 @@ export class Input {
    * @returns false if the stream has ended
    */
   async fill(): Promise<boolean> {
-    this.#makeRoom();
+    this.#compactAndResize();
     const bytes = await this.#stream.read(this.#buffer.subarray(this.#end));
     if (bytes === null) return false;
     this.#end += bytes;
@@ -96,22 +96,23 @@ export class Input {
    * Moves the unconsumed bytes to the front. A read that fills the buffer doubles it. A quiet connection gets a small
    * one again, even if a client leaves a byte in a large one.
    */
-  #makeRoom(): void {
-    const left = this.size;
+  #compactAndResize(): void {
+    const unconsumed = this.size;
     const capacity = this.#buffer.length;
-    const wanted = this.#end === capacity && (capacity < MOST_BYTES || left > capacity / 2)
+    const newCapacity = this.#end === capacity && (capacity < BUSY_BUFFER_BYTES || unconsumed > capacity / 2)
       ? 2 * capacity
-      : (left === 0 && this.#end < capacity / 8) || (left < LEAST_BYTES && capacity > MOST_BYTES)
-      ? LEAST_BYTES
+      : (unconsumed === 0 && this.#end < capacity / 8) ||
+          (unconsumed < MIN_BUFFER_BYTES && capacity > BUSY_BUFFER_BYTES)
+      ? MIN_BUFFER_BYTES
       : capacity;
-    if (wanted !== capacity) {
-      const buffer = new Uint8Array(wanted);
+    if (newCapacity !== capacity) {
+      const buffer = new Uint8Array(newCapacity);
       buffer.set(this.bytes);
       this.#buffer = buffer;
     } else if (this.#start > 0) {
       this.#buffer.copyWithin(0, this.#start, this.#end);
     }
     this.#start = 0;
-    this.#end = left;
+    this.#end = unconsumed;
   }
 }

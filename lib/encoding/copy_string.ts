@@ -5,6 +5,6 @@
  */
 
 /** Copies a string, so that the string it was sliced from can be garbage-collected. */
-export function ownText(text: string): string {
+export function copyString(text: string): string {
   return ` ${text}`.slice(1);
 }

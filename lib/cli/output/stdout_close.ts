@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { LIBRARY } from "../../runtime/libc.ts";
+import { LIBC_PATH } from "../../runtime/libc.ts";
 
 const STDOUT = 1;
 
@@ -15,10 +15,10 @@ const STDOUT = 1;
  * @returns never resolves without the permission, or on systems other than Linux. Then the caller detects it only
  * when the next write fails
  */
-export async function readerGone(): Promise<void> {
+export async function waitForStdoutClose(): Promise<void> {
   const isGranted = Deno.permissions.querySync({ name: "ffi" }).state === "granted";
   if (isGranted && Deno.build.os === "linux" && !Deno.stdout.isTerminal()) {
-    const { symbols } = Deno.dlopen(LIBRARY, {
+    const { symbols } = Deno.dlopen(LIBC_PATH, {
       poll: { parameters: ["buffer", "u64", "i32"], result: "i32", nonblocking: true },
     });
     // One struct pollfd: the descriptor, and no events, since poll(2) always reports POLLERR and POLLHUP.
