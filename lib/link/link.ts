@@ -12,6 +12,7 @@ import { computeBackoffMs, waitAtMost } from "../async/timers.ts";
 import type { Bus, SubscribeOptions, Subscription } from "../bus/bus.ts";
 import { MAX_HOPS } from "../bus/identity.ts";
 import { limitDeduplication } from "../bus/publish/options.ts";
+import type { DurableOptions } from "../bus/subscription/durable.ts";
 import { BusError, RefusedEventError } from "../errors/bus_error.ts";
 import type { BusEvent } from "../event/event.ts";
 import { sanitizeTopic } from "../event/topic.ts";
@@ -177,8 +178,11 @@ async function followSource(source: LinkEnd, transfers: Transfers, options: Copy
   const aborted = waitForAbort(signal);
   let state: "new" | "there" | "away" = "new";
   for (let failures = 0; !signal.aborted;) {
+    // A source that is closed cancels the subscription, but must keep the cursor open for the events in flight.
+    const drained = Promise.withResolvers<void>();
+    const drain = () => waitAtMost(DRAIN_TIMEOUT_MS, drained.promise);
     const subscription = source.bus.subscribe(filter, {
-      ...cursor === undefined ? {} : { cursor, from: "start", ack: "manual" },
+      ...cursor === undefined ? {} : { cursor, from: "start", ack: "manual", drain } satisfies DurableOptions,
       signal,
       onGap: ({ message }) => log(message),
       onUnreadable: ({ message }) => log(message),
@@ -209,6 +213,7 @@ async function followSource(source: LinkEnd, transfers: Transfers, options: Copy
     } finally {
       // The cursor is closed with the subscription, so the last events are acknowledged before.
       await waitAtMost(DRAIN_TIMEOUT_MS, transfers.drain());
+      drained.resolve();
       await subscription.return();
     }
   }

@@ -152,7 +152,8 @@ export class Transfers {
   }
 
   #handleFailure(transfer: Transfer, error: unknown): void {
-    if (error instanceof RefusedEventError || error instanceof TopicError) {
+    // A missing capability is no fault of this event: to skip it would be to skip all events.
+    if ((error instanceof RefusedEventError && error.code !== "unsupported") || error instanceof TopicError) {
       this.#options.log(`the event ${JSON.stringify(transfer.event.id)} is not copied: ${error.message}`);
       return this.#handleSuccess(transfer);
     }

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { generateIdentity, MAX_HOPS } from "../../lib/bus/identity.ts";
-import { type Bus, BusError, type BusEvent, link, MemoryBus } from "../../mod.ts";
+import { type Bus, BusError, type BusEvent, link, MemoryBus, RefusedEventError } from "../../mod.ts";
 import { until, within } from "../support/deadline.ts";
 import { take, textsOf } from "../support/reading.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
@@ -166,14 +166,34 @@ Deno.test("a link acknowledges the events in flight when its source is closed", 
   await events.ready;
   const cursor = `${directory.path}/cursor`;
   await a.publish("n", "1");
+  const answer = Promise.withResolvers<void>();
+  const enqueue = b.enqueue.bind(b);
+  b.enqueue = (...event) => enqueue(...event).finally(() => answer.promise);
   const running = await link(a, b, { cursor });
   await take(events, 1);
+  // The target answers only after the source has cancelled the subscription.
+  setTimeout(answer.resolve);
   await a.close();
   await within(running.finished, "the end of the link");
   await using again = new DirectoryBus(`${directory.path}/bus`);
   await again.publish("n", "2");
   await using rest = again.subscribe("n", { cursor });
   assert.deepEqual(await textsOf(rest, 1), ["2"]);
+});
+
+Deno.test("a link retries an event that the target refuses for lack of a capability", async () => {
+  await using a = new MemoryBus();
+  await using b = new MemoryBus();
+  await using copies = b.subscribe("n");
+  const publish = b.publish;
+  b.publish = () => {
+    b.publish = publish;
+    return Promise.reject(new RefusedEventError("the bus has no deduplication", { code: "unsupported" }));
+  };
+  await using running = await linked(a, b);
+  await a.publish("n", "1");
+  assert.deepEqual(await textsOf(copies, 1), ["1"]);
+  assert.equal(running.log[0], "the bus has no deduplication; retrying until it works");
 });
 
 Deno.test("a link finishes when its signal is aborted, also before it has begun", async () => {

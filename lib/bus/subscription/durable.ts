@@ -26,7 +26,11 @@ import { REJECT_ON_LOSS } from "./subscription.ts";
 const MAX_EVENTS_AFTER_UNREADABLE = 10_000;
 
 /** Options of a {@linkcode DurableSubscription}. */
-export type DurableOptions = SubscribeOptions & { readonly cursor: string | CursorStore };
+export interface DurableOptions extends SubscribeOptions {
+  readonly cursor: string | CursorStore;
+  /** Called when the subscription is cancelled, also by its bus. Events can be acknowledged until it resolves. */
+  readonly drain?: () => Promise<unknown>;
+}
 
 /** An event that can be acknowledged. */
 class DurableEvent extends BusEvent {
@@ -66,6 +70,7 @@ export class DurableSubscription implements Subscription {
   readonly #isManual: boolean;
   readonly #onGap: (gap: GapError) => void;
   readonly #onUnreadable: (error: UnreadableEventError) => void;
+  readonly #drain: DurableOptions["drain"];
   readonly #opened: Promise<Subscription | undefined>;
   /** The cursor, until it is closed. */
   #cursor: Cursor | undefined;
@@ -107,6 +112,7 @@ export class DurableSubscription implements Subscription {
     this.#isManual = options.ack === "manual";
     this.#onGap = options.onGap ?? warn;
     this.#onUnreadable = options.onUnreadable ?? warn;
+    this.#drain = options.drain;
     this.#opened = this.#open(options, subscribe);
     this.ready = this.#opened.then(() => {});
     // A failure reaches next(), too.
@@ -247,6 +253,7 @@ export class DurableSubscription implements Subscription {
     // This also ends the wait for a bus that is unreachable.
     await this.#subscription?.return();
     await this.#opened.catch(() => {});
+    if (this.#unacknowledged.size > 0) await this.#drain?.();
     await this.#close();
     return { done: true, value: undefined };
   }
