@@ -8,7 +8,7 @@ import assert from "node:assert/strict";
 async function run(script: string): Promise<{ readonly code: number; readonly stdout: string }> {
   const signals = new URL("../../lib/cli/signals.ts", import.meta.url).href;
   const module = `
-    import { endOnSignals, firstSignal, stopSignals } from ${JSON.stringify(signals)};
+    import { exitOnSignals, waitForSignal, listenForStopSignals } from ${JSON.stringify(signals)};
     let now = 0;
     performance.now = () => now;
     async function receive(signal) {
@@ -30,7 +30,7 @@ for (
   const effect = isCancelled ? "cancels" : "has no effect";
   Deno.test(`${second} ${effect} if it comes ${time} ms after SIGINT`, async () => {
     const { stdout } = await run(`
-      const { stopped, cancelled } = stopSignals();
+      const { stopped, cancelled } = listenForStopSignals();
       await receive("SIGINT");
       now = ${time};
       await receive("${second}");
@@ -42,8 +42,8 @@ for (
 
 Deno.test("a server continues to stop when the same signal is repeated at once", async () => {
   const { code, stdout } = await run(`
-    endOnSignals();
-    const first = firstSignal();
+    exitOnSignals();
+    const first = waitForSignal();
     await receive("SIGINT");
     console.log(await first);
     await receive("SIGINT");

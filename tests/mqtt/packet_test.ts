@@ -45,7 +45,10 @@ for (const [fault, [first, body, version]] of Object.entries(WRONG)) {
 }
 
 Deno.test("the server refuses a length of five bytes", () => {
-  assert.deepEqual(parsePacketSize(Uint8Array.of(0x30, 0xff, 0xff, 0xff, 0x7f)), { head: 5, body: 2 ** 28 - 1 });
+  assert.deepEqual(parsePacketSize(Uint8Array.of(0x30, 0xff, 0xff, 0xff, 0x7f)), {
+    headerBytes: 5,
+    remainingLength: 2 ** 28 - 1,
+  });
   assert.throws(() => parsePacketSize(Uint8Array.of(0x30, 0x80, 0x80, 0x80, 0x80, 1)), MqttError);
 });
 

@@ -154,7 +154,7 @@ Deno.test("a Spoke rejects invalid topics, filters and details with a reason", a
     (error) => error instanceof BusError && /the queue is full/.test(error.message),
   );
   assert.throws(() => spoke.addEventListener("a.>.b", () => {}), FilterError);
-  assert.throws(() => new Spoke("http://127.0.0.1"), BusError);
+  assert.throws(() => new Spoke("ftp://127.0.0.1"), BusError);
   const peer = await hub.next();
   const told = announced(spoke, "__error");
   const { ref } = await peer.next();

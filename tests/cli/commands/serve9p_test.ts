@@ -302,7 +302,7 @@ Deno.test("--debug prints each message", async () => {
   assert.deepEqual(await running.stderr.take(4), [
     '<-1- Tversion tag 65535 msize 1048576 version "9P2000"',
     '-1-> Rversion tag 65535 msize 1048576 version "9P2000"',
-    '<-1- Tattach tag 0 fid 0 afid 4294967295 uname "ollie" aname ""',
+    '<-1- Tattach tag 0 fid 0 afid 4294967295 uname "ollie" aname "codes"',
     "-1-> Rattach tag 0 qid (0 0 d)",
   ]);
 });

@@ -28,11 +28,11 @@ Deno.test("payloadLine shows a payload on one line, as it is on the bus", () => 
   assert.equal(formatPayloadPreview(envelope("x".repeat(10_000))).length, 301);
 });
 
-Deno.test("payloadInFull reads JSON, with its numbers as they were, and leaves other text as it is", () => {
+Deno.test("formatFullPayload reads JSON, with its numbers as they were, and leaves other text as it is", () => {
   const text = '{"a":1.0,"b":12345678901234567890}';
   const { value, fullText, kind, size } = formatFullPayload(envelope(text));
   assert.deepEqual([JSON.stringify(value), fullText, kind, size], [text, text, "JSON", 34]);
-  const other = { value: undefined, shown: "å\n", whole: "å\n", kind: "text", size: 3 };
+  const other = { value: undefined, displayText: "å\n", fullText: "å\n", kind: "text", size: 3 };
   assert.deepEqual(formatFullPayload(envelope("å\n")), other);
   const { displayText: cut, fullText: long } = formatFullPayload(envelope("x".repeat(200_000)));
   assert.match(cut, /x\n… cut here: 100000 more characters$/);
@@ -47,7 +47,7 @@ Deno.test("deeply nested JSON is shown as it is", () => {
   }
 });
 
-Deno.test("payloadInFull shows bytes that are not text as a dump", () => {
+Deno.test("formatFullPayload shows bytes that are not text as a dump", () => {
   const { displayText, kind, size } = formatFullPayload(envelope(new Uint8Array([0, 255, 0x6f, 0x6b])));
   assert.deepEqual([kind, size], ["binary", 4]);
   assert.match(displayText, /^00000000 {2}00 ff 6f 6b {2,}\.\.ok$/);

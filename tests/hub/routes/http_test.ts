@@ -238,7 +238,7 @@ Deno.test("/metrics has Prometheus' text format, and correct counts after known 
     const own = [...parseMetrics(body)].map(([name, { value }]) =>
       [name.replace("ollie_", "").replace('{kind="websocket"}', ""), value] as const
     );
-    return Object.fromEntries(own.filter(([name]) => !/{|latency/.test(name)));
+    return Object.fromEntries(own.filter(([name]) => !/{|lateness/.test(name)));
   };
   const nothing = {
     connections: 0,
