@@ -8,7 +8,7 @@ import { NinepBus, serveNinep } from "../ninep/mod.ts";
 
 /** Stored events, of which the first can be removed. */
 export interface Store {
-  /** Opens the bus. A bus that was open meanwhile may have removed events in memory. */
+  /** Opens the bus. A bus that stays open during `remove` may still cache the removed events. */
   open(): Bus;
   /** Removes the first few of the events with these ids. */
   remove(ids: readonly string[], count: number): Promise<unknown>;

@@ -59,7 +59,7 @@ export function getBackendOptions({ operands }: Pick<Command, "operands">): Opti
 }
 
 /**
- * Finds the BUS of a command line on any backend, as `findBus` does.
+ * Finds the BUS of a command line on any backend, as `resolveBus` does.
  *
  * @param address the bus's address
  * @param backendFlags options of its backend
@@ -87,7 +87,7 @@ export async function resolveAnyBus(
  * Refuses a bus that no other process can open.
  *
  * @param address the bus's address
- * @throws {UsageError} If it is one.
+ * @throws {UsageError} If the bus is local to one process.
  */
 export function checkShared(address: string): void {
   if (findBackend(address).isShared) return;

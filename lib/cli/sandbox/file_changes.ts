@@ -1,5 +1,5 @@
 /**
- * Uses the new contents of a server's files, in its worker. `reloadFiles` sends them when a file has changed, and at
+ * Uses the new contents of a server's files, in its worker. `watchServerFiles` sends them when a file has changed, and at
  * SIGHUP.
  *
  * @module
@@ -14,7 +14,7 @@ import type { ServerFiles } from "./server_files.ts";
 
 /** The files of a server, and the options for its tokens. */
 export interface TokenSettings {
-  /** The contents with which it was started. */
+  /** The file contents at startup. */
   readonly files: ServerFiles;
   /** Receives the contents again when they may have changed. */
   readonly changes: MessagePort;

@@ -142,7 +142,7 @@ async function findCertificateFault(chain: string): Promise<string | undefined> 
  *
  * @param commandName the program and subcommand, for standard error
  * @param flags the files
- * @param changes sends the contents to the worker, which passes them to `followChanges`
+ * @param changes sends the contents to the worker, which passes them to `applyFileChanges`
  */
 export function watchServerFiles(commandName: string, flags: FileFlags, changes: MessagePort): Disposable {
   return reloadOnChange(

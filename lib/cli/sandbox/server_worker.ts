@@ -91,7 +91,7 @@ async function connect(bus: Bus): Promise<void> {
 
 /** The interfaces of a server. Disposing of this stops those that have started. */
 class Interfaces implements AsyncDisposable {
-  /** Those with tokens and a certificate. */
+  /** The interfaces whose tokens and certificate can be replaced. */
   readonly reloadable: Served[] = [];
   readonly #started: AsyncDisposable[] = [];
   readonly #commandName: string;
@@ -106,7 +106,7 @@ class Interfaces implements AsyncDisposable {
     this.#options = options;
   }
 
-  /** Starts them, and returns the address of each listener. */
+  /** Starts the interfaces, and returns the address of each listener. */
   async start(): Promise<string[]> {
     const addresses: string[] = [];
     const ninep: NinepListener[] = [];

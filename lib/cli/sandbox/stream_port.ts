@@ -54,7 +54,7 @@ export class RemoteStream implements DuplexStream {
 
   /**
    * @param port one end of a channel, of which {@linkcode exposeStream} got the other end
-   * @param idleMs as the stream has it
+   * @param idleMs the idle timeout of the exposed stream
    */
   constructor(port: MessagePort, idleMs: number | undefined) {
     this.idleMs = idleMs;

@@ -25,7 +25,7 @@ function claimBlock(): Deno.TcpListener {
   }
 }
 
-/** Returns a port of 127.0.0.1 at which no program listens. The ports of the block take turns. */
+/** Returns a port of 127.0.0.1 at which no program listens. Ports are allocated round-robin. */
 export async function freePort(): Promise<number> {
   lock ??= claimBlock();
   for (;;) {

@@ -1,4 +1,4 @@
-/** Directories that a test uses for a while. */
+/** Temporary directories for tests. */
 
 /** A new directory. It is removed with its content at the end of the block. */
 export interface TemporaryDirectory extends Disposable {
