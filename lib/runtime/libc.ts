@@ -46,9 +46,9 @@ export function toCString(text: string): Uint8Array<ArrayBuffer> {
 const RLIMIT_NOFILE = 7;
 
 /**
- * Raises the soft limit to the hard one, if this process runs on Linux and may load a library.
+ * Raises the soft limit on open file descriptors to the hard limit. Does nothing without Linux and FFI permission.
  *
- * `deno run` does that at its start, but an executable does not.
+ * `deno run` raises the limit at startup, but a compiled executable does not.
  *
  * @see https://man7.org/linux/man-pages/man2/getrlimit.2.html
  */

@@ -170,9 +170,9 @@ export interface JobOwner {
 export class Job extends BusEvent {
   readonly #owner: JobOwner;
   #answered: { readonly type: JobAnswer["type"]; readonly recorded: Promise<void> } | undefined;
-  /** The output that the group has yet to get. */
+  /** Log output not yet sent to the group. */
   #pendingOutput = NO_OUTPUT;
-  /** Runs from the first such output until the group has recorded it. */
+  /** Set while a log flush is scheduled or in flight. */
   #logTimer: Timer | undefined;
 
   /**
@@ -321,7 +321,10 @@ export class Job extends BusEvent {
   }
 }
 
-/** Returns the end of a reason. Groups keep it for days, and it may be a part of a client's request. */
+/**
+ * Truncates a reason to its tail and copies the result. Groups store reasons for days, and a substring would keep the
+ * client's whole request in memory.
+ */
 export function shortenReason(reason: string | undefined): string | undefined {
   return reason === undefined ? undefined : copyString(truncateStart(reason, MAX_REASON_LENGTH));
 }
