@@ -21,7 +21,7 @@ const MAX_RETRY_DELAY_MS = 100;
  * @param timeoutMs maximum time to wait for another process, in milliseconds
  * @returns the file, which closing unlocks; `undefined` if it is missing
  * @throws {Deno.errors.Busy} If another process has locked it.
- * @throws {NotPlainError} If it is a link or another kind of file.
+ * @throws {NotRegularFileError} If it is a link or another kind of file.
  */
 export async function openLocked(path: string, timeoutMs = LOCK_TIMEOUT_MS): Promise<Deno.FsFile | undefined> {
   for (;;) {

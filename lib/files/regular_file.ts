@@ -108,7 +108,7 @@ export function isSameInode(info: Deno.FileInfo, other: Deno.FileInfo): boolean 
 /** A file is larger than allowed. */
 export class FileTooLargeError extends Error {
   /** `"FileTooLargeError"`. */
-  override name = "TooLargeError";
+  override name = "FileTooLargeError";
   /** Size of the file in bytes. */
   readonly bytes: number;
 
@@ -122,7 +122,7 @@ export class FileTooLargeError extends Error {
 /** A path is not a regular file. */
 export class NotRegularFileError extends Error {
   /** `"NotRegularFileError"`. */
-  override name = "NotPlainError";
+  override name = "NotRegularFileError";
   /** Whether it is a directory. */
   readonly isDirectory: boolean;
 

@@ -306,7 +306,7 @@ const lastSyncByPath = new Map<string, { readonly done: Promise<void>; isWaiting
  * Resolves when the content of a file, or the names in a directory, would survive a power cut. This is a group commit:
  * all calls that come during one sync of a path share the next one. It does not block the event loop.
  *
- * @throws {NotPlainError} If it is a link to a file, a pipe, a socket or a device.
+ * @throws {NotRegularFileError} If it is a link to a file, a pipe, a socket or a device.
  */
 export function syncPath(path: string): Promise<void> {
   const last = lastSyncByPath.get(path);

@@ -189,7 +189,7 @@ export class MqttConnection implements FilterOwner, SessionOwner {
         this.#waitingSince = performance.now();
         const packet = await this.#packets.read();
         this.#waitingSince = Infinity;
-        // Handle no packet after `#end`, since nothing would cancel a new subscription.
+        // Handle no packet after `#releaseSession`, since nothing would cancel a new subscription.
         if (packet === undefined || this.#isClosing) return;
         await this.#handlePacket(packet, handlers);
       }

@@ -176,7 +176,7 @@ export class Outbox {
     return packets.send({ cmd: "pubrel", messageId, reasonCode });
   }
 
-  /** Whether a message has to wait. An acknowledgement or the end of a write then calls `#wake`. */
+  /** Whether a message has to wait. An acknowledgement or the end of a write then calls `#wakeSenders`. */
   #isFull(): boolean {
     const { packets: { backpressure }, session, fail } = this.#client;
     if (backpressure !== undefined && backpressure !== this.#awaitedDrain) {

@@ -132,7 +132,7 @@ export class ClientPublisher {
     }
     const publishing = earlier ?? publish({ ...packet, topic }, this.#client, access);
     if (qos === 2) session.awaitingPubrel.set(id, publishing);
-    // `#answer` handles a failure later. Until then, the unhandled rejection would end the process.
+    // `#acknowledge` handles a failure later. Until then, the unhandled rejection would end the process.
     publishing.catch(() => {});
     const bytes = estimateMessageBytes(packet);
     this.#publishingBytes += bytes;

@@ -123,7 +123,7 @@ export class ClientConnection {
     return this.#hasOpened && !this.#hasEnded;
   }
 
-  /** Sends a frame. Drops it if the socket is closing: `ended` is about to be called. */
+  /** Sends a frame. Drops it if the socket is closing: `onClose` is about to be called. */
   send(text: string): void {
     const socket = this.#socket;
     if (!this.isOpen || socket === undefined) return;
@@ -250,7 +250,7 @@ export class ClientConnection {
     }, ms);
   }
 
-  /** Closes it, and reports the reason to `ended`. */
+  /** Closes it, and reports the reason to `onClose`. */
   fail(reason: string, details: Pick<CloseInfo, "code" | "status"> = {}): void {
     if (this.#hasEnded) return;
     const opened = this.#hasOpened;

@@ -186,7 +186,7 @@ export class Topology {
     return slots.flatMap(({ master, replicas }) => [master, ...replicas]).map((node) => resolveNodeHost(seed, node));
   }
 
-  /** Returns the primary server, and calls `lose` when the Sentinels choose another one. */
+  /** Returns the primary server, and calls `onLost` when the Sentinels choose another one. */
   async #watchPrimary(seed: ConnectedNode, clients: DisposableStack, onLost: LossHandler): Promise<Host> {
     seed.client.destroy();
     const sentinel = createSentinel({

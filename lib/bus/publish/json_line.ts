@@ -1,6 +1,6 @@
 /**
- * An event that is to be published, as JSON on a line: `{"topic","payload"}`, or what {@linkcode jsonOf} and
- * {@linkcode base64JsonOf} have written. So the events of one bus can be published on another.
+ * An event that is to be published, as JSON on a line: `{"topic","payload"}`, or what {@linkcode encodeEventJson} and
+ * {@linkcode encodeEventBase64Json} have written. So the events of one bus can be published on another.
  *
  * @module
  */

@@ -20,7 +20,7 @@ import { type LogFormat, setLogFormat } from "../output/log.ts";
 export type SandboxReport<Ready> = { readonly ready: Ready } | { readonly ended: number };
 
 /** The first message to the worker. */
-type LogStart<Settings> = [string, ServedBus, Settings, ProxyVariables, LogFormat?, MessagePort?];
+type StartMessage<Settings> = [string, ServedBus, Settings, ProxyVariables, LogFormat?, MessagePort?];
 
 /** The bus that a server serves. */
 export interface ServedBus {
@@ -65,7 +65,7 @@ export function serveSandboxed<Settings, Ready = void>(
   globalThis.addEventListener("message", async (event) => {
     if (!(event instanceof MessageEvent)) return;
     const [port] = event.ports;
-    const [commandName, served, settings, proxies, log, shutDown]: LogStart<Settings> = event.data;
+    const [commandName, served, settings, proxies, log, shutDown]: StartMessage<Settings> = event.data;
     if (shutDown !== undefined) delegateShutDown(shutDown);
     cacheProxyVariables(proxies);
     setLogFormat(log);

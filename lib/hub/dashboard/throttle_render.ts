@@ -9,7 +9,7 @@
 let lastFrameTime = -Infinity;
 
 /**
- * Returns a function that makes `draw` run before the next free frame, once, however often it is called until then.
+ * Returns a function that makes `render` run before the next free frame, once, however often it is called until then.
  *
  * @param render sets the signals of the part
  * @param getIntervalMs returns the minimum time until the next call, in milliseconds

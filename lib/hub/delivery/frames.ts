@@ -20,7 +20,7 @@ export interface Frame {
   readonly bytes: number;
   /** When the event was published; `undefined` for other messages, and for copies. */
   readonly time: string | undefined;
-  /** Number of slow clients that it is queued for. Only `UnreadFrames` changes it. */
+  /** Number of slow clients that it is queued for. Only `BacklogBudget` changes it. */
   queues: number;
 }
 

@@ -44,7 +44,7 @@ export class SendQueue implements BudgetedQueue {
   #frames: readonly Frame[] = NO_FRAMES;
   /** Whether no other queue shares the list. */
   #ownsList = false;
-  /** Whether the last flush has left some frames, so that all of them are in `#unread`. */
+  /** Whether the last flush has left some frames, so that all of them are in `#backlogBudget`. */
   #isBacklogged = false;
   /** Number of the frames that the socket has received. */
   #writtenCount = 0;

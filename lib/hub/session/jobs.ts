@@ -60,8 +60,8 @@ export class SessionJobs {
   /** Determines why new permissions do not allow one of the client's groups. */
   *findAccessRefusal(access: Access): SlicedTask<string | undefined> {
     for (const { jobs } of this.#workers.values()) {
-      const findAccessRefusal = findJoinRefusal(access, jobs.request);
-      if (findAccessRefusal !== undefined) return findAccessRefusal;
+      const refusal = findJoinRefusal(access, jobs.request);
+      if (refusal !== undefined) return refusal;
       yield;
     }
     return undefined;

@@ -43,7 +43,7 @@ export class FrameReader extends ReadBuffer {
   }
 }
 
-/** Bytes of queued output above which `room` makes the sender wait. */
+/** Bytes of queued output above which `backpressure` makes the sender wait. */
 const HIGH_WATER_BYTES = 256 * 1024;
 
 /** Bytes of a buffer that short writes share. To allocate one takes longer than to encode a message. */

@@ -57,7 +57,7 @@ export class SocketFile implements Disposable {
     }
   }
 
-  /** The directory that the socket is made in. `put()` removes it. */
+  /** The directory that the socket is made in. `linkIntoPlace()` removes it. */
   get directory(): string {
     return this.#directory;
   }

@@ -27,7 +27,7 @@ export function createLogDirectory(catalog: EventCatalog, stat: Stat): Directory
     stat,
     entries: {
       // It would take a listing to check whether a day has events. Without any, its directory is empty.
-      // deno-lint-ignore require-await -- ChangingEntries requires a promise
+      // deno-lint-ignore require-await -- DynamicEntries requires a promise
       async get(name) {
         return DAY_PATTERN.test(name) && normalizeTime(`${name}T00:00Z`) !== undefined
           ? createDayDirectory(catalog, name)

@@ -48,7 +48,7 @@ export function createWorkDirectory(bus: Bus, stat: Stat): Directory {
   return {
     stat,
     entries: {
-      // deno-lint-ignore require-await -- ChangingEntries requires a promise
+      // deno-lint-ignore require-await -- DynamicEntries requires a promise
       async get(name) {
         const isJson = name.endsWith(JSON_SUFFIX);
         const group = isJson ? name.slice(0, -JSON_SUFFIX.length) : name;

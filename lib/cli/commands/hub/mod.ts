@@ -270,7 +270,7 @@ function checkProxy(text: string): string {
  *
  * @param path a file that can be read
  * @param limit the number to stop at
- * @returns the number of files, at most `most`
+ * @returns the number of files, at most `limit`
  */
 function countFreeDescriptors(path: string, limit: number): number {
   using files = new DisposableStack();
