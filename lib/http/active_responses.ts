@@ -23,7 +23,7 @@ export interface ActiveResponse {
   /** Age of the oldest event that the client has yet to be sent, in milliseconds. */
   readonly behindMs?: number;
   /**
-   * Ends it.
+   * Ends the response.
    *
    * @param reason for the client, if there is one
    */

@@ -281,7 +281,7 @@ class RecordSource {
   #lastEventTime = formatEpochMs(Date.now());
   /** Number of events that have been returned. */
   #returnedCount = 0;
-  /** Value of `#returned` at the last call of {@linkcode takeCount}, and the time of the first event since then. */
+  /** Value of `#returnedCount` at the last call of {@linkcode takeCount}, and the time of the first event since then. */
   #reportedCount = 0;
   #firstTime: string | undefined;
   #ended = false;

@@ -46,7 +46,7 @@ export interface Login {
    * Watches for permission changes.
    *
    * @param listener receives changed permissions, or `undefined` and a reason when there are none any more
-   * @returns a function that stops it
+   * @returns a function that removes the listener
    */
   readonly watchAccess: (listener: AccessListener) => () => void;
 }

@@ -179,7 +179,7 @@ export class ClientSubscriber {
     const added = [...states].filter(([filter]) => !this.#active.has(filter));
     this.#client.host.filters.add(added.length);
     await mapInTimeSlices(added, async ([filter, state]) => {
-      // After `end`, nothing would cancel it.
+      // Start no subscription after `end`: nothing would cancel it.
       if (this.#hasEnded) return;
       const subscription = new ClientSubscription(state, this.#client, this.#outbox);
       this.#active.set(filter, subscription);

@@ -144,7 +144,7 @@ export class NinepClient implements AsyncDisposable {
       }
       client.#iounit = msize - IOHDRSZ;
       const attach = (aname: string) => client.#call("Tattach", { fid: ROOT_FID, afid: NOFID, uname: "ollie", aname });
-      // The server of another program has no such tree.
+      // Fall back to the default tree: only Ollie's server knows this aname.
       await attach(CODES_ANAME).catch((error) => error instanceof NinepError ? attach("") : Promise.reject(error));
       return client;
     } catch (error) {
@@ -352,7 +352,7 @@ export class NinepClient implements AsyncDisposable {
       return;
     }
     if (!pending.isFlushing) this.#pending.delete(message.tag);
-    // The next frame overwrites this one.
+    // Copy the data: the next frame overwrites the read buffer.
     pending.resolve(message.type === "Rread" ? { ...message, data: message.data.slice() } : message);
   }
 

@@ -335,7 +335,7 @@ function createUpgradeRefusal(incoming: IncomingMessage): ServerResponse {
   return outgoing.once("finish", () => socket.end().resume());
 }
 
-/** Sends a response, and its body as it is produced. Cancels a body of unknown length when `gone` is aborted. */
+/** Sends a response, and its body as it is produced. Cancels a body of unknown length when `disconnected` is aborted. */
 async function sendResponse(
   { status, headers, body }: Response,
   outgoing: ServerResponse,

@@ -247,7 +247,7 @@ export class Session implements ReplySink, MemoryOwner {
 
   /** Cancels all requests and clunks all fids. */
   #reset(): void {
-    // First, so that late answers of the files find no request.
+    // Clear the requests first, so that late answers of the files find no request.
     this.#calls.clear();
     for (const fid of this.#pendingWalks.keys()) this.#unblockFid(fid);
     this.#filesClosed = Promise.all([this.#filesClosed, this.#closeFiles(this.#fids.takeAll())]);
