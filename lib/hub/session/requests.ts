@@ -259,7 +259,7 @@ export class ClientRequests implements FilterOwner {
       if (bytes > maxMessageBytes) {
         throw new EnvelopeError(`this message is too large: ${maxMessageBytes} bytes are allowed`, { code: "refused" });
       }
-      envelope = parseEnvelope(decodeMessage(data));
+      envelope = parseEnvelope(decodeClientMessage(data));
       if (isControl(envelope)) return this.session.isOpen ? this.#handleControl(envelope) : undefined;
       this.#publish(envelope, bytes + EVENT_OVERHEAD_BYTES);
     } catch (error) {
@@ -420,7 +420,7 @@ function parseTrailingRef(data: unknown): number | undefined {
   return ref === undefined ? undefined : Number(ref);
 }
 
-function decodeMessage(data: unknown): string {
+function decodeClientMessage(data: unknown): string {
   if (typeof data === "string") return data;
   if (!(data instanceof ArrayBuffer || ArrayBuffer.isView(data))) throw new EnvelopeError("this is not text");
   try {

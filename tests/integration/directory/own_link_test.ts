@@ -3,9 +3,9 @@ import assert from "node:assert/strict";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 const PROGRAM = `
-  import { followOwnLink } from "${import.meta.resolve("../../../lib/files/trusted_symlink.ts")}";
+  import { resolveTrustedSymlink } from "${import.meta.resolve("../../../lib/files/trusted_symlink.ts")}";
   try {
-    console.log(Deno.readTextFileSync(followOwnLink(Deno.args[0])));
+    console.log(Deno.readTextFileSync(resolveTrustedSymlink(Deno.args[0])));
   } catch (error) {
     console.log(error.message);
   }`;

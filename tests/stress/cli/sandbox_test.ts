@@ -131,7 +131,7 @@ Deno.test("a server whose bus discovers hosts prevents each attempt but those on
 
 Deno.test("only ollie work and ollie doctor can start a program", async () => {
   using bundle = temporaryDirectory();
-  const program = bundleWith(bundle.path, 'new Deno.Command("true").outputSync();', ["printAnswer"]);
+  const program = bundleWith(bundle.path, 'new Deno.Command("true").outputSync();', ["printResult"]);
   for (const name of await subcommandNames()) {
     await using help = new Running([...program, name, "--help"]);
     assert.match(
