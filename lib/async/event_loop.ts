@@ -109,7 +109,7 @@ const macrotasks = new MacrotaskQueue(MAX_BURST_MS);
 /** Functions that resume waiting work. The work that has waited longest comes first. */
 const waiters = new Queue<() => void>();
 
-/** The same for work that has a long step to do. */
+/** Functions that resume the tasks that wait for a long step. */
 const longStepWaiters = new Queue<() => void>();
 
 /** When the next long step may begin while other work waits, on the clock of `performance.now()`. */

@@ -19,7 +19,7 @@ const NETWORK_FILE_SYSTEM_TYPES = [
 
 /** Whether other machines may change a file or a directory. SQLite cannot share memory with them. */
 export function isOnNetworkFileSystem(path: string, { dev }: Deno.FileInfo): boolean {
-  // A disk has a major device number. It takes 28 ms to load node:fs.
+  // Skip statfs for a local disk, which has a major device number: loading node:fs takes 28 ms.
   if (Deno.build.os !== "linux" || (dev & 0xfff00) !== 0) return false;
   if (Deno.permissions.querySync({ name: "sys", kind: "statfs" }).state !== "granted") return false;
   return NETWORK_FILE_SYSTEM_TYPES.includes(globalThis.process.getBuiltinModule("node:fs").statfsSync(path).type >>> 0);

@@ -205,7 +205,7 @@ export function removeQuietly(path: string): void {
 // Directories and lock files.
 
 /**
- * Creates a directory durably, unless the name is taken. It never has its name with the wrong permissions, even if
+ * Creates a directory durably, unless the name is taken. It never appears with the wrong permissions, even if
  * this process is killed.
  */
 export function createDirectory(path: string, permissions: Permissions): void {

@@ -12,7 +12,7 @@
 import { Cron, CronPattern } from "npm:croner@^11.2.0";
 import { errorMessage } from "../runtime/errors.ts";
 
-/** A field for years would let a recurring event end by itself. */
+/** Excludes the year field, which would let a recurring event end by itself. */
 const CRON_MODE = "5-or-6-parts";
 
 const MAX_EXPRESSION_LENGTH = 500;
