@@ -130,7 +130,7 @@ export class QueuedSubscription implements SpokeSubscription {
       this.#queuedCharacters <= MAX_QUEUED_CHARACTERS || (this.#options.from ?? "now") === "now" ||
       received.position === undefined
     ) return;
-    // Other subscriptions share the connection, so this one leaves it, and the bus keeps its events meanwhile.
+    // Unsubscribe, and resume from this position later. Pausing the shared connection would stall other subscriptions.
     this.#pausedAt = received.position;
     this.#client.unsubscribe(this.#subscriber);
   }

@@ -91,14 +91,14 @@ async function findLastEvent(bus: Bus, topic: string): Promise<BusEvent | undefi
   return last;
 }
 
-/** Waits for an event that the client wants. */
+/** Waits for the first event that satisfies `predicate`. */
 async function waitForNextEvent(
   bus: Bus,
   topic: string,
   predicate: (event: BusEvent) => boolean,
   signal: AbortSignal,
 ): Promise<BusEvent | undefined> {
-  // It may have come since the last one was read.
+  // The subscription replays the latest event, so an event published since `findLastEvent` returned is not missed.
   for await (const event of subscribe(bus, topic, { signal })) {
     if (predicate(event)) return event;
   }
