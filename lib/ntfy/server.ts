@@ -69,7 +69,7 @@ export class NtfyServer {
   readonly #responses: ActiveResponses;
   readonly #memory: MemoryBudget;
   readonly #access: ClientAccess;
-  /** Two messages that replace the same scheduled one at once would both stay. */
+  /** Serializes replacements; otherwise two that replace the same scheduled message would both stay. */
   readonly #replaceMutex = new Semaphore(1);
 
   /** @param options the bus, and which clients may use it */

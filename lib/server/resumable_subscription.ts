@@ -72,7 +72,7 @@ class SubscriptionWithEnd implements ResumableSubscription {
     // A client without a position begins anew, unless it has had retained events.
     this.end = hasPosition || from === "retained" ? end : undefined;
     this.#events = bus.subscribe(filters, { from, until, resumable: true, ...callbacks });
-    // Search once it is ready, so that the search covers every stored event that it can return.
+    // Search once the subscription is ready, to cover every stored event that it can return.
     this.ready = this.#events.ready.then(async () => {
       if (hasPosition && end !== undefined) await this.#findStopId(bus, filters);
       this.end ??= await this.#findEnd(bus, filters);

@@ -123,7 +123,7 @@ export class EventStream implements OpenFile {
     this.#reads.fail(createClosedError());
   }
 
-  /** It takes 20 ms to subscribe with ten thousand filters. */
+  /** Yields first if needed: subscribing with ten thousand filters takes 20 ms. */
   async #subscribeInTimeSlice(): Promise<void> {
     if (isTimeSliceOver()) await yieldToEventLoop();
     if (this.#isClosed) throw createClosedError();
