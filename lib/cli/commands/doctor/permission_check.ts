@@ -98,7 +98,7 @@ async function* walk(
       if (info.isDirectory && !TEMPORARY_DIRECTORY.test(path)) yield* walk(bus, listDirectory(bus, path));
     }
   } catch (error) {
-    // The check of the directory itself reports that.
+    // Skip an unreadable or removed directory. The caller has already checked its mode.
     if (!(error instanceof Deno.errors.PermissionDenied || error instanceof Deno.errors.NotFound)) throw error;
   }
 }

@@ -62,7 +62,7 @@ function describeOtherLines(failedLine: number, error: Error): string {
  * @param bus `undefined` for a directory
  */
 export async function createJsonParser(bus: Bus | undefined): Promise<(line: Uint8Array) => SeriesEvent> {
-  // The first line reports a bus that is unavailable.
+  // Ping to get the capabilities. Ignore a failure, which publishing the first line reports.
   await bus?.ping().catch(() => {});
   if (bus === undefined || bus.capabilities.headers) return parseJsonLine;
   return (line) => ({ ...parseJsonLine(line), time: undefined });

@@ -253,7 +253,7 @@ async function terminateProcesses(find: () => number[] | undefined | Promise<num
     const elapsed = performance.now() - start;
     if (isKilled && elapsed > TERMINATION_TIMEOUT_MS) return false;
     isKilled = elapsed > SIGTERM_GRACE_MS;
-    // A process that appears later may be a part of another one's cleanup.
+    // Send SIGTERM only on the first poll: a later process may belong to another one's cleanup.
     const signals: Deno.Signal[] = isKilled ? ["SIGKILL"] : polls === 0 ? ["SIGTERM", "SIGCONT"] : [];
     for (const signal of signals) for (const pid of pids) sendSignal(pid, signal);
     await sleep(Math.min(maxDelayMs, minDelayMs * 2 ** polls));

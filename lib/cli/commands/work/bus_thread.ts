@@ -76,7 +76,7 @@ const warn = throttleLog((message) => logLine("ollie work", message, { level: "w
  * @throws {BusError} If the worker cannot continue.
  */
 async function relayJobs(bus: Bus, { settings, port }: StartWorkerMessage): Promise<number | undefined> {
-  // Each job needs the identity. A server may be back in a moment, but a directory stays as it is.
+  // Each job needs the identity. Fail early only for a directory, since the failure of a server may be transient.
   if (bus instanceof DirectoryBus) await bus.identity();
   const countDeadJobs = settings.drains ? await beginDrain(bus, settings.group) : undefined;
   const session = new JobSession(bus, settings);
@@ -103,7 +103,7 @@ async function relayJobs(bus: Bus, { settings, port }: StartWorkerMessage): Prom
     }
     if (signal.aborted) return { type: "release" };
     signal.addEventListener("abort", () => postReport(port, { type: "aborted", name }));
-    // The bus may still need its own copy.
+    // Transfer a copy of the payload, since the bus may still use the original.
     const payload = job.payload.slice();
     postReport(port, { type: "job", name, key, attempt, event: { id, time, topic, payload, headers } }, payload.buffer);
     const result = await new Promise<HandlerResult>((resolve) => pending.set(name, resolve));

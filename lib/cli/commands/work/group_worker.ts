@@ -60,7 +60,7 @@ export async function runWorker(
       // The job may have been in flight when the user cancelled the commands.
       if (!cancelled.aborted) result = await handle(job, key);
     } catch (error) {
-      // The next job would meet the same failure.
+      // Stop the worker, since the next job would fail in the same way.
       failure ??= error;
       send("stop");
     }
@@ -87,7 +87,7 @@ export async function runWorker(
   });
 
   const { error, died } = await ended;
-  // The commands of lost jobs are being ended.
+  // Wait for the commands of lost jobs, which are still being terminated.
   await Promise.all(Array.from(running.values(), ({ answered }) => answered));
   listenerScope.abort();
   port.close();

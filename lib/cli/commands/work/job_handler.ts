@@ -160,7 +160,7 @@ export class JobHandler {
     const count = (this.#temporaryFailures.get(id) ?? 0) + 1;
     this.#temporaryFailures.delete(id);
     this.#temporaryFailures.set(id, count);
-    // Other workers may have finished the oldest ones.
+    // Evict the oldest entry: jobs that other workers finish would otherwise stay in the map.
     const [oldest] = this.#temporaryFailures.keys();
     if (this.#temporaryFailures.size > MAX_TRACKED_JOBS) this.#temporaryFailures.delete(oldest);
     return computeJobBackoffMs(count, { ...this.#handler.options, retries: Infinity }) ?? 0;

@@ -152,7 +152,7 @@ function findHandler(
   address: string,
 ): Handler | { readonly directory: string } {
   const files = locateBus(address);
-  // This only refuses another bus. The handler has the value.
+  // Only check that the bus supports --no-sync. `parseHandler` reads the value.
   parseSync(values, files);
   if (handlers === undefined) {
     if (command.length === 0) throw new UsageError("name the command after --");

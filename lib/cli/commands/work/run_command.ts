@@ -42,7 +42,7 @@ export interface RunCommandOptions {
   readonly log: (text: string) => void;
   /** Maximum time that it may take, in milliseconds. Then it is ended, with all programs that it has started. */
   readonly timeoutMs: number | undefined;
-  /** Ends it in the same way. */
+  /** Terminates the command and its descendants when aborted. */
   readonly signal: AbortSignal;
 }
 
@@ -155,7 +155,7 @@ class OutputPipe implements Disposable {
    * @param aborted ends the wait for a slow reader of this process's output
    */
   async drain(aborted: Promise<unknown>): Promise<void> {
-    // The time for that reader does not count. One more read empties the pipe.
+    // Exclude the wait for a slow reader from the drain timeout. One more read empties the pipe.
     await Promise.race([this.#pendingWrite, aborted]);
     await waitAtMost(DRAIN_TIMEOUT_MS, this.#reading);
     await Promise.race([this.#pendingWrite, aborted]);
@@ -170,7 +170,7 @@ class OutputPipe implements Disposable {
       using exitPipe = reader;
       this.#children.start(["/bin/sh", "-c", DISCARD_OUTPUT_SCRIPT], environment, { 0: this.#reader, 3: exitPipe });
     } catch (error) {
-      // The job is done, and must not be repeated for this.
+      // Only warn: throwing would retry a job that has succeeded.
       logLine("ollie work", `cannot keep the output of a daemon open: ${errorReason(error)}`, { level: "warning" });
     }
   }
