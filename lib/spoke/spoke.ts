@@ -94,7 +94,7 @@ interface Registration {
   readonly capture: boolean;
   /** The listener on the underlying `EventTarget`: a wrapper, if it was added with `once`. */
   readonly installedListener: AnyListener;
-  /** The signal that removes it, and how. */
+  /** Aborting this signal calls `onAbort`, which removes the listener. */
   readonly signal: AbortSignal | undefined;
   readonly onAbort: () => void;
 }

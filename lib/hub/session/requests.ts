@@ -286,7 +286,7 @@ export class ClientRequests implements FilterOwner {
 
   *#handleControl(envelope: Envelope): SlicedTask {
     const { type, payload, ref } = envelope;
-    // The request concerns the events that come after it.
+    // Distribute pending events first, so that the request affects only later events.
     this.#context.scheduler.distribute();
     try {
       const action = JOB_ACTIONS.find((name) => type === `__${name}`);

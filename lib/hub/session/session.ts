@@ -74,7 +74,7 @@ export class ClientSession implements HubConnection {
    * thousands of filters.
    */
   areFiltersAuthorized = true;
-  /** The filters whose events the fan-out delivers. Only it changes them. */
+  /** The filters whose events the fan-out delivers. Only the fan-out changes this set. */
   readonly liveFilters = new Set<string>();
   /** Lists the filters that are in replays. The subscriptions of the client set it. */
   listReplayedFilters: () => Iterable<string> = () => [];
@@ -291,7 +291,7 @@ export class ClientSession implements HubConnection {
     this.sendFrame(createControlFrame(type, payload));
   }
 
-  /** Does the same with a message that several clients receive. */
+  /** Sends an encoded frame, after the events that came before it. */
   sendFrame(frame: Frame): void {
     this.#context.scheduler.distribute();
     this.#send(frame);
