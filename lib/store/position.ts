@@ -13,7 +13,7 @@ export interface ReplayRange {
   readonly upTo: number;
   /** Whether it has only the last event of each topic. */
   readonly isLatest?: boolean;
-  /** The date of its first event, as `keyBefore` returns it, and the number of that event. */
+  /** The date of its first event, as `toKeyPrefix` returns it, and the number of that event. */
   readonly floor?: { readonly time: string; readonly seq: number };
 }
 

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { extractRawMember } from "../../lib/encoding/json.ts";
 
-Deno.test("textOfMember returns the text of a member unchanged", () => {
+Deno.test("extractRawMember returns the text of a member unchanged", () => {
   for (
     const [text, expected] of [
       ['{"a":1.0}', "1.0"],

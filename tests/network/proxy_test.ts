@@ -6,7 +6,7 @@ function variableFor(url: string, variables: ProxyVariables): string | undefined
   return selectProxy(new URL(url), variables)?.variable;
 }
 
-Deno.test("proxyFor prefers the variable of the scheme to ALL_PROXY, and capitals to small letters", () => {
+Deno.test("selectProxy prefers the variable of the scheme to ALL_PROXY, and capitals to small letters", () => {
   const orders = [
     [["ws://hub", "http://hub"], ["HTTP_PROXY", "http_proxy", "ALL_PROXY", "all_proxy"], "HTTPS_PROXY"],
     [["wss://hub", "https://hub"], ["HTTPS_PROXY", "https_proxy", "ALL_PROXY", "all_proxy"], "HTTP_PROXY"],
@@ -19,13 +19,13 @@ Deno.test("proxyFor prefers the variable of the scheme to ALL_PROXY, and capital
   }
 });
 
-Deno.test("proxyFor returns no proxy for this machine", () => {
+Deno.test("selectProxy returns no proxy for this machine", () => {
   for (const host of ["localhost", "hub.localhost", "127.0.0.1", "127.8.9.10", "[::1]"]) {
     assert.equal(variableFor(`wss://${host}:8080`, { ALL_PROXY: "proxy" }), undefined, host);
   }
 });
 
-Deno.test("proxyFor returns no proxy for the hosts of NO_PROXY", () => {
+Deno.test("selectProxy returns no proxy for the hosts of NO_PROXY", () => {
   const cases: readonly (readonly [entries: string, exempt: readonly string[], proxied: readonly string[]])[] = [
     ["*", ["hub", "10.0.0.1"], []],
     ["a.org, Example.COM", ["example.com", "hub.example.com", "example.com."], ["myexample.com", "com"]],
@@ -44,7 +44,7 @@ Deno.test("proxyFor returns no proxy for the hosts of NO_PROXY", () => {
   }
 });
 
-Deno.test("proxyFor ignores HTTP_PROXY in a CGI script", () => {
+Deno.test("selectProxy ignores HTTP_PROXY in a CGI script", () => {
   assert.equal(variableFor("ws://hub", { REQUEST_METHOD: "GET", HTTP_PROXY: "visitor" }), undefined);
   assert.equal(variableFor("ws://hub", { REQUEST_METHOD: "GET", http_proxy: "proxy" }), "http_proxy");
 });

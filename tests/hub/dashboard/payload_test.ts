@@ -9,7 +9,7 @@ function envelope(payload: string | Uint8Array): string {
   return formatEnvelope({ topic: "color", payload: bytes });
 }
 
-Deno.test("payloadLine shows a payload on one line, as it is on the bus", () => {
+Deno.test("formatPayloadPreview shows a payload on one line, as it is on the bus", () => {
   const lines = {
     "red": "red",
     '"red"': '"red"',

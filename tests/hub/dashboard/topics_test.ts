@@ -27,7 +27,7 @@ Deno.test("the rate of a topic covers the last ten seconds", () => {
   assert.equal(rate(), 0);
 });
 
-Deno.test("countsOf returns the live events of each of the last sixty seconds", () => {
+Deno.test("getCountHistory returns the live events of each of the last sixty seconds", () => {
   const topics = new Topics(100, 0);
   for (let second = 0; second < 70; second++) {
     topics.advance(second);
@@ -54,7 +54,7 @@ Deno.test("Topics keeps the topics of the latest events, up to its maximum", () 
   assert.deepEqual(names, ["busy", "topic-999", "topic-998"]);
 });
 
-Deno.test("the function `firstOf` returns the first topics of the whole order", () => {
+Deno.test("the function `selectTopTopics` returns the first topics of the whole order", () => {
   const topics = new Topics(10_000, 0);
   for (let i = 0; i < 5000; i++) topics.add(event(`t${(i * 7919) % 1000}`, i), i % 3 === 0);
   topics.advance(1);
