@@ -3,7 +3,6 @@ import assert from "node:assert/strict";
 import type { PublishOptions } from "../bus/bus.ts";
 import type { Capabilities } from "../bus/capabilities.ts";
 import { trySubscribe } from "../bus/subscription/probe.ts";
-import { RefusedEventError } from "../errors/bus_error.ts";
 import { type Backend, testOn } from "./backend.ts";
 import { take } from "./support/reading.ts";
 
@@ -29,7 +28,7 @@ export function testCapabilities(backend: Backend): void {
       const payload = Object.keys(options).join();
       const publish = () => bus.publish("n", payload, options);
       if (!bus.capabilities[capability]) {
-        await assert.rejects(publish, RefusedEventError, payload);
+        await assert.rejects(publish, { name: "RefusedEventError", code: "unsupported" }, payload);
         continue;
       }
       const published = await publish();

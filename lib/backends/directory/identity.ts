@@ -26,17 +26,14 @@ export function readOrCreateIdentity(busPath: string): string {
   try {
     const text = ignoreNotFound(() => readIdentityFile(path)) ?? createIdentityFile(busPath, path);
     const identity = text.trim();
-    if (!isIdentity(identity)) {
-      throw new Error("it does not have 32 hexadecimal digits; remove it to get a new identity");
-    }
+    if (!isIdentity(identity)) throw new SyntaxError("it does not have 32 hexadecimal digits");
     return identity;
   } catch (error) {
+    const remedy = error instanceof SyntaxError ? "; remove it to get a new identity" : "";
     throw new BusError(
       toErrorCode(error),
-      `cannot read the identity of ${busPath} from ${path}: ${errorReason(error, busPath)}`,
-      {
-        cause: error,
-      },
+      `cannot read the identity of ${busPath} from ${path}: ${errorReason(error, busPath)}${remedy}`,
+      { cause: error },
     );
   }
 }

@@ -11,10 +11,19 @@ import { errorMessage, errorReason, formatCauseChain, formatMissingPermission } 
 import type { RedisAddress } from "./address.ts";
 import { ErrorReply } from "./library.ts";
 
+type SocketFailure = "closed" | "timeout";
+
 /** The connection is lost, or the server is not ready. The caller tries again with another connection. */
 export class ConnectionLostError extends Error {
   /** `"ConnectionLostError"`. */
   override name = "ConnectionLostError";
+  /** How the socket has failed, if that decides the remedy. */
+  readonly kind: SocketFailure | undefined;
+
+  constructor(message: string, options?: ErrorOptions & { readonly kind?: SocketFailure | undefined }) {
+    super(message, options);
+    this.kind = options?.kind;
+  }
 }
 
 /**
@@ -27,18 +36,15 @@ const TRANSIENT_REPLY =
 /** Replies to a user without a right. A script does not report this by its code, and Valkey has another text. */
 export const FORBIDDEN_REPLY = /^(NOPERM|ERR The user executing the script can't|ERR ACL failure in script)/;
 
-const CLOSED_REASON = "it has closed the connection";
-const TIMEOUT_REASON = "it does not answer";
-
 /** Errors of the library and of sockets, each in plain words. */
-const NETWORK_REASONS: readonly (readonly [error: RegExp, reason: string])[] = [
+const NETWORK_REASONS: readonly (readonly [error: RegExp, reason: string, kind?: SocketFailure])[] = [
   [/ECONNREFUSED/, "connection refused"],
   [/ENOENT/, "there is no such socket"],
   [/ENOTDIR/, "there is no such socket; a key follows its path as ?key=KEY"],
   [/EACCES/, "permission denied"],
   [/ENOTFOUND|EAI_AGAIN/, "its host name is not known"],
-  [/ECONNRESET|EPIPE|Socket closed unexpectedly/, CLOSED_REASON],
-  [/ETIMEDOUT|Connection timeout|Socket timeout/, TIMEOUT_REASON],
+  [/ECONNRESET|EPIPE|Socket closed unexpectedly/, "it has closed the connection", "closed"],
+  [/ETIMEDOUT|Connection timeout|Socket timeout/, "it does not answer", "timeout"],
   [/Unknown RESP type/, "it is not a Redis server"],
   [/no valid master node/, "the Sentinels report that the primary server is down"],
 ];
@@ -74,20 +80,23 @@ export function classifyError(error: unknown, address: RedisAddress): BusError |
     const reason = refusedHost === undefined ? errorReason(error) : formatMissingPermission("net", refusedHost);
     return new BusError("failed", `cannot connect to ${address.redacted}: ${reason}`, { cause: error });
   }
-  const [, reason] = NETWORK_REASONS.find(([pattern]) => pattern.test(formatCauseChain(error))) ?? [];
-  return new ConnectionLostError(explainCertificateError(error) ?? reason ?? errorReason(error), { cause: error });
+  const [, reason, kind] = NETWORK_REASONS.find(([pattern]) => pattern.test(formatCauseChain(error))) ?? [];
+  return new ConnectionLostError(explainCertificateError(error) ?? reason ?? errorReason(error), {
+    cause: error,
+    kind,
+  });
 }
 
 /**
  * Returns the remedy for a failed connection, or an empty text. The scheme of the address may be the cause: Redis
  * closes a plain connection at its port for TLS, and mostly ignores a handshake at its plain port.
  */
-export function suggestRemedy({ message, cause }: ConnectionLostError, { tls, servers }: RedisAddress): string {
+export function suggestRemedy({ kind, cause }: ConnectionLostError, { tls, servers }: RedisAddress): string {
   const isTcp = servers.every((server) => "host" in server);
-  if (message === TIMEOUT_REASON && !(isTcp && tls)) return `; ${NO_RESPONSE_REMEDY}`;
+  if (kind === "timeout" && !(isTcp && tls)) return `; ${NO_RESPONSE_REMEDY}`;
   if (!isTcp) return "";
-  if (!tls) return message === CLOSED_REASON ? "; if it requires TLS, write rediss in place of redis" : "";
-  const mayBePlain = message === TIMEOUT_REASON || isNonTlsResponse(cause);
+  if (!tls) return kind === "closed" ? "; if it requires TLS, write rediss in place of redis" : "";
+  const mayBePlain = kind === "timeout" || isNonTlsResponse(cause);
   return mayBePlain ? "; if it does not speak TLS, write redis in place of rediss" : "";
 }
 

@@ -79,9 +79,9 @@ export const JSON_LINES: StreamFormat = {
     const { at, time, reason } = toGapReport(gap, isPrivate);
     return toLine(encodeTerminalSafeJson(JSON.stringify({ id: at || undefined, time, gap: reason })), position);
   },
-  error(_code, reason, event, position) {
+  error(code, reason, event, position) {
     return toLine(
-      encodeTerminalSafeJson(JSON.stringify({ id: event?.id, time: event?.time, error: reason })),
+      encodeTerminalSafeJson(JSON.stringify({ id: event?.id, time: event?.time, error: reason, code })),
       position,
     );
   },

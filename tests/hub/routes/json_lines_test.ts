@@ -272,7 +272,8 @@ Deno.test("an event that cannot be read is a line with the error", async () => {
   make(served.path, names, "x");
   Deno.truncateSync(`${served.path}/events/${names[0]}`, 11 * 1024 * 1024);
   const [unreadable, event] = await readLines(`${served.url}/sub/n?replay=all&until=now`);
-  assert.deepEqual(Object.keys(unreadable), ["id", "time", "error", "position"]);
+  assert.deepEqual(Object.keys(unreadable), ["id", "time", "error", "code", "position"]);
+  assert.equal(unreadable.code, "unreadable");
   assert.match(String(unreadable.error), /its payload has 11534336 bytes/);
   assert.deepEqual([unreadable.id, event.id], names);
 });

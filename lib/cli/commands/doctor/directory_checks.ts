@@ -122,7 +122,7 @@ function checkIdentity(path: string): Finding | undefined {
   try {
     if (hasIdentity(path)) readOrCreateIdentity(path);
   } catch (error) {
-    const reason = errorReason(error instanceof Error ? error.cause : error, path).replace(/;.*/s, "");
+    const reason = errorReason(error instanceof Error ? error.cause : error, path);
     return problem("id", `cannot read ${path}/id: ${reason}`, "restore it, or remove it to get a new identity");
   }
 }
