@@ -27,13 +27,13 @@ export class ConnectionLostError extends Error {
 }
 
 /**
- * Replies of a server that is starting, stopping, busy or full of clients, waits for its replicas, or is moving the key
- * to another server. The same command succeeds later, or at another server.
+ * Error replies that are worth a retry: the server is temporarily unavailable, lacks replicas, has too many clients,
+ * or is migrating the key.
  */
 const TRANSIENT_REPLY =
   /^(LOADING|BUSY|TRYAGAIN|CLUSTERDOWN|MASTERDOWN|NOREPLICAS|UNBLOCKED|ERR max number of clients)\b/;
 
-/** Replies to a user without a right. A script does not report this by its code, and Valkey has another text. */
+/** ACL denials. Inside a script they begin with `ERR`, not `NOPERM`, and Redis and Valkey word them differently. */
 export const FORBIDDEN_REPLY = /^(NOPERM|ERR The user executing the script can't|ERR ACL failure in script)/;
 
 /** Errors of the library and of sockets, each in plain words. */

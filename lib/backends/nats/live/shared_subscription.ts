@@ -16,7 +16,7 @@ import { readLiveMessage } from "../message.ts";
 import type { ConnectionListener, ServerConnection } from "../server_connection.ts";
 import { createRandomName, filterToSubject } from "../subject.ts";
 
-/** Maximum bytes of the events that wait until a gap is reported. If there are more, all are delivered before that. */
+/** Maximum bytes of events buffered until a gap is reported. On overflow, the events precede the gap report. */
 const MAX_BUFFERED_BYTES = 4 * 1024 * 1024;
 
 /** Receives the events that match the filters of some subscriptions. */
@@ -32,7 +32,7 @@ export class SharedSubscription extends LiveSource implements ConnectionListener
   /**
    * @param connection the connection to the server
    * @param prefix the prefix of the bus's subjects
-   * @param onEnd is called once when it has ended
+   * @param onEnd is called once when this subscription has ended
    */
   constructor(connection: ServerConnection, prefix: string, onEnd: () => void) {
     super(connection.address, onEnd);

@@ -60,12 +60,12 @@ export class DeliveredJob implements JobOwner {
   readonly #job: AttemptedJob;
   readonly #context: GroupContext;
   readonly #worker: JobHolder;
-  /** Until when no other worker can have it, in milliseconds since 1970. */
+  /** Earliest time at which JetStream may redeliver the job, in milliseconds since 1970. */
   #ackDeadline: number;
-  /** An answer is repeated at least until then, in milliseconds since 1970. */
+  /** Time until which an unconfirmed ack is retried, even past the ack deadline, in milliseconds since 1970. */
   #retryDeadline = 0;
   #answering: Promise<void> | undefined;
-  /** Whether it was negatively acknowledged. An extension would then replace the time until its next attempt. */
+  /** Whether the job was negatively acknowledged. Extending the ack deadline would then overwrite the retry delay. */
   #isRequeued = false;
 
   constructor(context: GroupContext, delivery: Delivery, worker: JobHolder) {
@@ -134,7 +134,7 @@ export class DeliveredJob implements JobOwner {
   async #acknowledge(): Promise<void> {
     const { subject, sequence, record } = this.#delivery;
     const { consumer, records } = this.#context;
-    // The record goes first. If the worker were killed between the two steps, it would show an open job permanently.
+    // Remove the record before acknowledging; otherwise a crash in between leaves the job listed forever.
     const removeRecord = () => records.remove(this.group, sequence).then(() => true, () => false);
     const isRemoved = record === undefined || await removeRecord();
     await consumer.acknowledge(subject, { sequence, since: this.#receivedAt }, () => this.#shouldRetryAck());
