@@ -56,7 +56,7 @@ export class DirectoryReader implements TableReader {
   }
 
   async update({ isLive }: LogQuery): Promise<void> {
-    // An update may list the directory, and a query without live events has had one a moment ago.
+    // Updating may list the whole directory. For a query that is not live, `add` has just updated the index.
     if (isLive) await this.follower.update();
     this.#checkIndex();
   }

@@ -1,5 +1,5 @@
 /**
- * The published events that a Redis server has yet to acknowledge. Their bytes and their time are limited: while the
+ * The published events that a Redis server has yet to acknowledge. Total size and waiting time are limited: while the
  * server is unreachable, a program that goes on publishing must neither fill its memory nor wait for ever.
  *
  * @module
@@ -28,7 +28,7 @@ export class UnacknowledgedEvents {
   readonly #ackTimeoutMs: number;
   /** In the order in which they were published, which is that of their deadlines. */
   readonly #events = new Set<UnacknowledgedEvent>();
-  /** The events that fail if one of them does. */
+  /** The events added with `isChained`. Rejecting one rejects them all. */
   readonly #chained = new Set<UnacknowledgedEvent>();
   #bytes = 0;
   #timer: Timer | undefined;

@@ -39,7 +39,7 @@ interface WriterOptions {
   readonly format: string | undefined;
   /** Whether a NUL character ends each event. */
   readonly null: boolean;
-  /** Whether a newline ends each payload without `--format`. It always does on a terminal. */
+  /** Whether to add a missing final newline to each payload if `--format` is not given. Implied on a terminal. */
   readonly endsLines?: boolean;
   /** The path of the bus, if it is a directory. */
   readonly path: string | undefined;

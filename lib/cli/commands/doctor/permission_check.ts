@@ -85,7 +85,7 @@ function hasRights(user: Account, { uid, gid, mode }: Deno.FileInfo, rights: num
   return (mode >> shift & rights) === rights;
 }
 
-/** Yields some files of a bus and those below them, as far as this user can see them. It follows no link. */
+/** Yields the given paths of a bus recursively. Skips symlinks, temporary files and what this user cannot list. */
 async function* walk(
   bus: string,
   paths: Iterable<string> | AsyncIterable<string>,

@@ -9,7 +9,7 @@
  * | any other, a signal, a timeout | is tried again, or is dead after the last attempt |
  *
  * A service manager or a shutdown may send SIGTERM to the commands together with their worker. So while the worker is
- * stopping, a signal or another status does not count as an attempt.
+ * stopping, a failure in the last row of the table does not count as an attempt, unless it is a timeout.
  *
  * @module
  */
@@ -74,7 +74,7 @@ export class JobHandler {
   /**
    * Runs the command for a job.
    *
-   * @param job its signal ends the command
+   * @param job the job; aborting its signal terminates the command
    * @param key identifies the job among those of all buses and groups
    * @returns the answer to the job
    * @throws {CommandError} If the command cannot be started.
