@@ -223,7 +223,7 @@ export class Access {
  * @param id as the client sent it, if it did
  */
 export function scopeDeduplicationId(access: Access | undefined, id: string | undefined): string | undefined {
-  // A topic has no space.
+  // The space is an unambiguous separator, since an encoded recipient has none.
   return id === undefined || access === undefined ? id : `${access.recipient ?? ""} ${id}`;
 }
 

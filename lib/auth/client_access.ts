@@ -15,7 +15,7 @@ import { readCookieToken, readHeaderToken, readUrlToken } from "./credentials.ts
  *
  * @param access the permissions; `undefined` if there are none any more
  * @param reason why there are none
- * @returns a promise that resolves once that has ended, if it takes a while
+ * @returns a promise that resolves once these are closed, if closing is asynchronous
  */
 export type AccessListener = (access: Access | undefined, reason?: string) => Promise<void> | void;
 
@@ -59,7 +59,7 @@ export class ClientAccess {
    * Finds the permissions of the client that sent a request. Call it again when the body has arrived: that may take
    * hours, and the permissions may have changed since. If they have not, the second call takes no time.
    *
-   * @returns `undefined` stands for all
+   * @returns `undefined` if the server has no tokens, so the client may do everything
    * @throws {HttpError} If the client needs a token and has none, the hub does not know it, or it is for signed
    * webhooks.
    * @throws {BusError} If the token cannot be checked now.

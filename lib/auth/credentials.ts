@@ -29,9 +29,9 @@ export function readHeaderToken(request: Request): string | undefined {
  * @returns `undefined` if the request has none
  */
 export function readUrlToken({ url, headers }: Request): string | undefined {
-  // In a query, a + means a space, which no token has.
+  // Restore each +, which query decoding turns into a space. No token has a space.
   const parameter = url.includes("?") ? new URL(url).searchParams.get("token")?.replaceAll(" ", "+") : undefined;
-  // A browser sends by itself the password that its user gave to a proxy.
+  // Ignore Basic authentication from a browser, which automatically resends the password for a proxy.
   if (parameter !== undefined || headers.has("origin")) return parameter;
   const [, encoded] = /^Basic +(\S+) *$/i.exec(headers.get("authorization") ?? "") ?? [];
   if (encoded === undefined) return undefined;

@@ -15,7 +15,7 @@ import type { Log, LogQuery } from "./subscription/log.ts";
 import { LogSubscription } from "./subscription/log_subscription.ts";
 import { type TailListener, Tails } from "./subscription/tail.ts";
 
-/** All buses of a process share it, since several of them may append to one log. */
+/** All buses of a process share this clock, since several of them may append to one log. */
 const clock = createIncreasingClock(systemClock);
 
 /**

@@ -73,7 +73,7 @@ function findViolation(topic: string): string | undefined {
   if (topic.startsWith(RESERVED_PREFIX)) {
     return `starts with "${RESERVED_PREFIX}", which is reserved for control: it must start with something else`;
   }
-  // On a text of 6 MB, the expressions below exceed the stack.
+  // Check the length first: on a text of 6 MB, the regular expressions below overflow the stack.
   if (topic.length > 10 * MAX_TOPIC_BYTES) {
     return `has ${topic.length} characters: it must be at most ${MAX_TOPIC_BYTES} bytes long as a file name`;
   }

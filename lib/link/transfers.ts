@@ -92,7 +92,7 @@ export class Transfers {
     const transfer: Transfer = { event, state: "waiting" };
     this.#transfers.push(transfer);
     this.#bytes += estimateQueuedBytes(transfer.event);
-    // A target that is unreachable may take this event and refuse an earlier one, which has waited too long.
+    // Hold the event back while the target is unreachable; otherwise it could overtake an earlier one that times out.
     if (this.#targetState === "there") this.#startTransfer(transfer);
   }
 

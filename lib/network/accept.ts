@@ -39,10 +39,10 @@ const ACCEPT_RETRY_DELAY_MS = 100;
 /** File descriptors that are kept free for other uses, such as the files of a bus, once the limit is known. */
 export const RESERVED_DESCRIPTORS = 32;
 
-/** Number of these that closed connections may take. */
+/** Number of reserved descriptors that closed connections may take. */
 export const MAX_CLOSING_CONNECTIONS: number = RESERVED_DESCRIPTORS / 2;
 
-/** Time for closed connections to free some of them, in milliseconds. */
+/** Time for closed connections to free their descriptors, in milliseconds. */
 const CLOSING_POLL_INTERVAL_MS = 5;
 
 /**
@@ -83,7 +83,7 @@ export async function runAcceptLoop<Connection>(acceptor: Acceptor<Connection>):
         log("full", `refused a connection: there are ${connections()} connections, the maximum`);
       }
     } catch (error) {
-      // With a pause here, clients that reset their connections would keep out the others.
+      // Retry at once: with a delay, clients that reset their connections would keep out the others.
       if (hasCode(error, "ENOTCONN", "ECONNRESET", "ECONNABORTED")) continue;
       if (isOutOfDescriptors(error)) {
         limit = { max: Math.max(1, connections() + closing() - RESERVED_DESCRIPTORS), at: performance.now() };

@@ -80,13 +80,12 @@ export class TlsConnections {
     const flushShutdowns = () => this.#shutDown(this.#pendingShutdowns.splice(0));
     const count = this.#pendingShutdowns.push(endpoints);
     if (count === 1) setUnrefTimeout(SHUTDOWN_BATCH_DELAY_MS, flushShutdowns);
-    // The server now waits for their file descriptors.
+    // Flush at once: the accept loop may now be waiting for these file descriptors.
     else if (count === MAX_CLOSING_CONNECTIONS) queueMicrotask(flushShutdowns);
   }
 
   /**
-   * Deno does not report whether it has closed a connection. Most of these are closed, and the system call ignores
-   * them.
+   * Shuts a closed connection down after the linger time, since Deno does not report whether its socket is still open.
    */
   #linger(endpoints: Endpoints): void {
     if (this.#lingering.push(endpoints) > 1) return;

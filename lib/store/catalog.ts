@@ -43,7 +43,7 @@ export abstract class TableCatalog implements EventCatalog {
     if (table === undefined) return;
     const { start, end } = findDayBounds(table, day);
     for (let key = start; key < end;) {
-      // Thousands of callers may have waited for the same update.
+      // Yield, since thousands of callers may have waited for the same update.
       if (isTimeSliceOver()) await yieldToEventLoop();
       const rows = this.#readAfter(table, key, PAGE_SIZE);
       yield rows.flatMap((row) => row.key < end ? this.toEntry(row) ?? [] : []);

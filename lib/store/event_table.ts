@@ -52,7 +52,7 @@ export const ROWS_PER_PAGE = 256;
 /** Maximum bytes of a payload that comes with its page, and of its metadata. Each subscription may hold a page. */
 export const MAX_INLINE_BYTES = 512;
 
-/** A statement for several rows takes half of the time for each. */
+/** Rows in one INSERT statement. Batching halves the time per row. */
 const ROWS_PER_INSERT = 10;
 const VALUES_PER_ROW = 8;
 const INSERT_ONE = "INSERT OR FAIL INTO log VALUES (?, ?, ?, ?, ?, 0, ?, ?, ?)";

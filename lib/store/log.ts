@@ -52,7 +52,7 @@ export type LoadEvent = (row: Row) => BusEvent | "gone" | "none" | "later";
 
 /** Options of a {@linkcode TableLog}. */
 export interface TableLogOptions {
-  /** It has been updated for the query. */
+  /** The shared reader, whose head is already updated for the query. */
   readonly reader: TableReader;
   readonly load: LoadEvent;
   /** Whether the subscriber needs positions. Otherwise, its stored events come by date. */
@@ -99,7 +99,7 @@ export class TableLog implements Log<Offset> {
     try {
       return this.#options.load(row);
     } catch (error) {
-      // The clients of a server can cause this, and it must not cost other clients an event.
+      // Retry later: clients that exhaust the file descriptors must not make other clients lose an event.
       if (isOutOfDescriptors(error)) return "later";
       throw error;
     }
@@ -108,7 +108,7 @@ export class TableLog implements Log<Offset> {
   // Where a subscription begins.
 
   async locate(head: Offset): Promise<LogStart<Offset>> {
-    // Thousands of subscriptions may have waited for the same update.
+    // Yield, since thousands of subscriptions may have waited for the same update.
     if (isTimeSliceOver()) await yieldToEventLoop();
     const { from } = this.#query;
     const after = typeof from === "object" && "after" in from ? from.after : undefined;
@@ -142,7 +142,7 @@ export class TableLog implements Log<Offset> {
     if (from.last === 0) return { after: head };
     const newest = this.#endKey === MAX_KEY ? await this.#findNthFromEnd(table, 1, upTo, "date") : undefined;
     if (newest !== undefined && newest.key > table.findFutureKey()) {
-      // An event that is dated in the future would stay among the last ones for ever.
+      // Count by arrival: by date, an event dated in the future would stay among the last ones for ever.
       return startAt((await this.#findNthFromEnd(table, from.last, upTo, "arrival"))?.seq ?? 1, { upTo });
     }
     const first = await this.#findNthFromEnd(table, from.last, upTo, "date");

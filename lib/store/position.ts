@@ -9,9 +9,9 @@ import type { EventTable, IdFormat, TableHead } from "./event_table.ts";
 
 /** The stored events with which a subscription begins. */
 export interface ReplayRange {
-  /** The last sequence number when it began. Events that were removed before are not a gap. */
+  /** The last sequence number when the subscription began. Events that were removed before are not a gap. */
   readonly upTo: number;
-  /** Whether it has only the last event of each topic. */
+  /** Whether the replay has only the last event of each topic. */
   readonly isLatest?: boolean;
   /** The date of its first event, as `toKeyPrefix` returns it, and the number of that event. */
   readonly floor?: { readonly time: string; readonly seq: number };

@@ -125,7 +125,7 @@ export class StoredGroups implements WorkGroups {
 
   jobs(name: string, states: readonly JobState[] = OPEN_JOB_STATES): Promise<readonly JobStatus[]> {
     return this.#withGroup(name, async (store, group) => {
-      // A job that changes meanwhile may be found twice.
+      // Deduplicate by id: a job that changes its state during the listing may be found twice.
       const jobs = new Map<string, JobStatus>();
       if (states.includes("waiting")) {
         await this.#host.update();

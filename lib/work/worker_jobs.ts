@@ -33,7 +33,7 @@ export class WorkerJobs implements Jobs {
   readonly #source: JobSource;
   readonly #pendingReads: PendingRead[] = [];
   readonly #cancelled = new AbortController();
-  /** Aborted when the worker has no jobs any more. */
+  /** Aborted when the worker is cancelled or has failed. */
   readonly signal = this.#cancelled.signal;
   readonly #callerSignal: AbortSignal | undefined;
   /** Cancels the worker. A failure to release its jobs has no caller that could handle it. */
@@ -51,7 +51,7 @@ export class WorkerJobs implements Jobs {
     // A failure reaches next(), too.
     this.ready.catch((error) => this.fail(error));
     this.#callerSignal = signal;
-    // The caller has yet to finish constructing the source.
+    // Defer the cancellation: the caller has yet to finish constructing the source.
     if (signal?.aborted) queueMicrotask(this.#cancel);
     else signal?.addEventListener("abort", this.#cancel, { once: true });
   }

@@ -135,7 +135,7 @@ export class Workers {
     const lock = this.#host.lockProcess();
     const released = new AbortController();
     this.#poll(() => this.#pollChanges(store, lock), released.signal);
-    // This may wait for the database for long, and must not delay the cancelling of a job.
+    // Clean up in a separate loop: waiting for the write lock must not delay the cancelling of a job.
     this.#poll(() => store.removeDeadWorkers().then(() => this.#announce(store)), released.signal);
     return { store, lock, released };
   }
@@ -165,7 +165,7 @@ export class Workers {
       running.stop.abort();
     }
     try {
-      // A failure to join has reached the worker.
+      // Ignore a failure to join, which `ready` has already reported.
       await waitAtMost(LEAVE_TIMEOUT_MS, worker.jobs.ready.catch(() => {}).then(() => this.#releaseJobs(worker)));
     } finally {
       this.#activeWorkers.delete(worker);
@@ -340,7 +340,7 @@ export class Workers {
       return this.#host.read(name, id) ??
         { type: "fail", reason: `the event ${JSON.stringify(id)} was removed from the bus` };
     } catch (error) {
-      // The clients of a server can read the reason.
+      // Remove paths and addresses from the reason, which the clients of a server can read.
       const reason = formatPublicError(error);
       return isOutOfDescriptors(error)
         ? { type: "release", delayMs: READ_RETRY_DELAY_MS, reason }

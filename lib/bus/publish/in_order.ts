@@ -42,7 +42,7 @@ export async function* publishInOrder(
       const publishing = enqueue.call(publisher, topic, payload, options);
       // Only the first error is awaited.
       publishing.catch(() => {});
-      // A sliding window could add an event after a failure that has yet to be reported.
+      // Await the whole batch: a sliding window could add an event after an unreported failure.
       if (inFlight.push(publishing) === MAX_IN_FLIGHT) yield* inFlight.splice(0);
     }
   } finally {

@@ -40,7 +40,7 @@ export function normalizePublishOptions(topic: string, options: PublishOptions):
  */
 export const DEDUPLICATION_WINDOW_SECONDS = { minutes: 120, days: 4 * 24 * 60 * 60 } as const;
 
-/** Maximum characters. A bus may keep the text for minutes, or as a header of the event. */
+/** Maximum characters of a deduplication id. A bus may keep the text for minutes, or as a header of the event. */
 export const MAX_DEDUPLICATION_CHARACTERS = 1000;
 
 /**

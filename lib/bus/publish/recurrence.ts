@@ -54,7 +54,7 @@ export function resolveRecurrence(
  * @throws {RefusedEventError} If the expression or the zone is invalid, or the expression never occurs.
  */
 export async function loadCronSchedule(topic: string, { cron, timeZone }: Recurrence): Promise<CronSchedule> {
-  // If the name stood in the import, Deno and bundlers would always load the package.
+  // Compute the specifier: with a literal one, Deno and bundlers would always load the package.
   const { CronSchedule }: typeof import("../../time/cron.ts") = await import(
     new URL("../../time/cron.ts", import.meta.url).href
   );

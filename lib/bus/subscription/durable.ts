@@ -98,7 +98,7 @@ export class DurableSubscription implements Subscription {
    */
   readonly #endTime: string | undefined;
   #endTimer: Timer | undefined;
-  /** Once that time has come: subscribes to the stored events that are left. */
+  /** Set once the end time has come. Subscribes to the stored events that are left. */
   #subscribeToRest: (() => Subscription) | undefined;
 
   /**
@@ -115,7 +115,7 @@ export class DurableSubscription implements Subscription {
     this.#drain = options.drain;
     this.#opened = this.#open(options, subscribe);
     this.ready = this.#opened.then(() => {});
-    // A failure reaches next(), too.
+    // Mark the rejection as handled: next() reports the same error.
     this.ready.catch(() => this.#closed.resolve());
   }
 
@@ -171,7 +171,7 @@ export class DurableSubscription implements Subscription {
         this.#subscription = this.#subscribeToRest();
         this.#subscribeToRest = undefined;
       } else if (this.#endTime !== undefined && event.time >= this.#endTime) {
-        // It stays unhandled, for the next run.
+        // Leave an event after the end time unhandled, so that the next run delivers it.
         this.#inFlight.push({ position: undefined, number: ++this.#lastEventNumber, isHandled: false });
       } else if (this.#track(event, this.#unacknowledged)) return event;
     }

@@ -80,7 +80,7 @@ export class Backlog extends QueueBudget {
     const before = this.bytes;
     super.add(event);
     const max = TOTAL_BUDGET_FACTOR * this.maxQueueBytes;
-    // The bus may be delivering the event to other queues at this moment.
+    // Defer the eviction: the bus may be delivering the event to other queues at this moment.
     if (before <= max && this.bytes > max) queueMicrotask(() => this.shrink(this.#queues, max));
   }
 }

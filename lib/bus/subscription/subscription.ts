@@ -80,7 +80,7 @@ export abstract class PullSubscription implements Subscription {
   get ready(): Promise<void> {
     if (this.#ready === undefined) {
       this.#ready = Promise.withResolvers();
-      // A failure reaches next(), too.
+      // Mark the rejection as handled: next() reports the same error.
       this.#ready.promise.catch(() => {});
       this.#settleReady();
     }

@@ -149,7 +149,7 @@ function toTailEntry<Offset>(
   content: QueuedEntry<Offset>["content"],
 ): TailEntry<Offset> {
   if (!(content instanceof BusEvent)) return { before, offset, content, bytes: EVENT_OVERHEAD_BYTES, queues: 0 };
-  // The payload is a part of a chunk from the server. A subscriber may keep it for long, and the whole chunk with it.
+  // Copy the payload; otherwise a subscriber that keeps it also keeps the whole chunk from the server in memory.
   const event = new BusEvent({ ...content, payload: new Uint8Array(content.payload) });
   return { before, offset, content: event, bytes: estimateQueuedBytes(event), queues: 0 };
 }
@@ -208,7 +208,7 @@ export class TailReader<Offset> implements BudgetedQueue {
     return this.#tail.reached;
   }
 
-  /** Begins to queue entries. Returns the offset after which it has all. */
+  /** Begins to queue entries. Returns the offset after which every matching entry is queued. */
   attach(): Offset {
     this.state = "attached";
     this.hasDropped = false;

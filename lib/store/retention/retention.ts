@@ -14,7 +14,7 @@ import { listRules, type PrunePolicy, type Rule } from "./rules.ts";
 /** By how much a bus may exceed a limit while the rate of events does not change, as a share of the limit. */
 const OVERSHOOT_TOLERANCE = 1 / 20;
 
-/** The same for a sudden burst, and the rate of that burst in events a second. */
+/** The overshoot tolerance during a sudden burst, and the rate of that burst in events a second. */
 const BURST_TOLERANCE = 1 / 2;
 const BURST_RATE = 2000;
 
@@ -24,7 +24,7 @@ const BURST_RATE = 2000;
  */
 const INTERVAL_FACTOR = 20;
 
-/** The same if the bus would otherwise exceed a limit by more than in a burst. */
+/** The interval factor if the bus would otherwise exceed a limit by more than in a burst. */
 const URGENT_INTERVAL_FACTOR = 4;
 
 /**
@@ -34,7 +34,7 @@ const URGENT_INTERVAL_FACTOR = 4;
 const MAX_COST_GROWTH = 1.1;
 
 /**
- * The first estimate of that cost in milliseconds, several times the usual one. Other programs may interrupt the first
+ * The first estimate of the scan time per event in milliseconds, several times the usual one. Other programs may interrupt the first
  * run for a second, which must not delay the next one by half a minute.
  */
 const INITIAL_COST_PER_EVENT_MS = 0.05;

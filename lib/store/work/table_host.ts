@@ -145,7 +145,7 @@ export abstract class TableHost {
   /** Also removes the file of a stale lock. */
   isAlive(key: string): boolean {
     if (this.#ownLockKeys.has(key)) return true;
-    // Another user may have written any text into the database. It could lead out of the directory.
+    // Validate the key against path traversal: another user may have written any text into the database.
     if (!/^[\w-]+$/.test(key)) return false;
     return ignoreNotFound(() => {
       const path = this.#getLockPath(key);
