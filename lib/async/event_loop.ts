@@ -54,10 +54,10 @@ const postedCallbacks = new Queue<() => void>();
 class MacrotaskQueue {
   readonly #maxBurstMs: number;
   /** Callbacks that wait for the timer. */
-  readonly #delayed: (() => void)[] = [];
+  readonly #delayedCallbacks: (() => void)[] = [];
   #burstStartedAt = 0;
   /** Number of unfinished callbacks. The burst ends when it reaches 0. */
-  #pending = 0;
+  #pendingCount = 0;
 
   /** @param maxBurstMs maximum duration of a burst, in milliseconds */
   constructor(maxBurstMs: number) {
@@ -68,23 +68,25 @@ class MacrotaskQueue {
 
   enqueue(callback: () => void): void {
     const now = performance.now();
-    if (this.#pending === 0) this.#burstStartedAt = now;
-    if (this.#delayed.length === 0 && now - this.#burstStartedAt <= this.#maxBurstMs) return this.#schedule(callback);
-    if (this.#delayed.push(callback) > 1) return;
+    if (this.#pendingCount === 0) this.#burstStartedAt = now;
+    if (this.#delayedCallbacks.length === 0 && now - this.#burstStartedAt <= this.#maxBurstMs) {
+      return this.#schedule(callback);
+    }
+    if (this.#delayedCallbacks.push(callback) > 1) return;
     setTimeout(() => {
       this.#burstStartedAt = performance.now();
-      for (const callback of this.#delayed.splice(0)) this.#schedule(callback);
+      for (const callback of this.#delayedCallbacks.splice(0)) this.#schedule(callback);
     });
   }
 
   #schedule(callback: () => void): void {
-    this.#pending++;
+    this.#pendingCount++;
     scheduleImmediate(callback);
     // Code that awaits the callback runs before this, and may add another one.
     scheduleImmediate(this.#onCallbackDone);
   }
 
-  readonly #onCallbackDone = () => void this.#pending--;
+  readonly #onCallbackDone = () => void this.#pendingCount--;
 }
 
 /** Deliveries get long bursts, since each timer delays all clients. */
@@ -119,7 +121,7 @@ let nextLongStepAt = 0;
 let deadline = 0;
 
 /** Whether the next time slice is scheduled. */
-let isScheduled = false;
+let isTimeSliceScheduled = false;
 
 /**
  * Whether the current time slice has expired. If so, wait for {@linkcode yieldToEventLoop}, then do one step without
@@ -129,9 +131,9 @@ let isScheduled = false;
 export function isTimeSliceOver(): boolean {
   const now = performance.now();
   if (now < deadline) return false;
-  if (isScheduled) return true;
-  // This may be a new macrotask, so start a slice. If it is the same one, `isScheduled` will be set when the task
-  // checks again.
+  if (isTimeSliceScheduled) return true;
+  // This may be a new macrotask, so start a slice. If it is the same one, `isTimeSliceScheduled` will be set when the
+  // task checks again.
   deadline = now + TIME_SLICE_MS;
   scheduleTimeSlice();
   return false;
@@ -141,7 +143,7 @@ export function isTimeSliceOver(): boolean {
 export function yieldToEventLoop(): Promise<void> {
   return new Promise((resolve) => {
     waiters.push(resolve);
-    if (!isScheduled) scheduleTimeSlice();
+    if (!isTimeSliceScheduled) scheduleTimeSlice();
   });
 }
 
@@ -153,7 +155,7 @@ export function yieldToEventLoop(): Promise<void> {
 export function yieldForLongStep(): Promise<void> {
   return new Promise((resolve) => {
     longStepWaiters.push(resolve);
-    if (!isScheduled) scheduleTimeSlice();
+    if (!isTimeSliceScheduled) scheduleTimeSlice();
   });
 }
 
@@ -163,7 +165,7 @@ function isIdle(): boolean {
 }
 
 function scheduleTimeSlice(): void {
-  isScheduled = true;
+  isTimeSliceScheduled = true;
   macrotasks.enqueue(resumeWaiters);
 }
 
@@ -186,7 +188,7 @@ async function resumeWaiters(): Promise<void> {
     const now = performance.now();
     nextLongStepAt = now + (now - startedAt);
   }
-  isScheduled = false;
+  isTimeSliceScheduled = false;
   if (isIdle()) return;
   scheduleTimeSlice();
   // New work does not wait for all other work.

@@ -42,7 +42,7 @@ const SIGNED_ONLY_REASON =
 /** Authenticates requests, and revalidates long-lived sessions when tokens change or expire. */
 export class ClientAccess {
   #verifier: TokenVerifier | undefined;
-  readonly #anonymous: Access | undefined;
+  readonly #anonymousAccess: Access | undefined;
   readonly #logins = new WeakMap<Request, Login>();
   readonly #sessions = new Set<WatchedSession>();
 
@@ -52,7 +52,7 @@ export class ClientAccess {
    */
   constructor(verifier: TokenVerifier | undefined, anonymous: boolean) {
     this.#verifier = verifier;
-    this.#anonymous = anonymous ? new Access({}) : undefined;
+    this.#anonymousAccess = anonymous ? new Access({}) : undefined;
   }
 
   /**
@@ -103,7 +103,7 @@ export class ClientAccess {
       return access;
     }
     // A browser may send the cookie of a token that was revoked long ago.
-    if (explicitToken === undefined && this.#anonymous !== undefined) return this.#anonymous;
+    if (explicitToken === undefined && this.#anonymousAccess !== undefined) return this.#anonymousAccess;
     const reason = token === undefined
       ? `this hub requires a token; send it ${hint}`
       : "this hub does not know that token, or it has expired; ask its operator for one";

@@ -73,9 +73,9 @@ export class JwtTokens implements TokenVerifier {
   readonly #keys: JWTVerifyGetKey;
   readonly #cache = new Map<string, Access>();
   /** When the hub may read the keys again after a failure, on the clock of `performance.now()`. */
-  #retryAt = -Infinity;
+  #nextKeyFetchAt = -Infinity;
   /** Why the hub could not read the keys, until it has checked a token again. */
-  #failure: string | undefined;
+  #keyFetchFailure: string | undefined;
   /**
    * Returns the cached tokens, the oldest first. Every removal uses this one iterator. A `Map` keeps the slots of
    * removed tokens for a while, and a new iterator would have to skip thousands of them for each new token.
@@ -91,7 +91,9 @@ export class JwtTokens implements TokenVerifier {
     this.#keys = "url" in options.keys
       ? createRemoteJWKSet(new URL(options.keys.url), {
         [customFetch]: (url: string, request: RequestInit) => {
-          if (performance.now() < this.#retryAt) return Promise.reject(new Error("the last attempt has just failed"));
+          if (performance.now() < this.#nextKeyFetchAt) {
+            return Promise.reject(new Error("the last attempt has just failed"));
+          }
           return fetchKeys(new URL(url), request, options.ca);
         },
       })
@@ -113,11 +115,11 @@ export class JwtTokens implements TokenVerifier {
     const { audience, issuer, claim, onRefused } = this.#options;
     try {
       const { payload } = await jwtVerify(token, this.#keys, { audience, issuer, requiredClaims: ["exp", "sub"] });
-      this.#failure = undefined;
+      this.#keyFetchFailure = undefined;
       return parseAccessClaims(payload, claim);
     } catch (error) {
       if (!(error instanceof TokensError || error instanceof errors.JOSEError) || isKeyFetchError(error)) {
-        if (performance.now() >= this.#retryAt) this.#recordFailure(errorMessage(error));
+        if (performance.now() >= this.#nextKeyFetchAt) this.#recordFailure(errorMessage(error));
         onRefused?.(`cannot read the keys: ${errorMessage(error)}`);
         // Do not send the reason to the client, since the URL of the keys may contain a secret.
         throw new BusError("unavailable", "cannot check the token now: the hub cannot read the keys; retry later", {
@@ -130,9 +132,9 @@ export class JwtTokens implements TokenVerifier {
   }
 
   #recordFailure(reason: string): void {
-    this.#retryAt = performance.now() + KEY_FETCH_COOLDOWN_MS;
-    if (reason !== this.#failure) this.#options.onKeysFailed?.(reason);
-    this.#failure = reason;
+    this.#nextKeyFetchAt = performance.now() + KEY_FETCH_COOLDOWN_MS;
+    if (reason !== this.#keyFetchFailure) this.#options.onKeysFailed?.(reason);
+    this.#keyFetchFailure = reason;
   }
 }
 
@@ -154,14 +156,14 @@ async function fetchKeys(url: URL, options: RequestInit, ca: string | undefined)
     return new Response(null, { status: response.status });
   }
   let bytes = 0;
-  const limit = new TransformStream<Uint8Array<ArrayBuffer>, Uint8Array<ArrayBuffer>>({
+  const sizeLimiter = new TransformStream<Uint8Array<ArrayBuffer>, Uint8Array<ArrayBuffer>>({
     transform(chunk, controller) {
       bytes += chunk.length;
       if (bytes > MAX_KEYS_BYTES) throw new Error(`the answer is longer than ${MAX_KEYS_BYTES} bytes`);
       controller.enqueue(chunk);
     },
   });
-  return new Response(response.body?.pipeThrough(limit), response);
+  return new Response(response.body?.pipeThrough(sizeLimiter), response);
 }
 
 function parseKeys(text: string): JSONWebKeySet {

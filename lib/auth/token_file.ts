@@ -52,7 +52,7 @@ export async function addToken(path: string, name: string, words: readonly strin
   }
   const line = [`sha256:${hashToken(token)}`, name, ...words].join(" ");
   const hasSecret = parseTokenLine(line)?.access.mustSign;
-  await rewrite(path, (text = HEADER, mode = 0) => {
+  await rewriteTokenFile(path, (text = HEADER, mode = 0) => {
     listTokens(text);
     if (hasSecret && (mode & OTHERS_READ) !== 0) {
       throw new TokensError(`cannot add a secret: all users can read the file; run chmod o-r ${path}`);
@@ -73,7 +73,7 @@ export async function addToken(path: string, name: string, words: readonly strin
  */
 export async function revokeTokens(path: string, nameOrId: string): Promise<readonly TokenLine[]> {
   const revoked: TokenLine[] = [];
-  await rewrite(path, (text) => {
+  await rewriteTokenFile(path, (text) => {
     if (text === undefined) throw new Deno.errors.NotFound("no such file or directory");
     const lines = text.split("\n");
     const tokens = parseTokenLines(lines);
@@ -88,7 +88,7 @@ export async function revokeTokens(path: string, nameOrId: string): Promise<read
   return revoked;
 }
 
-async function rewrite(path: string, change: (text?: string, mode?: number) => string): Promise<void> {
+async function rewriteTokenFile(path: string, change: (text?: string, mode?: number) => string): Promise<void> {
   const target = resolveTrustedSymlink(path);
   using file = await openLocked(target);
   const oldInfo = file?.statSync();

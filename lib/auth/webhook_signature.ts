@@ -12,7 +12,7 @@ import { tryOrUndefined } from "../runtime/errors.ts";
 export const STANDARD_SECRET_PREFIX = "whsec_";
 
 /** Maximum difference between a timestamp and the clock, in seconds. It limits the replay of a captured request. */
-const TOLERANCE_SECONDS = 300;
+const TIMESTAMP_TOLERANCE_SECONDS = 300;
 
 /** Maximum number of signatures that count in a request. Each takes a pass over the body. */
 const MAX_SIGNATURES = 16;
@@ -127,9 +127,9 @@ async function hasValidSignature(
 
 function checkTimestamp(headers: Headers, name: string, now: number): void {
   const text = headers.get(name) ?? "";
-  if (/^\d+$/.test(text) && Math.abs(now / 1000 - Number(text)) <= TOLERANCE_SECONDS) return;
+  if (/^\d+$/.test(text) && Math.abs(now / 1000 - Number(text)) <= TIMESTAMP_TOLERANCE_SECONDS) return;
   throw createUnauthorizedError(
-    `its ${name} is not within ${TOLERANCE_SECONDS} seconds of the hub's time; sign it again, or correct the clocks`,
+    `its ${name} is not within ${TIMESTAMP_TOLERANCE_SECONDS} seconds of the hub's time; sign it again, or correct the clocks`,
   );
 }
 

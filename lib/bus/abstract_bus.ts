@@ -173,13 +173,13 @@ function normalizeTimes(options: SubscribeOptions): SubscribeOptions {
   const { from, until } = options;
   let normalized = options;
   if (typeof from === "object" && "since" in from) {
-    normalized = { ...normalized, from: { since: parseTimestamp(from.since) } };
+    normalized = { ...normalized, from: { since: normalizeTimeOrThrow(from.since) } };
   }
-  if (typeof until === "object") normalized = { ...normalized, until: { before: parseTimestamp(until.before) } };
+  if (typeof until === "object") normalized = { ...normalized, until: { before: normalizeTimeOrThrow(until.before) } };
   return normalized;
 }
 
-function parseTimestamp(text: string): string {
+function normalizeTimeOrThrow(text: string): string {
   const time = normalizeTime(text);
   if (time !== undefined) return time;
   throw new BusError(

@@ -59,11 +59,11 @@ export interface StoringBackend extends Backend {
 }
 
 /** Describes a backend that keeps events. */
-export function storing(name: string, start: StoringBackend["start"]): StoringBackend {
+export function defineStoringBackend(name: string, start: StoringBackend["start"]): StoringBackend {
   return { name, start, open: async (stack) => stack.use((await start(stack))().open()) };
 }
 
-function behind(name: string, access: Access, backend: Backend): Backend {
+function wrapInServer(name: string, access: Access, backend: Backend): Backend {
   return {
     name: `${name} on ${backend.name}`,
     async open(stack) {
@@ -76,13 +76,13 @@ function behind(name: string, access: Access, backend: Backend): Backend {
 }
 
 /** Returns a hub that serves another backend. */
-export function hubOn(backend: Backend): Backend {
-  return behind("a hub", hub, backend);
+export function wrapInHub(backend: Backend): Backend {
+  return wrapInServer("a hub", hub, backend);
 }
 
 /** Returns a 9P server that serves another backend. */
-export function ninepOn(backend: Backend): Backend {
-  return behind("a 9P server", ninep, backend);
+export function wrapInNinep(backend: Backend): Backend {
+  return wrapInServer("a 9P server", ninep, backend);
 }
 
 /** Registers a test that gets a new bus. */

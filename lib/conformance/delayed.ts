@@ -5,7 +5,7 @@ import { HubBus, serveHub } from "../hub/mod.ts";
 import { NinepBus, serveNinep } from "../ninep/mod.ts";
 import { type Backend, testOn } from "./backend.ts";
 
-const FAR = "2999-12-24T18:00:00.000000000Z";
+const FAR_FUTURE = "2999-12-24T18:00:00.000000000Z";
 
 /** Publishes an event on one bus, and expects it on another when it is due. */
 async function checkDelay(publisher: Bus, subscriber: Bus): Promise<void> {
@@ -30,9 +30,12 @@ async function checkBus(bus: Bus): Promise<void> {
   for (const publisher of [bus, hubClient, ninepClient]) await checkDelay(publisher, bus);
 
   // The + of a time zone stands for a space here.
-  const byHttp = await fetch(`${hub.url}/pub/n?due=${FAR.replace("Z", "+00:00")}`, { method: "POST", body: "1" });
+  const byHttp = await fetch(`${hub.url}/pub/n?due=${FAR_FUTURE.replace("Z", "+00:00")}`, {
+    method: "POST",
+    body: "1",
+  });
   const { id, time } = await byHttp.json();
-  assert.equal(time, FAR);
+  assert.equal(time, FAR_FUTURE);
   assert.deepEqual(await bus.later?.list(), [{ id, time, topic: "n" }]);
   assert.deepEqual([await bus.later?.cancel(id), await bus.later?.cancel(id)], [true, false]);
   assert.deepEqual(await bus.later?.list(), []);
@@ -46,7 +49,7 @@ async function checkBus(bus: Bus): Promise<void> {
  */
 async function checkOrder(bus: Bus): Promise<void> {
   const ids = [];
-  for (let i = 0; i < 3; i++) ids.push((await bus.publish("n", `${i}`, { due: FAR })).id);
+  for (let i = 0; i < 3; i++) ids.push((await bus.publish("n", `${i}`, { due: FAR_FUTURE })).id);
   const first = await bus.publish("a", "", { due: "2999-01-01T00:00Z" });
   assert.deepEqual((await bus.later?.list())?.map(({ id }) => id), [first.id, ...ids]);
 }

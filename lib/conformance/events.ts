@@ -8,14 +8,14 @@ import { TopicError } from "../event/topic.ts";
 import { type Backend, testOn } from "./backend.ts";
 import { testCapabilities } from "./capabilities.ts";
 import { within } from "./support/deadline.ts";
-import { payloadsOf, take, textsOf } from "./support/reading.ts";
+import { decodePayloads, take, takeTexts } from "./support/reading.ts";
 
 /** Calls `publish` with a value that its type forbids, as JavaScript can. */
 const publishAny = (bus: Pick<Bus, "publish">, topic: unknown, payload: unknown): Promise<unknown> =>
   Reflect.apply(bus.publish, bus, [topic, payload]);
 
 /** Values that are not a payload, and their names in the error. */
-const NO_PAYLOADS: [payload: unknown, name: string][] = [
+const INVALID_PAYLOADS: [payload: unknown, name: string][] = [
   [{ a: 1 }, "an Object"],
   [[1, 2], "an Array"],
   [undefined, "undefined"],
@@ -43,10 +43,10 @@ export function testEvents(backend: Backend): void {
     const events = [["color", "red"], ["c.d", "x"], ["number", "one"], ["message:5", "hi"], ["color", "blue"]];
     for (const [topic, payload] of events) await bus.publish(topic, payload);
     const [all, some, colors, overlapping] = subscriptions;
-    assert.deepEqual(await textsOf(all, 5), ["red", "x", "one", "hi", "blue"]);
-    assert.deepEqual(await textsOf(some, 5), ["red", "x", "one", "hi", "blue"]);
-    assert.deepEqual(await textsOf(colors, 2), ["red", "blue"]);
-    assert.deepEqual(await textsOf(overlapping, 2), ["x", "hi"]);
+    assert.deepEqual(await takeTexts(all, 5), ["red", "x", "one", "hi", "blue"]);
+    assert.deepEqual(await takeTexts(some, 5), ["red", "x", "one", "hi", "blue"]);
+    assert.deepEqual(await takeTexts(colors, 2), ["red", "blue"]);
+    assert.deepEqual(await takeTexts(overlapping, 2), ["x", "hi"]);
   });
 
   testOn(backend, "an event arrives to the byte, with the id and the time that its publisher received", async (bus) => {
@@ -67,7 +67,7 @@ export function testEvents(backend: Backend): void {
     await events.ready;
     const payloads = Array.from({ length: 200 }, (_, i) => `${i}`);
     await Promise.all(payloads.map((payload) => bus.publish("n", payload)));
-    assert.deepEqual(await textsOf(events, payloads.length), payloads);
+    assert.deepEqual(await takeTexts(events, payloads.length), payloads);
   });
 
   testOn(backend, "a request returns its answer", async (bus) => {
@@ -84,7 +84,7 @@ export function testEvents(backend: Backend): void {
     await events.ready;
     const reads = [events.next(), events.next(), events.next()];
     for (const payload of ["1", "2"]) await bus.publish("a", payload);
-    assert.deepEqual(payloadsOf([(await reads[0]).value, (await reads[1]).value]), ["1", "2"]);
+    assert.deepEqual(decodePayloads([(await reads[0]).value, (await reads[1]).value]), ["1", "2"]);
     await events.return();
     assert.deepEqual(await reads[2], { done: true, value: undefined });
   });
@@ -103,8 +103,8 @@ export function testEvents(backend: Backend): void {
     for (const subscription of [left, disposed, stopped, ended]) {
       assert.deepEqual(await within(subscription.next(), "the end"), { done: true, value: undefined });
     }
-    const already = bus.subscribe(">", { signal: AbortSignal.abort() });
-    assert.deepEqual(await within(already.next(), "the end"), { done: true, value: undefined });
+    const preAborted = bus.subscribe(">", { signal: AbortSignal.abort() });
+    assert.deepEqual(await within(preAborted.next(), "the end"), { done: true, value: undefined });
   });
 
   testOn(
@@ -113,7 +113,7 @@ export function testEvents(backend: Backend): void {
     async (bus) => {
       await using events = bus.subscribe(">");
       await events.ready;
-      for (const [payload, kind] of NO_PAYLOADS) {
+      for (const [payload, kind] of INVALID_PAYLOADS) {
         await assert.rejects(publishAny(bus, "t", payload), (error) => {
           assert(error instanceof TypeError, String(error));
           assert.match(error.message, new RegExp(`^cannot publish "t": its payload is ${kind}; pass a string`));
@@ -122,7 +122,7 @@ export function testEvents(backend: Backend): void {
       }
       await assert.rejects(publishAny(bus, 5, "x"), TypeError);
       await bus.publish("t", Uint8Array.of(111, 107));
-      assert.deepEqual(await textsOf(events, 1), ["ok"]);
+      assert.deepEqual(await takeTexts(events, 1), ["ok"]);
     },
   );
 
@@ -137,7 +137,7 @@ export function testEvents(backend: Backend): void {
       });
     }
     await bus.publish("a*.*b.c>:d", "ok");
-    assert.deepEqual(await textsOf(events, 1), ["ok"]);
+    assert.deepEqual(await takeTexts(events, 1), ["ok"]);
   });
 
   testOn(backend, "publish rejects with a RefusedEventError when a payload is longer than the limit", async (bus) => {
@@ -154,6 +154,6 @@ export function testEvents(backend: Backend): void {
       });
     }
     await bus.publish("t", "ok");
-    assert.deepEqual(await textsOf(events, 1), ["ok"]);
+    assert.deepEqual(await takeTexts(events, 1), ["ok"]);
   });
 }

@@ -18,7 +18,7 @@ async function publish(store: Store, payloads: readonly string[]): Promise<strin
 }
 
 /** How a subscriber resumes: after an event, with a cursor, or by itself when its server is there again. */
-const WAYS = {
+const RESUME_MODES = {
   "directly, after an event": { access: direct, from: "start", resumes: "after" },
   "directly, with a cursor": { access: direct, from: "start", resumes: "cursor" },
   "at a hub, after an event": { access: hub, from: "start", resumes: "after" },
@@ -49,7 +49,7 @@ const EXPECTED = {
 /** Returns what a subscriber finds when it resumes after some events were removed. */
 async function resume(
   store: Store,
-  { access, from, resumes }: typeof WAYS[keyof typeof WAYS],
+  { access, from, resumes }: typeof RESUME_MODES[keyof typeof RESUME_MODES],
   removed: number,
 ): Promise<string> {
   const found: string[] = [];
@@ -96,7 +96,7 @@ async function resume(
 /**
  * What a subscriber finds that acknowledges some of the events `n1 n2 other n3 n4`, by the number of removed events.
  */
-const UNHANDLED: Record<string, readonly string[]> = {
+const EXPECTED_BY_ACKS: Record<string, readonly string[]> = {
   "n1 n2 n4": ["n3 n5", "n3 n5", "n3 n5", "n3 n5", "GAP n5", "GAP n5"],
   "n4": ["n1 n2 n3 n5", "GAP n2 n3 n5", "GAP n3 n5", "GAP n3 n5", "GAP n5", "GAP n5"],
   "n4 n1 n3": ["n2 n5", "n2 n5", "GAP n5", "GAP n5", "GAP n5", "GAP n5"],
@@ -130,7 +130,7 @@ async function resumeUnhandled(store: Store, access: Access, handled: string, re
 /**
  * Reads the stored events with a cursor, and leaves the last few unacknowledged. Returns their payloads, and the gaps.
  */
-async function readWith(cursor: string, store: Store, access: Access, inFlight = 0): Promise<string> {
+async function readWithCursor(cursor: string, store: Store, access: Access, inFlight = 0): Promise<string> {
   const found: string[] = [];
   await using bus = store.open();
   const server = await access.serve(bus, 0);
@@ -147,7 +147,7 @@ async function readWith(cursor: string, store: Store, access: Access, inFlight =
 }
 
 /** Starts a cursor at the stored events, and reads none. */
-async function begin(cursor: string, store: Store, access: Access): Promise<void> {
+async function initCursor(cursor: string, store: Store, access: Access): Promise<void> {
   await using bus = store.open();
   const server = await access.serve(bus, 0);
   const client = access.connect(bus, server.port);
@@ -170,9 +170,9 @@ export function testGaps(backend: StoringBackend): void {
     "a subscriber that resumes gets a gap exactly if an event that it has not received was removed",
     async (create) => {
       await Promise.all(
-        Object.entries(WAYS).map(async ([name, way]) => {
+        Object.entries(RESUME_MODES).map(async ([name, mode]) => {
           const found: Record<string, string> = {};
-          for (const removed of Object.keys(EXPECTED)) found[removed] = await resume(create(), way, Number(removed));
+          for (const removed of Object.keys(EXPECTED)) found[removed] = await resume(create(), mode, Number(removed));
           assert.deepEqual(found, EXPECTED, name);
         }),
       );
@@ -184,7 +184,7 @@ export function testGaps(backend: StoringBackend): void {
     async (create) => {
       await Promise.all(
         Object.entries({ direct, hub, ninep }).map(async ([name, access]) => {
-          for (const [handled, expected] of Object.entries(UNHANDLED)) {
+          for (const [handled, expected] of Object.entries(EXPECTED_BY_ACKS)) {
             for (const [removed, events] of expected.entries()) {
               const found = await resumeUnhandled(create(), access, handled, removed);
               assert.equal(found, events, `${name}, ${handled}, ${removed} removed`);
@@ -200,9 +200,9 @@ export function testGaps(backend: StoringBackend): void {
     for (const [name, access] of Object.entries({ direct, hub, ninep })) {
       const [store, cursor] = [create(), `${directory.path}/${name}`];
       const ids = await publish(store, ["n1", "n2", "n3", "n4", "n5"]);
-      await readWith(cursor, store, access, 1);
+      await readWithCursor(cursor, store, access, 1);
       await store.remove(ids, 3);
-      assert.equal(await readWith(cursor, store, access), "n5", name);
+      assert.equal(await readWithCursor(cursor, store, access), "n5", name);
     }
   });
 
@@ -212,11 +212,11 @@ export function testGaps(backend: StoringBackend): void {
       const store = create();
       const [early, late] = ["early", "late"].map((time) => `${directory.path}/${name}-${time}`);
       const ids = await publish(store, ["n1", "n2", "n3"]);
-      await begin(early, store, access);
+      await initCursor(early, store, access);
       await store.remove(ids, 2);
-      await begin(late, store, access);
-      assert.equal(await readWith(early, store, access), "GAP n3", name);
-      assert.equal(await readWith(late, store, access), "n3", name);
+      await initCursor(late, store, access);
+      assert.equal(await readWithCursor(early, store, access), "GAP n3", name);
+      assert.equal(await readWithCursor(late, store, access), "n3", name);
     }
   });
 
@@ -225,11 +225,11 @@ export function testGaps(backend: StoringBackend): void {
     for (const [name, access] of Object.entries({ direct, hub, ninep })) {
       const [store, cursor] = [create(), `${directory.path}/${name}`];
       const ids = await publish(store, ["n1", "n2"]);
-      await readWith(cursor, store, access, 1);
+      await readWithCursor(cursor, store, access, 1);
       await store.remove(ids, 2);
-      assert.equal(await readWith(cursor, store, access), "GAP", name);
+      assert.equal(await readWithCursor(cursor, store, access), "GAP", name);
       await publish(store, ["n3"]);
-      assert.equal(await readWith(cursor, store, access), "n3", name);
+      assert.equal(await readWithCursor(cursor, store, access), "n3", name);
     }
   });
 }

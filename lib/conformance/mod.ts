@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { type Backend, storing, type StoringBackend } from "./backend.ts";
+import { type Backend, defineStoringBackend, type StoringBackend } from "./backend.ts";
 import { testDelayedEvents } from "./delayed.ts";
 import { testEvents } from "./events.ts";
 import { testGaps } from "./gaps.ts";
@@ -44,7 +44,7 @@ export interface ConformanceOptions {
 export function testBackend(subject: Backend | Omit<StoringBackend, "open">, options: ConformanceOptions = {}): void {
   const { skip = [] } = options;
   if (!("start" in subject)) return testLiveFeatures(subject, options);
-  const backend = storing(subject.name, (stack) => subject.start(stack));
+  const backend = defineStoringBackend(subject.name, (stack) => subject.start(stack));
   testLiveFeatures(backend, options);
   testPeriods(backend);
   testGaps(backend);

@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import type { Bus, Published, SubscribeOptions } from "../bus/bus.ts";
 import { type Backend, testOn } from "./backend.ts";
-import { REJECT, take, textsOf } from "./support/reading.ts";
+import { REJECT_ON_LOSS, take, takeTexts } from "./support/reading.ts";
 
 /** The events of a case, in their order: the last part of the topic, and the payload. */
 const HISTORY = ["red 1", "blue 2", "blue 3", "red 4", "red 5"].map((event) => event.split(" "));
@@ -35,13 +35,13 @@ async function publishHistory(bus: Bus, topic: string): Promise<Published[]> {
 }
 
 /** Returns the payloads of all events until the subscription ends. */
-async function allOf(bus: Bus, filter: string, options: SubscribeOptions): Promise<string> {
+async function readAllTexts(bus: Bus, filter: string, options: SubscribeOptions): Promise<string> {
   await using events = bus.subscribe(filter, options);
-  return (await textsOf(events, Infinity)).join(" ");
+  return (await takeTexts(events, Infinity)).join(" ");
 }
 
 /** Sets this process's clock back, until the result is disposed of. */
-function clockBehind(milliseconds: number): Disposable {
+function setClockBack(milliseconds: number): Disposable {
   const { now } = Date;
   Date.now = () => now() - milliseconds;
   return { [Symbol.dispose]: () => void (Date.now = now) };
@@ -51,12 +51,12 @@ function clockBehind(milliseconds: number): Disposable {
 type Case = (bus: Bus, topic: string) => Promise<void>;
 
 /** Returns a case with a period that ends. */
-function endingCase(period: Period, until: (history: readonly Published[]) => SubscribeOptions["until"]): Case {
+function createBoundedCase(period: Period, until: (history: readonly Published[]) => SubscribeOptions["until"]): Case {
   return async (bus, topic) => {
     const history = await publishHistory(bus, topic);
     const options = { from: period.from(history), until: until(history) };
-    assert.equal(await allOf(bus, `${topic}.*`, options), period.events);
-    assert.equal(await allOf(bus, `${topic}.none`, options), "");
+    assert.equal(await readAllTexts(bus, `${topic}.*`, options), period.events);
+    assert.equal(await readAllTexts(bus, `${topic}.none`, options), "");
   };
 }
 
@@ -64,14 +64,14 @@ function endingCase(period: Period, until: (history: readonly Published[]) => Su
  * Returns a case with a period that continues with live events. The case publishes some of them before the subscription
  * has begun, and some after.
  */
-function liveCase({ from, events, isMoving = false }: Period): Case {
+function createLiveCase({ from, events, isMoving = false }: Period): Case {
   return async (bus, topic) => {
     await using subscription = bus.subscribe(`${topic}.*`, { from: from(await publishHistory(bus, topic)) });
     const publishing = (async () => {
       for (let number = 6; number <= 30; number++) await bus.publish(`${topic}.red`, String(number));
     })();
     const received: number[] = [];
-    while (received.at(-1) !== 30) received.push(...(await textsOf(subscription, 1)).map(Number));
+    while (received.at(-1) !== 30) received.push(...(await takeTexts(subscription, 1)).map(Number));
     await publishing;
     const live = received.filter((number) => number > 5);
     assert.deepEqual(live, Array.from(live, (_, at) => 31 - live.length + at));
@@ -82,24 +82,24 @@ function liveCase({ from, events, isMoving = false }: Period): Case {
 }
 
 /** Returns a case that resumes at the position where the subscription begins, and at the one after each event. */
-function resumingCase({ from, events }: Period): Case {
+function createResumeCase({ from, events }: Period): Case {
   return async (bus, topic) => {
     const filter = `${topic}.*`;
     const start = from(await publishHistory(bus, topic));
-    await using subscription = bus.subscribe(filter, { ...REJECT, from: start, resumable: true });
+    await using subscription = bus.subscribe(filter, { ...REJECT_ON_LOSS, from: start, resumable: true });
     await subscription.ready;
     const positions = [subscription.position];
     const expected = `${events} 6 7`.trim().split(" ");
     for (const payload of expected) {
       if (Number(payload) > HISTORY.length) await bus.publish(`${topic}.red`, payload);
-      assert.deepEqual(await textsOf(subscription, 1), [payload]);
+      assert.deepEqual(await takeTexts(subscription, 1), [payload]);
       positions.push(subscription.position);
     }
     // On a stream, a position does not show that the subscriber wants only the latest events.
     const first = start === "latest" && positions[0] === undefined ? events.split(" ").length : 0;
     for (const [count, after] of Array.from(positions.entries()).slice(first)) {
       assert(after !== undefined && /^\S{1,99}$/.test(after) && !after.includes(topic), after);
-      const rest = await allOf(bus, filter, { ...REJECT, from: { after }, until: "now" });
+      const rest = await readAllTexts(bus, filter, { ...REJECT_ON_LOSS, from: { after }, until: "now" });
       assert.equal(rest, expected.slice(count).join(" "), `after ${count} events`);
     }
   };
@@ -107,41 +107,41 @@ function resumingCase({ from, events }: Period): Case {
 
 const CASES: Readonly<Record<string, Case>> = {
   ...Object.fromEntries(PERIODS.flatMap((period) => [
-    [`${period.name}, until now`, endingCase(period, () => "now")],
-    [`${period.name}, then live events`, liveCase(period)],
-    [`${period.name}, resumed at each position`, resumingCase(period)],
+    [`${period.name}, until now`, createBoundedCase(period, () => "now")],
+    [`${period.name}, then live events`, createLiveCase(period)],
+    [`${period.name}, resumed at each position`, createResumeCase(period)],
   ])),
-  "from now, resumed at each position": resumingCase({ from: () => "now", events: "" }),
-  "from the start, until before an event": endingCase(
+  "from now, resumed at each position": createResumeCase({ from: () => "now", events: "" }),
+  "from the start, until before an event": createBoundedCase(
     { from: () => "start", events: "1 2 3" },
     ([, , , fourth]) => ({ before: fourth.time }),
   ),
-  "from the earliest time, until now": endingCase(
+  "from the earliest time, until now": createBoundedCase(
     { from: () => ({ since: "1970-01-01T00:00Z" }), events: "1 2 3 4 5" },
     () => "now",
   ),
-  "from a time, until before an event": endingCase(
+  "from a time, until before an event": createBoundedCase(
     { from: ([, second]) => ({ since: second.time }), events: "2 3" },
     ([, , , fourth]) => ({ before: fourth.time }),
   ),
-  "the last two events before an event": endingCase(
+  "the last two events before an event": createBoundedCase(
     { from: () => ({ last: 2 }), events: "2 3" },
     ([, , , fourth]) => ({ before: fourth.time }),
   ),
   "the last two events before an event, for a subscriber whose clock is behind": async (bus, topic) => {
     const [, , , fourth] = await publishHistory(bus, topic);
-    using _ = clockBehind(300);
-    assert.equal(await allOf(bus, `${topic}.*`, { from: { last: 2 }, until: { before: fourth.time } }), "2 3");
+    using _ = setClockBack(300);
+    assert.equal(await readAllTexts(bus, `${topic}.*`, { from: { last: 2 }, until: { before: fourth.time } }), "2 3");
   },
-  "from the start, until a time to come": endingCase(
+  "from the start, until a time to come": createBoundedCase(
     { from: () => "start", events: "1 2 3 4 5" },
     () => ({ before: new Date(Date.now() + 200).toISOString() }),
   ),
   "from the start, until a time to come, if the clocks of the platform differ by a millisecond": async (bus, topic) => {
     await publishHistory(bus, topic);
-    using _ = clockBehind(-1);
+    using _ = setClockBack(-1);
     const before = new Date(Date.now() + 200).toISOString().replace("Z", "999999Z");
-    assert.equal(await allOf(bus, `${topic}.*`, { from: "start", until: { before } }), "1 2 3 4 5");
+    assert.equal(await readAllTexts(bus, `${topic}.*`, { from: "start", until: { before } }), "1 2 3 4 5");
   },
   "headers with other letters than English ones": async (bus, topic) => {
     const headers = { "content-type": "text/plain", title: "Grüße, 世界 🌍" };
@@ -163,13 +163,13 @@ const CASES: Readonly<Record<string, Case>> = {
     const deduplicationId = `${topic}/1`;
     const first = await bus.publish(topic, "1", { deduplicationId });
     assert.deepEqual(await bus.publish(topic, "2", { deduplicationId }), first);
-    assert.equal(await allOf(bus, topic, { from: "start", until: "now" }), "1");
+    assert.equal(await readAllTexts(bus, topic, { from: "start", until: "now" }), "1");
   },
   "each event since a time, and none twice in three runs with one cursor": async (bus, topic) => {
     let text: string | undefined;
     const cursor = { load: () => text, save: (saved: string) => void (text = saved) };
     const [, , { time: since }] = await publishHistory(bus, topic);
-    const run = () => allOf(bus, `${topic}.*`, { cursor, from: { since }, until: "now" });
+    const run = () => readAllTexts(bus, `${topic}.*`, { cursor, from: { since }, until: "now" });
     const runs = [await run()];
     await bus.publish(`${topic}.red`, "6");
     runs.push(await run(), await run());
@@ -178,7 +178,8 @@ const CASES: Readonly<Record<string, Case>> = {
   "each stored event once, with a cursor that began before the first one": async (bus, topic) => {
     let text: string | undefined;
     const cursor = { load: () => text, save: (saved: string) => void (text = saved) };
-    const run = () => allOf(bus, `${topic}.*`, { cursor, from: { since: new Date().toISOString() }, until: "now" });
+    const run = () =>
+      readAllTexts(bus, `${topic}.*`, { cursor, from: { since: new Date().toISOString() }, until: "now" });
     const runs = [await run()];
     await publishHistory(bus, topic);
     runs.push(await run(), await run());

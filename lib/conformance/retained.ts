@@ -4,45 +4,45 @@ import type { Bus } from "../bus/bus.ts";
 import { subscribeResumably } from "../server/resumable_subscription.ts";
 import { type Backend, type StoringBackend, testOn } from "./backend.ts";
 import { within } from "./support/deadline.ts";
-import { REJECT, take, textsOf } from "./support/reading.ts";
+import { REJECT_ON_LOSS, take, takeTexts } from "./support/reading.ts";
 
 const RETAIN = { headers: { retain: "true" } };
 
 /** Returns the topic and the payload of each retained event, sorted. */
-async function retainedOn(bus: Bus, filter: string | string[] = ">"): Promise<string[]> {
-  await using retained = bus.subscribe(filter, { from: "retained", until: "now", ...REJECT });
+async function listRetained(bus: Bus, filter: string | string[] = ">"): Promise<string[]> {
+  await using retained = bus.subscribe(filter, { from: "retained", until: "now", ...REJECT_ON_LOSS });
   return (await Array.fromAsync(retained, (event) => `${event.topic} ${event.text()}`)).sort();
 }
 
 /** Returns the retained count and the later ones, up to a number. */
 async function readCounts(bus: Bus, last: number): Promise<number[]> {
-  await using events = bus.subscribe("count", { ...REJECT, from: "retained" });
+  await using events = bus.subscribe("count", { ...REJECT_ON_LOSS, from: "retained" });
   const counts: number[] = [];
-  while (counts.at(-1) !== last) counts.push(...(await textsOf(events, 1)).map(Number));
+  while (counts.at(-1) !== last) counts.push(...(await takeTexts(events, 1)).map(Number));
   return counts;
 }
 
 /** Tests a bus that has retained events, or a server of one. */
 export function testRetained(backend: Backend): void {
   testOn(backend, "each topic retains its last marked event, until an empty one clears it", async (bus) => {
-    assert.deepEqual(await retainedOn(bus), []);
+    assert.deepEqual(await listRetained(bus), []);
     await bus.publish("home.door", "toggle");
     await bus.publish("home.door", "toggle", { headers: { retain: "false", note: '"retain":"true"' } });
-    assert.deepEqual(await retainedOn(bus), []);
+    assert.deepEqual(await listRetained(bus), []);
 
     await bus.publish("home.lamp", "old", RETAIN);
     await bus.publish("garden", "dry", RETAIN);
     await bus.publish("home.lamp", "keep", RETAIN);
     await bus.publish("home.lamp", "other");
     await bus.publish("home.lamp", "");
-    assert.deepEqual(await retainedOn(bus), ["garden dry", "home.lamp keep"]);
-    assert.deepEqual(await retainedOn(bus, "home.*"), ["home.lamp keep"]);
-    assert.deepEqual(await retainedOn(bus, ["home.lamp", "home.>"]), ["home.lamp keep"]);
-    assert.deepEqual(await retainedOn(bus, "home.door"), []);
+    assert.deepEqual(await listRetained(bus), ["garden dry", "home.lamp keep"]);
+    assert.deepEqual(await listRetained(bus, "home.*"), ["home.lamp keep"]);
+    assert.deepEqual(await listRetained(bus, ["home.lamp", "home.>"]), ["home.lamp keep"]);
+    assert.deepEqual(await listRetained(bus, "home.door"), []);
 
     await bus.publish("home.lamp", "", RETAIN);
-    assert.deepEqual(await retainedOn(bus), ["garden dry"]);
-    assert.deepEqual(await retainedOn(bus, "home.lamp"), []);
+    assert.deepEqual(await listRetained(bus), ["garden dry"]);
+    assert.deepEqual(await listRetained(bus, "home.lamp"), []);
   });
 
   testOn(backend, "a retained event is delivered live once, and later with its headers and bytes", async (bus) => {
@@ -67,17 +67,17 @@ export function testRetained(backend: Backend): void {
   testOn(backend, "live events follow the retained ones", async (bus) => {
     await bus.publish("home.lamp", "on", RETAIN);
     await bus.publish("home.door", "toggle");
-    await using events = bus.subscribe("home.*", { ...REJECT, from: "retained" });
+    await using events = bus.subscribe("home.*", { ...REJECT_ON_LOSS, from: "retained" });
     await events.ready;
     await bus.publish("home.door", "open");
     await bus.publish("home.lamp", "off", RETAIN);
     await bus.publish("home.lamp", "", RETAIN);
-    const texts = await textsOf(events, 3);
+    const texts = await takeTexts(events, 3);
     // The retained event may have been replaced before it was read.
-    if (texts[0] === "on") texts.push(...await textsOf(events, 1));
+    if (texts[0] === "on") texts.push(...await takeTexts(events, 1));
     assert.deepEqual(texts.slice(-3), ["open", "off", ""]);
     await bus.publish("home.lamp", "dim", RETAIN);
-    assert.deepEqual(await textsOf(bus.subscribe("home.*", { from: "retained" }), 1), ["dim"]);
+    assert.deepEqual(await takeTexts(bus.subscribe("home.*", { from: "retained" }), 1), ["dim"]);
   });
 
   testOn(backend, "no change is lost or repeated between the retained and the live events", async (bus) => {
@@ -105,7 +105,7 @@ export function testRetainedAfterRemoval(backend: StoringBackend, { hasDelayedEv
       await Promise.all([bus, other, bus, other].map((each, at) => each.publish(topic, `${at}`, RETAIN)));
     }
     const latest = await take(stack.use(bus.subscribe(">", { from: "latest" })), topics.length);
-    assert.deepEqual(await retainedOn(bus), latest.map((event) => `${event.topic} ${event.text()}`).sort());
+    assert.deepEqual(await listRetained(bus), latest.map((event) => `${event.topic} ${event.text()}`).sort());
   });
 
   testOn(
@@ -116,10 +116,10 @@ export function testRetainedAfterRemoval(backend: StoringBackend, { hasDelayedEv
       const publishAll = (text: string) => Promise.all(topics.map((topic) => bus.publish(topic, text, RETAIN)));
       await publishAll("1");
       const request = { filters: ["lamp.*"], from: "retained" } as const;
-      const first = subscribeResumably(bus, request, REJECT);
+      const first = subscribeResumably(bus, request, REJECT_ON_LOSS);
       await first.ready;
       await first.return();
-      const resumed = subscribeResumably(bus, { ...request, end: first.end }, REJECT);
+      const resumed = subscribeResumably(bus, { ...request, end: first.end }, REJECT_ON_LOSS);
       await resumed.ready;
       for (const text of ["2", "3", "4"]) await publishAll(text);
       const states = new Map<string, string>();
@@ -151,6 +151,6 @@ export function testRetainedAfterRemoval(backend: StoringBackend, { hasDelayedEv
     }
     await store.remove(ids, ids.length);
     await using bus = store.open();
-    assert.deepEqual(await retainedOn(bus), ["delayed due", "lamp keep"]);
+    assert.deepEqual(await listRetained(bus), ["delayed due", "lamp keep"]);
   });
 }

@@ -110,12 +110,12 @@ export function testWork(backend: Backend): void {
   });
 
   test(backend, "a worker that joins while the last one leaves receives the next events", async (bus) => {
-    for (let turns = 0; turns < 8; turns++) {
-      const first = bus.work(`g${turns}`, "n");
+    for (let microtasks = 0; microtasks < 8; microtasks++) {
+      const first = bus.work(`g${microtasks}`, "n");
       await first.ready;
       const [waiting, leaving] = [first.next(), first.return()];
-      for (let i = 0; i < turns; i++) await undefined;
-      await using second = bus.work(`g${turns}`);
+      for (let i = 0; i < microtasks; i++) await undefined;
+      await using second = bus.work(`g${microtasks}`);
       await second.ready;
       await bus.publish("n", "x");
       assert.equal((await takeJob(second)).text(), "x");
@@ -169,10 +169,10 @@ export function testWork(backend: Backend): void {
     const job = await takeJob(first);
     await using second = bus.work("g");
     await second.ready;
-    const left = Date.now();
+    const leftAt = Date.now();
     const [again] = await Promise.all([takeJob(second), first.return()]);
     // The clocks of a server and of this process round differently.
-    assert(Date.now() - left >= 295);
+    assert(Date.now() - leftAt >= 295);
     assert.deepEqual([again.id, again.attempt], [job.id, 1]);
   });
 
@@ -221,16 +221,16 @@ export function testWork(backend: Backend): void {
   test(backend, "an acknowledged job stays done when its lease is extended at the same time", async (bus) => {
     const lease = await leaseJob(bus, HOUR_MS);
     const types = ["extend", "extend", "done", "extend", "extend"] as const;
-    const standings = await Promise.all(types.map((type) => bus.groups.settle("g", lease, { type })));
-    assert.equal(standings[2], "ok");
+    const outcomes = await Promise.all(types.map((type) => bus.groups.settle("g", lease, { type })));
+    assert.equal(outcomes[2], "ok");
     assert.deepEqual(await bus.groups.jobs("g"), []);
   });
 
   for (const types of [["done", "done", "done"], ["done", "retry", "release"], ["release", "done"]] as const) {
     test(backend, `a lease accepts one of the concurrent answers ${types.join(", ")}`, async (bus) => {
       const lease = await leaseJob(bus, HOUR_MS);
-      const standings = await Promise.all(types.map((type) => bus.groups.settle("g", lease, { type })));
-      const accepted = types.filter((_, index) => standings[index] === "ok");
+      const outcomes = await Promise.all(types.map((type) => bus.groups.settle("g", lease, { type })));
+      const accepted = types.filter((_, index) => outcomes[index] === "ok");
       assert.equal(accepted.length, 1);
       const [{ done }] = await bus.groups.list();
       const open = await bus.groups.jobs("g");

@@ -203,7 +203,7 @@ export function parseExactJson(text: string): unknown {
 export function isTooComplex(text: string, limit: number, maxSyntaxCharacters = MAX_VALUE_SYNTAX_CHARACTERS): boolean {
   if (text.length <= 2 * limit || !/^\s*[[{]/.test(text)) return false;
   // A long list of numbers has few brackets. To count them takes a hundredth of the time that the loop takes.
-  const isFlat = hasAtMost(text, "[", limit / 2) && hasAtMost(text, "{", limit / 2);
+  const isFlat = hasAtMostOccurrences(text, "[", limit / 2) && hasAtMostOccurrences(text, "{", limit / 2);
   if (isFlat && text.length <= maxSyntaxCharacters) return false;
   let depth = 0;
   let syntaxCharacters = 0;
@@ -217,7 +217,7 @@ export function isTooComplex(text: string, limit: number, maxSyntaxCharacters = 
   return false;
 }
 
-function hasAtMost(text: string, character: string, limit: number): boolean {
+function hasAtMostOccurrences(text: string, character: string, limit: number): boolean {
   let index = -1;
   for (let count = 0; count <= limit; count++) if ((index = text.indexOf(character, index + 1)) < 0) return true;
   return false;

@@ -84,7 +84,7 @@ export function toErrorCode(error: unknown, fallback: ErrorCode = "failed"): Err
 /** The header of an HTTP response that has the code of its error. */
 export const ERROR_CODE_HEADER = "ollie-error-code";
 
-const STATUS_CODES: Readonly<Record<number, ErrorCode | undefined>> = {
+const ERROR_CODE_BY_HTTP_STATUS: Readonly<Record<number, ErrorCode | undefined>> = {
   401: "forbidden",
   403: "forbidden",
   404: "not-found",
@@ -100,5 +100,5 @@ const STATUS_CODES: Readonly<Record<number, ErrorCode | undefined>> = {
 
 /** Infers the code from the status of an HTTP response that names none, such as that of a proxy. */
 export function classifyHttpStatus(status: number): ErrorCode {
-  return STATUS_CODES[status] ?? (status >= 400 && status < 500 ? "invalid" : "failed");
+  return ERROR_CODE_BY_HTTP_STATUS[status] ?? (status >= 400 && status < 500 ? "invalid" : "failed");
 }

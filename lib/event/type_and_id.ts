@@ -34,10 +34,10 @@ const UNSAFE_ID_PATTERN = /[.\s\0-\x1f\x7f-\x9f]|(?:^|:)\*$/;
 const ESCAPED_CHARACTERS = /[.\s\0-\x1f\x7f-\x9f*%]/g;
 
 /** Length beyond which no topic can hold an id. Decoding layer after layer of a longer one could take seconds. */
-const MAX_ID_CHARACTERS = 255;
+const MAX_DECODABLE_ID_LENGTH = 255;
 
 /** Length beyond which an id is refused before it is encoded. Encoding a million dots would stall a server. */
-const MAX_ENCODED_CHARACTERS = 1000;
+const MAX_ENCODABLE_ID_LENGTH = 1000;
 
 /**
  * Returns the topic of a type and an id. It does not check the rules of topics.
@@ -60,7 +60,7 @@ export function typeAndIdToTopic({ type, id }: TypeAndId): string {
   if (topicToTypeAndId(type).id !== "") {
     throw new TopicError(`the type ${JSON.stringify(type)} ends with an id already, so it cannot have another`);
   }
-  if (id.length > MAX_ENCODED_CHARACTERS) {
+  if (id.length > MAX_ENCODABLE_ID_LENGTH) {
     throw new TopicError(`the id has ${id.length} characters: a topic must be at most ${MAX_TOPIC_BYTES} bytes long`);
   }
   return `${type}:${needsEncoding(id) ? id.replace(ESCAPED_CHARACTERS, percentEncode) : id}`;
@@ -108,7 +108,7 @@ function needsEncoding(id: string): boolean {
 
 /** Returns the id that {@linkcode typeAndIdToTopic} encodes as a text; `undefined` if there is none. */
 function decodeId(text: string): string | undefined {
-  if (!text.includes("%") || text.length > MAX_ID_CHARACTERS) return undefined;
+  if (!text.includes("%") || text.length > MAX_DECODABLE_ID_LENGTH) return undefined;
   const id = tryOrUndefined(() => decodeURIComponent(text));
   return id?.replace(ESCAPED_CHARACTERS, percentEncode) === text && needsEncoding(id) ? id : undefined;
 }

@@ -266,7 +266,7 @@ export function createDirectories(userPath: string): void {
   if (ignoreNotFound(() => Deno.statSync(userPath)) !== undefined) return;
   const path = userPath.replace(/(?<=.)\/+$/, "");
   const parent = getParentDirectory(path);
-  if (isGranted("read", parent) && isGranted("write", parent)) {
+  if (hasDenoPermission("read", parent) && hasDenoPermission("write", parent)) {
     createDirectories(parent);
     const { uid, mode } = Deno.statSync(parent);
     const groupBits = mode !== null && (mode & SETGID_BIT) !== 0 ? mode & GROUP_BITS : 0;
@@ -293,7 +293,7 @@ export function createPrivateDirectory(path: string): boolean {
 }
 
 /** Whether this program holds a permission. To use a path without it would make Deno ask the user. */
-export function isGranted(name: "read" | "write", path: string): boolean {
+export function hasDenoPermission(name: "read" | "write", path: string): boolean {
   return Deno.permissions.querySync({ name, path }).state === "granted";
 }
 
@@ -327,13 +327,13 @@ export function syncPath(path: string): Promise<void> {
 
 /** Syncs a file or a directory, unless it is missing or this process may not read it. */
 export async function syncIfReadable(path: string): Promise<void> {
-  if (isGranted("read", path)) await syncPath(path).catch(ignoreUnreadable);
+  if (hasDenoPermission("read", path)) await syncPath(path).catch(ignoreUnreadable);
 }
 
 /** Syncs the name of a file, if this process may read its directory. It blocks, so it is for rare changes. */
 export function syncParent(path: string): void {
   const directory = getParentDirectory(path);
-  if (!isGranted("read", directory)) return;
+  if (!hasDenoPermission("read", directory)) return;
   try {
     using file = openToSync(directory);
     file.syncSync();

@@ -60,9 +60,9 @@ interface TrackedClient {
   /** Number of filters of the response. */
   filters: number;
   /** Stops watching for permission changes. */
-  stop: () => void;
+  unwatchAccess: () => void;
   /** Grace timer between two polls. When it fires, the client counts as disconnected. */
-  away: Timer | undefined;
+  graceTimer: Timer | undefined;
 }
 
 /** How long a client that polls counts as connected after its last request, in milliseconds. */
@@ -156,7 +156,7 @@ export class ActiveResponses {
     const response = open();
     const client = this.#registerClient(summarizeClient(reader), response);
     client.filters = reader.filters.length;
-    client.stop = this.#access.watchAccess(
+    client.unwatchAccess = this.#access.watchAccess(
       reader.request,
       (changed, reason = "the permissions of the token have changed") => {
         if (changed === undefined || !reader.mayRead(changed)) this.#drop(response, reason);
@@ -181,10 +181,10 @@ export class ActiveResponses {
   delete(response: ActiveResponse): void {
     const client = this.#clientsByResponse.get(response);
     if (client === undefined) return;
-    client.stop();
+    client.unwatchAccess();
     this.#clientsByResponse.delete(response);
     // Release the request: it takes up to 64 KB, and thousands of clients may be idle.
-    client.stop = () => {};
+    client.unwatchAccess = () => {};
     client.response = undefined;
     const { size } = this.#clients;
     if (this.#closed || client.reader.kind === "stream" || size - this.#clientsByResponse.size > MAX_IDLE_CLIENTS) {
@@ -194,7 +194,7 @@ export class ActiveResponses {
     const others = this.#idleClients.get(key);
     if (others === undefined) this.#idleClients.set(key, [client]);
     else others.push(client);
-    client.away = setTimeout(() => {
+    client.graceTimer = setTimeout(() => {
       // All clients wait for the same time, so the first in the list is this one.
       this.#takeIdleClient(key);
       this.#removeClient(client);
@@ -210,7 +210,7 @@ export class ActiveResponses {
   #registerClient(reader: ClientSummary, response: ActiveResponse): TrackedClient {
     const idleClient = this.#takeIdleClient(toClientKey(reader));
     if (idleClient !== undefined) {
-      clearTimeout(idleClient.away);
+      clearTimeout(idleClient.graceTimer);
       idleClient.response = response;
       return idleClient;
     }
@@ -221,8 +221,8 @@ export class ActiveResponses {
       reader,
       response,
       filters: 0,
-      stop: () => {},
-      away: undefined,
+      unwatchAccess: () => {},
+      graceTimer: undefined,
     };
     this.#clients.add(client);
     this.#onPresenceChange("joined", toConnectionStatus(client));
@@ -277,7 +277,7 @@ export class ActiveResponses {
   endAll(): void {
     this.#closed = true;
     for (const response of this.#clientsByResponse.keys()) response.end();
-    for (const { away } of this.#clients) clearTimeout(away);
+    for (const { graceTimer } of this.#clients) clearTimeout(graceTimer);
   }
 }
 

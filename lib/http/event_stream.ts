@@ -184,7 +184,7 @@ export class EventStream {
     if (batch.length > 0) {
       const chunk = concatBytes(batch);
       this.#controller.enqueue(chunk);
-      const { events, time } = this.#records.takeCount();
+      const { events, time } = this.#records.takeDeliveryStats();
       this.#options.counters.recordDelivery(events, chunk.length, time, this.#openedAt);
     }
     if (isLast) this.end();
@@ -281,9 +281,12 @@ class RecordSource {
   #lastEventTime = formatEpochMs(Date.now());
   /** Number of events that have been returned. */
   #returnedCount = 0;
-  /** Value of `#returnedCount` at the last call of {@linkcode takeCount}, and the time of the first event since then. */
+  /**
+   * Value of `#returnedCount` at the last call of {@linkcode takeDeliveryStats}, and the time of the first event since
+   * then.
+   */
   #reportedCount = 0;
-  #firstTime: string | undefined;
+  #firstUnreportedTime: string | undefined;
   #ended = false;
   /** Ends the wait for the first event. */
   #waitTimer: Timer | undefined;
@@ -336,10 +339,10 @@ class RecordSource {
   }
 
   /** Returns how many events have been returned since the last call, and when the first of them was published. */
-  takeCount(): { readonly events: number; readonly time: string | undefined } {
-    const delivered = { events: this.#returnedCount - this.#reportedCount, time: this.#firstTime };
+  takeDeliveryStats(): { readonly events: number; readonly time: string | undefined } {
+    const delivered = { events: this.#returnedCount - this.#reportedCount, time: this.#firstUnreportedTime };
     this.#reportedCount = this.#returnedCount;
-    this.#firstTime = undefined;
+    this.#firstUnreportedTime = undefined;
     return delivered;
   }
 
@@ -362,7 +365,7 @@ class RecordSource {
           this.#returnedCount++;
           this.#lastEventTime = value.time;
           // Exclude linked events from the latency, which would include the link's delay.
-          if (value.via === undefined) this.#firstTime ??= value.time;
+          if (value.via === undefined) this.#firstUnreportedTime ??= value.time;
           // To resume after the id of a retained event would replay all that was published since.
           const fallbackPosition = this.#options.from === "retained" ? NO_POSITION : value.id;
           return this.#options.format.event(value, this.#takePosition() ?? fallbackPosition);

@@ -51,8 +51,8 @@ export async function bindEndpoint(library: IrohLibrary, options: EndpointOption
   try {
     return await bind(primaryAddress, joinHostPort(otherFamilyHost, port));
   } catch {
-    // Another program may use the port in the other address family. So use any free port there. If the port of `primaryAddress` is
-    // in use, all attempts fail.
+    // Another program may use the port in the other address family. So use any free port there. If the port of
+    // `primaryAddress` is in use, all attempts fail.
   }
   try {
     return await bind(primaryAddress, joinHostPort(otherFamilyHost, 0));

@@ -49,11 +49,11 @@ export class Transfers {
   readonly #options: TransfersOptions;
   /** In order. There are few enough for an array. */
   readonly #transfers: Transfer[] = [];
-  #bytes = 0;
+  #inFlightBytes = 0;
   /** Number of publish calls that have not settled. */
   #pendingPublishes = 0;
   /** Whether the target takes events, does not answer, or has failed. */
-  #targetState: "there" | "silent" | "failing" = "there";
+  #targetState: "healthy" | "silent" | "failing" = "healthy";
   /**
    * When the target last answered, or got an event while it had no other to answer, on the clock of
    * `performance.now()`.
@@ -80,7 +80,7 @@ export class Transfers {
   /** An event that exceeds the limit by itself has room when no other is in flight. */
   get #hasCapacity(): boolean {
     return this.#transfers.length === 0 ||
-      (this.#transfers.length < MAX_IN_FLIGHT_EVENTS && this.#bytes < MAX_IN_FLIGHT_BYTES);
+      (this.#transfers.length < MAX_IN_FLIGHT_EVENTS && this.#inFlightBytes < MAX_IN_FLIGHT_BYTES);
   }
 
   /**
@@ -91,9 +91,9 @@ export class Transfers {
   add(event: BusEvent): void {
     const transfer: Transfer = { event, state: "waiting" };
     this.#transfers.push(transfer);
-    this.#bytes += estimateQueuedBytes(transfer.event);
+    this.#inFlightBytes += estimateQueuedBytes(transfer.event);
     // Hold the event back while the target is unreachable; otherwise it could overtake an earlier one that times out.
-    if (this.#targetState === "there") this.#startTransfer(transfer);
+    if (this.#targetState === "healthy") this.#startTransfer(transfer);
   }
 
   /** Waits until all events are acknowledged, or until `close()`. */
@@ -144,9 +144,9 @@ export class Transfers {
     transfer.state = "done";
     this.#lastResponseAt = performance.now();
     this.#acknowledgeCompleted();
-    if (this.#targetState === "there") return;
+    if (this.#targetState === "healthy") return;
     this.#options.log(`${this.#options.target} is back`);
-    this.#targetState = "there";
+    this.#targetState = "healthy";
     this.#failures = 0;
     for (const waiting of this.#transfers.filter(isWaiting)) this.#startTransfer(waiting);
   }
@@ -159,15 +159,15 @@ export class Transfers {
     }
     if (!(error instanceof BusError)) throw error;
     transfer.state = "waiting";
-    if (this.#targetState === "there") this.#options.log(`${error.message}; retrying until it works`);
+    if (this.#targetState === "healthy") this.#options.log(`${error.message}; retrying until it works`);
     this.#targetState = "failing";
     // To keep the order, retry only after all pending publish calls have settled.
     if (this.#pendingPublishes > 0) return;
-    this.#retryTimer = setTimeout(() => this.#retry(), computeBackoffMs(this.#failures++));
+    this.#retryTimer = setTimeout(() => this.#retryFirstTransfer(), computeBackoffMs(this.#failures++));
   }
 
   /** Tries the first event. When the target takes it, the others follow. */
-  #retry(): void {
+  #retryFirstTransfer(): void {
     const first = this.#transfers.find(isWaiting);
     if (first !== undefined) this.#startTransfer(first);
   }
@@ -177,7 +177,7 @@ export class Transfers {
     this.#stallTimer = undefined;
     if (this.#pendingPublishes === 0) return;
     const stalledMs = performance.now() - this.#lastResponseAt;
-    if (stalledMs >= STALL_WARNING_MS && this.#targetState === "there") {
+    if (stalledMs >= STALL_WARNING_MS && this.#targetState === "healthy") {
       this.#targetState = "silent";
       this.#options.log(`${this.#options.target} does not answer; events wait until it does`);
     }
@@ -191,7 +191,7 @@ export class Transfers {
   #acknowledgeCompleted(): void {
     for (let first; (first = this.#transfers[0])?.state === "done";) {
       this.#transfers.shift();
-      this.#bytes -= estimateQueuedBytes(first.event);
+      this.#inFlightBytes -= estimateQueuedBytes(first.event);
       first.event.ack().catch(this.#options.onError);
     }
     this.#notifyWaiters();

@@ -102,7 +102,7 @@ export class MqttConnection implements FilterOwner, SessionOwner {
   #openingSession: ReturnType<Sessions["open"]> | undefined;
   #handlers: SessionHandlers | undefined;
   /** Whether the client has a CONNACK. */
-  #isOpen = false;
+  #hasSentConnack = false;
   /** Whether the connection is closing. */
   #isClosing = false;
   #will: Will | undefined;
@@ -219,7 +219,7 @@ export class MqttConnection implements FilterOwner, SessionOwner {
   /** Returns the packet that reports an error to the client, if there is one. */
   #toErrorPacket({ reason: reasonCode, message }: MqttError): Mqtt.Packet | undefined {
     const properties = { reasonString: message };
-    if (this.#isOpen) {
+    if (this.#hasSentConnack) {
       if (this.#packets.dialect.protocolVersion !== 5) return undefined;
       // Only a CONNACK may have that reason. A client takes such a DISCONNECT for malformed.
       const disconnectReason = reasonCode === Reason.serverUnavailable ? Reason.unspecifiedError : reasonCode;
@@ -294,7 +294,7 @@ export class MqttConnection implements FilterOwner, SessionOwner {
     });
     this.#handlers = { session, subscriber, publisher, outbox, unwatchAccess, isDurable: requestedExpirySeconds > 0 };
     const startDelivery = await subscriber.resume();
-    this.#isOpen = true;
+    this.#hasSentConnack = true;
     // A closure would keep this connection in memory for as long as the will waits.
     this.#will = createWill(packet, client, this.#host.logIn.bind(undefined, password));
     this.#keepAliveMs = keepalive * 1000;

@@ -33,7 +33,7 @@ export class NodeStream extends Duplex {
   /** Number of bytes that the kernel has accepted. */
   bytesSent = 0;
   readonly #sendBudget: SendBufferBudget | undefined;
-  #buffer = new Uint8Array(MIN_READ_BYTES);
+  #readBuffer = new Uint8Array(MIN_READ_BYTES);
   #readPause: Promise<unknown> | undefined;
   /** The send budget's key and owner for the large chunk that is being written. */
   #reservation: { readonly memory: object; readonly owner: MemoryOwner } | undefined;
@@ -68,9 +68,9 @@ export class NodeStream extends Duplex {
 
   override _read(): void {
     if (this.#readPause !== undefined) {
-      this.#resize(MIN_READ_BYTES);
+      this.#resizeReadBuffer(MIN_READ_BYTES);
       this.#readPause.then(() => this.#readChunk());
-    } else if (this.#buffer.length === MAX_READ_BYTES && isTimeSliceOver()) {
+    } else if (this.#readBuffer.length === MAX_READ_BYTES && isTimeSliceOver()) {
       // A read of a busy connection returns at once. Only before a timer does Deno poll the other sockets.
       setTimeout(() => this.#readChunk());
     } else {
@@ -79,11 +79,11 @@ export class NodeStream extends Duplex {
   }
 
   #readChunk(): void {
-    this.connection.read(this.#buffer).then((count) => {
+    this.connection.read(this.#readBuffer).then((count) => {
       if (count === null) return this.push(null);
-      const chunk = Buffer.from(this.#buffer.subarray(0, count));
-      const { length } = this.#buffer;
-      this.#resize(
+      const chunk = Buffer.from(this.#readBuffer.subarray(0, count));
+      const { length } = this.#readBuffer;
+      this.#resizeReadBuffer(
         count === length ? Math.min(2 * length, MAX_READ_BYTES) : count < length / 8 ? MIN_READ_BYTES : length,
       );
       this.bytesRead += count;
@@ -91,8 +91,8 @@ export class NodeStream extends Duplex {
     }).catch((error) => this.destroy(error));
   }
 
-  #resize(bytes: number): void {
-    if (bytes !== this.#buffer.length) this.#buffer = new Uint8Array(bytes);
+  #resizeReadBuffer(bytes: number): void {
+    if (bytes !== this.#readBuffer.length) this.#readBuffer = new Uint8Array(bytes);
   }
 
   override _writev(chunks: readonly { readonly chunk: Uint8Array }[], done: StreamCallback): void {

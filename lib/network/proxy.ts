@@ -156,7 +156,7 @@ export function createProxyAwareClient(url: URL, ca: string | undefined): HttpCl
   const proxy = selectProxy(url);
   const isExempt = needsExemption(url);
   if (proxy === undefined && ca === undefined && !isExempt) return undefined;
-  if (proxy !== undefined && proxy.url === undefined) throw new Error(NOT_A_PROXY);
+  if (proxy !== undefined && proxy.url === undefined) throw new Error(INVALID_PROXY_URL_REASON);
   // If the variables are cached, `freezeProxySettings` has made the exemption.
   const restore = isExempt && cachedVariables === undefined ? exemptHost(url) : undefined;
   try {
@@ -194,7 +194,7 @@ export async function fetchWithProxy(url: URL, init: RequestInit, ca: string | u
 /** Errors of Deno about the first hop, which is the proxy if there is one. */
 const UNREACHABLE_PATTERN = /tcp connect error|dns error|Proxy server unreachable/;
 
-const NOT_A_PROXY = "the variable has no URL of a proxy";
+const INVALID_PROXY_URL_REASON = "the variable has no URL of a proxy";
 
 /** Returns the error for a status with which a proxy has answered. {@linkcode explainProxyError} explains it. */
 export function createProxyRefusalError(status: number | undefined): Error {

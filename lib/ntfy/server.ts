@@ -25,7 +25,7 @@ import { REMOVAL_HEADER, SEQUENCE_HEADER, toNtfyMessage } from "./message.ts";
 import { Parameters } from "./parameters.ts";
 import { createRemovalEvent, isUnifiedPush, type NtfyEvent, readJsonMessage, readMessage } from "./publish.ts";
 import { checkCanReadScheduled, findReplacedIds, readScheduledEvents } from "./scheduled.ts";
-import { createStreamFormat, isFormat, readSubscription, sendLines } from "./stream.ts";
+import { createStreamFormat, isStreamFormatName, readSubscription, sendLines } from "./stream.ts";
 
 /** Options of a {@linkcode NtfyServer}. */
 export interface NtfyServerOptions {
@@ -139,7 +139,7 @@ export class NtfyServer {
       // Hono passes a `HEAD` as a `GET`, and it must publish nothing.
       if (request.method !== "GET") return await next();
       if (PUBLISH_ACTIONS.includes(action)) return await this.#handleGetPublish(request, topic);
-      if (action !== "auth" && !isFormat(action)) return await next();
+      if (action !== "auth" && !isStreamFormatName(action)) return await next();
       const authRequest = this.#toBearerRequest(request);
       const access = await this.#access.authenticate(authRequest);
       const filters = toFilterList(topic.split(","));

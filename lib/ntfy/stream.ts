@@ -146,7 +146,7 @@ export interface NtfyFormat extends StreamFormat {
 }
 
 /** Whether the last part of a path names a format. */
-export function isFormat(name: string): boolean {
+export function isStreamFormatName(name: string): boolean {
   return Object.hasOwn(FORMATS, name);
 }
 
@@ -155,7 +155,7 @@ const utf8 = new TextEncoder();
 /**
  * Returns a format of streams.
  *
- * @param name for which {@linkcode isFormat} holds
+ * @param name for which {@linkcode isStreamFormatName} holds
  * @param topics as the client has asked for them
  * @param isPoll whether the stream ends after the stored messages, and has no `open` before them
  * @param warn receives the kind and the text of each gap and error, since ntfy clients know neither

@@ -52,7 +52,7 @@ const RLIMIT_NOFILE = 7;
  *
  * @see https://man7.org/linux/man-pages/man2/getrlimit.2.html
  */
-export function raiseFileLimit(): void {
+export function raiseOpenFileLimit(): void {
   const library = openLibc();
   const limits = new BigUint64Array(2);
   if (library?.symbols.getrlimit(RLIMIT_NOFILE, limits) === 0) {

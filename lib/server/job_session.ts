@@ -24,7 +24,7 @@ import type { Jobs, WorkRequest } from "../work/work.ts";
  * Time for which a job waits after a client could not read it, in milliseconds. It doubles with each such job in a row:
  * perhaps no other worker may read them either.
  */
-const UNREADABLE_DELAY_MS = { first: 10, longest: 10_000 };
+const FORBIDDEN_JOB_DELAY_MS = { first: 10, longest: 10_000 };
 
 /** The client of a server, which runs the jobs in a process of its own. */
 export interface JobClient {
@@ -101,7 +101,7 @@ export class JobSession {
    * @throws {BusError} If the worker cannot continue.
    */
   async take(signal?: AbortSignal): Promise<TakenJob | undefined> {
-    const { first, longest } = UNREADABLE_DELAY_MS;
+    const { first, longest } = FORBIDDEN_JOB_DELAY_MS;
     for (let delayMs = first; !signal?.aborted; delayMs = Math.min(2 * delayMs, longest)) {
       const job = await this.#nextJob(signal);
       if (job === undefined) break;

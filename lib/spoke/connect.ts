@@ -24,7 +24,8 @@ export function toTransport(
 }
 
 /**
- * Starts a client. If the hub refuses it, the client fails with the reason, and calls `ended` without a time to retry.
+ * Starts a client. If the hub refuses it, the client fails with the reason, and calls `onClose` without a time to
+ * retry.
  *
  * @param transport source of its connections
  * @param handlers callbacks of the client

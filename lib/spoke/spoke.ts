@@ -172,7 +172,7 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
   /** The subscriber for the listeners of each name. Two names can have one filter: `color` and `color:`. */
   readonly #subscribers = new Map<string, Subscriber>();
   /** Cancels the subscriptions, states and workers of this `Spoke`. */
-  readonly #closing = new AbortController();
+  readonly #closeController = new AbortController();
 
   /**
    * Starts to connect.
@@ -423,7 +423,7 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
     ...args: [(string | number | SpokeSubscribeOptions)?, SpokeSubscribeOptions?]
   ): SpokeSubscription {
     const { filter, options = {} } = parseSubscribeArguments(name, args);
-    return new QueuedSubscription(this.#client, this.#closing.signal, name, filter, options);
+    return new QueuedSubscription(this.#client, this.#closeController.signal, name, filter, options);
   }
 
   /**
@@ -434,7 +434,7 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
    * @throws {FilterError} If it is neither.
    */
   state<Detail = unknown>(filter: string): SpokeState<Detail> {
-    return new SpokeState(this.#client, filter, { signal: this.#closing.signal });
+    return new SpokeState(this.#client, filter, { signal: this.#closeController.signal });
   }
 
   /**
@@ -459,7 +459,7 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
       );
     }
     const filters = filter === undefined ? undefined : toFilterList(filter);
-    const { signal } = this.#closing;
+    const { signal } = this.#closeController;
     const cancel = () => void jobs.return();
     const target = { transport: this.#transport, group, filters };
     const jobs = startHubWorker(target, options, () => signal.removeEventListener("abort", cancel));
@@ -476,7 +476,7 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
    * @returns when the connection has closed
    */
   close(): Promise<void> {
-    this.#closing.abort();
+    this.#closeController.abort();
     return this.#client.close();
   }
 

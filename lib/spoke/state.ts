@@ -61,10 +61,10 @@ export interface SpokeStateOptions {
  */
 export class SpokeState<Detail = unknown> extends EventTarget
   implements Iterable<[topic: string, last: SpokeEvent<Detail>]>, AsyncDisposable {
-  readonly #events = new Map<string, SpokeEvent<Detail>>();
+  readonly #lastEventByTopic = new Map<string, SpokeEvent<Detail>>();
   readonly #client: HubClient;
   /** Whether the client is that of a `Spoke`. */
-  readonly #isShared: boolean;
+  readonly #isClientShared: boolean;
   readonly #subscriber: Subscriber;
   readonly #signal: AbortSignal | undefined;
   readonly #abort = () => void this.close();
@@ -96,7 +96,7 @@ export class SpokeState<Detail = unknown> extends EventTarget
         this.dispatchEvent(new CustomEvent<SpokeStatus>("error", { detail }));
       },
     };
-    this.#isShared = hub instanceof HubClient;
+    this.#isClientShared = hub instanceof HubClient;
     this.#client = hub instanceof HubClient ? hub : connect(toTransport(hub, options), {}, {});
     this.#client.subscribe(this.#subscriber);
     this.#signal = signal;
@@ -106,7 +106,7 @@ export class SpokeState<Detail = unknown> extends EventTarget
 
   /** Number of topics. */
   get size(): number {
-    return this.#events.size;
+    return this.#lastEventByTopic.size;
   }
 
   /**
@@ -120,17 +120,17 @@ export class SpokeState<Detail = unknown> extends EventTarget
 
   /** Returns the last event of a topic, if there is one. */
   get(topic: string): SpokeEvent<Detail> | undefined {
-    return this.#events.get(topic);
+    return this.#lastEventByTopic.get(topic);
   }
 
   /** Whether there is an event of a topic. */
   has(topic: string): boolean {
-    return this.#events.has(topic);
+    return this.#lastEventByTopic.has(topic);
   }
 
   /** Iterates over the topics and their last events, in the order in which the topics were received first. */
   [Symbol.iterator](): IterableIterator<[topic: string, last: SpokeEvent<Detail>]> {
-    return this.#events.entries();
+    return this.#lastEventByTopic.entries();
   }
 
   /**
@@ -175,7 +175,7 @@ export class SpokeState<Detail = unknown> extends EventTarget
     this.#isClosed = true;
     this.#signal?.removeEventListener("abort", this.#abort);
     this.#client.unsubscribe(this.#subscriber);
-    if (!this.#isShared) await this.#client.close();
+    if (!this.#isClientShared) await this.#client.close();
   }
 
   /** As {@linkcode SpokeState.close}. */
@@ -185,14 +185,14 @@ export class SpokeState<Detail = unknown> extends EventTarget
 
   #receive(topic: string, received: ReceivedEnvelope): void {
     const { at: id = "", time = "" } = received;
-    const last = this.#events.get(topic);
+    const last = this.#lastEventByTopic.get(topic);
     // After a reconnect, the hub sends the last events again.
     if (id === last?.id) return;
     // A slow publisher's event can arrive after a later one.
     if (isOrderedByTime(id, time) && last !== undefined && !isNewer({ id, time }, last)) return;
     // The caller has declared the type of the payloads.
     const event = toSpokeEvent("change", topic, received) as SpokeEvent<Detail>;
-    this.#events.set(topic, event);
+    this.#lastEventByTopic.set(topic, event);
     this.dispatchEvent(event);
   }
 }

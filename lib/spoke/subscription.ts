@@ -67,7 +67,7 @@ interface QueueEntry {
 export class QueuedSubscription implements SpokeSubscription {
   readonly ready: Promise<void>;
   readonly #client: HubClient;
-  readonly #name: string;
+  readonly #eventType: string;
   readonly #options: SpokeSubscribeOptions;
   readonly #queue = new Queue<QueueEntry>();
   /** Cancel the subscription when one of them is aborted. */
@@ -75,7 +75,7 @@ export class QueuedSubscription implements SpokeSubscription {
   readonly #cancel = () => void this.return();
   #subscriber: Subscriber;
   /** Where to resume once the queue is empty, if the subscription has paused. */
-  #pausedAt: Position | undefined;
+  #resumePosition: Position | undefined;
   #queuedCharacters = 0;
   #hasEnded = false;
   #failure: unknown;
@@ -84,14 +84,20 @@ export class QueuedSubscription implements SpokeSubscription {
 
   /**
    * @param client of the `Spoke`
-   * @param closing is aborted when the `Spoke` closes
+   * @param closeSignal is aborted when the `Spoke` closes
    * @param name the `type` of the events
    * @param filter a valid filter
    * @param options of the subscription
    */
-  constructor(client: HubClient, closing: AbortSignal, name: string, filter: string, options: SpokeSubscribeOptions) {
+  constructor(
+    client: HubClient,
+    closeSignal: AbortSignal,
+    name: string,
+    filter: string,
+    options: SpokeSubscribeOptions,
+  ) {
     this.#client = client;
-    this.#name = name;
+    this.#eventType = name;
     this.#options = options;
     const ready = Promise.withResolvers<void>();
     this.#subscriber = {
@@ -110,7 +116,7 @@ export class QueuedSubscription implements SpokeSubscription {
     client.waitUntilSubscribed([this.#subscriber]).then(ready.resolve, ready.reject);
     this.ready = ready.promise;
     this.ready.catch((error) => this.#fail(error));
-    this.#signals = [closing, options.signal];
+    this.#signals = [closeSignal, options.signal];
     for (const signal of this.#signals) signal?.addEventListener("abort", this.#cancel);
     if (options.signal?.aborted) queueMicrotask(this.#cancel);
   }
@@ -120,30 +126,30 @@ export class QueuedSubscription implements SpokeSubscription {
     if (this.#queuedCharacters > MAX_QUEUED_CHARACTERS) {
       return this.#fail(
         new SlowConsumerError(
-          `cannot keep up with ${JSON.stringify(this.#name)}: more than 16 MiB of events are unread; ` +
+          `cannot keep up with ${JSON.stringify(this.#eventType)}: more than 16 MiB of events are unread; ` +
             "read faster, or cancel the subscription",
         ),
       );
     }
-    this.#push(toSpokeEvent(this.#name, topic, received), size);
+    this.#push(toSpokeEvent(this.#eventType, topic, received), size);
     if (
       this.#queuedCharacters <= MAX_QUEUED_CHARACTERS || (this.#options.from ?? "now") === "now" ||
       received.position === undefined
     ) return;
     // Unsubscribe, and resume from this position later. Pausing the shared connection would stall other subscriptions.
-    this.#pausedAt = received.position;
+    this.#resumePosition = received.position;
     this.#client.unsubscribe(this.#subscriber);
   }
 
   #resume(after: Position): void {
-    this.#pausedAt = undefined;
+    this.#resumePosition = undefined;
     this.#subscriber = { ...this.#subscriber, from: { after } };
     this.#client.subscribe(this.#subscriber);
     this.#client.waitUntilSubscribed([this.#subscriber]).catch((error) => this.#fail(error));
   }
 
   #handleGap(reason: string): void {
-    const message = `cannot receive every event of ${JSON.stringify(this.#name)}: ${reason}`;
+    const message = `cannot receive every event of ${JSON.stringify(this.#eventType)}: ${reason}`;
     if (this.#options.onGap === undefined) {
       this.#fail(new BusError("gap", `${message}; pass onGap to continue after a gap`));
     } else this.#push(new BusError("gap", message), 0);
@@ -160,7 +166,7 @@ export class QueuedSubscription implements SpokeSubscription {
     while (this.#queue.size > 0 || !this.#hasEnded) {
       const queued = this.#queue.shift();
       if (queued === undefined) {
-        if (this.#pausedAt !== undefined) this.#resume(this.#pausedAt);
+        if (this.#resumePosition !== undefined) this.#resume(this.#resumePosition);
         await (this.#changed ??= Promise.withResolvers()).promise;
         continue;
       }

@@ -39,8 +39,8 @@ export const LOG_SCHEMA: readonly string[] = [
 ];
 
 /** With more filters or topics than this, it is faster to read all rows than to look each topic up. */
-const MAX_FILTERS = 100;
-const MAX_TOPICS = 1000;
+const MAX_LOOKUP_FILTERS = 100;
+const MAX_LOOKUP_TOPICS = 1000;
 
 /** Maximum number of topics that have only a tombstone. Older ones are merged into one tombstone for all topics. */
 const MAX_EMPTY_TOPICS = 100_000;
@@ -277,11 +277,11 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
   /** Merges the tombstones of some of these topics. */
   mergeEmptyTopics(): void {
     // The merged tombstone is a gap for all subscribers before it, so it should be as early as possible.
-    const old = `SELECT id FROM topics WHERE events = 0
+    const oldestEmptyTopicsSql = `SELECT id FROM topics WHERE events = 0
       ORDER BY (SELECT max(seq) FROM log WHERE topic = id) LIMIT ${TOPIC_MERGE_BATCH_SIZE}`;
     this.database.exec(`
-      UPDATE log SET topic = 0 WHERE topic IN (${old});
-      DELETE FROM topics WHERE id IN (${old});
+      UPDATE log SET topic = 0 WHERE topic IN (${oldestEmptyTopicsSql});
+      DELETE FROM topics WHERE id IN (${oldestEmptyTopicsSql});
       DELETE FROM log WHERE topic = 0 AND seq < (SELECT max(seq) FROM log WHERE topic = 0)`);
   }
 
@@ -369,17 +369,17 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
 
   /** Returns the ids of the topics that may match; `undefined` if there are too many. */
   #findTopics(filters: readonly string[]): number[] | undefined {
-    if (filters.length > MAX_FILTERS || filters.includes(">") || filters.includes("*")) return undefined;
+    if (filters.length > MAX_LOOKUP_FILTERS || filters.includes(">") || filters.includes("*")) return undefined;
     const ids: number[] = [];
     for (const filter of filters) {
       const encoded = encodeTopic(filter);
       const found = isLiteral(filter)
         ? this.database.all<{ id: number }>("SELECT id FROM topics WHERE name = ?", encoded)
         : this.database.all<{ id: number }>(
-          `SELECT id FROM topics WHERE name GLOB ? LIMIT ${MAX_TOPICS + 1}`,
+          `SELECT id FROM topics WHERE name GLOB ? LIMIT ${MAX_LOOKUP_TOPICS + 1}`,
           encoded.replace(/[?[]/g, "[$&]").replace(/>$/, "*"),
         );
-      if (ids.push(...found.map(({ id }) => id)) > MAX_TOPICS) return undefined;
+      if (ids.push(...found.map(({ id }) => id)) > MAX_LOOKUP_TOPICS) return undefined;
     }
     return ids;
   }
@@ -390,7 +390,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     scope: "all" | "retained" = "all",
   ): Generator<Row[]> {
     const sql = `SELECT ${COLUMNS} FROM log WHERE seq IN
-      (SELECT ${selectNewest(scope, "own.id", "bound.last")}
+      (SELECT ${buildNewestSeqSql(scope, "own.id", "bound.last")}
        FROM (SELECT ? AS last) AS bound, (SELECT value AS id FROM json_each(?)) AS own)`;
     this.verify();
     const topics = this.#findTopics(filters);
@@ -408,7 +408,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
   #listTopics(): TopicCount[] {
     const first = `SELECT key FROM log INDEXED BY by_topic_and_key
       WHERE topic = id AND removed = 0 ORDER BY key LIMIT 1`;
-    const last = `SELECT key FROM log WHERE seq = ${selectNewest("all", "topics.id", "(SELECT last FROM state)")}`;
+    const last = `SELECT key FROM log WHERE seq = ${buildNewestSeqSql("all", "topics.id", "(SELECT last FROM state)")}`;
     return this.database.all<{ name: string; events: number; bytes: number; first: string; last: string }>(
       `SELECT name, events, bytes, (${first}) AS first, (${last}) AS last FROM topics
        WHERE events > 0 AND first NOT NULL`,
@@ -447,7 +447,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
 
   /** Whether an event is the newest one of its topic, or the newest retained one. */
   isLatest({ seq }: Row, scope: "all" | "retained" = "all"): boolean {
-    const newest = selectNewest(scope, "own.topic", "(SELECT last FROM state)");
+    const newest = buildNewestSeqSql(scope, "own.topic", "(SELECT last FROM state)");
     return this.database.get(`SELECT 1 FROM log AS own WHERE seq = ? AND seq = ${newest}`, seq) !== undefined;
   }
 
@@ -488,7 +488,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
  * @param topic the SQL for the id of the topic
  * @param upTo the SQL for the last number that counts
  */
-function selectNewest(scope: "all" | "retained", topic: string, upTo: string): string {
+function buildNewestSeqSql(scope: "all" | "retained", topic: string, upTo: string): string {
   const stored = `topic = ${topic} AND removed = 0 AND +seq <= ${upTo}${scope === "all" ? "" : " AND retained"}`;
   const byDate = `FROM log INDEXED BY ${scope === "all" ? "by_topic_and_key" : "retained"} WHERE ${stored}`;
   const future = `(SELECT future FROM topics AS marked WHERE marked.id = ${topic})`;

@@ -215,7 +215,7 @@ export class TableLog implements Log<Offset> {
       const page = await this.#reader.read(this.#query, (table) => {
         if (locatePosition(table, end) !== end) end = this.#reader.head;
         const found = locatePosition(table, after);
-        if (found !== after) return this.#reportLostOffset(found);
+        if (found !== after) return this.#createLostOffsetPage(found);
         const { seq, selection } = after;
         if (selection?.isLatest && seq < selection.upTo) return this.#readLatest(table, after, selection.upTo);
         return seq < end.seq ? this.#readRange(table, after, end) : undefined;
@@ -260,7 +260,7 @@ export class TableLog implements Log<Offset> {
    *
    * @param found the last offset before it that the table has, if it knows the epoch
    */
-  #reportLostOffset(found: Offset | undefined): Page<Offset> {
+  #createLostOffsetPage(found: Offset | undefined): Page<Offset> {
     const { epoch, seq: upTo } = this.#reader.head;
     const { tableName } = this.#reader;
     const offset = found ?? { epoch, seq: 0, selection: { upTo } };

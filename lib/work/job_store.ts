@@ -154,7 +154,7 @@ export class JobStore {
   /** The time of the current transaction. */
   #now = 0;
   /** The groups whose next job is a retry, if one is due. */
-  readonly #preferRetries = new Set<string>();
+  readonly #groupsPreferringRetry = new Set<string>();
   /** The number of jobs that have ended in each group since its history was trimmed. */
   readonly #endedSinceTrim = new Map<string, number>();
   /** The last row of `forgotten` that the sweep has checked. */
@@ -238,14 +238,14 @@ export class JobStore {
     if (Math.abs(rollbackMs) > MAX_SKEW_MS) this.#sql.run("UPDATE groups SET clock = ? WHERE name = ?", now, name);
   }
 
-  #setGroup(name: string, column: "position" | "paused" | "definition", value: string | number): void {
+  #setGroupColumn(name: string, column: "position" | "paused" | "definition", value: string | number): void {
     this.#sql.run(`UPDATE groups SET ${column} = ? WHERE name = ?`, value, name);
     this.#groupCache?.delete(name);
   }
 
   /** Pauses or resumes a group. */
   setPaused(name: string, paused: boolean): void {
-    this.#setGroup(this.getGroup(name).name, "paused", Number(paused));
+    this.#setGroupColumn(this.getGroup(name).name, "paused", Number(paused));
   }
 
   /** Deletes a group with its jobs. */
@@ -270,7 +270,11 @@ export class JobStore {
     checkGroupOrder(name, order, group.order);
     const overrides = Object.entries({ rate, limit, announce, history }).filter(([, value]) => value !== undefined);
     const settings = { ...group.settings, ...Object.fromEntries(overrides) };
-    this.#setGroup(name, "definition", formatFiniteJson({ filters: group.filters, order: group.order, settings }));
+    this.#setGroupColumn(
+      name,
+      "definition",
+      formatFiniteJson({ filters: group.filters, order: group.order, settings }),
+    );
     const worker = replaceNuls(options.worker?.slice(0, MAX_WORKER_NAME_LENGTH) ?? "");
     return this.#addWorker(name, process, { retries, backoffMs, graceMs, worker, sync, proxy });
   }
@@ -389,7 +393,7 @@ export class JobStore {
     const page = this.#host.readNextPage(group);
     if (page === undefined) return false;
     for (const event of this.selectNewEvents(group, page.events)) this.add(group, event);
-    this.#setGroup(group.name, "position", page.position);
+    this.#setGroupColumn(group.name, "position", page.position);
     const last = this.selectNewEvents(group, page.removed).at(-1);
     if (last !== undefined) {
       const message =
@@ -442,19 +446,20 @@ export class JobStore {
     if (group.paused || (limit && (this.#queryNumber(countRunningSql, name) ?? 0) >= limit)) {
       return { type: "wait", until: Infinity };
     }
-    let starts = 0;
+    let lastStartNumber = 0;
     if (rate) {
-      starts = this.#queryNumber("SELECT max(number) AS number FROM starts WHERE name = ?", name) ?? 0;
+      lastStartNumber = this.#queryNumber("SELECT max(number) AS number FROM starts WHERE name = ?", name) ?? 0;
       const sql = "SELECT at AS number FROM starts WHERE name = ? AND number = ?";
-      const nextAllowedAt = (this.#queryNumber(sql, name, starts - rate.jobs + 1) ?? -Infinity) + rate.periodMs;
+      const nextAllowedAt = (this.#queryNumber(sql, name, lastStartNumber - rate.jobs + 1) ?? -Infinity) +
+        rate.periodMs;
       if (nextAllowedAt > this.#now) return { type: "wait", until: nextAllowedAt };
     }
     const next = this.#chooseNextJob(group);
     if (next.type !== "job") return next;
     const { job } = next;
     if (rate) {
-      this.#sql.run("INSERT INTO starts VALUES (?, ?, ?)", name, starts + 1, this.#now);
-      this.#sql.run("DELETE FROM starts WHERE name = ? AND number <= ?", name, starts + 1 - rate.jobs);
+      this.#sql.run("INSERT INTO starts VALUES (?, ?, ?)", name, lastStartNumber + 1, this.#now);
+      this.#sql.run("DELETE FROM starts WHERE name = ? AND number <= ?", name, lastStartNumber + 1 - rate.jobs);
     }
     const attempts = job.attempts + 1;
     const update = "UPDATE jobs SET state = 'running', at = ?, worker = ?, attempts = ? WHERE number = ?";
@@ -468,17 +473,17 @@ export class JobStore {
   /** Chooses the next job. New jobs and retries alternate, so that neither starves the others. */
   #chooseNextJob(group: Group): TakeResult {
     const findDueRetry = () => this.#findFirstJob(group, "retrying", this.#now);
-    const prefersRetry = this.#preferRetries.delete(group.name);
-    if (!prefersRetry) this.#preferRetries.add(group.name);
+    const prefersRetry = this.#groupsPreferringRetry.delete(group.name);
+    if (!prefersRetry) this.#groupsPreferringRetry.add(group.name);
     const job = (prefersRetry ? findDueRetry() : undefined) ?? this.#findFirstJob(group, "waiting");
     if (job !== undefined) return { type: "job", job };
     // On a full disk, more blocked jobs would take the space that the others need.
-    const mayPull = !this.database.isLowOnSpace || this.#findFirstJob(group, "blocked") === undefined;
-    const hasPulled = mayPull && this.#enqueueNextPage(group);
-    const fallback = (hasPulled ? this.#findFirstJob(group, "waiting") : undefined) ?? findDueRetry();
+    const mayEnqueue = !this.database.isLowOnSpace || this.#findFirstJob(group, "blocked") === undefined;
+    const hasEnqueued = mayEnqueue && this.#enqueueNextPage(group);
+    const fallback = (hasEnqueued ? this.#findFirstJob(group, "waiting") : undefined) ?? findDueRetry();
     if (fallback !== undefined) return { type: "job", job: fallback };
-    const until = hasPulled ? this.#now : this.#findFirstJob(group, "retrying")?.at;
-    return until === undefined && mayPull ? { type: "empty" } : { type: "wait", until: until ?? Infinity };
+    const until = hasEnqueued ? this.#now : this.#findFirstJob(group, "retrying")?.at;
+    return until === undefined && mayEnqueue ? { type: "empty" } : { type: "wait", until: until ?? Infinity };
   }
 
   #findFirstJob({ name }: Group, state: StoredState, until = MAX_TIME): JobRow | undefined {
@@ -539,7 +544,7 @@ export class JobStore {
     const at = this.#computeDeadline(Math.max(delayMs || 0, graceMs));
     this.#updateJob({ ...ended, state: "retrying", at });
     // An immediate retry must not starve new jobs.
-    if (at === this.#now) this.#preferRetries.delete(job.name);
+    if (at === this.#now) this.#groupsPreferringRetry.delete(job.name);
   }
 
   #recordAttempt(job: JobRow, status: Attempt["status"], reason: string, { worker = "" }: StoredWorkerOptions): void {
@@ -625,12 +630,14 @@ export class JobStore {
   #trimHistory(name: string): void {
     this.#endedSinceTrim.delete(name);
     const historyLimit = this.#getHistoryLimit(name);
-    const selectOlder =
+    const olderJobsSql =
       "SELECT number FROM jobs WHERE name = ? AND state = ? ORDER BY at DESC, number DESC LIMIT ? OFFSET ?";
     // A step takes a bounded time and disk space, also when the history has just been shortened.
     const batchSize = this.database.isLowOnSpace ? SWEEP_BATCH_SIZE : 1000 + Math.ceil(historyLimit / 10);
-    for (const state of ["done", "cancelled"]) this.#purgeJobs(name, selectOlder, name, state, batchSize, historyLimit);
-    this.#sql.run(`DELETE FROM attempts WHERE job IN (${selectOlder})`, name, "dead", batchSize, historyLimit);
+    for (const state of ["done", "cancelled"]) {
+      this.#purgeJobs(name, olderJobsSql, name, state, batchSize, historyLimit);
+    }
+    this.#sql.run(`DELETE FROM attempts WHERE job IN (${olderJobsSql})`, name, "dead", batchSize, historyLimit);
   }
 
   /** Forgets the jobs of a group whose numbers a query selects. */

@@ -83,7 +83,7 @@ export class Workers {
   /** The workers that have not left completely. */
   readonly #activeWorkers = new Set<Worker>();
   #resources: Promise<Resources> | undefined;
-  #hasWarned = false;
+  #hasWarnedOfAnnounceFailure = false;
 
   constructor(host: GroupHost) {
     this.#host = host;
@@ -126,7 +126,7 @@ export class Workers {
       worker.isReady = true;
       group.wakeup.notify();
     } catch (error) {
-      this.#rethrow(error);
+      this.#throwGroupError(error);
     }
   }
 
@@ -142,10 +142,10 @@ export class Workers {
 
   /** Follows the events of a group, and dispatches its jobs. */
   #followGroup(group: LocalGroup, store: JobStore): Promise<void> {
-    const failed = (error: unknown) => this.#fail(group.workers, error);
+    const failWorkers = (error: unknown) => this.#fail(group.workers, error);
     this.#host.follow(
       store.getGroup(group.name),
-      { onEvents: () => group.wakeup.notify(), onError: failed },
+      { onEvents: () => group.wakeup.notify(), onError: failWorkers },
       group.ended.signal,
     );
     return this.#dispatchJobs(group, store);
@@ -177,7 +177,7 @@ export class Workers {
     const resources = await this.#resources?.catch(() => {});
     if (member === undefined || resources === undefined) return;
     const release = { type: "release", reason: "the worker left" } as const;
-    await this.#queueChange((store) => store.leave(name, member, release)).catch(this.#rethrow);
+    await this.#queueChange((store) => store.leave(name, member, release)).catch(this.#throwGroupError);
     await this.#announce(resources.store);
     this.#groups.get(name)?.wakeup.notify();
   }
@@ -197,7 +197,7 @@ export class Workers {
     for (const { jobs } of workers) jobs.fail(toGroupError(this.#host, error));
   }
 
-  readonly #rethrow = (error: unknown): never => {
+  readonly #throwGroupError = (error: unknown): never => {
     throw toGroupError(this.#host, error);
   };
 
@@ -233,10 +233,12 @@ export class Workers {
   async #announce(store: JobStore): Promise<void> {
     try {
       await store.announce();
-      this.#hasWarned = false;
+      this.#hasWarnedOfAnnounceFailure = false;
     } catch (error) {
-      if (!this.#hasWarned) warn({ message: `cannot announce the end of a job: ${errorMessage(error)}; trying again` });
-      this.#hasWarned = true;
+      if (!this.#hasWarnedOfAnnounceFailure) {
+        warn({ message: `cannot announce the end of a job: ${errorMessage(error)}; trying again` });
+      }
+      this.#hasWarnedOfAnnounceFailure = true;
     }
   }
 
@@ -311,9 +313,9 @@ export class Workers {
       const recorded = this.#queueChange((store) => store.answer(row, answer, member.options));
       // The end of a job may let another one begin.
       group.wakeup.notify();
-      await recorded.catch(this.#rethrow);
+      await recorded.catch(this.#throwGroupError);
       if (this.#runningJobs.get(row.number) === running) this.#runningJobs.delete(row.number);
-      if (worker.syncs) await store.database.sync?.().catch(this.#rethrow);
+      if (worker.syncs) await store.database.sync?.().catch(this.#throwGroupError);
     };
     const running = { id: row.id, worker, stop: new AbortController() };
     this.#runningJobs.set(row.number, running);

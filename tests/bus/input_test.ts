@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { Hub } from "../../lib/hub/mod.ts";
 import { type Bus, MemoryBus } from "../../mod.ts";
-import { textsOf } from "../support/reading.ts";
+import { takeTexts } from "../support/reading.ts";
 
 /** Calls `publish` with a value that its type forbids, as JavaScript can. */
 const publishAny = (bus: Pick<Bus, "publish">, topic: unknown, payload: unknown): Promise<unknown> =>
@@ -21,5 +21,5 @@ Deno.test("a bus publishes the bytes of another realm's Uint8Array", async () =>
   await using bus = new MemoryBus();
   await using events = bus.subscribe(">");
   await publishAny(bus, "t", runInNewContext("Uint8Array.of(111, 107)"));
-  assert.deepEqual(await textsOf(events, 1), ["ok"]);
+  assert.deepEqual(await takeTexts(events, 1), ["ok"]);
 });

@@ -1,6 +1,6 @@
 /** The conformance suite on a directory. */
 import { DirectoryBus, prune } from "../../lib/backends/directory/mod.ts";
-import { hubOn, ninepOn, storing } from "../../lib/conformance/backend.ts";
+import { defineStoringBackend, wrapInHub, wrapInNinep } from "../../lib/conformance/backend.ts";
 import { testDelayedEvents } from "../../lib/conformance/delayed.ts";
 import { testEvents } from "../../lib/conformance/events.ts";
 import { testGaps } from "../../lib/conformance/gaps.ts";
@@ -9,7 +9,7 @@ import { testRetained, testRetainedAfterRemoval } from "../../lib/conformance/re
 import { testOrderedWork, testWork } from "../../lib/conformance/work.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 
-const directory = storing("a directory", (stack) =>
+const directory = defineStoringBackend("a directory", (stack) =>
   Promise.resolve(() => {
     const { path } = stack.use(temporaryDirectory());
     return {
@@ -18,16 +18,16 @@ const directory = storing("a directory", (stack) =>
     };
   }));
 
-for (const backend of [directory, hubOn(directory), ninepOn(directory)]) {
+for (const backend of [directory, wrapInHub(directory), wrapInNinep(directory)]) {
   testEvents(backend);
   testPeriods(backend);
   testRetained(backend);
 }
-for (const backend of [directory, hubOn(directory)]) {
+for (const backend of [directory, wrapInHub(directory)]) {
   testWork(backend);
   testOrderedWork(backend);
 }
-testPeriods(hubOn(ninepOn(directory)));
+testPeriods(wrapInHub(wrapInNinep(directory)));
 testGaps(directory);
 testRetainedAfterRemoval(directory);
 testDelayedEvents(directory);

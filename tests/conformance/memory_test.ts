@@ -1,5 +1,5 @@
 /** The conformance suite on `mem:`. */
-import { type Backend, hubOn, ninepOn } from "../../lib/conformance/backend.ts";
+import { type Backend, wrapInHub, wrapInNinep } from "../../lib/conformance/backend.ts";
 import { testDelayedEvents } from "../../lib/conformance/delayed.ts";
 import { testEvents } from "../../lib/conformance/events.ts";
 import { testRetained } from "../../lib/conformance/retained.ts";
@@ -19,11 +19,11 @@ const iroh: Backend = {
   },
 };
 
-for (const backend of [memory, hubOn(memory), ninepOn(memory), iroh]) {
+for (const backend of [memory, wrapInHub(memory), wrapInNinep(memory), iroh]) {
   testEvents(backend);
   testRetained(backend);
 }
-for (const backend of [memory, hubOn(memory), iroh]) {
+for (const backend of [memory, wrapInHub(memory), iroh]) {
   testWork(backend);
   testOrderedWork(backend);
 }

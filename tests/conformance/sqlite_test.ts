@@ -1,6 +1,6 @@
 /** The conformance suite on a database. */
 import { prune, SqliteBus } from "../../lib/backends/sqlite/mod.ts";
-import { hubOn, ninepOn, storing } from "../../lib/conformance/backend.ts";
+import { defineStoringBackend, wrapInHub, wrapInNinep } from "../../lib/conformance/backend.ts";
 import { testDelayedEvents } from "../../lib/conformance/delayed.ts";
 import { testEvents } from "../../lib/conformance/events.ts";
 import { testGaps } from "../../lib/conformance/gaps.ts";
@@ -9,7 +9,7 @@ import { testRetained, testRetainedAfterRemoval } from "../../lib/conformance/re
 import { testOrderedWork, testWork } from "../../lib/conformance/work.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 
-const database = storing("a database", (stack) =>
+const database = defineStoringBackend("a database", (stack) =>
   Promise.resolve(() => {
     const path = `${stack.use(temporaryDirectory()).path}/bus.db`;
     return {
@@ -18,16 +18,16 @@ const database = storing("a database", (stack) =>
     };
   }));
 
-for (const backend of [database, hubOn(database), ninepOn(database)]) {
+for (const backend of [database, wrapInHub(database), wrapInNinep(database)]) {
   testEvents(backend);
   testPeriods(backend);
   testRetained(backend);
 }
-for (const backend of [database, hubOn(database)]) {
+for (const backend of [database, wrapInHub(database)]) {
   testWork(backend);
   testOrderedWork(backend);
 }
-testPeriods(hubOn(ninepOn(database)));
+testPeriods(wrapInHub(wrapInNinep(database)));
 testGaps(database);
 testRetainedAfterRemoval(database);
 testDelayedEvents(database);

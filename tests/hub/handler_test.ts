@@ -5,7 +5,7 @@ import { Hono } from "../../lib/http/hono.ts";
 import { createHubHandler, Tokens } from "../../lib/hub/mod.ts";
 import { MemoryBus, openBus } from "../../mod.ts";
 import { Running } from "../support/ollie.ts";
-import { textsOf } from "../support/reading.ts";
+import { takeTexts } from "../support/reading.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 import { RawWebSocket } from "./raw_websocket.ts";
 
@@ -41,7 +41,7 @@ Deno.test("a program serves a hub under a prefix with permission for its bus and
   await using colors = remote.subscribe("color");
   await colors.ready;
   assert.equal((await ask(`http://${host}/bus/pub/color`, { method: "POST", body: "red" }))[0], 201);
-  assert.deepEqual(await textsOf(colors, 1), ["red"]);
+  assert.deepEqual(await takeTexts(colors, 1), ["red"]);
   assert.deepEqual(await ask(`http://${host}/bus/last/color`), [200, "red"]);
   assert.deepEqual(await remote.groups?.list(), []);
   assert.deepEqual(await ask(`http://${host}/pub/color`), [200, "my app"]);

@@ -5,7 +5,7 @@ import type { StartPosition } from "../../lib/bus/position/position.ts";
 import { HubBus, type ServedHub, serveHub } from "../../lib/hub/mod.ts";
 import { Spoke } from "../../lib/spoke/mod.ts";
 import { until, within } from "../support/deadline.ts";
-import { REJECT, textsOf } from "../support/reading.ts";
+import { REJECT_ON_LOSS, takeTexts } from "../support/reading.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 import { Switchboard } from "./switchboard.ts";
 
@@ -71,7 +71,7 @@ for (const [from, stored] of STARTS) {
     await store(scene);
     await scene.start();
     await using bus = new HubBus(scene.url);
-    await using events = bus.subscribe(["a", "b"], { ...REJECT, from });
+    await using events = bus.subscribe(["a", "b"], { ...REJECT_ON_LOSS, from });
     await events.ready;
     for (const year of [2010, 2000]) {
       await scene.stop();
@@ -80,7 +80,7 @@ for (const [from, stored] of STARTS) {
       await scene.start();
       await scene.publish("a", "back");
       const expected = [...year === 2010 ? stored : [], "away", "late", "back"];
-      assert.deepEqual(await textsOf(events, expected.length), expected);
+      assert.deepEqual(await takeTexts(events, expected.length), expected);
     }
   });
 
@@ -89,18 +89,20 @@ for (const [from, stored] of STARTS) {
     await store(scene);
     await scene.start();
     await using bus = new HubBus(scene.url);
-    await using events = bus.subscribe(["a", "b"], { ...REJECT, from });
+    await using events = bus.subscribe(["a", "b"], { ...REJECT_ON_LOSS, from });
     await events.ready;
     const positions = [events.position];
     for (const _ of stored) {
-      await textsOf(events, 1);
+      await takeTexts(events, 1);
       positions.push(events.position);
     }
     await scene.stop();
     await scene.publish("b", "late", 2000);
     await scene.start();
     for (const [index, after = ""] of positions.entries()) {
-      const rest = await Array.fromAsync(bus.subscribe(["a", "b"], { ...REJECT, from: { after }, until: "now" }));
+      const rest = await Array.fromAsync(
+        bus.subscribe(["a", "b"], { ...REJECT_ON_LOSS, from: { after }, until: "now" }),
+      );
       assert.deepEqual(rest.map((event) => event.text()), [...stored.slice(index), "late"]);
     }
   });
@@ -130,13 +132,13 @@ Deno.test("a subscription learns why it gets all stored events again if the inde
   await using scene = new Scene();
   await scene.start();
   await using bus = new HubBus(scene.url);
-  await using events = bus.subscribe("a", REJECT);
+  await using events = bus.subscribe("a", REJECT_ON_LOSS);
   await events.ready;
   await bus.publish("a", "first");
-  assert.deepEqual(await textsOf(events, 1), ["first"]);
+  assert.deepEqual(await takeTexts(events, 1), ["first"]);
   await scene.stop();
   Deno.removeSync(`${scene.directory.path}/index`, { recursive: true });
   await scene.start();
   await assert.rejects(within(events.next(), "the gap"), /^GapError: .* all stored events follow/);
-  assert.deepEqual(await textsOf(events, 1), ["first"]);
+  assert.deepEqual(await takeTexts(events, 1), ["first"]);
 });

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { serveHub, Tokens } from "../../lib/hub/mod.ts";
 import { BusError, MemoryBus, openBus } from "../../mod.ts";
-import { textsOf } from "../support/reading.ts";
+import { takeTexts } from "../support/reading.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 
 Deno.test("a served hub delivers events until it is closed, and leaves the bus open", async () => {
@@ -13,7 +13,7 @@ Deno.test("a served hub delivers events until it is closed, and leaves the bus o
   await using colors = remote.subscribe("color");
   await colors.ready;
   await bus.publish("color", "red");
-  assert.deepEqual(await textsOf(colors, 1), ["red"]);
+  assert.deepEqual(await takeTexts(colors, 1), ["red"]);
   assert.equal(served.hub.stats.delivered, 1);
 
   await Promise.all([served.close(), served.close()]);

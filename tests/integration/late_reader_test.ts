@@ -6,7 +6,7 @@ import { MemoryBus } from "../../mod.ts";
 import { Switchboard } from "../hub/switchboard.ts";
 import { within } from "../support/deadline.ts";
 import { OLLIE, Running, startServer, succeed } from "../support/ollie.ts";
-import { textsOf } from "../support/reading.ts";
+import { takeTexts } from "../support/reading.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 
 Deno.test("a late reader of `ollie serve9p` without a directory gets the state, then the changes", async () => {
@@ -37,9 +37,9 @@ for (const [name, access] of Object.entries({ "a hub": hub, "a 9P server": ninep
       await using network = new Switchboard(server.port);
       await using client = access.connect(memory, network.port);
       const events = client.subscribe("lamp", { from: "retained" });
-      assert.deepEqual(await textsOf(events, 1), ["on"]);
+      assert.deepEqual(await takeTexts(events, 1), ["on"]);
       await memory.publish("lamp", "flicker");
-      assert.deepEqual(await textsOf(events, 1), ["flicker"]);
+      assert.deepEqual(await takeTexts(events, 1), ["flicker"]);
       network.disconnect();
       await assert.rejects(within(events.next(), "the error"), /events may have been missed/);
     });

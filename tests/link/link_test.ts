@@ -4,7 +4,7 @@ import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { generateIdentity, MAX_HOPS } from "../../lib/bus/identity.ts";
 import { type Bus, BusError, type BusEvent, link, MemoryBus, RefusedEventError } from "../../mod.ts";
 import { until, within } from "../support/deadline.ts";
-import { take, textsOf } from "../support/reading.ts";
+import { take, takeTexts } from "../support/reading.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 
 /** Links two buses until the end of the block. */
@@ -121,7 +121,7 @@ Deno.test("a link resumes after the last event that it copied when it has a curs
   for (const round of ["1", "2"]) {
     await a.publish("n", round);
     await using _link = await link(a, b, { cursor });
-    assert.deepEqual(await textsOf(events, 1), [round]);
+    assert.deepEqual(await takeTexts(events, 1), [round]);
   }
 });
 
@@ -142,7 +142,7 @@ Deno.test("links store each event in a directory once, with its time and headers
     await events.ready;
     await using _again = await link(a, b, { cursor: `${directory.path}/cursor` });
     await a.publish("n", "last");
-    assert.deepEqual(await textsOf(events, 1), ["last"]);
+    assert.deepEqual(await takeTexts(events, 1), ["last"]);
   }
   const storedOn = async (bus: Bus) => {
     await using events = bus.subscribe(">", { from: "start", until: "now" });
@@ -178,7 +178,7 @@ Deno.test("a link acknowledges the events in flight when its source is closed", 
   await using again = new DirectoryBus(`${directory.path}/bus`);
   await again.publish("n", "2");
   await using rest = again.subscribe("n", { cursor });
-  assert.deepEqual(await textsOf(rest, 1), ["2"]);
+  assert.deepEqual(await takeTexts(rest, 1), ["2"]);
 });
 
 Deno.test("a link retries an event that the target refuses for lack of a capability", async () => {
@@ -192,7 +192,7 @@ Deno.test("a link retries an event that the target refuses for lack of a capabil
   };
   await using running = await linked(a, b);
   await a.publish("n", "1");
-  assert.deepEqual(await textsOf(copies, 1), ["1"]);
+  assert.deepEqual(await takeTexts(copies, 1), ["1"]);
   assert.equal(running.log[0], "the bus has no deduplication; retrying until it works");
 });
 
@@ -228,5 +228,5 @@ Deno.test("a link fails and copies no more when it cannot acknowledge an event",
   await take(events, 1);
   await new Promise((resolve) => setTimeout(resolve));
   await b.publish("n", "last");
-  assert.deepEqual(await textsOf(copies, 2), ["1", "last"]);
+  assert.deepEqual(await takeTexts(copies, 2), ["1", "last"]);
 });

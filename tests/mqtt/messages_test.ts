@@ -4,7 +4,7 @@ import { prune } from "../../lib/backends/directory/mod.ts";
 import { NO_CAPABILITIES } from "../../lib/bus/capabilities.ts";
 import { serveMqtt } from "../../lib/mqtt/mod.ts";
 import { MemoryBus, RefusedEventError } from "../../mod.ts";
-import { take, textsOf } from "../support/reading.ts";
+import { take, takeTexts } from "../support/reading.ts";
 import { DURABLE, PacketClient, secondsLater } from "./packet_client.ts";
 import { serveDirectory, serveMemory } from "./served_directory.ts";
 
@@ -115,7 +115,7 @@ Deno.test("a bus that refuses headers takes messages with any flags", async () =
   await using events = bus.subscribe("a");
   using client = await PacketClient.connect(served.url);
   await client.publish("a", "x", { qos: 2, retain: true });
-  assert.deepEqual(await textsOf(events, 1), ["x"]);
+  assert.deepEqual(await takeTexts(events, 1), ["x"]);
   assert.equal(await client.subscribe("a", { nl: true }), 0x83);
 });
 

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { prune } from "../../lib/backends/directory/mod.ts";
 import { serveMqtt } from "../../lib/mqtt/mod.ts";
 import { MemoryBus } from "../../mod.ts";
-import { textsOf } from "../support/reading.ts";
+import { takeTexts } from "../support/reading.ts";
 import { DURABLE, PacketClient, secondsLater } from "./packet_client.ts";
 import { serveDirectory, serveMemory } from "./served_directory.ts";
 
@@ -113,7 +113,7 @@ Deno.test("a delayed will is published when the session ends, and not if the cli
   using _first = await connect("resumed", false);
   using _second = await connect("replaced", false);
   using _third = await connect("connected", true);
-  assert.deepEqual(await textsOf(events, 1), ["replaced"]);
+  assert.deepEqual(await takeTexts(events, 1), ["replaced"]);
 });
 
 Deno.test("a DISCONNECT with another reason than success keeps the will", async () => {
@@ -124,7 +124,7 @@ Deno.test("a DISCONNECT with another reason than success keeps the will", async 
     using client = await PacketClient.connect(served.url, { will: { topic: "gone", payload: `${reasonCode}` } });
     await client.disconnect({ reasonCode });
   }
-  assert.deepEqual(await textsOf(events, 2), ["4", "128"]);
+  assert.deepEqual(await takeTexts(events, 2), ["4", "128"]);
 });
 
 Deno.test("a connection takes over a session from one that waits for the bus to take the will", async () => {

@@ -6,7 +6,7 @@ import { serveMqtt, Tokens } from "../../lib/mqtt/mod.ts";
 import { BusError, MemoryBus, reply } from "../../mod.ts";
 import { handshakeText } from "../hub/raw_websocket.ts";
 import { within } from "../support/deadline.ts";
-import { take, textsOf } from "../support/reading.ts";
+import { take, takeTexts } from "../support/reading.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 import { TestClient } from "./mqtt_client.ts";
 import { CONNECT, ending, open, read } from "./raw_client.ts";
@@ -22,7 +22,7 @@ for (const protocolVersion of [4, 5] as const) {
     assert.deepEqual(granted.map(({ qos }) => qos), [2, 0]);
 
     for (const qos of [0, 1, 2] as const) await client.client.publishAsync("home/kitchen", `${qos}`, { qos });
-    assert.deepEqual(await textsOf(events, 3), ["0", "1", "2"]);
+    assert.deepEqual(await takeTexts(events, 3), ["0", "1", "2"]);
     await served.bus.publish("color", "red");
     const received = [...await client.take(3), ...await client.take(1)];
     assert.deepEqual(received.toSorted(), ["color red", "home/kitchen 0", "home/kitchen 1", "home/kitchen 2"]);
@@ -110,7 +110,7 @@ Deno.test("a message with quality of service 2 that is sent again is published o
   await client.write(mqtt.generate({ cmd: "pubrel", messageId: 5 }));
   assert.deepEqual(await read(client, 4), [0x70, 2, 0, 5]);
   await served.bus.publish("a", "last");
-  assert.deepEqual(await textsOf(events, 2), ["x", "last"]);
+  assert.deepEqual(await takeTexts(events, 2), ["x", "last"]);
 });
 
 Deno.test("a message that a client sends again is not acknowledged if the bus refuses the first attempt", async () => {

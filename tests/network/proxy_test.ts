@@ -62,7 +62,7 @@ Deno.test("the name of a proxy has no part of its login", () => {
   }
 });
 
-Deno.test("loginOf decodes a login, and keeps a % that encodes nothing", () => {
+Deno.test("parseUrlCredentials decodes a login, and keeps a % that encodes nothing", () => {
   assert.deepEqual(parseUrlCredentials(new URL("http://a%40b:100%@proxy")), { username: "a@b", password: "100%" });
   assert.deepEqual(parseUrlCredentials(new URL("http://ana:50%def@proxy")), { username: "ana", password: "50%def" });
 });

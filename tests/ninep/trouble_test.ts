@@ -12,7 +12,7 @@ import { LinePublisher } from "../../lib/ninep/tree/pub.ts";
 import { MemoryBudget } from "../../lib/runtime/memory_budget.ts";
 import { BusError, MemoryBus, type Published } from "../../mod.ts";
 import { until } from "../support/deadline.ts";
-import { textsOf } from "../support/reading.ts";
+import { takeTexts } from "../support/reading.ts";
 import { steppedClock } from "../support/turns.ts";
 import { event, ScriptedBus } from "./scripted.ts";
 import { Conversation, parseMessage, serve, type Served } from "./transcript.ts";
@@ -361,12 +361,12 @@ Deno.test("the oldest incomplete line gives up its memory to a new one, and its 
   await assert.rejects(write(first, "the rest\n"), refusal);
   await write(first, "next\n");
   await write(second, "\n");
-  assert.deepEqual(await textsOf(events, 2), ["next", half]);
+  assert.deepEqual(await takeTexts(events, 2), ["next", half]);
   await write(first, half);
   await write(second, half);
   await assert.rejects(async () => await first.close("clunk"), refusal);
   await second.close("clunk");
-  assert.deepEqual(await textsOf(events, 1), [half]);
+  assert.deepEqual(await takeTexts(events, 1), [half]);
   assert.equal(memory.bytes, 0);
 });
 

@@ -15,7 +15,7 @@ import { RawWebSocket } from "../hub/raw_websocket.ts";
 import { serve } from "../ninep/transcript.ts";
 import { within } from "../support/deadline.ts";
 import { OLLIE, ollie, shell, startListening } from "../support/ollie.ts";
-import { REJECT, take, textsOf } from "../support/reading.ts";
+import { REJECT_ON_LOSS, take, takeTexts } from "../support/reading.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 import assert from "node:assert/strict";
 
@@ -75,7 +75,7 @@ Deno.test("a directory delivers an event of 10 MiB, and reports one that is a by
   await using bus = new DirectoryBus(directory.path);
   plant(directory.path, MAX_PAYLOAD_BYTES, "fits");
   const id = plant(directory.path, MAX_PAYLOAD_BYTES + 1, "huge.z");
-  await using events = bus.subscribe(">", { ...REJECT, from: "start" });
+  await using events = bus.subscribe(">", { ...REJECT_ON_LOSS, from: "start" });
   assert.equal((await take(events, 1))[0].payload.length, MAX_PAYLOAD_BYTES);
   await assert.rejects(events.next(), (error) => {
     assert(error instanceof OversizedEventError);
@@ -100,20 +100,20 @@ Deno.test("every bus over a directory reports an event of 600 MB in its place, s
     [remote, "UnreadableEventError"],
   ];
   for (const [bus, kind] of buses) {
-    assert.deepEqual(await read(bus.subscribe(">", { ...REJECT, from: "start" })), ["before", kind, "after"]);
-    const resumed = bus.subscribe(">", { ...REJECT, from: { after: before } });
+    assert.deepEqual(await read(bus.subscribe(">", { ...REJECT_ON_LOSS, from: "start" })), ["before", kind, "after"]);
+    const resumed = bus.subscribe(">", { ...REJECT_ON_LOSS, from: { after: before } });
     await assert.rejects(within(resumed.next(), "the report"), REPORT);
-    assert.deepEqual(await textsOf(resumed, 1), ["after"]);
+    assert.deepEqual(await takeTexts(resumed, 1), ["after"]);
   }
-  const live = buses.map(([bus, kind]) => [bus.subscribe([">", "huge"], REJECT), kind] as const);
-  const others = buses.map(([bus]) => bus.subscribe("n", REJECT));
+  const live = buses.map(([bus, kind]) => [bus.subscribe([">", "huge"], REJECT_ON_LOSS), kind] as const);
+  const others = buses.map(([bus]) => bus.subscribe("n", REJECT_ON_LOSS));
   await Promise.all([...live.map(([{ ready }]) => ready), ...others.map(({ ready }) => ready)]);
   await poisoned(directory.path);
   // Another program has written the large event. So a subscription may find the event after it first.
   for (const [subscription, kind] of live) {
     assert.deepEqual((await read(subscription)).sort(), ["before", kind, "after"].sort());
   }
-  for (const other of others) assert.deepEqual(await textsOf(other, 2), ["before", "after"]);
+  for (const other of others) assert.deepEqual(await takeTexts(other, 2), ["before", "after"]);
 });
 
 Deno.test("a read of event and of event.json fails at an event of 600 MB, and the next read continues", async () => {
@@ -147,7 +147,7 @@ Deno.test("a hub delivers an event of 10 MiB when each of its bytes takes six in
   plant(directory.path, MAX_PAYLOAD_BYTES, "nul");
   await using hub = await HubProcess.start(directory.path);
   await using remote = new HubBus(hub.url.replace("http", "ws"));
-  const [{ payload }] = await take(remote.subscribe("nul", { ...REJECT, from: "start" }), 1);
+  const [{ payload }] = await take(remote.subscribe("nul", { ...REJECT_ON_LOSS, from: "start" }), 1);
   assert(payload.length === MAX_PAYLOAD_BYTES && !payload.some(Boolean));
 });
 
@@ -232,20 +232,20 @@ Deno.test("a link logs an event of 600 MB once and copies the next", async () =>
   const { bus } = await poisoned(directory.path);
   await using _bus = bus;
   await using target = new MemoryBus();
-  const events = target.subscribe(">", REJECT);
+  const events = target.subscribe(">", REJECT_ON_LOSS);
   const log: string[] = [];
   const running = await link(bus, target, {
     cursor: `${directory.path}/cursor`,
     log: (message) => log.push(message),
   });
-  assert.deepEqual(await textsOf(events, 2), ["before", "after"]);
+  assert.deepEqual(await takeTexts(events, 2), ["before", "after"]);
   await within(running.close(), "the end of the link");
   assert.equal(log.length, 1);
   assert.match(log[0], REPORT);
   // The next run with this cursor does not report it again.
   await bus.publish("n", "later");
-  await using next = bus.subscribe(">", { ...REJECT, cursor: `${directory.path}/cursor` });
-  assert.deepEqual(await textsOf(next, 1), ["later"]);
+  await using next = bus.subscribe(">", { ...REJECT_ON_LOSS, cursor: `${directory.path}/cursor` });
+  assert.deepEqual(await takeTexts(next, 1), ["later"]);
 });
 
 Deno.test("ollie sub -f json and -f text report an event of 600 MB at each start, print the next and exit 1", async () => {

@@ -26,7 +26,7 @@ import {
 import { errorReason, isOutOfDescriptors } from "../../runtime/errors.ts";
 import type { RowContent } from "../../store/event_table.ts";
 import { checkSubdirectory } from "./layout.ts";
-import { mayHaveHeaders, mayHaveVia, parseName } from "./name.ts";
+import { mayBeCopiedByLink, mayHaveHeaders, parseName } from "./name.ts";
 
 /** Time between two checks of the directory's permissions, in milliseconds. */
 const PERMISSION_CHECK_INTERVAL_MS = 1000;
@@ -114,7 +114,7 @@ export class EventFiles {
    */
   readSidecars(name: string): Pick<EventParts, "via" | "headers"> {
     return {
-      via: mayHaveVia(name) ? this.#readVia(name) : undefined,
+      via: mayBeCopiedByLink(name) ? this.#readVia(name) : undefined,
       headers: this.readHeaders(name),
     };
   }

@@ -56,13 +56,13 @@ export function formatName(timeNs: bigint, topic: string, origin: Origin = "publ
 }
 
 /** Whether a link may have copied an event, by its name. If so, `via/` may have a file that lists its buses. */
-export function mayHaveVia(name: string): boolean {
+export function mayBeCopiedByLink(name: string): boolean {
   return name.startsWith("Z_", ZONE_INDEX);
 }
 
 /** Whether `headers/` may have a file with the headers of an event, by its name. */
 export function mayHaveHeaders(name: string): boolean {
-  return name.startsWith("+0000_", ZONE_INDEX) || mayHaveVia(name);
+  return name.startsWith("+0000_", ZONE_INDEX) || mayBeCopiedByLink(name);
 }
 
 /**

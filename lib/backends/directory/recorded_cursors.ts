@@ -10,7 +10,7 @@
 import { computeHashPair } from "../../encoding/hash.ts";
 import { ignoreNotFound } from "../../files/paths.ts";
 import { readRegularTextFile } from "../../files/regular_file.ts";
-import { createFile, inheritPermissions, isGranted } from "../../files/writer.ts";
+import { createFile, hasDenoPermission, inheritPermissions } from "../../files/writer.ts";
 import { tryOrUndefined } from "../../runtime/errors.ts";
 import { formatEpochMs } from "../../time/clock.ts";
 import { checkSubdirectory, ensureSubdirectory, readSmallDirectory } from "./layout.ts";
@@ -39,7 +39,7 @@ export interface RecordedCursor {
  * @param cursor the path of the cursor, which exists
  */
 export function recordCursor(busPath: string, cursor: string): void {
-  if (!isGranted("write", busPath)) return;
+  if (!hasDenoPermission("write", busPath)) return;
   try {
     // A subscriber does not create the bus.
     checkSubdirectory(busPath, "events");

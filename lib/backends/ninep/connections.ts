@@ -23,7 +23,7 @@ export class ConnectionManager {
   #connected: NinepConnection | undefined;
   /** Whether there has been a connection. Then the bus retries while the server is unreachable. */
   #hasConnected = false;
-  #attempts = 0;
+  #reconnectAttempts = 0;
   /** When the last connection was lost or could not be made, on the clock of `performance.now()`. */
   #failedAt = -Infinity;
 
@@ -61,7 +61,7 @@ export class ConnectionManager {
 
   /** Resets the reconnect backoff after a successful request. */
   resetBackoff(): void {
-    this.#attempts = 0;
+    this.#reconnectAttempts = 0;
   }
 
   /**
@@ -92,7 +92,9 @@ export class ConnectionManager {
 
   async #connect(): Promise<NinepConnection> {
     for (;;) {
-      const delay = this.#hasConnected ? this.#failedAt + computeBackoffMs(this.#attempts++) - performance.now() : 0;
+      const delay = this.#hasConnected
+        ? this.#failedAt + computeBackoffMs(this.#reconnectAttempts++) - performance.now()
+        : 0;
       if (delay > 0) await sleep(delay, this.#signal);
       this.#signal.throwIfAborted();
       try {

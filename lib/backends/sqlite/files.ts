@@ -30,8 +30,8 @@ import {
   createLockFile,
   generateTemporaryPath,
   GROUP_WRITE,
+  hasDenoPermission,
   inheritPermissions,
-  isGranted,
   PRIVATE_FILE,
   removeQuietly,
   STICKY_BIT,
@@ -63,7 +63,7 @@ export function prepareFiles(requestedPath: string, create: boolean): string {
   // SQLite would take an empty file for a new database, and delete its WAL.
   if (file.size === 0) throw new Error("the file is empty; restore it from a backup, or remove it to begin a new bus");
   // A bus has no rollback journal. SQLite would roll back one that another user has forged.
-  const hasJournal = isGranted("read", `${path}-journal`) && lstatIfExists(`${path}-journal`) !== undefined;
+  const hasJournal = hasDenoPermission("read", `${path}-journal`) && lstatIfExists(`${path}-journal`) !== undefined;
   if (hasJournal) throw new Error(`another program has left a journal; check and remove ${path}-journal`);
   // Without this file no connection is open, so closing a descriptor of the database releases no lock.
   if (lstatIfExists(`${path}-shm`) === undefined) checkHeader(path);

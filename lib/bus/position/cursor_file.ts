@@ -23,8 +23,8 @@ import { getParentDirectory, ignoreNotFound } from "../../files/paths.ts";
 import { resolveTrustedSymlink } from "../../files/trusted_symlink.ts";
 import {
   copyPermissions,
+  hasDenoPermission,
   inheritPermissions,
-  isGranted,
   type Permissions,
   PRIVATE_FILE,
   STICKY_BIT,
@@ -41,7 +41,7 @@ const COMPACTION_SLACK_LINES = 1000;
 const CHECKSUM_BASIS = 0x811c9dc5;
 
 /** The remedy for a damaged file. */
-const REMEDY = "remove it to start again";
+const DAMAGED_FILE_REMEDY = "remove it to start again";
 
 /** A cursor in a file. While it is open, no other process can open it. */
 export class CursorFile implements Cursor {
@@ -114,13 +114,17 @@ export class CursorFile implements Cursor {
     const lines = text.split("\n");
     // A line without its newline is incomplete.
     lines.pop();
-    if (lines.shift() !== HEADER) throw new Error(`it is damaged: it does not begin with "${HEADER}"; ${REMEDY}`);
+    if (lines.shift() !== HEADER) {
+      throw new Error(`it is damaged: it does not begin with "${HEADER}"; ${DAMAGED_FILE_REMEDY}`);
+    }
     for (const line of lines) {
       const record = this.#parse(line);
       if (record === undefined) break;
       this.state.add(record);
     }
-    if (this.state.committed === undefined) throw new Error(`it is damaged: it has no valid position; ${REMEDY}`);
+    if (this.state.committed === undefined) {
+      throw new Error(`it is damaged: it has no valid position; ${DAMAGED_FILE_REMEDY}`);
+    }
   }
 
   /** Parses a line; `undefined` if its checksum is wrong. */
@@ -156,7 +160,7 @@ function choosePermissions(path: string): Permissions {
   const old = ignoreNotFound(() => Deno.lstatSync(path));
   if (old !== undefined) return copyPermissions(old);
   const parent = getParentDirectory(path);
-  const directory = isGranted("read", parent) ? ignoreNotFound(() => Deno.statSync(parent)) : undefined;
+  const directory = hasDenoPermission("read", parent) ? ignoreNotFound(() => Deno.statSync(parent)) : undefined;
   if (directory === undefined || ((directory.mode ?? 0) & STICKY_BIT) !== 0) return PRIVATE_FILE;
   return inheritPermissions(directory, "writers' file");
 }

@@ -67,7 +67,7 @@ export class DurableSubscription implements Subscription {
   readonly #closed = Promise.withResolvers<void>();
   /** Resolves when another subscription can open the cursor. */
   readonly closed: Promise<void> = this.#closed.promise;
-  readonly #isManual: boolean;
+  readonly #isManualAck: boolean;
   readonly #onGap: (gap: GapError) => void;
   readonly #onUnreadable: (error: UnreadableEventError) => void;
   readonly #drain: DurableOptions["drain"];
@@ -109,7 +109,7 @@ export class DurableSubscription implements Subscription {
    */
   constructor(options: DurableOptions, subscribe: (options: SubscribeOptions) => Subscription) {
     this.#endTime = typeof options.until === "object" ? options.until.before : undefined;
-    this.#isManual = options.ack === "manual";
+    this.#isManualAck = options.ack === "manual";
     this.#onGap = options.onGap ?? warn;
     this.#onUnreadable = options.onUnreadable ?? warn;
     this.#drain = options.drain;
@@ -139,7 +139,7 @@ export class DurableSubscription implements Subscription {
       const value = subscription && await this.#take();
       if (value === undefined) return { done: true, value };
       const event = new DurableEvent(value, this);
-      if (!this.#isManual) this.#toAcknowledge.push(event);
+      if (!this.#isManualAck) this.#toAcknowledge.push(event);
       return { done: false, value: event };
     } finally {
       resolve(previousRead);
@@ -163,7 +163,7 @@ export class DurableSubscription implements Subscription {
       try {
         event = (await this.#subscription?.next())?.value;
       } catch (error) {
-        await this.#report(error);
+        await this.#reportReadError(error);
         continue;
       }
       if (event === undefined) {
@@ -175,16 +175,16 @@ export class DurableSubscription implements Subscription {
         this.#inFlight.push({ position: undefined, number: ++this.#lastEventNumber, isHandled: false });
       } else if (this.#track(event, this.#unacknowledged)) return event;
     }
-    await this.#end();
+    await this.#closeIfAllHandled();
     return undefined;
   }
 
   /** Passes a gap or an unreadable event to its callback. Throws any other error, which ends the subscription. */
-  async #report(error: unknown): Promise<void> {
+  async #reportReadError(error: unknown): Promise<void> {
     if (error instanceof GapError) {
       this.#onGap(error);
       this.#inFlight.push({ position: this.position, number: this.#lastEventNumber, isHandled: true });
-      await this.#save(this.#advance());
+      await this.#save(this.#advancePosition());
     } else if (error instanceof UnreadableEventError) {
       if (error.event !== undefined && !this.#track(error.event, this.#unreadable)) return;
       this.#onUnreadable(error);
@@ -192,7 +192,7 @@ export class DurableSubscription implements Subscription {
       // reason may be readable at the next start.
       if (error instanceof OversizedEventError) await this.ack(error.event);
     } else {
-      await this.#end();
+      await this.#closeIfAllHandled();
       throw error;
     }
   }
@@ -213,7 +213,7 @@ export class DurableSubscription implements Subscription {
   }
 
   /** Dequeues the handled events and gaps at the front. Returns the position after them, if there are any. */
-  #advance(): CursorRecord | undefined {
+  #advancePosition(): CursorRecord | undefined {
     for (const [id, entry] of this.#unreadable) {
       if (this.#lastEventNumber - entry.number < MAX_EVENTS_AFTER_UNREADABLE) break;
       entry.isHandled = true;
@@ -237,14 +237,14 @@ export class DurableSubscription implements Subscription {
       await this.#save(this.#cursor.state.committed);
     } else {
       entry.isHandled = true;
-      const reached = this.#advance();
+      const reached = this.#advancePosition();
       const isOutOfOrder = entry.number >= (this.#inFlight.first?.number ?? Infinity);
       await Promise.all([
         this.#save(reached),
         this.#save(isOutOfOrder ? { id, time, number: entry.number } : undefined),
       ]);
     }
-    if (this.#hasEnded) await this.#end();
+    if (this.#hasEnded) await this.#closeIfAllHandled();
   }
 
   async return(): Promise<IteratorResult<BusEvent, undefined>> {
@@ -254,7 +254,7 @@ export class DurableSubscription implements Subscription {
     await this.#subscription?.return();
     await this.#opened.catch(() => {});
     if (this.#unacknowledged.size > 0) await this.#drain?.();
-    await this.#close();
+    await this.#closeCursor();
     return { done: true, value: undefined };
   }
 
@@ -275,14 +275,14 @@ export class DurableSubscription implements Subscription {
    * Closes the cursor once every event is handled. A `for await` does not call `return()` after the last event or an
    * error.
    */
-  async #end(): Promise<void> {
+  async #closeIfAllHandled(): Promise<void> {
     this.#hasEnded = true;
     clearTimeout(this.#endTimer);
-    if (this.#unacknowledged.size === 0) await this.#close();
+    if (this.#unacknowledged.size === 0) await this.#closeCursor();
   }
 
   /** Closes the cursor once it is saved, so that another subscription can open it. */
-  async #close(): Promise<void> {
+  async #closeCursor(): Promise<void> {
     clearTimeout(this.#endTimer);
     const cursor = this.#cursor;
     this.#cursor = undefined;
@@ -333,7 +333,7 @@ export class DurableSubscription implements Subscription {
       return subscription;
     } catch (error) {
       await this.#subscription?.return();
-      await this.#close();
+      await this.#closeCursor();
       throw error;
     }
   }

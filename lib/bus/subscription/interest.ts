@@ -23,7 +23,7 @@ export interface InterestEntry {
   /** Number of its readers; 0 while it waits to be dropped. */
   refCount: number;
   /** Resolves when the server sends its events, and rejects if the server refuses it; `undefined` once they come. */
-  started: Promise<void> | undefined;
+  pendingStart: Promise<void> | undefined;
   /** The error with which the server has refused it; `undefined` if it has not. */
   refusal: unknown;
 }
@@ -57,7 +57,7 @@ export abstract class Interest<Entry extends InterestEntry> {
     const entry = this.entries.get(name) ?? this.#add(name);
     this.#unused.delete(name);
     entry.refCount++;
-    return entry.started;
+    return entry.pendingStart;
   }
 
   /** Removes a reader of a name. */
@@ -105,7 +105,7 @@ export abstract class Interest<Entry extends InterestEntry> {
   #add(name: string): Entry {
     const entry = this.add(name);
     this.entries.set(name, entry);
-    entry.started?.then(() => entry.started = undefined, (error) => entry.refusal = error);
+    entry.pendingStart?.then(() => entry.pendingStart = undefined, (error) => entry.refusal = error);
     return entry;
   }
 

@@ -74,18 +74,18 @@ export class LogSubscription<Offset> extends PullSubscription {
   readonly #query: LogQuery;
   readonly #onEnd: (query: LogQuery) => void;
   readonly #stop = new AbortController();
-  readonly #stored = new StoredEntries<Offset>();
+  readonly #storedEntries = new StoredEntries<Offset>();
   #log: Log<Offset> | undefined;
   #tail: TailReader<Offset> | undefined;
   /** Where the subscriber's next entry comes from. */
-  #source: StoredEntries<Offset> | TailReader<Offset> = this.#stored;
+  #source: StoredEntries<Offset> | TailReader<Offset> = this.#storedEntries;
   /** The condition that blocks the read loop. It is checked whenever the subscriber asks for an event. */
   #waitCondition: { isMet(): boolean; resolve(): void } | undefined;
   /**
    * Resolves when the subscriber may take entries again, after a yield to the event loop or the retry delay of a load.
    */
   #pause: Promise<void> | undefined;
-  #gap: PendingGap<Offset> | undefined;
+  #pendingGap: PendingGap<Offset> | undefined;
   #lastEventId: string | undefined;
   #isComplete = false;
 
@@ -117,13 +117,13 @@ export class LogSubscription<Offset> extends PullSubscription {
     signal.throwIfAborted();
     let { after, afterEventId, snapshot } = await log.locate(head);
     signal.throwIfAborted();
-    this.#stored.endOffset = snapshot === undefined ? after : snapshot.before;
+    this.#storedEntries.endOffset = snapshot === undefined ? after : snapshot.before;
     this.#lastEventId = afterEventId;
     this.markReady();
     if (snapshot !== undefined) await this.#deliverPages(snapshot.pages);
 
     if (tail !== undefined) {
-      this.#stored.endOffset ??= after;
+      this.#storedEntries.endOffset ??= after;
       do {
         const { hasDropped } = tail;
         after = await this.#deliverPages(log.scan(after, tail.attach(), hasDropped)) ?? after;
@@ -140,11 +140,11 @@ export class LogSubscription<Offset> extends PullSubscription {
 
   /** Queues pages as fast as the subscriber takes them. Returns the offset after the last one. */
   async #deliverPages(pages: Snapshot<Offset>["pages"]): Promise<Offset | undefined> {
-    const { queue } = this.#stored;
+    const { queue } = this.#storedEntries;
     let reached;
     for await (const page of pages) {
       this.#stop.signal.throwIfAborted();
-      this.#stored.add(page, this.#query.matches);
+      this.#storedEntries.add(page, this.#query.matches);
       reached = page.reached;
       this.wake();
       // The next page is read while the subscriber takes the second half of this one.
@@ -156,14 +156,14 @@ export class LogSubscription<Offset> extends PullSubscription {
 
   /** Delivers live events until the subscriber falls behind, or `until` has come. Returns the offset after them. */
   async #followTail(tail: TailReader<Offset>, after: Offset): Promise<Offset> {
-    const { queue } = this.#stored;
+    const { queue } = this.#storedEntries;
     if (queue.size > 0) await this.#waitForSubscriber(() => queue.size === 0);
     tail.follow(after);
     this.#source = tail;
     await this.#waitForSubscriber(() => tail.first === undefined && (tail.state === "detached" || this.isPastEndTime));
     tail.evict();
-    this.#source = this.#stored;
-    return this.#stored.endOffset = tail.offset;
+    this.#source = this.#storedEntries;
+    return this.#storedEntries.endOffset = tail.offset;
   }
 
   /** Offers the queued entries, and resolves when a call of `next()` leaves a condition true. */
@@ -179,7 +179,7 @@ export class LogSubscription<Offset> extends PullSubscription {
   // The subscriber's side.
 
   override get position(): Position | undefined {
-    const offset = this.#gap === undefined ? this.#source.offset : this.#gap.before;
+    const offset = this.#pendingGap === undefined ? this.#source.offset : this.#pendingGap.before;
     return offset === undefined ? undefined : this.#log?.format(offset);
   }
 
@@ -213,7 +213,7 @@ export class LogSubscription<Offset> extends PullSubscription {
       } else if (delivery === undefined) {
         source.shift();
         if (isTimeSliceOver()) this.#pauseUntil(yieldToEventLoop());
-      } else if (this.#gap !== undefined) {
+      } else if (this.#pendingGap !== undefined) {
         // The entry stays in the queue, since the gap comes first.
         return this.#takeGap();
       } else {
@@ -240,15 +240,15 @@ export class LogSubscription<Offset> extends PullSubscription {
     if (loaded !== "gone") return loaded === "none" ? undefined : loaded;
     // A subscriber without a position begins with the first event that exists.
     if (before === undefined && this.#lastEventId === undefined) return undefined;
-    this.#gap ??= { before, last: content, topics: new Set() };
-    this.#gap.last = content;
-    this.#gap.topics.add(content.topic);
+    this.#pendingGap ??= { before, last: content, topics: new Set() };
+    this.#pendingGap.last = content;
+    this.#pendingGap.topics.add(content.topic);
   }
 
   #takeGap(): GapError | undefined {
-    if (this.#gap === undefined) return undefined;
-    const { last: { id, time }, topics } = this.#gap;
-    this.#gap = undefined;
+    if (this.#pendingGap === undefined) return undefined;
+    const { last: { id, time }, topics } = this.#pendingGap;
+    this.#pendingGap = undefined;
     const knownTopics = [...topics].filter((topic) => topic !== undefined);
     return new GapError(this.#log?.name ?? "", {
       after: this.#lastEventId,
@@ -274,8 +274,8 @@ export class LogSubscription<Offset> extends PullSubscription {
     if (this.#stop.signal.aborted) return;
     this.#stop.abort();
     this.#tail?.close();
-    this.#stored.endOffset = this.#stored.offset;
-    this.#stored.queue.clear();
+    this.#storedEntries.endOffset = this.#storedEntries.offset;
+    this.#storedEntries.queue.clear();
     this.#waitCondition?.resolve();
     this.#onEnd(this.#query);
   }

@@ -68,7 +68,7 @@ export interface TailSubscriber {
 export class Tails<Offset> {
   readonly #follow: FollowLog<Offset>;
   readonly #filtersAtServer: boolean;
-  readonly #running = new Set<Tail<Offset>>();
+  readonly #runningTails = new Set<Tail<Offset>>();
   readonly #backlog = new Backlog(MAX_QUEUE_BYTES);
 
   /**
@@ -82,16 +82,16 @@ export class Tails<Offset> {
 
   /** Adds a reader to a tail that has all events for some filters. */
   join(subscriber: TailSubscriber, filters: readonly string[], order: OffsetOrder<Offset>): TailReader<Offset> {
-    const tail = this.#running.values().find(({ readers }) => readers.covers(filters)) ?? this.#start(filters);
+    const tail = this.#runningTails.values().find(({ readers }) => readers.covers(filters)) ?? this.#start(filters);
     return new TailReader(tail, subscriber, filters, order);
   }
 
   #start(filters: readonly string[]): Tail<Offset> {
     const isFiltered = this.#filtersAtServer && !filters.includes("*") && filters.length <= MAX_COMPARED_FILTERS &&
-      this.#running.size < MAX_TAILS;
-    const onStop = () => this.#running.delete(tail);
+      this.#runningTails.size < MAX_TAILS;
+    const onStop = () => this.#runningTails.delete(tail);
     const tail: Tail<Offset> = new Tail(this.#follow, isFiltered ? filters : [">"], this.#backlog, onStop);
-    this.#running.add(tail);
+    this.#runningTails.add(tail);
     return tail;
   }
 }

@@ -108,10 +108,10 @@ export async function printEvents(
   if (values.verbose) logLine(commandName, `subscribed to ${address}`);
   if (!stop.signal.aborted) reportReady();
   const isSingle = count === 1 && values.count === undefined;
-  const note = isStored ? undefined : new TerminalHint(commandName);
+  const terminalHint = isStored ? undefined : new TerminalHint(commandName);
   const waitDescription = isSingle ? `the first event on ${address}; ${MONITOR_HINT}` : `events on ${address}`;
   const printing = runPrintLoop(subscription, {
-    onIdle: () => note?.showAfterDelay(`waiting for ${waitDescription}`),
+    onIdle: () => terminalHint?.showAfterDelay(`waiting for ${waitDescription}`),
     count,
     output,
     writer,
@@ -121,7 +121,7 @@ export async function printEvents(
     verbose: values.verbose,
   });
   const status = await Promise.race([printing, timedOut, stdoutClosed.then(() => 0)]);
-  if (isSingle && status === 0) note?.show(`that was the first event; ${MONITOR_HINT}`);
+  if (isSingle && status === 0) terminalHint?.show(`that was the first event; ${MONITOR_HINT}`);
   // The exit status must report missing events, however the subcommand ended.
   return isComplete ? status : EXIT_MISSED_EVENTS;
 }

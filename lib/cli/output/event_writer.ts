@@ -60,9 +60,9 @@ export async function createEventWriter(
   const escapesControls = Deno.stdout.isTerminal() && format !== "raw";
   const sanitize = escapesControls ? toPrintableBytes : (bytes: Uint8Array) => bytes;
   const terminator = Uint8Array.of(nul ? 0 : NEWLINE);
-  const isLine = format === undefined && (escapesControls || endsLines);
+  const ensuresNewline = format === undefined && (escapesControls || endsLines);
   const getTerminator = (lastChunk: Uint8Array | undefined) =>
-    nul || (isLine && lastChunk?.at(-1) !== NEWLINE) ? [terminator] : [];
+    nul || (ensuresNewline && lastChunk?.at(-1) !== NEWLINE) ? [terminator] : [];
   const isRaw = format === undefined || format === "raw";
   const formatEvent: Formatter = isRaw
     ? ({ payload }) => [sanitize(payload), ...getTerminator(payload)]

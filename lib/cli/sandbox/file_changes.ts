@@ -1,6 +1,6 @@
 /**
- * Uses the new contents of a server's files, in its worker. `watchServerFiles` sends them when a file has changed, and at
- * SIGHUP.
+ * Uses the new contents of a server's files, in its worker. `watchServerFiles` sends them when a file has changed, and
+ * at SIGHUP.
  *
  * @module
  */

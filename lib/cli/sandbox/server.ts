@@ -14,7 +14,7 @@ import { freezeProxySettings, listRequiredHosts } from "../../network/proxy.ts";
 import { serveShutDown } from "../../network/shut_down.ts";
 import { formatNinepAddress, parseNinepAddress } from "../../ninep/protocol/address.ts";
 import { SocketFile } from "../../ninep/server/socket_file.ts";
-import { raiseFileLimit } from "../../runtime/libc.ts";
+import { raiseOpenFileLimit } from "../../runtime/libc.ts";
 import { UsageError } from "../errors.ts";
 import { type BackendFlags, checkOperands, HELP_OPTION } from "../options/args.ts";
 import { readCa } from "../options/backend.ts";
@@ -122,7 +122,7 @@ export async function prepareServer(
     const isFixed = listener.protocol === "9P";
     listeners.push(isFixed ? listener : { ...listener, port: await reservePort(listener.hostname, listener.port) });
   }
-  raiseFileLimit();
+  raiseOpenFileLimit();
   return { commandName, values, bus, listeners, options, keysCa };
 }
 

@@ -10,16 +10,16 @@ const realNow = performance.now.bind(performance);
  * Waits for a promise with a limit, since a test that hangs reports nothing.
  *
  * @param promise the promise that must settle
- * @param what its name in the error
+ * @param description its name in the error
  * @param milliseconds far more than it takes on a slow machine
  */
-export async function within<T>(promise: Promise<T>, what: string, milliseconds = DEADLINE_MS): Promise<T> {
+export async function within<T>(promise: Promise<T>, description: string, milliseconds = DEADLINE_MS): Promise<T> {
   let timer: ReturnType<typeof setTimeout> | undefined;
-  const late = new Promise<never>((_, reject) => {
-    timer = setTimeout(() => reject(new Error(`${what} did not come within ${milliseconds} ms`)), milliseconds);
+  const timeout = new Promise<never>((_, reject) => {
+    timer = setTimeout(() => reject(new Error(`${description} did not come within ${milliseconds} ms`)), milliseconds);
   });
   try {
-    return await Promise.race([promise, late]);
+    return await Promise.race([promise, timeout]);
   } finally {
     clearTimeout(timer);
   }
@@ -29,12 +29,12 @@ export async function within<T>(promise: Promise<T>, what: string, milliseconds 
  * Repeats a check until it returns true. Use it where no event reports a change, such as in another process's memory or
  * files.
  */
-export async function until(what: string, ask: () => boolean | Promise<boolean>): Promise<void> {
+export async function until(description: string, check: () => boolean | Promise<boolean>): Promise<void> {
   const start = realNow();
-  for (let asked = start; !await ask(); asked = realNow()) {
+  for (let checkedAt = start; !await check(); checkedAt = realNow()) {
     const now = realNow();
-    if (now - start > DEADLINE_MS) throw new Error(`${what} did not come within ${DEADLINE_MS} ms`);
+    if (now - start > DEADLINE_MS) throw new Error(`${description} did not come within ${DEADLINE_MS} ms`);
     // A check may list thousands of files. Leave most of the processor to the processes that the test waits for.
-    await new Promise((resolve) => setTimeout(resolve, Math.max(10, 4 * (now - asked))));
+    await new Promise((resolve) => setTimeout(resolve, Math.max(10, 4 * (now - checkedAt))));
   }
 }

@@ -12,7 +12,7 @@ const BLOCK_SIZE = 100;
 
 /** Listens on the first port of this file's block. That is the lock on the block. */
 let lock: Deno.TcpListener | undefined;
-let turn = 0;
+let portCounter = 0;
 
 function claimBlock(): Deno.TcpListener {
   for (;;) {
@@ -29,14 +29,14 @@ function claimBlock(): Deno.TcpListener {
 export async function freePort(): Promise<number> {
   lock ??= claimBlock();
   for (;;) {
-    const port = lock.addr.port + 1 + turn++ % (BLOCK_SIZE - 1);
+    const port = lock.addr.port + 1 + portCounter++ % (BLOCK_SIZE - 1);
     // A trial listener would outlive its `close()` in a child process that another test file is just starting.
-    if (!await listens(port)) return port;
+    if (!await isPortListening(port)) return port;
   }
 }
 
 /** Whether a program accepts connections at a port of 127.0.0.1. */
-export async function listens(port: number): Promise<boolean> {
+export async function isPortListening(port: number): Promise<boolean> {
   try {
     (await Deno.connect({ hostname: "127.0.0.1", port })).close();
     return true;

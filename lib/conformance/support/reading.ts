@@ -7,7 +7,7 @@ import type { Jobs } from "../../work/work.ts";
 import { within } from "./deadline.ts";
 
 /** Returns the payloads of events, as text. */
-export function payloadsOf(events: readonly (BusEvent | undefined)[]): (string | undefined)[] {
+export function decodePayloads(events: readonly (BusEvent | undefined)[]): (string | undefined)[] {
   return events.map((event) => event && new TextDecoder().decode(event.payload));
 }
 
@@ -23,8 +23,8 @@ export async function take(subscription: Subscription, count: number): Promise<B
 }
 
 /** Returns the payloads of the next few events, as text. */
-export async function textsOf(subscription: Subscription, count: number): Promise<(string | undefined)[]> {
-  return payloadsOf(await take(subscription, count));
+export async function takeTexts(subscription: Subscription, count: number): Promise<(string | undefined)[]> {
+  return decodePayloads(await take(subscription, count));
 }
 
 /** Returns the next job. */
@@ -39,4 +39,4 @@ function rethrow(error: Error): never {
 }
 
 /** Options that make `next()` reject with each gap and each unreadable event. */
-export const REJECT = { onGap: rethrow, onUnreadable: rethrow };
+export const REJECT_ON_LOSS = { onGap: rethrow, onUnreadable: rethrow };

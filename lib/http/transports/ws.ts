@@ -154,7 +154,7 @@ export class WsConnections {
   /** The connections that are not WebSockets, in the order of their last responses. */
   readonly #httpConnections = new Set<Connection>();
   readonly #sendBudget = new SendBufferBudget(SEND_BUDGET_BYTES);
-  readonly #handshakes: WsUpgrader;
+  readonly #upgrader: WsUpgrader;
   readonly #logDrop: DropLog;
   readonly #server = createServer({
     maxHeaderSize: MAX_HEADER_BYTES,
@@ -177,7 +177,7 @@ export class WsConnections {
     this.#logDrop = createDropLog(options.log);
     const { maxMessageBytes } = options;
     const memory = new MemoryBudget(Math.max(RECEIVE_BUDGET_BYTES, MIN_MESSAGES_IN_BUDGET * maxMessageBytes));
-    this.#handshakes = new WsUpgrader(maxMessageBytes, memory);
+    this.#upgrader = new WsUpgrader(maxMessageBytes, memory);
     this.#server.on("request", (request, response) => this.#enqueue(request, response));
     this.#server.on("upgrade", (request, stream, head) => {
       // From here on, `node:http` leaves the stream alone.
@@ -270,7 +270,7 @@ export class WsConnections {
         if (outgoing !== undefined) return createBadRequestResponse("it is not a WebSocket handshake");
         isUpgraded = true;
         this.#httpConnections.delete(connection);
-        connection.socket = this.#handshakes.accept(incoming, connection, protocol);
+        connection.socket = this.#upgrader.accept(incoming, connection, protocol);
         if (connection.socket !== undefined) onSocket(connection.socket);
         return new Response(null, { status: 101 });
       },
@@ -335,7 +335,9 @@ function createUpgradeRefusal(incoming: IncomingMessage): ServerResponse {
   return outgoing.once("finish", () => socket.end().resume());
 }
 
-/** Sends a response, and its body as it is produced. Cancels a body of unknown length when `disconnected` is aborted. */
+/**
+ * Sends a response, and its body as it is produced. Cancels a body of unknown length when `disconnected` is aborted.
+ */
 async function sendResponse(
   { status, headers, body }: Response,
   outgoing: ServerResponse,

@@ -12,7 +12,7 @@ import { parseEpochMs } from "../../time/clock.ts";
 import type { Bar } from "./activity.ts";
 import { navigate, view } from "./events/view.ts";
 import { formatCount, formatDuration, formatLocalTime, formatRate, pluralize } from "./format.ts";
-import { activity, clock, hasHistory, rate, showsHistory } from "./state.ts";
+import { activity, canReadHistory, currentTime, liveRate, showsHistory } from "./state.ts";
 import { DescriptionList, RadioGroup } from "./widgets/controls.tsx";
 
 /** The spans that the chart can cover, in milliseconds. */
@@ -23,7 +23,7 @@ const HEIGHT_PX = 96;
 
 /** The rate of live events over the last two minutes. */
 export function RateStats() {
-  const { now, mean, peak } = rate.summarize(Math.floor(clock.value.getTime() / 1000));
+  const { now, mean, peak } = liveRate.summarize(Math.floor(currentTime.value.getTime() / 1000));
   return (
     <div class="figures">
       <h2>Live events a second</h2>
@@ -32,7 +32,7 @@ export function RateStats() {
           ["now", <b key="now" id="rate-now">{formatCount(now)}</b>],
           ["mean", formatRate(mean)],
           ["peak", formatCount(peak)],
-          ["received", <span key="received" id="received">{formatCount(rate.received)}</span>],
+          ["received", <span key="received" id="received">{formatCount(liveRate.received)}</span>],
         ]}
       />
     </div>
@@ -42,7 +42,7 @@ export function RateStats() {
 /** The chart, with a line that says what it covers. */
 export function Chart() {
   const span = useSignal<number>(Infinity);
-  const bars = useComputed(() => activity.bars(clock.value.getTime(), span.value));
+  const bars = useComputed(() => activity.bars(currentTime.value.getTime(), span.value));
   const pointer = useSignal<Pointer>();
   const container = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot | undefined>(undefined);
@@ -71,7 +71,7 @@ export function Chart() {
         <p id="chart-note" class="note">
           {summary}
           {limit !== undefined && `. Only the last ${pluralize(limit, "stored event")} and new ones are counted`}
-          {hasHistory.value && <span class="with-mouse">. Drag to list a time</span>}
+          {canReadHistory.value && <span class="with-mouse">. Drag to list a time</span>}
         </p>
         <RadioGroup legend="Range of the chart" options={TIME_SPANS} selected={span} />
       </div>
@@ -157,7 +157,7 @@ function createPlotOptions(bars: () => readonly Bar[], pointer: Signal<Pointer>)
       setSelect: [(plot) => {
         const { left, width } = plot.select;
         plot.setSelect({ left: 0, top: 0, width: 0, height: 0 }, false);
-        if (width === 0 || !hasHistory.value) return;
+        if (width === 0 || !canReadHistory.value) return;
         // Whole bars, so that the list has the events that they count.
         const [{ since }, { until }] = [left, left + width].map((at) => bars()[plot.posToIdx(at)]);
         navigate({ since: new Date(since).toISOString(), until: new Date(until).toISOString() });

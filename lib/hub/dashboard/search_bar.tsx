@@ -10,7 +10,7 @@ import { parseEpochMs } from "../../time/clock.ts";
 import { findSearchError, isFiltered, LIVE_PERIOD, navigate, searchText, setSearch, view } from "./events/view.ts";
 import type { Period } from "./events/view_hash.ts";
 import { formatEventTime, pluralize } from "./format.ts";
-import { hasHistory, historyPager, matchingTopics, showsHistory, storesEvents, tail } from "./state.ts";
+import { canReadHistory, historyPager, matchingTopics, showsHistory, storesEvents, tail } from "./state.ts";
 import { Button, NO_AUTOCORRECT } from "./widgets/controls.tsx";
 
 /** Time between the last key that the user types and an error, in milliseconds. */
@@ -64,7 +64,7 @@ export function SearchBar() {
         onKeyDown={({ key }) => key === "Escape" && type("")}
       />
       <MatchCount />
-      {hasHistory.value && !showsHistory.value && isFiltered.value && (
+      {canReadHistory.value && !showsHistory.value && isFiltered.value && (
         <Button onClick={() => navigate({ until: minutesAgo(0) })}>Search the past</Button>
       )}
       {storesEvents.value

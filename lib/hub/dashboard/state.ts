@@ -39,20 +39,22 @@ const loginCount = signal(0);
  */
 export const loadCount = signal(0);
 /** Whether stored events can be read. */
-export const hasHistory = computed(() => storesEvents.value && loginCount.value > 0);
+export const canReadHistory = computed(() => storesEvents.value && loginCount.value > 0);
 /** Whether the list has events of the past instead of the latest. */
-export const showsHistory = computed(() => hasHistory.value && (view.value.since ?? view.value.until) !== undefined);
+export const showsHistory = computed(() =>
+  canReadHistory.value && (view.value.since ?? view.value.until) !== undefined
+);
 /** A text that the page shows until the user dismisses it. */
 export const notice = signal("");
 /** The time, set once a second. */
-export const clock = signal(new Date());
+export const currentTime = signal(new Date());
 /** The same for the table of topics, which is drawn in another frame. */
 const topicsClock = signal(new Date());
 
 /** The counts for the chart. */
 export const activity = new Activity(Date.now());
 /** The counts for the figures beside the chart. */
-export const rate = new LiveRate(toEpochSecond(Date.now()));
+export const liveRate = new LiveRate(toEpochSecond(Date.now()));
 /** The last event and the rate of each topic. */
 export const topics = new Topics(MAX_TOPICS, toEpochSecond(Date.now()));
 /** The topics that match the search, as of the last second. */
@@ -77,7 +79,7 @@ export const connection: Connection = new Connection({
     const second = toEpochSecond(Date.now());
     topics.advance(second);
     topics.add(event, isLive);
-    rate.add(second, isLive);
+    liveRate.add(second, isLive);
     activity.add(event);
     tail.add(event);
   },
@@ -101,7 +103,7 @@ export const tail = new Tail(connection.read);
 /** A page of earlier events. */
 export const historyPager = new HistoryPager(connection.read);
 
-const drawChart = throttleRender(() => clock.value = new Date());
+const drawChart = throttleRender(() => currentTime.value = new Date());
 const drawTopics = throttleRender(() => topicsClock.value = new Date());
 
 // Each token may read other events.
@@ -130,7 +132,7 @@ effect(() => {
 // The lists follow the view.
 effect(() => {
   const [selected, period, isHistory] = [selection.value, view.value, showsHistory.value];
-  const addsStored = hasHistory.value && !isHistory && isFiltered.value;
+  const addsStored = canReadHistory.value && !isHistory && isFiltered.value;
   untracked(() => tail.filter(selected.matches, addsStored));
   const readController = new AbortController();
   const timer = setTimeout(() => {

@@ -7,7 +7,7 @@
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { errorMessage } from "../../runtime/errors.ts";
 import type { ConnectionState } from "./connection.ts";
-import { clock, connection, notice, status } from "./state.ts";
+import { connection, currentTime, notice, status } from "./state.ts";
 import { Button, NO_AUTOCORRECT } from "./widgets/controls.tsx";
 
 const STATE_LABELS: Readonly<Record<ConnectionState["is"], string>> = {
@@ -21,7 +21,7 @@ const STATE_LABELS: Readonly<Record<ConnectionState["is"], string>> = {
 /** The state of the connection. Screen readers skip the countdown, since they would read each second aloud. */
 export function Status() {
   const state = status.value;
-  const seconds = state.is === "waiting" ? Math.round((state.until - clock.value.getTime()) / 1000) : 0;
+  const seconds = state.is === "waiting" ? Math.round((state.until - currentTime.value.getTime()) / 1000) : 0;
   return (
     <p id="connection" data-state={state.is}>
       <span id="connection-state" role="status">{STATE_LABELS[state.is]}</span>

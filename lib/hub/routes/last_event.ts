@@ -61,7 +61,14 @@ export async function serveLastEvent(
   const last = stored !== undefined && mayReceive(stored) ? stored : undefined;
   const isModified = last !== undefined && !matchesEtag(last, ifNoneMatch);
   const next = isModified || waitMs === 0 ? undefined : await responses.waitForEvent(
-    { request, access, address, kind: "poll", filters: [topic], mayRead: (changed) => changed.maySubscribe(topic) },
+    {
+      request,
+      access,
+      address,
+      kind: "poll",
+      filters: [topic],
+      mayRead: (changedAccess) => changedAccess.maySubscribe(topic),
+    },
     waitMs,
     (signal) =>
       waitForNextEvent(
@@ -85,7 +92,7 @@ export async function serveLastEvent(
 /** Finds the last event that is stored. */
 async function findLastEvent(bus: Bus, topic: string): Promise<BusEvent | undefined> {
   let last: BusEvent | undefined;
-  for await (const event of subscribe(bus, topic, { until: "now" })) {
+  for await (const event of subscribeFromLatest(bus, topic, { until: "now" })) {
     if (last === undefined || isNewer(event, last)) last = event;
   }
   return last;
@@ -99,12 +106,16 @@ async function waitForNextEvent(
   signal: AbortSignal,
 ): Promise<BusEvent | undefined> {
   // The subscription replays the latest event, so an event published since `findLastEvent` returned is not missed.
-  for await (const event of subscribe(bus, topic, { signal })) {
+  for await (const event of subscribeFromLatest(bus, topic, { signal })) {
     if (predicate(event)) return event;
   }
 }
 
-function subscribe(bus: Bus, topic: string, options: Pick<SubscribeOptions, "until" | "signal">): Subscription {
+function subscribeFromLatest(
+  bus: Bus,
+  topic: string,
+  options: Pick<SubscribeOptions, "until" | "signal">,
+): Subscription {
   try {
     return bus.subscribe(topic, { from: "latest", ...options, ...REJECT_ON_LOSS });
   } catch (error) {
@@ -126,10 +137,14 @@ export function createEventResponse(event: BusEvent, source?: string): Response 
       headers: { ...headers, "content-type": `${CLOUD_EVENT_TYPE}; charset=utf-8` },
     });
   }
-  const { "content-type": declaredType, ...others } = toResponseHeaders(event.headers);
+  const { "content-type": declaredType, ...otherHeaders } = toResponseHeaders(event.headers);
   const type = declaredType || (detectContentType(event.payload) ?? "application/octet-stream");
   return createSizedResponse(event.payload, {
-    headers: { ...others, ...headers, "content-type": UNSAFE_TYPE.test(type) ? "text/plain; charset=utf-8" : type },
+    headers: {
+      ...otherHeaders,
+      ...headers,
+      "content-type": UNSAFE_TYPE.test(type) ? "text/plain; charset=utf-8" : type,
+    },
   });
 }
 

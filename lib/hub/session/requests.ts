@@ -70,7 +70,7 @@ export class ClientRequests implements FilterOwner {
   readonly session: ClientSession;
   readonly #publisher: ClientPublisher;
   readonly #context: HubContext;
-  readonly #link: boolean | undefined;
+  readonly #mayLinkOverride: boolean | undefined;
   readonly #subscriptions: SessionSubscriptions;
   readonly #jobs: SessionJobs;
   readonly #inboundQueue = new Queue<{ readonly data: unknown; readonly bytes: number }>();
@@ -93,7 +93,7 @@ export class ClientRequests implements FilterOwner {
     this.session = session;
     this.#publisher = new ClientPublisher(session, fanOut, context);
     this.#context = context;
-    this.#link = link;
+    this.#mayLinkOverride = link;
     this.#subscriptions = new SessionSubscriptions(session, fanOut, context);
     this.#jobs = new SessionJobs(session, context);
     this.#processing = started?.then(() => this.#processQueue());
@@ -134,7 +134,7 @@ export class ClientRequests implements FilterOwner {
     if (this.session.access !== access) return;
     // A request under way can add filters that only the old permissions allow.
     if (refusal === undefined) this.session.areFiltersAuthorized = !this.#isSubscribing;
-    else this.session.close(CLOSE_UNAUTHORIZED, `the permissions have changed: ${this.#name} ${refusal}`);
+    else this.session.close(CLOSE_UNAUTHORIZED, `the permissions have changed: ${this.#clientName} ${refusal}`);
   }
 
   /**
@@ -330,7 +330,7 @@ export class ClientRequests implements FilterOwner {
       for (const filter of request.filters) {
         if (access?.maySubscribe(filter) === false) {
           const alternatives = access.suggestFilters(filter);
-          throw new EnvelopeError(`${this.#name} may not subscribe to ${JSON.stringify(filter)}${alternatives}`, {
+          throw new EnvelopeError(`${this.#clientName} may not subscribe to ${JSON.stringify(filter)}${alternatives}`, {
             code: "forbidden",
             topic: filter,
           });
@@ -365,13 +365,13 @@ export class ClientRequests implements FilterOwner {
     const payload = decodeEnvelopePayload(envelope);
     const { ref, via, deduplication_id, due, cron, tz } = envelope;
     if (this.session.access?.mayPublish(topic) === false) {
-      throw new EnvelopeError(`${this.#name} may not publish ${JSON.stringify(topic)}`, { code: "forbidden" });
+      throw new EnvelopeError(`${this.#clientName} may not publish ${JSON.stringify(topic)}`, { code: "forbidden" });
     }
     if (via !== undefined && !this.#mayLink) {
       // Not refused permanently: the link retries until the operator trusts it, and does not skip the event.
       return this.session.sendError(
         "forbidden",
-        `cannot publish ${JSON.stringify(topic)} with "via": ${this.#name} is not a link; ` +
+        `cannot publish ${JSON.stringify(topic)} with "via": ${this.#clientName} is not a link; ` +
           "the operator of this hub can add the word link to its token",
         topic,
         ref,
@@ -391,10 +391,10 @@ export class ClientRequests implements FilterOwner {
   }
 
   get #mayLink(): boolean {
-    return this.#link ?? this.session.access?.mayLink ?? true;
+    return this.#mayLinkOverride ?? this.session.access?.mayLink ?? true;
   }
 
-  get #name(): string {
+  get #clientName(): string {
     return this.session.name ?? "this connection";
   }
 }

@@ -44,11 +44,11 @@ export class ReplaySearch {
       this.#onProgress(event.time);
       this.#nextProgressAt = performance.now() + PROGRESS_INTERVAL_MS;
     }
-    const missing = this.#patterns.filter((pattern) => !pattern.test(event.topic));
-    if (missing.length === 0) return true;
+    const unmatchedPatterns = this.#patterns.filter((pattern) => !pattern.test(event.topic));
+    if (unmatchedPatterns.length === 0) return true;
     if (event.payload.length > LARGE_MESSAGE_BYTES) await yieldForLongStep();
     const text = extractSearchableText(this.#frameCache.event(event).frame("position").text);
-    for (const pattern of missing) {
+    for (const pattern of unmatchedPatterns) {
       if (!await contains(text, pattern)) return false;
     }
     return true;

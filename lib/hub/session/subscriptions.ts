@@ -64,24 +64,24 @@ export class SessionSubscriptions {
     const session = this.#session;
     const { liveFilters } = session;
     const isLive = (request.from ?? "now") === "now" && request.until === undefined;
-    const added: string[] = [];
+    const addedFilters: string[] = [];
     for (const filter of request.filters) {
       const isSubscribed = request.until === undefined && (liveFilters.has(filter) || this.#replays.willBeLive(filter));
-      if (!isSubscribed) added.push(filter);
+      if (!isSubscribed) addedFilters.push(filter);
       yield;
     }
     const { maxSubscriptions } = this.#context.limits;
-    if (this.count + added.length > maxSubscriptions) {
+    if (this.count + addedFilters.length > maxSubscriptions) {
       throw new EnvelopeError(`a connection may subscribe to ${maxSubscriptions} filters, and no more`);
     }
-    this.#context.filterQuota.add(added.length);
+    this.#context.filterQuota.add(addedFilters.length);
     if (!session.isOpen) return;
     if (request.via) session.metadataLevel = "via";
     if (!isLive) return yield* this.#replays.add(new Replay(request, session, this.#fanOut, this.#context));
     const starting: Promise<void>[] = [];
-    for (const filter of added) {
-      const started = this.#fanOut.subscribe(filter, session);
-      if (started !== undefined) starting.push(started);
+    for (const filter of addedFilters) {
+      const pendingStart = this.#fanOut.subscribe(filter, session);
+      if (pendingStart !== undefined) starting.push(pendingStart);
       session.reportSubscribed(filter);
       // `onSubscribe` may have closed the connection, and with it the subscriptions so far.
       if (!session.isOpen) return;
@@ -90,7 +90,7 @@ export class SessionSubscriptions {
     if (request.from !== undefined && session.metadataLevel === "none") session.metadataLevel = "position";
     if (starting.length === 0) return this.#confirmSubscription(request);
     if (this.#isClosing) return;
-    this.#starting = this.#confirmWhenStarted(request, added, starting);
+    this.#starting = this.#confirmWhenStarted(request, addedFilters, starting);
   }
 
   /**
@@ -99,7 +99,7 @@ export class SessionSubscriptions {
    */
   async #confirmWhenStarted(
     request: SubscribeRequest,
-    added: readonly string[],
+    addedFilters: readonly string[],
     starting: readonly Promise<void>[],
   ): Promise<void> {
     const { promise: cancelled, resolve } = Promise.withResolvers<void>();
@@ -108,7 +108,7 @@ export class SessionSubscriptions {
       await Promise.race([Promise.all(starting), cancelled]);
       if (!this.#isClosing) this.#confirmSubscription(request);
     } catch (error) {
-      await this.#context.longTasks.finish(this.#cancelLive(added));
+      await this.#context.longTasks.finish(this.#cancelLive(addedFilters));
       this.#session.refuse(toErrorCode(error), formatPublicError(error), request.topic, request.ref);
     }
     this.#starting = undefined;

@@ -30,13 +30,13 @@ const PAGE_BYTES = 64 * 1024;
  * and no listing would end much earlier than the last one.
  */
 export class ListingMutex {
-  #last = Promise.resolve();
+  #lastRelease = Promise.resolve();
 
   /** Waits until no other directory is being listed. Returns a function that releases the mutex. */
   async acquire(): Promise<() => void> {
-    const before = this.#last;
+    const before = this.#lastRelease;
     const { promise, resolve } = Promise.withResolvers<void>();
-    this.#last = promise;
+    this.#lastRelease = promise;
     await before;
     return resolve;
   }

@@ -299,9 +299,9 @@ export class Session implements ReplySink, MemoryOwner {
     if (dialect === "9P2000.L") return { type: "Rlerror", tag, ecode: errno };
     if (dialect === "9P2000" && this.#isMount) return { type: "Rerror", tag, ename: toLinuxErrorString(error), errno };
     const prefix = this.#sendsCodes ? `[${error.code}] ` : "";
-    const room = Math.floor((this.#iounit + IOHDRSZ - RERROR_BYTES - prefix.length) / 3);
+    const maxCharacters = Math.floor((this.#iounit + IOHDRSZ - RERROR_BYTES - prefix.length) / 3);
     // A client parses the JSON of a gap, so it needs all of it.
-    const length = error.code === "gap" ? room : Math.min(room, MAX_ERROR_CHARACTERS);
+    const length = error.code === "gap" ? maxCharacters : Math.min(maxCharacters, MAX_ERROR_CHARACTERS);
     return { type: "Rerror", tag, ename: prefix + message.slice(0, length), errno };
   }
 

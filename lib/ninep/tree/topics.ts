@@ -65,7 +65,7 @@ export class LatestEvents {
   readonly #stored: SubscribedCatalog;
   readonly #entries = new Map<string, CatalogEntry>();
   #loading: Promise<void> | undefined;
-  #live: Subscription | undefined;
+  #liveSubscription: Subscription | undefined;
   #expiryTimer: Timer | undefined;
 
   /**
@@ -95,32 +95,32 @@ export class LatestEvents {
   /** Invalidates the cache, and cancels its subscription. */
   invalidate(): void {
     clearTimeout(this.#expiryTimer);
-    this.#live?.return();
-    this.#live = this.#loading = undefined;
+    this.#liveSubscription?.return();
+    this.#liveSubscription = this.#loading = undefined;
   }
 
   async #load(): Promise<void> {
     this.#entries.clear();
     let live: Subscription | undefined;
     try {
-      live = this.#live = this.#bus.subscribe(">", { onGap() {}, onUnreadable() {} });
+      live = this.#liveSubscription = this.#bus.subscribe(">", { onGap() {}, onUnreadable() {} });
       await live.ready;
       this.#follow(live);
       for await (const event of this.#stored.replayEvents({ from: "latest", until: "now" })) this.#recordEvent(event);
-      if (live === this.#live) this.#expiryTimer = setTimeout(() => this.invalidate(), CACHE_TTL_MS);
+      if (live === this.#liveSubscription) this.#expiryTimer = setTimeout(() => this.invalidate(), CACHE_TTL_MS);
     } catch (error) {
-      if (live === this.#live) this.invalidate();
+      if (live === this.#liveSubscription) this.invalidate();
       throw error;
     }
   }
 
   async #follow(live: Subscription): Promise<void> {
     try {
-      for await (const event of live) if (live === this.#live) this.#recordEvent(event);
+      for await (const event of live) if (live === this.#liveSubscription) this.#recordEvent(event);
     } catch {
       // The next lookup reloads the cache, or reports the failure.
     }
-    if (live === this.#live) this.invalidate();
+    if (live === this.#liveSubscription) this.invalidate();
   }
 
   #recordEvent({ id, time, topic, payload }: BusEvent): void {

@@ -160,11 +160,11 @@ class WorkerFile implements OpenFile, MemoryOwner {
     // It takes a millisecond to open a group. The client may drop its reads meanwhile.
     if (isTimeSliceOver()) await yieldToEventLoop();
     if (this.#reads.size === 0) return;
-    const isRestored = this.#currentJob !== undefined;
+    const isReload = this.#currentJob !== undefined;
     const taken = this.#currentJob ?? await this.#takeJob();
     if (taken === undefined) return;
     const { name, job } = taken;
-    const event = isRestored && catalog !== undefined ? await catalog.read(job) : job;
+    const event = isReload && catalog !== undefined ? await catalog.read(job) : job;
     // It takes 50 ms to format 10 MiB.
     if (isTimeSliceOver()) {
       await ((event?.payload.length ?? 0) > LARGE_PAYLOAD_BYTES ? yieldForLongStep() : yieldToEventLoop());

@@ -190,14 +190,14 @@ export abstract class Pruner implements PruneRun {
     excess: Excess,
     futureKey: string,
   ): Generator<Row | undefined> {
-    const oldest = olderThanMs === undefined ? 0 : Math.max(0, Date.now() - olderThanMs);
-    const oldestKey = table.ids.toKeyPrefix(formatEpochMs(oldest));
+    const cutoffMs = olderThanMs === undefined ? 0 : Math.max(0, Date.now() - olderThanMs);
+    const cutoffKey = table.ids.toKeyPrefix(formatEpochMs(cutoffMs));
     // An event is too old, whatever its date, if a later one has been stored for too long.
     let lastOldSeq = 0;
     present: for (const rows of ruleEvents.readByDate("")) {
       for (const row of rows) {
         const isExcess = row.key <= excess.lastKey;
-        if (row.key >= futureKey || (!isExcess && row.key >= oldestKey)) break present;
+        if (row.key >= futureKey || (!isExcess && row.key >= cutoffKey)) break present;
         const { ageMs, storedMs } = isExcess ? { ageMs: 0, storedMs: 0 } : readAge(table, row);
         if (storedMs > (olderThanMs ?? Infinity)) lastOldSeq = Math.max(lastOldSeq, row.seq);
         // A write far in the future is from a clock that was wrong. Then the date decides.
@@ -229,9 +229,9 @@ export abstract class Pruner implements PruneRun {
     const removedBefore = this.removed.events;
     const isTotalKnown = rule.olderThanMs === undefined && rule.maxBytes === undefined &&
       excess.total === ruleEvents.events;
-    const expected = isTotalKnown ? removedBefore + excess.total - (rule.keep ?? 0) : undefined;
+    const expectedRemovals = isTotalKnown ? removedBefore + excess.total - (rule.keep ?? 0) : undefined;
     const batch: Row[] = [];
-    const flush = () => batch.length > 0 ? this.removeBatch(batch.splice(0), table, expected) : undefined;
+    const flush = () => batch.length > 0 ? this.removeBatch(batch.splice(0), table, expectedRemovals) : undefined;
     using resources = new DisposableStack();
     let isUnfinished: ((row: Row) => boolean) | undefined;
     for (const row of this.#selectExpired(table, ruleEvents, rule, excess, futureKey)) {

@@ -16,7 +16,7 @@ const OVERSHOOT_TOLERANCE = 1 / 20;
 
 /** The overshoot tolerance during a sudden burst, and the rate of that burst in events a second. */
 const BURST_TOLERANCE = 1 / 2;
-const BURST_RATE = 2000;
+const BURST_EVENTS_PER_SECOND = 2000;
 
 /**
  * Time between two runs, as a multiple of the time that a run searches for events. The time for removing them does not
@@ -34,8 +34,8 @@ const URGENT_INTERVAL_FACTOR = 4;
 const MAX_COST_GROWTH = 1.1;
 
 /**
- * The first estimate of the scan time per event in milliseconds, several times the usual one. Other programs may interrupt the first
- * run for a second, which must not delay the next one by half a minute.
+ * The first estimate of the scan time per event in milliseconds, several times the usual one. Other programs may
+ * interrupt the first run for a second, which must not delay the next one by half a minute.
  */
 const INITIAL_COST_PER_EVENT_MS = 0.05;
 
@@ -91,7 +91,7 @@ export class RetentionLoop implements Retention {
   /** The counts of the last run, when it began, and the time from its end to the next one. */
   #lastRun: { readonly rules: readonly RuleRun[]; readonly startedAt: number; readonly delayMs: number } | undefined;
   /** The version of the bus before that run. */
-  #version: number | undefined;
+  #versionAtLastRun: number | undefined;
   /** Estimated scan time per event, in milliseconds. */
   #costPerEventMs = INITIAL_COST_PER_EVENT_MS;
   /** Whether the last run left events that work groups have not finished. */
@@ -128,7 +128,7 @@ export class RetentionLoop implements Retention {
       } catch (error) {
         this.#warnOnce(errorMessage(error));
         delayMs = FAILURE_RETRY_MS;
-        this.#version = undefined;
+        this.#versionAtLastRun = undefined;
       }
       await sleep(Math.max(MIN_INTERVAL_MS, delayMs), signal);
     }
@@ -149,24 +149,24 @@ export class RetentionLoop implements Retention {
 
   /** Whether events may be over a limit: new ones, or some that are too old by now. */
   #mayExceedLimits(): boolean {
-    if (this.#version === undefined || this.#version !== this.#target.readVersion()) return true;
+    if (this.#versionAtLastRun === undefined || this.#versionAtLastRun !== this.#target.readVersion()) return true;
     return performance.now() >= (this.#lastRun?.startedAt ?? 0) + this.#ageCheckIntervalMs;
   }
 
   /** Prunes the events, and plans the next run. */
   async #prune(removesOrphans: boolean): Promise<void> {
-    this.#version = this.#target.readVersion();
+    this.#versionAtLastRun = this.#target.readVersion();
     const startedAt = performance.now();
     const options = { isQuick: !removesOrphans, signal: this.#stop.signal };
     const { removed, rules, scanMs } = await this.#target.prune(this.#rules, options);
     this.#hasUnfinished = removed.unfinished > 0;
-    const size = rules.reduce((sum, { total }) => sum + total, 1);
-    this.#costPerEventMs = Math.min(this.#costPerEventMs * MAX_COST_GROWTH, scanMs / size);
+    const eventCount = rules.reduce((sum, { total }) => sum + total, 1);
+    this.#costPerEventMs = Math.min(this.#costPerEventMs * MAX_COST_GROWTH, scanMs / eventCount);
     const times = rules.map((run, index) => this.#estimateTimeToOvershoot(run, this.#lastRun?.rules[index], startedAt));
     const plannedMs = Math.min(...times.map(({ plannedMs }) => plannedMs));
     const latestMs = Math.min(...times.map(({ latestMs }) => latestMs));
     // The first run may have had a backlog, so its time says nothing about the next one.
-    const estimatedScanMs = this.#lastRun === undefined ? 0 : this.#costPerEventMs * size;
+    const estimatedScanMs = this.#lastRun === undefined ? 0 : this.#costPerEventMs * eventCount;
     const minPauseMs = Math.max(
       estimatedScanMs * URGENT_INTERVAL_FACTOR,
       Math.min(estimatedScanMs * INTERVAL_FACTOR, latestMs),
@@ -186,13 +186,16 @@ export class RetentionLoop implements Retention {
     const { rule: { keep, maxBytes }, total, remaining } = run;
     if (keep === undefined && maxBytes === undefined) return { plannedMs: Infinity, latestMs: Infinity };
     if (this.#lastRun === undefined || last === undefined) return { plannedMs: 0, latestMs: Infinity };
-    const rate = Math.max(0, total - last.remaining) / (startedAt - this.#lastRun.startedAt);
+    const eventsPerMs = Math.max(0, total - last.remaining) / (startedAt - this.#lastRun.startedAt);
     // The number of events that fit in a number of bytes is not known.
     const headroom = keep === undefined || maxBytes !== undefined ? 1 : Math.max(1, keep - remaining);
-    const burst = headroom + remaining * BURST_TOLERANCE;
+    const burstAllowance = headroom + remaining * BURST_TOLERANCE;
     return {
-      plannedMs: Math.min((headroom + remaining * OVERSHOOT_TOLERANCE) / rate, burst * 1000 / BURST_RATE),
-      latestMs: burst / rate - (performance.now() - startedAt),
+      plannedMs: Math.min(
+        (headroom + remaining * OVERSHOOT_TOLERANCE) / eventsPerMs,
+        burstAllowance * 1000 / BURST_EVENTS_PER_SECOND,
+      ),
+      latestMs: burstAllowance / eventsPerMs - (performance.now() - startedAt),
     };
   }
 

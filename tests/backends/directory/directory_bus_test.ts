@@ -1,7 +1,7 @@
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { BusError, FilterError, TopicError, UnreadableEventError } from "../../../mod.ts";
 import { within } from "../../support/deadline.ts";
-import { payloadsOf, REJECT, take, textsOf } from "../../support/reading.ts";
+import { decodePayloads, REJECT_ON_LOSS, take, takeTexts } from "../../support/reading.ts";
 import { exists, temporaryDirectory } from "../../support/temporary.ts";
 import { blockListings } from "./scripted_watch.ts";
 import assert from "node:assert/strict";
@@ -36,7 +36,7 @@ Deno.test("an event is a file named by its time and topic, with the payload as i
   ]);
   assert.deepEqual(filesIn(`${path}/tmp`), []);
 
-  const events = await take(bus.subscribe(">", { ...REJECT, from: "start" }), 3);
+  const events = await take(bus.subscribe(">", { ...REJECT_ON_LOSS, from: "start" }), 3);
   assert.deepEqual(events.map(({ topic }) => topic), ["a/b", "color", "empty"]);
   assert.deepEqual({ ...events[0] }, {
     id: "2026-05-03T03:09:37,123456789+00:00_a%2Fb",
@@ -44,7 +44,7 @@ Deno.test("an event is a file named by its time and topic, with the payload as i
     topic: "a/b",
     payload: Uint8Array.of(0, 255, 10),
   });
-  assert.deepEqual(payloadsOf(events.slice(1)), ["réd", ""]);
+  assert.deepEqual(decodePayloads(events.slice(1)), ["réd", ""]);
 });
 
 Deno.test("a subscription delivers stored events in order, then live ones, from where it asks", async () => {
@@ -53,41 +53,41 @@ Deno.test("a subscription delivers stored events in order, then live ones, from 
   const ids: string[] = [];
   for (const payload of ["1", "2", "3"]) ids.push((await bus.publish("n", payload)).id);
   const [start, now, after] = [
-    bus.subscribe(">", { ...REJECT, from: "start" }),
-    bus.subscribe(">", REJECT),
-    bus.subscribe(["n", "n.*"], { ...REJECT, from: { after: ids[1] } }),
+    bus.subscribe(">", { ...REJECT_ON_LOSS, from: "start" }),
+    bus.subscribe(">", REJECT_ON_LOSS),
+    bus.subscribe(["n", "n.*"], { ...REJECT_ON_LOSS, from: { after: ids[1] } }),
   ];
   await Promise.all([start.ready, now.ready, after.ready]);
   await bus.publish("n", "4");
-  assert.deepEqual(await textsOf(start, 4), ["1", "2", "3", "4"]);
-  assert.deepEqual(await textsOf(now, 1), ["4"]);
-  assert.deepEqual(await textsOf(after, 2), ["3", "4"]);
-  const late = bus.subscribe(">", { ...REJECT, from: "start" });
-  assert.deepEqual(await textsOf(late, 4), ["1", "2", "3", "4"]);
+  assert.deepEqual(await takeTexts(start, 4), ["1", "2", "3", "4"]);
+  assert.deepEqual(await takeTexts(now, 1), ["4"]);
+  assert.deepEqual(await takeTexts(after, 2), ["3", "4"]);
+  const late = bus.subscribe(">", { ...REJECT_ON_LOSS, from: "start" });
+  assert.deepEqual(await takeTexts(late, 4), ["1", "2", "3", "4"]);
 });
 
 Deno.test("a subscription receives what another bus object publishes", async () => {
   using directory = temporaryDirectory();
   await using here = new DirectoryBus(directory.path);
   await using there = new DirectoryBus(directory.path);
-  const events = here.subscribe("color", REJECT);
+  const events = here.subscribe("color", REJECT_ON_LOSS);
   await events.ready;
   await there.publish("number", "one");
   await there.publish("color", "red");
-  assert.deepEqual(await textsOf(events, 1), ["red"]);
+  assert.deepEqual(await takeTexts(events, 1), ["red"]);
 });
 
 Deno.test("a late event is delivered when it arrives", async () => {
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
-  const events = bus.subscribe(">", { ...REJECT, from: "start" });
+  const events = bus.subscribe(">", { ...REJECT_ON_LOSS, from: "start" });
   await bus.publish("n", "new");
-  assert.deepEqual(await textsOf(events, 1), ["new"]);
+  assert.deepEqual(await takeTexts(events, 1), ["new"]);
   moveIn(directory.path, "2001-01-01T00:00:00,000000000+00:00_n", "old");
-  assert.deepEqual(await textsOf(events, 1), ["old"]);
+  assert.deepEqual(await takeTexts(events, 1), ["old"]);
   moveIn(directory.path, "2001-01-01T00:00:00,000000001+00:00_n", "old, too");
   await bus.publish("n", "newer");
-  assert.deepEqual((await textsOf(events, 2)).sort(), ["newer", "old, too"]);
+  assert.deepEqual((await takeTexts(events, 2)).sort(), ["newer", "old, too"]);
 });
 
 Deno.test("two publishers whose clocks return the same nanosecond lose nothing", async () => {
@@ -99,8 +99,8 @@ Deno.test("two publishers whose clocks return the same nanosecond lose nothing",
     await a.publish("n", `a${i}`);
     await b.publish("n", `b${i}`);
   }
-  await using events = a.subscribe(">", { ...REJECT, from: "start" });
-  const texts = await textsOf(events, 200);
+  await using events = a.subscribe(">", { ...REJECT_ON_LOSS, from: "start" });
+  const texts = await takeTexts(events, 200);
   assert.equal(new Set(texts).size, 200);
   assert.equal(filesIn(`${directory.path}/events`).at(-1), "2026-05-03T03:09:37,123456988+00:00_n");
 });
@@ -123,7 +123,7 @@ Deno.test("two processes whose clocks return the same nanosecond lose nothing", 
     assert(success, new TextDecoder().decode(stderr));
   }
   await using bus = new DirectoryBus(directory.path);
-  const texts = await textsOf(bus.subscribe(">", { ...REJECT, from: "start" }), 2000);
+  const texts = await takeTexts(bus.subscribe(">", { ...REJECT_ON_LOSS, from: "start" }), 2000);
   assert.equal(new Set(texts).size, 2000);
 });
 
@@ -139,7 +139,11 @@ Deno.test("a publisher takes another name if a writer holds the first one", asyn
   // The writer has published its event by now, which must not be overwritten.
   moveIn(directory.path, "2026-05-03T03:09:37,123456791+00:00_n", "theirs");
   assert.equal((await bus.publish("n", "mine, too")).id, "2026-05-03T03:09:37,123456792+00:00_n");
-  assert.deepEqual(await textsOf(bus.subscribe("n", { ...REJECT, from: "start" }), 3), ["mine", "theirs", "mine, too"]);
+  assert.deepEqual(await takeTexts(bus.subscribe("n", { ...REJECT_ON_LOSS, from: "start" }), 3), [
+    "mine",
+    "theirs",
+    "mine, too",
+  ]);
   assert.deepEqual(filesIn(`${directory.path}/tmp`), []);
 });
 
@@ -152,21 +156,23 @@ Deno.test("a subscription ignores files that are not events", async () => {
   new Deno.Command("bash", { args: ["-c", `touch "$1"/${at}_$'\\xff\\xfe'`, "-", events] }).outputSync();
   moveIn(directory.path, `${at}_z`, "an event");
   await using bus = new DirectoryBus(directory.path);
-  const all = bus.subscribe(">", { ...REJECT, from: "start" });
-  assert.deepEqual(await textsOf(all, 1), ["an event"]);
+  const all = bus.subscribe(">", { ...REJECT_ON_LOSS, from: "start" });
+  assert.deepEqual(await takeTexts(all, 1), ["an event"]);
   moveIn(directory.path, "2026-05-03T03:09:37.123456789+99:00_not");
   Deno.mkdirSync(`${directory.path}/${at}_moved`);
   Deno.renameSync(`${directory.path}/${at}_moved`, `${events}/${at}_moved`);
   moveIn(directory.path, `${at}_zz`, "another");
-  assert.deepEqual(await textsOf(all, 1), ["another"]);
+  assert.deepEqual(await takeTexts(all, 1), ["another"]);
 });
 
 Deno.test("an event whose topic breaks a rule matches the filter > and a filter with the same text", async () => {
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
   const topics = ["two words", "__x", "a%", "line\nbreak", "", "x".repeat(219)];
-  const subscriptions = topics.map((topic) => bus.subscribe(topic === "" ? "*" : topic, { ...REJECT, from: "start" }));
-  const all = bus.subscribe(">", { ...REJECT, from: "start" });
+  const subscriptions = topics.map((topic) =>
+    bus.subscribe(topic === "" ? "*" : topic, { ...REJECT_ON_LOSS, from: "start" })
+  );
+  const all = bus.subscribe(">", { ...REJECT_ON_LOSS, from: "start" });
   await all.ready;
   topics.forEach((topic, i) => moveIn(directory.path, `2026-05-03T03:09:3${i},123456789+00:00_${topic}`, `${i}`));
   const got = await take(all, topics.length);
@@ -183,12 +189,12 @@ Deno.test("an unreadable event is reported, and the next one is delivered", asyn
   Deno.mkdirSync(`${directory.path}/events`);
   Deno.symlinkSync("/proc/self/mem", `${directory.path}/events/${at}_a`);
   moveIn(directory.path, `${at}_b`, "readable");
-  const events = bus.subscribe(">", { ...REJECT, from: "start" });
+  const events = bus.subscribe(">", { ...REJECT_ON_LOSS, from: "start" });
   await assert.rejects(
     events.next(),
     (error) => error instanceof UnreadableEventError && error.message.includes(`${at}_a`),
   );
-  assert.deepEqual(await textsOf(events, 1), ["readable"]);
+  assert.deepEqual(await takeTexts(events, 1), ["readable"]);
 });
 
 Deno.test("a subscription from the start reports no gap before the first event that it delivers", async () => {
@@ -196,10 +202,10 @@ Deno.test("a subscription from the start reports no gap before the first event t
   await using bus = new DirectoryBus(directory.path);
   const ids: string[] = [];
   for (let i = 0; i < 10; i++) ids.push((await bus.publish("n", `${i}`)).id);
-  const events = bus.subscribe(">", { ...REJECT, from: "start" });
+  const events = bus.subscribe(">", { ...REJECT_ON_LOSS, from: "start" });
   await events.ready;
   for (const id of ids.slice(0, 5)) Deno.removeSync(`${directory.path}/events/${id}`);
-  assert.deepEqual(await textsOf(events, 5), ["5", "6", "7", "8", "9"]);
+  assert.deepEqual(await takeTexts(events, 5), ["5", "6", "7", "8", "9"]);
 });
 
 Deno.test("a subscription continues when events/ is removed and created again, or replaced", async () => {
@@ -207,20 +213,20 @@ Deno.test("a subscription continues when events/ is removed and created again, o
   await using writer = new DirectoryBus(directory.path);
   await using reader = new DirectoryBus(directory.path);
   await writer.publish("n", "1");
-  const events = reader.subscribe(">", { ...REJECT, from: "start" });
-  assert.deepEqual(await textsOf(events, 1), ["1"]);
+  const events = reader.subscribe(">", { ...REJECT_ON_LOSS, from: "start" });
+  assert.deepEqual(await takeTexts(events, 1), ["1"]);
   Deno.removeSync(`${directory.path}/events`, { recursive: true });
   await writer.publish("n", "2");
-  assert.deepEqual(await textsOf(events, 1), ["2"]);
+  assert.deepEqual(await takeTexts(events, 1), ["2"]);
   Deno.renameSync(`${directory.path}/events`, `${directory.path}/old`);
   Deno.mkdirSync(`${directory.path}/events`);
   await writer.publish("n", "3");
-  assert.deepEqual(await textsOf(events, 1), ["3"]);
+  assert.deepEqual(await takeTexts(events, 1), ["3"]);
   Deno.removeSync(`${directory.path}/events`, { recursive: true });
   Deno.removeSync(`${directory.path}/tmp`, { recursive: true });
   const next = events.next();
   await writer.publish("n", "4");
-  assert.deepEqual(payloadsOf([(await within(next, "event 4")).value]), ["4"]);
+  assert.deepEqual(decodePayloads([(await within(next, "event 4")).value]), ["4"]);
 });
 
 Deno.test("a subscription watches a directory that replaces another of the same name", async () => {
@@ -228,18 +234,18 @@ Deno.test("a subscription watches a directory that replaces another of the same 
   await using writer = new DirectoryBus(directory.path);
   await using reader = new DirectoryBus(directory.path);
   Deno.mkdirSync(`${directory.path}/events`);
-  const events = reader.subscribe("n", REJECT);
+  const events = reader.subscribe("n", REJECT_ON_LOSS);
   await events.ready;
   // Some file systems give the new directory the inode of the old one.
   Deno.removeSync(`${directory.path}/events`, { recursive: true });
   Deno.mkdirSync(`${directory.path}/events`);
   await writer.publish("n", "first");
-  assert.deepEqual(await textsOf(events, 1), ["first"]);
+  assert.deepEqual(await takeTexts(events, 1), ["first"]);
   // Only a watch can find the next events.
   using _listing = blockListings();
   for (let i = 0; i < 20; i++) {
     await writer.publish("n", `${i}`);
-    assert.deepEqual(await textsOf(events, 1), [`${i}`]);
+    assert.deepEqual(await takeTexts(events, 1), [`${i}`]);
   }
 });
 
@@ -249,7 +255,7 @@ Deno.test("a subscription to a missing directory creates nothing, and receives e
   for (let round = 0; round < 24; round++) {
     const path = `${directory.path}/${round}/not/yet`;
     await using bus = new DirectoryBus(path);
-    await using subscription = bus.subscribe(">", { ...REJECT, from: round % 2 === 0 ? "start" : "now" });
+    await using subscription = bus.subscribe(">", { ...REJECT_ON_LOSS, from: round % 2 === 0 ? "start" : "now" });
     await subscription.ready;
     assert(!exists(`${directory.path}/${round}`));
     // In some rounds the directory exists before it is a bus.
@@ -269,7 +275,7 @@ Deno.test("a subscription to a missing directory creates nothing, and receives e
     await Promise.all(publishers);
     const got = await take(subscription, 60);
     for (const topic of ["a", "b", "script"]) {
-      const payloads = payloadsOf(got.filter((event) => event.topic === topic));
+      const payloads = decodePayloads(got.filter((event) => event.topic === topic));
       if (topic === "script") payloads.sort((a, b) => Number(a) - Number(b));
       assert.deepEqual(payloads, Array.from({ length: 20 }, (_, i) => `${i}`), `${topic} in round ${round}`);
     }
@@ -280,13 +286,13 @@ Deno.test("a directory that is moved away and back delivers nothing twice", asyn
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
   for (const payload of ["1", "2"]) await bus.publish("n", payload);
-  const events = bus.subscribe("n", { ...REJECT, from: "start" });
-  assert.deepEqual(await textsOf(events, 2), ["1", "2"]);
+  const events = bus.subscribe("n", { ...REJECT_ON_LOSS, from: "start" });
+  assert.deepEqual(await takeTexts(events, 2), ["1", "2"]);
   Deno.renameSync(`${directory.path}/events`, `${directory.path}/away`);
-  await bus.subscribe("n", { ...REJECT, from: "start" }).ready;
+  await bus.subscribe("n", { ...REJECT_ON_LOSS, from: "start" }).ready;
   Deno.renameSync(`${directory.path}/away`, `${directory.path}/events`);
   await bus.publish("n", "3");
-  assert.deepEqual(await textsOf(events, 1), ["3"]);
+  assert.deepEqual(await takeTexts(events, 1), ["3"]);
 });
 
 Deno.test("a directory bus refuses what it cannot do", async () => {
@@ -299,9 +305,9 @@ Deno.test("a directory bus refuses what it cannot do", async () => {
   await bus.publish("/etc/x", "");
   assert(!exists("/etc/x"));
   assert.match(filesIn(`${directory.path}/events`)[0], /_%2Fetc%2Fx$/);
-  assert.throws(() => bus.subscribe("a..b", REJECT), FilterError);
+  assert.throws(() => bus.subscribe("a..b", REJECT_ON_LOSS), FilterError);
   assert.throws(
-    () => bus.subscribe(">", { ...REJECT, from: { after: "17" } }),
+    () => bus.subscribe(">", { ...REJECT_ON_LOSS, from: { after: "17" } }),
     /"17" is not the id of an event in a directory/,
   );
 
@@ -311,7 +317,7 @@ Deno.test("a directory bus refuses what it cannot do", async () => {
   const isReport = (error: unknown) =>
     error instanceof BusError && error.message.endsWith(`${file}: it is not a directory`);
   await assert.rejects(notDirectory.publish("a", ""), isReport);
-  const subscription = notDirectory.subscribe(">", REJECT);
+  const subscription = notDirectory.subscribe(">", REJECT_ON_LOSS);
   await assert.rejects(subscription.ready, isReport);
   await assert.rejects(subscription.next(), isReport);
   assert.equal((await subscription.next()).done, true);
@@ -327,9 +333,9 @@ Deno.test("an event published without sync is the same as others", async () => {
 Deno.test("a subscription receives an event that was added as a hard link", async () => {
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
-  const events = bus.subscribe(">", { ...REJECT, from: "start" });
+  const events = bus.subscribe(">", { ...REJECT_ON_LOSS, from: "start" });
   await bus.publish("n", "1");
-  assert.deepEqual(await textsOf(events, 1), ["1"]);
+  assert.deepEqual(await takeTexts(events, 1), ["1"]);
   // The watch reports a hard link as another kind of change than a rename.
   const [name] = filesIn(`${directory.path}/events`);
   Deno.linkSync(`${directory.path}/events/${name}`, `${directory.path}/events/${name}2`);

@@ -1,7 +1,7 @@
 /** The gaps of subscribers that resume at a position, or are far behind. */
 import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
 import { within } from "../../support/deadline.ts";
-import { REJECT } from "../../support/reading.ts";
+import { REJECT_ON_LOSS } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { make, nameAt, namesIn } from "./bus_files.ts";
 import { gap, resumeAt, told, toldFrom } from "./reported_gaps.ts";
@@ -27,7 +27,7 @@ Deno.test("a client that is far behind gets one gap for 2000 removed events, wit
     looks++;
     return lstatSync(path);
   });
-  await using resumed = bus.subscribe("n", { ...REJECT, from });
+  await using resumed = bus.subscribe("n", { ...REJECT_ON_LOSS, from });
   const [missed, ...events] = await told(resumed, 3);
   assert.match(String(missed), /^gap /);
   assert.deepEqual(events, left);
@@ -57,11 +57,11 @@ Deno.test("a position records which events were removed before it was returned",
   make(directory.path, names);
   await prune(directory.path, { keep: 6 });
   for (const from of ["start", "now"] as const) {
-    await using subscription = bus.subscribe("n", { ...REJECT, from, resumable: true });
+    await using subscription = bus.subscribe("n", { ...REJECT_ON_LOSS, from, resumable: true });
     await subscription.ready;
     assert.deepEqual(await toldFrom(bus, resumeAt(subscription)), from === "start" ? names.slice(4) : []);
   }
-  await using subscription = bus.subscribe("n", { ...REJECT, resumable: true });
+  await using subscription = bus.subscribe("n", { ...REJECT_ON_LOSS, resumable: true });
   await subscription.ready;
   const position = resumeAt(subscription);
   const later = [nameAt(100), nameAt(101)];
@@ -75,7 +75,7 @@ Deno.test("a subscriber that prune overtakes gets one gap, and looks for at most
   const names = Array.from({ length: 2000 }, (_, i) => nameAt(i));
   make(directory.path, names);
   await using bus = new DirectoryBus(directory.path);
-  await using events = bus.subscribe(">", { ...REJECT, from: "start" });
+  await using events = bus.subscribe(">", { ...REJECT_ON_LOSS, from: "start" });
   assert.deepEqual(await told(events, 1), [names[0]]);
   await prune(directory.path, { keep: 1 });
   const looked = new Set<string | URL>();
@@ -94,7 +94,7 @@ Deno.test("a subscriber gets a gap for a live event that is removed before it ha
   using directory = temporaryDirectory();
   make(directory.path, names.slice(0, 1));
   await using bus = new DirectoryBus(directory.path);
-  await using events = bus.subscribe(">", { ...REJECT, from: "start" });
+  await using events = bus.subscribe(">", { ...REJECT_ON_LOSS, from: "start" });
   await events.ready;
   const [removed, kept] = [await bus.publish("n", ""), await bus.publish("n", "")];
   await prune(directory.path, { keep: 1 });

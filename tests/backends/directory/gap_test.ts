@@ -1,7 +1,7 @@
 /** The gap errors that subscribers to a directory receive for removed events. */
 import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
 import { GapError } from "../../../mod.ts";
-import { REJECT } from "../../support/reading.ts";
+import { REJECT_ON_LOSS } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { cursorAtStart, make, nameAt, readStored } from "./bus_files.ts";
 import { gap, told, toldFrom } from "./reported_gaps.ts";
@@ -59,8 +59,8 @@ Deno.test("a subscription reports a gap in place of events that were removed bef
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
   make(directory.path, names);
-  await using past = bus.subscribe("n", { ...REJECT, from: { after: a } });
-  await using all = bus.subscribe("n", { ...REJECT, from: "start" });
+  await using past = bus.subscribe("n", { ...REJECT_ON_LOSS, from: { after: a } });
+  await using all = bus.subscribe("n", { ...REJECT_ON_LOSS, from: "start" });
   await Promise.all([past.ready, all.ready]);
   const remove = (...gone: string[]) => gone.forEach((name) => Deno.removeSync(`${directory.path}/events/${name}`));
   remove(a, b, c, names[5], names[6], names[9]);
@@ -83,7 +83,7 @@ Deno.test("a gap error ends a loop, but not its subscription", async () => {
   await using bus = new DirectoryBus(directory.path);
   make(directory.path, names);
   await prune(directory.path, { keep: 2 });
-  await using events = bus.subscribe("n", { ...REJECT, from: { after: a } });
+  await using events = bus.subscribe("n", { ...REJECT_ON_LOSS, from: { after: a } });
   await assert.rejects(
     async () => {
       for await (const _ of events) assert.fail("an event came before the gap");

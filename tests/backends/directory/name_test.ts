@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import {
   formatName,
+  mayBeCopiedByLink,
   mayHaveHeaders,
-  mayHaveVia,
   parseName,
   parseNameTime,
   toSortKey,
@@ -16,14 +16,14 @@ Deno.test("the name of an event is a time in the format of `date --iso-8601=ns`,
   assert.equal(formatName(NS, "color"), "2026-05-03T03:09:37,123456789+00:00_color");
   assert.equal(formatName(NS, "a/b_c"), "2026-05-03T03:09:37,123456789+00:00_a%2Fb_c");
   assert.equal(formatName(NS, "a/b_c", "linked"), "2026-05-03T03:09:37,123456789Z_a%2Fb_c");
-  assert(mayHaveVia(formatName(NS, "n", "linked")) && !mayHaveVia(formatName(NS, "n")));
-  assert(!mayHaveVia(formatName(NS, "Z_Z_Z_Z_Z_Z_Z_Z_Z_Z_Z_Z_Z_Z_Z_Z_Z_Z_Z_Z_Z_Z_")));
+  assert(mayBeCopiedByLink(formatName(NS, "n", "linked")) && !mayBeCopiedByLink(formatName(NS, "n")));
+  assert(!mayBeCopiedByLink(formatName(NS, "Z_Z_Z_Z_Z_Z_Z_Z_Z_Z_Z_Z_Z_Z_Z_Z_Z_Z_Z_Z_Z_Z_")));
 });
 
 Deno.test("a name shows whether files accompany the event", () => {
   const shown = (["published", "headed", "linked"] as const).map((origin) => {
     const name = formatName(NS, "n", origin);
-    return [name.slice(29), mayHaveVia(name), mayHaveHeaders(name)];
+    return [name.slice(29), mayBeCopiedByLink(name), mayHaveHeaders(name)];
   });
   assert.deepEqual(shown, [["+00:00_n", false, false], ["+0000_n", false, true], ["Z_n", true, true]]);
 });

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { formatName, parseNameTime } from "../../../lib/backends/directory/name.ts";
 import { within } from "../../support/deadline.ts";
-import { REJECT } from "../../support/reading.ts";
+import { REJECT_ON_LOSS } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { make, nameAt } from "./bus_files.ts";
 import { resumeAt } from "./reported_gaps.ts";
@@ -34,7 +34,7 @@ Deno.test("a subscriber reads no event from after the end of its subscription", 
   await using bus = new DirectoryBus(directory.path);
   for (const resumable of [false, true]) {
     const events = bus.subscribe(">", {
-      ...REJECT,
+      ...REJECT_ON_LOSS,
       from: "start",
       until: { before: parseNameTime(after[0]) },
       resumable,

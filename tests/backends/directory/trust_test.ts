@@ -2,7 +2,7 @@
 import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
 import { UnreadableEventError } from "../../../mod.ts";
 import { within } from "../../support/deadline.ts";
-import { REJECT, textsOf } from "../../support/reading.ts";
+import { REJECT_ON_LOSS, takeTexts } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { make, nameAt, namesIn, useCursor } from "./bus_files.ts";
 import assert from "node:assert/strict";
@@ -69,7 +69,7 @@ for (const part of ["tmp", "events", "via", "headers"] as const) {
     await using bus = new DirectoryBus(path);
     await assert.rejects(bus.publish("n", "x", { via: ["0".repeat(32)], headers: { a: "1" } }), refusal);
     if (part === "events") {
-      await using events = bus.subscribe(">", { ...REJECT, from: "start" });
+      await using events = bus.subscribe(">", { ...REJECT_ON_LOSS, from: "start" });
       await assert.rejects(events.next(), refusal);
     }
     assert.equal([...Deno.readDirSync(elsewhere)].length, names.length);
@@ -111,7 +111,7 @@ Deno.test("an event file that is a link, a pipe or a socket is reported, and the
   run("mkfifo", at(3));
   using _socket = Deno.listen({ transport: "unix", path: at(4) });
   await using bus = new DirectoryBus(path);
-  await using events = bus.subscribe(">", { ...REJECT, from: "start" });
+  await using events = bus.subscribe(">", { ...REJECT_ON_LOSS, from: "start" });
   for (
     const [i, kind] of ["a symbolic link", "a symbolic link", "a symbolic link", "a named pipe", "a socket"].entries()
   ) {
@@ -123,7 +123,7 @@ Deno.test("an event file that is a link, a pipe or a socket is reported, and the
       },
     );
   }
-  assert.deepEqual(await textsOf(events, 1), [nameAt(9)]);
+  assert.deepEqual(await takeTexts(events, 1), [nameAt(9)]);
   // The same applies to live events.
   Deno.symlinkSync(secret, `${path}/link`);
   Deno.renameSync(`${path}/link`, at(10));
@@ -138,7 +138,7 @@ Deno.test("a file that replaces an event between the check and the opening is no
   for (const mode of [0o755, 0o777]) {
     Deno.chmodSync(`${path}/events`, mode);
     await using bus = new DirectoryBus(path);
-    await using events = bus.subscribe("n", { ...REJECT, from: "start" });
+    await using events = bus.subscribe("n", { ...REJECT_ON_LOSS, from: "start" });
     await events.ready;
     const event = `${path}/events/${names[0]}`;
     using _swap = swapAfterLook(event, () => {
@@ -146,7 +146,7 @@ Deno.test("a file that replaces an event between the check and the opening is no
       Deno.symlinkSync(secret, event);
     });
     await assert.rejects(events.next(), /it is a symbolic link, not a file/);
-    assert.deepEqual(await textsOf(events, 4), names.slice(1));
+    assert.deepEqual(await takeTexts(events, 4), names.slice(1));
     Deno.removeSync(event);
     Deno.writeTextFileSync(event, names[0]);
   }
@@ -158,7 +158,7 @@ Deno.test("a pipe that replaces an event between the check and the opening does 
   make(path, names);
   Deno.chmodSync(`${path}/events`, 0o1777);
   await using bus = new DirectoryBus(path);
-  await using events = bus.subscribe("n", { ...REJECT, from: "start" });
+  await using events = bus.subscribe("n", { ...REJECT_ON_LOSS, from: "start" });
   await events.ready;
   const event = `${path}/events/${names[0]}`;
   using _swap = swapAfterLook(event, () => {
@@ -191,7 +191,7 @@ Deno.test("neither the identity of a bus nor the `via` of an event is read from 
   const { id } = await bus.publish("n", "x", { via: ["1".repeat(32)] });
   Deno.removeSync(`${path}/via/${id}`);
   Deno.symlinkSync(other, `${path}/via/${id}`);
-  await using events = bus.subscribe("n", { ...REJECT, from: "start" });
+  await using events = bus.subscribe("n", { ...REJECT_ON_LOSS, from: "start" });
   await assert.rejects(events.next(), /is not a file: it is a symbolic link/);
 });
 

@@ -4,7 +4,7 @@ import { parseHubAddress } from "../../../lib/backends/hub/address.ts";
 import { serveHub } from "../../../lib/hub/mod.ts";
 import { MemoryBus } from "../../../mod.ts";
 import { ollie } from "../../support/ollie.ts";
-import { textsOf } from "../../support/reading.ts";
+import { takeTexts } from "../../support/reading.ts";
 
 Deno.test("https: stands for wss:", () => {
   assert.deepEqual(parseHubAddress("HTTPS://:secret@a/ollie/"), { url: "wss://a/ollie/", token: "secret" });
@@ -16,7 +16,7 @@ Deno.test("ollie pub takes the URL that a hub prints", async () => {
   await using events = bus.subscribe("color");
   assert.match(hub.url, /^http:/);
   assert.equal((await ollie(["pub", "-d", "red", hub.url, "color"])).stderr, "");
-  assert.deepEqual(await textsOf(events, 1), ["red"]);
+  assert.deepEqual(await takeTexts(events, 1), ["red"]);
 });
 
 Deno.test("a Spoke resolves a path against the location of its page", async () => {
@@ -30,5 +30,5 @@ Deno.test("a Spoke resolves a path against the location of its page", async () =
     await spoke.close();`;
   const args = ["eval", `--location=${hub.url}/app/page?a=b#c`, script];
   assert((await new Deno.Command(Deno.execPath(), { args, stderr: "inherit" }).output()).success);
-  assert.deepEqual(await textsOf(events, 1), ["1"]);
+  assert.deepEqual(await takeTexts(events, 1), ["1"]);
 });

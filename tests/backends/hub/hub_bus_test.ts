@@ -8,14 +8,14 @@ import { Switchboard } from "../../hub/switchboard.ts";
 import { within } from "../../support/deadline.ts";
 import { ollie, Running } from "../../support/ollie.ts";
 import { freePort } from "../../support/ports.ts";
-import { payloadsOf, REJECT, take, textsOf } from "../../support/reading.ts";
+import { decodePayloads, REJECT_ON_LOSS, take, takeTexts } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import assert from "node:assert/strict";
 
 Deno.test("a HubBus rejects invalid addresses, topics and filters with a reason", async () => {
   await using bus = new HubBus("ws://127.0.0.1:1");
   await assert.rejects(bus.publish("a..b", ""), TopicError);
-  assert.throws(() => bus.subscribe("a.>.b", REJECT), FilterError);
+  assert.throws(() => bus.subscribe("a.>.b", REJECT_ON_LOSS), FilterError);
   await assert.rejects(openBus("ws://"), BusError);
   await assert.rejects(openBus("wss://a#b"), BusError);
   assert(await openBus("WS://127.0.0.1") instanceof HubBus);
@@ -23,7 +23,7 @@ Deno.test("a HubBus rejects invalid addresses, topics and filters with a reason"
 
 Deno.test("a HubBus that cannot connect the first time rejects with the reason", async () => {
   async function reasons(bus: HubBus): Promise<void> {
-    await using subscription = bus.subscribe("n", REJECT);
+    await using subscription = bus.subscribe("n", REJECT_ON_LOSS);
     const errors = await Promise.all(
       [subscription.ready, subscription.next(), bus.publish("n", "x"), bus.publish("n", "y")].map((promise) =>
         (promise as Promise<unknown>).then(() => assert.fail("it worked"), (error) => error)
@@ -54,7 +54,7 @@ Deno.test("a HubBus that cannot connect the first time rejects with the reason",
   }
   await using hub = new ScriptedHub();
   await using bus = new HubBus(hub.url);
-  await using subscription = bus.subscribe("n", REJECT);
+  await using subscription = bus.subscribe("n", REJECT_ON_LOSS);
   (await hub.next()).close(1008, "not you");
   await assert.rejects(subscription.ready, /^BusError: cannot connect to ws:.*: not you$/);
 });
@@ -97,7 +97,7 @@ Deno.test("a subscription fails when the hub no longer accepts its token", async
   let forbidden = false;
   await using hub = new ScriptedHub({ refuse: () => forbidden ? new Response("", { status: 401 }) : undefined });
   await using bus = new HubBus(hub.url, { token: "old" });
-  await using subscription = bus.subscribe("n", REJECT);
+  await using subscription = bus.subscribe("n", REJECT_ON_LOSS);
   const peer = await hub.next();
   await peer.accept("p1");
   await subscription.ready;
@@ -123,7 +123,7 @@ Deno.test("a subscription asks the hub for its start position", async () => {
       [{ after: "7" }, { after: "7" }],
     ] as const
   ) {
-    await using subscription = bus.subscribe(["n", "m"], { ...REJECT, from });
+    await using subscription = bus.subscribe(["n", "m"], { ...REJECT_ON_LOSS, from });
     const peer = await hub.next();
     assert.deepEqual(await peer.accept("p9"), { topic: ["n", "m"], ...beginning, via: true });
     await subscription.ready;
@@ -134,7 +134,7 @@ Deno.test("a subscription asks the hub for its start position", async () => {
     assert.equal(subscription.position, "p10");
   }
   // A subscription without a filter asks the hub for nothing. It is ready once it has connected.
-  await using nothing = bus.subscribe([], REJECT);
+  await using nothing = bus.subscribe([], REJECT_ON_LOSS);
   await hub.next();
   await within(nothing.ready, "a subscription to nothing");
 });
@@ -142,7 +142,7 @@ Deno.test("a subscription asks the hub for its start position", async () => {
 Deno.test("a subscription is ready when its replay begins, even if no event has been read", async () => {
   await using hub = new ScriptedHub();
   await using bus = new HubBus(hub.url);
-  await using subscription = bus.subscribe("n", { ...REJECT, from: "start" });
+  await using subscription = bus.subscribe("n", { ...REJECT_ON_LOSS, from: "start" });
   const peer = await hub.next();
   const { ref } = await peer.expect("__subscribe");
   peer.send({ type: "__position", payload: { ref, position: "p0", time: timeOf(9) } });
@@ -153,13 +153,13 @@ Deno.test("a subscription is ready when its replay begins, even if no event has 
   const asked = await again.expect("__subscribe");
   assert.deepEqual(asked.payload, { topic: ["n"], after: "p0", via: true });
   again.replay(asked, 1, 2);
-  assert.deepEqual(await textsOf(subscription, 2), ["1", "2"]);
+  assert.deepEqual(await takeTexts(subscription, 2), ["1", "2"]);
 });
 
 Deno.test("a subscription fails with the reason for which the hub refuses it", async () => {
   await using hub = new ScriptedHub();
   await using bus = new HubBus(hub.url);
-  await using subscription = bus.subscribe("n", { ...REJECT, from: "start" });
+  await using subscription = bus.subscribe("n", { ...REJECT_ON_LOSS, from: "start" });
   const peer = await hub.next();
   await peer.refuse("a mem: bus keeps no events");
   await assert.rejects(subscription.ready, /^BusError: ws:.*: a mem: bus keeps no events$/);
@@ -170,7 +170,7 @@ Deno.test("a subscription fails with the reason for which the hub refuses it", a
 Deno.test("a HubBus sends and receives payloads to the byte", async () => {
   await using hub = new ScriptedHub();
   await using bus = new HubBus(hub.url);
-  await using subscription = bus.subscribe("n", REJECT);
+  await using subscription = bus.subscribe("n", REJECT_ON_LOSS);
   const peer = await hub.next();
   await peer.accept("p0");
   const text = new TextEncoder();
@@ -204,7 +204,7 @@ Deno.test("a HubBus sends and receives payloads to the byte", async () => {
   }
   for (const payload of ["1.0", "12345678901234567890", '{"a":[1e1,-0]}']) {
     peer.raw(`{"type":"n","id":"","payload":${payload},"at":"${payload.length + 100}","time":"${timeOf(20)}"}`);
-    assert.deepEqual(await textsOf(subscription, 1), [payload]);
+    assert.deepEqual(await takeTexts(subscription, 1), [payload]);
   }
 });
 
@@ -213,11 +213,11 @@ Deno.test("a subscription resumes after the hub was restarted, and returns each 
   // Another program could take the port of the first hub.
   await using line = new Switchboard(first.port);
   await using bus = new HubBus(`ws://127.0.0.1:${line.port}/`);
-  await using subscription = bus.subscribe("n", REJECT);
+  await using subscription = bus.subscribe("n", REJECT_ON_LOSS);
   const peer = await first.next();
   await peer.accept("p0");
   peer.events(1, 2);
-  assert.deepEqual(await textsOf(subscription, 2), ["1", "2"]);
+  assert.deepEqual(await takeTexts(subscription, 2), ["1", "2"]);
   await first[Symbol.asyncDispose]();
   await using second = new ScriptedHub();
   line.target = second.port;
@@ -226,17 +226,17 @@ Deno.test("a subscription resumes after the hub was restarted, and returns each 
   assert.deepEqual(asked.payload, { topic: ["n"], after: "p2", via: true });
   again.replay(asked, 3);
   again.subscribed(asked, "p3");
-  assert.deepEqual(await textsOf(subscription, 1), ["3"]);
+  assert.deepEqual(await takeTexts(subscription, 1), ["3"]);
 });
 
 Deno.test("a subscription that may have missed events fails and reports it", async () => {
   await using hub = new ScriptedHub();
   await using bus = new HubBus(hub.url);
-  await using subscription = bus.subscribe("n", REJECT);
+  await using subscription = bus.subscribe("n", REJECT_ON_LOSS);
   const peer = await hub.next();
   await peer.accept();
   peer.events(1);
-  assert.deepEqual(await textsOf(subscription, 1), ["1"]);
+  assert.deepEqual(await takeTexts(subscription, 1), ["1"]);
   peer.close();
   const again = await hub.next();
   await again.refuse("a mem: bus keeps no events");
@@ -270,7 +270,7 @@ async function flood(peer: Peer, from: number, to: number): Promise<number> {
 Deno.test("a subscriber that pauses keeps some MiB in memory and then receives every event", async () => {
   await using hub = new ScriptedHub();
   await using bus = new HubBus(hub.url);
-  await using subscription = bus.subscribe("n", REJECT);
+  await using subscription = bus.subscribe("n", REJECT_ON_LOSS);
   const total = 20_000;
   let sent = 0;
   let connections = 0;
@@ -293,7 +293,7 @@ Deno.test("a subscriber that pauses keeps some MiB in memory and then receives e
   // The client has received some MiB and the events in flight, which are far from all.
   assert(sent < total / 2, `${sent}`);
   const got = [];
-  for (let i = 0; i < total; i++) got.push(parseInt((await textsOf(subscription, 1))[0] ?? ""));
+  for (let i = 0; i < total; i++) got.push(parseInt((await takeTexts(subscription, 1))[0] ?? ""));
   await within(serving, "the end of the events");
   assert.deepEqual(got, Array.from({ length: total }, (_, i) => i + 1));
   assert(connections > 1, `${connections}`);
@@ -302,7 +302,7 @@ Deno.test("a subscriber that pauses keeps some MiB in memory and then receives e
 Deno.test("a subscriber that pauses too long fails if the hub cannot replay", async () => {
   await using hub = new ScriptedHub();
   await using bus = new HubBus(hub.url);
-  await using subscription = bus.subscribe("n", REJECT);
+  await using subscription = bus.subscribe("n", REJECT_ON_LOSS);
   const peer = await hub.next();
   await peer.accept();
   await flood(peer, 0, 100_000);
@@ -326,16 +326,16 @@ Deno.test("a subscriber that pauses too long fails if the hub cannot replay", as
 Deno.test("a subscription reports an unreadable event in its place and continues", async () => {
   await using hub = new ScriptedHub();
   await using bus = new HubBus(hub.url);
-  await using subscription = bus.subscribe("n", REJECT);
+  await using subscription = bus.subscribe("n", REJECT_ON_LOSS);
   const peer = await hub.next();
   await peer.accept("p0");
   peer.send(eventOf("n", 1), { type: "__error", payload: { reason: "cannot read 2" } }, eventOf("n", 3));
-  assert.deepEqual(await textsOf(subscription, 1), ["1"]);
+  assert.deepEqual(await takeTexts(subscription, 1), ["1"]);
   await assert.rejects(
     subscription.next(),
     (error) => error instanceof UnreadableEventError && /cannot read 2/.test(error.message),
   );
-  assert.deepEqual(await textsOf(subscription, 1), ["3"]);
+  assert.deepEqual(await takeTexts(subscription, 1), ["3"]);
 });
 
 Deno.test("a subscription to a server that is not a hub fails and says so", async () => {
@@ -347,7 +347,7 @@ Deno.test("a subscription to a server that is not a hub fails and says so", asyn
   ) {
     await using hub = new ScriptedHub();
     await using bus = new HubBus(hub.url);
-    await using subscription = bus.subscribe("n", REJECT);
+    await using subscription = bus.subscribe("n", REJECT_ON_LOSS);
     const peer = await hub.next();
     await peer.accept("p0");
     peer.send(envelope);
@@ -360,9 +360,9 @@ Deno.test("a subscription closes its connection, however it ends", async () => {
   await using bus = new HubBus(hub.url);
   const stop = new AbortController();
   const subscriptions = [
-    bus.subscribe("a", REJECT),
-    bus.subscribe("b", REJECT),
-    bus.subscribe("c", { ...REJECT, signal: stop.signal }),
+    bus.subscribe("a", REJECT_ON_LOSS),
+    bus.subscribe("b", REJECT_ON_LOSS),
+    bus.subscribe("c", { ...REJECT_ON_LOSS, signal: stop.signal }),
   ];
   const peers = [];
   for (const _ of subscriptions) {
@@ -371,19 +371,19 @@ Deno.test("a subscription closes its connection, however it ends", async () => {
     peer.send(eventOf("n", 1));
     peers.push(peer);
   }
-  assert.deepEqual(payloadsOf(await take(subscriptions[0], 1)), ["1"]);
+  assert.deepEqual(decodePayloads(await take(subscriptions[0], 1)), ["1"]);
   await subscriptions[0].return();
   for await (const _ of subscriptions[1]) break;
   stop.abort();
   for (const peer of peers) await within(peer.closed, "the end of a connection");
-  const aborted = bus.subscribe("d", { ...REJECT, signal: stop.signal });
+  const aborted = bus.subscribe("d", { ...REJECT_ON_LOSS, signal: stop.signal });
   assert.deepEqual(await aborted.next(), { done: true, value: undefined });
 });
 
 Deno.test("a closed HubBus rejects every call", async () => {
   await using hub = new ScriptedHub();
   const bus = new HubBus(hub.url);
-  const subscription = bus.subscribe("n", REJECT);
+  const subscription = bus.subscribe("n", REJECT_ON_LOSS);
   const first = bus.publish("n", "1");
   await hub.next().then((peer) => peer.expect("__subscribe"));
   const [, id] = await Promise.all([
@@ -394,7 +394,7 @@ Deno.test("a closed HubBus rejects every call", async () => {
   assert.equal((await first).id, "7");
   assert.deepEqual(await subscription.next(), { done: true, value: undefined });
   await assert.rejects(bus.publish("n", "2"), /was closed/);
-  await assert.rejects(bus.subscribe("n", REJECT).ready, /was closed/);
+  await assert.rejects(bus.subscribe("n", REJECT_ON_LOSS).ready, /was closed/);
   assert.equal(hub.size, 0);
 });
 
@@ -405,7 +405,7 @@ Deno.test("an event published through a hub is on its bus with the same bytes an
   await using hub = await startHub(directory.path);
   await using there = await openBus(directory.path);
   await using bus = await openBus(hub.url);
-  await using live = bus.subscribe(">", REJECT);
+  await using live = bus.subscribe(">", REJECT_ON_LOSS);
   await live.ready;
   const text = new TextEncoder();
   const payloads = [
@@ -418,14 +418,14 @@ Deno.test("an event published through a hub is on its bus with the same bytes an
   ];
   const published = [];
   for (const payload of payloads) published.push(await bus.publish("message.sent:c", payload));
-  const events = await take(there.subscribe(">", { ...REJECT, from: "start" }), payloads.length);
+  const events = await take(there.subscribe(">", { ...REJECT_ON_LOSS, from: "start" }), payloads.length);
   assert.deepEqual(events.map(({ payload }) => payload), payloads);
   assert.deepEqual(events.map(({ id, time }) => ({ id, time })), published);
   assert.deepEqual(await take(live, payloads.length), events);
-  assert.deepEqual(await take(bus.subscribe(">", { ...REJECT, from: "start" }), payloads.length), events);
-  assert.deepEqual(await take(bus.subscribe(">", { ...REJECT, from: { last: 2 } }), 2), events.slice(-2));
+  assert.deepEqual(await take(bus.subscribe(">", { ...REJECT_ON_LOSS, from: "start" }), payloads.length), events);
+  assert.deepEqual(await take(bus.subscribe(">", { ...REJECT_ON_LOSS, from: { last: 2 } }), 2), events.slice(-2));
   assert.deepEqual(
-    await take(bus.subscribe("*.*", { ...REJECT, from: { after: published[3].id } }), 1),
+    await take(bus.subscribe("*.*", { ...REJECT_ON_LOSS, from: { after: published[3].id } }), 1),
     events.slice(4, 5),
   );
   await assert.rejects(bus.publish("n", new Uint8Array(2_000_000)), /this message is too large: 1048576 bytes/);
@@ -434,11 +434,11 @@ Deno.test("an event published through a hub is on its bus with the same bytes an
 Deno.test("events that a client publishes without waiting for answers arrive in their order", async () => {
   await using hub = await startHub();
   await using bus = await openBus(hub.url);
-  await using events = bus.subscribe("n.*", REJECT);
+  await using events = bus.subscribe("n.*", REJECT_ON_LOSS);
   await events.ready;
   const sent = Array.from({ length: 2000 }, (_, i) => `${i} ${"x".repeat(i)}`);
   await Promise.all(sent.map((payload, i) => bus.publish(`n.${i}`, payload)));
-  assert.deepEqual(await textsOf(events, sent.length), sent);
+  assert.deepEqual(await takeTexts(events, sent.length), sent);
 });
 
 Deno.test("a hub accepts clients with a valid token and refuses others with a reason", async () => {
@@ -448,32 +448,32 @@ Deno.test("a hub accepts clients with a valid token and refuses others with a re
   await using lost = new HubBus(hub.url);
   await assert.rejects(lost.publish("n", "x"), /none was given \(401\)/);
   await using wrong = new HubBus(hub.url, { token: "wrong" });
-  await assert.rejects(wrong.subscribe("n", REJECT).next(), /does not accept the token \(401\)/);
+  await assert.rejects(wrong.subscribe("n", REJECT_ON_LOSS).next(), /does not accept the token \(401\)/);
   await using alice = await openBus(hub.url.replace("//", "//:s3cret@"));
-  await using events = alice.subscribe("n", REJECT);
+  await using events = alice.subscribe("n", REJECT_ON_LOSS);
   await events.ready;
   await alice.publish("n", "x");
-  assert.deepEqual(await textsOf(events, 1), ["x"]);
+  assert.deepEqual(await takeTexts(events, 1), ["x"]);
   await assert.rejects(alice.publish("m", "x"), /alice may not publish "m"/);
-  await assert.rejects(alice.subscribe(["n", "m"], REJECT).ready, /alice may not subscribe to "m"/);
+  await assert.rejects(alice.subscribe(["n", "m"], REJECT_ON_LOSS).ready, /alice may not subscribe to "m"/);
 });
 
 Deno.test("a hub on a mem: bus refuses to replay, and its restart fails a subscription", async () => {
   await using hub = await RestartedHub.start();
   await using bus = await openBus(hub.url);
-  await assert.rejects(bus.subscribe("n", { ...REJECT, from: "start" }).ready, /a mem: bus keeps no events/);
-  await using events = bus.subscribe("n", REJECT);
+  await assert.rejects(bus.subscribe("n", { ...REJECT_ON_LOSS, from: "start" }).ready, /a mem: bus keeps no events/);
+  await using events = bus.subscribe("n", REJECT_ON_LOSS);
   await events.ready;
   await bus.publish("n", "1");
-  assert.deepEqual(await textsOf(events, 1), ["1"]);
+  assert.deepEqual(await takeTexts(events, 1), ["1"]);
   await hub.kill();
   await hub.restart();
   await assert.rejects(events.next(), /events may have been missed/);
   // The bus itself still works.
-  await using again = bus.subscribe("n", REJECT);
+  await using again = bus.subscribe("n", REJECT_ON_LOSS);
   await again.ready;
   await bus.publish("n", "2");
-  assert.deepEqual(await textsOf(again, 1), ["2"]);
+  assert.deepEqual(await takeTexts(again, 1), ["2"]);
 });
 
 Deno.test("ollie pub and ollie sub use a hub, and a hub can serve another hub", async () => {

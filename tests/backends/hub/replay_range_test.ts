@@ -6,14 +6,14 @@ import { MemoryBus, type PublishOptions, type SubscribeOptions } from "../../../
 import { RestartedHub, startHub } from "../../hub/running_hub.ts";
 import { ScriptedHub, timeOf } from "../../hub/scripted_hub.ts";
 import { within } from "../../support/deadline.ts";
-import { REJECT, textsOf } from "../../support/reading.ts";
+import { REJECT_ON_LOSS, takeTexts } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 /** Reads a subscription to its end. */
 async function allOf(bus: HubBus, options: SubscribeOptions): Promise<string[]> {
   const read = async () => {
     const texts = [];
-    for await (const event of bus.subscribe("n.>", { ...REJECT, ...options })) texts.push(event.text());
+    for await (const event of bus.subscribe("n.>", { ...REJECT_ON_LOSS, ...options })) texts.push(event.text());
     return texts;
   };
   return await within(read(), "the end of the subscription");
@@ -30,7 +30,7 @@ Deno.test("a subscription asks again for the same events if it reconnects before
       [{ from: "start", until: { before: timeOf(9) } }, { replay: "all", until: timeOf(9) }],
     ] as const
   ) {
-    await using subscription = bus.subscribe("n", { ...REJECT, ...options });
+    await using subscription = bus.subscribe("n", { ...REJECT_ON_LOSS, ...options });
     for (let i = 0; i < 2; i++) {
       const peer = await hub.next();
       const { payload, ref } = await peer.expect("__subscribe");
@@ -47,19 +47,19 @@ Deno.test("a subscription that reconnects during a replay resumes after the last
   await using hub = new ScriptedHub();
   await using bus = new HubBus(hub.url);
   for (const from of ["latest", { since: timeOf(1) }] as const) {
-    await using subscription = bus.subscribe("n", { ...REJECT, from, until: "now" });
+    await using subscription = bus.subscribe("n", { ...REJECT_ON_LOSS, from, until: "now" });
     const peer = await hub.next();
     const first = await peer.expect("__subscribe");
     peer.send({ type: "__position", payload: { ref: first.ref, position: "p0", end: "p3" } });
     peer.replay(first, 1, 2);
-    assert.deepEqual(await textsOf(subscription, 2), ["1", "2"]);
+    assert.deepEqual(await takeTexts(subscription, 2), ["1", "2"]);
     peer.close();
     const again = await hub.next();
     const second = await again.expect("__subscribe");
     assert.deepEqual(second.payload, { topic: ["n"], after: "p2", end: "p3", via: true, until: "now" });
     again.replay(second, 3);
     again.send({ type: "__ended", payload: { topic: ["n"] } });
-    assert.deepEqual(await textsOf(subscription, 1), ["3"]);
+    assert.deepEqual(await takeTexts(subscription, 1), ["3"]);
     assert.deepEqual(await subscription.next(), { done: true, value: undefined });
     await within(again.closed, "the end of the connection");
   }
@@ -68,7 +68,7 @@ Deno.test("a subscription that reconnects during a replay resumes after the last
 Deno.test("a subscription without a filter ends if it has an end", async () => {
   await using hub = new ScriptedHub();
   await using bus = new HubBus(hub.url);
-  await using subscription = bus.subscribe([], { ...REJECT, until: "now" });
+  await using subscription = bus.subscribe([], { ...REJECT_ON_LOSS, until: "now" });
   assert.equal((await within(subscription.next(), "the end")).done, true);
 });
 
@@ -106,7 +106,7 @@ Deno.test("a HubBus sends and receives headers, and sends the time of a copy", a
   await using memory = new RecordingBus();
   await using served = await serveHub(memory, { port: 0 });
   await using bus = new HubBus(served.url.replace("http", "ws"));
-  await using subscription = bus.subscribe("n", REJECT);
+  await using subscription = bus.subscribe("n", REJECT_ON_LOSS);
   await subscription.ready;
   await bus.publish("n", "1.0", { headers: { "Content-Type": "text/plain" }, time: timeOf(1) });
   const { value } = await subscription.next();
@@ -119,7 +119,10 @@ Deno.test("a HubBus sends and receives headers, and sends the time of a copy", a
 Deno.test("a subscription with an end fails when it reconnects to a hub that keeps no events", async () => {
   await using hub = await RestartedHub.start("mem:");
   await using bus = new HubBus(hub.url);
-  await using subscription = bus.subscribe("n", { ...REJECT, until: { before: "2200-01-01T00:00:00.000000000Z" } });
+  await using subscription = bus.subscribe("n", {
+    ...REJECT_ON_LOSS,
+    until: { before: "2200-01-01T00:00:00.000000000Z" },
+  });
   await subscription.ready;
   await hub.kill();
   await hub.restart();
@@ -129,7 +132,7 @@ Deno.test("a subscription with an end fails when it reconnects to a hub that kee
 Deno.test("a subscription from now until now asks for no events when it reconnects", async () => {
   await using hub = new ScriptedHub();
   await using bus = new HubBus(hub.url);
-  await using subscription = bus.subscribe("n", { ...REJECT, until: "now" });
+  await using subscription = bus.subscribe("n", { ...REJECT_ON_LOSS, until: "now" });
   const peer = await hub.next();
   const { payload, ref } = await peer.expect("__subscribe");
   peer.send({ type: "__position", payload: { ref, position: "p0" } });
@@ -141,11 +144,11 @@ Deno.test("a subscription from now until now asks for no events when it reconnec
 Deno.test("a subscription fails when it is cut off among the retained events of a hub without positions", async () => {
   await using hub = new ScriptedHub();
   await using bus = new HubBus(hub.url);
-  await using subscription = bus.subscribe("n", { ...REJECT, from: "retained" });
+  await using subscription = bus.subscribe("n", { ...REJECT_ON_LOSS, from: "retained" });
   const peer = await hub.next();
   const { ref } = await peer.expect("__subscribe");
   peer.send({ type: "__position", payload: { ref } }, { type: "n", payload: 1, at: "1", time: timeOf(1), ref });
-  assert.deepEqual(await textsOf(subscription, 1), ["1"]);
+  assert.deepEqual(await takeTexts(subscription, 1), ["1"]);
   peer.close();
   assert.deepEqual(await (await hub.next()).accept(), { topic: ["n"], replay: 0, via: true });
   await assert.rejects(within(subscription.next(), "the error"), /events may have been missed/);

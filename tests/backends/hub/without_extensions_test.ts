@@ -10,7 +10,7 @@ import { GapError, MemoryBus, openBus } from "../../../mod.ts";
 import { BareServer } from "../../hub/bare_server.ts";
 import { DEADLINE_MS, until, within } from "../../support/deadline.ts";
 import { OLLIE, ollie, Running } from "../../support/ollie.ts";
-import { REJECT, take } from "../../support/reading.ts";
+import { REJECT_ON_LOSS, take } from "../../support/reading.ts";
 
 const EVENT = '{"type":"n","id":"","payload":1}';
 
@@ -130,7 +130,7 @@ Deno.test("a Spoke receives its own event from a bare server", async () => {
 Deno.test("a subscription at a bare server reports a gap after a reconnect, and continues", async () => {
   await using server = new BareServer();
   await using bus = await openBus(server.url);
-  await using events = bus.subscribe("room:Living%20Room", REJECT);
+  await using events = bus.subscribe("room:Living%20Room", REJECT_ON_LOSS);
   await events.ready;
   server.disconnect();
   await assert.rejects(events.next(), GapError);

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { BusError, FilterError, MemoryBus, SlowConsumerError, TopicError } from "../../../mod.ts";
 import { within } from "../../support/deadline.ts";
 import { measuredBy } from "../../support/garbage.ts";
-import { textsOf } from "../../support/reading.ts";
+import { takeTexts } from "../../support/reading.ts";
 
 Deno.test("an event has its own id, the time, its topic and its payload to the byte", async () => {
   let now = 1_777_777_777_123_456_789n;
@@ -29,7 +29,7 @@ Deno.test("a slow reader receives the queued events, then an error", async () =>
     await bus.publish("a", `${i}`);
     await fast.next();
   }
-  assert.deepEqual(await textsOf(slow, 7), ["0", "1", "2", "3", "4", "5", "6"]);
+  assert.deepEqual(await takeTexts(slow, 7), ["0", "1", "2", "3", "4", "5", "6"]);
   await assert.rejects(
     slow.next(),
     (error) => error instanceof SlowConsumerError && /missed the events after 7;/.test(error.message),

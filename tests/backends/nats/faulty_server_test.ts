@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
 import { within } from "../../support/deadline.ts";
-import { textsOf } from "../../support/reading.ts";
+import { takeTexts } from "../../support/reading.ts";
 
 Deno.test("a subscriber reconnects at once when it cannot parse the server's bytes", async () => {
   using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
@@ -28,7 +28,7 @@ Deno.test("a subscriber reconnects at once when it cannot parse the server's byt
     let gaps = 0;
     await using events = bus.subscribe("n", { onGap: () => gaps++ });
     // If the subscriber only noticed that answers are missing, it would reconnect after 20 s.
-    assert.deepEqual(await within(textsOf(events, 1), "an event", 15_000), ["1"]);
+    assert.deepEqual(await within(takeTexts(events, 1), "an event", 15_000), ["1"]);
     assert.deepEqual([connections, gaps], [2, 1]);
   }
   listener.close();

@@ -13,7 +13,7 @@ import {
 import { event, ScriptedBus } from "../../ninep/scripted.ts";
 import { serve } from "../../ninep/transcript.ts";
 import { until, within } from "../../support/deadline.ts";
-import { REJECT, take, textsOf } from "../../support/reading.ts";
+import { REJECT_ON_LOSS, take, takeTexts } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import assert from "node:assert/strict";
 
@@ -31,8 +31,8 @@ Deno.test("an event published through a server is on its bus, to the byte, with 
   ];
   const published = [];
   for (const payload of payloads) published.push(await bus.publish("color", payload));
-  await using there = served.bus.subscribe(">", { ...REJECT, from: "start" });
-  await using here = bus.subscribe(">", { ...REJECT, from: "start" });
+  await using there = served.bus.subscribe(">", { ...REJECT_ON_LOSS, from: "start" });
+  await using here = bus.subscribe(">", { ...REJECT_ON_LOSS, from: "start" });
   const events = await take(there, payloads.length);
   assert.deepEqual(events.map(({ payload }) => payload), payloads);
   assert.deepEqual(events.map(({ id, time }) => ({ id, time })), published);
@@ -42,11 +42,11 @@ Deno.test("an event published through a server is on its bus, to the byte, with 
 Deno.test("events published at once arrive whole, in the order of their publication", async () => {
   await using served = serve("mem", { maxMessageBytes: 8192 });
   await using bus = new NinepBus(`unix:${served.path}`);
-  const events = bus.subscribe("n.*", REJECT);
+  const events = bus.subscribe("n.*", REJECT_ON_LOSS);
   await events.ready;
   const sent = Array.from({ length: 200 }, (_, i) => `${i} ${"x".repeat(i * 100)}`);
   await Promise.all(sent.map((payload, i) => bus.publish(`n.${i}`, payload)));
-  assert.deepEqual(await textsOf(events, sent.length), sent);
+  assert.deepEqual(await takeTexts(events, sent.length), sent);
 });
 
 Deno.test("a subscription begins at its start position", async () => {
@@ -54,20 +54,26 @@ Deno.test("a subscription begins at its start position", async () => {
   await using bus = new NinepBus(`unix:${served.path}`);
   const ids = [];
   for (let i = 0; i < 5; i++) ids.push((await bus.publish("n", `${i}`)).id);
-  assert.deepEqual(await textsOf(bus.subscribe("n", { ...REJECT, from: "start" }), 5), ["0", "1", "2", "3", "4"]);
-  assert.deepEqual(await textsOf(bus.subscribe("n", { ...REJECT, from: { after: ids[2] } }), 2), ["3", "4"]);
-  assert.deepEqual(await textsOf(bus.subscribe("n", { ...REJECT, from: { last: 1 } }), 1), ["4"]);
-  const now = bus.subscribe("n", REJECT);
+  assert.deepEqual(await takeTexts(bus.subscribe("n", { ...REJECT_ON_LOSS, from: "start" }), 5), [
+    "0",
+    "1",
+    "2",
+    "3",
+    "4",
+  ]);
+  assert.deepEqual(await takeTexts(bus.subscribe("n", { ...REJECT_ON_LOSS, from: { after: ids[2] } }), 2), ["3", "4"]);
+  assert.deepEqual(await takeTexts(bus.subscribe("n", { ...REJECT_ON_LOSS, from: { last: 1 } }), 1), ["4"]);
+  const now = bus.subscribe("n", REJECT_ON_LOSS);
   await now.ready;
   await served.bus.publish("n", "5");
-  assert.deepEqual(await textsOf(now, 1), ["5"]);
+  assert.deepEqual(await takeTexts(now, 1), ["5"]);
 });
 
 Deno.test("a subscription misses no event that is published after it is ready", async () => {
   await using served = serve("directory");
   await using bus = new NinepBus(`unix:${served.path}`);
   for (let i = 0; i < 20; i++) {
-    await using events = bus.subscribe("n.*", REJECT);
+    await using events = bus.subscribe("n.*", REJECT_ON_LOSS);
     await events.ready;
     await served.bus.publish(`n.${i}`, "x");
     // An event that was published a moment before may arrive, too.
@@ -81,14 +87,14 @@ Deno.test("a subscription misses no event that is published after it is ready", 
 Deno.test("a cancelled subscription frees its fids at the server", async () => {
   await using served = serve();
   await using bus = new NinepBus(`unix:${served.path}`);
-  const kept = bus.subscribe("kept", REJECT);
+  const kept = bus.subscribe("kept", REJECT_ON_LOSS);
   await kept.ready;
   for (let i = 0; i < 10; i++) {
-    await using events = bus.subscribe("n", REJECT);
+    await using events = bus.subscribe("n", REJECT_ON_LOSS);
     await events.ready;
   }
   await bus.publish("kept", "x");
-  await textsOf(kept, 1);
+  await takeTexts(kept, 1);
   // The client has sent the Tclunk messages before it published the event.
   assert.equal(served.tree.counters.subscriptions, 1);
 });
@@ -97,10 +103,10 @@ Deno.test("the server refuses a request with a reason", async () => {
   await using served = serve();
   await using bus = new NinepBus(`unix:${served.path}`);
   await assert.rejects(bus.publish("a..b", ""), TopicError);
-  assert.throws(() => bus.subscribe("a.>.b", REJECT), FilterError);
-  assert.throws(() => bus.subscribe("two words", REJECT), BusError);
-  assert.throws(() => bus.subscribe("replay=all", REJECT), BusError);
-  const past = bus.subscribe("n", { ...REJECT, from: "start" });
+  assert.throws(() => bus.subscribe("a.>.b", REJECT_ON_LOSS), FilterError);
+  assert.throws(() => bus.subscribe("two words", REJECT_ON_LOSS), BusError);
+  assert.throws(() => bus.subscribe("replay=all", REJECT_ON_LOSS), BusError);
+  const past = bus.subscribe("n", { ...REJECT_ON_LOSS, from: "start" });
   await assert.rejects(past.ready, /unix:.*: a mem: bus keeps no events/);
   await assert.rejects(past.next(), BusError);
   // The connection still works after a refusal.
@@ -111,10 +117,10 @@ Deno.test("an event that the server cannot read is reported in its place, and th
   const events = [event("1"), new UnreadableEventError("cannot read it"), event("3")];
   await using served = serve(new ScriptedBus([events]));
   await using bus = new NinepBus(`unix:${served.path}`);
-  const subscription = bus.subscribe("n", REJECT);
-  assert.deepEqual(await textsOf(subscription, 1), ["1"]);
+  const subscription = bus.subscribe("n", REJECT_ON_LOSS);
+  assert.deepEqual(await takeTexts(subscription, 1), ["1"]);
   await assert.rejects(subscription.next(), UnreadableEventError);
-  assert.deepEqual(await textsOf(subscription, 1), ["3"]);
+  assert.deepEqual(await takeTexts(subscription, 1), ["3"]);
 });
 
 Deno.test("a subscription returns no event after an error that leaves a gap", async () => {
@@ -123,8 +129,8 @@ Deno.test("a subscription returns no event after an error that leaves a gap", as
   const lost = Object.assign(new SlowConsumerError("too slow"), {});
   await using served = serve(new ScriptedBus([[event("1"), event("2"), lost], [event("9"), event("10")]]));
   await using bus = new NinepBus(`unix:${served.path}`);
-  const subscription = bus.subscribe("n", REJECT);
-  assert.deepEqual(await textsOf(subscription, 2), ["1", "2"]);
+  const subscription = bus.subscribe("n", REJECT_ON_LOSS);
+  assert.deepEqual(await takeTexts(subscription, 2), ["1", "2"]);
   await assert.rejects(subscription.next(), /too slow/);
   assert.deepEqual(await subscription.next(), { done: true, value: undefined });
 });
@@ -136,9 +142,9 @@ Deno.test("an id may have white space and quotes, as file names do", async () =>
   const directory = served.path.replace(/s$/, "bus/events");
   const odd = '2001-01-01T00:00:00,000000001+00:00_has "white" space';
   Deno.writeTextFileSync(`${directory}/${odd}`, "1");
-  const [{ id }] = await take(bus.subscribe(">", { ...REJECT, from: "start" }), 1);
+  const [{ id }] = await take(bus.subscribe(">", { ...REJECT_ON_LOSS, from: "start" }), 1);
   assert.equal(id, odd);
-  assert.deepEqual(await textsOf(bus.subscribe(">", { ...REJECT, from: { after: odd } }), 1), ["0"]);
+  assert.deepEqual(await takeTexts(bus.subscribe(">", { ...REJECT_ON_LOSS, from: { after: odd } }), 1), ["0"]);
 });
 
 Deno.test("the event after a refused one gets its own id", async () => {
@@ -194,7 +200,7 @@ Deno.test("a NinepBus reports a server that serves no bus", async () => {
   // An id that is a number, as another kind of server might send it.
   await using served = serve(new ScriptedBus([[odd as unknown as ReturnType<typeof event>]]));
   await using bus = new NinepBus(`unix:${served.path}`);
-  await assert.rejects(bus.subscribe("n", REJECT).next(), /sent a line without "id": it is not a bus of Ollie/);
+  await assert.rejects(bus.subscribe("n", REJECT_ON_LOSS).next(), /sent a line without "id": it is not a bus of Ollie/);
 });
 
 Deno.test("a subscription asks a 9P server for a period, and ends with it", async () => {
@@ -204,7 +210,7 @@ Deno.test("a subscription asks a 9P server for a period, and ends with it", asyn
   const { time } = await bus.publish("b", "last");
   const read = async (options: SubscribeOptions) => {
     const texts = [];
-    for await (const event of bus.subscribe(">", { ...REJECT, ...options })) texts.push(event.text());
+    for await (const event of bus.subscribe(">", { ...REJECT_ON_LOSS, ...options })) texts.push(event.text());
     return texts;
   };
   assert.deepEqual(await read({ from: "start", until: "now" }), ["a", "b", "a", "last"]);
@@ -228,7 +234,7 @@ Deno.test("a subscription from now until now returns no events of an outage", as
   const listen = `unix:${directory.path}/socket`;
   await using first = await serveNinep(stored, { listen });
   await using bus = new NinepBus(listen);
-  await using events = bus.subscribe("n", { ...REJECT, until: "now" });
+  await using events = bus.subscribe("n", { ...REJECT_ON_LOSS, until: "now" });
   await events.ready;
   const { position } = events;
   await first.close();
@@ -242,7 +248,7 @@ Deno.test("a subscription from now until now returns no events of an outage", as
 Deno.test("a 9P server sends and receives headers", async () => {
   await using served = serve("mem");
   await using bus = new NinepBus(`unix:${served.path}`);
-  await using events = bus.subscribe("color", REJECT);
+  await using events = bus.subscribe("color", REJECT_ON_LOSS);
   await events.ready;
   await bus.publish("color", "red", { headers: { "Content-Type": "text/plain" } });
   await bus.publish("color", "green");

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { prune, retain, SqliteBus } from "../../../lib/backends/sqlite/mod.ts";
 import { until } from "../../support/deadline.ts";
-import { take, takeJob, textsOf } from "../../support/reading.ts";
+import { take, takeJob, takeTexts } from "../../support/reading.ts";
 import { publishMany, readTexts, runSql, temporaryDatabase } from "./database.ts";
 
 const MIB = 1024 * 1024;
@@ -40,7 +40,7 @@ test("a subscriber from now receives an event that is published before it is rea
   await bus.publish("a", "old");
   await using events = bus.subscribe("a");
   await bus.publish("a", "new");
-  assert.deepEqual(await textsOf(events, 1), ["new"]);
+  assert.deepEqual(await takeTexts(events, 1), ["new"]);
 });
 
 test("events with keys keep their order, and each is stored once, also within a transaction", async (bus, path) => {

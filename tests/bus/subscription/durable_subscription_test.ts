@@ -14,7 +14,7 @@ import {
 } from "../../../mod.ts";
 import { make, nameAt } from "../../backends/directory/bus_files.ts";
 import { within } from "../../support/deadline.ts";
-import { take, textsOf } from "../../support/reading.ts";
+import { take, takeTexts } from "../../support/reading.ts";
 import { exists, temporaryDirectory } from "../../support/temporary.ts";
 
 /** A store in memory. */
@@ -57,7 +57,7 @@ for (const kind of ["file", "store"] as const) {
     }
     await bus.publish("n", "4");
     await using last = bus.subscribe("n", { cursor });
-    assert.deepEqual([...handled, ...await textsOf(last, 1)], ["1", "2", "3", "4"]);
+    assert.deepEqual([...handled, ...await takeTexts(last, 1)], ["1", "2", "3", "4"]);
   });
 
   Deno.test(`a cursor in a ${kind} delivers an unacknowledged event again, even if a later one was acknowledged`, async () => {
@@ -74,7 +74,7 @@ for (const kind of ["file", "store"] as const) {
     await bus.publish("n", "6");
     await acknowledge(bus.subscribe("n", { cursor, ack: "manual" }), "36");
     await using last = bus.subscribe("n", { cursor });
-    assert.deepEqual(await textsOf(last, 2), ["1", "5"]);
+    assert.deepEqual(await takeTexts(last, 2), ["1", "5"]);
   });
 }
 
@@ -123,7 +123,7 @@ Deno.test("a loop over events continues after a gap, which reaches a callback on
   const seen: string[] = [];
   for (let run = 0; run < 2; run++) {
     await using subscription = bus.subscribe("n", { cursor: file, onGap: ({ name }) => seen.push(name) });
-    seen.push(...(await textsOf(subscription, 1)).map(String));
+    seen.push(...(await takeTexts(subscription, 1)).map(String));
   }
   assert.deepEqual(seen, ["GapError", "4", "4"]);
 });
@@ -137,7 +137,7 @@ Deno.test("a callback receives an error in place of an event that cannot be read
     from: "start",
     onUnreadable: ({ event }) => seen.push(`${event?.id}`),
   });
-  seen.push(...(await textsOf(subscription, 1)).map(String));
+  seen.push(...(await takeTexts(subscription, 1)).map(String));
   assert.deepEqual(seen, ["2026-05-08T12:34:56,123456789+00:00_n", "1"]);
 });
 
@@ -161,7 +161,7 @@ Deno.test("several calls of next() with a cursor return the events in order and 
   assert.equal((await subscription.next()).value?.text(), "3");
   await subscription.return();
   await using next = bus.subscribe("n", { cursor: store });
-  assert.deepEqual(await textsOf(next, 2), ["2", "3"]);
+  assert.deepEqual(await takeTexts(next, 2), ["2", "3"]);
 });
 
 /** A subscription to a list of events, whose ids are rising numbers. A position is such an id. */
@@ -223,7 +223,7 @@ Deno.test("a cursor can be opened again after a signal or an error has ended a l
     for await (const _ of broken);
   }, new BusError("failed", "broken"));
   await using last = bus.subscribe("n", { cursor: file });
-  assert.deepEqual(await textsOf(last, 1), ["2"]);
+  assert.deepEqual(await takeTexts(last, 1), ["2"]);
 });
 
 /** A subscription to a bus that cannot be reached: it does not begin by itself. */
@@ -285,7 +285,7 @@ Deno.test("a cancelled subscription has saved its cursor", async () => {
   const acknowledged = event.ack();
   await subscription.return();
   await using next = bus.subscribe("n", { cursor: store });
-  assert.deepEqual(await textsOf(next, 1), ["2"]);
+  assert.deepEqual(await takeTexts(next, 1), ["2"]);
   await acknowledged;
 });
 

@@ -94,7 +94,7 @@ Deno.test("doctor notes file systems that report no changes of other machines", 
 
 Deno.test("the limits on watching files are compared with what is in use", async () => {
   const facts = parseSystemFacts("watches\t100\ninstances\t2\nused\t90\nused\t8\nuser\t7\ngroups\t7 8\n");
-  assert.deepEqual([facts.watches, facts.instances, facts.account], [
+  assert.deepEqual([facts.watches, facts.inotifyInstances, facts.account], [
     { used: 98, total: 100 },
     { used: 2, total: 2 },
     { uid: 7, groups: [7, 8] },
@@ -102,7 +102,7 @@ Deno.test("the limits on watching files are compared with what is in use", async
   using directory = healthyBus();
   const { watches, watchers } = await examine(directory.path, {
     watches: facts.watches,
-    instances: facts.instances,
+    inotifyInstances: facts.inotifyInstances,
   });
   assert.deepEqual([watches.level, watchers.level], ["problem", "problem"]);
 });

@@ -16,7 +16,7 @@ import {
 import { keyOf, make, nameAt } from "../../backends/directory/bus_files.ts";
 import { event } from "../../ninep/scripted.ts";
 import { until, within } from "../../support/deadline.ts";
-import { textsOf } from "../../support/reading.ts";
+import { takeTexts } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { EventStream } from "../event_stream.ts";
 import { HubProcess } from "../hub_process.ts";
@@ -100,7 +100,7 @@ Deno.test("a HubBus reports the same gaps as the directory, and none for events 
         JSON.stringify(from),
       );
     }
-    assert.deepEqual(await textsOf(events, 2), ["x", "x"], JSON.stringify(from));
+    assert.deepEqual(await takeTexts(events, 2), ["x", "x"], JSON.stringify(from));
   }
 });
 
@@ -259,7 +259,7 @@ Deno.test("a hub that was behind reports a gap only to the clients that would ha
   await bus.publish("end", "end");
   release();
   for (const [index, items] of [...told.values()].entries()) {
-    while (items.at(-1) !== "end") items.push(...await textsOf(subscriptions[index], 1));
+    while (items.at(-1) !== "end") items.push(...await takeTexts(subscriptions[index], 1));
   }
   assert.deepEqual(Object.fromEntries(told), {
     "a": [["a"], "end"],
@@ -315,7 +315,7 @@ Deno.test("a client accepts a gap from a hub, and rejects a malformed one", asyn
     (error) => error instanceof GapError && error.until.id === "1",
   );
   peer.events(2);
-  assert.deepEqual(await textsOf(events, 1), ["2"]);
+  assert.deepEqual(await takeTexts(events, 1), ["2"]);
 });
 
 Deno.test("a cursor whose first run found no event gets no gap for events that had been removed before", async () => {
@@ -341,7 +341,7 @@ Deno.test("a cursor whose first run found no event gets no gap for events that h
     await (await run()).return();
     await bus.publish(name, "first");
     const second = await run();
-    assert.deepEqual(await textsOf(second, 1), ["first"]);
+    assert.deepEqual(await takeTexts(second, 1), ["first"]);
     assert.deepEqual(gaps, []);
     await second.return();
     // Events that are removed between two runs are a gap.
@@ -349,7 +349,7 @@ Deno.test("a cursor whose first run found no event gets no gap for events that h
     await bus.publish(name, "third");
     await prune(path, { keep: 1 });
     await using third = await run();
-    assert.deepEqual(await textsOf(third, 1), ["third"]);
+    assert.deepEqual(await takeTexts(third, 1), ["third"]);
     assert.deepEqual(gaps, [id]);
     await bus.close();
   }

@@ -9,7 +9,7 @@ import { createHubHandler, serveHub, Tokens } from "../../../lib/hub/mod.ts";
 import { MemoryBudget } from "../../../lib/runtime/memory_budget.ts";
 import { MemoryBus } from "../../../mod.ts";
 import { until } from "../../support/deadline.ts";
-import { textsOf } from "../../support/reading.ts";
+import { takeTexts } from "../../support/reading.ts";
 import { transportOption } from "../transport.ts";
 import { RecordingBus } from "./recording_bus.ts";
 
@@ -137,5 +137,5 @@ Deno.test("a body in gzip is decoded within the limit of a message, and other en
   assert.match(await post("br", gzipSync("red")), /^415 cannot decode a body with Content-Encoding "br"/);
   assert.match(await post("gzip, gzip", gzipSync(gzipSync("red"))), /^415 /);
   assert.match(await post("GZip", gzipSync("x".repeat(1000))), /^201 /);
-  assert.deepEqual(await textsOf(events, 1), ["x".repeat(1000)]);
+  assert.deepEqual(await takeTexts(events, 1), ["x".repeat(1000)]);
 });

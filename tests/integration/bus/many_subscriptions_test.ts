@@ -4,7 +4,7 @@ import { NatsBus } from "../../../lib/backends/nats/mod.ts";
 import { RedisBus } from "../../../lib/backends/redis/mod.ts";
 import type { Bus } from "../../../mod.ts";
 import { within } from "../../support/deadline.ts";
-import { payloadsOf, take } from "../../support/reading.ts";
+import { decodePayloads, take } from "../../support/reading.ts";
 import { NatsServer } from "../nats/nats_server.ts";
 import { TestRedis } from "../redis/redis_server.ts";
 
@@ -32,7 +32,7 @@ async function checkTurns(bus: Bus): Promise<void> {
   assert(returned < COUNT / 5, `${returned} subscriptions returned the event in one turn`);
   await published;
   for (const text of ["1", "2"]) await bus.publish("n", text);
-  for (const events of await within(received, "the events")) assert.equal(payloadsOf(events).join(), "0,1,2");
+  for (const events of await within(received, "the events")) assert.equal(decodePayloads(events).join(), "0,1,2");
 }
 
 for (const key of ["ollie", ""]) {

@@ -6,7 +6,7 @@ import { make, nameAt, namesIn, payloadsIn, readStored } from "../../backends/di
 import { until } from "../../support/deadline.ts";
 import { type Lines, OLLIE, ollie, OLLIE_IN_SHELL, Running, startListening, succeed } from "../../support/ollie.ts";
 import { CuttableDisk } from "../../support/power_cut.ts";
-import { REJECT } from "../../support/reading.ts";
+import { REJECT_ON_LOSS } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 const CUTS = 20;
@@ -185,7 +185,7 @@ async function checkEvents(path: string, { acknowledged }: Ledger): Promise<void
 
 async function readEvents(path: string): Promise<BusEvent[]> {
   await using bus = new DirectoryBus(path);
-  return await Array.fromAsync(bus.subscribe(">", { ...REJECT, from: "start", until: "now" }));
+  return await Array.fromAsync(bus.subscribe(">", { ...REJECT_ON_LOSS, from: "start", until: "now" }));
 }
 
 Deno.test("a power cut empties an event that was published with --no-sync, and not one without it", async () => {

@@ -1,6 +1,6 @@
 /** Runs a real `mosquitto`, a broker for MQTT, on a free port. */
 import { until } from "../../support/deadline.ts";
-import { freePort, listens } from "../../support/ports.ts";
+import { freePort, isPortListening } from "../../support/ports.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 /** A broker. Disposing kills it. */
@@ -16,7 +16,7 @@ export async function startMosquitto(settings = ""): Promise<Mosquitto> {
   const file = `${directory.path}/mosquitto.conf`;
   Deno.writeTextFileSync(file, `listener ${port} 127.0.0.1\nallow_anonymous true\n${settings}\n`);
   const child = new Deno.Command("mosquitto", { args: ["-c", file], stdout: "null", stderr: "null" }).spawn();
-  await until("mosquitto", () => listens(port));
+  await until("mosquitto", () => isPortListening(port));
   return {
     port,
     async [Symbol.asyncDispose]() {

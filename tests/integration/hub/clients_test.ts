@@ -10,7 +10,7 @@ import { HubProcess } from "../../hub/hub_process.ts";
 import { type Heard, RawWebSocket } from "../../hub/raw_websocket.ts";
 import { RestartedHub } from "../../hub/running_hub.ts";
 import { Running } from "../../support/ollie.ts";
-import { textsOf } from "../../support/reading.ts";
+import { takeTexts } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { bun, modules, node } from "../runtimes.ts";
 
@@ -37,7 +37,7 @@ Deno.test("a bus publishes and subscribes at a bare server on npm ws, which sele
   await bus.publish("room:Living%20Room", "on");
   await using spoke = start(node, "echo.mjs", url);
   assert.equal(await spoke.stdout.next(), "red");
-  assert.deepEqual(await textsOf(events, 2), ["on", "red"]);
+  assert.deepEqual(await takeTexts(events, 2), ["on", "red"]);
   assert.deepEqual(await server.stdout.take(2), [
     '{"type":"room","id":"Living Room","payload":"on"}',
     '{"type":"color","id":"","payload":"red"}',

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { HubProcess } from "../../hub/hub_process.ts";
 import { until } from "../../support/deadline.ts";
 import { OLLIE, ollie, Running, shell } from "../../support/ollie.ts";
-import { freePort, listens } from "../../support/ports.ts";
+import { freePort, isPortListening } from "../../support/ports.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { certificate } from "../tls/certificate.ts";
 
@@ -30,7 +30,7 @@ async function startHub(scheme: "ws" | "wss") {
   async function startProxy(command: (port: number) => string[]): Promise<string> {
     const port = await freePort();
     held.use(new Running(command(port)));
-    await until("the proxy", () => listens(port));
+    await until("the proxy", () => isPortListening(port));
     return `127.0.0.1:${port}`;
   }
 

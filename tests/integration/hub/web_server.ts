@@ -1,7 +1,7 @@
 /** nginx or Caddy as a process, which serves a hub under a path with the configuration of docs/guides/proxy.md. */
 import { until } from "../../support/deadline.ts";
 import { Running } from "../../support/ollie.ts";
-import { freePort, listens } from "../../support/ports.ts";
+import { freePort, isPortListening } from "../../support/ports.ts";
 import { examplesOf } from "../docs/page.ts";
 
 /** A certificate and its key, as paths. */
@@ -81,7 +81,7 @@ export class WebServer implements AsyncDisposable {
     const hubPort = await freePort();
     const example = examplesOf("docs/guides/proxy.md").find(({ language }) => language.startsWith(name))?.code ?? "";
     const running = new Running(PROGRAMS[name](directory, port, example.replace(":8080", `:${hubPort}`), tls));
-    await until(name, () => listens(port));
+    await until(name, () => isPortListening(port));
     return new WebServer(port, hubPort, running);
   }
 

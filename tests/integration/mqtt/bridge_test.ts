@@ -5,7 +5,7 @@ import { ROOT } from "../../../tools/release/program.ts";
 import { PacketClient } from "../../mqtt/packet_client.ts";
 import { serveDirectory } from "../../mqtt/served_directory.ts";
 import { within } from "../../support/deadline.ts";
-import { textsOf } from "../../support/reading.ts";
+import { takeTexts } from "../../support/reading.ts";
 import { startMosquitto } from "../docs/mosquitto.ts";
 
 const [BRIDGE] = /^connection ollie\n[^`]*(?=\n```)/m.exec(
@@ -43,9 +43,9 @@ for (const [name, settings] of Object.entries(SETTINGS)) {
       const retain = text === "2";
       await remote.publish("there", `there ${text}`, { qos: 2, retain });
       await remote.send({ cmd: "pubrel", messageId: remote.lastId, reasonCode: 0 });
-      assert.deepEqual(await textsOf(events, 1), [`there ${text}`]);
+      assert.deepEqual(await takeTexts(events, 1), [`there ${text}`]);
       await served.bus.publish("here", `here ${text}`, { headers: { "retain": `${retain}`, "mqtt-qos": "2" } });
-      assert.deepEqual(await textsOf(events, 1), [`here ${text}`]);
+      assert.deepEqual(await takeTexts(events, 1), [`here ${text}`]);
       assert.deepEqual(await remote.texts(2), [`there ${text}`, `here ${text}`]);
     }
     for (const side of [url, served.url]) assert.deepEqual(await retainedTopics(side), ["before", "here", "there"]);
@@ -64,11 +64,11 @@ Deno.test("a bridge with a token brings the message that mosquitto has retained 
   await remote.publish("there", "retained", { retain: true });
   await remote.subscribe("#", { qos: 0, rh: 2 });
   await served.changeTokens(await Tokens.parse("s3cret bridge pub=there pub=$SYS.> sub=>\n"));
-  assert.deepEqual(await textsOf(events, 1), ["retained"]);
+  assert.deepEqual(await takeTexts(events, 1), ["retained"]);
   await served.bus.publish("here", "live");
   assert.deepEqual(await remote.texts(1), ["live"]);
   await remote.publish("there", "end");
-  assert.deepEqual(await textsOf(events, 1), ["end"]);
+  assert.deepEqual(await takeTexts(events, 1), ["end"]);
 });
 
 Deno.test("the bus learns from the will of a bridge that mosquitto has gone", async () => {
@@ -77,7 +77,7 @@ Deno.test("the bus learns from the will of a bridge that mosquitto has gone", as
   await states.ready;
   {
     await using _broker = await startMosquitto(BRIDGE.replace("1883", served.port));
-    assert.deepEqual(await textsOf(states, 1), ["1"]);
+    assert.deepEqual(await takeTexts(states, 1), ["1"]);
   }
-  assert.deepEqual(await textsOf(states, 1), ["0"]);
+  assert.deepEqual(await takeTexts(states, 1), ["0"]);
 });

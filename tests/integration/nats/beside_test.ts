@@ -4,7 +4,7 @@ import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
 import { GapError, type Subscription } from "../../../mod.ts";
 import { within } from "../../support/deadline.ts";
 import { freePort } from "../../support/ports.ts";
-import { REJECT, textsOf } from "../../support/reading.ts";
+import { REJECT_ON_LOSS, takeTexts } from "../../support/reading.ts";
 import { NatsServer } from "./nats_server.ts";
 import assert from "node:assert/strict";
 
@@ -32,7 +32,7 @@ const WAYS: readonly Way[] = [
 
 /** Subscribes on a new bus. */
 async function subscribed(bus: NatsBus): Promise<Subscription> {
-  const events = bus.subscribe(">", REJECT);
+  const events = bus.subscribe(">", REJECT_ON_LOSS);
   await events.ready;
   return events;
 }
@@ -54,7 +54,7 @@ for (const way of WAYS) {
       const next = async () => (await within(received.next(), "the program's message")).value?.string();
       await program.flush();
       await bus.publish("color", "before");
-      assert.deepEqual([await textsOf(events, 1), await next()], [["before"], "before"]);
+      assert.deepEqual([await takeTexts(events, 1), await next()], [["before"], "before"]);
 
       const reconnected = (async () => {
         for await (const { type } of program.status()) if (type === "reconnect") return;
@@ -66,7 +66,7 @@ for (const way of WAYS) {
       await Promise.all([within(reconnected, "the program's reconnection"), gap]);
       assert.deepEqual((await server.connections()).map(({ lang }) => lang).sort(), ["deno", way.lang]);
       await bus.publish("color", "after");
-      assert.deepEqual([await textsOf(events, 1), await next()], [["after"], "after"]);
+      assert.deepEqual([await takeTexts(events, 1), await next()], [["after"], "after"]);
     });
   }
 }

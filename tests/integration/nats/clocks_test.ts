@@ -7,7 +7,7 @@ import { SpokeState } from "../../../lib/spoke/mod.ts";
 import { formatTime } from "../../../lib/time/clock.ts";
 import { Switchboard } from "../../hub/switchboard.ts";
 import { until } from "../../support/deadline.ts";
-import { payloadsOf, take, textsOf } from "../../support/reading.ts";
+import { decodePayloads, take, takeTexts } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { NatsServer } from "./nats_server.ts";
 
@@ -36,7 +36,7 @@ Deno.test("a client that reconnects to a hub misses no event of a publisher whos
   await publishBehind(server, "n", "1");
   await bus.publish("n", "2");
   line.target = port;
-  assert.deepEqual(await textsOf(events, 2), ["1", "2"]);
+  assert.deepEqual(await takeTexts(events, 2), ["1", "2"]);
 });
 
 Deno.test("a cursor returns an unacknowledged event again if a clock is behind", async () => {
@@ -48,7 +48,7 @@ Deno.test("a cursor returns an unacknowledged event again if a clock is behind",
     await using subscription = bus.subscribe("n", { from: "now", until: "now", cursor, ack: "manual" });
     const events = await take(subscription, Infinity);
     for (const event of events) if (handled.includes(event.text())) await event.ack();
-    return payloadsOf(events);
+    return decodePayloads(events);
   };
   await bus.publish("n", "before");
   assert.deepEqual(await run(), []);
@@ -88,7 +88,7 @@ Deno.test("a client of a hub gets an unacknowledged event again, if a clock is b
     await using subscription = client.subscribe("n", options);
     const events = await take(subscription, Infinity);
     for (const event of events) if (handled.includes(event.text())) await event.ack();
-    return payloadsOf(events);
+    return decodePayloads(events);
   };
   await bus.publish("n", "unhandled");
   await publishBehind(server, "n", "behind");
@@ -109,7 +109,7 @@ Deno.test("a cursor returns no event again if a clock is an hour ahead", async (
   for (const reader of [bus, client]) {
     let saved: string | undefined;
     const cursor = { load: () => saved, save: (text: string) => void (saved = text) };
-    const run = () => textsOf(reader.subscribe("n", { from: "start", until: "now", cursor }), Infinity);
+    const run = () => takeTexts(reader.subscribe("n", { from: "start", until: "now", cursor }), Infinity);
     assert.deepEqual(await run(), ["1", "ahead", "behind", "2"]);
     assert.deepEqual(await run(), []);
   }

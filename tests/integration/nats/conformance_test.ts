@@ -1,6 +1,6 @@
 /** The conformance suite on NATS, which does not keep the order of jobs. */
 import { NatsBus } from "../../../lib/backends/nats/mod.ts";
-import { storing } from "../../../lib/conformance/backend.ts";
+import { defineStoringBackend } from "../../../lib/conformance/backend.ts";
 import { testDelayedEvents } from "../../../lib/conformance/delayed.ts";
 import { testEvents } from "../../../lib/conformance/events.ts";
 import { testGaps } from "../../../lib/conformance/gaps.ts";
@@ -9,7 +9,7 @@ import { testRetained, testRetainedAfterRemoval } from "../../../lib/conformance
 import { testEngineWork, testWork } from "../../../lib/conformance/work.ts";
 import { NatsServer } from "./nats_server.ts";
 
-const jetStream = storing("a NATS stream", async (stack) => {
+const jetStream = defineStoringBackend("a NATS stream", async (stack) => {
   const server = stack.use(await NatsServer.start({ jetStream: true }));
   let buses = 0;
   return () => {

@@ -4,7 +4,7 @@ import { openBus } from "../../../mod.ts";
 import { startHub } from "../../hub/running_hub.ts";
 import { until } from "../../support/deadline.ts";
 import { freePort } from "../../support/ports.ts";
-import { textsOf } from "../../support/reading.ts";
+import { takeTexts } from "../../support/reading.ts";
 import { NatsServer } from "./nats_server.ts";
 
 Deno.test("a hub with one seed fails over to a node that has joined after its start", async () => {
@@ -28,5 +28,5 @@ Deno.test("a hub with one seed fails over to a node that has joined after its st
   await using events = bus.subscribe("n");
   await events.ready;
   await client.publish("n", "1");
-  assert.deepEqual(await textsOf(events, 1), ["1"]);
+  assert.deepEqual(await takeTexts(events, 1), ["1"]);
 });

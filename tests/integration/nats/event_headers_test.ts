@@ -4,7 +4,7 @@ import { toMsgHdrs } from "../../../lib/backends/nats/headers.ts";
 import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
 import { BusEvent, type PublishOptions, RefusedEventError } from "../../../mod.ts";
 import { within } from "../../support/deadline.ts";
-import { REJECT, take, textsOf } from "../../support/reading.ts";
+import { REJECT_ON_LOSS, take, takeTexts } from "../../support/reading.ts";
 import { NatsServer } from "./nats_server.ts";
 
 const STREAM = { stream: "EVENTS", createStream: true } as const;
@@ -19,7 +19,7 @@ for (const [kind, options] of [["with a stream", STREAM], ["without a stream", {
   };
 
   test("an event keeps its headers", async (bus) => {
-    const events = bus.subscribe(">", REJECT);
+    const events = bus.subscribe(">", REJECT_ON_LOSS);
     await events.ready;
     const headers = {
       "content-type": "text/plain",
@@ -36,7 +36,7 @@ for (const [kind, options] of [["with a stream", STREAM], ["without a stream", {
 
   test("other NATS clients can send headers, and receive those of events", async (bus, server) => {
     const nats = await server.connect();
-    const events = bus.subscribe(">", REJECT);
+    const events = bus.subscribe(">", REJECT_ON_LOSS);
     await events.ready;
     const raw = (text: string) => toMsgHdrs(new TextEncoder().encode(`NATS/1.0\r\n${text}\r\n\r\n`));
     nats.publish("ollie.a", "1", { headers: raw("Content-Type: image/png\r\nTraceparent:00-é") });
@@ -52,7 +52,7 @@ for (const [kind, options] of [["with a stream", STREAM], ["without a stream", {
   });
 
   test("a copy has its own time, and that of its original", async (bus) => {
-    const events = bus.subscribe(">", REJECT);
+    const events = bus.subscribe(">", REJECT_ON_LOSS);
     await events.ready;
     const deduplicationId = bus.capabilities.deduplication ? "x" : undefined;
     const copy: PublishOptions = { time: "2020-01-01T00:00:00Z", deduplicationId };
@@ -74,7 +74,7 @@ Deno.test("an event arrives after one with 100,000 headers", async () => {
   await using server = await NatsServer.start();
   await using bus = new NatsBus(server.url());
   const nats = await server.connect();
-  await using events = bus.subscribe(">", REJECT);
+  await using events = bus.subscribe(">", REJECT_ON_LOSS);
   await events.ready;
   const lines = Array.from({ length: 100_000 }, (_, i) => `${i}:\r\n`).join("");
   nats.publish("ollie.a", "1", { headers: toMsgHdrs(new TextEncoder().encode(`NATS/1.0\r\n${lines}\r\n`)) });
@@ -82,7 +82,7 @@ Deno.test("an event arrives after one with 100,000 headers", async () => {
   await nats.flush();
   await nats.close();
   // The parser of the NATS client would take several minutes.
-  const texts = await within(textsOf(events, 2), "the events", 60_000);
+  const texts = await within(takeTexts(events, 2), "the events", 60_000);
   assert.deepEqual(texts, ["1", "2"]);
 });
 
@@ -95,7 +95,7 @@ Deno.test("an event that is published twice with one name is stored once, and bo
   await bus.publish("a", "2");
   assert.deepEqual(await bus.publish("a", "3", { deduplicationId }), first);
   assert.deepEqual(await other.publish("a", "4", { deduplicationId }), first);
-  const events = await take(bus.subscribe(">", { ...REJECT, from: "start", until: "now" }), Infinity);
+  const events = await take(bus.subscribe(">", { ...REJECT_ON_LOSS, from: "start", until: "now" }), Infinity);
   assert.deepEqual(events.map((event) => event.text()), ["1", "2"]);
   assert.deepEqual([events[0].id, events[0].time], [first.id, first.time]);
 });

@@ -1,7 +1,7 @@
 /** A bus on a JetStream cluster whose nodes die, pause, or lose their leader. */
 import assert from "node:assert/strict";
 import { NatsBus } from "../../../lib/backends/nats/mod.ts";
-import { REJECT, textsOf } from "../../support/reading.ts";
+import { REJECT_ON_LOSS, takeTexts } from "../../support/reading.ts";
 import { NatsServer } from "./nats_server.ts";
 
 Deno.test("a new stream has three replicas in a cluster, unless the options name a number", async () => {
@@ -25,12 +25,12 @@ Deno.test("a single server refuses three replicas with a remedy", async () => {
 Deno.test("a bus leaves its only seed when that node is paused", async () => {
   await using nodes = await NatsServer.startJetStreamCluster();
   await using bus = new NatsBus(nodes[0].url(), { createStream: true });
-  await using events = bus.subscribe("color", REJECT);
+  await using events = bus.subscribe("color", REJECT_ON_LOSS);
   await events.ready;
   await bus.publish("color", "red");
   await nodes[0].stop();
   await bus.publish("color", "green");
-  assert.deepEqual(await textsOf(events, 2), ["red", "green"]);
+  assert.deepEqual(await takeTexts(events, 2), ["red", "green"]);
 });
 
 Deno.test("a subscriber that resumes at a deposed leader gets no gap and no repeat", async () => {
@@ -49,10 +49,10 @@ Deno.test("a subscriber that resumes at a deposed leader gets no gap and no repe
   await Promise.all(others.map((node) => node.kill()));
   stale.goOn();
 
-  await using events = bus.subscribe("color", { ...REJECT, from: { after: id } });
+  await using events = bus.subscribe("color", { ...REJECT_ON_LOSS, from: { after: id } });
   await assert.rejects(NatsBus.open(stale.url()), /no leader|unavailable|does not answer/);
   await Promise.all(others.map((node) => node.restart()));
-  assert.deepEqual(await textsOf(events, 1), ["blue"]);
+  assert.deepEqual(await takeTexts(events, 1), ["blue"]);
 });
 
 Deno.test("a worker that joins without a quorum waits for one, and retries a job on two nodes", async () => {

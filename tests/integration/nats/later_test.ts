@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { NatsBus } from "../../../lib/backends/nats/mod.ts";
 import { until, within } from "../../support/deadline.ts";
 import { ollie } from "../../support/ollie.ts";
-import { storedTexts, textsOf } from "../../support/reading.ts";
+import { storedTexts, takeTexts } from "../../support/reading.ts";
 import { cancelWhenDue } from "./delayed_races.ts";
 import { NatsServer } from "./nats_server.ts";
 
@@ -27,7 +27,7 @@ Deno.test("delayed events on NATS are published when a killed server is back", a
   await server.kill();
   await until("the moment", () => Date.now() > due);
   await server.restart();
-  assert.deepEqual(await textsOf(events, 1), ["1"]);
+  assert.deepEqual(await takeTexts(events, 1), ["1"]);
 });
 
 Deno.test("events can be delayed on NATS after an operator has removed their stream", async () => {
@@ -36,7 +36,7 @@ Deno.test("events can be delayed on NATS after an operator has removed their str
   await using events = bus.subscribe("n");
   await events.ready;
   await bus.publish("n", "before", soon());
-  assert.deepEqual(await textsOf(events, 1), ["before"]);
+  assert.deepEqual(await takeTexts(events, 1), ["before"]);
   const { id } = await bus.publish("n", "lost", { due: FAR });
   await server.administer(({ streams }) => streams.delete("EVENTS-later"));
   assert.deepEqual(await bus.later?.list(), []);
@@ -44,7 +44,7 @@ Deno.test("events can be delayed on NATS after an operator has removed their str
   const next = await within(bus.publish("n", "1", { due: FAR }), "the acknowledgement", 60_000);
   assert.deepEqual((await bus.later?.list())?.map(({ id }) => id), [next.id]);
   await bus.publish("n", "after", soon());
-  assert.deepEqual(await textsOf(events, 1), ["after"]);
+  assert.deepEqual(await takeTexts(events, 1), ["after"]);
 });
 
 Deno.test("a bus on NATS that closes has stored its first delayed event", async () => {
@@ -69,7 +69,7 @@ Deno.test("a delayed event beyond the stream's limit is refused at once, or wait
     await streams.update("EVENTS", { max_msg_size: -1 });
   });
   await using events = bus.subscribe("large", { from: "start" });
-  assert.deepEqual(await textsOf(events, 1), ["x".repeat(5000)]);
+  assert.deepEqual(await takeTexts(events, 1), ["x".repeat(5000)]);
 });
 
 Deno.test("NATS does not repeat a delayed event after a purge and a restart", async () => {
@@ -97,7 +97,7 @@ Deno.test("a recurring event on NATS is replaced, published, listed and cancelle
   await bus.publish("n", "old", { ...options, cron: "0 3 29 feb *", headers: { retain: "true" } });
   const { id } = await bus.publish("n", "new", { ...options, cron: "* * * * * 1-7" });
   await using events = bus.subscribe("n", { from: "start" });
-  assert.deepEqual(await textsOf(events, 2), ["new", "new"]);
+  assert.deepEqual(await takeTexts(events, 2), ["new", "new"]);
   const listed = await bus.later?.list();
   assert.deepEqual(listed?.map((one) => [one.id, one.cron, one.timeZone]), [[id, "* * * * * 1-7", "Europe/Berlin"]]);
   const { code, stderr } = await ollie(["later", "cancel", server.url(), "key"]);

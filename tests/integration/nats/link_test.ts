@@ -5,7 +5,7 @@ import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
 import { HubBus, serveHub } from "../../../lib/hub/mod.ts";
 import { NinepBus, serveNinep } from "../../../lib/ninep/mod.ts";
 import { link } from "../../../mod.ts";
-import { REJECT, take } from "../../support/reading.ts";
+import { REJECT_ON_LOSS, take } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { NatsServer } from "./nats_server.ts";
 
@@ -18,7 +18,7 @@ Deno.test("links to a stream and on to a directory keep times and headers", asyn
   const headers = { "content-type": "text/plain" };
   const time = "2020-01-01T00:00:00.000000001Z";
   await source.publish("a", "1", { headers, time });
-  const copied = target.subscribe(">", REJECT);
+  const copied = target.subscribe(">", REJECT_ON_LOSS);
   await copied.ready;
   await using _first = await link(source, stream, { cursor: `${directory.path}/first` });
   await using _second = await link(stream, target, { cursor: `${directory.path}/second` });
@@ -38,7 +38,7 @@ Deno.test("links that read a stream through a hub or a 9P server keep the times 
   await stream.publish("a", "1", { time });
   for (const [name, client] of Object.entries({ hubClient, ninepClient })) {
     await using target = new DirectoryBus(`${directory.path}/${name}`);
-    await using copied = target.subscribe(">", REJECT);
+    await using copied = target.subscribe(">", REJECT_ON_LOSS);
     await copied.ready;
     await using _link = await link(client, target, { cursor: `${directory.path}/${name}-cursor` });
     assert.equal((await take(copied, 1))[0].time, time);

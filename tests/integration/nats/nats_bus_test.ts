@@ -5,7 +5,7 @@ import type { NatsOptions } from "../../../lib/backends/nats/options.ts";
 import { OversizedEventError } from "../../../lib/bus/mod.ts";
 import { BusError, type BusEvent, FilterError, SlowConsumerError, TopicError } from "../../../mod.ts";
 import { within } from "../../support/deadline.ts";
-import { payloadsOf, REJECT, take, textsOf } from "../../support/reading.ts";
+import { decodePayloads, REJECT_ON_LOSS, take, takeTexts } from "../../support/reading.ts";
 import { NatsServer } from "./nats_server.ts";
 import { testOnNats } from "./test_on_nats.ts";
 import assert from "node:assert/strict";
@@ -20,19 +20,19 @@ function testBoth(name: string, run: (bus: NatsBus, server: NatsServer, options:
 }
 
 testBoth("each subscriber receives the events that match, once, in order", async (bus, server, options) => {
-  const all = bus.subscribe(">", REJECT);
-  const some = bus.subscribe(["color", "*", "c.*"], REJECT);
-  const colors = bus.subscribe("color", REJECT);
-  const overlapping = bus.subscribe(["c.*", "*.d", "message:*"], REJECT);
-  const nothing = bus.subscribe([], REJECT);
+  const all = bus.subscribe(">", REJECT_ON_LOSS);
+  const some = bus.subscribe(["color", "*", "c.*"], REJECT_ON_LOSS);
+  const colors = bus.subscribe("color", REJECT_ON_LOSS);
+  const overlapping = bus.subscribe(["c.*", "*.d", "message:*"], REJECT_ON_LOSS);
+  const nothing = bus.subscribe([], REJECT_ON_LOSS);
   await Promise.all([all.ready, some.ready, colors.ready, overlapping.ready, nothing.ready]);
   await using other = new NatsBus(server.url(), options);
   const events = [["color", "red"], ["number", "one"], ["message:5", "hi"], ["color", "blue"], ["c.d", "x"]] as const;
   for (const [topic, payload] of events) await other.publish(topic, payload);
-  assert.deepEqual(await textsOf(all, 5), ["red", "one", "hi", "blue", "x"]);
-  assert.deepEqual(await textsOf(some, 5), ["red", "one", "hi", "blue", "x"]);
-  assert.deepEqual(await textsOf(colors, 2), ["red", "blue"]);
-  assert.deepEqual(await textsOf(overlapping, 2), ["hi", "x"]);
+  assert.deepEqual(await takeTexts(all, 5), ["red", "one", "hi", "blue", "x"]);
+  assert.deepEqual(await takeTexts(some, 5), ["red", "one", "hi", "blue", "x"]);
+  assert.deepEqual(await takeTexts(colors, 2), ["red", "blue"]);
+  assert.deepEqual(await takeTexts(overlapping, 2), ["hi", "x"]);
 });
 
 for (const [kind, options] of KINDS) {
@@ -42,14 +42,14 @@ for (const [kind, options] of KINDS) {
       config: "max_payload: 33554432\nmax_pending: 67108864",
     });
     await using bus = new NatsBus(server.url(), options);
-    const live = bus.subscribe(">", REJECT);
-    const others = bus.subscribe("small", REJECT);
+    const live = bus.subscribe(">", REJECT_ON_LOSS);
+    const others = bus.subscribe("small", REJECT_ON_LOSS);
     await Promise.all([live.ready, others.ready]);
     const nats = await server.connect();
     nats.publish("ollie.large", new Uint8Array(20_000_000));
     nats.publish("ollie.small", "next");
     await nats.flush();
-    const past = options.stream === undefined ? [] : [bus.subscribe(">", { ...REJECT, from: "start" })];
+    const past = options.stream === undefined ? [] : [bus.subscribe(">", { ...REJECT_ON_LOSS, from: "start" })];
     for (const events of [live, ...past]) {
       await assert.rejects(within(events.next(), "the report"), (error) => {
         assert(error instanceof OversizedEventError);
@@ -57,9 +57,9 @@ for (const [kind, options] of KINDS) {
         assert.match(error.message, /its payload has 20000000 bytes, and 10485760 are allowed/);
         return true;
       });
-      assert.deepEqual(await textsOf(events, 1), ["next"]);
+      assert.deepEqual(await takeTexts(events, 1), ["next"]);
     }
-    assert.deepEqual(await textsOf(others, 1), ["next"]);
+    assert.deepEqual(await takeTexts(others, 1), ["next"]);
     await nats.close();
   });
 }
@@ -68,8 +68,8 @@ testBoth(
   "all subscribers receive the same event, with the id and the time that its publisher received",
   async (bus, server, options) => {
     await using other = new NatsBus(server.url(), options);
-    const here = bus.subscribe(">", REJECT);
-    const there = other.subscribe("a.>", REJECT);
+    const here = bus.subscribe(">", REJECT_ON_LOSS);
+    const there = other.subscribe("a.>", REJECT_ON_LOSS);
     await Promise.all([here.ready, there.ready]);
     const payload = Uint8Array.of(0, 255, 10, 13);
     const published = await bus.publish("a.é/50%", payload);
@@ -85,7 +85,7 @@ testBoth(
 );
 
 testBoth("property: every topic and every payload arrives unchanged", async (bus) => {
-  const events = bus.subscribe(">", REJECT);
+  const events = bus.subscribe(">", REJECT_ON_LOSS);
   await events.ready;
   const segment = fc.oneof(
     fc.constantFrom("*a", "a>", ">>", "%", "%2A", "a:*b", "$x", "_y", "é", "名前", "a/b"),
@@ -99,7 +99,7 @@ testBoth("property: every topic and every payload arrives unchanged", async (bus
       const [event] = await take(events, 1);
       assert.deepEqual({ ...event }, { id, time, topic, payload });
       // The topic is a filter that matches itself.
-      const exact = bus.subscribe(topic, REJECT);
+      const exact = bus.subscribe(topic, REJECT_ON_LOSS);
       await exact.ready;
       await bus.publish(topic, "again");
       assert.deepEqual((await take(exact, 1)).map((event) => event.topic), [topic]);
@@ -111,14 +111,14 @@ testBoth("property: every topic and every payload arrives unchanged", async (bus
 });
 
 testBoth("an aborted signal leaves nothing behind, even before there is a connection", async (bus) => {
-  const already = bus.subscribe(">", { ...REJECT, signal: AbortSignal.abort() });
+  const already = bus.subscribe(">", { ...REJECT_ON_LOSS, signal: AbortSignal.abort() });
   assert.deepEqual(await within(already.next(), "the end"), { done: true, value: undefined });
   await already.ready;
 });
 
 testBoth("invalid input is refused with the reason", async (bus, server) => {
   await assert.rejects(bus.publish("a..b", ""), TopicError);
-  assert.throws(() => bus.subscribe(["a", "b..c"], REJECT), FilterError);
+  assert.throws(() => bus.subscribe(["a", "b..c"], REJECT_ON_LOSS), FilterError);
   await assert.rejects(
     bus.publish("a", new Uint8Array(1024 * 1024)),
     (error) => error instanceof BusError && /1048576 bytes: .* takes at most 1048576/.test(error.message),
@@ -126,7 +126,11 @@ testBoth("invalid input is refused with the reason", async (bus, server) => {
   await bus.publish("a", new Uint8Array(1024 * 1024 - 100));
   const lost = new NatsBus(`nats://me:hunter2@127.0.0.1:1/x`);
   for (
-    const wanted of [lost.publish("a", ""), lost.subscribe(">", REJECT).ready, lost.subscribe(">", REJECT).next()]
+    const wanted of [
+      lost.publish("a", ""),
+      lost.subscribe(">", REJECT_ON_LOSS).ready,
+      lost.subscribe(">", REJECT_ON_LOSS).next(),
+    ]
   ) {
     await assert.rejects(
       wanted,
@@ -146,11 +150,11 @@ testOnNats(
   async (bus) => {
     for (const from of ["start", { after: "1-a" }, { last: 1 }] as const) {
       await assert.rejects(
-        bus.subscribe(">", { ...REJECT, from }).next(),
+        bus.subscribe(">", { ...REJECT_ON_LOSS, from }).next(),
         (error) => error instanceof BusError && /--create-stream/.test(error.message),
       );
     }
-    const now = bus.subscribe(">", { ...REJECT, resumable: true });
+    const now = bus.subscribe(">", { ...REJECT_ON_LOSS, resumable: true });
     await now.ready;
     assert.equal(now.position, undefined);
   },
@@ -159,8 +163,8 @@ testOnNats(
 testOnNats("a slow reader receives the queued events, then an error, and does not delay others", {
   maxQueueBytes: 100_000,
 }, async (bus) => {
-  const slow = bus.subscribe(">", REJECT);
-  const fast = bus.subscribe(">", REJECT);
+  const slow = bus.subscribe(">", REJECT_ON_LOSS);
+  const fast = bus.subscribe(">", REJECT_ON_LOSS);
   await Promise.all([slow.ready, fast.ready]);
   for (let i = 0; i < 200; i++) {
     await bus.publish("a", new Uint8Array(1000));
@@ -184,15 +188,15 @@ testOnNats(
     await using other = new NatsBus(server.url(), STREAM);
     for (const reader of [bus, other]) {
       const [start, now, after] = [
-        reader.subscribe(">", { ...REJECT, from: "start" }),
-        reader.subscribe(">", REJECT),
-        reader.subscribe(["n", "n.*"], { ...REJECT, from: { after: ids[1] } }),
+        reader.subscribe(">", { ...REJECT_ON_LOSS, from: "start" }),
+        reader.subscribe(">", REJECT_ON_LOSS),
+        reader.subscribe(["n", "n.*"], { ...REJECT_ON_LOSS, from: { after: ids[1] } }),
       ];
       await Promise.all([start.ready, now.ready, after.ready]);
       const { id } = await bus.publish("n", "4");
-      assert.deepEqual((await textsOf(start, 4)).slice(0, 3), ["1", "2", "3"]);
+      assert.deepEqual((await takeTexts(start, 4)).slice(0, 3), ["1", "2", "3"]);
       assert.deepEqual((await take(now, 1)).map((event) => event.id), [id]);
-      assert.equal((await textsOf(after, 1))[0], "3");
+      assert.equal((await takeTexts(after, 1))[0], "3");
       for (const subscription of [start, now, after]) await subscription.return();
     }
   },
@@ -217,19 +221,19 @@ testOnNats("a subscription from the last N events returns N that match, however 
       [">", 0, []],
     ] as const
   ) {
-    const events = bus.subscribe(filter, { ...REJECT, from: { last } });
+    const events = bus.subscribe(filter, { ...REJECT_ON_LOSS, from: { last } });
     await events.ready;
-    assert.deepEqual(await textsOf(events, expected.length), expected, `the last ${last} of ${filter}`);
+    assert.deepEqual(await takeTexts(events, expected.length), expected, `the last ${last} of ${filter}`);
     await events.return();
   }
-  const events = bus.subscribe("rare:*", { ...REJECT, from: { last: 1 } });
+  const events = bus.subscribe("rare:*", { ...REJECT_ON_LOSS, from: { last: 1 } });
   await events.ready;
   await bus.publish("rare:2", "new");
-  assert.deepEqual(await textsOf(events, 2), ["2007", "new"]);
-  const none = bus.subscribe("none", { ...REJECT, from: { last: 5 } });
+  assert.deepEqual(await takeTexts(events, 2), ["2007", "new"]);
+  const none = bus.subscribe("none", { ...REJECT_ON_LOSS, from: { last: 5 } });
   await none.ready;
   await bus.publish("none", "new");
-  assert.deepEqual(await textsOf(none, 1), ["new"]);
+  assert.deepEqual(await takeTexts(none, 1), ["new"]);
 });
 
 testOnNats(
@@ -237,7 +241,7 @@ testOnNats(
   STREAM,
   async (bus, server) => {
     // The first event creates the stream.
-    await bus.subscribe(">", REJECT).ready;
+    await bus.subscribe(">", REJECT_ON_LOSS).ready;
     const nats = await server.connect();
     const times = ["10", "05", "30", "20", "40"];
     for (const second of times) {
@@ -247,11 +251,11 @@ testOnNats(
     }
     await nats.flush();
     await nats.close();
-    const events = await take(bus.subscribe(">", { ...REJECT, from: "start" }), times.length);
+    const events = await take(bus.subscribe(">", { ...REJECT_ON_LOSS, from: "start" }), times.length);
     assert.deepEqual(events.map(({ time }) => time.slice(17, 19)), times);
     for (const [at, { id }] of events.entries()) {
-      const rest = bus.subscribe(">", { ...REJECT, from: { after: id }, until: "now" });
-      assert.deepEqual(await textsOf(rest, Infinity), times.slice(at + 1));
+      const rest = bus.subscribe(">", { ...REJECT_ON_LOSS, from: { after: id }, until: "now" });
+      assert.deepEqual(await takeTexts(rest, Infinity), times.slice(at + 1));
     }
   },
 );
@@ -261,12 +265,12 @@ testOnNats(
   STREAM,
   async (bus) => {
     assert.throws(
-      () => bus.subscribe(">", { ...REJECT, from: { after: "x" } }),
+      () => bus.subscribe(">", { ...REJECT_ON_LOSS, from: { after: "x" } }),
       /"x" is not the id of an event in a stream/,
     );
     const { id } = await bus.publish("a", "1");
     for (const after of ["7-abc", id.replace(/^\d+/, "4000")]) {
-      const events = bus.subscribe(">", { ...REJECT, from: { after } });
+      const events = bus.subscribe(">", { ...REJECT_ON_LOSS, from: { after } });
       await events.ready;
       await assert.rejects(
         events.next(),
@@ -274,7 +278,7 @@ testOnNats(
       );
       await bus.publish("a", "next");
       // After an id from an unknown stream, the subscription continues from the start.
-      assert.equal((await textsOf(events, 1))[0], after === "7-abc" ? "1" : "next");
+      assert.equal((await takeTexts(events, 1))[0], after === "7-abc" ? "1" : "next");
       await events.return();
     }
   },
@@ -313,7 +317,7 @@ Deno.test("a bus needs a stream that exists and stores its subjects", async () =
   }
   // A stream may store more subjects than those of the bus.
   await using deeper = new NatsBus(server.url("ollie.deeper"), { stream: "EVENTS" });
-  const events = deeper.subscribe(">", { ...REJECT, from: "start" });
+  const events = deeper.subscribe(">", { ...REJECT_ON_LOSS, from: "start" });
   await deeper.publish("b", "deep");
   assert.deepEqual((await take(events, 1)).map(({ topic }) => topic), ["b"]);
 });
@@ -324,7 +328,7 @@ testBoth(
   "other NATS clients receive what the bus publishes, and the bus what they publish",
   async (bus, server, options) => {
     const nats = await server.connect();
-    const events = bus.subscribe(">", REJECT);
+    const events = bus.subscribe(">", REJECT_ON_LOSS);
     await events.ready;
     const marked = headers();
     marked.set("Nats-Msg-Id", "their own");
@@ -334,11 +338,11 @@ testBoth(
     nats.publish("ollie.message.sent:5", "hi");
     const came = await take(events, 3);
     assert.deepEqual(came.map(({ topic }) => topic), ["color", "color.50%", "message.sent:5"]);
-    assert.deepEqual(payloadsOf(came), ["red", "blue", "hi"]);
+    assert.deepEqual(decodePayloads(came), ["red", "blue", "hi"]);
     assert.equal(new Set(came.map(({ id }) => id)).size, 3);
     for (const { time } of came) assert(Math.abs(Date.parse(time) - Date.now()) < 60_000, time);
 
-    const heard = nats.subscribe("ollie.>", { ...REJECT, max: 1 });
+    const heard = nats.subscribe("ollie.>", { ...REJECT_ON_LOSS, max: 1 });
     await nats.flush();
     const { time } = await bus.publish("number", "one");
     for await (const message of heard) {
@@ -362,21 +366,24 @@ testOnNats(
     const manager = await jetstreamManager(nats);
     const consumers = async () => (await manager.streams.info("EVENTS")).state.consumer_count;
     for (let i = 0; i < 100; i++) await bus.publish(`n.${i}`, "");
-    const all = bus.subscribe(">", REJECT);
+    const all = bus.subscribe(">", REJECT_ON_LOSS);
     await all.ready;
-    const past = Array.from({ length: 300 }, (_, i) => bus.subscribe(`n.${i % 100}`, { ...REJECT, from: "start" }));
+    const past = Array.from(
+      { length: 300 },
+      (_, i) => bus.subscribe(`n.${i % 100}`, { ...REJECT_ON_LOSS, from: "start" }),
+    );
     assert.deepEqual(
       (await Promise.all(past.map((events) => take(events, 1)))).map(([{ topic }]) => topic).slice(0, 2),
       ["n.0", "n.1"],
     );
     await bus.publish("n.0", "new");
-    await textsOf(past[0], 1);
-    await textsOf(all, 1);
-    const others = Array.from({ length: 100 }, (_, i) => bus.subscribe(`x.${i}`, REJECT));
+    await takeTexts(past[0], 1);
+    await takeTexts(all, 1);
+    const others = Array.from({ length: 100 }, (_, i) => bus.subscribe(`x.${i}`, REJECT_ON_LOSS));
     await Promise.all(others.map(({ ready }) => ready));
     assert.equal(await consumers(), 1);
     for (const subscription of [...past, ...others, all]) await subscription.return();
-    const narrow = Array.from({ length: 100 }, (_, i) => bus.subscribe(`x.${i}`, REJECT));
+    const narrow = Array.from({ length: 100 }, (_, i) => bus.subscribe(`x.${i}`, REJECT_ON_LOSS));
     await Promise.all(narrow.map(({ ready }) => ready));
     assert((await consumers()) <= 17, `${await consumers()} consumers`);
     await nats.close();
@@ -390,6 +397,6 @@ Deno.test("all of many clients that create a stream at the same time can use it"
     await bus.publish("n", `${i}`);
   }));
   await using bus = new NatsBus(server.url(), { stream: "EVENTS" });
-  await using events = bus.subscribe("n", { ...REJECT, from: "start" });
-  assert.deepEqual((await textsOf(events, 20)).sort(), Array.from({ length: 20 }, (_, i) => `${i}`).sort());
+  await using events = bus.subscribe("n", { ...REJECT_ON_LOSS, from: "start" });
+  assert.deepEqual((await takeTexts(events, 20)).sort(), Array.from({ length: 20 }, (_, i) => `${i}`).sort());
 });

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
 import type { GapError } from "../../../mod.ts";
 import { within } from "../../support/deadline.ts";
-import { textsOf } from "../../support/reading.ts";
+import { takeTexts } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { NatsServer } from "./nats_server.ts";
 
@@ -68,8 +68,8 @@ Deno.test("a subscriber gets a gap error if the stream has other events than tho
     await copy(store, backup);
     await server.restart();
     for (const text of ["2", "3"]) await publisher.publish("n", text);
-    assert.deepEqual(await textsOf(events, 3), ["1", "2", "3"]);
-    assert.deepEqual(await textsOf(publisher.subscribe("n", { from: "start", until: "now", cursor }), 4), [
+    assert.deepEqual(await takeTexts(events, 3), ["1", "2", "3"]);
+    assert.deepEqual(await takeTexts(publisher.subscribe("n", { from: "start", until: "now", cursor }), 4), [
       "1",
       "2",
       "3",
@@ -84,11 +84,11 @@ Deno.test("a subscriber gets a gap error if the stream has other events than tho
   // These have the numbers of the lost events, and more.
   for (const text of ["4", "5", "6"]) await publisher.publish("n", text);
   gate.isOpen = true;
-  assert.deepEqual(await within(textsOf(events, 1), "an event"), ["6"]);
+  assert.deepEqual(await within(takeTexts(events, 1), "an event"), ["6"]);
   assert.equal(errors.length, 1);
   // A subscriber that resumes gets one, too.
   await publisher.publish("n", "7");
-  assert.deepEqual(await textsOf(publisher.subscribe("n", { until: "now", cursor, onGap }), 4), ["6", "7"]);
+  assert.deepEqual(await takeTexts(publisher.subscribe("n", { until: "now", cursor, onGap }), 4), ["6", "7"]);
   assert.equal(errors.length, 2);
 });
 
@@ -103,11 +103,11 @@ Deno.test("a subscriber gets no gap error if its server comes back with all even
   other.publish("ollie.n", "1");
   await other.flush();
   await other.close();
-  assert.deepEqual(await textsOf(events, 1), ["1"]);
+  assert.deepEqual(await takeTexts(events, 1), ["1"]);
   await server.kill();
   await server.restart();
   await bus.publish("n", "2");
-  assert.deepEqual(await textsOf(events, 1), ["2"]);
+  assert.deepEqual(await takeTexts(events, 1), ["2"]);
   assert.equal(errors.length, 0);
 });
 
@@ -131,5 +131,5 @@ Deno.test("a new subscription misses no event after its server has lost the last
   await events.ready;
   await using publisher = new NatsBus(server.url(), STREAM);
   for (const text of ["4", "5"]) await publisher.publish("n", text);
-  assert.deepEqual(await textsOf(events, 2), ["4", "5"]);
+  assert.deepEqual(await takeTexts(events, 2), ["4", "5"]);
 });

@@ -8,7 +8,7 @@ import { compileFilters } from "../../../lib/filter/filter.ts";
 import { formatEpochMs, parseEpochMs } from "../../../lib/time/clock.ts";
 import type { Bus, BusEvent, Published, SubscribeOptions } from "../../../mod.ts";
 import { until, within } from "../../support/deadline.ts";
-import { payloadsOf, REJECT, take, textsOf } from "../../support/reading.ts";
+import { decodePayloads, REJECT_ON_LOSS, take, takeTexts } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { testOnNats } from "./test_on_nats.ts";
 
@@ -26,7 +26,7 @@ async function publishAll(bus: Bus, ...events: string[]): Promise<Published[]> {
 
 /** Reads a subscription until it ends. */
 async function readAll(bus: Bus, filter: string | readonly string[], options: SubscribeOptions): Promise<BusEvent[]> {
-  return await take(bus.subscribe(filter, { ...REJECT, ...options }), Infinity);
+  return await take(bus.subscribe(filter, { ...REJECT_ON_LOSS, ...options }), Infinity);
 }
 
 async function allTexts(
@@ -34,7 +34,7 @@ async function allTexts(
   filter: string | readonly string[],
   options: SubscribeOptions,
 ): Promise<(string | undefined)[]> {
-  return payloadsOf(await readAll(bus, filter, options));
+  return decodePayloads(await readAll(bus, filter, options));
 }
 
 testOnNats(
@@ -42,10 +42,10 @@ testOnNats(
   STREAM,
   async (bus) => {
     await publishAll(bus, "a=1", "b=2", "a=3", "c.d=4", "b=5", "a=6");
-    const events = bus.subscribe(">", { ...REJECT, from: "latest" });
+    const events = bus.subscribe(">", { ...REJECT_ON_LOSS, from: "latest" });
     await events.ready;
     await publishAll(bus, "b=7", "e=8");
-    assert.deepEqual(await textsOf(events, 5), ["4", "5", "6", "7", "8"]);
+    assert.deepEqual(await takeTexts(events, 5), ["4", "5", "6", "7", "8"]);
   },
 );
 
@@ -114,7 +114,7 @@ testOnNats(
     // The subscription reads 64 events, and then 2000 at a time. It reads ahead, so publish before it has read all.
     const others = Array.from({ length: 2100 }, (_, i) => `t.${i}`);
     await publishAll(bus, ...others.map((topic) => `${topic}=`), "last=1");
-    await using events = bus.subscribe(">", { ...REJECT, from: "latest", until: "now" });
+    await using events = bus.subscribe(">", { ...REJECT_ON_LOSS, from: "latest", until: "now" });
     const first = await take(events, 1);
     await publishAll(bus, "last=2", ...others.map((topic) => `${topic}=`), "last=3");
     const all = [...first, ...await take(events, Infinity)].map(({ topic }) => topic);
@@ -131,10 +131,10 @@ testOnNats("the latest events are complete, however long they are", STREAM, asyn
 
 testOnNats("a subscription to the latest events of an empty stream returns the first live one", STREAM, async (bus) => {
   assert.deepEqual(await allTexts(bus, ">", { from: "latest", until: "now" }), []);
-  const events = bus.subscribe("a", { ...REJECT, from: "latest" });
+  const events = bus.subscribe("a", { ...REJECT_ON_LOSS, from: "latest" });
   await events.ready;
   await publishAll(bus, "b=1", "a=2");
-  assert.deepEqual(await textsOf(events, 1), ["2"]);
+  assert.deepEqual(await takeTexts(events, 1), ["2"]);
 });
 
 testOnNats("a subscription since a time returns the events dated from it on, then live ones", STREAM, async (bus) => {
@@ -147,12 +147,12 @@ testOnNats("a subscription since a time returns the events dated from it on, the
   assert.deepEqual(await past(">", "1970-01-01T00:00Z"), ["1", "2", "3", "4"]);
   assert.deepEqual(await past(">", "2970-01-01T00:00Z"), []);
   const live = ["a", "none"].map((filter) => {
-    return bus.subscribe([filter, "live"], { ...REJECT, from: { since: published[3].time } });
+    return bus.subscribe([filter, "live"], { ...REJECT_ON_LOSS, from: { since: published[3].time } });
   });
   await Promise.all(live.map(({ ready }) => ready));
   await publishAll(bus, "live=5");
-  assert.deepEqual(await textsOf(live[0], 2), ["4", "5"]);
-  assert.deepEqual(await textsOf(live[1], 1), ["5"]);
+  assert.deepEqual(await takeTexts(live[0], 2), ["4", "5"]);
+  assert.deepEqual(await takeTexts(live[1], 1), ["5"]);
 });
 
 testOnNats("events since a time are found even if the server's clock is behind", STREAM, async (bus, server) => {
@@ -184,9 +184,9 @@ testOnNats("a subscription until now ends after the stored events while others a
   const now = await readAll(bus, ">", { until: "now" });
   isDone = true;
   await publishing;
-  assert.deepEqual(payloadsOf(stored.slice(0, 3)), ["1", "2", "later 1"]);
+  assert.deepEqual(decodePayloads(stored.slice(0, 3)), ["1", "2", "later 1"]);
   assert(stored.length < count, `${stored.length} of ${count}`);
-  assert.deepEqual([none, payloadsOf(last), now], [[], ["3"], []]);
+  assert.deepEqual([none, decodePayloads(last), now], [[], ["3"], []]);
 });
 
 testOnNats("a subscription until a time in the past ends after the events dated before it", STREAM, async (bus) => {
@@ -203,12 +203,12 @@ testOnNats("a subscription until a time in the past ends after the events dated 
 for (const [kind, options] of [["with a stream", STREAM], ["without a stream", {}]] as const) {
   testOnNats(`a subscription until a time in the future ends then, ${kind}`, options, async (bus) => {
     const before = formatEpochMs(Date.now() + 500);
-    const events = bus.subscribe("a", { ...REJECT, until: { before } });
+    const events = bus.subscribe("a", { ...REJECT_ON_LOSS, until: { before } });
     await events.ready;
     await publishAll(bus, "a=1", "b=2", "a=3");
     const all = await take(events, Infinity);
-    assert.deepEqual(payloadsOf(all.filter(({ time }) => time < before)), payloadsOf(all));
-    assert.deepEqual(payloadsOf(all), ["1", "3"].slice(0, all.length));
+    assert.deepEqual(decodePayloads(all.filter(({ time }) => time < before)), decodePayloads(all));
+    assert.deepEqual(decodePayloads(all), ["1", "3"].slice(0, all.length));
     assert(Date.now() >= parseEpochMs(before));
   });
 }
@@ -242,9 +242,9 @@ testOnNats(
     const cursor = `${directory.path}/cursor`;
     await publishAll(bus, "a=1", "a=2", "b=3", "a=4", "a=5");
     const run = async (expected: readonly string[], ...handled: readonly string[]) => {
-      await using subscription = bus.subscribe("a", { ...REJECT, cursor, ack: "manual", until: "now" });
+      await using subscription = bus.subscribe("a", { ...REJECT_ON_LOSS, cursor, ack: "manual", until: "now" });
       const events = await take(subscription, Infinity);
-      assert.deepEqual(payloadsOf(events), expected);
+      assert.deepEqual(decodePayloads(events), expected);
       for (const event of events) if (handled.includes(event.text())) await event.ack();
     };
     await run(["1", "2", "4", "5"], "2", "5");
@@ -321,7 +321,7 @@ function testProperty<Read>(
 }
 
 async function readSome(bus: Bus, filter: string, from: SubscribeOptions["from"]): Promise<BusEvent[]> {
-  await using subscription = bus.subscribe(filter, { ...REJECT, from });
+  await using subscription = bus.subscribe(filter, { ...REJECT_ON_LOSS, from });
   return await take(subscription, 30);
 }
 

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
 import { BusError } from "../../../mod.ts";
 import { within } from "../../support/deadline.ts";
-import { REJECT, take } from "../../support/reading.ts";
+import { REJECT_ON_LOSS, take } from "../../support/reading.ts";
 import { NatsServer } from "./nats_server.ts";
 
 const documentation = Deno.readTextFileSync(new URL("../../../docs/reference/nats.md", import.meta.url));
@@ -25,13 +25,13 @@ async function tryWith(permissions: string, run: (bus: NatsBus, server: NatsServ
 
 /** Publishes and subscribes. */
 async function useEvents(bus: NatsBus): Promise<void> {
-  const live = bus.subscribe(">", { ...REJECT, from: "start" });
+  const live = bus.subscribe(">", { ...REJECT_ON_LOSS, from: "start" });
   const { id, time } = await bus.publish("a", "2", { deduplicationId: "x" });
   assert.deepEqual(await bus.publish("a", "3", { deduplicationId: "x" }), { id, time });
   assert.deepEqual((await take(live, 2)).map((event) => event.text()), ["1", "2"]);
   for (const filter of ["a", ">"]) {
     for (const from of ["latest", { last: 1 }, { since: time }] as const) {
-      const events = await take(bus.subscribe(filter, { ...REJECT, from, until: "now" }), Infinity);
+      const events = await take(bus.subscribe(filter, { ...REJECT_ON_LOSS, from, until: "now" }), Infinity);
       assert.deepEqual(events.map((event) => event.id), [id]);
     }
   }

@@ -5,7 +5,7 @@ import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
 import { HubBus, serveHub } from "../../../lib/hub/mod.ts";
 import { serveNtfy } from "../../../lib/ntfy/mod.ts";
 import { type Bus, openBus, RefusedEventError } from "../../../mod.ts";
-import { payloadsOf, REJECT, take, takeJob, textsOf } from "../../support/reading.ts";
+import { decodePayloads, REJECT_ON_LOSS, take, takeJob, takeTexts } from "../../support/reading.ts";
 import { NatsServer, type NatsServerOptions } from "./nats_server.ts";
 
 const FAR = "2999-12-24";
@@ -29,15 +29,15 @@ function addStream(server: NatsServer, name: string, subject: string, more: Part
 }
 
 async function storedTexts(bus: Bus): Promise<(string | undefined)[]> {
-  return payloadsOf(await take(bus.subscribe(">", { ...REJECT, from: "start", until: "now" }), Infinity));
+  return decodePayloads(await take(bus.subscribe(">", { ...REJECT_ON_LOSS, from: "start", until: "now" }), Infinity));
 }
 
 /** Checks that a bus passes on live events, and refuses a replay with a reason. */
 async function checkOnlyLive(bus: Bus, reason: RegExp): Promise<void> {
-  await using events = bus.subscribe(">", REJECT);
+  await using events = bus.subscribe(">", REJECT_ON_LOSS);
   await events.ready;
   await bus.publish("a.b", "live");
-  assert.deepEqual([await textsOf(events, 1), events.position], [["live"], undefined]);
+  assert.deepEqual([await takeTexts(events, 1), events.position], [["live"], undefined]);
   await assert.rejects(storedTexts(bus), reason);
 }
 
@@ -72,7 +72,7 @@ test("a bus finds a stream that also stores other prefixes", async (_, server) =
 test("the first subscription of a bus reads the stream that it found, with positions", async (_, server) => {
   await addStream(server, "EVENTS", "app.>");
   await using bus = await openBus(server.url("app"));
-  await using events = bus.subscribe("n", REJECT);
+  await using events = bus.subscribe("n", REJECT_ON_LOSS);
   const asked = [events.next(), events.next()];
   await events.ready;
   assert.notEqual(events.position, undefined);
@@ -97,10 +97,10 @@ test("a hub finds the stream, and joins its replay to live events", async (_, se
   await using hub = await serveHub(bus, { port: 0, dashboard: false });
   await using client = new HubBus(hub.url.replace("http", "ws"));
   await client.publish("n", "1");
-  await using events = client.subscribe("n", { ...REJECT, from: "start" });
-  assert.deepEqual(await textsOf(events, 1), ["1"]);
+  await using events = client.subscribe("n", { ...REJECT_ON_LOSS, from: "start" });
+  assert.deepEqual(await takeTexts(events, 1), ["1"]);
   const { id } = await client.publish("n", "2");
-  assert.deepEqual(await textsOf(events, 1), ["2"]);
+  assert.deepEqual(await takeTexts(events, 1), ["2"]);
   assert(events.position?.startsWith(id));
 });
 

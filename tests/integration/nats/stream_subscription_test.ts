@@ -5,7 +5,7 @@ import { StreamReplay } from "../../../lib/backends/nats/stream/replay.ts";
 import { HubBus, serveHub } from "../../../lib/hub/mod.ts";
 import { until } from "../../support/deadline.ts";
 import { freePort } from "../../support/ports.ts";
-import { REJECT, take, textsOf } from "../../support/reading.ts";
+import { REJECT_ON_LOSS, take, takeTexts } from "../../support/reading.ts";
 import { testOnNats } from "./test_on_nats.ts";
 
 const STREAM = { stream: "EVENTS", createStream: true } as const;
@@ -15,7 +15,7 @@ testOnNats(
   STREAM,
   async (bus) => {
     await bus.publish("a", "1");
-    const live = bus.subscribe("a", REJECT);
+    const live = bus.subscribe("a", REJECT_ON_LOSS);
     await live.ready;
     const { read } = StreamReplay.prototype;
     StreamReplay.prototype.read = async function (until) {
@@ -28,10 +28,10 @@ testOnNats(
       await take(live, 1);
       return { ...batch, isLast: false };
     };
-    const events = bus.subscribe("a", { ...REJECT, from: "start" });
+    const events = bus.subscribe("a", { ...REJECT_ON_LOSS, from: "start" });
     const [first] = await take(events, 1);
     await bus.publish("a", "3");
-    assert.deepEqual([first.text(), ...await textsOf(events, 1)], ["1", "2"]);
+    assert.deepEqual([first.text(), ...await takeTexts(events, 1)], ["1", "2"]);
   },
 );
 
@@ -47,10 +47,10 @@ for (const from of ["start", "latest"] as const) {
         NatsConnectionImpl.prototype.publish = publish;
         publish.call(this, options?.reply ?? "", "", { headers: headers(404, "No Messages") });
       };
-      const events = bus.subscribe(">", { ...REJECT, from });
+      const events = bus.subscribe(">", { ...REJECT_ON_LOSS, from });
       await events.ready;
       await bus.publish("b", "2");
-      assert.deepEqual(await textsOf(events, 2), ["1", "2"]);
+      assert.deepEqual(await takeTexts(events, 2), ["1", "2"]);
     },
   );
 }
@@ -63,20 +63,20 @@ testOnNats("a subscriber gets a retained event whose copy is still on its way", 
   marked.set("retain", "true");
   await other.request("ollie.lamp", "new", { headers: marked, timeout: 10_000 });
   await other.close();
-  await using events = bus.subscribe("lamp", { ...REJECT, from: "retained" });
+  await using events = bus.subscribe("lamp", { ...REJECT_ON_LOSS, from: "retained" });
   await events.ready;
   await bus.publish("lamp", "live");
-  assert.deepEqual(await textsOf(events, 2), ["new", "live"]);
+  assert.deepEqual(await takeTexts(events, 2), ["new", "live"]);
 });
 
 testOnNats("a subscription gets no gap at its end for removed events of other topics", STREAM, async (bus, server) => {
   await bus.publish("quiet", "old");
   const end = Date.now() + 500;
-  await using events = bus.subscribe("quiet", { ...REJECT, until: { before: new Date(end).toISOString() } });
+  await using events = bus.subscribe("quiet", { ...REJECT_ON_LOSS, until: { before: new Date(end).toISOString() } });
   await events.ready;
   for (const text of "123") await bus.publish("other", text);
   await server.administer(({ streams }) => streams.purge("EVENTS", { keep: 1 }));
-  assert.deepEqual(await textsOf(events, Infinity), []);
+  assert.deepEqual(await takeTexts(events, Infinity), []);
 });
 
 testOnNats("a replay at a hub in front of a restarted hub joins the live events", STREAM, async (bus) => {

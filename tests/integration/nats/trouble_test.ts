@@ -3,7 +3,7 @@ import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
 import { BusError, type BusEvent, GapError, type Subscription } from "../../../mod.ts";
 import { Switchboard } from "../../hub/switchboard.ts";
 import { within } from "../../support/deadline.ts";
-import { REJECT, take, textsOf } from "../../support/reading.ts";
+import { REJECT_ON_LOSS, take, takeTexts } from "../../support/reading.ts";
 import { NatsServer } from "./nats_server.ts";
 import assert from "node:assert/strict";
 
@@ -24,7 +24,7 @@ async function readUntil(last: string, subscription: Subscription): Promise<(str
   const got: (string | Error)[] = [];
   while (got.at(-1) !== last) {
     try {
-      got.push(...await textsOf(subscription, 1) as string[]);
+      got.push(...await takeTexts(subscription, 1) as string[]);
     } catch (error) {
       if (!(error instanceof GapError)) throw error;
       got.push(error);
@@ -40,7 +40,7 @@ testOnNats(
     const count = 20_000;
     await publisher.publish("n", "first");
     await using steady = new NatsBus(server.url(), STREAM);
-    const live = steady.subscribe("n", { ...REJECT, from: "start" });
+    const live = steady.subscribe("n", { ...REJECT_ON_LOSS, from: "start" });
 
     const reached = new Map<number, () => void>();
     let received = 0;
@@ -72,7 +72,10 @@ testOnNats(
         await using bus = new NatsBus(server.url(), { stream: "EVENTS" });
         const after = got.at(-1)?.id;
         try {
-          await using events = bus.subscribe(">", { ...REJECT, from: after === undefined ? "start" : { after } });
+          await using events = bus.subscribe(">", {
+            ...REJECT_ON_LOSS,
+            from: after === undefined ? "start" : { after },
+          });
           got.push(...await take(events, Math.min(3000, count + 1 - got.length)));
         } catch (error) {
           // The subscription began while the server was down.
@@ -104,10 +107,10 @@ testOnNats(
   async (server) => {
     await using bus = new NatsBus(server.url());
     await using other = new NatsBus(server.url());
-    const events = bus.subscribe(">", REJECT);
+    const events = bus.subscribe(">", REJECT_ON_LOSS);
     await events.ready;
     await other.publish("a", "1");
-    assert.deepEqual(await textsOf(events, 1), ["1"]);
+    assert.deepEqual(await takeTexts(events, 1), ["1"]);
     await server.kill();
     const next = events.next();
     const published = Promise.all(["2", "3"].map((payload) => bus.publish("a", payload)));
@@ -117,7 +120,7 @@ testOnNats(
       (error) => error instanceof GapError && /was away/.test(error.message),
     );
     await within(published, "the end of publishing");
-    assert.deepEqual((await textsOf(events, 2)).sort(), ["2", "3"]);
+    assert.deepEqual((await takeTexts(events, 2)).sort(), ["2", "3"]);
   },
 );
 
@@ -127,9 +130,9 @@ testOnNats(
     await using bus = new NatsBus(server.url(), STREAM);
     await using other = new NatsBus(server.url(), STREAM);
     const subscriptions = [
-      bus.subscribe(">", REJECT),
-      bus.subscribe("a.*", REJECT),
-      other.subscribe(["a.1", "b"], REJECT),
+      bus.subscribe(">", REJECT_ON_LOSS),
+      bus.subscribe("a.*", REJECT_ON_LOSS),
+      other.subscribe(["a.1", "b"], REJECT_ON_LOSS),
     ];
     await Promise.all(subscriptions.map(({ ready }) => ready));
     for (let round = 0; round < 3; round++) {
@@ -137,7 +140,7 @@ testOnNats(
       const published = other.publish("a.1", `${round}`);
       await server.restart();
       await within(published, "the end of publishing");
-      for (const subscription of subscriptions) assert.deepEqual(await textsOf(subscription, 1), [`${round}`]);
+      for (const subscription of subscriptions) assert.deepEqual(await takeTexts(subscription, 1), [`${round}`]);
     }
   },
 );
@@ -203,7 +206,7 @@ testOnNats(
     const kept = Array.from({ length: 100 }, (_, i) => `${900 + i}`);
     // Another bus object has no events in memory.
     await using reader = new NatsBus(server.url(), { stream: "EVENTS" });
-    const told = await readUntil("999", reader.subscribe(">", { ...REJECT, from: { after: ids[9] } }));
+    const told = await readUntil("999", reader.subscribe(">", { ...REJECT_ON_LOSS, from: { after: ids[9] } }));
     assert.deepEqual(told.slice(1), kept);
     assert(told[0] instanceof GapError);
     assert.match(
@@ -211,9 +214,12 @@ testOnNats(
       new RegExp(`events after "${ids[9]}" and up to "${ids[899]}" were removed before they were read`),
     );
     // A subscriber that has received all removed events, or asks for stored events only, gets no gap error.
-    assert.deepEqual(await readUntil("999", reader.subscribe("n", { ...REJECT, from: { after: ids[899] } })), kept);
-    assert.deepEqual(await readUntil("999", reader.subscribe("n", { ...REJECT, from: "start" })), kept);
-    assert.deepEqual(await readUntil("999", reader.subscribe("n", { ...REJECT, from: { last: 500 } })), kept);
+    assert.deepEqual(
+      await readUntil("999", reader.subscribe("n", { ...REJECT_ON_LOSS, from: { after: ids[899] } })),
+      kept,
+    );
+    assert.deepEqual(await readUntil("999", reader.subscribe("n", { ...REJECT_ON_LOSS, from: "start" })), kept);
+    assert.deepEqual(await readUntil("999", reader.subscribe("n", { ...REJECT_ON_LOSS, from: { last: 500 } })), kept);
   },
 );
 
@@ -222,8 +228,8 @@ testOnNats(
   async (server) => {
     await server.administer(({ streams }) => streams.add({ name: "EVENTS", subjects: ["ollie.>"], max_msgs: 2000 }));
     await using bus = new NatsBus(server.url(), { stream: "EVENTS" });
-    const slow = bus.subscribe(">", REJECT);
-    const fast = bus.subscribe(">", REJECT);
+    const slow = bus.subscribe(">", REJECT_ON_LOSS);
+    const fast = bus.subscribe(">", REJECT_ON_LOSS);
     await Promise.all([slow.ready, fast.ready]);
     const payload = new Uint8Array(10_000);
     const count = 10_000;
@@ -247,7 +253,7 @@ testOnNats(
       for (let i = 0; i < 12; i++) await bus.publish("n", `${i}`.padEnd(900_000));
     };
     const purge = () => server.administer(({ streams }) => streams.purge("EVENTS"));
-    await using live = bus.subscribe("n", REJECT);
+    await using live = bus.subscribe("n", REJECT_ON_LOSS);
     await live.ready;
     await publishAll();
     await purge();
@@ -255,7 +261,7 @@ testOnNats(
     await publishAll();
     const gaps: GapError[] = [];
     await using stored = bus.subscribe("n", { from: "start", until: "now", onGap: (gap) => gaps.push(gap) });
-    assert.deepEqual((await textsOf(stored, 1)).map(Number), [0]);
+    assert.deepEqual((await takeTexts(stored, 1)).map(Number), [0]);
     await purge();
     assert((await take(stored, 12)).length < 11);
     assert.equal(gaps.length, 1);
@@ -264,14 +270,14 @@ testOnNats(
 
 testOnNats("a slow subscriber loses nothing that the stream stores", async (server) => {
   await using bus = new NatsBus(server.url(), STREAM);
-  const slow = [bus.subscribe(">", REJECT), bus.subscribe("n.*", { ...REJECT, from: "start" })];
+  const slow = [bus.subscribe(">", REJECT_ON_LOSS), bus.subscribe("n.*", { ...REJECT_ON_LOSS, from: "start" })];
   await Promise.all(slow.map(({ ready }) => ready));
   const count = 6000;
   for (let sent = 0; sent < count; sent += 100) {
     await Promise.all(Array.from({ length: 100 }, (_, i) => bus.publish(`n.${i % 2}`, `${sent + i}`.padEnd(5000))));
   }
   for (const subscription of slow) {
-    const got = (await textsOf(subscription, count)).map(Number);
+    const got = (await takeTexts(subscription, count)).map(Number);
     assert.deepEqual(got, Array.from({ length: count }, (_, i) => i));
   }
 });
@@ -284,7 +290,7 @@ testOnNats("events of the server's maximum length are delivered live and from th
     await bus.publish("n", payload);
   }
   await using reader = new NatsBus(server.url(), STREAM);
-  const events = reader.subscribe(">", { ...REJECT, from: "start" });
+  const events = reader.subscribe(">", { ...REJECT_ON_LOSS, from: "start" });
   for (let i = 0; i < 20; i++) {
     const [event] = await take(events, 1);
     assert.deepEqual([event.payload.length, event.payload[0], event.payload.at(-1)], [payload.length, i, i]);
@@ -294,7 +300,7 @@ testOnNats("events of the server's maximum length are delivered live and from th
 testOnNats("subscriptions fail when their stream is removed or replaced", async (server) => {
   await using bus = new NatsBus(server.url(), STREAM);
   const { id } = await bus.publish("n", "1");
-  const events = bus.subscribe(">", REJECT);
+  const events = bus.subscribe(">", REJECT_ON_LOSS);
   await events.ready;
   await server.administer(async ({ streams }) => {
     await streams.delete("EVENTS");
@@ -306,7 +312,7 @@ testOnNats("subscriptions fail when their stream is removed or replaced", async 
   );
   const published = await bus.publish("n", "2");
   assert.notEqual(published.id, id);
-  const again = bus.subscribe(">", { ...REJECT, from: { after: id } });
+  const again = bus.subscribe(">", { ...REJECT_ON_LOSS, from: { after: id } });
   await assert.rejects(
     again.next(),
     (error) => error instanceof GapError && /created again/.test(error.message),
@@ -326,7 +332,7 @@ testOnNats("a new subscription misses no event after its stream was created agai
   await events.ready;
   await using publisher = new NatsBus(server.url(), { stream: "EVENTS" });
   for (const text of ["4", "5"]) await publisher.publish("n", text);
-  assert.deepEqual(await textsOf(events, 2), ["4", "5"]);
+  assert.deepEqual(await takeTexts(events, 2), ["4", "5"]);
 });
 
 testOnNats("events keep their order while their stream does not take them for a moment", async (server) => {
@@ -344,7 +350,7 @@ testOnNats("events keep their order while their stream does not take them for a 
     published.push(...publish(10));
   });
   await within(Promise.all(published), "the acknowledgements");
-  const texts = await textsOf(bus.subscribe("n", { from: "start", until: "now" }), 20);
+  const texts = await takeTexts(bus.subscribe("n", { from: "start", until: "now" }), 20);
   assert.deepEqual(texts, Array.from({ length: 20 }, (_, number) => `${number}`));
 });
 
@@ -355,7 +361,7 @@ testOnNats("a subscriber that is cut off for a while gets a gap for the events t
   await using line = new Switchboard(server.port, (sent) => !isCutOff || !sent.includes("$JS.FC."));
   await using bus = new NatsBus(`nats://127.0.0.1:${line.port}/ollie`, { stream: "EVENTS" });
   await using publisher = new NatsBus(server.url(), { stream: "EVENTS" });
-  const events = bus.subscribe("n", REJECT);
+  const events = bus.subscribe("n", REJECT_ON_LOSS);
   await events.ready;
   // One by one, so that the server has no further event whenever it sends one.
   for (let i = 0; i < 200; i++) await publisher.publish("n", `${i}`.padEnd(30_000));
@@ -364,7 +370,7 @@ testOnNats("a subscriber that is cut off for a while gets a gap for the events t
   let gaps = 0;
   while (numbers.at(-1) !== 199 || gaps === 0) {
     try {
-      numbers.push(...(await textsOf(events, 1)).map(Number));
+      numbers.push(...(await takeTexts(events, 1)).map(Number));
     } catch (error) {
       if (!(error instanceof GapError)) throw error;
       gaps++;
@@ -377,10 +383,10 @@ testOnNats("a subscriber that is cut off for a while gets a gap for the events t
 testOnNats("a subscriber gets no gap for removed events of other topics when the server restarts", async (server) => {
   await server.administer(({ streams }) => streams.add({ name: "EVENTS", subjects: ["ollie.>"], max_msgs: 10 }));
   await using bus = new NatsBus(server.url(), { stream: "EVENTS" });
-  const events = bus.subscribe("rare", REJECT);
+  const events = bus.subscribe("rare", REJECT_ON_LOSS);
   await events.ready;
   await bus.publish("rare", "1");
-  assert.deepEqual(await textsOf(events, 1), ["1"]);
+  assert.deepEqual(await takeTexts(events, 1), ["1"]);
   for (let i = 0; i < 100; i++) await bus.publish("other", "");
   // The server regularly reports how far it has searched. Another client can read this, too.
   const other = await server.connect();
@@ -396,21 +402,21 @@ testOnNats("a subscriber gets no gap for removed events of other topics when the
   await server.kill();
   await server.restart();
   await bus.publish("rare", "2");
-  assert.deepEqual(await textsOf(events, 1), ["2"]);
+  assert.deepEqual(await takeTexts(events, 1), ["2"]);
   for (let i = 0; i < 20; i++) await bus.publish("other", "");
   await bus.publish("rare", "3");
-  assert.deepEqual(await textsOf(events, 1), ["3"]);
+  assert.deepEqual(await takeTexts(events, 1), ["3"]);
 });
 
 testOnNats("a subscriber gets no gap when the stream soon removes events of other topics", async (server) => {
   await server.administer(({ streams }) => streams.add({ name: "EVENTS", subjects: ["ollie.>"], max_msgs: 10 }));
   await using bus = new NatsBus(server.url(), { stream: "EVENTS" });
-  await using events = bus.subscribe("rare", REJECT);
+  await using events = bus.subscribe("rare", REJECT_ON_LOSS);
   await events.ready;
   for (let round = 0; round < 3; round++) {
     for (let i = 0; i < 100; i++) await bus.publish("other", "");
     const texts = Array.from({ length: 5 }, (_, i) => `${round} ${i}`);
     await Promise.all(texts.map((text) => bus.publish("rare", text)));
-    assert.deepEqual(await textsOf(events, 5), texts);
+    assert.deepEqual(await takeTexts(events, 5), texts);
   }
 });

@@ -12,7 +12,7 @@ import { IDS } from "../../hub/application_ids.ts";
 import { EDGE_VALUES, jsonValue } from "../../hub/json_payloads.ts";
 import { RawWebSocket } from "../../hub/raw_websocket.ts";
 import { until, within } from "../../support/deadline.ts";
-import { REJECT, take } from "../../support/reading.ts";
+import { REJECT_ON_LOSS, take } from "../../support/reading.ts";
 import { TestRedis } from "./redis_server.ts";
 
 /** Starts Redis with Yoga's event target, and a hub on its channels with one client. */
@@ -92,8 +92,8 @@ Deno.test("property: each JSON payload crosses unchanged between Yoga and a clie
 Deno.test("a message whose channel has no topic is reported to the subscribers that want it", async () => {
   await using parts = await start();
   const { bus, client, publishClient } = parts;
-  await using users = bus.subscribe("user:*", REJECT);
-  await using others = bus.subscribe("other", REJECT);
+  await using users = bus.subscribe("user:*", REJECT_ON_LOSS);
+  await using others = bus.subscribe("other", REJECT_ON_LOSS);
   await Promise.all([users.ready, others.ready, client.subscribe("user:*")]);
   for (const channel of [`user:${"a.".repeat(5000)}`, Buffer.from("user:\xff", "latin1")]) {
     await publishClient.publish(channel, "1");

@@ -10,7 +10,7 @@ import { LiveSelection } from "../../../lib/bus/subscription/live_source.ts";
 import { Backlog } from "../../../lib/bus/subscription/queued.ts";
 import { compileFilter } from "../../../lib/filter/mod.ts";
 import { until, within } from "../../support/deadline.ts";
-import { take, textsOf } from "../../support/reading.ts";
+import { take, takeTexts } from "../../support/reading.ts";
 import { TestRedis } from "./redis_server.ts";
 
 /** Filters that all match `a.b`. */
@@ -49,7 +49,7 @@ testSelection("each event arrives once, in order, while overlapping filters come
   }
   await Promise.all(published);
   await publisher.publish("a.b", "last");
-  const texts = await within(textsOf(selection, published.length + 1), "the events");
+  const texts = await within(takeTexts(selection, published.length + 1), "the events");
   assert.deepEqual(texts, [...published.map((_, at) => `${Math.floor(at / 3)}`), "last"]);
 });
 
@@ -62,7 +62,7 @@ testSelection("all events come, even if more patterns are wanted than the bus le
   await Promise.all(filters.map((filter) => selection.add(filter)));
   assert.equal(await patterns(), 21);
   for (const topic of ["0.a", "29.a", "other"]) await server.run("PUBLISH", topic, topic);
-  assert.deepEqual(await textsOf(selection, 3), ["0.a", "29.a", "other"]);
+  assert.deepEqual(await takeTexts(selection, 3), ["0.a", "29.a", "other"]);
   for (const filter of filters.slice(20)) selection.delete(filter);
   await until("the end of the subscription to all events", async () => await patterns() === 20);
   for (const filter of filters.slice(0, 20)) selection.delete(filter);

@@ -7,7 +7,7 @@ import { RedisBus } from "../../../lib/backends/redis/mod.ts";
 import { BusError, RefusedEventError } from "../../../mod.ts";
 import { writeAll } from "../../hub/bytes_reader.ts";
 import { until, within } from "../../support/deadline.ts";
-import { take, textsOf } from "../../support/reading.ts";
+import { take, takeTexts } from "../../support/reading.ts";
 import { TestRedis } from "./redis_server.ts";
 
 Deno.test("GraphQL Yoga receives the events of a stream, and channels deliver those of Yoga", async () => {
@@ -66,7 +66,7 @@ Deno.test("channels report a gap when the server was down, and continue", async 
   let gaps = 0;
   await using events = bus.subscribe("n", { onGap: () => gaps++ });
   await events.ready;
-  const received = textsOf(events, 1);
+  const received = takeTexts(events, 1);
   await server.kill();
   await server.restart();
   // The gap includes the events that are published before it is reported.
@@ -84,7 +84,7 @@ Deno.test("channels continue when a server that had too many clients has room ag
   let gaps = 0;
   await using events = bus.subscribe("n", { onGap: () => gaps++ });
   await events.ready;
-  const received = textsOf(events, 1);
+  const received = takeTexts(events, 1);
   await control.config("SET", "maxclients", 1);
   await control.client("KILL", "TYPE", "pubsub");
   await until("a refused connection", async () => !/^rejected_connections:0/m.test(await control.info("stats")));

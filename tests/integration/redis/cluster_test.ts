@@ -5,7 +5,7 @@ import { openBus } from "../../../mod.ts";
 import { startHub } from "../../hub/running_hub.ts";
 import { until } from "../../support/deadline.ts";
 import { ollie } from "../../support/ollie.ts";
-import { textsOf } from "../../support/reading.ts";
+import { takeTexts } from "../../support/reading.ts";
 import { CLIENT, TestRedis } from "./redis_server.ts";
 
 const CLUSTERED = ["--cluster-enabled", "yes"];
@@ -37,7 +37,7 @@ Deno.test("a bus in a cluster works at any of its servers, also when its slot mo
   const subscriptions = buses.map((bus) => stack.use(bus.subscribe("n")));
   await Promise.all(subscriptions.map(({ ready }) => ready));
   for (const [number, bus] of buses.entries()) await bus.publish("n", `${number}`);
-  for (const events of subscriptions) assert.deepEqual(await textsOf(events, 3), ["0", "1", "2"]);
+  for (const events of subscriptions) assert.deepEqual(await takeTexts(events, 3), ["0", "1", "2"]);
   assert.equal(new Set(await Promise.all(buses.map((bus) => bus.identity()))).size, 1);
   const [bus] = buses;
 
@@ -54,7 +54,7 @@ Deno.test("a bus in a cluster works at any of its servers, also when its slot mo
   }
   for (const server of [next, owner]) await server.run("CLUSTER", "SETSLOT", slot, "NODE", to);
   await bus.publish("n", "moved");
-  for (const events of subscriptions) assert.deepEqual(await textsOf(events, 1), ["moved"]);
+  for (const events of subscriptions) assert.deepEqual(await takeTexts(events, 1), ["moved"]);
   assert.equal(await ownerOf("app", servers), next);
 });
 
@@ -92,7 +92,7 @@ Deno.test("a bus and a hub continue when a replica replaces the server of a clus
   await owner.kill();
   assert.equal(await replica.run("CLUSTER", "FAILOVER", "TAKEOVER"), "OK");
   for (const bus of buses) await bus.publish("n", "2");
-  for (const events of subscriptions) assert.deepEqual(await textsOf(events, 3), ["1", "2", "2"]);
+  for (const events of subscriptions) assert.deepEqual(await takeTexts(events, 3), ["1", "2", "2"]);
   const both = stack.use(new RedisBus(`redis://127.0.0.1:${owner.port},127.0.0.1:${replica.port}/app`));
-  assert.deepEqual(await textsOf(both.subscribe("n", { from: "start" }), 3), ["1", "2", "2"]);
+  assert.deepEqual(await takeTexts(both.subscribe("n", { from: "start" }), 3), ["1", "2", "2"]);
 });

@@ -1,13 +1,13 @@
 /** The conformance suite on Redis. */
 import { RedisBus } from "../../../lib/backends/redis/mod.ts";
-import { hubOn, storing } from "../../../lib/conformance/backend.ts";
+import { defineStoringBackend, wrapInHub } from "../../../lib/conformance/backend.ts";
 import { testEvents } from "../../../lib/conformance/events.ts";
 import { testGaps } from "../../../lib/conformance/gaps.ts";
 import { testPeriods } from "../../../lib/conformance/periods.ts";
 import { testRetained, testRetainedAfterRemoval } from "../../../lib/conformance/retained.ts";
 import { TestRedis } from "./redis_server.ts";
 
-const redis = storing("a Redis stream", async (stack) => {
+const redis = defineStoringBackend("a Redis stream", async (stack) => {
   const server = stack.use(await TestRedis.start());
   let buses = 0;
   return () => {
@@ -21,7 +21,7 @@ const redis = storing("a Redis stream", async (stack) => {
 
 testEvents(redis);
 testPeriods(redis);
-testPeriods(hubOn(redis));
+testPeriods(wrapInHub(redis));
 testGaps(redis);
 testRetained(redis);
 testRetainedAfterRemoval(redis, { hasDelayedEvents: false });

@@ -4,7 +4,7 @@ import { RedisBus } from "../../../lib/backends/redis/mod.ts";
 import type { Bus, Published } from "../../../mod.ts";
 import { Switchboard } from "../../hub/switchboard.ts";
 import { until, within } from "../../support/deadline.ts";
-import { storedTexts, textsOf } from "../../support/reading.ts";
+import { storedTexts, takeTexts } from "../../support/reading.ts";
 import { TestRedis } from "./redis_server.ts";
 
 /** A primary server, its replica, and an address that leads to one of them. */
@@ -61,7 +61,7 @@ Deno.test("publishers and subscribers continue when a replica that has all event
   const second = publish(bus, 200, 400);
   await redis.takeOver();
   const ids = [...first, ...await within(second, "the acknowledgements")].map(({ id }) => id);
-  assert.deepEqual(await textsOf(events, 400), numbers);
+  assert.deepEqual(await takeTexts(events, 400), numbers);
   assert.deepEqual(gaps, []);
   const stored = [];
   for await (const { id } of bus.subscribe("n", { from: "start", until: "now" })) stored.push(id);
@@ -78,12 +78,12 @@ Deno.test("a subscriber gets a gap when the replica has lost events", async () =
   await redis.primary.replicatedTo(redis.replica);
   await redis.replica.run("REPLICAOF", "NO", "ONE");
   const lost = await publish(bus, 10, 20);
-  assert.equal((await textsOf(events, 20)).length, 20);
+  assert.equal((await takeTexts(events, 20)).length, 20);
   await redis.primary.kill();
   await redis.takeOver();
   const published = await publish(bus, 20, 30);
   assert(published[0].id > lost[9].id);
-  assert.deepEqual(await textsOf(events, 10), Array.from({ length: 10 }, (_, at) => `${20 + at}`));
+  assert.deepEqual(await takeTexts(events, 10), Array.from({ length: 10 }, (_, at) => `${20 + at}`));
   assert.equal(gaps, 1);
   assert.equal((await storedTexts(bus)).length, 20);
 });
@@ -113,7 +113,7 @@ Deno.test("a subscriber receives the first events of a replica whose clock is be
   await redis.primary.replicatedTo(redis.replica);
   await redis.replica.run("REPLICAOF", "NO", "ONE");
   await publish(bus, 10, 20);
-  assert.equal((await textsOf(events, 20)).length, 20);
+  assert.equal((await takeTexts(events, 20)).length, 20);
   await redis.primary.kill();
   // Until its clock has reached the last event, the replica only counts up the second part of the id.
   const [milliseconds, number] = replicated[9].id.split("-").map(Number);
@@ -122,6 +122,6 @@ Deno.test("a subscriber receives the first events of a replica whose clock is be
     await redis.replica.run("XADD", "ollie", id, "topic", "n", "payload", `new ${next}`);
   }
   await redis.takeOver();
-  assert.deepEqual(await textsOf(events, 2), ["new 1", "new 2"]);
+  assert.deepEqual(await takeTexts(events, 2), ["new 1", "new 2"]);
   assert.equal(gaps, 1);
 });

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { RedisBus } from "../../../lib/backends/redis/mod.ts";
 import { type Bus, BusError } from "../../../mod.ts";
 import { until, within } from "../../support/deadline.ts";
-import { storedTexts, textsOf } from "../../support/reading.ts";
+import { storedTexts, takeTexts } from "../../support/reading.ts";
 import { TestRedis } from "./redis_server.ts";
 
 /** Returns the message of the error with which a promise rejects. */
@@ -25,7 +25,7 @@ Deno.test("each event is stored once, and in order, when the server is killed 20
   await events.ready;
   const received = (async () => {
     const texts = [];
-    while (texts.at(-1) !== "end") texts.push(...await textsOf(events, 1));
+    while (texts.at(-1) !== "end") texts.push(...await takeTexts(events, 1));
     return texts;
   })();
   const published: Promise<unknown>[] = [];
@@ -45,7 +45,7 @@ Deno.test("each event is stored once, and in order, when the server is killed 20
   await publisher.publish("n", "end");
   const expected = [...published.keys().map(String), "end"];
   assert.deepEqual(await within(received, "the last event", 60_000), expected);
-  assert.deepEqual(await textsOf(subscriber.subscribe("n", { from: "start" }), expected.length), expected);
+  assert.deepEqual(await takeTexts(subscriber.subscribe("n", { from: "start" }), expected.length), expected);
 });
 
 Deno.test("an event whose acknowledgement was lost is stored once", async () => {
@@ -91,7 +91,7 @@ Deno.test("a publisher learns that the server's memory is full, and continues wh
   );
   await server.run("CONFIG", "SET", "maxmemory", "0");
   await bus.publish("n", "3");
-  assert.deepEqual(await textsOf(bus.subscribe("n", { from: "start" }), 2), ["1", "3"]);
+  assert.deepEqual(await takeTexts(bus.subscribe("n", { from: "start" }), 2), ["1", "3"]);
 });
 
 Deno.test("errors name the reason why the server refuses a command, and the remedy", async () => {
@@ -186,7 +186,7 @@ Deno.test("events arrive although the server closes connections with long answer
   const texts = Array.from({ length: 40 }, (_, i) => `${i}`.padEnd(400_000));
   for (const [i, text] of texts.entries()) await bus.publish(`n.${i}`, text);
   for (const from of ["start", "latest", { last: 40 }] as const) {
-    assert.deepEqual(await textsOf(bus.subscribe(">", { from, until: "now" }), 40), texts);
+    assert.deepEqual(await takeTexts(bus.subscribe(">", { from, until: "now" }), 40), texts);
   }
 });
 

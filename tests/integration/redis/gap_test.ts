@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { RedisBus } from "../../../lib/backends/redis/mod.ts";
 import type { GapError, SubscribeOptions } from "../../../mod.ts";
 import { until } from "../../support/deadline.ts";
-import { REJECT, textsOf } from "../../support/reading.ts";
+import { REJECT_ON_LOSS, takeTexts } from "../../support/reading.ts";
 import { TestRedis } from "./redis_server.ts";
 
 /** Returns the payloads of the stored events, and `GAP` in place of removed ones. */
@@ -59,10 +59,10 @@ Deno.test("only a subscriber that was away gets a gap when the stream was delete
   const [id] = await publish(bus, 1);
   const found: (string | undefined)[] = [];
   await using live = bus.subscribe(">", { from: "start", onGap: () => found.push("GAP") });
-  found.push(...await textsOf(live, 1));
+  found.push(...await takeTexts(live, 1));
   await server.run("DEL", "ollie");
   await bus.publish("n", "new");
-  found.push(...await textsOf(live, 1));
+  found.push(...await takeTexts(live, 1));
   assert.deepEqual(found, ["1", "new"]);
   assert.equal(await read(bus, { after: id }), "GAP new");
   assert.equal(await read(bus, "latest"), "new");
@@ -80,7 +80,7 @@ Deno.test("a slow subscriber gets a gap for the events that were removed before 
   await limited.publish("n", "60");
   await until("the removal", async () => await server.run("XLEN", "ollie") === "10");
   const numbers: number[] = [];
-  while (numbers.at(-1) !== 60) numbers.push(parseInt((await textsOf(slow, 1)).join()));
+  while (numbers.at(-1) !== 60) numbers.push(parseInt((await takeTexts(slow, 1)).join()));
   assert.equal(gaps.length, 1);
   const missing = 61 - numbers.length;
   assert(missing > 20);
@@ -98,7 +98,7 @@ Deno.test("a subscriber that resumes after an event that the server has lost get
   await using live = bus.subscribe(">", { from: { after }, onGap: () => found.push("GAP") });
   await live.ready;
   await bus.publish("n", "new");
-  found.push(...await textsOf(live, 1));
+  found.push(...await takeTexts(live, 1));
   assert.deepEqual(found, ["GAP", "new"]);
 });
 
@@ -188,7 +188,7 @@ Deno.test("a subscriber that resumes after a gap gets no second one if another p
   await using bus = new RedisBus(server.url());
   const [after] = await publish(bus, 3);
   await server.run("XTRIM", "ollie", "MAXLEN", "1");
-  await using events = bus.subscribe(">", { ...REJECT, from: { after } });
+  await using events = bus.subscribe(">", { ...REJECT_ON_LOSS, from: { after } });
   await assert.rejects(events.next(), { name: "GapError" });
   assert.equal(await read(bus, { after: events.position ?? after }), "3");
 });
@@ -206,8 +206,8 @@ Deno.test("a subscriber that resumes gets no gap for removed events of other top
       await using all = bus.subscribe(">", { from });
       await Promise.all([events.ready, all.ready]);
       const published = [...stored, ...from === "now" ? await publishAll() : []];
-      await textsOf(all, published.length);
-      if (topics.startsWith("n")) await textsOf(events, 1);
+      await takeTexts(all, published.length);
+      if (topics.startsWith("n")) await takeTexts(events, 1);
       const removed = published.slice(0, topics.endsWith("n") ? -1 : undefined);
       await server.run("XDEL", key, ...removed.map(({ id }) => id));
       found[`${from}: ${topics}`] = await read(bus, { after: events.position ?? "" });

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { RedisBus } from "../../../lib/backends/redis/mod.ts";
 import { link } from "../../../mod.ts";
-import { textsOf } from "../../support/reading.ts";
+import { takeTexts } from "../../support/reading.ts";
 import { TestRedis } from "./redis_server.ts";
 
 Deno.test("each event is on each bus once if every bus is linked with all others", async () => {
@@ -20,9 +20,9 @@ Deno.test("each event is on each bus once if every bus is linked with all others
     await bus.publish("n", `${at}`);
   }
   for (const subscription of subscriptions) {
-    assert.deepEqual((await textsOf(subscription, 8)).sort(), ["0", "0", "1", "1", "2", "2", "3", "3"]);
+    assert.deepEqual((await takeTexts(subscription, 8)).sort(), ["0", "0", "1", "1", "2", "2", "3", "3"]);
   }
   // The links have copied all events before this one.
   await buses[0].publish("n", "last");
-  for (const subscription of subscriptions) assert.deepEqual(await textsOf(subscription, 1), ["last"]);
+  for (const subscription of subscriptions) assert.deepEqual(await takeTexts(subscription, 1), ["last"]);
 });

@@ -9,7 +9,7 @@ import { RedisPublisher } from "../../../lib/backends/redis/stream/publisher.ts"
 import { Topology } from "../../../lib/backends/redis/topology.ts";
 import { BusError } from "../../../mod.ts";
 import { until, within } from "../../support/deadline.ts";
-import { textsOf } from "../../support/reading.ts";
+import { takeTexts } from "../../support/reading.ts";
 import { TestRedis } from "./redis_server.ts";
 
 const NOT_ACKNOWLEDGED = /has not acknowledged the event: .+; the server may or may not have received it/;
@@ -76,8 +76,8 @@ for (const key of ["", "a"]) {
     await using events = subscriber.subscribe("n", { onGap: () => gaps++ });
     await events.ready;
     await bus.publish("n", "first");
-    assert.deepEqual(await textsOf(events, 1), ["first"]);
-    const next = textsOf(events, 1);
+    assert.deepEqual(await takeTexts(events, 1), ["first"]);
+    const next = takeTexts(events, 1);
     await redis.kill();
     const published = Array.from({ length: 20 }, (_, i) => bus.publish("n", `${i}`.padEnd(744)));
     const failed = Promise.allSettled(published.slice(10));
@@ -91,7 +91,7 @@ for (const key of ["", "a"]) {
     if (key === "") await until("the gap", () => gaps === 1);
     await bus.publish("n", "last");
     const texts = await next;
-    while (texts.at(-1) !== "last") texts.push(...await textsOf(events, 1));
+    while (texts.at(-1) !== "last") texts.push(...await takeTexts(events, 1));
     if (key !== "") assert.deepEqual(texts.map((text) => text?.trim()), [..."0123456789", "last"]);
   });
 }
@@ -105,7 +105,7 @@ Deno.test("events for channels still arrive when their bus is closed right away"
   const published = ["1", "2", "3"].map((text) => bus.publish("n", text));
   await bus.close();
   await Promise.all(published);
-  assert.deepEqual(await textsOf(events, 3), ["1", "2", "3"]);
+  assert.deepEqual(await takeTexts(events, 3), ["1", "2", "3"]);
 });
 
 Deno.test("a stream remembers each deduplication id of a batch for its own window", async () => {
@@ -114,7 +114,7 @@ Deno.test("a stream remembers each deduplication id of a batch for its own windo
   const days = { deduplicationId: "long", deduplicationWindow: "days" } as const;
   const all = [days, {}, { deduplicationId: "short" }, days, { headers: { a: "b" } }];
   await Promise.all(all.map((options, at) => bus.publish("n", `${at}`, options)));
-  assert.deepEqual(await textsOf(bus.subscribe("n", { from: "start" }), 4), ["0", "1", "2", "4"]);
+  assert.deepEqual(await takeTexts(bus.subscribe("n", { from: "start" }), 4), ["0", "1", "2", "4"]);
   const secondsOf = async (id: string) =>
     Number(await redis.run("TTL", `${new StreamKeys("a").deduplicationPrefix}${id}`));
   assert.equal(Math.round(await secondsOf("long") / 3600), 96);

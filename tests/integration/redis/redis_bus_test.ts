@@ -4,7 +4,7 @@ import { Redis } from "ioredis";
 import { RedisBus } from "../../../lib/backends/redis/mod.ts";
 import { HubBus, serveHub } from "../../../lib/hub/mod.ts";
 import { until } from "../../support/deadline.ts";
-import { take, textsOf } from "../../support/reading.ts";
+import { take, takeTexts } from "../../support/reading.ts";
 import { TestRedis } from "./redis_server.ts";
 
 Deno.test("a bus that is closed at once still publishes", async () => {
@@ -60,7 +60,7 @@ Deno.test("events arrive after entries of another program that have any id and f
     ["3", undefined],
     ["4", undefined],
   ]);
-  assert.deepEqual(await textsOf(bus.subscribe(">", { from: { after: received[1].id }, until: "now" }), 2), ["4"]);
+  assert.deepEqual(await takeTexts(bus.subscribe(">", { from: { after: received[1].id }, until: "now" }), 2), ["4"]);
 });
 
 Deno.test("if entries have long fields, the bus reads fewer of them at a time", async () => {
@@ -75,7 +75,7 @@ Deno.test("if entries have long fields, the bus reads fewer of them at a time", 
     if (command.toUpperCase() === "XREAD") counts.push(count);
   });
   await using bus = new RedisBus(server.url());
-  assert.equal((await textsOf(bus.subscribe(">", { from: "start", until: "now" }), 100)).length, 100);
+  assert.equal((await takeTexts(bus.subscribe(">", { from: "start", until: "now" }), 100)).length, 100);
   await until("the end of the reading", () => counts.length >= 18);
   assert.deepEqual(counts.slice(0, 3), ["32", "4", "4"]);
 });
@@ -88,7 +88,7 @@ Deno.test("topics whose events were removed take no memory at the server", async
   }
   await until("the removal", async () => await server.run("XLEN", "ollie") === "10");
   assert(Number(await server.run("HLEN", "{ollie}:latest")) < 2500);
-  assert.equal((await textsOf(bus.subscribe(">", { from: "latest", until: "now" }), 10)).length, 10);
+  assert.equal((await takeTexts(bus.subscribe(">", { from: "latest", until: "now" }), 10)).length, 10);
 });
 
 Deno.test("a subscriber that is slow for a while receives each event once", async () => {
@@ -103,7 +103,7 @@ Deno.test("a subscriber that is slow for a while receives each event once", asyn
     await bus.publish(number % 3 === 0 ? "m" : "n", `${number} ${payload}`);
   }
   const numbers = async (events: typeof slow, count: number) => {
-    return (await textsOf(events, count)).map((text) => parseInt(text ?? ""));
+    return (await takeTexts(events, count)).map((text) => parseInt(text ?? ""));
   };
   const all = Array.from({ length: count }, (_, number) => number);
   assert.deepEqual(await numbers(slow, 200), all.filter((number) => number % 3 !== 0).slice(0, 200));

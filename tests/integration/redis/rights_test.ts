@@ -1,7 +1,7 @@
 /** The rights that docs/reference/redis.md lists suffice for every method of a bus, and for nothing else. */
 import assert from "node:assert/strict";
 import { RedisBus } from "../../../lib/backends/redis/mod.ts";
-import { take, textsOf } from "../../support/reading.ts";
+import { take, takeTexts } from "../../support/reading.ts";
 import { TestRedis } from "./redis_server.ts";
 
 const DOCUMENT = Deno.readTextFileSync(new URL("../../../docs/reference/redis.md", import.meta.url));
@@ -15,14 +15,14 @@ Deno.test("a user with the documented rights can use one bus, and no other", asy
   await bus.identity();
   for (const payload of ["1", "2", "3"]) await bus.publish("n", payload, { deduplicationId: payload });
   for (const from of ["latest", { last: 1 }] as const) {
-    assert.deepEqual(await textsOf(bus.subscribe("n", { from }), 1), ["3"]);
+    assert.deepEqual(await takeTexts(bus.subscribe("n", { from }), 1), ["3"]);
   }
   await using channels = new RedisBus(server.url("", login));
   await using events = channels.subscribe("n");
   await events.ready;
   await channels.identity();
   await bus.publish("n", "4");
-  assert.deepEqual(await textsOf(events, 1), ["4"]);
+  assert.deepEqual(await takeTexts(events, 1), ["4"]);
   await using other = new RedisBus(server.url("other", login));
   await assert.rejects(other.publish("n", "1"), /does not permit this user/);
 });
@@ -47,7 +47,7 @@ Deno.test("a user with the documented rights to channels can use these, and no o
   await using events = bus.subscribe(["color", "sensor.>", "sensor.1"]);
   await events.ready;
   for (const topic of ["color", "sensor.1", "sensor.1.state"]) await bus.publish(topic, topic);
-  assert.deepEqual(await textsOf(events, 3), ["color", "sensor.1", "sensor.1.state"]);
+  assert.deepEqual(await takeTexts(events, 3), ["color", "sensor.1", "sensor.1.state"]);
   await assert.rejects(bus.subscribe("sensor.*.state").ready, /add the rights \+@pubsub and "&sensor\.\*\.state"$/);
   await assert.rejects(bus.publish("shape", "round"), /does not permit this user/);
 });
@@ -70,7 +70,7 @@ Deno.test("a subscription that the ACL refuses receives nothing, and the next on
   await using allowed = bus.subscribe("20.*");
   await allowed.ready;
   await bus.publish("20.a", "2");
-  assert.deepEqual(await textsOf(allowed, 1), ["2"]);
+  assert.deepEqual(await takeTexts(allowed, 1), ["2"]);
 });
 
 Deno.test("a selection fails to begin if Redis no longer accepts the login", async () => {

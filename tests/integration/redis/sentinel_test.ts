@@ -5,7 +5,7 @@ import { openBus } from "../../../mod.ts";
 import { startHub } from "../../hub/running_hub.ts";
 import { until, within } from "../../support/deadline.ts";
 import { freePort } from "../../support/ports.ts";
-import { REJECT, textsOf } from "../../support/reading.ts";
+import { REJECT_ON_LOSS, takeTexts } from "../../support/reading.ts";
 import { TestRedis } from "./redis_server.ts";
 
 /** Starts a primary server with the name `main`, its replica, and Sentinels that know them and each other. */
@@ -37,7 +37,7 @@ Deno.test("a subscriber and a hub continue when the primary server and the named
   const bus = stack.use(new RedisBus(address));
   const hub = stack.use(await startHub(address));
   const client = stack.use(await openBus(hub.url));
-  const subscriptions = [bus, client].map((bus) => stack.use(bus.subscribe("n", REJECT)));
+  const subscriptions = [bus, client].map((bus) => stack.use(bus.subscribe("n", REJECT_ON_LOSS)));
   await Promise.all(subscriptions.map(({ ready }) => ready));
   const texts = Array.from({ length: 20 }, (_, number) => `${number}`);
   await Promise.all(texts.slice(0, 10).map((text) => bus.publish("n", text)));
@@ -50,8 +50,8 @@ Deno.test("a subscriber and a hub continue when the primary server and the named
   await within(waiting, "the acknowledgements");
   await client.publish("n", "19");
 
-  for (const events of subscriptions) assert.deepEqual(await textsOf(events, 20), texts);
-  assert.deepEqual(await textsOf(bus.subscribe("n", { from: "start" }), 20), texts);
+  for (const events of subscriptions) assert.deepEqual(await takeTexts(events, 20), texts);
+  assert.deepEqual(await takeTexts(bus.subscribe("n", { from: "start" }), 20), texts);
   assert.equal(await replica.run("XLEN", "app"), "20");
 });
 
@@ -61,7 +61,7 @@ Deno.test("a hub fails over to a replica that has joined after its start", async
   await until("the Sentinel", async () => /^flags\nmaster$/m.test(await sentinel.run("SENTINEL", "MASTER", "main")));
   await using hub = await startHub(addressAt(sentinel));
   await using client = await openBus(hub.url);
-  await using events = client.subscribe("n", REJECT);
+  await using events = client.subscribe("n", REJECT_ON_LOSS);
   await events.ready;
   await client.publish("n", "1");
 
@@ -73,7 +73,7 @@ Deno.test("a hub fails over to a replica that has joined after its start", async
   await primary.kill();
 
   await within(client.publish("n", "2"), "the acknowledgement");
-  assert.deepEqual(await textsOf(events, 2), ["1", "2"]);
+  assert.deepEqual(await takeTexts(events, 2), ["1", "2"]);
   assert.equal(await replica.run("XLEN", "app"), "2");
 });
 
@@ -82,15 +82,15 @@ Deno.test("subscribers of a stream and of channels leave a primary server that t
   const { replica, sentinels: [sentinel] } = await startWatched(stack, 1);
   const [stream, channels] = ["main/app", "main"].map((path) => stack.use(new RedisBus(addressAt(sentinel, path))));
   let gaps = 0;
-  await using events = stream.subscribe("n", REJECT);
+  await using events = stream.subscribe("n", REJECT_ON_LOSS);
   await using messages = channels.subscribe("n", { onGap: () => gaps++ });
   await Promise.all([events.ready, messages.ready]);
-  const message = textsOf(messages, 1);
+  const message = takeTexts(messages, 1);
   await until("the failover", async () => await sentinel.run("SENTINEL", "FAILOVER", "main") === "OK");
   await until("the gap", () => gaps > 0);
   await replica.run("XADD", "app", "*", "topic", "n", "payload", "1");
   await replica.run("PUBLISH", "n", "2");
-  assert.deepEqual([await textsOf(events, 1), await message], [["1"], ["2"]]);
+  assert.deepEqual([await takeTexts(events, 1), await message], [["1"], ["2"]]);
 });
 
 Deno.test("a login is for the primary server, and for a Sentinel that has the user, too", async () => {

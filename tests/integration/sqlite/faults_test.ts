@@ -6,7 +6,7 @@ import { until } from "../../support/deadline.ts";
 import { Machine } from "../../support/machine.ts";
 import { OLLIE, ollie, OLLIE_IN_SHELL, Running, shell, startListening, succeed } from "../../support/ollie.ts";
 import { CuttableDisk } from "../../support/power_cut.ts";
-import { REJECT, take, takeJob } from "../../support/reading.ts";
+import { REJECT_ON_LOSS, take, takeJob } from "../../support/reading.ts";
 import { fillRest, smallDisk } from "../../support/small_disk.ts";
 
 const ROUNDS = 8;
@@ -71,7 +71,7 @@ async function checkLedger(path: string, ledger: Ledger): Promise<void> {
     await bus.later.publishDue?.();
     return (await bus.later.list()).length === 0;
   });
-  const events = await take(bus.subscribe(">", { ...REJECT, from: "start", until: "now" }), Infinity);
+  const events = await take(bus.subscribe(">", { ...REJECT_ON_LOSS, from: "start", until: "now" }), Infinity);
   const names = events.map((event) => event.text().trim());
   assert.deepEqual(events.map(({ headers }) => headers?.name ?? headers?.["x-github-delivery"]), names);
   assert.equal(new Set(names).size, names.length);

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { serveHub } from "../../../lib/hub/mod.ts";
 import { MemoryBus } from "../../../mod.ts";
 import { until } from "../../support/deadline.ts";
-import { listens } from "../../support/ports.ts";
+import { isPortListening } from "../../support/ports.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { certificate } from "./certificate.ts";
 
@@ -19,6 +19,6 @@ Deno.test("a closed hub refuses a new certificate, and does not listen again", a
   });
   const port = Number(new URL(hub.url).port);
   // A child process that another test file is just starting holds a copy of the closed listener for a moment.
-  await until("the end of the listener", async () => !await listens(port));
+  await until("the end of the listener", async () => !await isPortListening(port));
   await assert.rejects(Deno.connect({ port }), Deno.errors.ConnectionRefused);
 });

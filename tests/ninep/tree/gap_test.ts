@@ -5,7 +5,7 @@ import { ORDWR } from "../../../lib/ninep/protocol/message.ts";
 import { GapError, type SubscribeOptions } from "../../../mod.ts";
 import { keyOf, make, nameAt } from "../../backends/directory/bus_files.ts";
 import { within } from "../../support/deadline.ts";
-import { REJECT, textsOf } from "../../support/reading.ts";
+import { REJECT_ON_LOSS, takeTexts } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { Conversation, parseMessage, serve } from "../transcript.ts";
 import assert from "node:assert/strict";
@@ -54,12 +54,12 @@ Deno.test("a NinepBus reports the same gaps as the directory, each once", async 
     ["start", null],
   ];
   for (const [from, after] of cases) {
-    await using events = bus.subscribe("n", { ...REJECT, from });
+    await using events = bus.subscribe("n", { ...REJECT_ON_LOSS, from });
     if (after !== null) {
       const expected = new GapError(`unix:${server.path}`, { after, until: keyOf(names[3]) });
       await assert.rejects(within(events.next(), "the gap"), expected, JSON.stringify(from));
     }
-    assert.deepEqual(await textsOf(events, 2), ["x", "x"], JSON.stringify(from));
+    assert.deepEqual(await takeTexts(events, 2), ["x", "x"], JSON.stringify(from));
   }
 });
 
@@ -67,10 +67,10 @@ Deno.test("a NinepBus has the position after a gap as soon as it reports the gap
   using directory = temporaryDirectory();
   await using server = await serve(await pruned(directory.path));
   await using bus = new NinepBus(`unix:${server.path}`);
-  await using events = bus.subscribe("n", { ...REJECT, from: { after: names[1] } });
+  await using events = bus.subscribe("n", { ...REJECT_ON_LOSS, from: { after: names[1] } });
   await assert.rejects(within(events.next(), "the gap"), GapError);
-  await using resumed = bus.subscribe("n", { ...REJECT, from: { after: events.position ?? "" }, until: "now" });
-  assert.deepEqual(await textsOf(resumed, Infinity), ["x", "x"]);
+  await using resumed = bus.subscribe("n", { ...REJECT_ON_LOSS, from: { after: events.position ?? "" }, until: "now" });
+  assert.deepEqual(await takeTexts(resumed, Infinity), ["x", "x"]);
 });
 
 Deno.test("a NinepBus reports the reason of a gap for a position from another directory", async () => {
@@ -78,7 +78,7 @@ Deno.test("a NinepBus reports the reason of a gap for a position from another di
   await using other = await pruned(`${directory.path}/other`);
   await using elsewhere = other.subscribe("n", { resumable: true });
   await elsewhere.ready;
-  const options = { ...REJECT, from: { after: elsewhere.position ?? "" } };
+  const options = { ...REJECT_ON_LOSS, from: { after: elsewhere.position ?? "" } };
   const served = await pruned(`${directory.path}/served`);
   await using server = await serve(served);
   await using direct = served.subscribe("n", options);
@@ -89,5 +89,5 @@ Deno.test("a NinepBus reports the reason of a gap for a position from another di
     name: "GapError",
     message: message.replace(`${directory.path}/served`, `unix:${server.path}`),
   });
-  assert.deepEqual(await textsOf(events, 2), ["x", "x"]);
+  assert.deepEqual(await takeTexts(events, 2), ["x", "x"]);
 });

@@ -4,7 +4,7 @@ import { GapError } from "../../../mod.ts";
 import { keyOf, make, nameAt, namesIn } from "../../backends/directory/bus_files.ts";
 import { until, within } from "../../support/deadline.ts";
 import { OLLIE, ollie, startListening } from "../../support/ollie.ts";
-import { REJECT } from "../../support/reading.ts";
+import { REJECT_ON_LOSS } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import assert from "node:assert/strict";
 
@@ -55,7 +55,7 @@ Deno.test("an interrupted prune reports what it has removed, and has recorded it
   assert.equal(left.length, many.length - Number(said));
   if (left.length > 1) assert.equal(code, 130);
   await using bus = new DirectoryBus(path);
-  await using events = bus.subscribe("n", { ...REJECT, from: { after: many[0] } });
+  await using events = bus.subscribe("n", { ...REJECT_ON_LOSS, from: { after: many[0] } });
   await assert.rejects(
     events.next(),
     new GapError(path, { after: many[0], until: keyOf(many[Number(said) - 1]), topics: ["n"] }),

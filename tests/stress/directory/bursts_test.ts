@@ -1,7 +1,7 @@
 /** Subscriptions to a directory while thousands of events arrive. */
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { measuredBy } from "../../support/garbage.ts";
-import { REJECT, textsOf } from "../../support/reading.ts";
+import { REJECT_ON_LOSS, takeTexts } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import assert from "node:assert/strict";
 
@@ -14,7 +14,7 @@ Deno.test("subscriptions that begin during a burst receive each event once", asy
   for (let i = 0; i < count; i++) {
     // Half of the events come from the subscriber's own bus object, which does not wait for a watch event.
     await (i % 2 === 0 ? writer : reader).publish("n", `${i}`);
-    if (i % 300 === 0) readings.push(textsOf(reader.subscribe("n", { ...REJECT, from: "start" }), count));
+    if (i % 300 === 0) readings.push(takeTexts(reader.subscribe("n", { ...REJECT_ON_LOSS, from: "start" }), count));
     if (i % 50 === 0) await new Promise((resolve) => setTimeout(resolve));
   }
   const sent = Array.from({ length: count }, (_, i) => `${i}`).sort();
@@ -25,11 +25,11 @@ Deno.test("a burst is delivered completely and in order", async () => {
   using directory = temporaryDirectory();
   await using writer = new DirectoryBus(directory.path);
   await using reader = new DirectoryBus(directory.path);
-  const events = reader.subscribe("n", REJECT);
+  const events = reader.subscribe("n", REJECT_ON_LOSS);
   await events.ready;
   const count = 5000;
   const sent = Array.from({ length: count }, (_, i) => `${i}`);
-  const got = textsOf(events, count);
+  const got = takeTexts(events, count);
   for (const payload of sent) await writer.publish("n", payload);
   assert.deepEqual(await got, sent);
 });
@@ -40,16 +40,16 @@ Deno.test("a subscription that ends during its listing has no effect on the next
   await using bus = new DirectoryBus(directory.path);
   for (let i = 0; i < 2000; i++) await writer.publish("n", "old");
   for (let round = 0; round < 10; round++) {
-    const first = bus.subscribe("n", REJECT);
+    const first = bus.subscribe("n", REJECT_ON_LOSS);
     if (round % 2 === 0) await first.ready;
     let last = "";
     for (let i = 0; i < 100; i++) last = (await writer.publish("n", "past")).id;
     await new Promise((resolve) => setTimeout(resolve, round));
     await first.return();
-    await using next = bus.subscribe("n", { ...REJECT, from: { after: last } });
+    await using next = bus.subscribe("n", { ...REJECT_ON_LOSS, from: { after: last } });
     await next.ready;
     await writer.publish("n", `new ${round}`);
-    assert.deepEqual(await textsOf(next, 1), [`new ${round}`]);
+    assert.deepEqual(await takeTexts(next, 1), [`new ${round}`]);
   }
 });
 

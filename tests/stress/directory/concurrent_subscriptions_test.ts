@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { yieldToEventLoop } from "../../../lib/async/event_loop.ts";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { make, nameAt } from "../../backends/directory/bus_files.ts";
-import { textsOf } from "../../support/reading.ts";
+import { takeTexts } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { steppedClock, turnsDuring } from "../../support/turns.ts";
 
@@ -20,7 +20,7 @@ Deno.test("subscriptions that begin together in 10,000 new events let other task
   const turns = await turnsDuring(Promise.all(subscriptions.map(({ ready }) => ready)));
   // Each transaction numbers 500 events.
   assert(turns >= 20, `other tasks had ${turns} turns`);
-  for (const subscription of subscriptions) assert.deepEqual(await textsOf(subscription, 1), [nameAt(0)]);
+  for (const subscription of subscriptions) assert.deepEqual(await takeTexts(subscription, 1), [nameAt(0)]);
 });
 
 Deno.test("if many subscriptions ask for the last events at once, they look at each file once, and take turns", async () => {
@@ -41,7 +41,7 @@ Deno.test("if many subscriptions ask for the last events at once, they look at e
     // Each subscription reads 12 pages, and a turn has room for 20.
     assert(turns >= 10, `other tasks had ${turns} turns`);
     assert(looks < 2 * names.length, `they looked ${looks} times at ${names.length} files`);
-    for (const subscription of subscriptions) assert.deepEqual(await textsOf(subscription, 2), names.slice(0, 2));
+    for (const subscription of subscriptions) assert.deepEqual(await takeTexts(subscription, 2), names.slice(0, 2));
   } finally {
     Deno.lstatSync = lstatSync;
   }
@@ -58,7 +58,7 @@ Deno.test("other tasks run while a subscriber passes thousands of events that we
   await using events = bus.subscribe("n", { from: "start", onGap: () => {} });
   await events.next();
   for (const name of names.slice(1, -1)) Deno.removeSync(`${directory.path}/events/${name}`);
-  const next = textsOf(events, 1);
+  const next = takeTexts(events, 1);
   const turns = await turnsDuring(next);
   // The subscriber looks for at least a page of files, and a turn has room for 20.
   assert(turns >= 10, `other tasks had ${turns} turns`);

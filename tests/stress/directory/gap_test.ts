@@ -3,7 +3,7 @@ import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
 import type { GapError } from "../../../mod.ts";
 import { make, readStored } from "../../backends/directory/bus_files.ts";
 import { until } from "../../support/deadline.ts";
-import { textsOf } from "../../support/reading.ts";
+import { takeTexts } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import assert from "node:assert/strict";
 
@@ -27,7 +27,7 @@ Deno.test("a live subscription reports events that were pruned before it found t
   const first = await bus.publish("n", "first");
   const gaps: GapError[] = [];
   await using events = bus.subscribe("n", { from: "start", onGap: (gap) => gaps.push(gap) });
-  assert.deepEqual(await textsOf(events, 1), ["first"]);
+  assert.deepEqual(await takeTexts(events, 1), ["first"]);
   // More events than the kernel's watch queue holds come and go while this process does nothing else.
   const program = `
     import { prune } from ${JSON.stringify(new URL("../../../lib/backends/directory/mod.ts", import.meta.url).href)};
@@ -51,7 +51,7 @@ Deno.test("a live subscription reports events that were pruned before it found t
   assert(success);
   const last = new TextDecoder().decode(stdout).trim();
   assert.notEqual(last, first.id);
-  assert.deepEqual(await textsOf(events, 1), [""]);
+  assert.deepEqual(await takeTexts(events, 1), [""]);
   // A subscription reports a gap to a subscriber that waits for an event.
   events.next();
   await until("the last gap", () => gaps.some((gap) => gap.until.id === last));

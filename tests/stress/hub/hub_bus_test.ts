@@ -3,7 +3,7 @@ import { openBus } from "../../../mod.ts";
 import { RestartedHub, startHub } from "../../hub/running_hub.ts";
 import { until } from "../../support/deadline.ts";
 import { OLLIE, Running } from "../../support/ollie.ts";
-import { REJECT, textsOf } from "../../support/reading.ts";
+import { REJECT_ON_LOSS, takeTexts } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
@@ -19,19 +19,19 @@ Deno.test("a subscription returns every event once, in order, through 12 kills o
     await publisher.write(Array.from({ length: count }, () => `${written++}\n`).join(""));
     await publisher.stdout.take(count);
   };
-  await using events = bus.subscribe("n", { ...REJECT, from: "start" });
+  await using events = bus.subscribe("n", { ...REJECT_ON_LOSS, from: "start" });
   await events.ready;
   await write(10);
-  const got = await textsOf(events, 10);
+  const got = await takeTexts(events, 10);
   for (let kill = 0; kill < 12; kill++) {
     const writing = write(30);
     // The hub is killed when some events are in flight, none, or all.
-    if (kill % 3 !== 0) got.push(...await textsOf(events, written - got.length - (kill % 3 === 1 ? 15 : 0)));
+    if (kill % 3 !== 0) got.push(...await takeTexts(events, written - got.length - (kill % 3 === 1 ? 15 : 0)));
     await hub.kill();
     await writing;
     await write(30);
     await hub.restart();
-    got.push(...await textsOf(events, written - got.length));
+    got.push(...await takeTexts(events, written - got.length));
   }
   assert.deepEqual(got, Array.from({ length: written }, (_, i) => String(i)));
 });
@@ -94,7 +94,7 @@ Deno.test("a subscription until now returns each stored event once when the hub 
   await using hub = await RestartedHub.start(directory.path);
   await using bus = new HubBus(hub.url);
   const received: string[] = [];
-  for await (const event of bus.subscribe("n.>", { ...REJECT, from: "start", until: "now" })) {
+  for await (const event of bus.subscribe("n.>", { ...REJECT_ON_LOSS, from: "start", until: "now" })) {
     received.push(event.text());
     if (received.length % 1100 === 0) {
       await hub.kill();

@@ -19,7 +19,7 @@ import { TestClient } from "../../mqtt/mqtt_client.ts";
 import { CONNECT, ending, open, read } from "../../mqtt/raw_client.ts";
 import { within } from "../../support/deadline.ts";
 import { startListening } from "../../support/ollie.ts";
-import { textsOf } from "../../support/reading.ts";
+import { takeTexts } from "../../support/reading.ts";
 import { streamOf } from "../../support/stream_of.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { steppedClock, TurnCounter, turnsDuring } from "../../support/turns.ts";
@@ -178,7 +178,7 @@ Deno.test("a client whose token is revoked publishes no will", async () => {
   await client[Symbol.asyncDispose]();
   await served[Symbol.asyncDispose]();
   await bus.publish("left", "end");
-  assert.deepEqual(await textsOf(events, 1), ["end"]);
+  assert.deepEqual(await takeTexts(events, 1), ["end"]);
 });
 
 /** Sends the first half of an event. Returns a function that sends the rest, and checks that the bus gets the event. */
@@ -191,7 +191,7 @@ async function beginPublishing(bus: MemoryBus, url: string): Promise<() => Promi
   assert.deepEqual(await read(client, 4), [0x20, 2, 0, 0]);
   return async () => {
     await client.write(publish.subarray(10_000));
-    assert.deepEqual(await textsOf(events, 1), [payload]);
+    assert.deepEqual(await takeTexts(events, 1), [payload]);
     client.close();
     await events.return();
   };

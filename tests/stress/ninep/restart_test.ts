@@ -9,7 +9,7 @@ import { NinepServer } from "../../../lib/ninep/server/server.ts";
 import { EventTree } from "../../../lib/ninep/tree/event_tree.ts";
 import { type Bus, BusError, GapError, MemoryBus, type SubscribeOptions } from "../../../mod.ts";
 import { until, within } from "../../support/deadline.ts";
-import { payloadsOf, take, textsOf } from "../../support/reading.ts";
+import { decodePayloads, take, takeTexts } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import assert from "node:assert/strict";
 
@@ -64,7 +64,7 @@ for (const [where, from, past] of START_PARAMETERS) {
     await using bus = new NinepBus(place.address);
     await using events = bus.subscribe("n", { ...REJECT_ON_LOSS, from });
     await events.ready;
-    const got = await textsOf(events, past.length);
+    const got = await takeTexts(events, past.length);
     const published = ["0", "1"];
     for (let round = 0; round < 5; round++) {
       await place.stop();
@@ -74,7 +74,7 @@ for (const [where, from, past] of START_PARAMETERS) {
       await place.start();
       await place.bus.publish("n", published[published.push(`back ${round}`) - 1]);
       await place.bus.publish("other", "none of it");
-      got.push(...await textsOf(events, round + 1));
+      got.push(...await takeTexts(events, round + 1));
     }
     assert.deepEqual(got, [...past, ...published.slice(2)]);
   });
@@ -91,7 +91,7 @@ for (const [where, from, past] of START_PARAMETERS) {
     await place.bus.publish("n", "2");
     await place.start();
     await place.bus.publish("n", "3");
-    assert.deepEqual(await textsOf(events, 2), ["old", "2"]);
+    assert.deepEqual(await takeTexts(events, 2), ["old", "2"]);
   });
 }
 
@@ -100,11 +100,11 @@ Deno.test("a subscription to the latest events does not go back to earlier ones 
   for (const [topic, payload] of [["a", "0"], ["b", "1"], ["b", "2"]]) await place.bus.publish(topic, payload);
   await using bus = new NinepBus(place.address);
   await using events = bus.subscribe(">", { ...REJECT_ON_LOSS, from: "latest" });
-  assert.deepEqual(await textsOf(events, 2), ["0", "2"]);
+  assert.deepEqual(await takeTexts(events, 2), ["0", "2"]);
   await place.stop();
   for (const payload of ["3", "4"]) await place.bus.publish("b", payload);
   await place.start();
-  assert.deepEqual(await textsOf(events, 2), ["3", "4"]);
+  assert.deepEqual(await takeTexts(events, 2), ["3", "4"]);
 });
 
 Deno.test("a subscription from the latest events of an empty bus resumes", async () => {
@@ -115,7 +115,7 @@ Deno.test("a subscription from the latest events of an empty bus resumes", async
   await place.stop();
   await place.bus.publish("n", "0");
   await place.start();
-  assert.deepEqual(await textsOf(events, 1), ["0"]);
+  assert.deepEqual(await takeTexts(events, 1), ["0"]);
 });
 
 Deno.test("a subscription to stored events ends after the last one, also if its 9P server restarts", async () => {
@@ -124,7 +124,7 @@ Deno.test("a subscription to stored events ends after the last one, also if its 
   for (const payload of payloads) await place.bus.publish("n", payload);
   await using bus = new NinepBus(place.address);
   await using events = bus.subscribe("n", { ...REJECT_ON_LOSS, from: "start", until: "now" });
-  const got = await textsOf(events, 1);
+  const got = await takeTexts(events, 1);
   await place.stop();
   await place.start();
   for await (const event of events) got.push(event.text());
@@ -144,9 +144,9 @@ Deno.test("a slow subscriber receives each event once when events are published 
     if (i % 500 !== 499) continue;
     await place.stop();
     await place.start();
-    got.push(...(await textsOf(events, 100)).map((payload) => parseInt(payload ?? "")));
+    got.push(...(await takeTexts(events, 100)).map((payload) => parseInt(payload ?? "")));
   }
-  got.push(...(await textsOf(events, count - got.length)).map((payload) => parseInt(payload ?? "")));
+  got.push(...(await takeTexts(events, count - got.length)).map((payload) => parseInt(payload ?? "")));
   assert.deepEqual(got, Array.from({ length: count }, (_, i) => i));
 });
 
@@ -162,9 +162,9 @@ Deno.test("a late event that is published while a 9P server is down arrives once
   const name = ids[1].replace(/\d{9}/, (nanoseconds) => `${Number(nanoseconds) + 1}`.padStart(9, "0"));
   Deno.renameSync(`${place.directory}/tmp/late`, `${place.directory}/events/${name}`);
   await place.start();
-  assert.deepEqual(await textsOf(events, 1), ["late"]);
+  assert.deepEqual(await takeTexts(events, 1), ["late"]);
   await place.bus.publish("n", "3");
-  assert.deepEqual(await textsOf(events, 1), ["3"]);
+  assert.deepEqual(await takeTexts(events, 1), ["3"]);
 });
 
 Deno.test("a subscription to a 9P server reports a gap when events were removed while the server was down", async () => {
@@ -180,12 +180,12 @@ Deno.test("a subscription to a 9P server reports a gap when events were removed 
   const gap = await within(events.next(), "the gap").catch((error) => error);
   assert(gap instanceof GapError, String(gap));
   assert.equal(gap.until.id, ids[1]);
-  assert.deepEqual(await textsOf(events, 1), ["2"]);
+  assert.deepEqual(await takeTexts(events, 1), ["2"]);
   // The gap is reported once.
   await place.stop();
   await place.bus.publish("n", "3");
   await place.start();
-  assert.deepEqual(await textsOf(events, 1), ["3"]);
+  assert.deepEqual(await takeTexts(events, 1), ["3"]);
 });
 
 Deno.test("a thousand subscriptions to a 9P server resume", async () => {
@@ -196,7 +196,7 @@ Deno.test("a thousand subscriptions to a 9P server resume", async () => {
   await place.stop();
   for (let i = 0; i < subscriptions.length; i++) await place.bus.publish(`n.${i}`, `${i}`);
   await place.start();
-  for (const [i, subscription] of subscriptions.entries()) assert.deepEqual(await textsOf(subscription, 1), [`${i}`]);
+  for (const [i, subscription] of subscriptions.entries()) assert.deepEqual(await takeTexts(subscription, 1), [`${i}`]);
 });
 
 Deno.test("a subscription to a 9P server without stored events returns the received events, then fails when the server stops", async () => {
@@ -207,7 +207,7 @@ Deno.test("a subscription to a 9P server without stored events returns the recei
   await bus.publish("n", "0");
   await place.stop();
   await place.start(new MemoryBus());
-  assert.deepEqual(await textsOf(events, 1), ["0"]);
+  assert.deepEqual(await takeTexts(events, 1), ["0"]);
   await assert.rejects(
     within(events.next(), "word of it"),
     (error) =>
@@ -219,7 +219,7 @@ Deno.test("a subscription to a 9P server without stored events returns the recei
   await using again = bus.subscribe("n", REJECT_ON_LOSS);
   await again.ready;
   await bus.publish("n", "1");
-  assert.deepEqual(await textsOf(again, 1), ["1"]);
+  assert.deepEqual(await takeTexts(again, 1), ["1"]);
 });
 
 Deno.test("a subscription from the last events of an empty bus receives all that came while its 9P server was down", async () => {
@@ -230,7 +230,7 @@ Deno.test("a subscription from the last events of an empty bus receives all that
   await place.stop();
   for (const payload of ["0", "1"]) await place.bus.publish("n", payload);
   await place.start();
-  assert.deepEqual(await textsOf(events, 2), ["0", "1"]);
+  assert.deepEqual(await takeTexts(events, 2), ["0", "1"]);
 });
 
 Deno.test("a bus fails at once if its 9P server has never answered, or closes the first connection", async () => {
@@ -295,7 +295,7 @@ Deno.test("events published while a 9P server is down are on its bus, in order, 
   assert.equal(await identity, await place.bus.identity());
   await using events = place.bus.subscribe("n", { ...REJECT_ON_LOSS, from: "start" });
   const there = await take(events, 51);
-  assert.deepEqual(payloadsOf(there), ["first", ...Array.from({ length: 50 }, (_, i) => `${i}`)]);
+  assert.deepEqual(decodePayloads(there), ["first", ...Array.from({ length: 50 }, (_, i) => `${i}`)]);
   assert.deepEqual(there.slice(1).map(({ id, time }) => ({ id, time })), published);
 });
 

@@ -19,7 +19,7 @@ import { type Clock, systemClock } from "../../../time/clock.ts";
 import { parseEpochNs } from "../../../time/parse.ts";
 import { EventFiles } from "../event_files.ts";
 import { checkSubdirectory, ensureSubdirectory, isNameInUse, type Subdirectory } from "../layout.ts";
-import { formatName, mayHaveHeaders, mayHaveVia, parseName, parseNameTime } from "../name.ts";
+import { formatName, mayBeCopiedByLink, mayHaveHeaders, parseName, parseNameTime } from "../name.ts";
 import { EventWriter, findOrigin } from "../publish/event_writer.ts";
 import { RecurringEvents } from "./recurring_events.ts";
 
@@ -154,7 +154,7 @@ export class DirectoryDelayedEvents implements DelayedEvents {
   removeSidecars(name: string): void {
     try {
       if (!mayHaveHeaders(name) || isNameInUse(this.path, name)) return;
-      if (mayHaveVia(name)) this.#remove("via", name);
+      if (mayBeCopiedByLink(name)) this.#remove("via", name);
       this.#remove("headers", name);
     } catch {
       // They may belong to another user.

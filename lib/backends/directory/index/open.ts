@@ -7,7 +7,7 @@ import { isOnNetworkFileSystem } from "../../../files/network_file_system.ts";
 import { ignoreNotFound } from "../../../files/paths.ts";
 import { NotRegularFileError, openRegularFile } from "../../../files/regular_file.ts";
 import { isCorrupt, isLocked, isOutOfSpaceError } from "../../../files/sqlite.ts";
-import { createPrivateDirectory, isGranted } from "../../../files/writer.ts";
+import { createPrivateDirectory, hasDenoPermission } from "../../../files/writer.ts";
 import { isOutOfDescriptors, warn } from "../../../runtime/errors.ts";
 import { MAX_DATABASE_PATH_BYTES, PlantedFileError, resolveDatabasePath } from "../database_file.ts";
 import { checkSubdirectory, ensureSubdirectory } from "../layout.ts";
@@ -73,7 +73,7 @@ export async function tryOpenSharedIndex(busPath: string): Promise<EventIndex | 
 
 /** Returns the directory of the shared index; `undefined` if this process must not have one. */
 export function findSharedIndexPath(busPath: string): string | undefined {
-  if (!isGranted("write", busPath)) return undefined;
+  if (!hasDenoPermission("write", busPath)) return undefined;
   if (isOnNetworkFileSystem(busPath, checkSubdirectory(busPath, "events"))) return undefined;
   const directory = `${busPath}/index`;
   const path = new TextEncoder().encode(resolveDatabasePath(directory, SHARED_INDEX_FILE));

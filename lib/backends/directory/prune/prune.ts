@@ -39,7 +39,7 @@ import { recordPruned, type Removal } from "../index/last_pruned.ts";
 import { refreshIndex, writeWhenUnlocked } from "../index/listing.ts";
 import { createMemoryIndex, findSharedIndexPath, tryOpenSharedIndex } from "../index/open.ts";
 import { checkSubdirectory, isNameInUse, type Subdirectory } from "../layout.ts";
-import { mayHaveHeaders, mayHaveVia } from "../name.ts";
+import { mayBeCopiedByLink, mayHaveHeaders } from "../name.ts";
 import { type DeduplicationWindow, removeStaleKeys } from "../publish/idempotency_key.ts";
 import { DirectoryGroupDatabase } from "../work/group_database.ts";
 
@@ -357,7 +357,7 @@ class DirectoryPruning extends Pruner {
     for (const name of names) {
       // A link may have copied the event again meanwhile.
       if (isNameInUse(this.#busPath, name)) continue;
-      if (mayHaveVia(name)) this.#remove("via", name);
+      if (mayBeCopiedByLink(name)) this.#remove("via", name);
       this.#remove("headers", name);
       await this.timeSlice.yieldIfExpired();
     }

@@ -26,7 +26,7 @@ export class SharedSubscription extends LiveSource implements ConnectionListener
   readonly #interest: SubjectInterest;
   readonly #clock = createIncreasingClock(systemClock);
   /** The events since the connection was lost, until the gap before them is reported. */
-  #buffered: BusEvent[] | undefined;
+  #bufferedEvents: BusEvent[] | undefined;
   #bufferedBytes = 0;
 
   /**
@@ -61,7 +61,7 @@ export class SharedSubscription extends LiveSource implements ConnectionListener
   }
 
   onDisconnect(): void {
-    this.#buffered ??= [];
+    this.#bufferedEvents ??= [];
     this.#interest.replaceQueueGroup();
   }
 
@@ -94,16 +94,16 @@ export class SharedSubscription extends LiveSource implements ConnectionListener
   }
 
   #deliverBuffered(): void {
-    const buffered = this.#buffered ?? [];
-    this.#buffered = undefined;
+    const buffered = this.#bufferedEvents ?? [];
+    this.#bufferedEvents = undefined;
     this.#bufferedBytes = 0;
     for (const event of buffered) this.deliver(event);
   }
 
   #receive(message: Msg): void {
     const event = readLiveMessage(this.#prefix, message, this.#clock);
-    if (this.#buffered === undefined) return this.deliver(event);
-    this.#buffered.push(event);
+    if (this.#bufferedEvents === undefined) return this.deliver(event);
+    this.#bufferedEvents.push(event);
     this.#bufferedBytes += estimateQueuedBytes(event);
     if (this.#bufferedBytes > MAX_BUFFERED_BYTES) this.#deliverBuffered();
   }
@@ -113,7 +113,7 @@ export class SharedSubscription extends LiveSource implements ConnectionListener
  * Maximum number of members of the group that are dropped at once. Each waits for a ping of its own. With 20,000 pings
  * under way, the NATS client takes half a second for the answers.
  */
-const MAX_DRAINING = 1000;
+const MAX_DRAINING_SUBSCRIPTIONS = 1000;
 
 /**
  * Maximum number of subscriptions. For further subjects, the server sends all events. Each subscription takes 1 KB in
@@ -194,7 +194,7 @@ export class SubjectInterest extends Interest<SubjectEntry> {
 
   /** Whether the limit of draining subscriptions is reached. */
   protected override get isBusy(): boolean {
-    return this.#drainingCount >= MAX_DRAINING;
+    return this.#drainingCount >= MAX_DRAINING_SUBSCRIPTIONS;
   }
 
   /** Drops a subject at once. Resolves when no further event comes for it. */
@@ -271,16 +271,16 @@ export class SubjectInterest extends Interest<SubjectEntry> {
       refCount: 0,
       isInQueueGroup,
       subscription: undefined,
-      started: undefined,
+      pendingStart: undefined,
       refusal: undefined,
     };
     if (!isWithinLimit) {
-      entry.started = this.acquire(catchAllSubject);
+      entry.pendingStart = this.acquire(catchAllSubject);
     } else {
       this.#subscriptionCount++;
       if (isPattern) this.#patterns.add(subject, entry);
       entry.subscription = this.#subscribe(subject, entry);
-      entry.started = this.#confirmSubscription(entry);
+      entry.pendingStart = this.#confirmSubscription(entry);
     }
     return entry;
   }
@@ -298,7 +298,7 @@ export class SubjectInterest extends Interest<SubjectEntry> {
           `${this.#connection.address} does not send events: ${describeNatsError(error)}`,
         );
         entry.refusal = refusal;
-        if (entry.started === undefined) this.#options.onLost(refusal);
+        if (entry.pendingStart === undefined) this.#options.onLost(refusal);
       },
     });
   }

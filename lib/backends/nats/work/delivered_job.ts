@@ -36,13 +36,13 @@ export interface Delivery {
   /** Number of deliveries so far, with this one. */
   readonly deliveries: number;
   /** Until when no other worker can have the job, in milliseconds since 1970. */
-  readonly expires: number;
+  readonly ackDeadline: number;
   /** The last record of the job, if it has one. */
   readonly record: JobRecord | undefined;
 }
 
 /** The parts of a worker that its jobs need. */
-export interface JobHolder {
+export interface WorkerState {
   readonly options: WorkOptions;
   /** The jobs that it is handling. */
   readonly activeJobs: Set<DeliveredJob>;
@@ -59,7 +59,7 @@ export class DeliveredJob implements JobOwner {
   readonly #delivery: Delivery;
   readonly #job: AttemptedJob;
   readonly #context: GroupContext;
-  readonly #worker: JobHolder;
+  readonly #worker: WorkerState;
   /** Earliest time at which JetStream may redeliver the job, in milliseconds since 1970. */
   #ackDeadline: number;
   /** Time until which an unconfirmed ack is retried, even past the ack deadline, in milliseconds since 1970. */
@@ -68,7 +68,7 @@ export class DeliveredJob implements JobOwner {
   /** Whether the job was negatively acknowledged. Extending the ack deadline would then overwrite the retry delay. */
   #isRequeued = false;
 
-  constructor(context: GroupContext, delivery: Delivery, worker: JobHolder) {
+  constructor(context: GroupContext, delivery: Delivery, worker: WorkerState) {
     const { event: { id, time, topic }, deliveries, record } = delivery;
     this.#job = { id, time, topic, deliveries, failures: record?.failures ?? 0, reason: record?.reason };
     this.group = context.consumer.group;
@@ -76,7 +76,7 @@ export class DeliveredJob implements JobOwner {
     this.#delivery = delivery;
     this.#context = context;
     this.#worker = worker;
-    this.#ackDeadline = delivery.expires;
+    this.#ackDeadline = delivery.ackDeadline;
   }
 
   /** The job as an operator sees it. */
@@ -145,7 +145,10 @@ export class DeliveredJob implements JobOwner {
   async requeue(record: JobRecord): Promise<void> {
     const waitMs = record.due - (record.lease?.since ?? record.since);
     const { consumer, records } = this.#context;
-    await Promise.all([records.write(this.group, record, this.#ackDeadline), records.addUnhandled(this.group, 1)]);
+    await Promise.all([
+      records.write(this.group, record, this.#ackDeadline),
+      records.addUnhandledDeliveries(this.group, 1),
+    ]);
     // The record is enough: without the message below, JetStream gives the job to a worker after the ack-wait. A late
     // message would take the job from that worker.
     if (

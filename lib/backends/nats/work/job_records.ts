@@ -183,7 +183,7 @@ export class JobRecords {
    * Returns the number of a group's deliveries that ended without the job being done. JetStream counts all deliveries.
    * The difference is the number of jobs that are done.
    */
-  async readUnhandled(group: string): Promise<number> {
+  async readUnhandledDeliveries(group: string): Promise<number> {
     const records = await this.#sideStream.open(false);
     return records === undefined
       ? 0
@@ -191,7 +191,7 @@ export class JobRecords {
   }
 
   /** Adds to that number. A wrong count hinders no worker, so after a failure, the next call adds these, too. */
-  async addUnhandled(group: string, deliveries: number): Promise<void> {
+  async addUnhandledDeliveries(group: string, deliveries: number): Promise<void> {
     const add = (count: number) => this.#pendingCounts.set(group, (this.#pendingCounts.get(group) ?? 0) + count);
     add(deliveries);
     await this.#countUpdates.runShared(group, async () => {

@@ -111,7 +111,7 @@ export class NatsGroups implements WorkGroups {
       await sendAck(group, sequence, "+ACK");
       // Of several acknowledgements, only the one that removes the record counts.
       if (!await records.remove(name, sequence)) return "lost";
-      await records.addUnhandled(name, -1);
+      await records.addUnhandledDeliveries(name, -1);
     } else if (after.lease === undefined || after.due < before.due) {
       // For a longer lease, a worker delays the job again. A message from here could overtake the holder's answer.
       await sendAck(group, sequence, formatNak(after.due - Date.now()));
@@ -329,7 +329,7 @@ async function readStatus(group: Group): Promise<GroupStatus> {
   jobs.running = Math.max(jobs.running, info.num_ack_pending - jobs.waiting - jobs.retrying - jobs.dead);
   jobs.waiting += info.num_pending;
   // The count of unhandled deliveries includes those of leased jobs.
-  const notDone = await records.readUnhandled(name) + jobs.running - leased;
+  const notDone = await records.readUnhandledDeliveries(name) + jobs.running - leased;
   const done = Math.max(0, info.delivered.consumer_seq - notDone);
   // The oldest job has been tried, or is the next event of one of the group's subjects.
   const readNext = (subject: string) =>

@@ -16,7 +16,7 @@ import { LEAVE_TIMEOUT_MS, WorkerJobs } from "../../../work/worker_jobs.ts";
 import type { Msg, Subscription } from "../library.ts";
 import { readMessage } from "../message.ts";
 import type { ConnectionListener } from "../server_connection.ts";
-import { DeliveredJob, type Delivery, formatNak, type GroupContext, type JobHolder } from "./delivered_job.ts";
+import { DeliveredJob, type Delivery, formatNak, type GroupContext, type WorkerState } from "./delivered_job.ts";
 import { GroupConsumer } from "./group_consumer.ts";
 import { findLease, type JobRecord, toRecord } from "./job_records.ts";
 import type { GroupSource } from "./nats_groups.ts";
@@ -106,7 +106,7 @@ interface PullRequest {
 }
 
 /** A worker that has joined its group. */
-class NatsWorker implements ConnectionListener, JobHolder {
+class NatsWorker implements ConnectionListener, WorkerState {
   readonly options: WorkOptions;
   readonly activeJobs = new Set<DeliveredJob>();
   /** When it last ran its timer, in milliseconds since 1970. The server has sent each new delivery after that. */
@@ -309,13 +309,13 @@ class NatsWorker implements ConnectionListener, JobHolder {
     const delivery = {
       ...parsed,
       subject: message.reply,
-      expires: this.#lastRenewalAt + consumer.ackWaitMs,
+      ackDeadline: this.#lastRenewalAt + consumer.ackWaitMs,
       record: undefined,
     };
     if (!consumer.matches(parsed.event.topic)) {
       // A subject cannot express each filter.
       message.respond("+ACK");
-      records.addUnhandled(consumer.group, 1);
+      records.addUnhandledDeliveries(consumer.group, 1);
       this.wakeup.notify();
     } else if (parsed.deliveries === 1 && !this.#recordedSequences.has(parsed.sequence)) {
       this.#deliver(context, delivery);
@@ -331,8 +331,8 @@ class NatsWorker implements ConnectionListener, JobHolder {
   }
 
   /** Ends the worker, unless an outage has outlasted the delivery. The server then sends the job again. */
-  #fail({ expires }: Delivery, error: unknown): void {
-    if (Date.now() < expires) this.#jobs.fail(error);
+  #fail({ ackDeadline }: Delivery, error: unknown): void {
+    if (Date.now() < ackDeadline) this.#jobs.fail(error);
   }
 
   /** Delivers a job that was delivered before, unless it is leased or dead. */
@@ -346,12 +346,12 @@ class NatsWorker implements ConnectionListener, JobHolder {
     const update = () => records.update(group, sequence, checkLease);
     let { after: record } = await stream.requestWithRetry(
       update,
-      () => !this.#jobs.signal.aborted && Date.now() < delivery.expires,
+      () => !this.#jobs.signal.aborted && Date.now() < delivery.ackDeadline,
     );
     if (record?.lease !== undefined) {
       // The lease was extended, or the server has forgotten the delay. If this message is lost, the job comes again.
       await consumer.sendAck(subject, formatNak(record.due - Date.now())).catch(() => {});
-      return await records.addUnhandled(group, 1);
+      return await records.addUnhandledDeliveries(group, 1);
     }
     const markDead = (dead: JobRecord) =>
       new DeliveredJob(context, delivery, this).requeue(toRecord({ ...dead, deliveries }, undefined));
@@ -363,8 +363,8 @@ class NatsWorker implements ConnectionListener, JobHolder {
       const failures = (record?.failures ?? 0) + (this.options.proxy ? 0 : abandonedAttempts);
       record = toRecord({ id, time, topic, deliveries: deliveries - 1, failures, reason: WORKER_LOST_REASON }, 0);
       await Promise.all([
-        records.write(group, record, delivery.expires),
-        records.addUnhandled(group, abandonedAttempts),
+        records.write(group, record, delivery.ackDeadline),
+        records.addUnhandledDeliveries(group, abandonedAttempts),
       ]);
       if (!this.options.proxy && computeJobBackoffMs(failures, this.options) === undefined) {
         return await markDead(record);

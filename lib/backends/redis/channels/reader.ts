@@ -217,10 +217,10 @@ class ChannelInterest extends Interest<ChannelEntry> {
   protected override add(name: string): ChannelEntry {
     const kind = parseKind(name);
     if (name !== CATCH_ALL && this.#subscriptionCounts[kind] >= SUBSCRIPTION_LIMITS[kind]) {
-      return { refCount: 0, started: this.acquire(CATCH_ALL), refusal: undefined, source: CATCH_ALL };
+      return { refCount: 0, pendingStart: this.acquire(CATCH_ALL), refusal: undefined, source: CATCH_ALL };
     }
     this.#subscriptionCounts[kind]++;
-    return { refCount: 0, started: this.#subscribe(name), refusal: undefined, source: name };
+    return { refCount: 0, pendingStart: this.#subscribe(name), refusal: undefined, source: name };
   }
 
   protected override dropUnused(name: string): void {

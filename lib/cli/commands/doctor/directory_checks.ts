@@ -6,7 +6,7 @@
 import { hasIdentity, readOrCreateIdentity } from "../../../backends/directory/identity.ts";
 import { repairIndex } from "../../../backends/directory/index/repair.ts";
 import { checkSubdirectory, type Subdirectory } from "../../../backends/directory/layout.ts";
-import { mayHaveVia, parseNameTime } from "../../../backends/directory/name.ts";
+import { mayBeCopiedByLink, parseNameTime } from "../../../backends/directory/name.ts";
 import { isBusDirectory } from "../../../backends/directory/presence.ts";
 import { ignoreNotFound, resolvePath } from "../../../files/paths.ts";
 import { GROUP_WRITE, STICKY_BIT } from "../../../files/writer.ts";
@@ -74,10 +74,10 @@ export async function checkDirectory(path: string, facts: SystemFacts): Promise<
   }
   return [
     ok("bus", `${path} is a bus`),
-    checkRights(path, facts),
+    checkPublishRights(path, facts),
     permissions,
     checkIdentity(path),
-    checkLinks(path),
+    checkSymlinkSafety(path),
     await checkIndex(path),
     await checkClock(path),
     hasRights("rx", facts.rights.tmp) ? await checkOrphanFiles(path) : undefined,
@@ -94,7 +94,7 @@ export async function checkDirectory(path: string, facts: SystemFacts): Promise<
     checkUsage(
       "watchers",
       "of the inotify instances of this user are",
-      facts.instances,
+      facts.inotifyInstances,
       "raise the limit: sysctl fs.inotify.max_user_instances=1024",
     ),
   ].filter((finding) => finding !== undefined);
@@ -105,7 +105,7 @@ function hasRights(required: string, rights: string): boolean {
   return [...required].every((right) => rights.includes(right));
 }
 
-function checkRights(path: string, { rights }: SystemFacts): Finding {
+function checkPublishRights(path: string, { rights }: SystemFacts): Finding {
   // A publisher creates a missing tmp/.
   const hasTmp = ignoreNotFound(() => Deno.lstatSync(`${path}/tmp`)) !== undefined;
   if (hasRights("w", rights.events) && (hasTmp ? hasRights("wx", rights.tmp) : hasRights("w", rights["."]))) {
@@ -131,7 +131,7 @@ function checkIdentity(path: string): Finding | undefined {
  * Checks whether other users could replace a directory of the bus by a link. Publishers would then write their files
  * elsewhere.
  */
-function checkLinks(path: string): Finding {
+function checkSymlinkSafety(path: string): Finding {
   const mode = Deno.statSync(path).mode ?? 0;
   if ((mode & OTHERS_WRITE) !== 0 && (mode & STICKY_BIT) === 0) {
     return problem(
@@ -197,7 +197,7 @@ async function checkClock(path: string): Promise<Finding> {
     if (at - now > CLOCK_TOLERANCE_MS) {
       futureEvents++;
       maxSkewMs = Math.max(maxSkewMs, at - now);
-    } else if (at > newest.at && !mayHaveVia(name)) {
+    } else if (at > newest.at && !mayBeCopiedByLink(name)) {
       newest = { name, at };
     }
   }

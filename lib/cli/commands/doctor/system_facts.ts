@@ -67,7 +67,7 @@ export interface SystemFacts {
   /** Watches of this user. Each watched directory takes one. */
   readonly watches: Usage | undefined;
   /** Inotify instances of this user: about one for each process that watches files. */
-  readonly instances: Usage | undefined;
+  readonly inotifyInstances: Usage | undefined;
 }
 
 /**
@@ -120,7 +120,7 @@ export function parseSystemFacts(text: string): SystemFacts {
     space: parseUsage(getValue("space")),
     inodes: parseUsage(getValue("inodes")),
     watches: toUsage("watches", watchesUsed.reduce((sum, count) => sum + count, 0)),
-    instances: toUsage("instances", watchesUsed.length),
+    inotifyInstances: toUsage("instances", watchesUsed.length),
   };
 }
 

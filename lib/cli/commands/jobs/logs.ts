@@ -62,8 +62,8 @@ class AttemptPrinter {
   /** Number of the last attempt that it has begun to print. */
   #attemptNumber = 0;
   /** Number of characters of that attempt which it has printed or reported as cut. */
-  #position = 0;
-  #hasEnded = true;
+  #outputOffset = 0;
+  #hasAttemptEnded = true;
   #isMidLine = false;
 
   /** @param job the job's id, on one line */
@@ -73,22 +73,22 @@ class AttemptPrinter {
 
   async print(attempt: Attempt): Promise<void> {
     const { number, output, skipped, status } = attempt;
-    if (number < this.#attemptNumber || (number === this.#attemptNumber && this.#hasEnded)) return;
+    if (number < this.#attemptNumber || (number === this.#attemptNumber && this.#hasAttemptEnded)) return;
     if (number > this.#attemptNumber) {
       if (number > this.#attemptNumber + 1) {
         await this.#logNotice(`the group has forgotten the attempts before ${number}`);
       }
       await this.#logNotice(`attempt ${number} of ${this.#jobId}`);
       this.#attemptNumber = number;
-      this.#position = 0;
+      this.#outputOffset = 0;
     }
-    if (skipped > this.#position) {
-      await this.#logNotice(`${skipped - this.#position} characters of output are cut here`);
+    if (skipped > this.#outputOffset) {
+      await this.#logNotice(`${skipped - this.#outputOffset} characters of output are cut here`);
     }
-    await this.#write(output.slice(Math.max(0, this.#position - skipped)));
-    this.#position = skipped + output.length;
-    this.#hasEnded = status !== "running";
-    if (this.#hasEnded) await this.#logNotice(`attempt ${number} ${formatAttemptResult(attempt)}`);
+    await this.#write(output.slice(Math.max(0, this.#outputOffset - skipped)));
+    this.#outputOffset = skipped + output.length;
+    this.#hasAttemptEnded = status !== "running";
+    if (this.#hasAttemptEnded) await this.#logNotice(`attempt ${number} ${formatAttemptResult(attempt)}`);
   }
 
   /** Ends a line that the output has begun. */

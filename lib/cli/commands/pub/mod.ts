@@ -125,9 +125,12 @@ export async function run(args: readonly string[]): Promise<number> {
   });
   const sync = parseSync(values, resolved);
   if (values.json || (values.at ?? values.cron) !== undefined) (await loadTimeZone()).initTimeZone();
-  const timing = (values.in ?? values.at ?? values.cron) === undefined ? undefined : await loadTiming(topic, values);
-  const isPlain = headers === undefined && values.id === undefined && !values.json && timing === undefined;
-  const publisher = resolved.path === undefined ? resolved.bus : await openDirectory(resolved.path, isPlain, sync);
+  const getTimingOptions = (values.in ?? values.at ?? values.cron) === undefined
+    ? undefined
+    : await loadTiming(topic, values);
+  const isPlainEvent = headers === undefined && values.id === undefined && !values.json &&
+    getTimingOptions === undefined;
+  const publisher = resolved.path === undefined ? resolved.bus : await openDirectory(resolved.path, isPlainEvent, sync);
   const lines = values.json || values.lines ? await loadLines() : undefined;
   const escapeId = values.verbose && resolved.path === undefined && Deno.stdout.isTerminal()
     // A server chose the id, and could put control characters into it.
@@ -151,14 +154,14 @@ export async function run(args: readonly string[]): Promise<number> {
   if (lines === undefined) {
     const payload = values.data ?? await readInput();
     await report(
-      await publisher.publish(topic, payload, { headers, deduplicationId: values.id, ...timing?.() }),
+      await publisher.publish(topic, payload, { headers, deduplicationId: values.id, ...getTimingOptions?.() }),
       payload,
     );
     return 0;
   }
   const parse = values.json
     ? await lines.createJsonParser(resolved.path === undefined ? resolved.bus : undefined)
-    : (payload: Uint8Array) => ({ topic, payload, headers, ...timing?.() });
+    : (payload: Uint8Array) => ({ topic, payload, headers, ...getTimingOptions?.() });
   await lines.publishLines(publisher, parse, report);
   // The publisher may still hold the last events.
   await publisher.close();
@@ -268,8 +271,8 @@ export function parseHeaders(texts: readonly string[], isTraced = true): EventHe
 }
 
 /** Opens a directory. Most publishers do not need the modules for headers, keys and copies. */
-async function openDirectory(path: string, isPlain: boolean, sync: boolean): Promise<Publisher> {
-  if (isPlain) return new DirectoryPublisher(path, { sync });
+async function openDirectory(path: string, isPlainEvent: boolean, sync: boolean): Promise<Publisher> {
+  if (isPlainEvent) return new DirectoryPublisher(path, { sync });
   const complete: typeof import("../../../backends/directory/publish/complete_publisher.ts") = await import(
     new URL("../../../backends/directory/publish/complete_publisher.ts", import.meta.url).href
   );

@@ -35,7 +35,7 @@ const SIGTERM_GRACE_MS = 5000;
 export const TERMINATION_TIMEOUT_MS = SIGTERM_GRACE_MS + 1000;
 
 /** First and longest time between two checks whether processes have exited, in milliseconds. */
-const POLL_INTERVAL_MS = [5, 250] as const;
+const POLL_RANGE_MS = [5, 250] as const;
 
 /** The descriptors of the lock and the payload in a command. Shell scripts use those up to 9 for themselves. */
 const LOCK_FD = 10;
@@ -151,7 +151,7 @@ export class Attempts implements AsyncDisposable {
     using resources = new DisposableStack();
     const lock = IS_LINUX ? resources.use(new Descriptor(libc().socket(AF_UNIX, SOCK_STREAM, 0))) : undefined;
     let isLocked = lock === undefined || tryLock(lock, name);
-    const findEarlier = async () => {
+    const findEarlierProcesses = async () => {
       const pids = await this.#findProcesses(name);
       // By now, the job may belong to a later attempt.
       if (signal.aborted) return undefined;
@@ -160,7 +160,7 @@ export class Attempts implements AsyncDisposable {
       isLocked ||= lock !== undefined && tryLock(lock, name);
       return isLocked ? undefined : [];
     };
-    if ((!isLocked || isRetry) && !await terminateProcesses(findEarlier)) return undefined;
+    if ((!isLocked || isRetry) && !await terminateProcesses(findEarlierProcesses)) return undefined;
     if (signal.aborted) return undefined;
     // The id of this process keeps its watchdog from killing a later attempt.
     return this.#createAttempt(`${name}-${Deno.pid}-`, lock, resources.move());
@@ -246,7 +246,7 @@ function tryLock(socket: Descriptor, name: string): boolean {
  */
 async function terminateProcesses(find: () => number[] | undefined | Promise<number[] | undefined>): Promise<boolean> {
   const start = performance.now();
-  const [minDelayMs, maxDelayMs] = POLL_INTERVAL_MS;
+  const [minDelayMs, maxDelayMs] = POLL_RANGE_MS;
   for (let polls = 0, isKilled = false;; polls++) {
     const pids = await find();
     if (pids === undefined) return true;

@@ -56,7 +56,7 @@ export interface ChildProcess {
 /** All child processes of this process. It reaps each one that exits, so `Deno.Command` cannot be used beside it. */
 export class ChildProcesses implements Disposable {
   readonly #running = new Map<number, (status: ExitStatus) => void>();
-  readonly #listener = onSignal("SIGCHLD", () => this.#reap());
+  readonly #sigchldListener = onSignal("SIGCHLD", () => this.#reap());
   /** Callbacks that wait for a pipe to become readable, by descriptor. */
   readonly #readWaiters = new Map<number, () => void>();
   /** A byte in this pipe interrupts poll(2), so that the next call includes another pipe. */
@@ -153,6 +153,6 @@ export class ChildProcesses implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    this.#listener[Symbol.dispose]();
+    this.#sigchldListener[Symbol.dispose]();
   }
 }

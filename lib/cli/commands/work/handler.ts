@@ -58,7 +58,7 @@ export interface Handler {
   /** Exit statuses after which a job is dead. */
   readonly deadOn: readonly number[];
   /** Whether the output of the command answers a request. */
-  readonly replies: boolean;
+  readonly sendsReplies: boolean;
 }
 
 /**
@@ -96,7 +96,7 @@ export function parseHandler(values: OptionValues<typeof HANDLER_OPTIONS>, comma
     concurrency: parseCount(jobs ?? "1", "--jobs"),
     timeoutMs: timeout === undefined ? undefined : parseTimeout(timeout, "--timeout"),
     deadOn: values["dead-on"].map(parseStatus),
-    replies: reply,
+    sendsReplies: reply,
     options: parseWorkOptions({
       get: (name) => fields[name],
       refuse: (name, problem) => new UsageError(`--${name} ${problem}`),

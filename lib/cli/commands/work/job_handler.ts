@@ -56,7 +56,7 @@ export interface HandlerContext {
 
 /** Handles jobs by one command. */
 export class JobHandler {
-  readonly #handler: Handler;
+  readonly #handlerConfig: Handler;
   readonly #context: HandlerContext;
   /** Number of temporary failures in a row, by event. The group does not count them. */
   readonly #temporaryFailures = new Map<string, number>();
@@ -67,7 +67,7 @@ export class JobHandler {
    * @param context the state that all handlers share
    */
   constructor(handler: Handler, context: HandlerContext) {
-    this.#handler = handler;
+    this.#handlerConfig = handler;
     this.#context = context;
   }
 
@@ -80,7 +80,7 @@ export class JobHandler {
    * @throws {CommandError} If the command cannot be started.
    */
   async handle(job: Job, key: string): Promise<HandlerResult> {
-    const { command: [program], replies, options } = this.#handler;
+    const { command: [program], sendsReplies, options } = this.#handlerConfig;
     // The commands of other jobs may have taken all file descriptors. Each has three.
     const result = await retryWhileOutOfDescriptors(() => this.#run(job, key), () => {
       this.#warn(
@@ -93,28 +93,28 @@ export class JobHandler {
       throw new CommandError(`cannot run ${program}: ${errorReason(error)}`, { cause: error });
     });
     if (result === undefined && !job.signal.aborted) return { answer: this.#postpone(job) };
-    if (result?.endedBy === "signal") {
+    if (result?.endedBy === "abort") {
       this.#log(job, "was stopped: the job is cancelled, or this worker has it no longer");
     }
-    if (result === undefined || result.endedBy === "signal") return { answer: { type: "release" } };
+    if (result === undefined || result.endedBy === "abort") return { answer: { type: "release" } };
     const answer = this.#toOutcome(job, result);
     if (answer.type === "retry" && result.endedBy === undefined && await this.#isStopping(result.status)) {
       this.#log(job, `does not count, since this worker is stopping: ${answer.reason?.split("\n")[0]}`);
       return { answer: { type: "release", reason: answer.reason } };
     }
     if (answer.type !== "release") this.#temporaryFailures.delete(job.id);
-    if (answer.type === "done") return { answer, ...replies ? { reply: { payload: result.output } } : {} };
+    if (answer.type === "done") return { answer, ...sendsReplies ? { reply: { payload: result.output } } : {} };
     if (answer.type === "release") return { answer };
     const isDead = answer.type === "fail" || computeJobBackoffMs(job.attempt, options) === undefined;
     const [summary] = (answer.reason ?? "").split("\n");
     this.#log(job, `failed: ${summary}${isDead ? "; the job is dead" : ""}`);
     // An attempt that follows may still answer the request.
-    return { answer, ...replies && isDead ? { reply: { payload: "", error: answer.reason } } : {} };
+    return { answer, ...sendsReplies && isDead ? { reply: { payload: "", error: answer.reason } } : {} };
   }
 
   /** Returns `undefined` if the command has not started, since the job is aborted or an earlier attempt still runs. */
   async #run(job: Job, key: string): Promise<CommandResult | undefined> {
-    const { command, timeoutMs, replies } = this.#handler;
+    const { command, timeoutMs, sendsReplies } = this.#handlerConfig;
     const { children, attempts } = this.#context;
     const { signal } = job;
     if (signal.aborted) return undefined;
@@ -122,7 +122,7 @@ export class JobHandler {
     if (attempt === undefined || signal.aborted) return undefined;
     const environment = buildJobEnvironment(this.#context.environment, job);
     const log = (text: string) => job.log(text);
-    const run = { command, input: job.payload, environment, keepsOutput: replies, log, timeoutMs, signal };
+    const run = { command, input: job.payload, environment, capturesStdout: sendsReplies, log, timeoutMs, signal };
     return await runCommand(run, attempt, children);
   }
 
@@ -140,16 +140,16 @@ export class JobHandler {
     return { type: "release", delayMs: this.#nextDelay(job.id), reason };
   }
 
-  #toOutcome({ id }: Job, { status, endedBy, errors, output }: CommandResult): JobOutcome {
-    const { timeoutMs = 0, deadOn, replies } = this.#handler;
-    const withStderr = (summary: string) => ({ reason: errors === "" ? summary : `${summary}\n${errors}` });
+  #toOutcome({ id }: Job, { status, endedBy, stderrTail, output }: CommandResult): JobOutcome {
+    const { timeoutMs = 0, deadOn, sendsReplies } = this.#handlerConfig;
+    const withStderr = (summary: string) => ({ reason: stderrTail === "" ? summary : `${summary}\n${stderrTail}` });
     if (endedBy === "timeout") return { type: "retry", ...withStderr(`it took more than ${timeoutMs / 1000} s`) };
     if (status.signal !== undefined) return { type: "retry", ...withStderr(`it was ended by ${status.signal}`) };
     const exited = withStderr(`exit status ${status.code}`);
     if (status.code === EX_TEMPFAIL) return { type: "release", delayMs: this.#nextDelay(id), ...exited };
     if (deadOn.includes(status.code)) return { type: "fail", ...exited };
     if (status.code !== 0) return { type: "retry", ...exited };
-    if (replies && output.length > MAX_PAYLOAD_BYTES) {
+    if (sendsReplies && output.length > MAX_PAYLOAD_BYTES) {
       return { type: "fail", ...withStderr(`its answer has more than ${MAX_PAYLOAD_BYTES} bytes`) };
     }
     return { type: "done" };
@@ -163,11 +163,11 @@ export class JobHandler {
     // Evict the oldest entry: jobs that other workers finish would otherwise stay in the map.
     const [oldest] = this.#temporaryFailures.keys();
     if (this.#temporaryFailures.size > MAX_TRACKED_JOBS) this.#temporaryFailures.delete(oldest);
-    return computeJobBackoffMs(count, { ...this.#handler.options, retries: Infinity }) ?? 0;
+    return computeJobBackoffMs(count, { ...this.#handlerConfig.options, retries: Infinity }) ?? 0;
   }
 
   #log({ id, topic, attempt }: Job, outcome: string): void {
     const event = `${sanitizeTopic(topic)} ${toSingleLine(id)}`;
-    logLine("ollie work", `${this.#handler.group}: attempt ${attempt} of ${event} ${outcome}`);
+    logLine("ollie work", `${this.#handlerConfig.group}: attempt ${attempt} of ${event} ${outcome}`);
   }
 }

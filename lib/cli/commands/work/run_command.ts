@@ -37,7 +37,7 @@ export interface RunCommandOptions {
   /** All its variables. */
   readonly environment: readonly EnvironmentEntry[];
   /** Whether to keep its standard output. Otherwise, it is logged, and copied to that of this process. */
-  readonly keepsOutput: boolean;
+  readonly capturesStdout: boolean;
   /** Gets its output as text. */
   readonly log: (text: string) => void;
   /** Maximum time that it may take, in milliseconds. Then it is ended, with all programs that it has started. */
@@ -50,9 +50,9 @@ export interface RunCommandOptions {
 export interface CommandResult {
   readonly status: ExitStatus;
   /** Why it was ended, if it did not exit before. */
-  readonly endedBy: "timeout" | "signal" | undefined;
+  readonly endedBy: "timeout" | "abort" | undefined;
   /** The end of its standard error, which has been logged, and copied to that of this process. */
-  readonly errors: string;
+  readonly stderrTail: string;
   /**
    * Its standard output, if it was kept. If the command printed more than {@linkcode MAX_PAYLOAD_BYTES}, the end is cut
    * off. What remains is still longer than that, so the caller can see that it was too much.
@@ -74,8 +74,8 @@ export async function runCommand(
   attempt: Attempt,
   children: ChildProcesses,
 ): Promise<CommandResult> {
-  const { command, input, environment, keepsOutput, log, timeoutMs, signal } = options;
-  let errors = "";
+  const { command, input, environment, capturesStdout, log, timeoutMs, signal } = options;
+  let stderrTail = "";
   const output: Uint8Array[] = [];
   let outputBytes = 0;
   const captureOutput = (bytes: Uint8Array) => {
@@ -83,15 +83,15 @@ export async function runCommand(
     outputBytes += bytes.length;
   };
   const logError = (text: string) => {
-    errors = (errors + text).slice(-STDERR_TAIL_CHARACTERS);
+    stderrTail = (stderrTail + text).slice(-STDERR_TAIL_CHARACTERS);
     log(text);
   };
-  using stdout = new OutputPipe(children, keepsOutput ? captureOutput : createTee(Deno.stdout, log));
+  using stdout = new OutputPipe(children, capturesStdout ? captureOutput : createTee(Deno.stdout, log));
   using stderr = new OutputPipe(children, createTee(Deno.stderr, logError));
   const child = attempt.start(command, environment, input, [stdout.writer, stderr.writer]);
   for (const pipe of [stdout, stderr]) pipe[Symbol.dispose]();
 
-  const aborted = new Promise<"signal">((resolve) => signal.addEventListener("abort", () => resolve("signal")));
+  const aborted = new Promise<"abort">((resolve) => signal.addEventListener("abort", () => resolve("abort")));
   const cancelTimeout = new AbortController();
   const timeout = timeoutMs === undefined
     ? []
@@ -108,7 +108,7 @@ export async function runCommand(
   } else if (endedBy === undefined) {
     await attempt.terminate();
   }
-  return { status, endedBy, errors: errors.trim(), output: concatBytes(output) };
+  return { status, endedBy, stderrTail: stderrTail.trim(), output: concatBytes(output) };
 }
 
 /**

@@ -199,7 +199,7 @@ function toCStringArray(texts: readonly Uint8Array[]): Uint8Array<ArrayBuffer> {
   return list;
 }
 
-let attributes: Uint8Array<ArrayBuffer> | undefined;
+let spawnAttributes: Uint8Array<ArrayBuffer> | undefined;
 
 /** Returns the attributes of a program with a session of its own, which neither ignores nor blocks a signal. */
 function createSpawnAttributes(): Uint8Array<ArrayBuffer> {
@@ -240,7 +240,7 @@ export function spawn(
     pid,
     argv[0],
     actions,
-    attributes ??= createSpawnAttributes(),
+    spawnAttributes ??= createSpawnAttributes(),
     toCStringArray(argv),
     toCStringArray(environment),
   );

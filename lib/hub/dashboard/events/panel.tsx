@@ -6,7 +6,7 @@
  */
 import { useLayoutEffect, useMemo, useState } from "preact/hooks";
 import { formatCount, formatEventTime } from "../format.ts";
-import { historyPager, rate, showsHistory, tail } from "../state.ts";
+import { historyPager, liveRate, showsHistory, tail } from "../state.ts";
 import { Button, Panel, TruncatedName } from "../widgets/controls.tsx";
 import { Scroller, useViewport } from "../widgets/scroller.tsx";
 import { EventDetail } from "./detail.tsx";
@@ -69,7 +69,7 @@ function TailList() {
   useLayoutEffect(() => {
     if (!tail.isPaused.value) viewport.ref.current?.scrollTo(0, 0);
   }, [tail.isPaused.value]);
-  const emptyMessage = rate.received === 0 ? "No events yet." : "No event matches so far.";
+  const emptyMessage = liveRate.received === 0 ? "No events yet." : "No event matches so far.";
   return (
     <Scroller id="tail" label={`Events, newest first. ${KEYBOARD_HINT}`} viewport={viewport} onMove={pause}>
       <ol id="tail" style={{ paddingBottom: `${(events.length - renderedEvents.length) * viewport.rowHeight}px` }}>

@@ -3,7 +3,7 @@ import { DirectoryBus, prune } from "../../../../lib/backends/directory/mod.ts";
 import { formatName } from "../../../../lib/backends/directory/name.ts";
 import { BusError } from "../../../../mod.ts";
 import { within } from "../../../support/deadline.ts";
-import { textsOf } from "../../../support/reading.ts";
+import { takeTexts } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { cursorAtStart, make, nameAt, namesIn, readStored } from "../bus_files.ts";
 
@@ -200,7 +200,12 @@ Deno.test("a subscriber that keeps up receives every event during a prune, and n
   let sent = 0;
   while (!isOver) {
     await writer.publish("live", `${sent++}`);
-    if (sent % 5 === 0) assert.deepEqual(await textsOf(live, 5), ["5", "4", "3", "2", "1"].map((n) => `${sent - +n}`));
+    if (sent % 5 === 0) {
+      assert.deepEqual(
+        await takeTexts(live, 5),
+        ["5", "4", "3", "2", "1"].map((n) => `${sent - +n}`),
+      );
+    }
   }
   assert((await within(pruning, "the end")).events >= 1950);
 });

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { DirectoryBus, prune } from "../../../../lib/backends/directory/mod.ts";
-import { textsOf } from "../../../support/reading.ts";
+import { takeTexts } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 
 const RETAIN = { headers: { retain: "true" } };
@@ -8,7 +8,7 @@ const RETAIN = { headers: { retain: "true" } };
 async function payloadsIn(path: string, from: "start" | "retained"): Promise<(string | undefined)[]> {
   await using bus = new DirectoryBus(path);
   await using events = bus.subscribe(">", { from, until: "now" });
-  return await textsOf(events, Infinity);
+  return await takeTexts(events, Infinity);
 }
 
 Deno.test("prune keeps only the retained events, and a new index finds them", async () => {

@@ -1,5 +1,5 @@
 /** Retention: a server prunes its directory while it runs. */
-import { REJECT } from "../../../support/reading.ts";
+import { REJECT_ON_LOSS } from "../../../support/reading.ts";
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
 import { retain } from "../../../../lib/backends/directory/prune/retention.ts";
@@ -56,7 +56,7 @@ Deno.test("retention removes events as fast as they come, and records them", asy
     await until("a hundred events", () => namesIn(path).length <= 100);
   }
   assert.deepEqual(namesIn(path), ids.slice(-100));
-  await using events = new DirectoryBus(path).subscribe("n", { ...REJECT, from: { after: ids[0] } });
+  await using events = new DirectoryBus(path).subscribe("n", { ...REJECT_ON_LOSS, from: { after: ids[0] } });
   await assert.rejects(
     events.next(),
     new GapError(path, { after: ids[0], until: keyOf(ids[ids.length - 101]), topics: ["n"] }),

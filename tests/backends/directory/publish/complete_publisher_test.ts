@@ -4,7 +4,7 @@ import { DirectoryBus, prune } from "../../../../lib/backends/directory/mod.ts";
 import { generateIdentity } from "../../../../lib/bus/identity.ts";
 import { BusError, RefusedEventError } from "../../../../mod.ts";
 import { within } from "../../../support/deadline.ts";
-import { take, textsOf } from "../../../support/reading.ts";
+import { take, takeTexts } from "../../../support/reading.ts";
 import { exists, temporaryDirectory } from "../../../support/temporary.ts";
 import { namesIn, payloadsIn } from "../bus_files.ts";
 
@@ -36,7 +36,7 @@ Deno.test("an event that is copied again is not written, also if a link copied i
     assert.deepEqual(await bus.publish("n", "1", options), first);
   }
   await bus.publish("n", "2");
-  assert.deepEqual(await textsOf(events, 2), ["1", "2"]);
+  assert.deepEqual(await takeTexts(events, 2), ["1", "2"]);
   assert.equal(namesIn(directory.path).length, 2);
   assert.deepEqual([...Deno.readDirSync(`${directory.path}/tmp`)], []);
 });
