@@ -337,6 +337,8 @@ testOnNats("an operator pauses a group if the server can do that", STREAM, async
   await bus.groups?.pause("g");
   const next = take(jobs);
   await bus.publish("a", "x");
+  // The server acknowledges an event before its consumers count it.
+  await until("the count of the job", async () => (await bus.groups?.list())?.[0].jobs.waiting === 1);
   const [{ paused, jobs: { waiting } }] = await bus.groups?.list() ?? [];
   assert.deepEqual([paused, waiting], [true, 1]);
   await bus.groups?.resume("g");

@@ -146,10 +146,10 @@ Deno.test("a server loads only the interfaces that its command line names", asyn
   using bundle = temporaryDirectory();
   cpSync(BUNDLE, bundle.path, { recursive: true });
   for (const path of globSync(`${bundle.path}/*.js`)) {
-    const start = /^(async )?function serve(Hub|Listening|Mqtt|Ntfy)\(/gm;
+    const start = /^(async )?function serve(Hub|OnListeners|Mqtt|Ntfy)\(/gm;
     Deno.writeTextFileSync(path, Deno.readTextFileSync(path).replace(start, 'console.log("$2"); $&'));
   }
-  const cases = { "hub": ["Hub"], "serve9p": ["Listening"], "ntfy": ["Ntfy"], "hub --mqtt 0": ["Hub", "Mqtt"] };
+  const cases = { "hub": ["Hub"], "serve9p": ["OnListeners"], "ntfy": ["Ntfy"], "hub --mqtt 0": ["Hub", "Mqtt"] };
   for (const [command, loaded] of Object.entries(cases)) {
     const args = [...getBundleArguments(bundle.path), ...command.split(" "), "--listen", "0"];
     await using server = new Running([Deno.execPath(), "run", "--quiet", ...args]);

@@ -120,7 +120,7 @@ Deno.test("a 9P server without free file descriptors reports it once, and accept
     /^ollie serve9p: cannot accept a connection: too many open files; accepting/,
   );
   await using reader = new Running([...OLLIE, "9p", "-a", `tcp:127.0.0.1:${port}`, "ls", "/"]);
-  assert.equal(await reader.stdout.next(), "error");
+  assert.equal(await reader.stdout.next(), "capabilities");
   running.signal("SIGTERM");
   assert.deepEqual((await running.stderr.rest()).filter((line) => !EVICTION.test(line)), []);
 });
