@@ -14,8 +14,8 @@ export const DATABASE_SUFFIXES = ["", "-wal", "-shm"] as const;
 export const MAX_DATABASE_PATH_BYTES = 503;
 
 /** One of the files of a database is a link, or another kind of file that must not be opened. */
-export class PlantedFileError extends Error {
-  override name = "PlantedFileError";
+export class UntrustedFileError extends Error {
+  override name = "UntrustedFileError";
 }
 
 /**
@@ -29,13 +29,13 @@ export function padDatabaseName(stem: string): string {
 /**
  * Stats the database and its side files. A missing file yields `undefined`.
  *
- * @throws {PlantedFileError} If one of them is not a plain file.
+ * @throws {UntrustedFileError} If one of them is not a plain file.
  */
 export function checkDatabaseFiles(path: string): (Deno.FileInfo | undefined)[] {
   return DATABASE_SUFFIXES.map((suffix) => {
     const info = ignoreNotFound(() => Deno.lstatSync(path + suffix));
     if (info === undefined || (info.isFile && (info.nlink ?? 1) <= 1)) return info;
-    throw new PlantedFileError(`${abbreviatePath(path + suffix)} is a link, or not a plain file`);
+    throw new UntrustedFileError(`${abbreviatePath(path + suffix)} is a link, or not a plain file`);
   });
 }
 
@@ -53,12 +53,12 @@ export function resolveDatabasePath(directory: string, name: string): string {
  * Closes a new connection if SQLite has followed a link that was planted since the last check.
  *
  * @param path the result of {@linkcode resolveDatabasePath}
- * @throws {PlantedFileError} If SQLite has followed a link.
+ * @throws {UntrustedFileError} If SQLite has followed a link.
  */
 export function checkConnection<Connection extends Sqlite>(connection: Connection, path: string): Connection {
   if (Deno.build.os === "windows" || connection.path === path) return connection;
   connection.close();
-  throw new PlantedFileError(`${abbreviatePath(path)} is behind a symbolic link`);
+  throw new UntrustedFileError(`${abbreviatePath(path)} is behind a symbolic link`);
 }
 
 /** Replaces the padding in the path of a database by `*`, so that it fits into a message and a shell finds it. */

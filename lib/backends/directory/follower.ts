@@ -25,7 +25,7 @@ import { ROWS_PER_PAGE, type TableHead } from "../../store/event_table.ts";
 import { readNewRows } from "../../store/log.ts";
 import type { Offset } from "../../store/position.ts";
 import type { Timer } from "../../time/clock.ts";
-import { PlantedFileError } from "./database_file.ts";
+import { UntrustedFileError } from "./database_file.ts";
 import { INDEX_LOCKED_MESSAGE } from "./index/database.ts";
 import type { EventIndex } from "./index/event_index.ts";
 import {
@@ -310,7 +310,7 @@ export class DirectoryFollower {
   }
 
   #toBusError(error: unknown): BusError {
-    const remedy = error instanceof PlantedFileError ? "; remove it" : "";
+    const remedy = error instanceof UntrustedFileError ? "; remove it" : "";
     return new BusError(
       toErrorCode(error),
       `cannot subscribe to ${this.#busPath}: ${errorReason(error, this.#busPath)}${remedy}`,

@@ -172,7 +172,7 @@ async function detectSchemeMismatch({ url, ca }: HubAddress): Promise<string | u
 export async function fetchAccessStatus({ url, token, ca }: HubAddress): Promise<number> {
   // Behind a proxy, paths outside the hub's URL may lead to another server, which must not get the token.
   const probeUrl = new URL("access", url.replace("ws", "http"));
-  const response = await (denoNetwork?.fetchByRule ?? fetch)(probeUrl, {
+  const response = await (denoNetwork?.fetchWithProxyAndCa ?? fetch)(probeUrl, {
     headers: token === undefined ? {} : { authorization: `Bearer ${token}` },
     redirect: "manual",
     signal: AbortSignal.timeout(PROBE_TIMEOUT_MS),

@@ -21,7 +21,7 @@ import {
 export const denoNetwork = (globalThis as { readonly Deno?: unknown }).Deno === undefined ? undefined : {
   caProblem: findCaProblem,
   certificateProblem: explainCertificateError,
-  fetchByRule: fetchWithProxy,
+  fetchWithProxyAndCa: fetchWithProxy,
   openWebSocket,
   proxyName,
   requestReason,

@@ -53,7 +53,7 @@ export async function sendHubRequest(
   target.protocol = target.protocol === "wss:" ? "https:" : "http:";
   const abortController = new AbortController();
   try {
-    const response = await awaitResponse((denoNetwork?.fetchByRule ?? fetch)(target, {
+    const response = await awaitResponse((denoNetwork?.fetchWithProxyAndCa ?? fetch)(target, {
       method,
       body,
       headers: token === undefined ? {} : { authorization: `Bearer ${token}` },

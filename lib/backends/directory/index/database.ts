@@ -75,7 +75,7 @@ export class IndexDatabase extends Sqlite {
    * @param directory exists, and is not a link
    * @param name of the database there
    * @param schema the statements that create the tables
-   * @throws {PlantedFileError} If one of the files is not a plain one.
+   * @throws {UntrustedFileError} If one of the files is not a plain one.
    */
   static async open(directory: string, name: string, schema: readonly string[]): Promise<IndexDatabase> {
     const path = resolveDatabasePath(directory, name);
@@ -222,7 +222,7 @@ async function createDatabase(directory: string, path: string, schema: readonly 
   await syncPath(temporary);
   Deno.renameSync(temporary, path);
   syncParent(path);
-  fillReserve(directory);
+  reserveDiskSpace(directory);
 }
 
 /** Removes a database. The processes that use it notice that, and make a new one. */
@@ -260,7 +260,7 @@ export function releaseReserve(directory: string, owner: keyof typeof RESERVE_FI
 }
 
 /** Reserves the space that an index needs once the disk is full. Ignores failures. */
-export function fillReserve(directory: string): void {
+export function reserveDiskSpace(directory: string): void {
   for (const name of [...RESERVE_FILES.prune, ...RESERVE_FILES.readers]) {
     const path = `${directory}/${name}`;
     try {

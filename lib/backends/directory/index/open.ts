@@ -9,7 +9,7 @@ import { NotRegularFileError, openRegularFile } from "../../../files/regular_fil
 import { isCorrupt, isLocked, isOutOfSpaceError } from "../../../files/sqlite.ts";
 import { createPrivateDirectory, hasDenoPermission } from "../../../files/writer.ts";
 import { isOutOfDescriptors, warn } from "../../../runtime/errors.ts";
-import { MAX_DATABASE_PATH_BYTES, PlantedFileError, resolveDatabasePath } from "../database_file.ts";
+import { MAX_DATABASE_PATH_BYTES, resolveDatabasePath, UntrustedFileError } from "../database_file.ts";
 import { checkSubdirectory, ensureSubdirectory } from "../layout.ts";
 import { IndexDatabase, SHARED_INDEX_FILE } from "./database.ts";
 import { EventIndex, INDEX_SCHEMA } from "./event_index.ts";
@@ -38,7 +38,7 @@ export async function openPrivateIndex(busPath: string, directory: string): Prom
  *
  * @param busPath the directory of the bus, which has `events/`
  * @returns `undefined` if this process may not write it, or is on a network file system
- * @throws {PlantedFileError} If a link is in the place of the index or of its files.
+ * @throws {UntrustedFileError} If a link is in the place of the index or of its files.
  * @throws {Error} If it is locked, or the disk is full. Another call may succeed.
  */
 export async function openSharedIndex(busPath: string): Promise<EventIndex | undefined> {
@@ -46,7 +46,7 @@ export async function openSharedIndex(busPath: string): Promise<EventIndex | und
     const directory = findSharedIndexPath(busPath);
     if (directory === undefined) return undefined;
     if (ignoreNotFound(() => Deno.lstatSync(directory))?.isDirectory === false) {
-      throw new PlantedFileError(`${directory} is a link, or not a directory`);
+      throw new UntrustedFileError(`${directory} is a link, or not a directory`);
     }
     ensureSubdirectory(busPath, "index");
     // SQLite would open a database that it may only read, and fail later.
@@ -54,8 +54,8 @@ export async function openSharedIndex(busPath: string): Promise<EventIndex | und
     return new EventIndex(busPath, await IndexDatabase.open(directory, SHARED_INDEX_FILE, INDEX_SCHEMA));
   } catch (error) {
     if (isLocked(error) || isOutOfSpaceError(error) || isCorrupt(error) || isOutOfDescriptors(error)) throw error;
-    if (error instanceof NotRegularFileError) throw new PlantedFileError(`the lock of its index is not a plain file`);
-    if (error instanceof PlantedFileError) throw error;
+    if (error instanceof NotRegularFileError) throw new UntrustedFileError(`the lock of its index is not a plain file`);
+    if (error instanceof UntrustedFileError) throw error;
     return undefined;
   }
 }
@@ -65,7 +65,7 @@ export async function tryOpenSharedIndex(busPath: string): Promise<EventIndex | 
   try {
     return await openSharedIndex(busPath);
   } catch (error) {
-    if (!(error instanceof PlantedFileError)) throw error;
+    if (!(error instanceof UntrustedFileError)) throw error;
     warn({ message: `cannot use the index of ${busPath}: ${error.message}; remove it, and start this program again` });
     return undefined;
   }

@@ -5,8 +5,8 @@
  */
 import { isCorrupt, isLocked, isOutOfSpaceError } from "../../../files/sqlite.ts";
 import { errorReason } from "../../../runtime/errors.ts";
-import { PlantedFileError } from "../database_file.ts";
-import { fillReserve } from "./database.ts";
+import { UntrustedFileError } from "../database_file.ts";
+import { reserveDiskSpace } from "./database.ts";
 import type { EventIndex } from "./event_index.ts";
 import { type ListingOptions, rescanDirectory, writeWhenUnlocked } from "./listing.ts";
 import { openSharedIndex } from "./open.ts";
@@ -38,13 +38,13 @@ export async function repairIndex(busPath: string, options: ListingOptions): Pro
     const { database } = index;
     await rescanDirectory(index, options);
     await writeWhenUnlocked(index, () => database.write(() => {}));
-    if (database.directory !== undefined) fillReserve(database.directory);
+    if (database.directory !== undefined) reserveDiskSpace(database.directory);
     return { state, events: index.readTotals().events };
   } catch (error) {
     if (isLocked(error)) {
       return { state: "unusable", reason: "another process holds its lock", remedy: "continue or kill that process" };
     }
-    const remedy = error instanceof PlantedFileError
+    const remedy = error instanceof UntrustedFileError
       ? "remove it"
       : isOutOfSpaceError(error)
       ? "if the disk is full, make room with ollie prune"

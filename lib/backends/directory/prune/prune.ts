@@ -26,12 +26,12 @@ import {
 import { listRules, type Rule } from "../../../store/retention/rules.ts";
 import { compileUnfinished } from "../../../store/work/unfinished_events.ts";
 import {
-  fillReserve,
   INDEX_LOCK_TIMEOUT_MS,
   INDEX_LOCKED_MESSAGE,
   probeDiskFull,
   releaseReserve,
   removeDatabase,
+  reserveDiskSpace,
   SHARED_INDEX_FILE,
 } from "../index/database.ts";
 import type { EventIndex } from "../index/event_index.ts";
@@ -203,7 +203,7 @@ class DirectoryPruning extends Pruner {
         });
       }
       if (this.#sharedIndex?.database.directory === undefined || this.options.dryRun) return;
-      fillReserve(this.#sharedIndex.database.directory);
+      reserveDiskSpace(this.#sharedIndex.database.directory);
       const forgetTopics = (sharedIndex: EventIndex) =>
         sharedIndex.database.write(() => sharedIndex.mergeEmptyTopics());
       while (this.#sharedIndex.hasTooManyEmptyTopics && await this.#tryUpdateSharedIndex(forgetTopics)) {
