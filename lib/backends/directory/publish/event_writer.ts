@@ -395,7 +395,7 @@ const CHECKS_BEFORE_NODE_FS = 700;
  * counts only if `existsSync` has found a file of the previous batch.
  */
 class FreeNameChecker {
-  #existingPath = "";
+  #existingPath: string | undefined;
   /** Whether `existsSync` has found that file. */
   #isExistsSyncReliable = false;
   #checkCount = 0;
@@ -414,7 +414,7 @@ class FreeNameChecker {
    * @throws {Error} If the directory cannot be read.
    */
   isFree(path: string): boolean {
-    if (++this.#checkCount > CHECKS_BEFORE_NODE_FS) {
+    if (++this.#checkCount > CHECKS_BEFORE_NODE_FS && this.#existingPath !== undefined) {
       const existsSync = this.#existsSync ??= globalThis.process.getBuiltinModule("node:fs").existsSync;
       if ((this.#isExistsSyncReliable ||= existsSync(this.#existingPath)) && !existsSync(path)) return true;
     }
