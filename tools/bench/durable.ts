@@ -7,11 +7,8 @@ import { TOKEN_PROTOCOL_PREFIX } from "../../lib/auth/credentials.ts";
 import { PLAIN_PROTOCOL } from "../../lib/hub/protocol/subprotocols.ts";
 import { OLLIE } from "../../tests/support/ollie.ts";
 import { freePort } from "../../tests/support/ports.ts";
-import { createTemporaryDirectory, execute, measurePerSecond, type Row, runInterleaved } from "./measure.ts";
+import { execute, measurePerSecond, type Row, runInterleaved } from "./measure.ts";
 import { Server } from "./server.ts";
-
-/** A directory that is on a disk, also where `/tmp` is in memory. See file-hierarchy(7). */
-export const DISK_DIRECTORY = "/var/tmp";
 
 const ROUNDS = 3;
 const IN_FLIGHT = 100;
@@ -36,15 +33,13 @@ const CLIENTS = { WebSocket: connectWebSocket, POST: connectHttp, MQTT: connectM
 export async function benchDurable(scratch: string): Promise<Row[]> {
   const tokens = `${scratch}/tokens`;
   const token = (await execute([...OLLIE, "token", "add", tokens, "bench"], { stderr: "null" })).trim();
-  // To remove the files of one round would slow the next one.
-  using disk = createTemporaryDirectory(DISK_DIRECTORY);
   const rows: Row[] = [];
   for (const [protocol, connect] of Object.entries(CLIENTS)) {
     for (const hasToken of [false, true]) {
       const options = hasToken ? ["--tokens", tokens] : [];
       const rate = (...extraArgs: string[]) => () =>
         measure(
-          Deno.makeTempDirSync({ dir: disk.path }),
+          Deno.makeTempDirSync({ dir: scratch }),
           connect,
           [...options, ...extraArgs],
           hasToken ? token : undefined,

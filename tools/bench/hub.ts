@@ -5,7 +5,7 @@
 import type { HubTransport } from "../../lib/hub/mod.ts";
 import { formatThousands, measureMs, type Row, runInterleaved } from "./measure.ts";
 import { measureAllProtocols } from "./one_process.ts";
-import { installNpmPackages, PEERS_DIRECTORY, requirePrograms } from "./peers.ts";
+import { installNpmPackages, NATS_SERVER, PEERS_DIRECTORY, requirePrograms } from "./peers.ts";
 import { Server, startOllie } from "./server.ts";
 import { buildWsload, HUB_LOAD, type LoadOptions } from "./wsload.ts";
 
@@ -39,10 +39,10 @@ function startHub(transport: HubTransport): Promise<Server> {
 
 /** Starts nats-server. The first address that it reports is that of its WebSockets. */
 function startNats(scratch: string): Promise<Server> {
-  requirePrograms("nats-server");
+  requirePrograms(NATS_SERVER);
   const configuration = `${scratch}/nats.conf`;
   Deno.writeTextFileSync(configuration, "listen: 127.0.0.1:-1\nwebsocket { listen: 127.0.0.1:-1, no_tls: true }\n");
-  return Server.start(["nats-server", "--config", configuration], "stderr");
+  return Server.start([NATS_SERVER, "--config", configuration], "stderr");
 }
 
 async function compareWithPeers(scratch: string): Promise<Row[]> {

@@ -6,6 +6,9 @@ export const CLI = new URL("../../cli.ts", import.meta.url).pathname;
 /** The command with which the tasks of deno.json run a program. */
 export const DENO_RUN = [Deno.execPath(), "run", "--quiet", "--no-prompt", "--allow-read", "--allow-write"];
 
+/** Where benchmarks write. `/var/tmp` is on a disk, also where `/tmp` is in memory: see file-hierarchy(7). */
+export const SCRATCH_ROOT = Deno.env.get("TMPDIR") ?? "/var/tmp";
+
 /** The unit of a figure. */
 export type Unit = "/s" | "ms" | "µs" | "MB" | "KB" | "bytes" | "% of a core" | "% of frames" | "frames" | "events";
 
@@ -77,8 +80,8 @@ export async function runInterleaved(
   return samples.map(median);
 }
 
-/** Creates a temporary directory, in another one if that is given. It is removed at the end of the block. */
-export function createTemporaryDirectory(dir?: string): Disposable & { readonly path: string } {
-  const path = Deno.makeTempDirSync({ prefix: "ollie-bench-", dir });
+/** Creates a temporary directory. It is removed at the end of the block. */
+export function createTemporaryDirectory(): Disposable & { readonly path: string } {
+  const path = Deno.makeTempDirSync({ prefix: "ollie-bench-", dir: SCRATCH_ROOT });
   return { path, [Symbol.dispose]: () => Deno.removeSync(path, { recursive: true }) };
 }

@@ -21,7 +21,7 @@ import {
 import { sleep } from "./interrupt.ts";
 import { measureMs, measurePerSecond, type Row, runInterleaved } from "./measure.ts";
 import { NatsServer } from "./nats_server.ts";
-import { requirePrograms } from "./peers.ts";
+import { NATS_SERVER, requirePrograms } from "./peers.ts";
 import { fillBus } from "./publisher.ts";
 import { buildWsload } from "./wsload.ts";
 
@@ -29,7 +29,7 @@ const STREAM = "BENCH";
 
 /** Runs all benchmarks of NATS. */
 export async function benchNats(scratch: string): Promise<Row[]> {
-  requirePrograms("nats-server");
+  requirePrograms(NATS_SERVER);
   const wsload = await buildWsload(scratch);
   await using server = await NatsServer.start(scratch);
   return [

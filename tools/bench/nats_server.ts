@@ -1,5 +1,6 @@
 /** Runs `nats-server` for benchmarks, alone or as a cluster of three. */
 import { freePort } from "../../tests/support/ports.ts";
+import { NATS_SERVER } from "./peers.ts";
 import { readCpuMs, readMemoryMb } from "./process.ts";
 import { LOAD_CORE, pinToCore } from "./server.ts";
 
@@ -32,12 +33,14 @@ export class NatsServer implements AsyncDisposable {
     Deno.mkdirSync(directory, { recursive: true });
     const args = ["-a", "127.0.0.1", "-p", "-1", "-m", "-1", "--ports_file_dir", directory];
     args.push("-js", "-sd", `${directory}/streams`);
-    const [program, ...rest] = pinToCore(LOAD_CORE, ["nats-server", ...args, ...extraArgs]);
+    const [program, ...rest] = pinToCore(LOAD_CORE, [NATS_SERVER, ...args, ...extraArgs]);
     const child = new Deno.Command(program, { args: rest, stdout: "null", stderr: "null" }).spawn();
     for (;;) {
       await new Promise((resolve) => setTimeout(resolve, STARTUP_POLL_INTERVAL_MS));
       try {
-        const { nats, monitoring } = JSON.parse(Deno.readTextFileSync(`${directory}/nats-server_${child.pid}.ports`));
+        const { nats, monitoring } = JSON.parse(
+          Deno.readTextFileSync(`${directory}/${NATS_SERVER}_${child.pid}.ports`),
+        );
         return new NatsServer(new URL(nats[0]).host, monitoring[0], child);
       } catch {
         // The server has not written them yet.

@@ -17,6 +17,9 @@ export const NPM_PACKAGES = [
   "@redis/client@6.4.0",
 ];
 
+/** The current release of nats-server, which `.ci/install` builds. */
+export const NATS_SERVER = "nats-server-current";
+
 /** The peers from PyPI. */
 export const HUEY = "huey==3.5.5";
 export const HONKER = "honker==0.2.4";

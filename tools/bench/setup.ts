@@ -1,17 +1,17 @@
 /** Describes the setup of a run: the machine, Deno, and the versions of the programs with which it compares Ollie. */
-import { cpus, tmpdir } from "node:os";
-import { execute } from "./measure.ts";
-import { HONKER, HUEY, NPM_PACKAGES } from "./peers.ts";
+import { cpus } from "node:os";
+import { execute, SCRATCH_ROOT } from "./measure.ts";
+import { HONKER, HUEY, NATS_SERVER, NPM_PACKAGES } from "./peers.ts";
 
 /** Commands that print the version of a peer or of its runtime. */
 const VERSION_COMMANDS = [
   ["go", "version"],
-  ...["nats-server", "redis-server", "node", "python3", "chromium"].map((program) => [program, "--version"]),
+  ...[NATS_SERVER, "redis-server", "node", "python3", "chromium"].map((program) => [program, "--version"]),
 ];
 
 /** Returns the description as a list in Markdown. */
 export async function describeSetup(): Promise<string> {
-  const fileSystem = await execute(["df", "--output=fstype", tmpdir()]);
+  const fileSystem = await execute(["df", "--output=fstype", SCRATCH_ROOT]);
   const packages = [...NPM_PACKAGES, HUEY, HONKER].map((name) => name.replace(/(@|==)(?=[\d.]+$)/, " "));
   return [
     `- Deno ${Deno.version.deno} on ${cpus()[0].model}, ${navigator.hardwareConcurrency} cores.`,

@@ -6,19 +6,10 @@ import { createClient } from "@redis/client";
 import { SqliteBus } from "../../lib/backends/sqlite/mod.ts";
 import type { SubscribeOptions } from "../../mod.ts";
 import { OLLIE, Running } from "../../tests/support/ollie.ts";
-import { connectHttp, connectWebSocket, DISK_DIRECTORY, measureRate } from "./durable.ts";
+import { connectHttp, connectWebSocket, measureRate } from "./durable.ts";
 import { sleep } from "./interrupt.ts";
-import {
-  createTemporaryDirectory,
-  execute,
-  formatThousands,
-  measureMs,
-  measurePerSecond,
-  median,
-  type Row,
-  runInterleaved,
-} from "./measure.ts";
-import { HONKER, installPythonPackage, PEERS_DIRECTORY, requirePrograms } from "./peers.ts";
+import { execute, formatThousands, measureMs, measurePerSecond, median, type Row, runInterleaved } from "./measure.ts";
+import { HONKER, installPythonPackage, NATS_SERVER, PEERS_DIRECTORY, requirePrograms } from "./peers.ts";
 import { readCpuMs } from "./process.ts";
 import { fillBus, LINE, TOPIC } from "./publisher.ts";
 import { startRedis } from "./redis.ts";
@@ -31,18 +22,17 @@ const PAYLOAD = new TextEncoder().encode(LINE);
 
 /** Runs the benchmarks of publishing, replay and latency. */
 export async function benchSqlite(scratch: string): Promise<Row[]> {
-  requirePrograms("nats-server-current");
+  requirePrograms(NATS_SERVER);
   const honker = [
     "env",
     `PYTHONPATH=${await installPythonPackage(HONKER)}`,
     "python3",
     `${PEERS_DIRECTORY}/honker_streams.py`,
   ];
-  using disk = createTemporaryDirectory(DISK_DIRECTORY);
   return [
-    ...await compareServers(disk.path),
-    ...await compareLatency(disk.path, honker),
-    ...await comparePrograms(disk.path, scratch, honker),
+    ...await compareServers(scratch),
+    ...await compareLatency(scratch, honker),
+    ...await comparePrograms(scratch, scratch, honker),
   ];
 }
 
@@ -82,7 +72,7 @@ async function measureJetStream(directory: string, syncInterval: string, connect
   const settings = `listen: "127.0.0.1:-1"\njetstream { store_dir: "${directory}", sync_interval: "${syncInterval}" }`;
   Deno.writeTextFileSync(`${directory}/conf`, settings);
   // Debian's release lacks `sync_interval`. `.ci/install` builds this one.
-  await using server = await Server.start(["nats-server-current", "-c", `${directory}/conf`], "stderr", {}, "any core");
+  await using server = await Server.start([NATS_SERVER, "-c", `${directory}/conf`], "stderr", {}, "any core");
   const opened = await Array.fromAsync({ length: connections }, () => connect({ port: server.port }));
   await (await jetstreamManager(opened[0])).streams.add({ name: "BENCH", subjects: [TOPIC] });
   const clients = opened.map((connection) => jetstream(connection));
@@ -203,11 +193,10 @@ async function readStored(path: string, filter: string, options: SubscribeOption
 }
 
 /** Compares each query among ten million events with the same among a thousand. It includes opening the file. */
-export async function benchSqliteQueries(): Promise<Row[]> {
-  using disk = createTemporaryDirectory(DISK_DIRECTORY);
+export async function benchSqliteQueries(scratch: string): Promise<Row[]> {
   const stores = [
-    await fillTopics(`${disk.path}/large.db`, 10_000_000),
-    await fillTopics(`${disk.path}/small.db`, 1000),
+    await fillTopics(`${scratch}/large.db`, 10_000_000),
+    await fillTopics(`${scratch}/small.db`, 1000),
   ];
   const queries: Record<string, (store: typeof stores[number]) => Promise<unknown>> = {
     "the latest event of each topic": ({ path }) => readStored(path, ">", { from: "latest" }),
