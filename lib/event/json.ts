@@ -4,19 +4,32 @@
  * @module
  */
 import { encodeBase64 } from "../encoding/base64.ts";
+import { tryDecodeUtf8 } from "../encoding/bytes.ts";
 import { fitsParserLimits, replaceLoneSurrogates } from "../encoding/json.ts";
 import type { BusEvent, EventHeaders } from "./event.ts";
-import { jsonToPayload, readPayload } from "./readable_payload.ts";
+import { isJsonMediaType, jsonToPayload, readPayload } from "./readable_payload.ts";
 
 const DEL = 0x7f;
 /**
  * DEL, C1 control characters, and those that set the direction of text. JSON allows them in strings, but terminals obey
- * them.
+ * them. Also the separators of lines and paragraphs, at which Python's HTTP clients split a line.
  */
-const UNSAFE_IN_JSON = /[\x7f-\x9f\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]/g;
+const UNSAFE_IN_JSON = /[\x7f-\x9f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]/g;
 /** White space that a payload loses on a line, and characters that are escaped there. */
 const CHANGED_ON_LINE = new RegExp(`^\\s|\\s$|[\\r\\n]|${UNSAFE_IN_JSON.source}`);
 const utf8 = new TextEncoder();
+
+/** The values of {@linkcode PayloadEncoding}. */
+export const PAYLOAD_ENCODINGS = ["auto", "text", "base64"] as const;
+
+/**
+ * The member that holds a payload in JSON:
+ *
+ * - `auto`: `payload`, a JSON value or a string, by the event's `content-type` or else by its bytes.
+ * - `text`: `payload_text`, always a string; `payload_base64` if the bytes are not UTF-8.
+ * - `base64`: `payload_base64`.
+ */
+export type PayloadEncoding = typeof PAYLOAD_ENCODINGS[number];
 
 /**
  * Formats an event as `{"id","time","topic","payload"}`, and `"headers"` and `"original_time"` if it has them. A
@@ -25,10 +38,11 @@ const utf8 = new TextEncoder();
  * `"payload_base64"`.
  *
  * @param event any event
+ * @param encoding of its payload `@default {"auto"}`
  * @returns the line, without a newline
  */
-export function encodeEventJson(event: BusEvent): Uint8Array {
-  return encodeEnvelope(event, formatPayloadMembers(event.payload, isLosslessAsJsonLine));
+export function encodeEventJson(event: BusEvent, encoding?: PayloadEncoding): Uint8Array {
+  return encodeEnvelope(event, formatPayloadMembers(event, encoding));
 }
 
 /**
@@ -73,30 +87,41 @@ function toUnicodeEscape(character: string): string {
  * each byte from the first. Strict parsers take the result: half of a surrogate pair becomes U+FFFD, and JSON beyond
  * their limits becomes `null`.
  *
- * @param payload any bytes
- * @param isLossless whether the reader returns each byte of a payload that is JSON; it receives the payload as text and
- * as
- * a value `@default for the reader of encodeEventJson`
+ * @param event its payload, and the headers that may declare its type
+ * @param encoding selects other members
+ * @param isLossless whether the reader restores each byte of JSON other than a string, given its text and its value
+ * `@default for the reader of encodeEventJson`
  * @returns the members, without braces around them
  */
-export function formatPayloadMembers(payload: Uint8Array, isLossless = isLosslessAsJsonLine): string {
-  const readable = readPayload(payload);
+export function formatPayloadMembers(
+  { payload, headers }: Pick<BusEvent, "payload" | "headers">,
+  encoding: PayloadEncoding = "auto",
+  isLossless: (text: string, value: unknown) => boolean = isLosslessAsJsonLine,
+): string {
+  if (encoding !== "auto") {
+    const text = encoding === "text" ? tryDecodeUtf8(payload) : undefined;
+    return text === undefined ? formatBase64Member(payload) : `"payload_text":${JSON.stringify(text)}`;
+  }
+  const readable = readPayload(payload, headers);
   if (readable === undefined || (readable.json !== undefined && !fitsParserLimits(readable.text))) {
     return `"payload":null,${formatBase64Member(payload)}`;
   }
   const { text, json } = readable;
-  if (json === undefined) return `"payload":${JSON.stringify(text)}`;
+  if (json === undefined) {
+    const member = `"payload":${JSON.stringify(text)}`;
+    // A reader would add quotes to malformed JSON, since it arrives as a string.
+    return isJsonMediaType(headers?.["content-type"] ?? "") ? `${member},${formatBase64Member(payload)}` : member;
+  }
+  const { value } = json;
   const wellFormed = replaceLoneSurrogates(text);
-  const members = `"payload":${toSingleLineJson(wellFormed)}`;
-  return wellFormed === text && isLossless(text, json.value) ? members : `${members},${formatBase64Member(payload)}`;
+  const member = `"payload":${toSingleLineJson(wellFormed)}`;
+  const isRestorable = typeof value === "string" ? jsonToPayload(value, headers) === text : isLossless(text, value);
+  return wellFormed === text && isRestorable ? member : `${member},${formatBase64Member(payload)}`;
 }
 
-/**
- * Whether `parseEventLine` returns a JSON payload unchanged. It takes a string as plain text, and keeps the characters
- * of other JSON.
- */
-function isLosslessAsJsonLine(text: string, value: unknown): boolean {
-  return typeof value === "string" ? jsonToPayload(value) === text : !CHANGED_ON_LINE.test(text);
+/** Whether `parseEventLine` returns a JSON payload unchanged. It keeps the characters that the line has. */
+function isLosslessAsJsonLine(text: string): boolean {
+  return !CHANGED_ON_LINE.test(text);
 }
 
 /**

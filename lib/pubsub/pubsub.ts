@@ -146,7 +146,7 @@ function createPayloadRepeater(subscribe: () => SourceSubscription): Payloads<un
 }
 
 /** Reads a payload as a hub does for its clients. */
-function decodeValue({ payload }: BusEvent): unknown {
-  const decoded = readPayload(payload);
+function decodeValue({ payload, headers }: BusEvent): unknown {
+  const decoded = readPayload(payload, headers);
   return decoded?.json === undefined ? decoded?.text ?? null : decoded.json.value;
 }

@@ -24,7 +24,7 @@ export interface SpokeEventInit<Detail> extends CustomEventInit<Detail> {
 
 /**
  * An event from a hub. Its `type` is the name or filter that the listener was added for. Its `detail` is the payload
- * as a JSON value, or `null` for bytes that are not text.
+ * as a JSON value, or `null` for bytes that are not text. A `content-type` other than JSON makes any text a string.
  *
  * @typeParam Detail type of the payload
  *
@@ -75,10 +75,10 @@ export function toSpokeEvent(type: string, topic: string, received: ReceivedEnve
 }
 
 /** Returns the value that was published. Only `payload_base64` has JSON that a strict parser would refuse. */
-function readDetail({ payload, payload_base64 }: ReceivedEnvelope): unknown {
+function readDetail({ payload, payload_base64, headers }: ReceivedEnvelope): unknown {
   if (payload_base64 === undefined) return payload;
   // A server without extensions passes on whatever its clients write there.
-  return tryOrUndefined(() => readPayload(decodeBase64(payload_base64)))?.json?.value ?? payload;
+  return tryOrUndefined(() => readPayload(decodeBase64(payload_base64), headers))?.json?.value ?? payload;
 }
 
 /** The `detail` of a {@linkcode Spoke}'s status events. */

@@ -8,6 +8,7 @@
 import { isTimeSliceOver, yieldToEventLoop } from "../async/event_loop.ts";
 import { waitAtMost } from "../async/timers.ts";
 import type { EventHead } from "../event/event.ts";
+import { tryOrUndefined } from "../runtime/errors.ts";
 import { formatEpochMs } from "../time/clock.ts";
 import { createGroupInUseError, createMissingGroupError } from "./errors.ts";
 import { type GroupHost, toGroupError } from "./group_host.ts";
@@ -145,7 +146,10 @@ export class StoredGroups implements WorkGroups {
   job(name: string, id: string): Promise<JobDetails | undefined> {
     return this.#withGroup(name, async (store) => {
       if (findJob(store, name, id) === undefined) await this.#host.update();
-      return withSnapshot(store, () => this.#readDetails(store, name, id));
+      const job = withSnapshot(store, () => this.#readDetails(store, name, id));
+      // An operator needs the attempts of a job most if its event is unreadable.
+      const headers = job && tryOrUndefined(() => this.#host.read(name, id))?.headers;
+      return headers ? { ...job, headers } : job;
     });
   }
 

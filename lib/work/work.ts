@@ -4,7 +4,7 @@
  * @module
  */
 import { BusError } from "../errors/bus_error.ts";
-import type { EventHead } from "../event/event.ts";
+import type { EventHead, EventHeaders } from "../event/event.ts";
 import type { Job, JobLease, LeaseAction, SettleResult } from "./job.ts";
 
 /** Maximum characters of a worker's name that a group keeps. */
@@ -213,6 +213,8 @@ export interface Attempt {
 
 /** One job with its history. */
 export interface JobDetails extends JobStatus {
+  /** The headers of its event; missing if there are none, or the bus cannot read the event any more. */
+  readonly headers?: EventHeaders;
   /** Its last 25 attempts, the oldest first. NATS keeps none. */
   readonly attempts: readonly Attempt[];
 }

@@ -5,7 +5,7 @@ import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import type { Bus } from "../../lib/bus/bus.ts";
 import { ResponseCounters } from "../../lib/http/active_responses.ts";
 import { EventStream, type EventStreamOptions } from "../../lib/http/event_stream.ts";
-import { createCloudEventFormat, JSON_LINES, SERVER_SENT_EVENTS } from "../../lib/hub/routes/stream_format.ts";
+import { createCloudEventFormat, STREAM_FORMATS } from "../../lib/hub/routes/stream_format.ts";
 import { BusEvent, MemoryBus } from "../../mod.ts";
 import { within } from "../support/deadline.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
@@ -30,7 +30,7 @@ function open(bus: Bus, options: Partial<EventStreamOptions> = {}): EventStream 
     until: undefined,
     limit: Infinity,
     waitMs: undefined,
-    format: SERVER_SENT_EVENTS,
+    format: STREAM_FORMATS.auto.sse,
     mayReceive: () => true,
     isPrivate: false,
     warning: undefined,
@@ -68,7 +68,7 @@ Deno.test("a heartbeat moves the position of a client that has received all even
 Deno.test("a stream has as many events as its limit says, also if each takes long to format", async () => {
   await using bus = new MemoryBus();
   const format = {
-    ...SERVER_SENT_EVENTS,
+    ...STREAM_FORMATS.auto.sse,
     event: (event: BusEvent) => {
       for (const end = performance.now() + 10; performance.now() < end;);
       return event.payload;
@@ -99,7 +99,7 @@ Deno.test("before a stream ends, it sends the event that waits for its turn", as
 });
 
 Deno.test("an event is formatted once for all streams", () => {
-  for (const format of [SERVER_SENT_EVENTS, JSON_LINES, createCloudEventFormat("ollie:0")]) {
+  for (const format of [STREAM_FORMATS.auto.sse, STREAM_FORMATS.auto.ndjson, createCloudEventFormat("ollie:0")]) {
     const event = new BusEvent({ id: "1", time: "2026-12-01T08:00:00Z", topic: "n", payload: Uint8Array.of() });
     let looks = 0;
     Object.defineProperty(event, "payload", { get: () => Uint8Array.of(48 + ++looks % 10) });

@@ -6,6 +6,7 @@
  */
 import { parseBase64 } from "../../encoding/base64.ts";
 import { extractRawMember, parsePlainJson } from "../../encoding/json.ts";
+import type { EventHeaders } from "../../event/event.ts";
 import { isHeaders } from "../../event/headers.ts";
 import { jsonToPayload } from "../../event/readable_payload.ts";
 import { errorMessage } from "../../runtime/errors.ts";
@@ -44,11 +45,8 @@ export function parseEventLine(line: string): EventLine {
     throw new EventLineError(`this is not JSON, or too complex: ${FORMAT_HINT}`, { cause: errorMessage(error) });
   }
   const members = typeof parsed === "object" && parsed !== null ? parsed as Readonly<Record<string, unknown>> : {};
-  const { topic, payload, payload_base64, via, headers, time, original_time = time, deduplication_id, due } = members;
+  const { topic, via, headers, time, original_time = time, deduplication_id, due } = members;
   if (typeof topic !== "string") throw new EventLineError(`the topic is missing: ${FORMAT_HINT}`);
-  if (payload_base64 === undefined && !("payload" in members)) {
-    throw new EventLineError(`the payload is missing: ${FORMAT_HINT}`);
-  }
   if (via !== undefined && !isVia(via)) {
     throw new EventLineError(`via takes a list of identities of buses, ${MAX_HOPS} at most`);
   }
@@ -58,11 +56,9 @@ export function parseEventLine(line: string): EventLine {
   if (deduplication_id !== undefined && !isDeduplicationId(deduplication_id)) {
     throw new EventLineError(`deduplication_id takes a text of 1 to ${MAX_DEDUPLICATION_CHARACTERS} characters`);
   }
-  const content = payload_base64 === undefined ? extractPayload(line, payload) : parseBase64(payload_base64);
-  if (content === undefined) throw new EventLineError("payload_base64 is not base64");
   return {
     topic,
-    payload: content,
+    payload: extractLinePayload(line, members, headers),
     ...via === undefined ? {} : { via },
     ...headers === undefined ? {} : { headers },
     ...original_time === undefined
@@ -76,11 +72,29 @@ export function parseEventLine(line: string): EventLine {
 }
 
 /**
- * Returns the payload. If it is JSON other than a string, it has the same characters as in the line, white space
- * included.
+ * Returns the payload of a line: its `payload_base64`, else its `payload_text`, else its `payload`. JSON other than a
+ * string keeps the characters that it has in the line, white space included.
+ *
+ * @param line the JSON of an object
+ * @param members the parsed line
+ * @param headers of the event, which may declare the payload's type
+ * @throws {EventLineError} If the payload is missing or malformed.
  */
-function extractPayload(line: string, value: unknown): string {
-  return (typeof value === "string" ? undefined : extractRawMember(line, "payload")) ?? jsonToPayload(value);
+export function extractLinePayload(
+  line: string,
+  { payload, payload_text, payload_base64 }: Readonly<Record<string, unknown>>,
+  headers: EventHeaders | undefined,
+): Uint8Array | string {
+  if (payload_base64 !== undefined) {
+    const bytes = parseBase64(payload_base64);
+    if (bytes === undefined) throw new EventLineError("payload_base64 is not base64");
+    return bytes;
+  }
+  if (payload_text !== undefined) return parseStringMember(payload_text, "payload_text", "1.10");
+  if (typeof payload === "string") return jsonToPayload(payload, headers);
+  const json = extractRawMember(line, "payload");
+  if (json === undefined) throw new EventLineError(`the payload is missing: ${FORMAT_HINT}`);
+  return json;
 }
 
 function parseTimeMember(text: unknown, name: string): string {

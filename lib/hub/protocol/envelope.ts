@@ -28,7 +28,7 @@ import {
 import type { ErrorCode } from "../../errors/error_code.ts";
 import type { BusEvent, EventHeaders } from "../../event/event.ts";
 import { isHeaders, MAX_HEADER_CHARACTERS } from "../../event/headers.ts";
-import { formatHeadersMember, formatPayloadMembers } from "../../event/json.ts";
+import { formatHeadersMember, formatPayloadMembers, type PayloadEncoding } from "../../event/json.ts";
 import { jsonToPayload } from "../../event/readable_payload.ts";
 import { RESERVED_PREFIX, sanitizeTopic } from "../../event/topic.ts";
 import { topicToTypeAndId } from "../../event/type_and_id.ts";
@@ -192,14 +192,13 @@ export function isControl({ type }: Envelope): boolean {
 }
 
 /**
- * Returns the payload of an envelope for the bus. A string that is not JSON stays as it is. Any other value becomes its
- * JSON text.
+ * Returns the payload of an envelope for the bus, as {@linkcode jsonToPayload} converts it.
  *
  * @param envelope any
  * @throws {EnvelopeError} If its `payload_base64` is not base64.
  */
-export function decodeEnvelopePayload({ payload, payload_base64 }: Envelope): Uint8Array | string {
-  if (payload_base64 === undefined) return jsonToPayload(payload);
+export function decodeEnvelopePayload({ payload, payload_base64, headers }: Envelope): Uint8Array | string {
+  if (payload_base64 === undefined) return jsonToPayload(payload, headers);
   const bytes = parseBase64(payload_base64);
   if (bytes === undefined) throw new EnvelopeError('"payload_base64" is not base64');
   return bytes;
@@ -211,11 +210,16 @@ export function decodeEnvelopePayload({ payload, payload_base64 }: Envelope): Ui
  * bytes that are not UTF-8, and for JSON that the hub would write in another way, such as with other white space.
  *
  * @param event any
+ * @param encoding of its payload `@default {"auto"}`
  * @returns the text of a frame
  */
-export function formatEnvelope({ topic, payload, headers }: Pick<BusEvent, "topic" | "payload" | "headers">): string {
+export function formatEnvelope(
+  event: Pick<BusEvent, "topic" | "payload" | "headers">,
+  encoding?: PayloadEncoding,
+): string {
+  const { topic, headers } = event;
   const parts = JSON.stringify(topicToTypeAndId(sanitizeTopic(topic))).slice(0, -1);
-  return `${parts},${formatPayloadMembers(payload, survivesRoundTrip)}${formatHeadersMember(headers)}}`;
+  return `${parts},${formatPayloadMembers(event, encoding, survivesRoundTrip)}${formatHeadersMember(headers)}}`;
 }
 
 /**

@@ -12,7 +12,7 @@ import { ExactJson, isPortableJson, stringifyJson } from "../../encoding/json.ts
 import type { BusEvent, EventHeaders } from "../../event/event.ts";
 import { MAX_HEADER_CHARACTERS } from "../../event/headers.ts";
 import { encodeTerminalSafeJson, toSingleLineJson } from "../../event/json.ts";
-import { readPayload } from "../../event/readable_payload.ts";
+import { isJsonMediaType, readPayload } from "../../event/readable_payload.ts";
 import { sanitizeTopic } from "../../event/topic.ts";
 import { detectContentType } from "../../http/event_message.ts";
 import { decodePercentEscapes } from "../../network/address.ts";
@@ -38,8 +38,6 @@ const REQUIRED_ATTRIBUTES = ["id", "source", "type"];
 /** The members that are not attributes with a header `ce-NAME`. */
 const DATA_MEMBERS = ["data", "data_base64", "datacontenttype"];
 
-/** A media type of JSON. */
-const JSON_MEDIA_TYPE = /^[^/;]+\/(?:[^;]+\+)?json\s*(?:;|$)/i;
 /** A parameter that names an encoding other than UTF-8 and its subset ASCII. */
 const NON_UTF8_CHARSET = /;\s*charset\s*=\s*"?(?!utf-?8\b|us-ascii\b)/i;
 
@@ -113,7 +111,7 @@ function formatAttribute(name: string, value: unknown): string {
 
 function serializeData(data: unknown, type = "application/json"): string {
   if (data === undefined) return "";
-  if (JSON_MEDIA_TYPE.test(type)) return stringifyJson(data);
+  if (isJsonMediaType(type)) return stringifyJson(data);
   if (typeof data !== "string") {
     throw invalidCloudEventError(`"data" must be a text, since "datacontenttype" is not JSON`);
   }
@@ -159,7 +157,7 @@ function formatDataMembers(payload: Uint8Array, declaredType: string | undefined
   const readable = readPayload(payload);
   const type = declaredType ?? detectContentType(payload, readable);
   if (readable !== undefined && type !== undefined) {
-    if (JSON_MEDIA_TYPE.test(type)) {
+    if (isJsonMediaType(type)) {
       if (readable.json !== undefined && isPortableJson(readable.text)) {
         return `${formatTypeMember(type)},"data":${toSingleLineJson(readable.text)}`;
       }

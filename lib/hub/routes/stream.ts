@@ -25,7 +25,7 @@ import {
 import { HttpError } from "../../network/http_error.ts";
 import { formatTime, systemClock } from "../../time/clock.ts";
 import { CLOUD_EVENT_TYPE, getCloudEventSource } from "./cloud_event.ts";
-import { createCloudEventFormat, JSON_LINES, SERVER_SENT_EVENTS } from "./stream_format.ts";
+import { createCloudEventFormat, STREAM_FORMATS } from "./stream_format.ts";
 
 /**
  * Maximum time for which a response waits for its subscription, in milliseconds. The server of the bus may be
@@ -117,8 +117,8 @@ function isBounded({ until, waitMs, limit }: StreamRequest): boolean {
 }
 
 async function resolveStreamFormat(name: StreamFormatName, bus: Bus): Promise<StreamFormat> {
-  if (name === "sse") return SERVER_SENT_EVENTS;
-  return name === "ndjson" ? JSON_LINES : createCloudEventFormat(await getCloudEventSource(bus));
+  if (name === "sse") return STREAM_FORMATS.auto.sse;
+  return name === "ndjson" ? STREAM_FORMATS.auto.ndjson : createCloudEventFormat(await getCloudEventSource(bus));
 }
 
 function createStreamResponse(

@@ -8,7 +8,7 @@ import type { Position } from "../../bus/position/position.ts";
 import { concatBytes } from "../../encoding/bytes.ts";
 import { formatPortableJson } from "../../encoding/json.ts";
 import type { BusEvent } from "../../event/event.ts";
-import { encodeEventJson, encodeTerminalSafeJson } from "../../event/json.ts";
+import { encodeEventJson, encodeTerminalSafeJson, type PayloadEncoding } from "../../event/json.ts";
 import type { StreamFormat } from "../../http/event_stream.ts";
 import { toGapReport } from "../../server/redaction.ts";
 import { appendMembers, formatEnvelope } from "../protocol/envelope.ts";
@@ -28,10 +28,6 @@ function memoizeLast<Text, Options extends readonly unknown[]>(
   };
 }
 
-const formatEnvelopeCached = memoizeLast((event) =>
-  appendMembers(formatEnvelope(event), JSON.stringify({ at: event.id, time: event.time }))
-);
-const encodeJsonCached = memoizeLast(encodeEventJson);
 /** Ignores the source, since all events of a bus have the same. */
 const encodeCloudEventCached = memoizeLast(encodeCloudEvent);
 
@@ -44,12 +40,11 @@ const utf8 = new TextEncoder();
  * Server-Sent Events. The data of each is an envelope. An `EventSource` sends the id of the last one when it
  * reconnects.
  */
-export const SERVER_SENT_EVENTS: StreamFormat = {
+const SERVER_SENT_EVENTS: Omit<StreamFormat, "event"> = {
   contentType: "text/event-stream",
   heartbeat: (position) => utf8.encode(position === undefined ? ":\n\n" : `${formatIdField(position)}\n`),
   // An EventSource remembers an id without data, too.
   begin: (position) => utf8.encode(`retry: ${RECONNECT_DELAY_MS}\n${formatIdField(position)}\n`),
-  event: (event, position) => utf8.encode(`${formatIdField(position)}data: ${formatEnvelopeCached(event)}\n\n`),
   gap: (gap, position, isPrivate) => encodeControlEvent("__gap", toGapReport(gap, isPrivate), position),
   error: (code, reason, _event, position) => encodeControlEvent("__error", { code, reason }, position),
 };
@@ -70,11 +65,10 @@ const NEWLINE = utf8.encode("\n");
  * A JSON object on each line. One with a `gap` or an `error` is not an event, and has no `payload`. The position is its
  * last member.
  */
-export const JSON_LINES: StreamFormat = {
+const JSON_LINES: Omit<StreamFormat, "event"> = {
   contentType: "application/x-ndjson",
   heartbeat: () => NEWLINE,
   begin: () => new Uint8Array(),
-  event: (event, position) => toLine(encodeJsonCached(event), position),
   gap(gap, position, isPrivate) {
     const { at, time, reason } = toGapReport(gap, isPrivate);
     return toLine(encodeTerminalSafeJson(JSON.stringify({ id: at || undefined, time, gap: reason })), position);
@@ -87,7 +81,29 @@ export const JSON_LINES: StreamFormat = {
   },
 };
 
-/** Returns the same format with each event as a CloudEvent. `source` is the attribute that names the bus. */
+/** The formats by the encoding of their payloads. All streams share them, and so their last formatted event. */
+export const STREAM_FORMATS = {
+  auto: createFormats("auto"),
+  text: createFormats("text"),
+  base64: createFormats("base64"),
+};
+
+function createFormats(encoding: PayloadEncoding): Readonly<Record<"sse" | "ndjson", StreamFormat>> {
+  const encodeLine = memoizeLast((event) => encodeEventJson(event, encoding));
+  const encodeDataField = memoizeLast((event) => {
+    const envelope = appendMembers(formatEnvelope(event, encoding), JSON.stringify({ at: event.id, time: event.time }));
+    return encodeTerminalSafeJson(`data: ${envelope}\n\n`);
+  });
+  return {
+    sse: {
+      ...SERVER_SENT_EVENTS,
+      event: (event, position) => concatBytes([utf8.encode(formatIdField(position)), encodeDataField(event)]),
+    },
+    ndjson: { ...JSON_LINES, event: (event, position) => toLine(encodeLine(event), position) },
+  };
+}
+
+/** Returns JSON lines with each event as a CloudEvent. `source` is the attribute that names the bus. */
 export function createCloudEventFormat(source: string): StreamFormat {
   const event: StreamFormat["event"] = (event, after) =>
     toLine(encodeCloudEventCached(event, source), after, "ollieposition");

@@ -300,7 +300,7 @@ Deno.test("a client can also read a bus without stored events as lines, with the
   await using hub = await serveHub(bus, { port: 0, dashboard: false });
   const response = await fetch(`${hub.url}/sub/n?limit=1`, { headers: { accept: "application/x-ndjson" } });
   const { id, time } = await bus.publish("n", "1", { headers: { "content-type": "text/plain" } });
-  const event = { id, time, topic: "n", payload: 1, headers: { "content-type": "text/plain" }, position: id };
+  const event = { id, time, topic: "n", payload: "1", headers: { "content-type": "text/plain" }, position: id };
   assert.deepEqual(JSON.parse(await response.text()), event);
 });
 

@@ -86,8 +86,11 @@ export class NatsGroups implements WorkGroups {
   }
 
   async job(name: string, id: string): Promise<JobDetails | undefined> {
-    const job = await findJob(await this.#findGroup(name), id);
-    return job && { ...job, attempts: [] };
+    const group = await this.#findGroup(name);
+    const job = await findJob(group, id);
+    if (job === undefined) return undefined;
+    const headers = (await readEvent(group, id))?.headers;
+    return { ...job, ...headers && { headers }, attempts: [] };
   }
 
   async payload(name: string, id: string): Promise<Uint8Array | undefined> {

@@ -90,7 +90,7 @@ export interface JobWithPayload {
 
 /** Formats a job as a line of JSON, with its payload as in `ollie sub -f json`. */
 export function formatJobJson({ group, job, payload }: JobWithPayload): Uint8Array {
-  const members = payload === undefined ? "" : `,${formatPayloadMembers(payload)}`;
+  const members = payload === undefined ? "" : `,${formatPayloadMembers({ payload, headers: job.headers })}`;
   return encodeTerminalSafeJson(`${JSON.stringify({ group, ...job }).slice(0, -1)}${members}}\n`);
 }
 

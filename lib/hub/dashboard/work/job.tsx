@@ -65,10 +65,10 @@ export function Job({ group, id, onChange }: { group: string; id: string; onChan
   );
 }
 
-function JobPayload({ group, job: { id, topic } }: { group: string; job: JobDetails }) {
+function JobPayload({ group, job: { id, topic, headers } }: { group: string; job: JobDetails }) {
   const { value: fullPayload, error } = usePoll(async () => {
     const payload = await connection.groups.payload(group, id);
-    return payload === undefined ? "removed" : formatFullPayload(formatEnvelope({ topic, payload }));
+    return payload === undefined ? "removed" : formatFullPayload(formatEnvelope({ topic, payload, headers }));
   }, () => Infinity);
   const text = fullPayload === "removed" ? "The bus has removed the event." : error;
   return (
