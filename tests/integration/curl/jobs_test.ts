@@ -6,9 +6,9 @@ import { temporaryDirectory } from "../../support/temporary.ts";
 Deno.test("the loop of the documentation handles each job with curl", async () => {
   await using hub = await Served.start();
   await hub.publishTo("resize", "1", "2", "3");
-  const docs = await Deno.readTextFile(new URL("../../../docs/reference/hub.md", import.meta.url));
+  const docs = await Deno.readTextFile(new URL("../../../docs/reference/http.md", import.meta.url));
   const [, loop] = /```sh\n(while job=[^]*?)```/.exec(docs) ?? [];
-  assert(loop !== undefined, "docs/reference/hub.md has no such loop");
+  assert(loop !== undefined, "docs/reference/http.md has no such loop");
   using directory = temporaryDirectory();
   Deno.writeTextFileSync(`${directory.path}/resize.sh`, "#!/bin/sh\ncat >> handled\necho >> handled\n", {
     mode: 0o755,

@@ -25,12 +25,12 @@ Deno.test("the commands of docs/guides/history.md print what their comments say"
   assert.equal((await shell(before)).stdout, "number 1\nnumber 2\n");
 });
 
-Deno.test("the loop in docs/reference/hub.md handles each order once, though it is stopped and restarted", async () => {
+Deno.test("the loop in docs/reference/http.md handles each order once, though it is stopped and restarted", async () => {
   using directory = temporaryDirectory();
   const path = `${directory.path}/bus`;
   await using bus = new DirectoryBus(path);
   await using hub = await startHub(path);
-  const [loop] = examplesIn("docs/reference/hub.md", "**Polling.**", "sh");
+  const [loop] = examplesIn("docs/reference/http.md", "**Polling.**", "sh");
   // The test's loop exits after a second without an order, not after half a minute.
   const script = `hub=http://127.0.0.1:${hub.port}\n${loop.replace("wait=30", "wait=1")}`
     .replace("; do\n", '; do\n  [ -n "$order" ] || break\n');
@@ -43,19 +43,19 @@ Deno.test("the loop in docs/reference/hub.md handles each order once, though it 
   assert.deepEqual(handled, [1, 2, 3, 4, 5]);
 });
 
-Deno.test("the commands for tokens in docs/reference/hub.md make, list and revoke them", async () => {
+Deno.test("the commands for tokens in docs/reference/access.md make, list and revoke them", async () => {
   using directory = temporaryDirectory();
-  const [commands] = examplesIn("docs/reference/hub.md", "\n## Tokens\n", "sh");
+  const [commands] = examplesIn("docs/reference/access.md", "\n## Tokens\n", "sh");
   const { code, stdout, stderr } = await shell(`set -e\n${commands}`, { cwd: directory.path });
   assert.deepEqual([code, stderr], [0, ""]);
   assert.match(stdout, /^([\w-]{32}\n){2}\S+\talice\teverything\tnever\n\S+\tlamp\tpub=light\.> sub=light\.>\t\S+\n$/);
   assert.match(Deno.readTextFileSync(`${directory.path}/tokens`), /^#.*\nsha256:\S+ alice\n$/);
 });
 
-Deno.test("the trace of docs/reference/hub.md reaches a subscriber from a shell and from curl", async () => {
+Deno.test("the trace of docs/reference/http.md reaches a subscriber from a shell and from curl", async () => {
   using directory = temporaryDirectory();
   await using hub = await startHub(directory.path);
-  const [commands] = examplesIn("docs/reference/hub.md", "**Traces.**", "sh");
+  const [commands] = examplesIn("docs/reference/http.md", "**Traces.**", "sh");
   const script = `hub=http://127.0.0.1:${hub.port}\n${commands.replaceAll("127.0.0.1:8080", `127.0.0.1:${hub.port}`)}`;
   const { stdout } = await shell(script);
   const trace = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";

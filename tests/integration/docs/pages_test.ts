@@ -6,7 +6,7 @@ import { examplesOf, runPage, runsHere } from "./page.ts";
 
 /** Pages with tests of their own: they need events, servers or handlers that they do not make. */
 const TESTED_ELSEWHERE =
-  /\/(9p|files|history|home-server|hub|install|iroh|mqtt|ntfy|redis|scale|webhooks|work|\w+-protocol|systemd\/README)\.md$/;
+  /\/(9p|access|files|history|home-server|http|hub|install|iroh|monitoring|mqtt|ntfy|redis|scale|webhooks|work|\w+-protocol|systemd\/README)\.md$/;
 
 const pages = globSync("docs/**/*.md").filter((path) => !TESTED_ELSEWHERE.test(path)).sort();
 
