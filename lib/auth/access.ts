@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { DIRECT_TOPIC, PRESENCE_TOPIC } from "../event/topic.ts";
+import { DIRECT_TOPIC, RESERVED_PREFIX } from "../event/topic.ts";
 import { typeAndIdToTopic } from "../event/type_and_id.ts";
 import { compileFilters, filterCovers, toFilterList } from "../filter/filter.ts";
 import { findAnnouncedTopic, isAnnouncement } from "../work/announcements.ts";
@@ -138,24 +138,16 @@ export class Access {
     return this.#subscribeFilters.length === 0 && this.#groups.length === 0 && !this.mayLink;
   }
 
-  /**
-   * Whether the client may see which others are connected: if it may do everything, or one of the filters is
-   * `__presence` itself.
-   */
-  get mayReadPresence(): boolean {
-    return this.#subscribeFilters.includes(PRESENCE_TOPIC) || this.mayDoEverything;
-  }
-
   /** Whether the client may do everything, also report the buses that an event has been on. */
   get mayDoEverything(): boolean {
+    // Only a filter for all topics matches a reserved one.
     const coversAllTopics = [">", "*"].some((all) => this.#subscribeFilters.includes(all)) &&
-      this.#mayPublish(PRESENCE_TOPIC);
+      this.#mayPublish(RESERVED_PREFIX);
     return coversAllTopics && this.mayWork("*") && this.mayLink;
   }
 
   /** Whether the client may subscribe to a filter: one of the allowed filters must cover all of it. */
   maySubscribe(filter: string): boolean {
-    if (filter === PRESENCE_TOPIC) return this.mayReadPresence;
     const [, name = "*"] = DIRECT_TOPIC.exec(filter) ?? [];
     if (name !== "*") return name === this.recipient;
     return this.#subscribeFilters.some((allowed) => filterCovers(allowed, filter));
@@ -163,8 +155,8 @@ export class Access {
 
   /** Names the filters that the client may subscribe to, as the end of an error about one that it may not. */
   suggestFilters(filter: string): string {
-    // Presence and `direct:NAME` need other rights than a filter, so a list of filters would not help.
-    if (filter === PRESENCE_TOPIC || DIRECT_TOPIC.test(filter) || this.#subscribeFilters.length === 0) return "";
+    // `direct:NAME` needs other rights than a filter, so a list of filters would not help.
+    if (DIRECT_TOPIC.test(filter) || this.#subscribeFilters.length === 0) return "";
     const listed = this.#subscribeFilters.slice(0, MAX_LISTED_FILTERS).map((allowed) => JSON.stringify(allowed)).join(
       ", ",
     );

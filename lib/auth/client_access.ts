@@ -227,15 +227,15 @@ export function checkMayReadMetrics(access: Access | undefined): void {
 }
 
 /**
- * Checks that a client may see which others are connected.
+ * Checks that a client may see which others are connected. The list shows their topics and their work groups.
  *
  * @throws {HttpError} If it may not.
  */
-export function checkMayReadPresence(access: Access | undefined): void {
-  if (access?.mayReadPresence === false) {
+export function checkMayListConnections(access: Access | undefined): void {
+  if (access?.mayDoEverything === false) {
     throw new HttpError(
       403,
-      `${formatClientName(access)} may not list connections: this needs all permissions, or sub=__presence`,
+      `${formatClientName(access)} may not list connections: this needs all permissions`,
     );
   }
 }

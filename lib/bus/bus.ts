@@ -241,6 +241,7 @@ export interface SubscribeOptions {
    * - `"retained"`: the last event of each matching topic that has the header `retain: true`, unless its payload is
    *   empty, then live ones. A bus keeps these events whatever else it removes. They come in any order.
    * - `{ last }`: the last so many matching events, then live ones.
+   * - `{ last, before }`: begins so many matching events before the one with this id, and continues past it.
    * - `{ since }`: events dated from this time on, then live ones. ISO 8601; without a zone, it is the local time.
    *
    * @default {"now"}
@@ -256,7 +257,7 @@ export interface SubscribeOptions {
   readonly until?: "now" | { readonly before: string };
   /**
    * Whether the subscriber needs {@linkcode Subscription.position}. A directory then returns its stored events in the
-   * order of their arrival. Otherwise it returns them by date.
+   * order of their arrival, and counts `{ last }` in that order unless `until` is a time. Otherwise it goes by date.
    *
    * @default {false}
    */

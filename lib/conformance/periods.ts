@@ -23,6 +23,8 @@ const PERIODS: readonly (Period & { readonly name: string })[] = [
   { name: "from the last event of each topic", from: () => "latest", events: "3 5", isMoving: true },
   { name: "from the last two events", from: () => ({ last: 2 }), events: "4 5", isMoving: true },
   { name: "from more last events than there are", from: () => ({ last: 9 }), events: "1 2 3 4 5", isMoving: true },
+  { name: "from two events before an event", from: ([, , , { id }]) => ({ last: 2, before: id }), events: "2 3 4 5" },
+  { name: "from before the first event", from: ([{ id }]) => ({ last: 2, before: id }), events: "1 2 3 4 5" },
   { name: "from a time", from: ([, , third]) => ({ since: third.time }), events: "3 4 5" },
   { name: "after an event", from: ([, second]) => ({ after: second.id }), events: "3 4 5" },
 ];

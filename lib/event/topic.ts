@@ -145,8 +145,5 @@ export function percentEncode(character: string): string {
   return Array.from(utf8.encode(character), (byte) => `%${byte.toString(16).toUpperCase().padStart(2, "0")}`).join("");
 }
 
-/** The reserved topic on which a hub reports that a client has joined or left. */
-export const PRESENCE_TOPIC = "__presence";
-
 /** Matches a topic or a filter for one client alone, `direct:NAME`. Its group is the name. */
 export const DIRECT_TOPIC = /^direct:([^.]+)/;

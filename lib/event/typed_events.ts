@@ -46,7 +46,7 @@ export type PayloadByName<Events, Name> = {
 
 /** The names whose payloads are not declared: filters, or every name for {@linkcode AnyEvents}. */
 export type UndeclaredName<Events> = string extends keyof Events ? string
-  : `${string}*${string}` | `${string}>` | "__presence";
+  : `${string}*${string}` | `${string}>`;
 
 /** An event that an application publishes. */
 export interface OutgoingEvent {

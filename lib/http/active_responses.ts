@@ -8,12 +8,7 @@ import type { Access } from "../auth/access.ts";
 import type { ClientAccess } from "../auth/client_access.ts";
 import type { BusEvent } from "../event/event.ts";
 import { createDropLog, type DropLog } from "../network/drop_log.ts";
-import {
-  type ConnectionKind,
-  type ConnectionStatus,
-  type PresenceChange,
-  truncateFilterList,
-} from "../server/connection_status.ts";
+import { type ConnectionKind, type ConnectionStatus, truncateFilterList } from "../server/connection_status.ts";
 import { FILTER_QUOTA_REASON, FilterQuota, MAX_FILTERS } from "../server/filter_quota.ts";
 import { LatencyHistogram } from "../server/latency_histogram.ts";
 import { formatEpochMs, type Timer } from "../time/clock.ts";
@@ -94,7 +89,6 @@ export class ActiveResponses {
   readonly #idleClients = new Map<string, TrackedClient[]>();
   readonly #access: ClientAccess;
   readonly #checkCapacity: () => void;
-  readonly #onPresenceChange: (change: PresenceChange, connection: ConnectionStatus) => void;
   readonly #pollGraceMs: number;
   readonly #logDrop: DropLog;
   #lastId = 0;
@@ -103,21 +97,18 @@ export class ActiveResponses {
   /**
    * @param access reports permission changes
    * @param checkCapacity throws if there are as many connections as the hub accepts
-   * @param onPresenceChange reports that a client has joined or left
    * @param options `pollGraceMs` is how long a client that polls counts as connected after its last request, in
    * milliseconds. `log` receives why a response was ended
    */
   constructor(
     access: ClientAccess,
     checkCapacity: () => void,
-    onPresenceChange: (change: PresenceChange, connection: ConnectionStatus) => void,
     { pollGraceMs = POLL_GRACE_MS, log }: { readonly pollGraceMs?: number; readonly log?: (message: string) => void } =
       {},
   ) {
     this.#logDrop = createDropLog(log);
     this.#access = access;
     this.#checkCapacity = checkCapacity;
-    this.#onPresenceChange = onPresenceChange;
     this.#pollGraceMs = pollGraceMs;
   }
 
@@ -188,7 +179,7 @@ export class ActiveResponses {
     client.response = undefined;
     const { size } = this.#clients;
     if (this.#closed || client.reader.kind === "stream" || size - this.#clientsByResponse.size > MAX_IDLE_CLIENTS) {
-      return this.#removeClient(client);
+      return void this.#clients.delete(client);
     }
     const key = toClientKey(client.reader);
     const others = this.#idleClients.get(key);
@@ -197,13 +188,8 @@ export class ActiveResponses {
     client.graceTimer = setTimeout(() => {
       // All clients wait for the same time, so the first in the list is this one.
       this.#takeIdleClient(key);
-      this.#removeClient(client);
+      this.#clients.delete(client);
     }, this.#pollGraceMs);
-  }
-
-  #removeClient(client: TrackedClient): void {
-    this.#clients.delete(client);
-    if (!this.#closed) this.#onPresenceChange("left", toConnectionStatus(client));
   }
 
   /** Reuses an idle client with the same key, or registers a new one. */
@@ -225,7 +211,6 @@ export class ActiveResponses {
       graceTimer: undefined,
     };
     this.#clients.add(client);
-    this.#onPresenceChange("joined", toConnectionStatus(client));
     return client;
   }
 

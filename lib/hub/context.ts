@@ -14,6 +14,7 @@ import type { FrameCache } from "./delivery/frames.ts";
 import type { Scheduler } from "./delivery/scheduler.ts";
 import type { BacklogBudget } from "./delivery/send_queue.ts";
 import type { HubLimits, HubOptions } from "./options.ts";
+import type { Presence } from "./presence.ts";
 import type { HubCounters } from "./stats.ts";
 
 /** The shared state of one hub. */
@@ -36,6 +37,8 @@ export interface HubContext {
   readonly scheduler: Scheduler;
   /** Runs the long tasks of clients in time slices. */
   readonly longTasks: SlicedTaskRunner;
+  /** The members of each topic. */
+  readonly presence: Presence;
   /** Limits the filters of all clients. */
   readonly filterQuota: FilterQuota;
   /** Limits the bytes of messages that wait for the hub or the bus. */

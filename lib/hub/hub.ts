@@ -28,20 +28,20 @@ import type { Access } from "../auth/access.ts";
 import type { Bus, Published, PublishOptions } from "../bus/bus.ts";
 import type { Position } from "../bus/position/position.ts";
 import type { GapError, UnreadableEventError } from "../event/errors.ts";
-import { PRESENCE_TOPIC } from "../event/topic.ts";
 import { createDropLog } from "../network/drop_log.ts";
 import { Quota, WriteBudget } from "../runtime/memory_budget.ts";
-import type { ConnectionStatus, PresenceChange } from "../server/connection_status.ts";
+import type { ConnectionStatus } from "../server/connection_status.ts";
 import { FilterQuota, MAX_FILTERS } from "../server/filter_quota.ts";
 import { LatencyHistogram } from "../server/latency_histogram.ts";
 import { BusMonitor } from "./bus_monitor.ts";
 import type { HubContext } from "./context.ts";
 import { FanOut } from "./delivery/fan_out.ts";
-import { BatchCache, createControlFrame, type Frame, FrameCache, measureUtf8 } from "./delivery/frames.ts";
+import { BatchCache, FrameCache, measureUtf8 } from "./delivery/frames.ts";
 import { Scheduler } from "./delivery/scheduler.ts";
 import { BacklogBudget } from "./delivery/send_queue.ts";
 import { invokeCallback } from "./invoke_callback.ts";
 import type { AddConnectionOptions, HubConnection, HubOptions } from "./options.ts";
+import { Presence } from "./presence.ts";
 import { BATCH_PROTOCOL, CLOSE_UNAUTHORIZED, PLAIN_PROTOCOL } from "./protocol/subprotocols.ts";
 import { ClientRequests } from "./session/requests.ts";
 import { ClientSession } from "./session/session.ts";
@@ -110,6 +110,7 @@ export class Hub {
     this.#options = options;
     const { maxQueueBytes = 1024 * 1024, maxMessageBytes = 1024 * 1024, maxSubscriptions = 10_000 } = options;
     const backlogBudget = new BacklogBudget(Math.max(MAX_BACKLOG_BYTES, MIN_BACKLOG_QUEUES * maxQueueBytes));
+    const longTasks = new SlicedTaskRunner();
     this.#context = {
       bus,
       monitor: new BusMonitor(bus, options),
@@ -124,7 +125,8 @@ export class Hub {
         highWaterBytes: maxQueueBytes / 2,
         backlogBudget,
       }),
-      longTasks: new SlicedTaskRunner(),
+      longTasks,
+      presence: new Presence(longTasks),
       filterQuota: new FilterQuota(Math.max(MAX_FILTERS, 100 * maxSubscriptions), () => this.#clients.values()),
       messageQuota: new Quota({
         max: MAX_INBOUND_BYTES,
@@ -180,7 +182,6 @@ export class Hub {
       () => client.backpressure,
     );
     invokeCallback(this.#options, () => this.#options.onConnect?.(session));
-    this.announce("joined", client.status);
     if (this.#isClosed) session.close(1001, "the hub is ending");
     if (this.#context.monitor.isUnsubscribed) session.close(1013, "the hub cannot reach its bus: connect again later");
     return session;
@@ -190,7 +191,6 @@ export class Hub {
     const client = this.#clients.get(session.socket);
     this.#clients.delete(session.socket);
     this.#context.writeBudget.divideAmong(this.#clients.size);
-    if (client !== undefined && !this.#isClosed) this.announce("left", client.status);
     client?.close();
     if (client !== undefined && client.pendingBytes > 0) {
       this.#drainingClients.add(client);
@@ -275,22 +275,6 @@ export class Hub {
     return Array.from(this.#clients.values(), ({ status }) => status);
   }
 
-  /**
-   * Reports to the subscribers of `__presence` that a client has joined or left. The hub does so for its own
-   * connections. A server does it for the clients that it sends events to by other means.
-   *
-   * @param change what has happened
-   * @param connection of the client
-   */
-  announce(change: PresenceChange, connection: ConnectionStatus): void {
-    // A page may show its users which clients are connected, but not their addresses.
-    const redacted = { ...connection, address: undefined };
-    let frame: Frame | undefined;
-    for (const session of this.#fanOut.findExactSubscribers(PRESENCE_TOPIC)) {
-      session.sendFrame(frame ??= createControlFrame(PRESENCE_TOPIC, { change, connection: redacted }));
-    }
-  }
-
   /** Why the hub cannot use its bus now, as `GET /readyz` reports it; `undefined` if it can. It names no address. */
   get outage(): string | undefined {
     return this.#context.monitor.outage;
@@ -337,6 +321,7 @@ export class Hub {
     // Further clients may have left meanwhile.
     await Promise.all(Array.from(this.#drainingClients, (client) => client.waitUntilPublished()));
     this.#context.monitor.close();
+    this.#context.presence.close();
     await Promise.allSettled(this.#context.leavingWorkers);
     await this.#context.longTasks.close();
     this.#context.scheduler.close();

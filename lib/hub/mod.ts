@@ -23,7 +23,7 @@ export { Hub } from "./hub.ts";
 export type { AddConnectionOptions, HubConnection, HubHandlerOptions, HubOptions, HubTransport } from "./options.ts";
 export type { HubStats } from "./stats.ts";
 export type { LatencyStats } from "../server/latency_histogram.ts";
-export type { ConnectionKind, ConnectionStatus, PresenceChange } from "../server/connection_status.ts";
+export type { ConnectionKind, ConnectionStatus } from "../server/connection_status.ts";
 export type { AddEventListener, HubSocket, MessagePortSocket, TextSocket } from "./transports/socket.ts";
 export { BATCH_PROTOCOL } from "./protocol/subprotocols.ts";
 export { HubBus, type HubBusOptions } from "../backends/hub/hub_bus.ts";

@@ -1,5 +1,5 @@
 /**
- * The connection status that a hub reports to `GET /connections`, and to the subscribers of `__presence`.
+ * The connection status that a hub reports to `GET /connections`.
  *
  * @module
  */
@@ -39,9 +39,6 @@ export interface ConnectionStatus {
   /** Bytes queued for it. An event stream has no queue. */
   readonly queuedBytes: number;
 }
-
-/** A change of a client's presence. */
-export type PresenceChange = "joined" | "left";
 
 /** Lists the first filters of a client. */
 export function truncateFilterList(filters: Iterable<string>): string[] {

@@ -45,3 +45,6 @@ export { SpokeEvent, type SpokeEventInit, type SpokeListener, type SpokeStatus }
 export { SpokeState, type SpokeStateOptions } from "./state.ts";
 export type { SpokeSubscribeOptions, SpokeSubscription } from "./subscription.ts";
 export { SpokeRelay } from "./relay.ts";
+export type { SpokeHistoryOptions, SpokeHistoryPage } from "./history.ts";
+export type { SpokePresence, SpokePresenceEvents, SpokePresenceOptions } from "./presence.ts";
+export type { PresenceMember } from "../hub/protocol/presence.ts";

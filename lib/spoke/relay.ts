@@ -5,12 +5,14 @@
  * @module
  */
 import type { HubClient } from "../backends/hub/hub_client.ts";
+import type { PresenceWatcher } from "../backends/hub/presence.ts";
 import { parseReceivedEnvelope, type ReceivedEnvelope } from "../backends/hub/received_envelope.ts";
 import { RefusedEventError } from "../errors/bus_error.ts";
 import { toErrorCode } from "../errors/error_code.ts";
 import { typeAndIdToTopic } from "../event/type_and_id.ts";
 import { checkFilter, FilterTree } from "../filter/filter.ts";
 import { appendMembers, EnvelopeError, isControl, toRecord } from "../hub/protocol/envelope.ts";
+import { parsePresenceTopic } from "../hub/protocol/presence.ts";
 import { errorMessage } from "../runtime/errors.ts";
 import { connect, toTransport } from "./connect.ts";
 import type { SpokeOptions } from "./spoke.ts";
@@ -62,6 +64,8 @@ export class SpokeRelay {
   /** The filters of each port that has any. When a tab closes, it unsubscribes, and the relay forgets its port. */
   readonly #filtersByPort = new Map<MessagePort, Set<string>>();
   readonly #subscribers = new FilterTree<MessagePort>();
+  /** The topics that each port has entered. */
+  readonly #watchersByPort = new WeakMap<MessagePort, Map<string, PresenceWatcher>>();
   /** The filters that the hub has accepted. */
   readonly #acceptedFilters = new Set<string>();
 
@@ -113,7 +117,10 @@ export class SpokeRelay {
   addConnection(port: MessagePort): void {
     port.addEventListener("message", ({ data }) => this.#receive(port, data));
     // Node reports this. Deno and the SharedWorkers of browsers do not.
-    port.addEventListener("close", () => this.#unsubscribe(port, [...this.#filtersByPort.get(port) ?? []]));
+    port.addEventListener("close", () => {
+      this.#unsubscribe(port, [...this.#filtersByPort.get(port) ?? []]);
+      for (const topic of this.#watchersByPort.get(port)?.keys() ?? []) this.#exit(port, topic);
+    });
     port.start();
   }
 
@@ -139,10 +146,13 @@ export class SpokeRelay {
       else if (type === "__unsubscribe") {
         this.#unsubscribe(port, "request" in toRecord(payload) ? [] : parseFilters(payload));
       } else if (type === "__ping") sendControl(port, "__pong", payload);
+      else if (type === "__history") this.#forwardHistory(port, payload, ref);
+      else if (type === "__enter") this.#enter(port, parsePresenceTopic(payload), ref);
+      else if (type === "__exit") this.#exit(port, parsePresenceTopic(payload));
       else throw new EnvelopeError(`a relay does not support ${type}`);
     } catch (error) {
-      const topic = type === "__subscribe" ? toRecord(payload).topic : undefined;
-      sendControl(port, "__error", { code: toErrorCode(error), reason: errorMessage(error), topic, ref });
+      const topic = type === "__subscribe" || type === "__enter" ? toRecord(payload).topic : undefined;
+      sendError(port, error, { topic, ref });
     }
   }
 
@@ -153,12 +163,7 @@ export class SpokeRelay {
       const { id, time } = await this.#client.publish(typeAndIdToTopic(received), text.trimEnd());
       if (ref !== undefined) sendControl(port, "__published", { ref, at: id, time });
     } catch (error) {
-      sendControl(port, "__error", {
-        code: toErrorCode(error),
-        reason: errorMessage(error),
-        ref,
-        refused: error instanceof RefusedEventError,
-      });
+      sendError(port, error, { ref, refused: error instanceof RefusedEventError });
     }
   }
 
@@ -183,12 +188,7 @@ export class SpokeRelay {
       this.#unsubscribe(port, refused);
       // The client asks again for all but the one that is named.
       const [refusedFilter] = refused.length < filters.length ? refused : [];
-      sendControl(port, "__error", {
-        code: toErrorCode(error),
-        reason: errorMessage(error),
-        topic: refusedFilter ?? topic,
-        ref,
-      });
+      sendError(port, error, { topic: refusedFilter ?? topic, ref });
     });
   }
 
@@ -204,9 +204,39 @@ export class SpokeRelay {
     }
   }
 
+  async #forwardHistory(port: MessagePort, payload: unknown, ref: unknown): Promise<void> {
+    try {
+      sendControl(port, "__page", { ...toRecord(await this.#client.history.request(payload)), ref });
+    } catch (error) {
+      sendError(port, error, { ref });
+    }
+  }
+
+  #enter(port: MessagePort, topic: string, ref: unknown): void {
+    this.#exit(port, topic);
+    const watcher: PresenceWatcher = {
+      topic,
+      onMembers: (members) => sendControl(port, "__presence", { topic, members }),
+      onFailure: (error) => sendError(port, error, { topic, ref }),
+    };
+    this.#watchersByPort.set(port, (this.#watchersByPort.get(port) ?? new Map()).set(topic, watcher));
+    this.#client.presence.add(watcher);
+  }
+
+  #exit(port: MessagePort, topic: string): void {
+    const watchers = this.#watchersByPort.get(port);
+    const watcher = watchers?.get(topic);
+    if (watcher !== undefined) this.#client.presence.remove(watcher);
+    watchers?.delete(topic);
+  }
+
   #broadcastControl(type: string, payload: unknown): void {
     for (const port of this.#filtersByPort.keys()) sendControl(port, type, payload);
   }
+}
+
+function sendError(port: MessagePort, error: unknown, members: object): void {
+  sendControl(port, "__error", { code: toErrorCode(error), reason: errorMessage(error), ...members });
 }
 
 function sendControl(port: MessagePort, type: string, payload: unknown): void {

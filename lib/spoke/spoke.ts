@@ -13,7 +13,7 @@ import type { Subscriber } from "../backends/hub/options.ts";
 import { createSocketTransport, type Transport } from "../backends/hub/transport.ts";
 import type { Published } from "../bus/bus.ts";
 import { BusError } from "../errors/bus_error.ts";
-import { PRESENCE_TOPIC, RESERVED_PREFIX } from "../event/topic.ts";
+import { RESERVED_PREFIX } from "../event/topic.ts";
 import type { TypeAndId } from "../event/type_and_id.ts";
 import {
   type AnyEvents,
@@ -33,7 +33,9 @@ import { appendMembers } from "../hub/protocol/envelope.ts";
 import { formatJsonEnvelope } from "../hub/protocol/founding.ts";
 import { checkGroupName, type Jobs, type WorkOptions } from "../work/work.ts";
 import { connect, toTransport } from "./connect.ts";
-import { SpokeEvent, type SpokeListener, type SpokeStatus, toSpokeEvent } from "./event.ts";
+import { type SpokeEvent, type SpokeListener, type SpokeStatus, toSpokeEvent } from "./event.ts";
+import { fetchHistoryPage, type SpokeHistoryOptions, type SpokeHistoryPage } from "./history.ts";
+import { type SpokePresence, type SpokePresenceOptions, TopicPresence } from "./presence.ts";
 import { SpokeState } from "./state.ts";
 import { QueuedSubscription, type SpokeSubscribeOptions, type SpokeSubscription } from "./subscription.ts";
 
@@ -105,6 +107,7 @@ interface Registration {
  * - `addEventListener(name, listener)` subscribes. Removing the last listener unsubscribes. An event is dispatched as
  *   a {@linkcode SpokeEvent}, once for each name with a listener that matches it.
  * - {@linkcode Spoke.subscribe} returns events for a loop, and can begin with stored ones.
+ * - {@linkcode Spoke.history} returns older events, and {@linkcode Spoke.presence} the users in a topic.
  * - {@linkcode Spoke.publish} and `dispatchEvent(new CustomEvent(name, { detail }))` publish. The event is not
  *   dispatched locally: the hub sends it to every subscriber, this `Spoke` included if it has subscribed.
  *
@@ -131,8 +134,6 @@ interface Registration {
  * | `__disconnected` | the connection has closed; with a URL, the `Spoke` reconnects, unless the `code` is 4401 |
  * | `__missed` | events were removed before they could be received, or may have been missed, since the bus stores none |
  * | `__error` | a connection could not be made, or the hub refused a request |
- *
- * A listener for `__presence` subscribes to the hub's reports of clients that join and leave, if the token allows that.
  *
  * @typeParam Events the arguments of `publish` for each type, as {@linkcode EventMap} shows. Payloads are not checked
  * when they arrive
@@ -193,9 +194,6 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
       onResumeFailure: (reason) => this.#dispatchStatus("__missed", { reason }),
       onGap: ({ reason }) => this.#dispatchStatus("__missed", { reason }),
       error: (reason) => this.#dispatchStatus("__error", { reason }),
-      onControl: (type, detail) => {
-        if (type === PRESENCE_TOPIC) super.dispatchEvent(new SpokeEvent(type, { detail, topic: type }));
-      },
     }, { maxQueueBytes: options.maxQueueBytes });
     // A port does not report that the page at its other end has closed. So the page unsubscribes, unless the user may
     // come back to it.
@@ -427,6 +425,68 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
   }
 
   /**
+   * Reads a page of stored events, as a chat does when its user scrolls up. The pages before the first event of a
+   * subscription join it without a gap or a repeat. The call waits as long as the hub is unreachable.
+   *
+   * @param name `type` or `type:id`; `type:*` for every id
+   * @param options where the page ends, and its size
+   * @throws {BusError} If the token may not subscribe to the name, the bus keeps no events, an option is invalid, or the
+   * `Spoke` is closed.
+   *
+   * @example
+   * ```ts
+   * import type { Spoke } from "@ollie/ollie/spoke";
+   *
+   * async function findFirstMessage(spoke: Spoke) {
+   *   let page = await spoke.history("chat:garden");
+   *   while (page.hasMore) page = await spoke.history("chat:garden", { before: page.events[0] });
+   *   return page.events.at(0);
+   * }
+   * ```
+   */
+  history<Name extends DeclaredName<Events>>(
+    name: Name,
+    options?: SpokeHistoryOptions,
+  ): Promise<SpokeHistoryPage<PayloadByName<Events, Name>>>;
+  /**
+   * Reads a page of the stored events that match a filter.
+   *
+   * @param filter such as `message.*` or `>`
+   * @param options where the page ends, and its size
+   */
+  history<Detail = unknown>(
+    filter: UndeclaredName<Events>,
+    options?: SpokeHistoryOptions,
+  ): Promise<SpokeHistoryPage<Detail>>;
+  history(name: string, options: SpokeHistoryOptions = {}): Promise<SpokeHistoryPage> {
+    return fetchHistoryPage(this.#client, name, options);
+  }
+
+  /**
+   * Makes this user a member of a topic, and follows its members on this hub. The token must allow subscribing to the
+   * topic. After a reconnect, the `Spoke` enters the topic again, and reports the difference as joins and leaves.
+   *
+   * @param name `type` or `type:id`, without a wildcard
+   * @param options of the presence
+   * @throws {FilterError} If the name is invalid.
+   *
+   * @example
+   * ```ts
+   * import type { Spoke } from "@ollie/ollie/spoke";
+   *
+   * function showMembers(spoke: Spoke, signal: AbortSignal): void {
+   *   const room = spoke.presence("chat:garden", { signal });
+   *   room.addEventListener("change", () => console.log(room.members.map(({ name }) => name)));
+   * }
+   * ```
+   */
+  presence(name: string, { signal }: SpokePresenceOptions = {}): SpokePresence {
+    const signals = [this.#closeController.signal, signal];
+    // An `EventTarget` is typed for listeners that take any `Event`.
+    return new TopicPresence(this.#client.presence, eventNameToFilter(name), signals) as SpokePresence;
+  }
+
+  /**
    * Follows the last event of each topic that matches a filter. The state shares the connection of the `Spoke`, and
    * closes with it.
    *
@@ -529,7 +589,7 @@ function resolveTransport(transport: SpokeTransport, options: SpokeOptions): Tra
 
 /** Whether it is the type of a status event. */
 function isStatusType(type: string): boolean {
-  return type.startsWith(RESERVED_PREFIX) && type !== PRESENCE_TOPIC;
+  return type.startsWith(RESERVED_PREFIX);
 }
 
 /**

@@ -9,6 +9,7 @@ import type { Position } from "../bus/position/position.ts";
 import type { Log, LogQuery, LogStart } from "../bus/subscription/log.ts";
 import type { Entry, EventReference, Page } from "../bus/subscription/page.ts";
 import type { Tails } from "../bus/subscription/tail.ts";
+import { BusError } from "../errors/bus_error.ts";
 import { GapError } from "../event/errors.ts";
 import type { BusEvent } from "../event/event.ts";
 import { isOutOfDescriptors } from "../runtime/errors.ts";
@@ -113,6 +114,14 @@ export class TableLog implements Log<Offset> {
     const { from } = this.#query;
     const after = typeof from === "object" && "after" in from ? from.after : undefined;
     if (after !== undefined && !this.#ids.isId(after)) return { after: parsePosition(after, this.#ids) };
+    const before = typeof from === "object" && "last" in from ? from.before : undefined;
+    if (before !== undefined && !this.#ids.isId(before)) {
+      const { store, example } = this.#ids;
+      throw new BusError(
+        "invalid",
+        `${JSON.stringify(before)} is not the id of an event in ${store}: such an id looks like ${example}`,
+      );
+    }
     const start = await this.#reader.read(this.#query, (table) => this.#findStart(table, this.#reader.head));
     return { ...start ?? { after: head }, afterEventId: after };
   }
@@ -140,10 +149,10 @@ export class TableLog implements Log<Offset> {
       return startAt(seq === undefined ? table.findFirstSeqAfter(this.#ids.toKey(from.after)) : seq + 1);
     }
     if (from.last === 0) return { after: head };
-    const newest = this.#endKey === MAX_KEY ? await this.#findNthFromEnd(table, 1, upTo, "date") : undefined;
-    if (newest !== undefined && newest.key > table.findFutureKey()) {
-      // Count by arrival: by date, an event dated in the future would stay among the last ones for ever.
-      return startAt((await this.#findNthFromEnd(table, from.last, upTo, "arrival"))?.seq ?? 1, { upTo });
+    if (from.before !== undefined || await this.#countsByArrival(table, upTo)) {
+      const end = from.before === undefined ? undefined : this.#findSeqOrNext(table, from.before);
+      const first = await this.#findNthFromEnd(table, from.last, Math.min(upTo, (end ?? Infinity) - 1), "arrival");
+      return startAt(first?.seq ?? 1, { upTo });
     }
     const first = await this.#findNthFromEnd(table, from.last, upTo, "date");
     return this.#startAtDate(
@@ -151,6 +160,21 @@ export class TableLog implements Log<Offset> {
       head,
       first && { time: this.#ids.toKeyPrefix(this.#ids.parseTime(first.id)), seq: first.seq },
     );
+  }
+
+  /** Whether the last events are those that arrived last, and not those with the latest dates. */
+  async #countsByArrival(table: EventTable, upTo: number): Promise<boolean> {
+    if (this.#endKey !== MAX_KEY) return false;
+    // The pages before this subscriber's first event must have exactly the events that it does not receive.
+    if (this.#options.isResumable) return true;
+    // By date, an event dated in the future would stay among the last ones for ever.
+    const newest = await this.#findNthFromEnd(table, 1, upTo, "date");
+    return newest !== undefined && newest.key > table.findFutureKey();
+  }
+
+  /** Returns the number of an event, or of the next one by date if the table has forgotten it. */
+  #findSeqOrNext(table: EventTable, id: string): number | undefined {
+    return table.findSeq(id) ?? table.findFirstSeqAfter(this.#ids.toKey(id));
   }
 
   /** Begins with the stored events from a date on, or with all. */

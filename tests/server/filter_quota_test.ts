@@ -24,7 +24,7 @@ Deno.test("if all clients together have too many filters, those with the most lo
 });
 
 Deno.test("if all event streams have more than a million filters, the one with the most ends", () => {
-  const answers = new ActiveResponses(new ClientAccess(undefined, false), () => {}, () => {});
+  const answers = new ActiveResponses(new ClientAccess(undefined, false), () => {});
   const request = new Request("http://localhost/");
   const ended: number[] = [];
   const open = (count: number) => {

@@ -17,7 +17,9 @@ import { CLOSE_UNAUTHORIZED } from "../../hub/protocol/subprotocols.ts";
 import type { Timer } from "../../time/clock.ts";
 import { TokenRevokedError } from "./connect_error.ts";
 import { ClientConnection, type CloseInfo } from "./connection.ts";
+import { ClientHistory, HISTORY_REF_PREFIX } from "./history.ts";
 import { type ClientTiming, DEFAULT_TIMING, type HubClientHandlers, type HubClientOptions } from "./options.ts";
+import { ClientPresence, PRESENCE_REF } from "./presence.ts";
 import { PublishQueue } from "./publish_queue.ts";
 import {
   type ControlPayload,
@@ -47,6 +49,10 @@ const IDENTIFY_REF = "identify";
  * At a server without extensions, the client uses only the founding protocol, and refuses all that needs an extension.
  */
 export class HubClient {
+  /** The topics that the client has entered. */
+  readonly presence: ClientPresence = new ClientPresence(this);
+  /** Its requests for pages of stored events. */
+  readonly history: ClientHistory = new ClientHistory(this);
   readonly #transport: Transport;
   readonly #handlers: HubClientHandlers;
   readonly #parse: (text: string) => unknown;
@@ -255,6 +261,8 @@ export class HubClient {
     this.#failure ??= error;
     this.#subscriptions.fail(this.#failure);
     this.#queue.fail(this.#failure);
+    this.presence.fail(this.#failure);
+    this.history.fail(this.#failure);
     this.#settleIdentity(this.#failure);
     return this.#disconnect();
   }
@@ -300,6 +308,8 @@ export class HubClient {
     }
     this.#subscriptions.sync();
     if (this.#pendingIdentity !== undefined) this.sendControl("__identify", null, IDENTIFY_REF);
+    this.presence.handleOpen();
+    this.history.handleOpen();
     this.#handlers.onOpen?.();
   }
 
@@ -405,6 +415,10 @@ export class HubClient {
       this.#identity = message.identity;
       this.#capabilities = message.capabilities;
       if (message.identity !== undefined) this.#settleIdentity(message.identity);
+    } else if (type === "__presence") {
+      this.presence.handleReport(payload);
+    } else if (type === "__page") {
+      this.history.settle(message.ref, payload);
     } else if (type === "__ended") {
       this.#handlers.onComplete?.();
     } else if (type === "__gap") {
@@ -430,6 +444,10 @@ export class HubClient {
       ? new RefusedEventError(`${this.name}: ${reason}`, { code })
       : new BusError(code, `${this.name}: ${reason}`);
     if (this.#queue.settle(ref, failure)) return this.flush();
+    if (ref === PRESENCE_REF) return this.presence.failTopic(topic, new BusError(code, failure.message));
+    if (String(ref).startsWith(HISTORY_REF_PREFIX)) {
+      return this.history.settle(ref, new BusError(code, failure.message));
+    }
     if (ref === IDENTIFY_REF) return this.#settleIdentity(failure);
     if (topic !== undefined && String(ref).startsWith(SUBSCRIBE_REF_PREFIX)) {
       // If a replay has failed, reconnecting shows whether the cause has passed.

@@ -6,7 +6,6 @@
  */
 import { ExactJson } from "../../encoding/json.ts";
 import { RefusedEventError } from "../../errors/bus_error.ts";
-import { RESERVED_PREFIX } from "../../event/topic.ts";
 import { eventNameToTopic, topicToTypeAndId, typeAndIdToTopic } from "../../event/type_and_id.ts";
 import { isLiteral } from "../../filter/filter.ts";
 import { decodeEnvelopePayload, toRecord } from "../../hub/protocol/envelope.ts";
@@ -42,7 +41,6 @@ export function findFilterRefusal(filter: string, isFromNow: boolean): string | 
   if (!isFromNow) {
     return `${errorPrefix}: ${formatMissingExtension("stored events or end times", "subscribe to new events only")}`;
   }
-  if (filter.startsWith(RESERVED_PREFIX)) return `${errorPrefix}: ${formatMissingExtension("presence")}`;
   return isLiteral(filter) ? undefined : `${errorPrefix}: ${formatMissingExtension("wildcards", "name each topic")}`;
 }
 

@@ -16,7 +16,7 @@ const TIME_HINT = "a length of time such as 10m, or a time";
 /** The options of a request, as an interface has them. */
 export interface PeriodOptions {
   /** Returns the text of an option; `undefined` if the request lacks it. */
-  get(name: typeof START_OPTIONS[number] | "until"): string | undefined;
+  get(name: typeof START_OPTIONS[number] | "before" | "until"): string | undefined;
   /** Returns an option's name as a client writes it. `@default NAME=` */
   spell?(name: string): string;
   /** Returns the interface's error. */
@@ -44,8 +44,13 @@ export function parsePeriod(options: PeriodOptions): Pick<SubscribeOptions, "fro
   const replay = parse("replay", parseReplay, "all, latest, retained or a number of events");
   const since = parse("since", parseTime, TIME_HINT);
   const until = parse("until", (text) => text === "now" ? text : parseTime(text), `now, ${TIME_HINT}`);
+  const before = get("before");
+  if (before !== undefined && typeof replay !== "object") {
+    throw refuse(`${spell("before")} needs ${spell("replay")} with a number of events`);
+  }
+  const stored = before !== undefined && typeof replay === "object" ? { ...replay, before } : replay;
   return {
-    from: after !== undefined ? { after } : since !== undefined ? { since } : replay,
+    from: after !== undefined ? { after } : since !== undefined ? { since } : stored,
     until: until === undefined || until === "now" ? until : { before: until },
   };
 }
@@ -59,7 +64,12 @@ function parseReplay(text: string): StartPosition | undefined {
 }
 
 /** Returns the option for a start position, which {@linkcode parsePeriod} reads. */
-export function formatStart(from: StartPosition): { after?: string; replay?: string | number; since?: string } {
-  if (typeof from === "object") return "last" in from ? { replay: from.last } : from;
-  return { replay: from === "now" ? 0 : from === "start" ? "all" : from };
+export function formatStart(
+  from: StartPosition,
+): { after?: string; replay?: string | number; before?: string; since?: string } {
+  if (typeof from === "string") return { replay: from === "now" ? 0 : from === "start" ? "all" : from };
+  if (!("last" in from)) return from;
+  return from.before === undefined || from.last === 0
+    ? { replay: from.last }
+    : { replay: from.last, before: from.before };
 }

@@ -49,8 +49,8 @@ export const command: Command = {
 how long it has been connected, how far it is behind, and its filters and work groups. If the output is not a terminal,
 tabs separate the columns. Two of them then show the time when each client connected, and its delay in milliseconds.
 
-HUB is an address such as ws://HOST:PORT. If the hub has tokens, HUB needs one that allows everything, or one with
-sub=__presence, which hides the addresses. A client that polls is listed until ten seconds after its last request.`,
+HUB is an address such as ws://HOST:PORT. If the hub has tokens, HUB needs one that allows everything. A client that
+polls is listed until ten seconds after its last request.`,
   options,
   examples: [
     ["ollie clients ws://127.0.0.1:8080", "list the clients of a hub on this machine"],

@@ -118,11 +118,6 @@ export class FanOut {
     if (this.#index.delete(filter, session)) this.#selection?.delete(filter);
   }
 
-  /** Finds the sessions that have subscribed to a topic by its name, and not by a pattern. */
-  findExactSubscribers(topic: string): Iterable<ClientSession> {
-    return this.#index.findExact(topic);
-  }
-
   // From the bus.
 
   /**

@@ -49,11 +49,6 @@ export class SubscriptionIndex<Subscriber> {
     return wasSubscribed;
   }
 
-  /** Finds the subscribers of a filter that matches one topic. */
-  findExact(filter: string): Iterable<Subscriber> {
-    return this.#exact.get(filter) ?? [];
-  }
-
   /**
    * Finds the subscribers of a topic.
    *

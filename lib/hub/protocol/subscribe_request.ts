@@ -47,7 +47,7 @@ export interface SubscribeRequest {
  */
 export function* parseSubscribe(payload: unknown, ref: unknown, isFounding = false): SlicedTask<SubscribeRequest> {
   const filters = yield* parseTopic(payload, isFounding);
-  const { topic, after, replay, since, until, end, text, via = false } = toRecord(payload);
+  const { topic, after, before, replay, since, until, end, text, via = false } = toRecord(payload);
   if (typeof via !== "boolean") throw new EnvelopeError('"via" takes true or false');
   // A list may name a filter a hundred thousand times.
   const echoedTopic = typeof topic === "string" ? topic : filters;
@@ -55,13 +55,14 @@ export function* parseSubscribe(payload: unknown, ref: unknown, isFounding = fal
   if (texts !== undefined && until === undefined) throw new EnvelopeError('"text" needs an "until"');
   const options = {
     after: after === undefined ? undefined : parsePosition("after", after ?? ""),
+    before: parseBefore(before),
     // A time already means all events from then on.
     replay: replay === "all" && since !== undefined ? undefined : replay,
     since,
     until,
   };
   const period = parsePeriod({
-    get: (name) => name === "after" ? options.after : toOptionText(options[name]),
+    get: (name) => name === "after" || name === "before" ? options[name] : toOptionText(options[name]),
     spell: JSON.stringify,
     refuse: (message) => new EnvelopeError(message),
   });
@@ -83,7 +84,18 @@ function toOptionText(value: unknown): string | undefined {
   return typeof value === "string" && !/^\d+$/.test(value) ? value : JSON.stringify(value);
 }
 
-function parsePosition(member: "after" | "end", value: unknown): Position {
+/**
+ * Reads the `before` of a request, if it has one.
+ *
+ * @throws {EnvelopeError} If it cannot be the id of an event.
+ */
+export function parseBefore(value: unknown): string | undefined {
+  if (value === undefined) return undefined;
+  if (typeof value !== "string" || value === "") throw new EnvelopeError('"before" takes the id of an event');
+  return parsePosition("before", value);
+}
+
+function parsePosition(member: "after" | "before" | "end", value: unknown): Position {
   if (typeof value !== "string") {
     const alternatives = member === "after" ? " or the id of an event as a string, or null" : "";
     throw new EnvelopeError(`"${member}" takes a position${alternatives}`);

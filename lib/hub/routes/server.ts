@@ -8,7 +8,7 @@ import { isTimeSliceOver, yieldToEventLoop } from "../../async/event_loop.ts";
 import { SingleFlight } from "../../async/single_flight.ts";
 import { sleep } from "../../async/timers.ts";
 import { scopeDeduplicationId, type TokenVerifier } from "../../auth/access.ts";
-import { checkMayReadMetrics, checkMayReadPresence, ClientAccess } from "../../auth/client_access.ts";
+import { checkMayListConnections, checkMayReadMetrics, ClientAccess } from "../../auth/client_access.ts";
 import {
   createLoginResponse,
   readHeaderToken,
@@ -36,6 +36,7 @@ import { BATCH_PROTOCOL, PLAIN_PROTOCOL } from "../protocol/subprotocols.ts";
 import type { TextSocket } from "../transports/socket.ts";
 import { resolveClientAddress } from "./client_address.ts";
 import { addStaticRoutes } from "./dashboard.ts";
+import { serveHistory } from "./history.ts";
 import { serveLastEvent } from "./last_event.ts";
 import { cancelDelayed, listDelayed } from "./later.ts";
 import { formatMetrics, GroupMetrics } from "./metrics.ts";
@@ -93,7 +94,6 @@ export class HubServer {
     this.#responses = new ActiveResponses(
       this.#access,
       () => this.#checkConnectionLimit(),
-      (change, connection) => this.hub.announce(change, connection),
       { log },
     );
     const memory = new MemoryBudget(Math.max(MAX_PARTIAL_BODY_BYTES, MIN_PARTIAL_BODIES * maxMessageBytes));
@@ -120,6 +120,10 @@ export class HubServer {
     addRoute(app, "/last/:topic{.*}", {
       GET: async (context) =>
         serveLastEvent(context.req.raw, context.req.param("topic") ?? "", await this.#createRequestContext(context)),
+    });
+    addRoute(app, "/history/:topic{.*}", {
+      GET: async (context) =>
+        serveHistory(context.req.raw, context.req.param("topic") ?? "", await this.#createRequestContext(context)),
     });
     this.#workRoutes.addTo(app, (context) => this.#createRequestContext(context));
     addRoute(app, "/later", {
@@ -216,7 +220,7 @@ export class HubServer {
 
   async #listConnections(context: Context): Promise<Response> {
     const access = await this.#access.authenticate(context.req.raw);
-    checkMayReadPresence(access);
+    checkMayListConnections(access);
     // Without tokens, every client may list the others. But only a client on this machine gets their addresses.
     const mayReadAddresses = access?.mayDoEverything ?? isLoopback(this.#getClientAddress(context) ?? "");
     const list = await this.#singleFlight.runShared(mayReadAddresses ? "with addresses" : "", async () => {
@@ -233,11 +237,11 @@ export class HubServer {
   /** Reports the client's permissions and the state of the hub, for the dashboard and `ollie doctor`. */
   async #describeAccess(request: Request): Promise<Response> {
     const access = await this.#access.authenticate(request);
-    const mayReadPresence = access?.mayReadPresence ?? true;
+    const mayListConnections = access?.mayDoEverything ?? true;
     const description = {
       name: access?.name,
       subscribe: access?.readable ?? [">"],
-      clients: mayReadPresence ? this.hub.stats.connections + this.#responses.clientCount : undefined,
+      clients: mayListConnections ? this.hub.stats.connections + this.#responses.clientCount : undefined,
       outage: this.hub.outage,
       version: VERSION,
       time: formatEpochMs(Date.now()),

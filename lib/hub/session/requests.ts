@@ -41,8 +41,10 @@ import {
   toRecord,
 } from "../protocol/envelope.ts";
 import { EXTENSIONS_AGREEMENT, EXTENSIONS_OFFER } from "../protocol/founding.ts";
+import { parsePresenceTopic } from "../protocol/presence.ts";
 import { CLOSE_UNAUTHORIZED } from "../protocol/subprotocols.ts";
 import { hasFoundingForm, parseSubscribe, parseTopic } from "../protocol/subscribe_request.ts";
+import { SessionHistory } from "./history.ts";
 import { SessionJobs } from "./jobs.ts";
 import { ClientPublisher } from "./publisher.ts";
 import type { ClientSession } from "./session.ts";
@@ -73,6 +75,8 @@ export class ClientRequests implements FilterOwner {
   readonly #mayLinkOverride: boolean | undefined;
   readonly #subscriptions: SessionSubscriptions;
   readonly #jobs: SessionJobs;
+  /** Exists once the client has asked for a page. */
+  #history: SessionHistory | undefined;
   readonly #inboundQueue = new Queue<{ readonly data: unknown; readonly bytes: number }>();
   /** Bytes of these messages. Each counts {@linkcode EVENT_OVERHEAD_BYTES} more than its length. */
   #queuedBytes = 0;
@@ -120,6 +124,7 @@ export class ClientRequests implements FilterOwner {
   async changeAccess(access: Access): Promise<void> {
     this.session.access = access;
     this.session.areFiltersAuthorized = false;
+    this.#context.presence.recheckAccess(this.session);
     const task = this.#recheckAccess(access);
     const shouldContinue = () => this.session.isOpen && this.session.access === access;
     if (!runFewSteps(task)) await this.#context.longTasks.finish(task, shouldContinue);
@@ -192,6 +197,8 @@ export class ClientRequests implements FilterOwner {
   close(): void {
     if (!this.session.isClosedByClient) this.#clearQueue();
     this.#subscriptions.close();
+    this.#history?.close();
+    this.#context.presence.exitAll(this.session);
     // If the hub has closed the connection, or is stopping, the jobs are not at fault.
     this.#jobs.close(this.session.isClosedByClient && !this.#isDraining ? "abandon" : "close");
   }
@@ -298,6 +305,15 @@ export class ClientRequests implements FilterOwner {
           const filters = yield* parseTopic(payload, this.#isFounding(envelope));
           return yield* this.#subscriptions.cancel(filters, toRecord(payload).request);
         }
+        case "__history":
+          this.#history ??= new SessionHistory(this.session, this.#context);
+          return this.#history.add(payload, ref);
+        case "__enter":
+          this.#subscriptions.reserve(1);
+          if (this.session.isOpen) this.#context.presence.enter(this.session, parsePresenceTopic(payload), ref);
+          return;
+        case "__exit":
+          return this.#context.presence.exit(this.session, parsePresenceTopic(payload));
         case "__work":
           return yield* this.#jobs.handleWork(payload, ref);
         case "__leave":
@@ -310,7 +326,7 @@ export class ClientRequests implements FilterOwner {
         default:
           throw new EnvelopeError(
             `the type ${JSON.stringify(type)} is reserved: a client sends __subscribe, __unsubscribe, __ping, ` +
-              "__identify, __work, __leave, answers to jobs, and events",
+              "__identify, __history, __enter, __exit, __work, __leave, answers to jobs, and events",
           );
       }
     } catch (error) {
@@ -326,15 +342,8 @@ export class ClientRequests implements FilterOwner {
     const request = yield* parseSubscribe(payload, ref, isFounding);
     this.#isSubscribing = true;
     try {
-      const { access } = this.session;
       for (const filter of request.filters) {
-        if (access?.maySubscribe(filter) === false) {
-          const alternatives = access.suggestFilters(filter);
-          throw new EnvelopeError(`${this.#clientName} may not subscribe to ${JSON.stringify(filter)}${alternatives}`, {
-            code: "forbidden",
-            topic: filter,
-          });
-        }
+        this.session.checkMaySubscribe(filter);
         yield;
       }
       yield* this.#subscriptions.add(request);

@@ -10,6 +10,7 @@ import { formatPublicError } from "../../errors/public_error.ts";
 import type { GapError, UnreadableEventError } from "../../event/errors.ts";
 import type { BusEvent } from "../../event/event.ts";
 import { getAgeMs } from "../../server/connection_status.ts";
+import type { HistoryPage } from "../../server/history.ts";
 import { REDACTED_UNREADABLE_REASON, toGapReport } from "../../server/redaction.ts";
 import { formatEpochMs } from "../../time/clock.ts";
 import type { Job } from "../../work/job.ts";
@@ -25,6 +26,7 @@ import {
 import { SendQueue } from "../delivery/send_queue.ts";
 import { invokeCallback } from "../invoke_callback.ts";
 import type { HubConnection } from "../options.ts";
+import { appendMembers, EnvelopeError } from "../protocol/envelope.ts";
 import type { SubscribeRequest } from "../protocol/subscribe_request.ts";
 import type { HubSocket, SocketAdapter } from "../transports/socket.ts";
 import type { SentEvents } from "./sent_events.ts";
@@ -206,6 +208,28 @@ export class ClientSession implements HubConnection {
     const head = JSON.stringify({ group, job: name, attempt }).slice(0, -1);
     const frame = createFrame(`{"type":"__job","id":"","payload":${head},"event":${text}}}`);
     this.sendFrame(this.#countFrame(frame));
+  }
+
+  /** Answers a `__history`. The caller awaits {@linkcode waitForCapacity} first. */
+  deliverPage({ events, hasMore }: HistoryPage, ref: unknown): void {
+    if (!this.#isOpen) return;
+    const envelopes = events.map((event) =>
+      this.#countFrame(this.#context.frameCache.event(event).frame("position")).text
+    );
+    const payload = appendMembers(JSON.stringify({ ref, has_more: hasMore }), `{"events":[${envelopes.join()}]}`);
+    this.#push(createFrame(`{"type":"__page","id":"","payload":${payload}}`));
+  }
+
+  /**
+   * Checks that the client may subscribe to a filter.
+   *
+   * @throws {EnvelopeError} If it may not.
+   */
+  checkMaySubscribe(filter: string): void {
+    const { access, name = "this connection" } = this;
+    if (access === undefined || access.maySubscribe(filter)) return;
+    const reason = `${name} may not subscribe to ${JSON.stringify(filter)}${access.suggestFilters(filter)}`;
+    throw new EnvelopeError(reason, { code: "forbidden", topic: filter });
   }
 
   /** Whether the client may receive an event that one of its filters matches. */

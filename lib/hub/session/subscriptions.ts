@@ -9,7 +9,6 @@ import { runTimeSlice, type SlicedTask } from "../../async/event_loop.ts";
 import type { Access } from "../../auth/access.ts";
 import { toErrorCode } from "../../errors/error_code.ts";
 import { formatPublicError } from "../../errors/public_error.ts";
-import { PRESENCE_TOPIC } from "../../event/topic.ts";
 import type { HubContext } from "../context.ts";
 import type { FanOut } from "../delivery/fan_out.ts";
 import { EnvelopeError } from "../protocol/envelope.ts";
@@ -50,9 +49,23 @@ export class SessionSubscriptions {
     return this.#starting;
   }
 
-  /** Number of filters. One that is live and in a replay, or in several replays, counts for each. */
+  /** Number of filters and entered topics. A filter counts for each of its replays, and once more if it is live. */
   get count(): number {
-    return this.#session.liveFilters.size + this.#replays.filterCount;
+    return this.#session.liveFilters.size + this.#replays.filterCount +
+      this.#context.presence.countTopics(this.#session);
+  }
+
+  /**
+   * Counts further filters against the limits. That may close the session.
+   *
+   * @throws {EnvelopeError} If the client would have too many.
+   */
+  reserve(count: number): void {
+    const { maxSubscriptions } = this.#context.limits;
+    if (this.count + count > maxSubscriptions) {
+      throw new EnvelopeError(`a connection may subscribe to ${maxSubscriptions} filters, and no more`);
+    }
+    this.#context.filterQuota.add(count);
   }
 
   /**
@@ -70,11 +83,7 @@ export class SessionSubscriptions {
       if (!isSubscribed) addedFilters.push(filter);
       yield;
     }
-    const { maxSubscriptions } = this.#context.limits;
-    if (this.count + addedFilters.length > maxSubscriptions) {
-      throw new EnvelopeError(`a connection may subscribe to ${maxSubscriptions} filters, and no more`);
-    }
-    this.#context.filterQuota.add(addedFilters.length);
+    this.reserve(addedFilters.length);
     if (!session.isOpen) return;
     if (request.via) session.metadataLevel = "via";
     if (!isLive) return yield* this.#replays.add(new Replay(request, session, this.#fanOut, this.#context));
@@ -130,8 +139,6 @@ export class SessionSubscriptions {
   /** Finds a filter that the client has and may not subscribe to. */
   *findForbiddenFilter(access: Access): SlicedTask<string | undefined> {
     const { liveFilters } = this.#session;
-    // Other filters can wait, since the session checks the topic of each event meanwhile.
-    if (liveFilters.has(PRESENCE_TOPIC) && !access.mayReadPresence) return PRESENCE_TOPIC;
     // The filters of a replay can become live during this check, so they come first.
     for (const filters of [this.#replays.filters, liveFilters]) {
       for (const filter of filters) {

@@ -38,10 +38,10 @@ export const DEFAULT_REQUEST: EventRequest = {
 const MAX_CHARACTERS = 64 * 1024;
 
 /** Words, which white space separates. An id in quotes may have white space. */
-const WORD_PATTERN = /after="(?:[^"\\]|\\.)*"(?!\S)|\S+/gs;
+const WORD_PATTERN = /(?:after|before)="(?:[^"\\]|\\.)*"(?!\S)|\S+/gs;
 
 /** An option. A filter of this form is an error. */
-const OPTION_PATTERN = /^(replay|since|after|until|end|payload|tell)=(.*)$/s;
+const OPTION_PATTERN = /^(replay|since|after|before|until|end|payload|tell)=(.*)$/s;
 
 /** Whether a word of a request is an option, so that it cannot be a filter. */
 export function isOption(word: string): boolean {
@@ -50,8 +50,8 @@ export function isOption(word: string): boolean {
 
 /**
  * Parses a request:
- * `FILTER... [replay=all | replay=latest | replay=retained | replay=N | since=TIME | after=ID | after=POSITION]
- * [until=now | until=TIME] [end=POSITION] [payload=base64] [tell=position]`.
+ * `FILTER... [replay=all | replay=latest | replay=retained | replay=N [before=ID] | since=TIME | after=ID |
+ * after=POSITION] [until=now | until=TIME] [end=POSITION] [payload=base64] [tell=position]`.
  * Without a filter, it matches every event. An id may be a JSON string, since the ids of a directory's events are names
  * of files, which may have white space.
  *
@@ -76,7 +76,7 @@ export function parseRequest(text: string): EventRequest {
       throw createInvalidRequestError(`${JSON.stringify(word)} stands after an option: write filters before options`);
     }
     if (options.has(name)) throw createInvalidRequestError(`${name}= is there more than once; write it once`);
-    options.set(name, name === "after" ? parseId(value) : value);
+    options.set(name, name === "after" || name === "before" ? parseId(name, value) : value);
   }
   const { from = "now", until } = parsePeriod({ get: (name) => options.get(name), refuse: createInvalidRequestError });
   if (options.get("end") === "") throw createInvalidRequestError("end= takes a position");
@@ -99,13 +99,15 @@ export function checkLength(text: string): void {
   throw createInvalidRequestError(`the request has ${text.length} characters, and ${MAX_CHARACTERS} are allowed`);
 }
 
-function parseId(value: string): string {
-  if (value === "" || value === '""') throw createInvalidRequestError("after= takes the id of an event, or a position");
+function parseId(name: "after" | "before", value: string): string {
+  if (value === "" || value === '""') {
+    throw createInvalidRequestError(`${name}= takes the id of an event${name === "after" ? ", or a position" : ""}`);
+  }
   if (!value.startsWith('"')) return value;
   try {
     return JSON.parse(value);
   } catch {
-    throw createInvalidRequestError(`after= takes an id, or a JSON string, not ${value}`);
+    throw createInvalidRequestError(`${name}= takes an id, or a JSON string, not ${value}`);
   }
 }
 

@@ -152,21 +152,13 @@ Deno.test("changed permissions hold at once, although thousands of filters are c
   assert(socket.frames.every((frame) => !frame.includes("secret")));
 });
 
-Deno.test("a subscriber of __presence stays connected when 20 clients with long filters leave at once", async () => {
+Deno.test("a member that reads nothing stays connected when another one enters and exits in a loop", async () => {
   await using scene = await Scene.start();
-  const watcher = scene.connect();
-  scene.say(watcher, { type: "__subscribe", payload: { topic: "__presence" } });
-  const topic = Array.from({ length: 100 }, (_, i) => `${i}.${"x".repeat(900)}`);
-  const clients = Array.from({ length: 20 }, () => scene.connect());
-  for (const client of clients) {
-    for (const filter of topic) scene.say(client, { type: "__subscribe", payload: { topic: filter } });
-  }
-  await until("the filters", () => scene.hub.stats.subscriptions === 20 * topic.length + 1);
-  for (const client of clients) scene.hub.removeConnection(client);
-  assert.equal(scene.hub.stats.connections, 1);
-  const left = () => watcher.frames.filter((frame) => frame.includes('"left"'));
-  await until("the reports", () => {
-    watcher.release(watcher.bufferedAmount);
-    return left().length === clients.length;
-  });
+  const [watcher, flapping] = [scene.connect(), scene.connect()];
+  const payload = { topic: "x".repeat(190) };
+  scene.say(watcher, { type: "__enter", payload });
+  await until("the members", () => watcher.frames.length > 0);
+  for (let i = 0; i <= 10_000; i++) scene.say(flapping, { type: i % 2 === 0 ? "__enter" : "__exit", payload });
+  await until("the report", () => watcher.frames.length > 1);
+  assert.equal(scene.hub.stats.connections, 2);
 });

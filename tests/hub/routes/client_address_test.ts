@@ -77,7 +77,7 @@ Deno.test("the address of a client is the one from which it called the first tru
 
 Deno.test("a hub lists the addresses of its clients to those that may do everything", async () => {
   await using bus = new MemoryBus();
-  const tokens = await Tokens.parse("s3cret ana\nsee bob sub=__presence\n");
+  const tokens = await Tokens.parse("s3cret ana\n");
   for (const [trustedProxies, address] of [[["127.0.0.1"], "192.0.2.7"], [[], "127.0.0.1"]] as const) {
     await using hub = await serveHub(bus, { port: 0, dashboard: false, trustedProxies, tokens });
     const list = async (token: string): Promise<readonly ConnectionStatus[]> => {
@@ -89,7 +89,6 @@ Deno.test("a hub lists the addresses of its clients to those that may do everyth
     await peer.subscribe("color");
     const stream = await fetch(`${hub.url}/sub/color`, { headers });
     assert.deepEqual((await list("s3cret")).map((client) => client.address), [address, address]);
-    assert.deepEqual((await list("see")).map((client) => client.address), [undefined, undefined]);
     await stream.body?.cancel();
   }
 });

@@ -125,7 +125,9 @@ export class NatsLog implements Log<Offset> {
     if (from === "start") return { after: createOffset(id, (await this.#readState()).first - 1) };
     if ("after" in from) return await this.#resumeAt(parsePosition(from.after));
     if ("since" in from) return { after: createOffset(id, await this.#findSequenceBeforeTime(from.since, last)) };
-    return { after: from.last === 0 ? liveStart : createOffset(id, await this.#findSequenceBeforeLast(from.last)) };
+    return {
+      after: from.last === 0 ? liveStart : createOffset(id, await this.#findSequenceBeforeLast(from.last, from.before)),
+    };
   }
 
   async #resumeAt(position: Offset): Promise<LogStart<Offset>> {
@@ -153,10 +155,13 @@ export class NatsLog implements Log<Offset> {
    * Returns the sequence before the last few events that match. JetStream has no such query. So this reads a
    * growing window at the end of the stream, without payloads.
    */
-  async #findSequenceBeforeLast(count: number): Promise<number> {
+  async #findSequenceBeforeLast(count: number, beforeId: string | undefined): Promise<number> {
     const { filters, matches, before } = this.#query;
     const state = await this.#readState();
-    const last = await this.#findEnd(state.last);
+    const end = beforeId === undefined ? undefined : parseEventId(beforeId);
+    // An event of a replaced stream is older than all stored ones.
+    if (end !== undefined && (end.streamId !== this.#stream.id || end.sequence <= state.first)) return state.first - 1;
+    const last = await this.#findEnd(Math.min(state.last, (end?.sequence ?? Infinity) - 1));
     const isCounted = ({ topic, time }: BusEvent) => matches(topic) && (before === undefined || time < before);
     for (let window = Math.max(INITIAL_WINDOW_SIZE, count);; window *= WINDOW_GROWTH) {
       const after = Math.max(state.first - 1, last - window);

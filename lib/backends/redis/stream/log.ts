@@ -9,7 +9,7 @@ import type { Log, LogQuery, LogStart } from "../../../bus/subscription/log.ts";
 import type { Entry, Page } from "../../../bus/subscription/page.ts";
 import type { TailListener, Tails } from "../../../bus/subscription/tail.ts";
 import type { RedisServer } from "../redis_server.ts";
-import { AFTER_LAST, BEFORE_FIRST, isAfterId, timeToId } from "./id.ts";
+import { AFTER_LAST, BEFORE_FIRST, checkEventId, isAfterId, timeToId } from "./id.ts";
 import type { StreamKeys } from "./keys.ts";
 import { StreamReader } from "./reader.ts";
 import { readLatest, readRetained } from "./snapshots.ts";
@@ -74,7 +74,7 @@ export class RedisLog implements Log<string> {
     const { last, removed, first } = await this.#reader.fetchState();
     if (from !== "start") {
       if ("last" in from && from.last === 0) return { after: last };
-      const firstId = "since" in from ? timeToId(from.since) : await this.#findNthLastId(from.last);
+      const firstId = "since" in from ? timeToId(from.since) : await this.#findNthLastId(from.last, from.before);
       const [before] = firstId === undefined ? [] : await this.#reader.readBackwards(firstId, 1);
       if (before !== undefined) return { after: before.offset };
     }
@@ -83,8 +83,9 @@ export class RedisLog implements Log<string> {
   }
 
   /** Returns the first of the last few entries that match; `undefined` if there are fewer. */
-  async #findNthLastId(count: number): Promise<string | undefined> {
-    for (let matchCount = 0, before = this.#endId;;) {
+  async #findNthLastId(count: number, beforeId: string | undefined): Promise<string | undefined> {
+    if (beforeId !== undefined) checkEventId(beforeId);
+    for (let matchCount = 0, before = beforeId ?? this.#endId;;) {
       const entries = await this.#reader.readBackwards(before, Infinity);
       if (entries.length === 0) return undefined;
       for (const { offset, content } of entries) {

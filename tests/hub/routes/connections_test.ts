@@ -1,14 +1,13 @@
-/** Presence: which clients a hub lists, and what it reports when they join and leave. */
+/** The clients that a hub lists at `GET /connections`. */
 import assert from "node:assert/strict";
-import { Queue } from "../../../lib/async/queue.ts";
 import { ClientAccess } from "../../../lib/auth/client_access.ts";
 import { formatClientTable } from "../../../lib/cli/commands/clients.ts";
 import { ActiveResponses } from "../../../lib/http/active_responses.ts";
 import { createHubHandler, type ServedHub, serveHub, Tokens } from "../../../lib/hub/mod.ts";
-import type { ConnectionStatus, PresenceChange } from "../../../lib/server/connection_status.ts";
+import type { ConnectionStatus } from "../../../lib/server/connection_status.ts";
 import { Spoke } from "../../../lib/spoke/mod.ts";
 import { type BusEvent, MemoryBus } from "../../../mod.ts";
-import { until, within } from "../../support/deadline.ts";
+import { until } from "../../support/deadline.ts";
 import { ollie } from "../../support/ollie.ts";
 
 const TOKENS = `
@@ -17,12 +16,6 @@ few bob sub=color
 see carol sub=__presence
 any dave sub=>
 `;
-
-/** What a subscriber of `__presence` receives. */
-interface Presence {
-  readonly change: PresenceChange;
-  readonly connection: ConnectionStatus;
-}
 
 interface Stage extends AsyncDisposable {
   readonly hub: ServedHub;
@@ -91,9 +84,9 @@ Deno.test("a hub lists WebSockets, event streams, long polls and HTTP workers", 
   await body?.cancel().catch(() => {});
 });
 
-Deno.test("only a client that may do everything, or has sub=__presence, can list the connections", async () => {
+Deno.test("only a client that may do everything can list the connections", async () => {
   await using scene = await stage(TOKENS);
-  for (const [token, status] of [["all", 200], ["see", 200], ["few", 403], ["any", 403], ["none", 401]] as const) {
+  for (const [token, status] of [["all", 200], ["see", 403], ["few", 403], ["any", 403], ["none", 401]] as const) {
     const response = await scene.ask(token);
     assert.equal(response.status, status, token);
     await response.body?.cancel();
@@ -102,63 +95,16 @@ Deno.test("only a client that may do everything, or has sub=__presence, can list
   assert.deepEqual([code, stderr.includes("bob may not list connections")], [1, true], stderr);
 });
 
-Deno.test("a subscriber of __presence receives who joins and leaves", async () => {
-  await using scene = await stage(TOKENS);
-  await using spoke = new Spoke(scene.address("see"));
-  const received = new Queue<Presence>();
-  let arrived = Promise.withResolvers<void>();
-  spoke.addEventListener<Presence>("__presence", ({ detail }) => {
-    received.push(detail);
-    arrived.resolve();
-  });
-  const next = async () => {
-    for (;;) {
-      const presence = received.shift();
-      if (presence !== undefined) return presence;
-      await within(arrived.promise, "a report of presence");
-      arrived = Promise.withResolvers();
-    }
-  };
-  await until("the subscription", async () => (await scene.list("all")).some(({ filters }) => filters.length > 0));
-  const other = new Spoke(scene.address("few"));
-  const joined = await next();
-  assert.deepEqual([joined.change, joined.connection.name, joined.connection.kind], ["joined", "bob", "websocket"]);
-  await other.close();
-  const left = await next();
-  assert.deepEqual([left.change, left.connection.id], ["left", joined.connection.id]);
-
-  const stream = await fetch(`${scene.hub.url}/sub/color`, { headers: { authorization: "Bearer few" } });
-  assert.deepEqual((await next()).connection.kind, "stream");
-  await stream.body?.cancel();
-  assert.equal((await next()).change, "left");
-});
-
-Deno.test("a client without the permission cannot subscribe to __presence", async () => {
-  await using scene = await stage(TOKENS);
-  await using spoke = new Spoke(scene.address("any"));
-  const refused = Promise.withResolvers<string>();
-  spoke.addEventListener("__error", ({ detail }) => refused.resolve(detail.reason));
-  spoke.addEventListener("__presence", () => {});
-  assert.match(await within(refused.promise, "the refusal"), /dave may not subscribe to "__presence"/);
-});
-
 Deno.test("a client that polls stays connected between two requests, and leaves after a while", async () => {
-  const changes: string[] = [];
-  const left = Promise.withResolvers<void>();
-  const answers = new ActiveResponses(new ClientAccess(undefined, false), () => {}, (change, { id }) => {
-    changes.push(`${change} ${id}`);
-    if (change === "left") left.resolve();
-  }, { pollGraceMs: 100 });
+  const answers = new ActiveResponses(new ClientAccess(undefined, false), () => {}, { pollGraceMs: 100 });
   const request = new Request("http://localhost/");
   const reader = { request, access: undefined, kind: "poll", filters: ["color"], mayRead: () => true } as const;
   const nothing = (): Promise<BusEvent | undefined> => Promise.resolve(undefined);
   const poll = () => answers.waitForEvent(reader, 60_000, nothing);
   await Promise.all([poll(), poll()]);
   await Promise.all([poll(), poll()]);
-  assert.deepEqual([answers.size, answers.clients.length], [0, 2]);
-  await left.promise;
+  assert.deepEqual([answers.size, answers.clients.map(({ id }) => id)], [0, ["http-1", "http-2"]]);
   await until("both have left", () => answers.clients.length === 0);
-  assert.deepEqual(changes, ["joined http-1", "joined http-2", "left http-1", "left http-2"]);
 });
 
 Deno.test("requests for the list of clients share it", async () => {

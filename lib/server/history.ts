@@ -1,0 +1,91 @@
+/**
+ * Reads stored events backwards, a page at a time. The cursor is the id of an event, and the order is that of arrival.
+ * So events with equal or late times are neither skipped nor repeated.
+ *
+ * @module
+ */
+import { isTimeSliceOver, yieldToEventLoop } from "../async/event_loop.ts";
+import type { Bus } from "../bus/bus.ts";
+import { estimateQueuedBytes } from "../bus/subscription/subscription.ts";
+import type { BusEvent } from "../event/event.ts";
+
+/** Number of events on a page, unless the client names another. */
+export const DEFAULT_PAGE_EVENTS = 50;
+/** Maximum number of events on a page. */
+export const MAX_PAGE_EVENTS = 1000;
+/** Maximum bytes of a page with several events. A server holds the whole page in memory. */
+const MAX_PAGE_BYTES = 512 * 1024;
+
+/** A request for a page. */
+export interface HistoryQuery {
+  readonly filters: readonly string[];
+  /** The id of the event that follows the page; `undefined` for the newest page. */
+  readonly before: string | undefined;
+  /** Maximum number of events. */
+  readonly limit: number;
+  /** Whether the client may receive an event. Other events do not count. */
+  readonly mayReceive: (event: BusEvent) => boolean;
+  readonly signal: AbortSignal;
+}
+
+/** Consecutive events. */
+export interface HistoryPage {
+  /** The events, the oldest first. */
+  readonly events: readonly BusEvent[];
+  /** Whether the bus has an older event for this client. */
+  readonly hasMore: boolean;
+}
+
+/**
+ * Reads one page. It omits events that were removed or cannot be read.
+ *
+ * @throws {BusError} If the bus keeps no events, or `before` is not an id of this bus.
+ * @throws The reason of the signal, if that is aborted.
+ */
+export async function readHistoryPage(bus: Bus, query: HistoryQuery): Promise<HistoryPage> {
+  // One event beyond the limit shows that there are more. If some do not count, the window doubles.
+  for (let windowSize = query.limit + 1;; windowSize *= 2) {
+    const { events, hasMore, scannedCount } = await readWindow(bus, query, windowSize);
+    query.signal.throwIfAborted();
+    if (hasMore || scannedCount < windowSize) return { events, hasMore };
+  }
+}
+
+/** Reads the last events before the cursor, and keeps the newest ones that fit on a page. */
+async function readWindow(bus: Bus, { filters, before, limit, mayReceive, signal }: HistoryQuery, last: number) {
+  const page = { events: new Array<BusEvent>(), hasMore: false, scannedCount: 0 };
+  const options = { until: "now", resumable: true, signal, onGap() {}, onUnreadable() {} } as const;
+  const stored = bus.subscribe(filters, {
+    ...options,
+    from: { last, before },
+    onUnreadable: () => void page.scannedCount++,
+  });
+  try {
+    await stored.ready;
+    // The event of the cursor may have been removed, or have another topic. Then its successor ends the page.
+    const successor = before === undefined
+      ? undefined
+      : await readFirst(bus.subscribe(filters, { ...options, from: { after: before } }));
+    let bytes = 0;
+    for await (const event of stored) {
+      if (event.id === before || event.id === successor?.id) break;
+      if (isTimeSliceOver()) await yieldToEventLoop();
+      page.scannedCount++;
+      if (!mayReceive(event)) continue;
+      page.events.push(event);
+      bytes += estimateQueuedBytes(event);
+      while (page.events.length > (bytes > MAX_PAGE_BYTES ? 1 : limit)) {
+        bytes -= estimateQueuedBytes(page.events[0]);
+        page.events.shift();
+        page.hasMore = true;
+      }
+    }
+    return page;
+  } finally {
+    await stored.return();
+  }
+}
+
+async function readFirst(events: AsyncIterable<BusEvent>): Promise<BusEvent | undefined> {
+  for await (const event of events) return event;
+}

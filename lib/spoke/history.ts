@@ -1,0 +1,60 @@
+/**
+ * The pages of stored events that `Spoke.history` returns.
+ *
+ * @module
+ */
+import type { HubClient } from "../backends/hub/hub_client.ts";
+import { toReceivedEnvelope } from "../backends/hub/received_envelope.ts";
+import { BusError } from "../errors/bus_error.ts";
+import { typeAndIdToTopic } from "../event/type_and_id.ts";
+import { eventNameToFilter } from "../event/typed_events.ts";
+import { toRecord } from "../hub/protocol/envelope.ts";
+import { type SpokeEvent, toSpokeEvent } from "./event.ts";
+
+/** Options of {@linkcode Spoke.history}. */
+export interface SpokeHistoryOptions {
+  /**
+   * The event that follows the page, or its id: the first event of a subscription, or of the previous page.
+   *
+   * @default the page ends with the newest event
+   */
+  readonly before?: string | { readonly id: string };
+  /**
+   * Maximum number of events, from 1 to 1000. A page has fewer if they exceed 512 KiB together.
+   *
+   * @default {50}
+   */
+  readonly limit?: number;
+  /** Rejects the call with its reason when it is aborted. */
+  readonly signal?: AbortSignal;
+}
+
+/**
+ * A page of stored events.
+ *
+ * @typeParam Detail type of the payloads
+ */
+export interface SpokeHistoryPage<Detail = unknown> {
+  /** The events in the order of the bus, the oldest first. */
+  readonly events: readonly SpokeEvent<Detail>[];
+  /** Whether there are older events. To read them, pass the first of `events` as `before`. */
+  readonly hasMore: boolean;
+}
+
+/** Reads a page, as {@linkcode Spoke.history} describes it. */
+export async function fetchHistoryPage(
+  client: HubClient,
+  name: string,
+  { before, limit, signal }: SpokeHistoryOptions,
+): Promise<SpokeHistoryPage> {
+  const request = { topic: eventNameToFilter(name), before: typeof before === "object" ? before.id : before, limit };
+  const { events, has_more } = toRecord(await client.history.request(request, signal));
+  const envelopes = Array.isArray(events) ? events.map(toReceivedEnvelope) : undefined;
+  if (!envelopes?.every((envelope) => envelope !== undefined)) {
+    throw new BusError("failed", `${client.name} sent a page without envelopes, so it is not a hub`);
+  }
+  return {
+    events: envelopes.map((envelope) => toSpokeEvent(name, typeAndIdToTopic(envelope), envelope)),
+    hasMore: has_more === true,
+  };
+}

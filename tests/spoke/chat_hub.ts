@@ -1,0 +1,37 @@
+/** A hub with users whose rights differ, for the tests of presence and history. */
+import { serveHub, Tokens } from "../../lib/hub/mod.ts";
+import { Spoke, SpokeRelay } from "../../lib/spoke/mod.ts";
+import type { Bus } from "../../mod.ts";
+
+/** Each token is the name of its user. */
+export const TOKENS = "ana ana sub=>\nbob bob sub=chat:garden sub=__presence\ncat cat sub=chat:*\n";
+
+/** Starts the hub. It closes with its clients and its bus. */
+export async function startChatHub(bus: Bus) {
+  const stack = new AsyncDisposableStack();
+  stack.use(bus);
+  const tokens = await Tokens.parse(TOKENS);
+  let hub = await serveHub(bus, { port: 0, dashboard: false, tokens });
+  stack.defer(() => hub.close());
+  const url = hub.url.replace("http", "ws");
+  return {
+    bus,
+    url,
+    get: (token: string, path: string) => fetch(hub.url + path, { headers: { authorization: `Bearer ${token}` } }),
+    connect: (token: string) => stack.use(new Spoke(url, { token })),
+    /** Returns two tabs that share a connection. */
+    connectTabs(token: string): Spoke[] {
+      const relay = stack.adopt(new SpokeRelay(url, { token }), (relay) => relay.close());
+      return [new MessageChannel(), new MessageChannel()].map(({ port1, port2 }) => {
+        relay.addConnection(stack.adopt(port1, (port) => port.close()));
+        return stack.use(new Spoke(port2));
+      });
+    },
+    changeTokens: async (text: string) => await hub.changeTokens(await Tokens.parse(text)),
+    stop: () => hub.close(),
+    async restart() {
+      hub = await serveHub(bus, { port: Number(new URL(url).port), dashboard: false, tokens });
+    },
+    [Symbol.asyncDispose]: () => stack.disposeAsync(),
+  };
+}
