@@ -83,7 +83,7 @@ const SUBCOMMANDS: Subcommands = {
     load: () => import(resolveModule("./lib/cli/commands/doctor/mod.ts")),
   },
   prune: {
-    summary: "remove old events from a directory or a database",
+    summary: "remove old events",
     load: () => import(resolveModule("./lib/cli/commands/prune.ts")),
   },
   token: {

@@ -22,7 +22,7 @@ export const directory: Backend<DirectoryOptions> = {
 all events until they are removed, for example by ollie prune. A PATH that looks like another address is written
 dir:PATH.
 
-Only a directory and a database take --no-sync, and the --retention of a server.`,
+Only a directory and a database take --no-sync.`,
   needsDeno: true,
   isShared: true,
   options: {},

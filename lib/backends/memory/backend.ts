@@ -13,8 +13,8 @@ export const memory: Backend = {
   addresses: ["mem:"],
   pattern: /^mem:/,
   description:
-    `The bus keeps no events and ends with its process. Other processes reach it only if ollie hub or ollie serve9p
-serves it.`,
+    `The bus keeps no events and ends with its process. Other processes reach it only through a server, such as
+ollie hub.`,
   needsDeno: false,
   isShared: false,
   options: {},

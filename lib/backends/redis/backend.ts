@@ -21,8 +21,8 @@ export const redis: Backend<RedisOptions> = {
   description:
     `The events are in the stream KEY, which is made if it is missing. USER:PASSWORD@ may stand before HOST, and the number of a
 database before KEY, as in redis://HOST/2/KEY. rediss:// connects with TLS. The server must be Redis 7 or later, or Valkey. In a
-cluster, HOST is any of its servers, or several with commas between them. For jobs and delayed events, use NATS or a
-directory.
+cluster, HOST is any of its servers, or several with commas between them. For jobs and delayed events, use NATS, a
+directory or a database.
 
 With redis+sentinel:// or rediss+sentinel://, HOST is one Sentinel or several, and NAME is their name for the primary server. With
 redis+unix://, PATH is a Unix socket, and &db=2 chooses a database.

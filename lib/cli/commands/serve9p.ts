@@ -46,9 +46,9 @@ another server's address, or mem:, a bus in memory that ends with the server (de
 directory or database is created.
 
 The files are event and event.json (read them for events, write a filter into them first to read only what matches), pub
-(write lines: TOPIC PAYLOAD), pub.json (lines of JSON: {"topic": TOPIC, "payload": PAYLOAD}), stats, and id, the
-identity of the bus. If the bus keeps its events, topics/ has the last payload of each topic, and log/ has all events by
-day. A worker reads its jobs from work/GROUP. After a refused write, the file error has the reason. 9P has no
+(write lines: TOPIC PAYLOAD), pub.json (lines of JSON: {"topic": TOPIC, "payload": PAYLOAD}), stats, capabilities, and
+id, the identity of the bus. If the bus keeps its events, topics/ has the last payload of each topic, and log/ has all
+events by day. A worker reads its jobs from work/GROUP. After a refused write, the file error has the reason. 9P has no
 authentication here: every client that can connect can read, publish and take jobs.`,
   options,
   examples: [

@@ -26,8 +26,8 @@ export const command: Command = {
   description: `Publish the delayed events of BUS (default: $OLLIE_BUS, or .) that are due, and exit. ollie pub --in,
 --at and --cron add such events.
 
-You need this only if no ollie subscribes to the bus or serves it. Then let cron or a systemd timer run it. Several
-processes may run it at once: each event is published once.`,
+You need this only for a directory or a database that no ollie subscribes to or serves. Then let cron or a systemd
+timer run it. Several processes may run it at once: each event is published once.`,
   options,
   examples: [
     ["ollie tick /tmp/a", "publish the events that are due"],
