@@ -229,10 +229,11 @@ export interface TokenVerifier {
    * Returns the permissions of a token.
    *
    * @param token the token of a client
+   * @param onRefused is called with the fault of the token, if the verifier can name one that the client may see
    * @returns `undefined` if the token is unknown or has expired
    * @throws {BusError} If the token cannot be checked now.
    */
-  authenticate(token: string): Promise<Access | undefined>;
+  authenticate(token: string, onRefused?: (reason: string) => void): Promise<Access | undefined>;
 }
 
 /**
@@ -243,9 +244,9 @@ export interface TokenVerifier {
  */
 export function chainVerifiers(verifiers: readonly TokenVerifier[]): TokenVerifier {
   return {
-    async authenticate(token) {
+    async authenticate(token, onRefused) {
       for (const verifier of verifiers) {
-        const access = await verifier.authenticate(token);
+        const access = await verifier.authenticate(token, onRefused);
         if (access !== undefined) return access;
       }
       return undefined;

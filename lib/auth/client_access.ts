@@ -5,10 +5,11 @@
  * @module
  */
 import { isTimeSliceOver, yieldToEventLoop } from "../async/event_loop.ts";
+import { BusError } from "../errors/bus_error.ts";
 import { HttpError } from "../network/http_error.ts";
 import { MAX_TIMER_MS, type Timer } from "../time/clock.ts";
 import { Access, type TokenVerifier } from "./access.ts";
-import { readCookieToken, readHeaderToken, readUrlToken } from "./credentials.ts";
+import { readCookieToken, readHeaderToken, readUrlToken, TOKEN_REFUSAL_PREFIX } from "./credentials.ts";
 
 /**
  * Receives the new permissions of a client, and closes the subscriptions and connections that they no longer allow.
@@ -28,11 +29,24 @@ interface Login {
 
 /** A long-lived connection of a client, such as a WebSocket. */
 interface WatchedSession {
-  readonly token: string;
+  token: string;
   /** The name of the client. */
   readonly name: string | undefined;
   readonly listener: AccessListener;
   timer: Timer | undefined;
+}
+
+/** The controls of a watched session. */
+export interface AccessWatch {
+  /** Ends the watch, once the session has ended. */
+  stop(): void;
+  /**
+   * Returns the permissions of another token. If that has the same name, it replaces the token of the session.
+   * `undefined` for a session without a token.
+   *
+   * @throws {BusError} If the token is refused, or cannot be checked now. The session keeps its token.
+   */
+  renewToken?(token: string): Promise<Access>;
 }
 
 const BEARER_HINT = "as Authorization: Bearer TOKEN";
@@ -97,17 +111,16 @@ export class ClientAccess {
     if (login?.verifier === verifier && (login.access.expires ?? Infinity) > Date.now()) return login.access;
     const explicitToken = urlToken ?? readHeaderToken(request);
     const token = explicitToken ?? readCookieToken(request);
-    const access = token === undefined ? undefined : await verifier.authenticate(token);
-    if (token !== undefined && access !== undefined) {
-      this.#logins.set(request, { token, access, verifier });
-      return access;
+    const result = token === undefined
+      ? `this hub requires a token; send it ${hint}`
+      : await verifyToken(verifier, token);
+    if (token !== undefined && typeof result !== "string") {
+      this.#logins.set(request, { token, access: result, verifier });
+      return result;
     }
     // A browser may send the cookie of a token that was revoked long ago.
     if (explicitToken === undefined && this.#anonymousAccess !== undefined) return this.#anonymousAccess;
-    const reason = token === undefined
-      ? `this hub requires a token; send it ${hint}`
-      : "this hub does not know that token, or it has expired; ask its operator for one";
-    throw new HttpError(401, reason, { "www-authenticate": "Bearer" });
+    throw new HttpError(401, `${result}`, { "www-authenticate": "Bearer" });
   }
 
   /**
@@ -118,15 +131,33 @@ export class ClientAccess {
    * @returns a function to call when the session has ended
    */
   watchAccess(request: Request, listener: AccessListener): () => void {
+    return this.watchRenewableAccess(request, listener).stop;
+  }
+
+  /** As {@linkcode watchAccess}, for a protocol in which the client can send another token. */
+  watchRenewableAccess(request: Request, listener: AccessListener): AccessWatch {
     const login = this.#logins.get(request);
-    if (login === undefined) return () => {};
+    if (login === undefined) return { stop() {} };
     const { token, access, verifier } = login;
     const session: WatchedSession = { token, name: access.name, listener, timer: undefined };
     this.#sessions.add(session);
     this.#scheduleExpiry(session, access);
     // The tokens may have changed since the client sent its request.
     if (verifier !== this.#verifier) this.#revalidate(session);
-    return () => this.#unwatch(session);
+    return { stop: () => this.#unwatch(session), renewToken: (next) => this.#renewToken(session, next) };
+  }
+
+  async #renewToken(session: WatchedSession, token: string): Promise<Access> {
+    const verifier = this.#verifier;
+    const access = await verifyToken(verifier, token);
+    if (verifier !== this.#verifier) return await this.#renewToken(session, token);
+    if (typeof access === "string") throw new BusError("forbidden", access);
+    if (access.mustSign) throw new BusError("forbidden", SIGNED_ONLY_REASON);
+    if (!this.#sessions.has(session) || access.name !== session.name) return access;
+    session.token = token;
+    this.#scheduleExpiry(session, access);
+    await session.listener(access);
+    return access;
   }
 
   /** Replaces the tokens. Resolves once all open sessions have been revalidated. */
@@ -143,9 +174,10 @@ export class ClientAccess {
 
   async #revalidate(session: WatchedSession): Promise<void> {
     const verifier = this.#verifier;
+    const { token } = session;
     let access: Access | undefined;
     try {
-      access = await verifier?.authenticate(session.token);
+      access = await verifier?.authenticate(token);
       // Thousands of checks can end at once, and a client can have thousands of filters.
       if (isTimeSliceOver()) await yieldToEventLoop();
     } catch {
@@ -153,7 +185,7 @@ export class ClientAccess {
       return;
     }
     // If the tokens have changed meanwhile, the answer is out of date, and another check is under way.
-    if (!this.#sessions.has(session) || verifier !== this.#verifier) return;
+    if (!this.#sessions.has(session) || verifier !== this.#verifier || token !== session.token) return;
     if (access === undefined) return this.#revoke(session, "the token is not valid any more");
     // The name decides which `direct:NAME` the client may read, and which jobs and subscriptions belong to it.
     if (access.name !== session.name) return this.#revoke(session, "the token has another name now");
@@ -181,6 +213,13 @@ export class ClientAccess {
     clearTimeout(session.timer);
     this.#sessions.delete(session);
   }
+}
+
+/** Returns the permissions of a token, or the reason to refuse it. */
+async function verifyToken(verifier: TokenVerifier | undefined, token: string): Promise<Access | string> {
+  let refusal = "this hub does not know that token, or it has expired; ask its operator for one";
+  const access = await verifier?.authenticate(token, (reason) => refusal = `${TOKEN_REFUSAL_PREFIX}${reason}`);
+  return access ?? refusal;
 }
 
 /**

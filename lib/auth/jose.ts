@@ -1,8 +1,16 @@
 /**
  * The parts of the library `jose` that Ollie uses, to check JSON Web Tokens. Only this module names its release, and
- * only a hub with `--jwks` loads it.
+ * only a hub that accepts them loads it.
  *
  * @module
  */
-export { createLocalJWKSet, createRemoteJWKSet, customFetch, errors, jwtVerify } from "npm:jose@~6.3.1";
-export type { JSONWebKeySet, JWTPayload, JWTVerifyGetKey } from "npm:jose@~6.3.1";
+export {
+  base64url,
+  createLocalJWKSet,
+  createRemoteJWKSet,
+  customFetch,
+  decodeProtectedHeader,
+  errors,
+  jwtVerify,
+} from "npm:jose@~6.3.1";
+export type { JSONWebKeySet, JWK, JWTPayload, JWTVerifyGetKey } from "npm:jose@~6.3.1";

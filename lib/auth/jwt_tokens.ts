@@ -1,5 +1,5 @@
 /**
- * Tokens of an identity provider: JSON Web Tokens, checked with the provider's public keys.
+ * Tokens of an identity provider: JSON Web Tokens, checked with the provider's public keys or a shared secret.
  *
  * The claim `sub` is the name of the client. Another claim has its permissions, as the words of a line in a file of
  * tokens.
@@ -10,27 +10,30 @@
 import { BusError } from "../errors/bus_error.ts";
 import { explainCertificateError, isNonTlsResponse } from "../network/certificates.ts";
 import { explainProxyError, fetchWithProxy } from "../network/proxy.ts";
-import { errorMessage, formatRootCause } from "../runtime/errors.ts";
+import { errorMessage, formatRootCause, tryOrUndefined } from "../runtime/errors.ts";
 import { Access, type TokenVerifier } from "./access.ts";
 import {
   createLocalJWKSet,
   createRemoteJWKSet,
   customFetch,
+  decodeProtectedHeader,
   errors,
-  type JSONWebKeySet,
   type JWTPayload,
   jwtVerify,
   type JWTVerifyGetKey,
 } from "./jose.ts";
+import { type KeySet, selectSecrets, type SharedSecret } from "./jwt_keys.ts";
 import { parsePermissions, TokensError } from "./tokens.ts";
 
 /** Options of {@linkcode JwtTokens}. */
 export interface JwtOptions {
   /**
-   * A JSON Web Key Set with the keys, as text or as its URL. The hub reads a URL again when a token names an unknown
-   * key.
+   * A JSON Web Key Set, or its URL. The hub reads a URL again when a token names an unknown key. It uses only the public
+   * keys there, since others can read the URL, too.
    */
-  readonly keys: { readonly text: string } | { readonly url: string };
+  readonly keys?: KeySet | { readonly url: string };
+  /** A further secret. */
+  readonly secret?: SharedSecret;
   /** Further certificates to trust at that URL, PEM. */
   readonly ca?: string;
   /** The audience that a token must name. So the hub refuses tokens for other services. */
@@ -57,6 +60,8 @@ const MAX_KEYS_BYTES = 1024 * 1024;
  */
 const KEY_FETCH_COOLDOWN_MS = 1000;
 
+const EXPIRED_REASON = "it has expired";
+
 /** The form of a signed token. */
 const JWT_PATTERN = /^[\w-]+\.[\w-]+\.[\w-]+$/;
 
@@ -71,6 +76,7 @@ const KEY_FETCH_ERROR_CODES: readonly string[] = [
 export class JwtTokens implements TokenVerifier {
   readonly #options: JwtOptions;
   readonly #keys: JWTVerifyGetKey;
+  readonly #secrets: readonly SharedSecret[];
   readonly #cache = new Map<string, Access>();
   /** When the hub may read the keys again after a failure, on the clock of `performance.now()`. */
   #nextKeyFetchAt = -Infinity;
@@ -82,14 +88,13 @@ export class JwtTokens implements TokenVerifier {
    */
   readonly #evictionOrder = this.#cache.keys();
 
-  /**
-   * @param options the keys, and the required claims
-   * @throws {TokensError} If the text is not a key set.
-   */
+  /** @param options the keys, and the required claims */
   constructor(options: JwtOptions) {
     this.#options = options;
-    this.#keys = "url" in options.keys
-      ? createRemoteJWKSet(new URL(options.keys.url), {
+    const { keys = { publicKeys: [], secrets: [] }, secret = [] } = options;
+    this.#secrets = ("url" in keys ? [] : keys.secrets).concat(secret);
+    this.#keys = "url" in keys
+      ? createRemoteJWKSet(new URL(keys.url), {
         [customFetch]: (url: string, request: RequestInit) => {
           if (performance.now() < this.#nextKeyFetchAt) {
             return Promise.reject(new Error("the last attempt has just failed"));
@@ -97,26 +102,33 @@ export class JwtTokens implements TokenVerifier {
           return fetchKeys(new URL(url), request, options.ca);
         },
       })
-      : createLocalJWKSet(parseKeys(options.keys.text));
+      : createLocalJWKSet({ keys: keys.publicKeys });
   }
 
-  async authenticate(token: string): Promise<Access | undefined> {
+  async authenticate(token: string, onRefused?: (reason: string) => void): Promise<Access | undefined> {
     if (!JWT_PATTERN.test(token)) return undefined;
     const cached = this.#cache.get(token);
-    if (cached !== undefined) return (cached.expires ?? 0) > Date.now() ? cached : undefined;
+    if ((cached?.expires ?? 0) > Date.now()) return cached;
     const access = await this.#verify(token);
-    if (access === undefined) return undefined;
+    if (typeof access === "string") {
+      this.#options.onRefused?.(access);
+      onRefused?.(access);
+      return undefined;
+    }
     this.#cache.set(token, access);
     if (this.#cache.size > MAX_CACHED_TOKENS) this.#cache.delete(this.#evictionOrder.next().value ?? "");
     return access;
   }
 
-  async #verify(token: string): Promise<Access | undefined> {
-    const { audience, issuer, claim, onRefused } = this.#options;
+  /** Returns the permissions of a token, or its fault. */
+  async #verify(token: string): Promise<Access | string> {
+    const { claim, onRefused } = this.#options;
     try {
-      const { payload } = await jwtVerify(token, this.#keys, { audience, issuer, requiredClaims: ["exp", "sub"] });
+      const payload = await this.#verifyClaims(token);
       this.#keyFetchFailure = undefined;
-      return parseAccessClaims(payload, claim);
+      const access = parseAccessClaims(payload, claim);
+      // The library compares whole seconds, and `exp` may have a fraction.
+      return (access.expires ?? 0) > Date.now() ? access : EXPIRED_REASON;
     } catch (error) {
       if (!(error instanceof TokensError || error instanceof errors.JOSEError) || isKeyFetchError(error)) {
         if (performance.now() >= this.#nextKeyFetchAt) this.#recordFailure(errorMessage(error));
@@ -126,9 +138,26 @@ export class JwtTokens implements TokenVerifier {
           cause: error,
         });
       }
-      onRefused?.(error.message);
-      return undefined;
+      if (error instanceof errors.JWTExpired) return EXPIRED_REASON;
+      // This message of the library may quote the unsigned header, which must not reach a log.
+      return error instanceof errors.JOSENotSupported ? 'its "alg" or "crit" is not supported' : error.message;
     }
+  }
+
+  async #verifyClaims(token: string): Promise<JWTPayload> {
+    const { audience, issuer } = this.#options;
+    const checks = { audience, issuer, requiredClaims: ["exp", "sub"] };
+    const secrets = selectSecrets(this.#secrets, tryOrUndefined(() => decodeProtectedHeader(token).alg) ?? "");
+    if (secrets === undefined) return (await jwtVerify(token, this.#keys, checks)).payload;
+    // There are several while the operator rotates them, and few issuers name theirs by a `kid`.
+    for (const secret of secrets) {
+      try {
+        return (await jwtVerify(token, secret, checks)).payload;
+      } catch (error) {
+        if (!(error instanceof errors.JWSSignatureVerificationFailed)) throw error;
+      }
+    }
+    throw new errors.JWSSignatureVerificationFailed();
   }
 
   #recordFailure(reason: string): void {
@@ -164,17 +193,6 @@ async function fetchKeys(url: URL, options: RequestInit, ca: string | undefined)
     },
   });
   return new Response(response.body?.pipeThrough(sizeLimiter), response);
-}
-
-function parseKeys(text: string): JSONWebKeySet {
-  try {
-    const keys: JSONWebKeySet = JSON.parse(text);
-    // Check the form now, since the library checks it only with the first token.
-    createLocalJWKSet(keys);
-    return keys;
-  } catch (error) {
-    throw new TokensError(`this is not a JSON Web Key Set: ${errorMessage(error)}`);
-  }
 }
 
 /**

@@ -159,7 +159,7 @@ export class Hub {
    */
   addConnection(socket: HubSocket, options: AddConnectionOptions = {}): HubConnection {
     this.removeConnection(socket);
-    const { access, address, link } = options;
+    const { access, address, link, renewToken } = options;
     const protocol = options.protocol ?? ("protocol" in socket ? socket.protocol : undefined);
     const adapter = new SocketAdapter(socket);
     const session = new ClientSession(this.#context, {
@@ -173,7 +173,7 @@ export class Hub {
       onClose: () => this.#removeSession(session),
     });
     const started = this.#isReady ? undefined : this.#started;
-    const client = new ClientRequests(session, this.#fanOut, this.#context, { link, started });
+    const client = new ClientRequests(session, this.#fanOut, this.#context, { link, started, renewToken });
     this.#clients.set(socket, client);
     this.#context.writeBudget.divideAmong(this.#clients.size);
     adapter.listen(
@@ -215,7 +215,7 @@ export class Hub {
 
   /**
    * Replaces the permissions of a client. If it has a subscription or works in a group that is not allowed any more,
-   * the hub closes the connection with code 4401. Otherwise the client notices nothing.
+   * the hub closes the connection with code 4401. A client that renews its token loses only those, and stays connected.
    *
    * @param socket one that has been added; others are ignored
    * @param access the new permissions; `undefined` if it may do nothing, so that its connection is

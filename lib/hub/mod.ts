@@ -30,3 +30,4 @@ export { HubBus, type HubBusOptions } from "../backends/hub/hub_bus.ts";
 export type { ClientSocket, OtherWebSocket, Transport } from "../backends/hub/transport.ts";
 export type { HubResponse } from "../backends/hub/http_request.ts";
 export type { ByteStream, DuplexStream } from "../network/byte_stream.ts";
+export type { TokenProvider, TokenSource } from "../backends/hub/token_source.ts";

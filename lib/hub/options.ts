@@ -130,6 +130,12 @@ export interface HubHandlerOptions extends HubOptions {
 export interface AddConnectionOptions {
   /** The permissions of the client. Without them, the client may do everything. */
   readonly access?: Access;
+  /**
+   * Checks a token that the client sends on the open connection, and returns its permissions. If they have the
+   * client's name, the function first passes them to `Hub.changeAccess`. Otherwise the hub closes the connection. It
+   * throws a `BusError` to refuse the token. Without it, a client has to reconnect with its next token.
+   */
+  readonly renewToken?: (token: string) => Promise<Access>;
   /** The IP address of the client, for the list of connections. */
   readonly address?: string;
   /**

@@ -4,6 +4,7 @@
  * @module
  */
 import type { ReceivedEnvelope } from "../backends/hub/received_envelope.ts";
+import type { BusError } from "../errors/bus_error.ts";
 import { decodeBase64 } from "../encoding/base64.ts";
 import { PUBLISHED_BY } from "../event/headers.ts";
 import { readPayload } from "../event/readable_payload.ts";
@@ -89,6 +90,8 @@ export interface SpokeStatus {
   readonly topic?: string;
   /** The close code of RFC 6455 that the hub sent. */
   readonly code?: number;
+  /** The error, if a filter or the renewal of a token has failed. Its `code` is `forbidden` for a missing right. */
+  readonly error?: BusError;
 }
 
 /** A listener, as a function or an object. */

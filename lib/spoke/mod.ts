@@ -40,6 +40,7 @@ export {
   type SpokeTransport,
 } from "./spoke.ts";
 export type { ClientSocket, OtherWebSocket, Transport } from "../backends/hub/transport.ts";
+export type { TokenProvider, TokenSource } from "../backends/hub/token_source.ts";
 export type { HubResponse } from "../backends/hub/http_request.ts";
 export { SpokeEvent, type SpokeEventInit, type SpokeListener, type SpokeStatus } from "./event.ts";
 export { SpokeState, type SpokeStateOptions } from "./state.ts";

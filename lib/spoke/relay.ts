@@ -7,6 +7,7 @@
 import type { HubClient } from "../backends/hub/hub_client.ts";
 import type { PresenceWatcher } from "../backends/hub/presence.ts";
 import { parseReceivedEnvelope, type ReceivedEnvelope } from "../backends/hub/received_envelope.ts";
+import { toTransport } from "../backends/hub/transport.ts";
 import { RefusedEventError } from "../errors/bus_error.ts";
 import { toErrorCode } from "../errors/error_code.ts";
 import { typeAndIdToTopic } from "../event/type_and_id.ts";
@@ -14,7 +15,7 @@ import { checkFilter, FilterTree } from "../filter/filter.ts";
 import { appendMembers, EnvelopeError, isControl, toRecord } from "../hub/protocol/envelope.ts";
 import { parsePresenceTopic } from "../hub/protocol/presence.ts";
 import { errorMessage } from "../runtime/errors.ts";
-import { connect, toTransport } from "./connect.ts";
+import { connect } from "./connect.ts";
 import type { SpokeOptions } from "./spoke.ts";
 
 /**
@@ -89,6 +90,7 @@ export class SpokeRelay {
           code: "unavailable",
           reason: `the connection to ${transport.name} ended: ${reason}`,
         }),
+      onTokenError: ({ code, message }) => this.#broadcastControl("__error", { code, reason: message }),
       onResumeFailure: (reason) =>
         this.#broadcastControl("__gap", { after: null, at: "", time: new Date().toISOString(), reason }),
       onGap: ({ after, until: { id, time }, topics, reason }) => {

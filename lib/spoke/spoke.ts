@@ -10,7 +10,8 @@ import type { CloseInfo } from "../backends/hub/connection.ts";
 import type { HubClient } from "../backends/hub/hub_client.ts";
 import { startHubWorker } from "../backends/hub/hub_worker.ts";
 import type { Subscriber } from "../backends/hub/options.ts";
-import { createSocketTransport, type Transport } from "../backends/hub/transport.ts";
+import type { TokenProvider } from "../backends/hub/token_source.ts";
+import { createSocketTransport, toTransport, type Transport } from "../backends/hub/transport.ts";
 import type { Published } from "../bus/bus.ts";
 import { BusError } from "../errors/bus_error.ts";
 import { RESERVED_PREFIX } from "../event/topic.ts";
@@ -32,7 +33,7 @@ import { toFilterList } from "../filter/filter.ts";
 import { appendMembers } from "../hub/protocol/envelope.ts";
 import { formatJsonEnvelope } from "../hub/protocol/founding.ts";
 import { checkGroupName, type Jobs, type WorkOptions } from "../work/work.ts";
-import { connect, toTransport } from "./connect.ts";
+import { connect } from "./connect.ts";
 import { type SpokeEvent, type SpokeListener, type SpokeStatus, toSpokeEvent } from "./event.ts";
 import { fetchHistoryPage, type SpokeHistoryOptions, type SpokeHistoryPage } from "./history.ts";
 import { type SpokePresence, type SpokePresenceOptions, TopicPresence } from "./presence.ts";
@@ -61,8 +62,11 @@ export type SpokeTransport =
 
 /** Options of a {@linkcode Spoke}. */
 export interface SpokeOptions {
-  /** Token for the hub, if the URL has none. */
-  readonly token?: string;
+  /**
+   * Token for the hub, if the URL has none. With a function, the `Spoke` renews the token before it expires. The
+   * function returns `null` once the user has logged out, which closes the `Spoke`.
+   */
+  readonly token?: string | TokenProvider;
   /** Further certificates to trust, PEM: that of the hub, or that of its issuer. Only Deno has this option. */
   readonly ca?: string;
   /**
@@ -120,8 +124,12 @@ interface Registration {
  * connection are queued, up to `maxQueueBytes`. An event that the hub had not acknowledged is sent again. It may be on
  * the bus twice, but is never lost.
  *
- * If the hub refuses the token, the `Spoke` is closed, and `ready` rejects with the reason. If the token expires or is
- * revoked, the hub closes the connection with code 4401, and the `Spoke` is closed.
+ * If the hub refuses a fixed token, the `Spoke` is closed, and `ready` rejects with the reason. If that token expires
+ * or is revoked, the hub closes the connection with code 4401, and the `Spoke` is closed.
+ *
+ * With a {@linkcode TokenProvider}, the `Spoke` renews its token on the open connection. It reports each failure as an
+ * `__error`, and retries. Subscriptions and workers that the new token does not allow fail with `forbidden`. A token
+ * for another user closes the `Spoke`.
  *
  * With an open socket, a port or a worker ({@linkcode SpokeTransport}) there is one connection. When that closes, the
  * `Spoke` dispatches `__disconnected` and is closed: `ready` rejects, and publishing throws a {@linkcode BusError}.
@@ -131,7 +139,7 @@ interface Registration {
  * | type | when |
  * | --- | --- |
  * | `__connected` | a connection has opened |
- * | `__disconnected` | the connection has closed; with a URL, the `Spoke` reconnects, unless the `code` is 4401 |
+ * | `__disconnected` | the connection has closed; with a URL, the `Spoke` reconnects, unless its login has ended |
  * | `__missed` | events were removed before they could be received, or may have been missed, since the bus stores none |
  * | `__error` | a connection could not be made, or the hub refused a request |
  *
@@ -190,7 +198,11 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
     this.#client = connect(this.#transport, {
       onOpen: () => this.#dispatchStatus("__connected", { reason: `connected to ${name}` }),
       onClose: (closeInfo) => this.#handleDisconnect(closeInfo),
-      onRefused: (filters, reason) => filters.forEach((topic) => this.#dispatchStatus("__error", { reason, topic })),
+      onRefused: (filters, reason, code) => {
+        const error = new BusError(code, reason);
+        for (const topic of filters) this.#dispatchStatus("__error", { reason, topic, error });
+      },
+      onTokenError: (error) => this.#dispatchStatus("__error", { reason: error.message, error }),
       onResumeFailure: (reason) => this.#dispatchStatus("__missed", { reason }),
       onGap: ({ reason }) => this.#dispatchStatus("__missed", { reason }),
       error: (reason) => this.#dispatchStatus("__error", { reason }),
@@ -570,9 +582,12 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
     this.#client.subscribe(subscriber);
   }
 
-  #handleDisconnect({ opened, reason, code }: CloseInfo): void {
+  #handleDisconnect({ opened, reason, code, error }: CloseInfo): void {
     if (opened) this.#dispatchStatus("__disconnected", { reason, code });
-    else this.#dispatchStatus("__error", { reason: `cannot connect to ${this.#transport.name}: ${reason}` });
+    if (error !== undefined) this.#dispatchStatus("__error", { reason, error });
+    else if (!opened) {
+      this.#dispatchStatus("__error", { reason: `cannot connect to ${this.#transport.name}: ${reason}` });
+    }
   }
 
   #dispatchStatus(type: SpokeStatusType, detail: SpokeStatus): void {

@@ -7,17 +7,18 @@ import { TokenRevokedError } from "../backends/hub/connect_error.ts";
 import { HubClient } from "../backends/hub/hub_client.ts";
 import type { Subscriber } from "../backends/hub/options.ts";
 import type { ReceivedEnvelope } from "../backends/hub/received_envelope.ts";
-import type { Transport } from "../backends/hub/transport.ts";
+import type { TokenProvider } from "../backends/hub/token_source.ts";
+import { toTransport, type Transport } from "../backends/hub/transport.ts";
 import { BusError } from "../errors/bus_error.ts";
 import { isNewer } from "../event/event.ts";
 import { eventNameToFilter } from "../event/typed_events.ts";
-import { connect, toTransport } from "./connect.ts";
+import { connect } from "./connect.ts";
 import { type SpokeEvent, type SpokeListener, type SpokeStatus, toSpokeEvent } from "./event.ts";
 
 /** Options of a {@linkcode SpokeState}. */
 export interface SpokeStateOptions {
   /** Token for the hub, if the URL has none. */
-  readonly token?: string;
+  readonly token?: string | TokenProvider;
   /** Further certificates to trust, PEM: that of the hub, or that of its issuer. Only Deno has this option. */
   readonly ca?: string;
   /** Closes the state when it is aborted. */

@@ -1,7 +1,8 @@
 /** A hub that accepts the tokens of an identity provider. */
 import assert from "node:assert/strict";
-import { exportJWK, generateKeyPair, type JWTPayload, SignJWT } from "jose";
-import { JwtTokens } from "../../lib/auth/jwt_tokens.ts";
+import { base64url, exportJWK, generateKeyPair, type JWTPayload, SignJWT } from "jose";
+import { parseKeySet, parseSecret } from "../../lib/auth/jwt_keys.ts";
+import { type JwtOptions, JwtTokens } from "../../lib/auth/jwt_tokens.ts";
 import { HubProcess } from "../hub/hub_process.ts";
 import { RawWebSocket } from "../hub/raw_websocket.ts";
 import { until } from "../support/deadline.ts";
@@ -81,7 +82,7 @@ Deno.test("a token with a wrong claim or signature is refused, and the operator 
     claim: "ollie",
     onRefused: (reason: string) => reasons.push(reason),
   };
-  const tokens = new JwtTokens({ ...options, keys: { text: text(provider) } });
+  const tokens = new JwtTokens({ ...options, keys: await parseKeySet(text(provider)) });
   for (
     const [claims, reason] of [
       [{ aud: "https://other.example" }, /aud/],
@@ -194,6 +195,7 @@ Deno.test("ollie hub reports wrong options for signed tokens", async () => {
     const [args, code, message] of [
       [["--jwks", file], 2, "--jwks needs --jwt-audience"],
       [["--jwt-audience", "a"], 2, "--jwt-audience goes with --jwks"],
+      [["--jwt-secret-file", file, "--jwt-audience", "a"], 1, "it has 2 bytes, and HS256 needs 32"],
       [["--jwks", "http://login.example/keys", "--jwt-audience", "a"], 2, "--jwks takes a URL with https"],
       [["--jwks", file, "--jwt-audience", "a"], 1, `--jwks ${file}: this is not a JSON Web Key Set: `],
     ] as const
@@ -202,4 +204,59 @@ Deno.test("ollie hub reports wrong options for signed tokens", async () => {
     assert.equal(result.code, code, result.stderr);
     assert(result.stderr.includes(message), result.stderr);
   }
+});
+
+/** Signs a token with a secret. Returns its name if the hub accepts it, and otherwise the reason. */
+async function trySecret(keys: Pick<JwtOptions, "keys" | "secret">, secret: string, alg = "HS256"): Promise<string> {
+  const token = await new SignJWT({ sub: "ann", aud: AUDIENCE, ollie: "sub=a" }).setExpirationTime("1h")
+    .setProtectedHeader({ alg }).sign(new TextEncoder().encode(secret));
+  let refusal = "";
+  const tokens = new JwtTokens({ ...keys, audience: AUDIENCE, claim: "ollie" });
+  return (await tokens.authenticate(token, (reason) => refusal = reason))?.name ?? refusal;
+}
+
+const toSecretKey = (secret: string) => ({ kty: "oct", k: base64url.encode(secret) });
+
+Deno.test("a secret verifies the algorithms that it is long enough for", async () => {
+  const [short, long] = ["s".repeat(32), "l".repeat(64)];
+  for (const alg of ["HS256", "HS384", "HS512"]) {
+    assert.equal(await trySecret({ secret: parseSecret(`${long}\r\n`) }, long, alg), "ann");
+  }
+  assert.match(await trySecret({ secret: parseSecret(short) }, short, "HS384"), /no secret for HS384; pass 48 bytes/);
+  assert.match(await trySecret({ secret: parseSecret(short) }, long), /signature/);
+  const keys = await parseKeySet(JSON.stringify({ keys: [short, long].map(toSecretKey) }));
+  for (const secret of [short, long]) assert.equal(await trySecret({ keys }, secret), "ann");
+});
+
+Deno.test("neither a public key nor a key at a URL serves as a secret", async () => {
+  const provider = await Provider.make("1");
+  const known = JSON.stringify(provider.key);
+  assert.match(await trySecret({ keys: await parseKeySet(text(provider)) }, known), /no secret/);
+  const respond = () => Response.json({ keys: [toSecretKey(known)] });
+  await using server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, respond);
+  assert.match(await trySecret({ keys: { url: `http://127.0.0.1:${server.addr.port}/` } }, known), /no secret/);
+  assert.throws(() => parseSecret(known), /PEM or JSON/);
+});
+
+Deno.test("a key that cannot verify tokens is refused when it is read", async () => {
+  const { key } = await Provider.make("1");
+  const createRsaKey = (bytes: number) => ({
+    kty: "RSA",
+    e: "AQAB",
+    n: base64url.encode(new Uint8Array(bytes).fill(255)),
+  });
+  for (
+    const [bad, reason] of [
+      [toSecretKey("short"), /5 bytes, and HS256 needs 32/],
+      [{ ...toSecretKey("s".repeat(32)), alg: "RS256" }, /does not sign with RS256/],
+      [{ ...key, alg: "HS256" }, /not supported/],
+      [{ ...key, crv: "secp256k1", alg: "ES256K" }, /not supported/],
+      [{ ...key, x: undefined }, /damaged/],
+      [{ ...key, d: "AA" }, /private/],
+      [createRsaKey(128), /1024 bits/],
+    ] as const
+  ) await assert.rejects(parseKeySet(JSON.stringify({ keys: [key, bad] })), reason);
+  const edwards = await exportJWK((await generateKeyPair("EdDSA")).publicKey);
+  const keys = [createRsaKey(256), edwards, { ...createRsaKey(256), use: "enc", alg: "RSA-OAEP" }];
+  assert.equal((await parseKeySet(JSON.stringify({ keys }))).publicKeys.length, 2);
 });

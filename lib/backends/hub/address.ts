@@ -22,7 +22,7 @@ export interface HubAddress {
 }
 
 /** Characters of a WebSocket's subprotocol: the client sends the token as the end of one. */
-const SUBPROTOCOL_PATTERN = /^[\w!#$%&'*+.^`|~-]+$/;
+export const SUBPROTOCOL_PATTERN = /^[\w!#$%&'*+.^`|~-]+$/;
 
 /**
  * Parses a hub's address.

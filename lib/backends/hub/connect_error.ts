@@ -4,14 +4,16 @@
  *
  * @module
  */
+import { TOKEN_REFUSAL_PREFIX } from "../../auth/credentials.ts";
 import { BusError } from "../../errors/bus_error.ts";
 import { classifyHttpStatus } from "../../errors/error_code.ts";
 import { CLOSE_UNAUTHORIZED } from "../../hub/protocol/subprotocols.ts";
 import { isTimeout, NO_RESPONSE_REASON } from "../../network/response_timeout.ts";
 import { errorMessage, explainPermissionError, formatRootCause } from "../../runtime/errors.ts";
 import type { HubAddress } from "./address.ts";
+import type { CloseInfo } from "./connection.ts";
 import { denoNetwork } from "./deno_network.ts";
-import { TOKEN_REMEDY } from "./http_request.ts";
+import { sendHubRequest, TOKEN_REMEDY } from "./http_request.ts";
 
 /** Maximum time for the HTTP server to answer, in milliseconds. */
 const PROBE_TIMEOUT_MS = 5000;
@@ -22,7 +24,9 @@ const WEBSOCKET_REFUSED_REASON =
   "no WebSockets, or it is not a hub";
 
 /** Whether the hub refused this client, so that another attempt would fail, too. */
-export function isForbidden({ status, code }: { readonly status?: number; readonly code?: number }): boolean {
+export function isForbidden({ status, code, renewsToken, error }: Partial<CloseInfo>): boolean {
+  if (error !== undefined) return true;
+  if (renewsToken) return false;
   return status === 401 || status === 403 || code === CLOSE_UNAUTHORIZED;
 }
 
@@ -55,10 +59,11 @@ interface UnreachableServer {
 export async function diagnoseConnectError(
   hub: UnreachableServer,
   client: { pause(): void },
-  closeInfo: { readonly opened: boolean; readonly reason: string; readonly status?: number; readonly code?: number },
+  closeInfo: CloseInfo,
 ): Promise<BusError> {
   client.pause();
-  const { opened, reason, status, code } = closeInfo;
+  const { opened, reason, status, code, error } = closeInfo;
+  if (error !== undefined) return error;
   if (code === CLOSE_UNAUTHORIZED) return new TokenRevokedError(hub.name, reason);
   const explanation = opened ? undefined : await hub.explain?.(reason, status);
   return new BusError(
@@ -100,7 +105,8 @@ export async function explainConnectFailure(
   const refusal = refusalStatus === undefined
     ? WEBSOCKET_REFUSED_REASON
     : explainUpgradeStatus(refusalStatus, address.token);
-  if (proxy === undefined || probeStatus === 401) return refusal;
+  if (probeStatus === 401) return `${refusal}${await fetchTokenFault(address)}`;
+  if (proxy === undefined) return refusal;
   return `${refusal}; if ${proxy} is the cause, use wss://, or add the host to NO_PROXY`;
 }
 
@@ -121,6 +127,13 @@ export async function explainRequestFailure(
   if (isTimeout(error)) return formatTimeoutReason(address);
   return explainPermissionError(errorMessage(error)) ?? denoNetwork?.requestReason(address.url, error) ??
     await detectSchemeMismatch(address) ?? `no hub answers there (${reason})`;
+}
+
+/** Asks why the hub refuses a JSON Web Token. Returns the end of an error message, which may be empty. */
+async function fetchTokenFault(address: HubAddress): Promise<string> {
+  if (!address.token?.includes(".")) return "";
+  const { text } = await sendHubRequest(address, "GET", "access", undefined).catch(() => ({ text: "" }));
+  return text.startsWith(TOKEN_REFUSAL_PREFIX) ? `: ${text.slice(TOKEN_REFUSAL_PREFIX.length).trimEnd()}` : "";
 }
 
 function formatTimeoutReason({ url }: HubAddress): string {

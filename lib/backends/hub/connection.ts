@@ -13,6 +13,7 @@
  * @module
  */
 import { waitAtMost } from "../../async/timers.ts";
+import type { BusError } from "../../errors/bus_error.ts";
 import { EXTENSIONS_AGREEMENT, EXTENSIONS_OFFER } from "../../hub/protocol/founding.ts";
 import { BATCH_PROTOCOL } from "../../hub/protocol/subprotocols.ts";
 import { errorMessage } from "../../runtime/errors.ts";
@@ -56,6 +57,10 @@ export interface CloseInfo {
   readonly code?: number;
   /** The HTTP status with which the hub refused the connection, where the platform reports it. */
   readonly status?: number;
+  /** Whether the hub has refused the token, and the client retries with another one. */
+  readonly renewsToken?: boolean;
+  /** The error of a client whose user has logged out or changed. The client is closed. */
+  readonly error?: BusError;
 }
 
 /** Maximum time for the hub to close its end, too, in milliseconds. */

@@ -54,6 +54,7 @@ export class HubApi {
 
   async #request(method: string, path: string, body?: string): Promise<HubResponse> {
     const errorPrefix = `cannot ask ${this.#transport.name} for its ${this.#subject}`;
+    await this.#transport.tokens?.refresh();
     let response;
     try {
       response = await this.#transport.request?.(method, path, body);

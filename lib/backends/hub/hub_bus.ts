@@ -24,7 +24,6 @@ import { checkTopic, RESERVED_PREFIX } from "../../event/topic.ts";
 import { appendPublishOptions, formatEnvelope } from "../../hub/protocol/envelope.ts";
 import { createIncreasingClock, formatTime, systemClock } from "../../time/clock.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../work/work.ts";
-import { parseHubAddress } from "./address.ts";
 import { diagnoseConnectError, isForbidden } from "./connect_error.ts";
 import type { CloseInfo } from "./connection.ts";
 import { HubClient } from "./hub_client.ts";
@@ -33,7 +32,8 @@ import { HubGroups } from "./hub_groups.ts";
 import { startHubWorker } from "./hub_worker.ts";
 import type { HubGap } from "./options.ts";
 import { type ReceivedEnvelope, toEventParts } from "./received_envelope.ts";
-import { createUrlTransport, type Transport } from "./transport.ts";
+import type { TokenProvider } from "./token_source.ts";
+import { toTransport, type Transport } from "./transport.ts";
 
 /** The features that the protocol carries. A hub replaces `published-by` with the name of the client's token. */
 const PROTOCOL_CAPABILITIES: Capabilities = {
@@ -57,8 +57,8 @@ const clock = createIncreasingClock(systemClock);
 
 /** Options of a {@linkcode HubBus}. */
 export interface HubBusOptions {
-  /** Token for the hub, if the address has none. */
-  readonly token?: string;
+  /** Token for the hub, if the address has none. With a function, the bus renews it before it expires. */
+  readonly token?: string | TokenProvider;
   /** Further certificates to trust, PEM: that of the hub, or that of its issuer. Only Deno has this option. */
   readonly ca?: string;
   /**
@@ -130,9 +130,7 @@ export class HubBus extends AbstractBus {
    */
   constructor(hub: string | URL | Transport, options: HubBusOptions = {}) {
     super();
-    this.#transport = typeof hub === "object" && "connect" in hub
-      ? hub
-      : createUrlTransport(parseHubAddress(hub, options.token, options.ca));
+    this.#transport = toTransport(hub, options);
     this.#maxQueueBytes = options.maxQueueBytes ?? DEFAULT_MAX_QUEUE_BYTES;
     this.later = new HubDelayedEvents(this.#transport);
     this.groups = new HubGroups(this.#transport);

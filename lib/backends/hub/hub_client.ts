@@ -1,6 +1,6 @@
 /**
  * A client of a hub that reconnects whenever its connection closes, and then resumes. It gives up only if its transport
- * cannot reconnect, or the hub does not accept its token any more. It holds the subscriptions, and the events that the
+ * cannot reconnect, or it has no further token to try. It holds the subscriptions, and the events that the
  * hub has not acknowledged. `Spoke`, `SpokeRelay`, `HubBus` and the dashboard are built on it.
  *
  * It uses only what Deno, browsers, Node and Bun share.
@@ -13,7 +13,7 @@ import { BusError, RefusedEventError } from "../../errors/bus_error.ts";
 import { TopicError } from "../../event/topic.ts";
 import { typeAndIdToTopic } from "../../event/type_and_id.ts";
 import { isControl } from "../../hub/protocol/envelope.ts";
-import { CLOSE_UNAUTHORIZED } from "../../hub/protocol/subprotocols.ts";
+import { CLOSE_OTHER_NAME, CLOSE_UNAUTHORIZED } from "../../hub/protocol/subprotocols.ts";
 import type { Timer } from "../../time/clock.ts";
 import { TokenRevokedError } from "./connect_error.ts";
 import { ClientConnection, type CloseInfo } from "./connection.ts";
@@ -28,6 +28,7 @@ import {
   type ReceivedEnvelope,
 } from "./received_envelope.ts";
 import { ClientSubscriptions, type StreamMember, SUBSCRIBE_REF_PREFIX } from "./subscriptions.ts";
+import { AUTHENTICATE_REF, TokenRenewal } from "./token_renewal.ts";
 import type { Transport } from "./transport.ts";
 import { formatMissingExtension, parseFoundingEvent, toFoundingFrame } from "./without_extensions.ts";
 
@@ -59,6 +60,9 @@ export class HubClient {
   readonly #timing: ClientTiming;
   readonly #subscriptions: ClientSubscriptions;
   readonly #queue: PublishQueue;
+  readonly #renewal: TokenRenewal | undefined;
+  /** Aborted when the present connection ends, or the wait for its token. */
+  #connectionController = new AbortController();
   /** The identity that the hub has reported on this connection. The next one may lead to another bus. */
   #identity: string | undefined;
   #capabilities: readonly unknown[] | undefined;
@@ -87,6 +91,11 @@ export class HubClient {
     this.#timing = { ...DEFAULT_TIMING, idleMs: transport.idleMs ?? DEFAULT_TIMING.idleMs, ...options.timing };
     this.#queue = new PublishQueue(transport.name, options.maxQueueBytes ?? DEFAULT_MAX_QUEUE_BYTES);
     this.#subscriptions = new ClientSubscriptions(this, handlers, options);
+    this.#renewal = transport.tokens && new TokenRenewal(transport.tokens, {
+      authenticate: (payload) => this.sendControl("__authenticate", payload, AUTHENTICATE_REF),
+      onError: (error) => this.#handleTokenError(error),
+      onLogout: (error) => this.#endLogin(error, this.isOpen),
+    });
     this.#connect();
   }
 
@@ -280,13 +289,17 @@ export class HubClient {
 
   // The connection.
 
-  #connect(): void {
+  async #connect(): Promise<void> {
+    const { signal } = this.#connectionController = new AbortController();
+    if (this.#renewal !== undefined) await this.#renewal.refresh(signal);
+    if (signal.aborted) return;
     this.#connection = new ClientConnection(
       this.#transport,
       {
         onOpen: () => this.#handleOpen(),
         onLateAgreement: () => {
           this.#hasNegotiatedExtensions = true;
+          this.#renewal?.run(signal);
           this.#subscriptions.handleLateAgreement();
           if (this.#pendingIdentity !== undefined) this.sendControl("__identify", null, IDENTIFY_REF);
         },
@@ -305,6 +318,7 @@ export class HubClient {
       this.#settleIdentity(this.#noIdentityError());
     } else {
       this.#hasNegotiatedExtensions = true;
+      this.#renewal?.run(this.#connectionController.signal);
     }
     this.#subscriptions.sync();
     if (this.#pendingIdentity !== undefined) this.sendControl("__identify", null, IDENTIFY_REF);
@@ -313,11 +327,28 @@ export class HubClient {
     this.#handlers.onOpen?.();
   }
 
+  /** The last token may still be valid, so only a client without one gives up its attempt to connect. */
+  #handleTokenError(error: BusError): void {
+    if (this.isOpen || this.#transport.tokens?.current !== undefined) this.#handlers.onTokenError?.(error);
+    else this.#handleClose({ opened: false, reason: error.message });
+  }
+
+  #endLogin(error: BusError, opened: boolean): void {
+    this.fail(error);
+    this.#handlers.onClose?.({ opened, reason: error.message, error });
+  }
+
   #handleClose(closeInfo: CloseInfo): void {
     this.#resetConnectionState(closeInfo.code === CLOSE_MESSAGE_TOO_BIG);
     const { name, canReconnect } = this.#transport;
+    if (closeInfo.code === CLOSE_OTHER_NAME && this.#renewal !== undefined) {
+      const message = `cannot renew the token for ${name}: ${closeInfo.reason}; create a client for each login`;
+      return this.#endLogin(new BusError("forbidden", message), true);
+    }
+    const isUnauthorized = closeInfo.code === CLOSE_UNAUTHORIZED;
+    const renewsToken = this.#renewal !== undefined && (isUnauthorized || closeInfo.status === 401);
     // With the same token, the hub would refuse the next connection, too.
-    if (!canReconnect || closeInfo.code === CLOSE_UNAUTHORIZED) {
+    if (!canReconnect || (isUnauthorized && !renewsToken)) {
       this.fail(
         canReconnect ? new TokenRevokedError(name, closeInfo.reason) : new BusError(
           "unavailable",
@@ -331,7 +362,7 @@ export class HubClient {
     const { retryMs, maxRetryMs } = this.#timing;
     const delayMs = computeBackoffMs(this.#reconnectAttempts++, retryMs, maxRetryMs);
     this.#reconnectTimer = setTimeout(() => this.#connect(), delayMs);
-    this.#handlers.onClose?.(closeInfo, delayMs);
+    this.#handlers.onClose?.(renewsToken ? { ...closeInfo, renewsToken } : closeInfo, delayMs);
   }
 
   /** Closes the connection, or stops waiting for the next attempt. */
@@ -344,6 +375,7 @@ export class HubClient {
 
   #resetConnectionState(wasTooLarge: boolean): void {
     this.#connection = undefined;
+    this.#connectionController.abort();
     this.#subscriptions.handleDisconnect();
     this.#identity = undefined;
     if (!this.#hasNegotiatedExtensions) {
@@ -419,6 +451,10 @@ export class HubClient {
       this.presence.handleReport(payload);
     } else if (type === "__page") {
       this.history.settle(message.ref, payload);
+    } else if (type === "__authenticated") {
+      this.#renewal?.handleAnswer(payload);
+    } else if (type === "__revoked") {
+      this.#subscriptions.handleRevoked(message);
     } else if (type === "__ended") {
       this.#handlers.onComplete?.();
     } else if (type === "__gap") {
@@ -448,6 +484,7 @@ export class HubClient {
     if (String(ref).startsWith(HISTORY_REF_PREFIX)) {
       return this.history.settle(ref, new BusError(code, failure.message));
     }
+    if (ref === AUTHENTICATE_REF) return this.#renewal?.handleAnswer(failure);
     if (ref === IDENTIFY_REF) return this.#settleIdentity(failure);
     if (topic !== undefined && String(ref).startsWith(SUBSCRIBE_REF_PREFIX)) {
       // If a replay has failed, reconnecting shows whether the cause has passed.

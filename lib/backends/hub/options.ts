@@ -56,6 +56,8 @@ export interface HubClientHandlers {
   onClose?(closeInfo: CloseInfo, retryMs?: number): unknown;
   /** The hub refused some filters. The client asks for them again on the next connection. */
   onRefused?(filters: readonly string[], reason: string, code: ErrorCode): void;
+  /** The client could not get or renew its token, and retries. */
+  onTokenError?(error: BusError): void;
   /** The client could not resume, so it may have missed events. */
   onResumeFailure?(reason: string): void;
   /** Events that the client should have received had been removed. */

@@ -451,9 +451,18 @@ export class ClientSubscriptions {
     return false;
   }
 
-  #refuse(stream: Stream, filters: readonly string[], reason: string, code: ErrorCode): void {
+  /** Handles `__revoked`: the hub has cancelled a filter, on every stream. */
+  handleRevoked({ topic, reason, code }: ControlPayload): void {
+    if (typeof topic !== "string") return;
+    this.#requestedFilters.delete(topic);
+    this.#refuse("all", [topic], reason, code);
+    this.#scheduleSync();
+  }
+
+  #refuse(stream: Stream | "all", filters: readonly string[], reason: string, code: ErrorCode): void {
     const refused = new Set(filters);
-    const members = this.#listMembers(stream).filter((member) => refused.has(toFilter(member)));
+    const candidates = stream === "all" ? [...this.#streamByMember.keys()] : this.#listMembers(stream);
+    const members = candidates.filter((member) => refused.has(toFilter(member)));
     const error = new BusError(code, `${this.#client.name}: ${reason}`);
     this.#move(members, { state: "refused", from: "now", reason, error });
     // The callbacks may remove the members, after which their callers would wait for nothing.

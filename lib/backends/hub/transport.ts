@@ -7,10 +7,11 @@
 import { TOKEN_PROTOCOL_PREFIX } from "../../auth/credentials.ts";
 import { BusError } from "../../errors/bus_error.ts";
 import { BATCH_PROTOCOL, PLAIN_PROTOCOL } from "../../hub/protocol/subprotocols.ts";
-import type { HubAddress } from "./address.ts";
+import { type HubAddress, parseHubAddress } from "./address.ts";
 import { explainConnectFailure, explainRequestFailure } from "./connect_error.ts";
 import { denoNetwork } from "./deno_network.ts";
 import { type HubResponse, sendHubRequest } from "./http_request.ts";
+import { createTokenSource, type TokenProvider, type TokenSource } from "./token_source.ts";
 
 /** A socket between a client and a hub. */
 export type ClientSocket = WebSocket | OtherWebSocket | MessagePort | Worker;
@@ -40,6 +41,8 @@ export interface Transport {
   readonly proxy?: string;
   /** Whether another connection can follow one that has closed. */
   readonly canReconnect: boolean;
+  /** The source of its tokens, if they change. Connections and requests use the current one. */
+  readonly tokens?: TokenSource;
   /**
    * Returns the socket of a connection, which may still have to open.
    *
@@ -102,12 +105,12 @@ export function createUrlTransport(
   }
   // Some servers select the first subprotocol without knowing it. Only a hub selects the second.
   const protocols = [PLAIN_PROTOCOL, BATCH_PROTOCOL];
-  if (token !== undefined) protocols.push(`${TOKEN_PROTOCOL_PREFIX}${token}`);
+  const listTokenProtocols = () => address.token === undefined ? [] : [`${TOKEN_PROTOCOL_PREFIX}${address.token}`];
   return {
     name: url,
     proxy: denoNetwork?.proxyName(url),
     canReconnect: true,
-    connect: () => open(url + query, protocols),
+    connect: () => open(url + query, [...protocols, ...listTokenProtocols()]),
     // Without its token, the client might be let in as an anonymous one.
     connectWithoutSubprotocol: token === undefined ? () => open(url + query, []) : undefined,
     explain: (reason, status) => explainConnectFailure(address, reason, status),
@@ -115,6 +118,27 @@ export function createUrlTransport(
     // Other runtimes do not report enough, and a browser would log each further attempt as an error.
     explainRequest: denoNetwork && ((error) => explainRequestFailure(address, error)),
   };
+}
+
+/**
+ * Returns the transport to a hub.
+ *
+ * @throws {BusError} If the URL is not a hub's, or the token cannot be sent.
+ */
+export function toTransport(
+  hub: string | URL | Transport,
+  { token, ca }: { readonly token?: string | TokenProvider; readonly ca?: string },
+): Transport {
+  if (typeof hub !== "string" && !(hub instanceof URL)) return hub;
+  if (typeof token !== "function") return createUrlTransport(parseHubAddress(hub, token, ca));
+  const tokens = createTokenSource(token);
+  const address = {
+    ...parseHubAddress(hub, undefined, ca),
+    get token() {
+      return tokens.current;
+    },
+  };
+  return { ...createUrlTransport(address), tokens, connectWithoutSubprotocol: undefined };
 }
 
 /** Uses a socket that the program has opened, once. */

@@ -43,7 +43,7 @@ export function applyFileChanges(commandName: string, interfaces: readonly Serve
     }
   };
   const applyFiles = async (files: ServerFiles) => {
-    const tokens = [files.tokens, files.jwt].flatMap((source) => source === undefined ? [] : [source.file]);
+    const tokens = [files.tokens, files.jwks, files.jwtSecret].flatMap((source) => source?.file ?? []);
     if (tokens.length > 0) {
       await tryApply(async () => {
         const changed = await readTokens(commandName, { ...settings, files });
@@ -68,7 +68,7 @@ export function applyFileChanges(commandName: string, interfaces: readonly Serve
 }
 
 /**
- * Parses the file of `--tokens`, and the keys of `--jwks`. Logs if the file has no token.
+ * Parses the file of `--tokens`, and the keys of JSON Web Tokens. Logs if the file has no token.
  *
  * @param commandName the program and subcommand, for standard error
  * @param settings the contents of the files
@@ -76,25 +76,32 @@ export function applyFileChanges(commandName: string, interfaces: readonly Serve
  * @throws {CommandError} If a file has an error.
  */
 export async function readTokens(commandName: string, settings: TokenSettings): Promise<TokenVerifier | undefined> {
-  const { files: { tokens, jwt }, keysCa, verbose } = settings;
+  const { files: { tokens, jwks, jwtSecret, jwtClaims }, keysCa, verbose } = settings;
   const verifiers: TokenVerifier[] = [];
   if (tokens !== undefined) {
     const parsed = await parseTokenSource(`--tokens ${tokens.file}`, () => Tokens.parse(tokens.text));
     if (parsed.size === 0) logLine(commandName, `--tokens ${tokens.file} has no token; ollie token add writes one`);
     verifiers.push(parsed);
   }
-  if (jwt !== undefined) {
+  if (jwks !== undefined || jwtSecret !== undefined) {
     // Load the library only if it is needed. The worker may read no modules, so write the name as a literal: Deno then
     // loads the module in advance.
     const { JwtTokens } = await import("../../auth/jwt_tokens.ts");
+    const { parseKeySet, parseSecret } = await import("../../auth/jwt_keys.ts");
+    const keysText = jwks?.text;
     const options = {
-      ...jwt.options,
+      ...jwtClaims,
+      keys: keysText === undefined
+        ? jwks && { url: jwks.file }
+        : await parseTokenSource(`--jwks ${jwks?.file}`, () => parseKeySet(keysText)),
+      secret: jwtSecret &&
+        await parseTokenSource(`--jwt-secret-file ${jwtSecret.file}`, () => parseSecret(jwtSecret.text)),
       ca: keysCa,
       onRefused: verbose ? (reason: string) => logLine(commandName, `refused a request: ${reason}`) : undefined,
       onKeysFailed: (reason: string) =>
         logLine(commandName, `cannot read the keys of --jwks: ${reason}`, { level: "warning" }),
     };
-    verifiers.push(await parseTokenSource(`--jwks ${jwt.file}`, () => new JwtTokens(options)));
+    verifiers.push(new JwtTokens(options));
   }
   return verifiers.length === 0 ? undefined : chainVerifiers(verifiers);
 }

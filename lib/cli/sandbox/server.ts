@@ -32,6 +32,7 @@ import { notifyReady, readNotifySocket } from "./sd_notify.ts";
 import {
   checkFileFlags,
   FILE_OPTIONS,
+  findTokenFlag,
   getJwksUrl,
   listFilePaths,
   readServerFiles,
@@ -141,7 +142,7 @@ export function parseServerBusOperand(operands: readonly string[]): string {
 }
 
 function checkListeners(listeners: readonly Listener[], bus: string, values: ServerArgs["values"]): void {
-  const lacksAccessPolicy = values.tokens === undefined && values.jwks === undefined && !values.anonymous;
+  const lacksAccessPolicy = findTokenFlag(values) === undefined && !values.anonymous;
   const usedAddresses = new Set<string>();
   for (const listener of listeners) {
     if (lacksAccessPolicy && listener.protocol !== "9P" && !isLoopback(listener.hostname)) {

@@ -26,6 +26,11 @@ export const FILE_OPTIONS = {
     value: "FILE",
     help: "also accept JSON Web Tokens, signed by keys in FILE; FILE may be a URL; goes with --jwt-audience",
   },
+  "jwt-secret-file": {
+    value: "FILE",
+    help:
+      "also accept JSON Web Tokens, signed with the secret in FILE; HS256, HS384 or HS512; goes with --jwt-audience",
+  },
   "jwt-audience": { value: "NAME", help: "require the aud NAME, such as the URL of the hub" },
   "jwt-issuer": { value: "NAME", help: "require the iss NAME (default: any)" },
   "jwt-claim": {
@@ -43,8 +48,19 @@ export interface ServerFiles {
   readonly tls: Certificate | undefined;
   /** The file of --tokens and the text in it. */
   readonly tokens: { readonly file: string; readonly text: string } | undefined;
-  /** The file or the URL of --jwks, and the options for its tokens. */
-  readonly jwt: { readonly file: string; readonly options: JwtOptions } | undefined;
+  /** The file or the URL of --jwks. Only a file has a text. */
+  readonly jwks: { readonly file: string; readonly text: string | undefined } | undefined;
+  /** The file of --jwt-secret-file and the text in it. */
+  readonly jwtSecret: { readonly file: string; readonly text: string } | undefined;
+  /** The claims that a JSON Web Token needs. */
+  readonly jwtClaims: Pick<JwtOptions, "audience" | "issuer" | "claim">;
+}
+
+const JWT_KEY_FLAGS = ["jwks", "jwt-secret-file"] as const;
+
+/** Finds an option with which the server asks its clients for tokens. */
+export function findTokenFlag(flags: FileFlags): string | undefined {
+  return (["tokens", ...JWT_KEY_FLAGS] as const).find((name) => flags[name] !== undefined);
 }
 
 /**
@@ -60,9 +76,14 @@ export function checkFileFlags(flags: FileFlags): void {
   const dependentFlag = (["jwt-audience", "jwt-issuer", "jwt-claim"] as const).find((name) =>
     flags[name] !== undefined
   );
-  if (jwks === undefined && dependentFlag !== undefined) throw new UsageError(`--${dependentFlag} goes with --jwks`);
-  if (jwks !== undefined && flags["jwt-audience"] === undefined) {
-    throw new UsageError("--jwks needs --jwt-audience: without it, tokens for other services would be accepted, too");
+  const keyFlag = JWT_KEY_FLAGS.find((name) => flags[name] !== undefined);
+  if (keyFlag === undefined && dependentFlag !== undefined) {
+    throw new UsageError(`--${dependentFlag} goes with --jwks or --jwt-secret-file`);
+  }
+  if (keyFlag !== undefined && flags["jwt-audience"] === undefined) {
+    throw new UsageError(
+      `--${keyFlag} needs --jwt-audience: without it, tokens for other services would be accepted, too`,
+    );
   }
   if (jwks === undefined || !isUrl(jwks)) return;
   if (!URL.canParse(jwks)) throw new UsageError(`--jwks takes a file or a URL, not ${JSON.stringify(jwks)}`);
@@ -77,8 +98,9 @@ function isUrl(jwks: string): boolean {
 }
 
 /** Lists the files. */
-export function listFilePaths({ cert, key, tokens, jwks }: FileFlags): string[] {
-  return [cert, key, tokens, jwks !== undefined && isUrl(jwks) ? undefined : jwks].filter((path) => path !== undefined);
+export function listFilePaths({ cert, key, tokens, jwks, "jwt-secret-file": secret }: FileFlags): string[] {
+  const keys = jwks !== undefined && isUrl(jwks) ? undefined : jwks;
+  return [cert, key, tokens, keys, secret].filter((path) => path !== undefined);
 }
 
 /** Returns the URL from which the server reads keys, if there is one. */
@@ -94,21 +116,25 @@ export function getJwksUrl({ jwks }: FileFlags): URL | undefined {
  * @throws {CommandError} If a file cannot be read.
  */
 export async function readServerFiles(commandName: string, flags: FileFlags): Promise<ServerFiles> {
-  const { cert, key, tokens, jwks } = flags;
+  const { cert, key, tokens, jwks, "jwt-secret-file": secret } = flags;
   return {
     tls: cert === undefined || key === undefined ? undefined : {
       cert: await readCertificate(commandName, cert),
       key: await readOptionFile("--key", key),
     },
     tokens: tokens === undefined ? undefined : { file: tokens, text: await readOptionFile("--tokens", tokens) },
-    jwt: jwks === undefined ? undefined : {
+    jwks: jwks === undefined ? undefined : {
       file: jwks,
-      options: {
-        keys: isUrl(jwks) ? { url: jwks } : { text: await readOptionFile("--jwks", jwks) },
-        audience: flags["jwt-audience"] ?? "",
-        issuer: flags["jwt-issuer"],
-        claim: flags["jwt-claim"] ?? "ollie",
-      },
+      text: isUrl(jwks) ? undefined : await readOptionFile("--jwks", jwks),
+    },
+    jwtSecret: secret === undefined ? undefined : {
+      file: secret,
+      text: await readOptionFile("--jwt-secret-file", secret),
+    },
+    jwtClaims: {
+      audience: flags["jwt-audience"] ?? "",
+      issuer: flags["jwt-issuer"],
+      claim: flags["jwt-claim"] ?? "ollie",
     },
   };
 }

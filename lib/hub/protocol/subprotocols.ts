@@ -1,5 +1,5 @@
 /**
- * Names and numbers that a hub and its clients agree on: a close code, and the subprotocols that a client
+ * Names and numbers that a hub and its clients agree on: close codes, and the subprotocols that a client
  * offers in `Sec-WebSocket-Protocol`.
  *
  * @module
@@ -19,3 +19,6 @@ export const PLAIN_PROTOCOL = "ollie.v1";
  * if at all.
  */
 export const CLOSE_UNAUTHORIZED = 4401;
+
+/** Close code for a client that has renewed its token with that of another user. It must not resume as that user. */
+export const CLOSE_OTHER_NAME = 4409;

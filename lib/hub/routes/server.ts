@@ -31,7 +31,7 @@ import { MemoryBudget } from "../../runtime/memory_budget.ts";
 import { VERSION } from "../../runtime/version.ts";
 import { formatEpochMs } from "../../time/clock.ts";
 import { Hub } from "../hub.ts";
-import { type HubHandlerOptions, MAX_CONNECTIONS } from "../options.ts";
+import { type AddConnectionOptions, type HubHandlerOptions, MAX_CONNECTIONS } from "../options.ts";
 import { BATCH_PROTOCOL, PLAIN_PROTOCOL } from "../protocol/subprotocols.ts";
 import type { TextSocket } from "../transports/socket.ts";
 import { resolveClientAddress } from "./client_address.ts";
@@ -325,10 +325,7 @@ export class HubServer {
     const options = { access, address: this.#getClientAddress(context), link, protocol };
     return context.env.upgrade(protocol, (socket) => {
       this.#trackSocket(socket);
-      const open = () => {
-        this.hub.addConnection(socket, options);
-        this.#watchAccess(socket, request);
-      };
+      const open = () => this.#addConnection(socket, request, options);
       if (socket.readyState === OPEN) open();
       else socket.addEventListener?.("open", open, { once: true });
     });
@@ -351,8 +348,12 @@ export class HubServer {
     socket.addEventListener?.("error", untrack);
   }
 
-  #watchAccess(socket: TextSocket, request: Request): void {
-    const stop = this.#access.watchAccess(request, (changed, reason) => this.hub.changeAccess(socket, changed, reason));
+  #addConnection(socket: TextSocket, request: Request, options: AddConnectionOptions): void {
+    const { stop, renewToken } = this.#access.watchRenewableAccess(
+      request,
+      (changed, reason) => this.hub.changeAccess(socket, changed, reason),
+    );
+    this.hub.addConnection(socket, { ...options, renewToken });
     socket.addEventListener?.("close", stop);
   }
 

@@ -22,6 +22,7 @@ import { isLost, type JobAction } from "../../work/job.ts";
 import type { HubContext } from "../context.ts";
 import { EnvelopeError } from "../protocol/envelope.ts";
 import { parseAction, parseGroup, parseWork } from "../protocol/work_request.ts";
+import type { Revocation } from "./renewal.ts";
 import type { ClientSession } from "./session.ts";
 
 /** Maximum number of groups that a client works in. */
@@ -30,6 +31,8 @@ const MAX_GROUPS = 100;
 /** The client as a worker of one group. */
 interface Worker {
   readonly jobs: JobSession;
+  /** `ref` of the `__work` that joined the group. */
+  readonly ref: unknown;
   /** Maximum number of jobs that the client wants to have at once. */
   capacity: number;
   /** Wakes the loop that sends its jobs, if that waits for capacity. */
@@ -57,14 +60,16 @@ export class SessionJobs {
     return [...this.#workers.keys()];
   }
 
-  /** Determines why new permissions do not allow one of the client's groups. */
-  *findAccessRefusal(access: Access): SlicedTask<string | undefined> {
-    for (const { jobs } of this.#workers.values()) {
-      const refusal = findJoinRefusal(access, jobs.request);
-      if (refusal !== undefined) return refusal;
+  /** Finds the client's workers that new permissions do not allow. */
+  *findForbidden(access: Access): SlicedTask<Revocation[]> {
+    const revocations: Revocation[] = [];
+    for (const worker of this.#workers.values()) {
+      const refusal = findJoinRefusal(access, worker.jobs.request);
+      const revoke = (reason: string) => this.#failWorker(worker, new BusError("forbidden", reason));
+      if (refusal !== undefined) revocations.push({ refusal, revoke });
       yield;
     }
-    return undefined;
+    return revocations;
   }
 
   /**
@@ -91,16 +96,16 @@ export class SessionJobs {
       throw new EnvelopeError(`a connection may work in ${MAX_GROUPS} groups, and no more`);
     }
     const client = { name: `connection ${this.#session.id}`, access: () => this.#session.access };
-    const worker = { jobs: new JobSession(this.#context.bus, request, client), capacity, wakeup: new Wakeup() };
+    const worker = { jobs: new JobSession(this.#context.bus, request, client), ref, capacity, wakeup: new Wakeup() };
     this.#workers.set(group, worker);
-    this.#sendJobs(group, worker, ref);
+    this.#sendJobs(group, worker);
   }
 
   /** Sends jobs until the client leaves the group. */
-  async #sendJobs(group: string, worker: Worker, ref: unknown): Promise<void> {
+  async #sendJobs(group: string, worker: Worker): Promise<void> {
     try {
       await worker.jobs.ready;
-      this.#confirmWork(group, ref);
+      this.#confirmWork(group, worker.ref);
       while (this.#isActive(worker)) {
         if (worker.jobs.size < worker.capacity) await this.#sendJob(worker);
         else await worker.wakeup.wait();
@@ -108,10 +113,16 @@ export class SessionJobs {
         if (isTimeSliceOver()) await yieldToEventLoop();
       }
     } catch (error) {
-      if (!this.#isActive(worker)) return;
-      this.#session.sendError(toErrorCode(error), formatPublicError(error), undefined, ref);
-      await this.#leave(group, "close").catch((error) => this.#logFailure(group, error));
+      this.#failWorker(worker, error);
     }
+  }
+
+  /** Reports an error to a worker, and gives back its jobs. */
+  #failWorker(worker: Worker, error: unknown): void {
+    if (!this.#isActive(worker)) return;
+    const { group } = worker.jobs.request;
+    this.#session.sendError(toErrorCode(error), formatPublicError(error), undefined, worker.ref);
+    this.#leave(group, "close").catch((error) => this.#logFailure(group, error));
   }
 
   async #sendJob(worker: Worker): Promise<void> {

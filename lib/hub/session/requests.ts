@@ -32,6 +32,7 @@ import { normalizeTime } from "../../time/parse.ts";
 import type { HubContext } from "../context.ts";
 import type { FanOut } from "../delivery/fan_out.ts";
 import { createFrame } from "../delivery/frames.ts";
+import type { AddConnectionOptions } from "../options.ts";
 import {
   decodeEnvelopePayload,
   type Envelope,
@@ -47,6 +48,7 @@ import { hasFoundingForm, parseSubscribe, parseTopic } from "../protocol/subscri
 import { SessionHistory } from "./history.ts";
 import { SessionJobs } from "./jobs.ts";
 import { ClientPublisher } from "./publisher.ts";
+import { SessionRenewal } from "./renewal.ts";
 import type { ClientSession } from "./session.ts";
 import { SessionSubscriptions } from "./subscriptions.ts";
 
@@ -54,7 +56,7 @@ import { SessionSubscriptions } from "./subscriptions.ts";
 const JOB_ACTIONS = ["done", "retry", "fail", "release", "abandon", "lease", "extend", "log"] as const;
 
 /** Options of {@linkcode ClientRequests}. */
-export interface ClientRequestsOptions {
+export interface ClientRequestsOptions extends Pick<AddConnectionOptions, "renewToken"> {
   /**
    * Whether the client may report the buses that an event has been on, and when it was published first; `undefined` if
    * its permissions decide.
@@ -75,6 +77,7 @@ export class ClientRequests implements FilterOwner {
   readonly #mayLinkOverride: boolean | undefined;
   readonly #subscriptions: SessionSubscriptions;
   readonly #jobs: SessionJobs;
+  readonly #renewal: SessionRenewal;
   /** Exists once the client has asked for a page. */
   #history: SessionHistory | undefined;
   readonly #inboundQueue = new Queue<{ readonly data: unknown; readonly bytes: number }>();
@@ -93,13 +96,15 @@ export class ClientRequests implements FilterOwner {
    * @param context state that all sessions use
    * @param options whether the client is a link, and when to start
    */
-  constructor(session: ClientSession, fanOut: FanOut, context: HubContext, { link, started }: ClientRequestsOptions) {
+  constructor(session: ClientSession, fanOut: FanOut, context: HubContext, options: ClientRequestsOptions) {
+    const { link, started, renewToken } = options;
     this.session = session;
     this.#publisher = new ClientPublisher(session, fanOut, context);
     this.#context = context;
     this.#mayLinkOverride = link;
     this.#subscriptions = new SessionSubscriptions(session, fanOut, context);
     this.#jobs = new SessionJobs(session, context);
+    this.#renewal = new SessionRenewal(session, renewToken);
     this.#processing = started?.then(() => this.#processQueue());
   }
 
@@ -119,7 +124,7 @@ export class ClientRequests implements FilterOwner {
   }
 
   /**
-   * Replaces the permissions of the client. Closes the session if it has a subscription or group that is now forbidden.
+   * Replaces the permissions of the client. Ends the subscriptions and workers that are now forbidden.
    */
   async changeAccess(access: Access): Promise<void> {
     this.session.access = access;
@@ -131,15 +136,21 @@ export class ClientRequests implements FilterOwner {
   }
 
   *#recheckAccess(access: Access): SlicedTask {
-    const filter = yield* this.#subscriptions.findForbiddenFilter(access);
-    const refusal = filter === undefined
-      ? yield* this.#jobs.findAccessRefusal(access)
-      : `may not subscribe to ${JSON.stringify(filter)}`;
-    // The permissions may have changed again meanwhile. Then another check is under way.
-    if (this.session.access !== access) return;
+    const revocations = [
+      ...yield* this.#subscriptions.findForbidden(access),
+      ...yield* this.#jobs.findForbidden(access),
+    ];
+    for (const { refusal, revoke } of revocations) {
+      // The permissions may have changed again meanwhile. Then another check is under way.
+      if (this.session.access !== access) return;
+      const reason = `the permissions have changed: ${this.#clientName} ${refusal}`;
+      // Other clients may not know `__revoked`, and would wait for events that never come.
+      if (!this.#renewal.isUsed) return this.session.close(CLOSE_UNAUTHORIZED, reason);
+      revoke(reason);
+      yield;
+    }
     // A request under way can add filters that only the old permissions allow.
-    if (refusal === undefined) this.session.areFiltersAuthorized = !this.#isSubscribing;
-    else this.session.close(CLOSE_UNAUTHORIZED, `the permissions have changed: ${this.#clientName} ${refusal}`);
+    if (this.session.access === access) this.session.areFiltersAuthorized = !this.#isSubscribing;
   }
 
   /**
@@ -318,6 +329,8 @@ export class ClientRequests implements FilterOwner {
           return yield* this.#jobs.handleWork(payload, ref);
         case "__leave":
           return this.#jobs.leave(payload, ref);
+        case "__authenticate":
+          return this.#renewal.handleAuthenticate(payload, ref);
         case "__ping":
           return this.session.sendControl("__pong", payload);
         case "__identify":
@@ -326,7 +339,7 @@ export class ClientRequests implements FilterOwner {
         default:
           throw new EnvelopeError(
             `the type ${JSON.stringify(type)} is reserved: a client sends __subscribe, __unsubscribe, __ping, ` +
-              "__identify, __history, __enter, __exit, __work, __leave, answers to jobs, and events",
+              "__authenticate, __identify, __history, __enter, __exit, __work, __leave, answers to jobs, and events",
           );
       }
     } catch (error) {

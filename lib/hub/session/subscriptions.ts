@@ -13,6 +13,7 @@ import type { HubContext } from "../context.ts";
 import type { FanOut } from "../delivery/fan_out.ts";
 import { EnvelopeError } from "../protocol/envelope.ts";
 import type { SubscribeRequest } from "../protocol/subscribe_request.ts";
+import type { Revocation } from "./renewal.ts";
 import { Replay } from "./replay.ts";
 import { SessionReplays } from "./replays.ts";
 import type { ClientSession } from "./session.ts";
@@ -136,17 +137,24 @@ export class SessionSubscriptions {
     if (request.from !== undefined) this.#session.sendSubscribed(request, this.#fanOut.position);
   }
 
-  /** Finds a filter that the client has and may not subscribe to. */
-  *findForbiddenFilter(access: Access): SlicedTask<string | undefined> {
-    const { liveFilters } = this.#session;
+  /** Finds the filters that the client has and may not subscribe to. */
+  *findForbidden(access: Access): SlicedTask<Revocation[]> {
+    const forbidden = new Set<string>();
     // The filters of a replay can become live during this check, so they come first.
-    for (const filters of [this.#replays.filters, liveFilters]) {
+    for (const filters of [this.#replays.filters, this.#session.liveFilters]) {
       for (const filter of filters) {
-        if (!access.maySubscribe(filter)) return filter;
+        if (!access.maySubscribe(filter)) forbidden.add(filter);
         yield;
       }
     }
-    return undefined;
+    return Array.from(forbidden, (filter) => ({
+      refusal: `may not subscribe to ${JSON.stringify(filter)}`,
+      revoke: (reason) => {
+        this.#session.sendControl("__revoked", { code: "forbidden", reason, topic: filter });
+        this.#replays.cancel(filter);
+        this.#fanOut.unsubscribe(filter, this.#session);
+      },
+    }));
   }
 
   /**

@@ -27,7 +27,7 @@ import { LOG_OPTION, setLogFormat } from "../../output/log.ts";
 import { dropPermissionsExcept } from "../../sandbox/permissions.ts";
 import { probeHealth } from "../../sandbox/port_owner.ts";
 import { ACCESS_OPTIONS, parseServerBusOperand, prepareServer, runServer } from "../../sandbox/server.ts";
-import { reservePort } from "../../sandbox/server_files.ts";
+import { findTokenFlag, reservePort } from "../../sandbox/server_files.ts";
 import type { Listener } from "../../sandbox/server_worker.ts";
 import { forwardIrohClients, IROH_OPTIONS, parseIrohOptions } from "./iroh_clients.ts";
 
@@ -75,7 +75,7 @@ const options = {
     help: "set the permissions of unix:PATH (default: 600); MODE is as for chmod",
   },
   "9p-anonymous": {
-    help: "serve 9P on TCP in spite of --tokens or --jwks; every client that can connect there may do everything",
+    help: "serve 9P on TCP in spite of tokens; every client that can connect there may do everything",
   },
   "trust-proxy": {
     value: "ADDRESS",
@@ -183,7 +183,7 @@ export async function run(args: readonly string[]): Promise<number> {
 function parseOtherListeners(values: OptionValues<typeof options>): Listener[] {
   const listeners = values["9p"].map((text): Listener => ({ protocol: "9P", ...parseListen("--9p", text) }));
   const tcpListener = listeners.find(({ transport }) => transport === "tcp");
-  const authFlag = (["tokens", "jwks"] as const).find((name) => values[name] !== undefined);
+  const authFlag = findTokenFlag(values);
   if (tcpListener !== undefined && authFlag !== undefined && !values["9p-anonymous"]) {
     throw new UsageError(
       `cannot serve 9P at ${
