@@ -4,6 +4,7 @@
  */
 import assert from "node:assert/strict";
 import type { Bus, Published, SubscribeOptions } from "../bus/bus.ts";
+import { readHistoryPage } from "../server/history.ts";
 import { type Backend, testOn } from "./backend.ts";
 import { REJECT_ON_LOSS, take, takeTexts } from "./support/reading.ts";
 
@@ -134,6 +135,16 @@ const CASES: Readonly<Record<string, Case>> = {
     const [, , , fourth] = await publishHistory(bus, topic);
     using _ = setClockBack(300);
     assert.equal(await readAllTexts(bus, `${topic}.*`, { from: { last: 2 }, until: { before: fourth.time } }), "2 3");
+  },
+  "the page before each event, also before one of another topic": async (bus, topic) => {
+    const ids = (await publishHistory(bus, topic)).map(({ id }) => id);
+    const query = { filters: [`${topic}.red`], limit: 2, mayReceive: () => true, signal: new AbortController().signal };
+    const pages = [];
+    for (const before of [...ids, undefined]) {
+      const { events, hasMore } = await readHistoryPage(bus, { ...query, before });
+      pages.push((hasMore ? "more " : "") + events.map(({ id }) => ids.indexOf(id) + 1).join(" "));
+    }
+    assert.deepEqual(pages, ["", "1", "1", "1", "1 4", "more 4 5"]);
   },
   "from the start, until a time to come": createBoundedCase(
     { from: () => "start", events: "1 2 3 4 5" },

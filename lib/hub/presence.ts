@@ -4,11 +4,12 @@
  * @module
  */
 import type { SlicedTask, SlicedTaskRunner } from "../async/event_loop.ts";
+import type { Access } from "../auth/access.ts";
+import type { ErrorCode } from "../errors/error_code.ts";
 import type { Timer } from "../time/clock.ts";
 import { createControlFrame, type Frame } from "./delivery/frames.ts";
 import { EnvelopeError } from "./protocol/envelope.ts";
 import { type PresenceMember, subtractMembers } from "./protocol/presence.ts";
-import type { ClientSession } from "./session/session.ts";
 
 /**
  * Milliseconds for which changes are coalesced. Otherwise N clients that reconnect would cost N² messages, and a client
@@ -16,11 +17,20 @@ import type { ClientSession } from "./session/session.ts";
  */
 const REPORT_DELAY_MS = 50;
 
+/** The part of a client's session that presence uses. */
+interface PresenceSession {
+  readonly id: number;
+  readonly name: string | undefined;
+  readonly access: Access | undefined;
+  sendFrame(frame: Frame): void;
+  sendError(code: ErrorCode, reason: string, topic: string, ref: unknown, refused: boolean): void;
+}
+
 /** A topic that clients have entered. */
 interface Room {
   readonly topic: string;
   /** The clients, each with the kind of report that it needs next. */
-  readonly sessions: Map<ClientSession, "members" | "changes">;
+  readonly sessions: Map<PresenceSession, "members" | "changes">;
   /** The members at the last report. */
   members: readonly PresenceMember[];
 }
@@ -30,7 +40,7 @@ export class Presence {
   readonly #longTasks: SlicedTaskRunner;
   readonly #rooms = new Map<string, Room>();
   /** The topics of each client, with the `ref` of its `__enter`. */
-  readonly #topicsBySession = new WeakMap<ClientSession, Map<string, unknown>>();
+  readonly #topicsBySession = new WeakMap<PresenceSession, Map<string, unknown>>();
   readonly #changedRooms = new Set<Room>();
   #reportTimer: Timer | undefined;
 
@@ -40,7 +50,7 @@ export class Presence {
   }
 
   /** Counts the topics that a client has entered. */
-  countTopics(session: ClientSession): number {
+  countTopics(session: PresenceSession): number {
     return this.#topicsBySession.get(session)?.size ?? 0;
   }
 
@@ -49,7 +59,7 @@ export class Presence {
    *
    * @throws {EnvelopeError} If it may not subscribe to the topic.
    */
-  enter(session: ClientSession, topic: string, ref: unknown): void {
+  enter(session: PresenceSession, topic: string, ref: unknown): void {
     const refusal = findRefusal(session, topic);
     if (refusal !== undefined) throw new EnvelopeError(refusal, { code: "forbidden" });
     const room: Room = this.#rooms.get(topic) ?? { topic, sessions: new Map(), members: [] };
@@ -60,7 +70,7 @@ export class Presence {
   }
 
   /** Removes a client from a topic, if it has entered it. */
-  exit(session: ClientSession, topic: string): void {
+  exit(session: PresenceSession, topic: string): void {
     const room = this.#rooms.get(topic);
     if (!room?.sessions.delete(session)) return;
     this.#topicsBySession.get(session)?.delete(topic);
@@ -69,12 +79,12 @@ export class Presence {
   }
 
   /** Removes a client from all its topics. */
-  exitAll(session: ClientSession): void {
+  exitAll(session: PresenceSession): void {
     for (const topic of this.#topicsBySession.get(session)?.keys() ?? []) this.exit(session, topic);
   }
 
   /** Applies the new permissions and the new name of a client, before it receives another report. */
-  recheckAccess(session: ClientSession): void {
+  recheckAccess(session: PresenceSession): void {
     for (const [topic, ref] of this.#topicsBySession.get(session) ?? []) {
       this.#scheduleReport(topic);
       const refusal = findRefusal(session, topic);
@@ -126,11 +136,11 @@ function sendReports(room: Room): void {
   }
 }
 
-function toMember({ id, name }: ClientSession): PresenceMember {
+function toMember({ id, name }: PresenceSession): PresenceMember {
   return name === undefined ? { id: `connection:${id}`, name: "" } : { id: `user:${name}`, name };
 }
 
-function findRefusal({ access }: ClientSession, topic: string): string | undefined {
+function findRefusal({ access }: PresenceSession, topic: string): string | undefined {
   if (access === undefined || access.maySubscribe(topic)) return undefined;
   const { name = "this connection" } = access;
   return `${name} may not enter ${JSON.stringify(topic)}: this needs the permission to subscribe to it`;

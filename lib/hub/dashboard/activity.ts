@@ -91,10 +91,13 @@ export class Activity {
     this.#isReading = true;
     let count = 0;
     let before: string | undefined;
+    // The events are those that arrived last. A late one among them does not make the counts since its date complete.
+    let firstTime: string | undefined;
     try {
       await read({ filters: [">"], from: { last } }, (event) => {
         this.add(event);
         count++;
+        firstTime ??= event.time;
         if (before === undefined || event.time < before) before = event.time;
         return true;
       }, signal);
@@ -106,7 +109,7 @@ export class Activity {
     if (signal.aborted) return;
     this.storedLimit = isComplete ? undefined : count;
     if (isComplete) this.#completeSince = -Infinity;
-    else if (before !== undefined) this.#completeSince = parseEpochMs(before);
+    else if (firstTime !== undefined) this.#completeSince = parseEpochMs(firstTime);
   }
 
   /**
