@@ -85,7 +85,7 @@ export function createApp<Socket>(options: AppOptions): App<Socket> {
 }
 
 /** A method that a route can take. `GET` includes `HEAD`. */
-type Method = "GET" | "POST" | "DELETE";
+export type Method = "GET" | "POST" | "DELETE";
 
 /**
  * Adds a route, which answers other methods with 405.

@@ -107,7 +107,8 @@ const RATE: Syntax<Rate> = {
 /** The name and the syntax of a field for each member of an object. */
 type FieldTable<Values> = { readonly [Key in keyof Values]: readonly [name: string, syntax: Syntax<Values[Key]>] };
 
-const OPTION_FIELDS: FieldTable<Required<Omit<WorkOptions, "signal">>> = {
+/** The options of a worker. */
+export const OPTION_FIELDS: FieldTable<Required<Omit<WorkOptions, "signal">>> = {
   from: ["from", createEnumSyntax("start", "now")],
   retries: ["retries", createIntegerSyntax(0)],
   backoffMs: ["backoff", BACKOFF],
@@ -122,7 +123,8 @@ const OPTION_FIELDS: FieldTable<Required<Omit<WorkOptions, "signal">>> = {
   history: ["history", createIntegerSyntax(0)],
 };
 
-const ACTION_FIELDS: FieldTable<
+/** The arguments of the actions on a job. */
+export const ACTION_FIELDS: FieldTable<
   { delayMs: number; reason: string; text: string; skipped: number; leaseMs: number; secret: string }
 > = {
   delayMs: ["delay", DURATION],
@@ -148,15 +150,6 @@ export function parseWorkOptions(fields: Fields): WorkOptions {
 /** Formats the options of a worker as fields. */
 export function formatWorkOptions(options: WorkOptions): Record<string, string> {
   return formatFields(options, OPTION_FIELDS);
-}
-
-/**
- * Parses the time of a lease, in milliseconds.
- *
- * @throws {Error} The interface's error, if it is invalid.
- */
-export function parseLeaseTime(fields: Fields): number | undefined {
-  return parseField(fields, ...ACTION_FIELDS.leaseMs);
 }
 
 /**

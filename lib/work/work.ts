@@ -323,7 +323,7 @@ export async function listGroupNames(groups: WorkGroups): Promise<readonly strin
 }
 
 /** Names that every backend takes: as a file, in a URL and as a consumer of NATS. */
-const GROUP_NAME = /^[A-Za-z0-9_-]{1,64}$/;
+export const GROUP_NAME = /^[A-Za-z0-9_-]{1,64}$/;
 
 /** Whether a text can be the name of a group. */
 export function isGroupName(text: string): boolean {

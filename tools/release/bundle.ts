@@ -33,8 +33,13 @@ const PUB_MODULE = join(root, "lib/cli/commands/pub/mod.ts");
 /** The package with the native library of Iroh, 20 MB. The executable loads that from a file beside itself. */
 const NATIVE_PACKAGE = "npm:@number0/iroh";
 
-/** Optional packages that Ollie does not use: two helpers of `ws`, two of the Redis client, and one of `debug`. */
-const OPTIONAL_PACKAGES = ["bufferutil", "utf-8-validate", "@node-rs/xxhash", "@opentelemetry/api", "supports-color"];
+/** Optional packages that Ollie does not use. */
+const OPTIONAL_PACKAGES = [
+  // Two helpers of `ws`, two of the Redis client, and one of `debug`.
+  ...["bufferutil", "utf-8-validate", "@node-rs/xxhash", "@opentelemetry/api", "supports-color"],
+  // The converters that `hono-openapi` would load. The hub passes its own.
+  ...["@valibot/to-json-schema", "effect", "sury", "zod/v4/core", "zod-openapi", "zod-to-json-schema"],
+];
 
 /**
  * Writes the bundle.

@@ -9,7 +9,7 @@ import type { SubscribeOptions } from "../bus.ts";
 import type { StartPosition } from "../position/position.ts";
 
 /** The options that say where a subscription begins. A request has one of them at most. */
-export const START_OPTIONS = ["after", "replay", "since"] as const;
+const START_OPTIONS = ["after", "replay", "since"] as const;
 
 const TIME_HINT = "a length of time such as 10m, or a time";
 

@@ -18,9 +18,8 @@ import { detectContentType } from "../../http/event_message.ts";
 import { decodePercentEscapes } from "../../network/address.ts";
 import { HttpError } from "../../network/http_error.ts";
 import { errorMessage, tryOrUndefined } from "../../runtime/errors.ts";
-
-/** The media type of one CloudEvent as JSON. */
-export const CLOUD_EVENT_TYPE = "application/cloudevents+json";
+import { REQUIRED_ATTRIBUTES } from "../api/events.ts";
+import { getDotPath, safeParse } from "../api/valibot.ts";
 
 const strictUtf8 = new TextDecoder("utf-8", { fatal: true });
 
@@ -31,9 +30,6 @@ export interface CloudEventParts {
   /** Its attributes. */
   readonly headers: EventHeaders;
 }
-
-/** The attributes that a CloudEvent must have. */
-const REQUIRED_ATTRIBUTES = ["id", "source", "type"];
 
 /** The members that are not attributes with a header `ce-NAME`. */
 const DATA_MEMBERS = ["data", "data_base64", "datacontenttype"];
@@ -55,9 +51,11 @@ export function parseCloudEvent(body: Uint8Array): CloudEventParts {
   }
   const members = decoded as Readonly<Record<string, unknown>>;
   const { data, data_base64, datacontenttype } = members;
-  if (members.specversion !== "1.0") throw invalidCloudEventError('"specversion" must be "1.0"');
-  const missing = REQUIRED_ATTRIBUTES.find((name) => typeof members[name] !== "string" || members[name] === "");
-  if (missing !== undefined) throw invalidCloudEventError(`${JSON.stringify(missing)} must be a text`);
+  const [issue] = safeParse(REQUIRED_ATTRIBUTES, members, { abortEarly: true }).issues ?? [];
+  if (issue !== undefined) {
+    const name = getDotPath(issue);
+    throw invalidCloudEventError(`"${name}" must be ${name === "specversion" ? '"1.0"' : "a text"}`);
+  }
   const headers: Record<string, string> = {};
   let characters = 0;
   // Not `Object.entries`, since the list of a million members would take longer than to parse them.

@@ -4,7 +4,9 @@
  *
  * @module
  */
-import { addRoute, type App, createSizedResponse } from "../../http/app.ts";
+import { createSizedResponse } from "../../http/app.ts";
+import { GET_FILE } from "../api/hub.ts";
+import type { Router } from "./router.ts";
 import FILES from "../dashboard/served.json" with { type: "json" };
 
 /** Content types by file name extension. */
@@ -32,21 +34,19 @@ const CONTENT_SECURITY_POLICY = [
 /**
  * Adds the routes of the files.
  *
- * @param app the hub's routes
+ * @param router the hub's routes
  * @param hasDashboard whether to add others than `/spoke.js`
  */
-export function addStaticRoutes<Socket>(app: App<Socket>, hasDashboard: boolean): void {
-  addRoute(app, "/spoke.js", { GET: () => serveFile("spoke.js") });
+export function addStaticRoutes(router: Router, hasDashboard: boolean): void {
+  router.addUnauthenticated(GET_FILE["spoke.js"], () => serveFile("spoke.js"));
   if (!hasDashboard) return;
-  addRoute(app, "/", {
-    GET(context) {
-      // The page names its files relative to itself, so a prefix must end with a slash.
-      const { pathname, search } = new URL(context.req.url);
-      return pathname.endsWith("/") ? serveFile("index.html") : context.redirect(`${pathname}/${search}`, 308);
-    },
+  router.addUnauthenticated(GET_FILE["index.html"], (context) => {
+    // The page names its files relative to itself, so a prefix must end with a slash.
+    const { pathname, search } = new URL(context.req.url);
+    return pathname.endsWith("/") ? serveFile("index.html") : context.redirect(`${pathname}/${search}`, 308);
   });
   for (const name of ["icon.svg", "page.css", "page.js"] as const) {
-    addRoute(app, `/page/${name}`, { GET: () => serveFile(name) });
+    router.addUnauthenticated(GET_FILE[name], () => serveFile(name));
   }
 }
 

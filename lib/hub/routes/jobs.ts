@@ -9,58 +9,28 @@
 import { isTimeSliceOver, yieldToEventLoop } from "../../async/event_loop.ts";
 import type { Access } from "../../auth/access.ts";
 import { concatBytes } from "../../encoding/bytes.ts";
-import { encodeEventJson, encodeTerminalSafeJson } from "../../event/json.ts";
+import { encodeEventJson, encodeTerminalSafeJson, type PayloadEncoding } from "../../event/json.ts";
 import { sanitizeTopic } from "../../event/topic.ts";
 import { createUncachedResponse } from "../../http/app.ts";
-import { encodeHeader, restorePlusSigns } from "../../http/event_message.ts";
+import { encodeHeader } from "../../http/event_message.ts";
 import { HttpError } from "../../network/http_error.ts";
 import { errorMessage } from "../../runtime/errors.ts";
 import { findJoinRefusal, JobSession, mayUseLease } from "../../server/job_session.ts";
-import {
-  createIntegerSyntax,
-  type Fields,
-  OPTION_NAMES,
-  parseField,
-  parseJobAction,
-  parseLeaseTime,
-  parseWorkOptions,
-} from "../../work/fields.ts";
 import { isAnswer, type Job, type JobLease, type LeaseAction } from "../../work/job.ts";
 import type { WorkRequest } from "../../work/work.ts";
+import type { Input } from "../api/operation.ts";
+import type { TAKE_JOB } from "../api/work.ts";
 import { formatLeaseToken, parseLeaseToken } from "../protocol/lease_token.ts";
 import { getCloudEventSource } from "./cloud_event.ts";
 import { createEventResponse } from "./last_event.ts";
-import { MAX_WAIT_SECONDS, negotiateFormat, parseQuery, type RequestContext } from "./stream.ts";
-
-/** Default time for which a client waits for a job, in seconds, and the times that it can ask for. */
-const DEFAULT_WAIT_SECONDS = 30;
-const WAIT_FIELD = {
-  ...createIntegerSyntax(1, MAX_WAIT_SECONDS),
-  expected: `a number of seconds from 1 to ${MAX_WAIT_SECONDS}`,
-};
-
-/** Default time for which a client has a job, in milliseconds. */
-const DEFAULT_LEASE_MS = 60_000;
+import { negotiateFormat, type RequestContext } from "./stream.ts";
 
 /** Maximum number of leases that the hub watches for revoked tokens. */
 const MAX_WATCHED_LEASES = 65_536;
 
-/** The parameters of each action. The body is the text of `log`, and the reason of an answer. */
-const ACTION_PARAMETERS: Readonly<Record<LeaseAction["type"], readonly string[]>> = {
-  done: [],
-  retry: ["delay"],
-  fail: [],
-  release: ["delay"],
-  extend: ["lease"],
-  log: ["skipped"],
-};
-
 /** A request for a path of a group, from a client that may work in that group. */
 export interface GroupRequest extends RequestContext {
-  readonly request: Request;
   readonly group: string;
-  /** The lease in the path, if it has one. */
-  readonly token: string;
 }
 
 /** Watches the permissions of a lease's client until the lease expires. */
@@ -87,18 +57,14 @@ export class HttpJobs {
    * Waits for a job, and leases it to the client.
    *
    * @returns the job; a response without content if there was none in time
-   * @throws {HttpError} If a parameter is invalid.
+   * @throws {HttpError} If the hub has too many leases.
    * @throws {BusError} If the client may not join the group, or the group refuses the worker.
    */
-  async take(context: GroupRequest): Promise<Response> {
+  async take(context: GroupRequest, { query }: Input<typeof TAKE_JOB>): Promise<Response> {
     const { request, group, address, bus, responses } = context;
-    const parameters = parseQuery(request, ["filter", ...OPTION_NAMES, "wait", "lease", "format"], "filter");
-    const fields = toFields(Object.fromEntries(parameters));
-    const filters = parameters.has("filter") ? parameters.getAll("filter").map(restorePlusSigns) : undefined;
-    const workRequest = { group, filters, options: parseWorkOptions(fields) };
-    const waitMs = 1000 * (parseField(fields, "wait", WAIT_FIELD) ?? DEFAULT_WAIT_SECONDS);
-    const leaseMs = parseLeaseTime(fields) ?? DEFAULT_LEASE_MS;
-    const format = negotiateFormat(request, parameters);
+    const { filter: filters, wait, lease: leaseMs, format: _, payload: encoding, backoff, grace, ...options } = query;
+    const workRequest = { group, filters, options: { ...options, backoffMs: backoff, graceMs: grace } };
+    const format = negotiateFormat(request, query);
     if (this.#leaseWatches.size >= MAX_WATCHED_LEASES) {
       throw new HttpError(503, "the hub keeps too many jobs of HTTP clients; retry later", { "retry-after": "5" });
     }
@@ -117,7 +83,7 @@ export class HttpJobs {
       const mayRead = (changed: Access) => findJoinRefusal(changed, workRequest) === undefined;
       const reader = { request, access, address, kind: "worker", filters: filters ?? [], group, mayRead } as const;
       const secret = crypto.randomUUID();
-      const job = await responses.waitForEvent(reader, waitMs, async (signal) => {
+      const job = await responses.waitForEvent(reader, wait * 1000, async (signal) => {
         const taken = await session.take(signal);
         const outcome = taken && await session.settle(taken.name, { type: "lease", secret, leaseMs });
         return outcome === "ok" ? taken?.job : undefined;
@@ -129,7 +95,7 @@ export class HttpJobs {
       if (isTimeSliceOver()) await yieldToEventLoop();
       const token = formatLeaseToken(lease);
       return format === "ndjson"
-        ? formatJobLine(job, token)
+        ? formatJobLine(job, token, encoding)
         : addJobHeaders(createEventResponse(job, source), job, token);
     } finally {
       await session.close().catch((error) => this.#logFailure(group, error));
@@ -140,14 +106,11 @@ export class HttpJobs {
   /**
    * Performs an action on a leased job.
    *
-   * @param body the output, or the reason of an answer
-   * @throws {HttpError} If a parameter is invalid, or the client does not have the job or should stop it.
+   * @param token of the lease
+   * @throws {HttpError} If the client does not have the job or should stop it.
    * @throws {BusError} If the group could not record the action.
    */
-  async settle(context: GroupRequest, type: LeaseAction["type"], body: string): Promise<Response> {
-    const { request, group, token, bus, getCurrentAccess } = context;
-    const parameters = Object.fromEntries(parseQuery(request, ACTION_PARAMETERS[type]));
-    const action = parseJobAction(type, toFields({ ...parameters, text: body, reason: body.trimEnd() || undefined }));
+  async settle({ group, bus, getCurrentAccess }: GroupRequest, token: string, action: LeaseAction): Promise<Response> {
     const lease = parseLeaseToken(token);
     const access = await getCurrentAccess();
     // A client that may not read the job's event must not discover that the job exists.
@@ -198,10 +161,6 @@ export class HttpJobs {
   }
 }
 
-function toFields(parameters: Readonly<Record<string, string | undefined>>): Fields {
-  return { get: (name) => parameters[name], refuse: (name, problem) => new HttpError(400, `${name}= ${problem}`) };
-}
-
 function jobNotFoundError(): HttpError {
   return new HttpError(404, "there is no such job: it has been answered, or its time was up and another worker has it");
 }
@@ -215,7 +174,10 @@ function addJobHeaders(response: Response, { topic, attempt }: Job, token: strin
 }
 
 /** Formats a job as an event on a line, with its token and its attempt. */
-function formatJobLine(job: Job, token: string): Response {
+function formatJobLine(job: Job, token: string, encoding: PayloadEncoding): Response {
   const members = encodeTerminalSafeJson(`,"attempt":${job.attempt},"job":"${token}"}\n`);
-  return createUncachedResponse(concatBytes([encodeEventJson(job).subarray(0, -1), members]), "application/x-ndjson");
+  return createUncachedResponse(
+    concatBytes([encodeEventJson(job, encoding).subarray(0, -1), members]),
+    "application/x-ndjson",
+  );
 }

@@ -13,13 +13,14 @@ import { REJECT_ON_LOSS } from "../../bus/subscription/subscription.ts";
 import { BusError } from "../../errors/bus_error.ts";
 import { formatPublicError } from "../../errors/public_error.ts";
 import { type BusEvent, type EventKey, isNewer } from "../../event/event.ts";
-import { checkTopic } from "../../event/topic.ts";
 import { createSizedResponse } from "../../http/app.ts";
 import { detectContentType, toResponseHeaders } from "../../http/event_message.ts";
 import { HttpError } from "../../network/http_error.ts";
 import { parseEpochMs } from "../../time/clock.ts";
-import { CLOUD_EVENT_TYPE, encodeCloudEvent, getCloudEventSource } from "./cloud_event.ts";
-import { MAX_WAIT_SECONDS, negotiateFormat, parseQuery, type RequestContext } from "./stream.ts";
+import { CLOUD_EVENT_TYPE, type GET_LAST_EVENT, MAX_WAIT_SECONDS } from "../api/events.ts";
+import type { Input } from "../api/operation.ts";
+import { encodeCloudEvent, getCloudEventSource } from "./cloud_event.ts";
+import { negotiateFormat, type RequestContext } from "./stream.ts";
 
 /**
  * The types that a payload must not have in a browser. The dashboard may load scripts from its own origin, and an event
@@ -37,22 +38,16 @@ export const PAYLOAD_SECURITY_HEADERS = {
 /**
  * Responds to a request for the last event of a topic.
  *
- * @param request a `GET`, with `If-None-Match` and `Prefer: wait=SECONDS` if the client waits for the next event
- * @param topic of the event
- * @param context the hub and the client
  * @throws {HttpError} If there is no event, it cannot be read, or the client may not read it.
- * @throws {TopicError} If the topic breaks a rule.
  */
 export async function serveLastEvent(
-  request: Request,
-  topic: string,
-  { address, bus, access: initialAccess, getCurrentAccess, responses }: RequestContext,
+  { request, address, bus, access: initialAccess, getCurrentAccess, responses }: RequestContext,
+  { params: { topic }, query, headers }: Input<typeof GET_LAST_EVENT>,
 ): Promise<Response> {
-  checkTopic(topic);
   checkMaySubscribe(initialAccess, topic);
-  const asCloudEvent = negotiateFormat(request, parseQuery(request, ["format"])) === "cloudevents";
-  const ifNoneMatch = request.headers.get("if-none-match");
-  const waitMs = parsePreferWait(request.headers);
+  const asCloudEvent = negotiateFormat(request, query) === "cloudevents";
+  const ifNoneMatch = headers["If-None-Match"];
+  const waitMs = parsePreferWait(headers.Prefer);
   const stored = await findLastEvent(bus, topic);
   // The permissions may have changed meanwhile.
   const access = await getCurrentAccess();
@@ -166,14 +161,14 @@ function encodeEtag(id: string): string {
 }
 
 /** Whether an `If-None-Match` names the event. */
-function matchesEtag({ id }: EventKey, ifNoneMatch: string | null): boolean {
-  if (ifNoneMatch === null) return false;
+function matchesEtag({ id }: EventKey, ifNoneMatch: string | undefined): boolean {
+  if (ifNoneMatch === undefined) return false;
   return ifNoneMatch.trim() === "*" ||
     Array.from(ifNoneMatch.matchAll(/"([^"]*)"/g), ([, tag]) => tag).includes(encodeEtag(id));
 }
 
 /** Reads how long the client prefers to wait, in milliseconds: RFC 7240. */
-function parsePreferWait(headers: Headers): number {
-  const [, seconds = "0"] = /(?:^|[,;\s])wait\s*=\s*"?(\d+)/i.exec(headers.get("prefer") ?? "") ?? [];
+function parsePreferWait(prefer = ""): number {
+  const [, seconds = "0"] = /(?:^|[,;\s])wait\s*=\s*"?(\d+)/i.exec(prefer) ?? [];
   return Math.min(Number(seconds), MAX_WAIT_SECONDS) * 1000;
 }

@@ -19,9 +19,7 @@ export async function listDelayed(context: RequestContext): Promise<string> {
  *
  * @throws {HttpError} If the client sees no event with this id, or may not cancel it.
  */
-export async function cancelDelayed(request: Request, context: RequestContext): Promise<Response> {
-  const id = new URL(request.url).searchParams.get("id");
-  if (id === null) throw new HttpError(400, "the event to cancel is missing; write /later?id=ID");
+export async function cancelDelayed(context: RequestContext, id: string): Promise<Response> {
   const notFoundError = new HttpError(
     404,
     `cannot cancel ${JSON.stringify(id)}: it is not a delayed event; see GET /later`,

@@ -10,15 +10,16 @@ import { readHeaderToken, readUrlToken } from "../../auth/credentials.ts";
 import { readDeliveryId, verifyWebhook, type WebhookScheme } from "../../auth/webhook_signature.ts";
 import type { PublishOptions } from "../../bus/bus.ts";
 import type { Capabilities } from "../../bus/capabilities.ts";
-import { isDeduplicationId, limitDeduplication, MAX_DEDUPLICATION_CHARACTERS } from "../../bus/publish/options.ts";
-import { loadCronSchedule, type Recurrence, resolveRecurrence } from "../../bus/publish/recurrence.ts";
+import { limitDeduplication } from "../../bus/publish/options.ts";
+import { loadCronSchedule, resolveRecurrence } from "../../bus/publish/recurrence.ts";
 import type { EventHeaders } from "../../event/event.ts";
 import { normalizeHeaders } from "../../event/headers.ts";
 import { checkTopic, TopicError } from "../../event/topic.ts";
-import { type BodyLimits, readBody, restorePlusSigns, toEventHeaders } from "../../http/event_message.ts";
+import { type BodyLimits, readBody, toEventHeaders } from "../../http/event_message.ts";
 import { HttpError } from "../../network/http_error.ts";
-import { parseDue } from "../../time/parse.ts";
-import { CLOUD_EVENT_TYPE, type CloudEventParts, decodeAttribute, parseCloudEvent } from "./cloud_event.ts";
+import { CLOUD_EVENT_TYPE, type PUBLISH } from "../api/events.ts";
+import type { Input } from "../api/operation.ts";
+import { type CloudEventParts, decodeAttribute, parseCloudEvent } from "./cloud_event.ts";
 import { extractWebhookHeaders, hasWebhookHeader } from "./webhook_headers.ts";
 
 /** An event that is to be published. */
@@ -29,6 +30,9 @@ export interface PublishRequest {
   /** The permissions of the client, which allow the event. */
   readonly access: Access | undefined;
 }
+
+/** The parameters of a request. Without a topic in the path, the type of the CloudEvent is the topic. */
+export type PublishInput = Omit<Input<typeof PUBLISH>, "params"> & { readonly params?: { readonly topic: string } };
 
 /** Options of {@linkcode readPublishRequest}. */
 export interface ReadPublishOptions extends BodyLimits {
@@ -45,25 +49,21 @@ const MAX_DELIVERY_ID_LENGTH = 256;
  * Reads a request.
  *
  * @param request a `POST`
- * @param topic in the path; if it is `undefined`, the type of the CloudEvent is the topic
+ * @param parseInput validates its parameters
  * @param options limits, and the permissions of the client
  * @throws {HttpError} If the event cannot be published, or its body does not arrive.
  * @throws {TopicError} If the topic in the path breaks a rule.
  */
 export async function readPublishRequest(
   request: Request,
-  topic: string | undefined,
+  parseInput: () => PublishInput,
   options: ReadPublishOptions,
 ): Promise<PublishRequest> {
   const initialAccess = await options.getCurrentAccess();
-  if (topic !== undefined) {
-    checkTopic(topic);
-    // Refuse at once a topic that no signature would allow.
-    checkMayPublish(initialAccess, topic, true);
-  }
+  const { params, query: { due, cron, tz }, headers: { "Idempotency-Key": idempotencyKey } } = parseInput();
+  // Refuse at once a topic that no signature would allow.
+  if (params !== undefined) checkMayPublish(initialAccess, params.topic, true);
   const isStructured = isCloudEvent(request.headers.get("content-type") ?? "");
-  const idempotencyKey = parseIdempotencyKey(request.headers);
-  const due = parseDueParameter(new URL(request.url));
   let verifiedScheme: WebhookScheme | undefined;
   const body = await readBody(request, options, async (sent) => {
     const access = await options.getCurrentAccess();
@@ -79,14 +79,15 @@ export async function readPublishRequest(
   const { payload, headers } = isStructured
     ? mergeCloudEventHeaders(sent, parseCloudEvent(body))
     : { payload: body, headers: sent };
-  const resolvedTopic = topic ?? parseCloudEventTopic(headers["ce-type"]);
+  const resolvedTopic = params?.topic ?? parseCloudEventTopic(headers["ce-type"]);
   const access = await options.getCurrentAccess();
   checkMayPublish(access, resolvedTopic, verifiedScheme !== undefined);
   const deliveryId = isWebhook ? readDeliveryId(request.headers, verifiedScheme) : undefined;
   const deduplication = deliveryId === undefined
     ? { deduplicationId: idempotencyKey }
     : toDeduplicationOptions(resolvedTopic, deliveryId, due);
-  const recurrence = await parseRecurrenceParameters(new URL(request.url), resolvedTopic, due);
+  const recurrence = resolveRecurrence(resolvedTopic, { cron, timeZone: tz, due });
+  if (recurrence !== undefined) await loadCronSchedule(resolvedTopic, recurrence);
   if (recurrence !== undefined && (deliveryId ?? verifiedScheme) !== undefined) {
     throw new HttpError(400, "cannot repeat a webhook: each delivery is published once; remove cron=");
   }
@@ -115,38 +116,6 @@ function isCloudEvent(contentType: string): boolean {
   if (type === CLOUD_EVENT_TYPE) return true;
   if (!type.startsWith("application/cloudevents")) return false;
   throw new HttpError(415, `this hub does not read ${type}; send one event as ${CLOUD_EVENT_TYPE}`);
-}
-
-function parseIdempotencyKey(headers: Headers): string | undefined {
-  const key = headers.get("idempotency-key") ?? undefined;
-  if (key === undefined || isDeduplicationId(key)) return key;
-  throw new HttpError(
-    400,
-    `the Idempotency-Key takes 1 to ${MAX_DEDUPLICATION_CHARACTERS} characters; send a text that no other event has`,
-  );
-}
-
-/** Reads the parameter `due`. */
-function parseDueParameter({ searchParams }: URL): string | undefined {
-  const text = searchParams.get("due");
-  if (text === null) return undefined;
-  const due = parseDue(restorePlusSigns(text));
-  if (due !== undefined) return due;
-  throw new HttpError(400, `due= takes a time, or a length of time such as 10m, not ${JSON.stringify(text)}`);
-}
-
-/** Reads the parameters `cron` and `tz`. */
-async function parseRecurrenceParameters(
-  { searchParams }: URL,
-  topic: string,
-  due?: string,
-): Promise<Recurrence | undefined> {
-  const cron = searchParams.get("cron") ?? undefined;
-  // A zone such as Etc/GMT+5 has a plus, and none has a space.
-  const timeZone = searchParams.get("tz")?.replace(" ", "+");
-  const recurrence = resolveRecurrence(topic, { cron, timeZone, due });
-  if (recurrence !== undefined) await loadCronSchedule(topic, recurrence);
-  return recurrence;
 }
 
 /**

@@ -22,7 +22,7 @@ import { formatPortableJson } from "../../encoding/json.ts";
 import { BusError, RefusedEventError } from "../../errors/bus_error.ts";
 import { formatPublicError } from "../../errors/public_error.ts";
 import { ActiveResponses } from "../../http/active_responses.ts";
-import { addRoute, type App, type AppContext, createApp, createUncachedResponse } from "../../http/app.ts";
+import { type App, createApp, createUncachedResponse } from "../../http/app.ts";
 import type { BodyLimits } from "../../http/event_message.ts";
 import { checkHandshake, type Handler, isWebSocketUpgrade } from "../../http/transports/transport.ts";
 import { AddressRange, isLoopback } from "../../network/address.ts";
@@ -30,6 +30,30 @@ import { HttpError } from "../../network/http_error.ts";
 import { MemoryBudget } from "../../runtime/memory_budget.ts";
 import { VERSION } from "../../runtime/version.ts";
 import { formatEpochMs } from "../../time/clock.ts";
+import {
+  CANCEL_DELAYED,
+  GET_HISTORY,
+  GET_LAST_EVENT,
+  LIST_DELAYED,
+  PUBLISH,
+  PUBLISH_EVENTS,
+  type RECEIPT,
+  SUBSCRIBE,
+  SUBSCRIBE_MANY,
+} from "../api/events.ts";
+import {
+  type ACCESS,
+  CHECK_HEALTH,
+  CHECK_READINESS,
+  type CONNECTION,
+  GET_ACCESS,
+  GET_METRICS,
+  LIST_CONNECTIONS,
+  LOG_IN,
+  LOG_OUT,
+} from "../api/hub.ts";
+import type { Output } from "../api/schemas.ts";
+import { JOB_ACTIONS } from "../api/work.ts";
 import { Hub } from "../hub.ts";
 import { type AddConnectionOptions, type HubHandlerOptions, MAX_CONNECTIONS } from "../options.ts";
 import { BATCH_PROTOCOL, PLAIN_PROTOCOL } from "../protocol/subprotocols.ts";
@@ -40,7 +64,8 @@ import { serveHistory } from "./history.ts";
 import { serveLastEvent } from "./last_event.ts";
 import { cancelDelayed, listDelayed } from "./later.ts";
 import { formatMetrics, GroupMetrics } from "./metrics.ts";
-import { type PublishRequest, readPublishRequest } from "./publish.ts";
+import { type PublishInput, type PublishRequest, readPublishRequest } from "./publish.ts";
+import { type Context, createJsonResponse, Router } from "./router.ts";
 import { type RequestContext, serveEventStream } from "./stream.ts";
 import { WorkRoutes } from "./work.ts";
 
@@ -59,8 +84,6 @@ const LARGE_EVENT_BYTES = 64 * 1024;
 const OPEN_TIMEOUT_MS = 5000;
 
 const OPEN = 1;
-
-type Context = AppContext<TextSocket>;
 
 /** A hub with its routes. */
 export class HubServer {
@@ -110,41 +133,30 @@ export class HubServer {
       return isWebSocketUpgrade(context.req.header("upgrade")) ? await this.#upgrade(context) : await next();
     });
     app.options("*", () => new Response(null, { status: 204, headers: { allow: "GET, POST, DELETE, OPTIONS" } }));
-    for (const pathSuffix of ["", "/:topic{.*}"]) {
-      addRoute(app, `/pub${pathSuffix}`, { POST: ({ req }) => this.#publish(req.raw, req.param("topic")) });
-      addRoute(app, `/sub${pathSuffix}`, {
-        GET: async (context) =>
-          serveEventStream(context.req.raw, context.req.param("topic"), await this.#createRequestContext(context)),
-      });
-    }
-    addRoute(app, "/last/:topic{.*}", {
-      GET: async (context) =>
-        serveLastEvent(context.req.raw, context.req.param("topic") ?? "", await this.#createRequestContext(context)),
-    });
-    addRoute(app, "/history/:topic{.*}", {
-      GET: async (context) =>
-        serveHistory(context.req.raw, context.req.param("topic") ?? "", await this.#createRequestContext(context)),
-    });
-    this.#workRoutes.addTo(app, (context) => this.#createRequestContext(context));
-    addRoute(app, "/later", {
-      GET: async (context) =>
-        createUncachedResponse(await listDelayed(await this.#createRequestContext(context)), "application/json"),
-      DELETE: async (context) => cancelDelayed(context.req.raw, await this.#createRequestContext(context)),
-    });
-    addRoute(app, "/healthz", { GET: () => createUncachedResponse("ok\n") });
-    addRoute(app, "/readyz", { GET: () => this.#reportReadiness() });
-    addRoute(app, "/metrics", { GET: ({ req }) => this.#serveMetrics(req.raw) });
-    addRoute(app, "/connections", { GET: (context) => this.#listConnections(context) });
-    addRoute(app, "/access", { GET: ({ req }) => this.#describeAccess(req.raw) });
-    addRoute(app, "/login", {
-      POST: ({ req }) => this.#login(req.raw),
-      DELETE: ({ req }) => createLoginResponse(req.raw, undefined),
-    });
-    addStaticRoutes(app, this.#options.dashboard ?? true);
+    const router = new Router((context) => this.#createRequestContext(context));
+    router.addUnauthenticated(PUBLISH_EVENTS, ({ req }, parseInput) => this.#publish(req.raw, parseInput));
+    router.addUnauthenticated(PUBLISH, ({ req }, parseInput) => this.#publish(req.raw, parseInput));
+    router.add(SUBSCRIBE_MANY, serveEventStream);
+    router.add(SUBSCRIBE, (context, input) => serveEventStream(context, input, input.params.filter));
+    router.add(GET_LAST_EVENT, serveLastEvent);
+    router.add(GET_HISTORY, serveHistory);
+    router.add(LIST_DELAYED, async (context) => createUncachedResponse(await listDelayed(context), "application/json"));
+    router.add(CANCEL_DELAYED, (context, { query }) => cancelDelayed(context, query.id));
+    this.#workRoutes.addTo(router);
+    router.addUnauthenticated(CHECK_HEALTH, () => createUncachedResponse("ok\n"));
+    router.addUnauthenticated(CHECK_READINESS, () => this.#reportReadiness());
+    router.add(GET_METRICS, (context) => this.#serveMetrics(context));
+    router.add(LIST_CONNECTIONS, (context) => this.#listConnections(context));
+    router.add(GET_ACCESS, (context) => this.#describeAccess(context));
+    router.addUnauthenticated(LOG_IN, ({ req }) => this.#login(req.raw));
+    router.addUnauthenticated(LOG_OUT, ({ req }) => createLoginResponse(req.raw, undefined));
+    addStaticRoutes(router, this.#options.dashboard ?? true);
+    router.mount(app);
     app.all("*", ({ req }) => {
-      const paths =
-        "/, /pub/TOPIC, /sub/FILTER, /last/TOPIC, /later, /work/GROUP, /connections, /healthz, /readyz and /metrics";
-      throw new HttpError(404, `there is no ${req.path} here: there are ${paths}`);
+      const hint = req.path.startsWith("/work/")
+        ? `a job is /work/GROUP/JOB, and its answers are ${JOB_ACTIONS.map(({ action }) => action).join(", ")}`
+        : "there are /, /pub/TOPIC, /sub/FILTER, /last/TOPIC, /work/GROUP and more; see /openapi.json";
+      throw new HttpError(404, `there is no ${req.path} here: ${hint}`);
     });
   }
 
@@ -202,8 +214,7 @@ export class HubServer {
     return createUncachedResponse("ok\n");
   }
 
-  async #serveMetrics(request: Request): Promise<Response> {
-    const access = await this.#access.authenticate(request);
+  async #serveMetrics({ access }: RequestContext): Promise<Response> {
     checkMayReadMetrics(access);
     const groups = await this.#groupMetrics.list((group) => access?.mayWork(group) ?? true);
     const stats = {
@@ -218,14 +229,14 @@ export class HubServer {
     );
   }
 
-  async #listConnections(context: Context): Promise<Response> {
-    const access = await this.#access.authenticate(context.req.raw);
+  async #listConnections({ access, address }: RequestContext): Promise<Response> {
     checkMayListConnections(access);
     // Without tokens, every client may list the others. But only a client on this machine gets their addresses.
-    const mayReadAddresses = access?.mayDoEverything ?? isLoopback(this.#getClientAddress(context) ?? "");
+    const mayReadAddresses = access?.mayDoEverything ?? isLoopback(address ?? "");
     const list = await this.#singleFlight.runShared(mayReadAddresses ? "with addresses" : "", async () => {
       const connections: string[] = [];
-      for (const connection of [...this.hub.connections, ...this.#responses.clients]) {
+      const clients: Output<typeof CONNECTION>[] = [...this.hub.connections, ...this.#responses.clients];
+      for (const connection of clients) {
         if (isTimeSliceOver()) await yieldToEventLoop();
         connections.push(formatPortableJson(mayReadAddresses ? connection : { ...connection, address: undefined }));
       }
@@ -235,18 +246,16 @@ export class HubServer {
   }
 
   /** Reports the client's permissions and the state of the hub, for the dashboard and `ollie doctor`. */
-  async #describeAccess(request: Request): Promise<Response> {
-    const access = await this.#access.authenticate(request);
+  #describeAccess({ access }: RequestContext): Response {
     const mayListConnections = access?.mayDoEverything ?? true;
-    const description = {
+    return createJsonResponse<typeof ACCESS>({
       name: access?.name,
       subscribe: access?.readable ?? [">"],
       clients: mayListConnections ? this.hub.stats.connections + this.#responses.clientCount : undefined,
       outage: this.hub.outage,
       version: VERSION,
       time: formatEpochMs(Date.now()),
-    };
-    return createUncachedResponse(`${formatPortableJson(description)}\n`, "application/json");
+    });
   }
 
   async #login(request: Request): Promise<Response> {
@@ -256,8 +265,8 @@ export class HubServer {
     return createLoginResponse(request, token);
   }
 
-  async #publish(request: Request, path: string | undefined): Promise<Response> {
-    const { topic, payload, options, access } = await this.#readPublish(request, path);
+  async #publish(request: Request, parseInput: () => PublishInput): Promise<Response> {
+    const { topic, payload, options, access } = await this.#readPublish(request, parseInput);
     const deduplicationId = scopeDeduplicationId(access, options.deduplicationId);
     const headers = setPublisherHeader(options.headers, access, this.#bus);
     const { length } = payload;
@@ -269,16 +278,16 @@ export class HubServer {
     this.#unpublishedBytes += length;
     try {
       const { id, time } = await this.hub.publish(topic, payload, { ...options, headers, deduplicationId });
-      return createUncachedResponse(`${JSON.stringify({ id, time })}\n`, "application/json", 201);
+      return createJsonResponse<typeof RECEIPT>({ id, time }, 201);
     } finally {
       this.#unpublishedBytes -= length;
     }
   }
 
-  async #readPublish(request: Request, path: string | undefined): Promise<PublishRequest> {
+  async #readPublish(request: Request, parseInput: () => PublishInput): Promise<PublishRequest> {
     try {
       const getCurrentAccess = () => this.#access.authenticatePublisher(request);
-      return await readPublishRequest(request, path, {
+      return await readPublishRequest(request, parseInput, {
         capabilities: this.#bus.capabilities,
         ...this.#limits,
         getCurrentAccess,
@@ -303,6 +312,7 @@ export class HubServer {
     const request = context.req.raw;
     const getCurrentAccess = () => this.#access.authenticate(request);
     return {
+      request,
       address: this.#getClientAddress(context),
       bus: this.#bus,
       access: await getCurrentAccess(),

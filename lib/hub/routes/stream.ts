@@ -9,12 +9,13 @@ import type { Access } from "../../auth/access.ts";
 import { type AccessListener, checkMaySubscribe } from "../../auth/client_access.ts";
 import type { Bus, SubscribeOptions } from "../../bus/bus.ts";
 import type { Position, StartPosition } from "../../bus/position/position.ts";
-import { parsePeriod, START_OPTIONS } from "../../bus/subscription/period.ts";
+import { parsePeriod } from "../../bus/subscription/period.ts";
 import { BusError } from "../../errors/bus_error.ts";
 import { formatPublicError } from "../../errors/public_error.ts";
+import type { PayloadEncoding } from "../../event/json.ts";
 import { toFilterList } from "../../filter/filter.ts";
 import type { ActiveResponses } from "../../http/active_responses.ts";
-import { decodeHeader, restorePlusSigns } from "../../http/event_message.ts";
+import { decodeHeader } from "../../http/event_message.ts";
 import {
   type EventStream,
   NO_POSITION,
@@ -24,7 +25,10 @@ import {
 } from "../../http/event_stream.ts";
 import { HttpError } from "../../network/http_error.ts";
 import { formatTime, systemClock } from "../../time/clock.ts";
-import { CLOUD_EVENT_TYPE, getCloudEventSource } from "./cloud_event.ts";
+import { CLOUD_EVENT_TYPE, type FORMAT, type SUBSCRIBE_MANY } from "../api/events.ts";
+import type { Input } from "../api/operation.ts";
+import type { Output } from "../api/schemas.ts";
+import { getCloudEventSource } from "./cloud_event.ts";
 import { createCloudEventFormat, STREAM_FORMATS } from "./stream_format.ts";
 
 /**
@@ -35,6 +39,7 @@ const READY_TIMEOUT_MS = 1000;
 
 /** The hub and the client, for one response. */
 export interface RequestContext {
+  readonly request: Request;
   /** The IP address of the client, if it is known. */
   readonly address: string | undefined;
   /** The bus that has the events. */
@@ -56,20 +61,20 @@ export interface RequestContext {
 /**
  * Opens a stream.
  *
- * @param request a `GET`
- * @param filter in the path, if there is one
  * @param context the hub and the client
+ * @param input the parameters
+ * @param filter in the path, if there is one
  * @throws {HttpError} If the stream cannot be what the client asks for.
  * @throws {FilterError} If one of the filters is not a filter.
  */
 export async function serveEventStream(
-  request: Request,
-  filter: string | undefined,
-  { address, bus, access: initialAccess, getCurrentAccess, responses }: RequestContext,
+  { request, address, bus, access: initialAccess, getCurrentAccess, responses }: RequestContext,
+  { query, headers }: Input<typeof SUBSCRIBE_MANY>,
+  filter?: string,
 ): Promise<Response> {
-  const streamRequest = parseStreamRequest(request, filter);
+  const streamRequest = resolveStreamRequest(request, query, filter);
   await checkMaySubscribeAll(initialAccess, streamRequest.filters);
-  const format = await resolveStreamFormat(streamRequest.format, bus);
+  const format = await resolveStreamFormat(streamRequest, bus);
   // The permissions may have changed meanwhile.
   const access = await getCurrentAccess();
   if (access !== initialAccess) await checkMaySubscribeAll(access, streamRequest.filters);
@@ -84,7 +89,7 @@ export async function serveEventStream(
     return createStreamResponse(stream, format, position);
   };
 
-  const lastId = request.headers.get("last-event-id") || undefined;
+  const lastId = headers["Last-Event-ID"] || undefined;
   try {
     // A bus in another process would refuse it too late, when the stream has begun.
     if (lastId === NO_POSITION) {
@@ -116,9 +121,9 @@ function isBounded({ until, waitMs, limit }: StreamRequest): boolean {
   return until !== undefined || waitMs !== undefined || limit !== Infinity;
 }
 
-async function resolveStreamFormat(name: StreamFormatName, bus: Bus): Promise<StreamFormat> {
-  if (name === "sse") return STREAM_FORMATS.auto.sse;
-  return name === "ndjson" ? STREAM_FORMATS.auto.ndjson : createCloudEventFormat(await getCloudEventSource(bus));
+async function resolveStreamFormat({ format, encoding }: StreamRequest, bus: Bus): Promise<StreamFormat> {
+  if (format === "cloudevents") return createCloudEventFormat(await getCloudEventSource(bus));
+  return STREAM_FORMATS[encoding][format];
 }
 
 function createStreamResponse(
@@ -137,11 +142,8 @@ function createStreamResponse(
   });
 }
 
-/** How long a client may ask the hub to wait for an event, in seconds. */
-export const MAX_WAIT_SECONDS = 300;
-
 /** The formats of events: Server-Sent Events, and two with a JSON object on each line. */
-export type StreamFormatName = "sse" | "ndjson" | "cloudevents";
+type StreamFormatName = Output<typeof FORMAT>;
 
 /**
  * A request for a stream.
@@ -149,6 +151,8 @@ export type StreamFormatName = "sse" | "ndjson" | "cloudevents";
 export interface StreamRequest extends StreamSelection {
   /** The format of the events. */
   readonly format: StreamFormatName;
+  /** The encoding of their payloads. */
+  readonly encoding: PayloadEncoding;
 }
 
 /** Formats by their media types. */
@@ -160,25 +164,24 @@ const FORMATS: ReadonlyMap<string, StreamFormatName> = new Map([
   [CLOUD_EVENT_TYPE, "cloudevents"],
 ]);
 
-const PARAMETERS = ["topic", ...START_OPTIONS, "until", "limit", "wait", "format"];
-
 /**
- * Reads a request.
+ * Combines the parameters of a request.
  *
- * @param request its `Accept` and the parameters of its URL
- * @param filter in the path, if there is one
- * @throws {HttpError} If a parameter cannot be read, or two of them contradict each other.
+ * @throws {HttpError} If the period is invalid, or two parameters contradict each other.
  * @throws {FilterError} If one of the filters is not a filter.
  */
-function parseStreamRequest(request: Request, filter: string | undefined): StreamRequest {
-  const parameters = parseQuery(request, PARAMETERS);
-  const filters = [...filter === undefined ? [] : [filter], ...parameters.getAll("topic").map(restorePlusSigns)];
+function resolveStreamRequest(
+  request: Request,
+  query: Input<typeof SUBSCRIBE_MANY>["query"],
+  filter: string | undefined,
+): StreamRequest {
+  const { topic = [], wait, limit = Infinity } = query;
+  const filters = filter === undefined ? topic : [filter, ...topic];
   if (filters.length === 0) throw new HttpError(400, "the filter is missing; write /sub/FILTER or /sub?topic=FILTER");
   const { from, until } = parsePeriod({
-    get: (name) => parameters.getAll(name).map(restorePlusSigns).at(0),
+    get: (name) => name === "before" ? undefined : query[name],
     refuse: (message) => new HttpError(400, message),
   });
-  const wait = readParameter(parameters, "wait", parseWait, `a number of seconds, at most ${MAX_WAIT_SECONDS}`);
   if (until !== undefined && wait !== undefined) {
     throw new HttpError(400, "until= and wait= both say where to end; use one of them");
   }
@@ -187,51 +190,27 @@ function parseStreamRequest(request: Request, filter: string | undefined): Strea
     filters: toFilterList(filters),
     from: from ?? "now",
     until: wait === 0 ? "now" : until,
-    limit: readParameter(parameters, "limit", parseLimit, "a number of events, at least 1") ?? Infinity,
+    limit,
     waitMs: wait ? wait * 1000 : undefined,
-    format: negotiateFormat(request, parameters),
+    format: negotiateFormat(request, query),
+    encoding: query.payload,
   };
-}
-
-/**
- * Returns the parameters of a URL.
- *
- * @param request any
- * @param allowed names of the parameters that the path has
- * @param repeatable name of the one that can be there more than once
- * @throws {HttpError} If there is another one.
- */
-export function parseQuery(request: Request, allowed: readonly string[], repeatable = "topic"): URLSearchParams {
-  const { searchParams } = new URL(request.url);
-  for (const name of new Set(searchParams.keys())) {
-    if (!allowed.includes(name)) {
-      const remedy = allowed.length === 0 ? "this path has none" : `use ${allowed.join("=, ")}=`;
-      throw new HttpError(400, `unknown parameter ${JSON.stringify(name)}; ${remedy}`);
-    }
-    if (name !== repeatable && searchParams.getAll(name).length > 1) {
-      throw new HttpError(400, `${name}= is there more than once; only ${repeatable}= can be repeated`);
-    }
-  }
-  return searchParams;
 }
 
 /**
  * Finds the format that a client asks for: by `format=`, else by its `Accept`.
  *
  * @returns `sse` if neither names a format of the hub
- * @throws {HttpError} If the parameter names another one.
+ * @throws {HttpError} If `payload=` does not apply to the format.
  */
-export function negotiateFormat(request: Request, parameters: URLSearchParams): StreamFormatName {
-  const names = [...new Set(FORMATS.values())];
-  const explicitFormat = readParameter(
-    parameters,
-    "format",
-    (text) => names.find((name) => name === text),
-    names.join(", "),
-  );
+export function negotiateFormat(
+  request: Request,
+  { format, payload = "auto" }: { readonly format?: StreamFormatName; readonly payload?: PayloadEncoding },
+): StreamFormatName {
   const accepted = (request.headers.get("accept") ?? "").split(",").map((type) => type.split(";", 1)[0].trim());
-  return explicitFormat ?? accepted.map((type) => FORMATS.get(type.toLowerCase())).find((name) => name !== undefined) ??
-    "sse";
+  format ??= accepted.map((type) => FORMATS.get(type.toLowerCase())).find((name) => name !== undefined) ?? "sse";
+  if (payload === "auto" || format !== "cloudevents") return format;
+  throw new HttpError(400, "cannot apply payload= to CloudEvents: they have their own encoding; use format=ndjson");
 }
 
 /** Refuses a stream that could have no event. */
@@ -247,37 +226,4 @@ function checkPeriod(from: StartPosition | undefined, until: SubscribeOptions["u
     : "";
   if (begin < end) return;
   throw new HttpError(400, "the stream would end before it begins; say where to begin with replay=, since= or after=");
-}
-
-/**
- * Reads a parameter.
- *
- * @param parameters of the URL
- * @param name of the parameter
- * @param parse returns `undefined` for a text that it cannot read
- * @param expected what it can read, for the error
- * @returns `undefined` if the parameter is not there
- * @throws {HttpError} If it cannot be read.
- */
-export function readParameter<Value>(
-  parameters: URLSearchParams,
-  name: string,
-  parse: (text: string) => Value | undefined,
-  expected: string,
-): Value | undefined {
-  const text = parameters.get(name);
-  if (text === null) return undefined;
-  const value = parse(restorePlusSigns(text));
-  if (value !== undefined) return value;
-  throw new HttpError(400, `${name}= takes ${expected}, not ${JSON.stringify(text)}`);
-}
-
-/** Reads how long to wait, in seconds. */
-function parseWait(text: string): number | undefined {
-  return /^\d+$/.test(text) && Number(text) <= MAX_WAIT_SECONDS ? Number(text) : undefined;
-}
-
-/** Reads a number of events or jobs. */
-export function parseLimit(text: string): number | undefined {
-  return /^\d+$/.test(text) && Number(text) > 0 ? Number(text) : undefined;
 }

@@ -1,18 +1,5 @@
 /**
- * The HTTP paths of work groups.
- *
- * | request | what it does |
- * | --- | --- |
- * | `GET /work` | lists the groups |
- * | `GET /work/GROUP` | lists the jobs of a group |
- * | `GET /work/GROUP/job` or `payload` | looks a job up by `?id=` |
- * | `POST /work/GROUP` | waits for a job |
- * | `POST /work/GROUP/JOB/done`, `retry`, `fail` or `release` | answers it |
- * | `DELETE /work/GROUP/JOB` | the same as `done` |
- * | `POST /work/GROUP/JOB/extend` or `log` | keeps the job, or adds to its output |
- * | `POST /work/GROUP/retry`, `drop` or `cancel` | changes jobs by their ids |
- * | `POST /work/GROUP/pause` or `resume` | changes the group |
- * | `DELETE /work/GROUP` | deletes the group |
+ * The handlers of the operations of work groups.
  *
  * @module
  */
@@ -21,22 +8,33 @@ import { SingleFlight } from "../../async/single_flight.ts";
 import { checkMayWork } from "../../auth/client_access.ts";
 import { formatPortableJson } from "../../encoding/json.ts";
 import { BusError } from "../../errors/bus_error.ts";
-import { addRoute, type App, type AppContext, createSizedResponse, createUncachedResponse } from "../../http/app.ts";
+import { createSizedResponse, createUncachedResponse } from "../../http/app.ts";
 import { type BodyLimits, readBody } from "../../http/event_message.ts";
 import { HttpError } from "../../network/http_error.ts";
-import { checkGroupName, JOB_STATES, type JobDetails, type WorkGroups } from "../../work/work.ts";
+import { type LeaseAction, shortenReason } from "../../work/job.ts";
+import { JOB_STATES, type JobDetails, type WorkGroups } from "../../work/work.ts";
+import type { Input } from "../api/operation.ts";
+import type { Output } from "../api/schemas.ts";
+import {
+  type CHANGED_JOBS,
+  DELETE_JOB,
+  GET_JOB,
+  GET_JOB_PAYLOAD,
+  type GROUP,
+  GROUP_CHANGES,
+  type JOB,
+  JOB_ACTIONS,
+  JOB_CHANGES,
+  type JOB_DETAILS,
+  LIST_GROUPS,
+  LIST_JOBS,
+  MAX_IDS,
+  TAKE_JOB,
+} from "../api/work.ts";
 import { type GroupRequest, HttpJobs } from "./jobs.ts";
 import { PAYLOAD_SECURITY_HEADERS } from "./last_event.ts";
-import { parseLimit, parseQuery, readParameter, type RequestContext } from "./stream.ts";
-
-/** Actions on a job that have a path of their own. */
-const WORKER_ACTIONS = ["done", "retry", "fail", "release", "extend", "log"] as const;
-
-/** The changes that an operator makes to jobs. */
-const OPERATOR_ACTIONS = ["retry", "drop", "cancel"] as const;
-
-/** Maximum number of jobs that one request names. It takes 10 ms to read so many lines. */
-const MAX_IDS = 100_000;
+import { createJsonResponse, type Router } from "./router.ts";
+import type { RequestContext } from "./stream.ts";
 
 /** Answers the requests for the paths of work groups. */
 export class WorkRoutes {
@@ -53,54 +51,30 @@ export class WorkRoutes {
     this.#jobs = new HttpJobs(log);
   }
 
-  /**
-   * Adds the routes.
-   *
-   * @param app the hub's routes
-   * @param createRequestContext finds the client of a request
-   */
-  addTo<Socket>(
-    app: App<Socket>,
-    createRequestContext: (context: AppContext<Socket>) => Promise<RequestContext>,
-  ): void {
-    const createGroupHandler =
-      (respond: (context: GroupRequest) => Promise<Response>) => async (appContext: AppContext<Socket>) => {
-        const { group, token } = appContext.req.param();
-        const context = await createRequestContext(appContext);
-        checkGroupName(group);
-        checkMayWork(context.access, group);
-        return await respond({ ...context, request: appContext.req.raw, group, token });
-      };
-    addRoute(app, "/work", {
-      GET: async (appContext) => this.#listGroups(appContext.req.raw, await createRequestContext(appContext)),
+  /** Adds the routes. */
+  addTo(router: Router): void {
+    router.add(LIST_GROUPS, (context) => this.#listGroups(context));
+    router.add(LIST_JOBS, (context, input) => this.#listJobs(authorizeGroup(context, input), input));
+    router.add(TAKE_JOB, (context, input) => this.#jobs.take(authorizeGroup(context, input), input));
+    router.add(GET_JOB, async (context, input) => {
+      const job = await this.#findJob(authorizeGroup(context, input), input.query.id);
+      return createJsonResponse<typeof JOB_DETAILS>(job);
     });
-    addRoute(app, "/work/:group", {
-      GET: createGroupHandler((context) => this.#listJobs(context)),
-      POST: createGroupHandler((context) => this.#jobs.take(context)),
-      DELETE: createGroupHandler((context) => changeGroup(context, "delete")),
-    });
-    addRoute(app, "/work/:group/job", {
-      GET: createGroupHandler((context) => this.#findJob(context).then(createJsonResponse)),
-    });
-    addRoute(app, "/work/:group/payload", { GET: createGroupHandler((context) => this.#readPayload(context)) });
-    for (const action of ["pause", "resume"] as const) {
-      addRoute(app, `/work/:group/${action}`, { POST: createGroupHandler((context) => changeGroup(context, action)) });
+    router.add(GET_JOB_PAYLOAD, (context, input) => this.#readPayload(authorizeGroup(context, input), input.query.id));
+    for (const operation of GROUP_CHANGES) {
+      router.add(operation, (context, input) => changeGroup(authorizeGroup(context, input), operation.action));
     }
-    for (const action of OPERATOR_ACTIONS) {
-      addRoute(app, `/work/:group/${action}`, {
-        POST: createGroupHandler((context) => this.#changeJobs(context, action)),
+    for (const operation of JOB_CHANGES) {
+      router.add(operation, (context, input) => this.#changeJobs(authorizeGroup(context, input), operation.action));
+    }
+    // These come last, since the token of a lease matches each name above.
+    for (const operation of [DELETE_JOB, ...JOB_ACTIONS]) {
+      router.add(operation, async (context, input) => {
+        const request = authorizeGroup(context, input);
+        const action = toLeaseAction(operation.action, input, await this.#readText(request));
+        return await this.#jobs.settle(request, input.params.job, action);
       });
     }
-    const settle = (type: typeof WORKER_ACTIONS[number]) =>
-      createGroupHandler(async (context) => this.#jobs.settle(context, type, await this.#readText(context)));
-    addRoute(app, "/work/:group/:token", { DELETE: settle("done") });
-    for (const type of WORKER_ACTIONS) addRoute(app, `/work/:group/:token/${type}`, { POST: settle(type) });
-    app.all("/work/*", ({ req }) => {
-      throw new HttpError(
-        404,
-        `there is no ${req.path} here: a job is /work/GROUP/JOB, and its answers are ${WORKER_ACTIONS.join(", ")}`,
-      );
-    });
   }
 
   /** Ends the waits for jobs. */
@@ -109,23 +83,17 @@ export class WorkRoutes {
   }
 
   /** Lists the groups that the client may work in. */
-  async #listGroups(request: Request, context: RequestContext): Promise<Response> {
-    parseQuery(request, []);
+  async #listGroups(context: RequestContext): Promise<Response> {
     const groups = await this.#singleFlight.runShared("", () => requireGroups(context).list());
-    return createJsonResponse(groups.filter(({ name }) => context.access?.mayWork(name) ?? true));
+    return createJsonResponse<typeof GROUP>(groups.filter(({ name }) => context.access?.mayWork(name) ?? true));
   }
 
   /** Lists the jobs of a group whose events the client may read. */
-  async #listJobs(context: GroupRequest): Promise<Response> {
-    const { request, group } = context;
-    const parameters = parseQuery(request, ["state", "limit", "order"], "state");
-    const limit = readParameter(parameters, "limit", parseLimit, "a number of jobs, at least 1") ?? Infinity;
-    const order = parameters.get("order") ?? "oldest";
-    if (order !== "oldest" && order !== "newest") throw new HttpError(400, "order= takes oldest or newest");
-    const requested = parameters.getAll("state");
+  async #listJobs(context: GroupRequest, { query }: Input<typeof LIST_JOBS>): Promise<Response> {
+    const { group } = context;
+    const { state: requested = [], limit = Infinity, order } = query;
     const states = JOB_STATES.filter((state) => requested.includes(state));
-    if (states.length < new Set(requested).size) throw new HttpError(400, `state= takes ${JOB_STATES.join(", ")}`);
-    const jobs = await this.#singleFlight.runShared(
+    const jobs: readonly Output<typeof JOB>[] = await this.#singleFlight.runShared(
       [group, ...states].join(" "),
       () => requireGroups(context).jobs(group, requested.length === 0 ? undefined : states),
     );
@@ -141,19 +109,17 @@ export class WorkRoutes {
   }
 
   /** Looks a job up. A client that may not read its event must not discover that it exists. */
-  async #findJob(context: GroupRequest): Promise<JobDetails> {
-    const { request, group } = context;
-    const id = parseQuery(request, ["id"]).get("id");
-    if (id === null) throw new HttpError(400, "cannot look a job up without its id: add ?id=ID");
+  async #findJob(context: GroupRequest, id: string): Promise<JobDetails> {
+    const { group } = context;
     const job = await this.#singleFlight.runShared(`${group}/job/${id}`, () => requireGroups(context).job(group, id));
     if (job !== undefined && (context.access?.mayRead(job.topic) ?? true)) return job;
     throw new HttpError(404, `the group ${group} has no job ${JSON.stringify(id)}, or does not remember it any more`);
   }
 
   /** Returns the payload of a job as a download, since it may be a web page that an untrusted client has published. */
-  async #readPayload(context: GroupRequest): Promise<Response> {
+  async #readPayload(context: GroupRequest, jobId: string): Promise<Response> {
     const { group } = context;
-    const { id } = await this.#findJob(context);
+    const { id } = await this.#findJob(context, jobId);
     const payload = await this.#singleFlight.runShared(
       `${group}/payload/${id}`,
       () => requireGroups(context).payload(group, id),
@@ -176,9 +142,8 @@ export class WorkRoutes {
     return text;
   }
 
-  async #changeJobs(context: GroupRequest, action: typeof OPERATOR_ACTIONS[number]): Promise<Response> {
-    const { request, group, access } = context;
-    parseQuery(request, []);
+  async #changeJobs(context: GroupRequest, action: typeof JOB_CHANGES[number]["action"]): Promise<Response> {
+    const { group, access } = context;
     const text = await this.#readText(context);
     const lines = text.trim().split("\n", MAX_IDS + 1);
     if (lines.length > MAX_IDS) {
@@ -196,7 +161,7 @@ export class WorkRoutes {
     }
     const groups = requireGroups(context);
     if (!isAll && access?.mayDoEverything !== false) {
-      return createJsonResponse({ jobs: await groups[action](group, ids) });
+      return createJsonResponse<typeof CHANGED_JOBS>({ jobs: await groups[action](group, ids) });
     }
     const requested = new Set(ids);
     const jobs = await groups.jobs(group, isAll ? ["dead"] : JOB_STATES);
@@ -204,12 +169,26 @@ export class WorkRoutes {
     const visibleJobs = jobs.filter(({ id, topic }) =>
       (isAll || requested.has(id)) && (access?.mayRead(topic) ?? true)
     );
-    return createJsonResponse({ jobs: await groups[action](group, visibleJobs.map(({ id }) => id)) });
+    return createJsonResponse<typeof CHANGED_JOBS>({
+      jobs: await groups[action](group, visibleJobs.map(({ id }) => id)),
+    });
   }
 }
 
+/** Refuses a client that may not work in the group of the path. */
+function authorizeGroup(context: RequestContext, { params: { group } }: { params: { group: string } }): GroupRequest {
+  checkMayWork(context.access, group);
+  return { ...context, group };
+}
+
+/** Combines the parameters of an action with its body, which is the output or the reason of an answer. */
+function toLeaseAction(type: LeaseAction["type"], { query }: Input<typeof DELETE_JOB>, body: string): LeaseAction {
+  if (type === "log") return { type, text: body, skipped: query.skipped ?? 0 };
+  if (type === "extend") return { type, leaseMs: query.lease };
+  return { type, delayMs: query.delay, reason: shortenReason(body.trimEnd() || undefined) };
+}
+
 async function changeGroup(context: GroupRequest, action: "pause" | "resume" | "delete"): Promise<Response> {
-  parseQuery(context.request, []);
   await requireGroups(context)[action](context.group);
   return new Response(null, { status: 204 });
 }
@@ -220,8 +199,4 @@ function requireGroups({ bus }: RequestContext): WorkGroups {
     "unsupported",
     "the bus of this hub has no work groups; serve a directory, a database, or NATS with a stream",
   );
-}
-
-function createJsonResponse(value: unknown): Response {
-  return createUncachedResponse(`${formatPortableJson(value)}\n`, "application/json");
 }
