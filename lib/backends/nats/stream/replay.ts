@@ -17,7 +17,7 @@ import type { ConsumerStart, Stream } from "./stream.ts";
 /** Maximum number of events in a batch, and their maximum bytes unless a single event is longer. */
 const MAX_BATCH_SIZE = 2000;
 const MAX_BATCH_BYTES = 1024 * 1024;
-/** Number of events in the first batch, where its bytes cannot be limited. */
+/** Number of events in the first batch. Later ones grow, since a reader may want only one page. */
 const INITIAL_BATCH_SIZE = 64;
 /** Maximum number of new consumers in a row that check whether the stream has no more events. */
 const MAX_RECOUNTS = 3;
@@ -294,9 +294,10 @@ export class StreamReplay implements Disposable {
       onLost: reject,
     };
     connection.addListener(listener);
+    const batchSize = Math.min(MAX_BATCH_SIZE, INITIAL_BATCH_SIZE + 3 * consumer.delivered);
     // NATS 2.9 loses the event that exceeds `max_bytes` if it is the last one of its subject.
     if (this.#from === "latest") sendRequest(this.#adaptiveBatchSize, {});
-    else sendRequest(MAX_BATCH_SIZE, { max_bytes: MAX_BATCH_BYTES });
+    else sendRequest(batchSize, { max_bytes: MAX_BATCH_BYTES });
     return promise.finally(() => {
       clearInterval(stallTimer);
       clearInterval(recountTimer);
