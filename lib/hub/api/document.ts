@@ -5,19 +5,19 @@
  * @see https://spec.openapis.org/oas/v3.1.0
  * @module
  */
-import { toJsonSchema } from "npm:@valibot/to-json-schema@^1.8.1";
+import { ERROR_CODES } from "../../errors/error_code.ts";
+import { Hono } from "../../http/hono.ts";
+import { VERSION } from "../../runtime/version.ts";
+import { ERROR_CODE } from "./events.ts";
 import {
   describeRoute,
   type DescribeRouteOptions,
   generateSpecs,
   loadVendor,
   resolver,
+  toJsonSchema,
   validator,
-} from "npm:hono-openapi@^1.6.0";
-import { ERROR_CODES } from "../../errors/error_code.ts";
-import { Hono } from "../../http/hono.ts";
-import { VERSION } from "../../runtime/version.ts";
-import { ERROR_CODE } from "./events.ts";
+} from "./hono_openapi.ts";
 import type { Body, Operation } from "./operation.ts";
 import { COUNT, describe, TEXT_CONTENT } from "./schemas.ts";
 import type * as v from "./valibot.ts";
