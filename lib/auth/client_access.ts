@@ -111,16 +111,18 @@ export class ClientAccess {
     if (login?.verifier === verifier && (login.access.expires ?? Infinity) > Date.now()) return login.access;
     const explicitToken = urlToken ?? readHeaderToken(request);
     const token = explicitToken ?? readCookieToken(request);
-    const result = token === undefined
-      ? `this hub requires a token; send it ${hint}`
-      : await verifyToken(verifier, token);
-    if (token !== undefined && typeof result !== "string") {
-      this.#logins.set(request, { token, access: result, verifier });
-      return result;
+    let reason = `this hub requires a token; send it ${hint}`;
+    if (token !== undefined) {
+      const result = await verifyToken(verifier, token);
+      if (typeof result !== "string") {
+        this.#logins.set(request, { token, access: result, verifier });
+        return result;
+      }
+      reason = result;
     }
     // A browser may send the cookie of a token that was revoked long ago.
     if (explicitToken === undefined && this.#anonymousAccess !== undefined) return this.#anonymousAccess;
-    throw new HttpError(401, `${result}`, { "www-authenticate": "Bearer" });
+    throw new HttpError(401, reason, { "www-authenticate": "Bearer" });
   }
 
   /**

@@ -81,8 +81,13 @@ export interface SpokeOptions {
 export interface SpokePublishOptions {
   /** Metadata of the payload, such as its `content-type`. */
   readonly headers?: Readonly<Record<string, string>>;
-  /** An idempotency key. With one, an event that is sent again after a reconnect is stored once. */
-  readonly deduplicationId?: string;
+  /**
+   * An idempotency key, with which the bus stores the event once. `null` sends none: that is faster, but a reconnect
+   * may then store the event twice.
+   *
+   * @default a unique key, if the bus can deduplicate
+   */
+  readonly deduplicationId?: string | null;
 }
 
 /**
@@ -121,8 +126,8 @@ interface Registration {
  *
  * With a URL, the `Spoke` connects at once and reconnects whenever the connection closes. Then its subscriptions
  * resume. If the bus stores its events, none is missed, and none is received twice. Events that are published without a
- * connection are queued, up to `maxQueueBytes`. An event that the hub had not acknowledged is sent again. It may be on
- * the bus twice, but is never lost.
+ * connection are queued, up to `maxQueueBytes`. An event that the hub had not acknowledged is sent again. It is never
+ * lost, and one of `publish` is stored once if the bus still remembers its idempotency key.
  *
  * If the hub refuses a fixed token, the `Spoke` is closed, and `ready` rejects with the reason. If that token expires
  * or is revoked, the hub closes the connection with code 4401, and the `Spoke` is closed.
@@ -182,6 +187,9 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
   readonly #subscribers = new Map<string, Subscriber>();
   /** Cancels the subscriptions, states and workers of this `Spoke`. */
   readonly #closeController = new AbortController();
+  /** Begins each idempotency key. A page without TLS has no `crypto.randomUUID`. */
+  readonly #keyPrefix = crypto.getRandomValues(new Uint32Array(4)).join("-");
+  #keyCount = 0;
 
   /**
    * Starts to connect.
@@ -348,7 +356,7 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
    */
   override dispatchEvent(event: Event): boolean {
     const outgoing = parsePublishArguments(event.type, ["detail" in event ? event.detail : null]);
-    this.#send(outgoing).catch((error: BusError) => {
+    this.#send(outgoing, { deduplicationId: null }).catch((error: BusError) => {
       this.#dispatchStatus("__error", { reason: error.message, topic: event.type });
     });
     return true;
@@ -568,8 +576,9 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
     );
   }
 
-  #send({ topic, json }: OutgoingEvent, { headers, deduplicationId }: SpokePublishOptions = {}): Promise<Published> {
-    const members = JSON.stringify({ headers, deduplication_id: deduplicationId });
+  #send({ topic, json }: OutgoingEvent, { headers, deduplicationId }: SpokePublishOptions): Promise<Published> {
+    const retryId = deduplicationId === undefined ? `${this.#keyPrefix}-${++this.#keyCount}` : undefined;
+    const members = JSON.stringify({ headers, deduplication_id: deduplicationId ?? undefined, retry_id: retryId });
     return this.#client.publish(topic, appendMembers(formatJsonEnvelope(topic, json), members));
   }
 

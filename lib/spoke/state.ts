@@ -17,7 +17,7 @@ import { type SpokeEvent, type SpokeListener, type SpokeStatus, toSpokeEvent } f
 
 /** Options of a {@linkcode SpokeState}. */
 export interface SpokeStateOptions {
-  /** Token for the hub, if the URL has none. */
+  /** Token for the hub, if the URL has none, or a function that renews it. */
   readonly token?: string | TokenProvider;
   /** Further certificates to trust, PEM: that of the hub, or that of its issuer. Only Deno has this option. */
   readonly ca?: string;

@@ -65,7 +65,7 @@ async function main(): Promise<number> {
   const publishing = Promise.all([
     postEvents(orders, `http://${PROXY}/pub/order.new`, token, stop.signal),
     pipelineEvents(pipelined, (payload) => hub.publish("tick", payload, { deduplicationId: payload }), stop.signal),
-    pipelineEvents(unkeyed, (payload) => spoke.publish("tock", payload), stop.signal),
+    pipelineEvents(unkeyed, (payload) => spoke.publish("tock", payload, { deduplicationId: null }), stop.signal),
   ]);
   const hangs: string[] = [];
   await injectFaults(cluster).catch((error) => hangs.push(`${error}`));

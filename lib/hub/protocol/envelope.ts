@@ -56,6 +56,8 @@ export interface Envelope {
   readonly time?: string;
   /** Idempotency key: the bus drops further events with the same one. */
   readonly deduplication_id?: string;
+  /** The same, but a bus without deduplication ignores it instead of refusing the event. */
+  readonly retry_id?: string;
   /** When the bus is to publish the event. */
   readonly due?: string;
   /** The cron expression of a recurring event. */
@@ -132,9 +134,6 @@ export function parseEnvelope(text: string): Envelope {
       `"headers" takes an object with a text for each name in lower case, ${MAX_HEADER_CHARACTERS} characters at most`,
     );
   }
-  if (deduplication_id !== undefined && !isDeduplicationId(deduplication_id)) {
-    throw new EnvelopeError(`"deduplication_id" takes a text of 1 to ${MAX_DEDUPLICATION_CHARACTERS} characters`);
-  }
   const dueTime = typeof due === "string" ? parseDue(due) : undefined;
   if (due !== undefined && dueTime === undefined) {
     throw new EnvelopeError('"due" takes a time, or a length of time such as "10m"');
@@ -148,7 +147,8 @@ export function parseEnvelope(text: string): Envelope {
   if (headers !== undefined) envelope.headers = headers;
   // An envelope with `at` is one that the hub sent. A client that publishes it again publishes a new event.
   if (typeof time === "string" && at === undefined) envelope.time = time;
-  if (deduplication_id !== undefined) envelope.deduplication_id = deduplication_id;
+  if (deduplication_id !== undefined) envelope.deduplication_id = requireKey("deduplication_id", deduplication_id);
+  if (members.retry_id !== undefined) envelope.retry_id = requireKey("retry_id", members.retry_id);
   if (dueTime !== undefined) envelope.due = dueTime;
   if (members.cron !== undefined) envelope.cron = requireString("cron", members.cron);
   if (members.tz !== undefined) envelope.tz = requireString("tz", members.tz);
@@ -165,6 +165,11 @@ function parseFrameJson(text: string): ExactJson {
   } catch (error) {
     throw new EnvelopeError(`this is not JSON that can be read: ${errorMessage(error)}`);
   }
+}
+
+function requireKey(name: string, value: unknown): string {
+  if (isDeduplicationId(value)) return value;
+  throw new EnvelopeError(`"${name}" takes a text of 1 to ${MAX_DEDUPLICATION_CHARACTERS} characters`);
 }
 
 function requireString(member: string, value: unknown): string {
