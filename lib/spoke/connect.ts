@@ -3,8 +3,7 @@
  *
  * @module
  */
-import { isForbidden } from "../backends/hub/connect_error.ts";
-import type { CloseInfo } from "../backends/hub/connection.ts";
+import { type CloseInfo, isForbidden } from "../backends/hub/connect_error.ts";
 import { HubClient } from "../backends/hub/hub_client.ts";
 import type { HubClientHandlers, HubClientOptions } from "../backends/hub/options.ts";
 import type { Transport } from "../backends/hub/transport.ts";

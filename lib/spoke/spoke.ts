@@ -6,7 +6,7 @@
  *
  * @module
  */
-import type { CloseInfo } from "../backends/hub/connection.ts";
+import type { CloseInfo } from "../backends/hub/connect_error.ts";
 import type { HubClient } from "../backends/hub/hub_client.ts";
 import { startHubWorker } from "../backends/hub/hub_worker.ts";
 import type { Subscriber } from "../backends/hub/options.ts";

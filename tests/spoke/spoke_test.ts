@@ -203,7 +203,8 @@ Deno.test("ready resolves for the present listeners, and rejects if the hub refu
   await within(first, "readiness");
   await peer.refuse("you may not subscribe to that");
   assert.match((await second).message, /you may not subscribe to that$/);
-  assert.deepEqual(await told, { reason: "you may not subscribe to that", topic: "secret" });
+  const reason = "you may not subscribe to that";
+  assert.deepEqual(await told, { reason, topic: "secret", error: new BusError("failed", reason) });
   await spoke.close();
   await assert.rejects(spoke.ready, /was closed/);
 });

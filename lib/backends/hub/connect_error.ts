@@ -11,7 +11,6 @@ import { CLOSE_UNAUTHORIZED } from "../../hub/protocol/subprotocols.ts";
 import { isTimeout, NO_RESPONSE_REASON } from "../../network/response_timeout.ts";
 import { errorMessage, explainPermissionError, formatRootCause } from "../../runtime/errors.ts";
 import type { HubAddress } from "./address.ts";
-import type { CloseInfo } from "./connection.ts";
 import { denoNetwork } from "./deno_network.ts";
 import { sendHubRequest, TOKEN_REMEDY } from "./http_request.ts";
 
@@ -22,6 +21,22 @@ const PROBE_TIMEOUT_MS = 5000;
 const WEBSOCKET_REFUSED_REASON =
   "the server there answers, but not to a WebSocket: it has too many connections, a proxy in front of it passes on " +
   "no WebSockets, or it is not a hub";
+
+/** How and why a connection closed. */
+export interface CloseInfo {
+  /** Whether it had opened. */
+  readonly opened: boolean;
+  /** The reason, as a clause for an error message. */
+  readonly reason: string;
+  /** The close code that the hub sent, if any. */
+  readonly code?: number;
+  /** The HTTP status with which the hub refused the connection, where the platform reports it. */
+  readonly status?: number;
+  /** Whether the hub has refused the token, and the client retries with another one. */
+  readonly renewsToken?: boolean;
+  /** The error of a client whose user has logged out or changed. The client is closed. */
+  readonly error?: BusError;
+}
 
 /** Whether the hub refused this client, so that another attempt would fail, too. */
 export function isForbidden({ status, code, renewsToken, error }: Partial<CloseInfo>): boolean {

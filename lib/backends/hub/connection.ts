@@ -13,11 +13,11 @@
  * @module
  */
 import { waitAtMost } from "../../async/timers.ts";
-import type { BusError } from "../../errors/bus_error.ts";
 import { EXTENSIONS_AGREEMENT, EXTENSIONS_OFFER } from "../../hub/protocol/founding.ts";
 import { BATCH_PROTOCOL } from "../../hub/protocol/subprotocols.ts";
 import { errorMessage } from "../../runtime/errors.ts";
 import type { Timer } from "../../time/clock.ts";
+import type { CloseInfo } from "./connect_error.ts";
 import type { ClientSocket, OtherWebSocket, Transport } from "./transport.ts";
 
 /** Timeouts of a connection, in milliseconds. */
@@ -45,22 +45,6 @@ export interface ConnectionHandlers {
    * {@linkcode ClientConnection.close}.
    */
   onClose(closeInfo: CloseInfo): void;
-}
-
-/** How and why a connection closed. */
-export interface CloseInfo {
-  /** Whether it had opened. */
-  readonly opened: boolean;
-  /** The reason, as a clause for an error message. */
-  readonly reason: string;
-  /** The close code that the hub sent, if any. */
-  readonly code?: number;
-  /** The HTTP status with which the hub refused the connection, where the platform reports it. */
-  readonly status?: number;
-  /** Whether the hub has refused the token, and the client retries with another one. */
-  readonly renewsToken?: boolean;
-  /** The error of a client whose user has logged out or changed. The client is closed. */
-  readonly error?: BusError;
 }
 
 /** Maximum time for the hub to close its end, too, in milliseconds. */

@@ -10,7 +10,8 @@ import type { BusError } from "../../errors/bus_error.ts";
 import type { ErrorCode } from "../../errors/error_code.ts";
 import type { GapError } from "../../event/errors.ts";
 import { RESPONSE_TIMEOUT_MS } from "../../network/response_timeout.ts";
-import type { CloseInfo, ConnectionTimeouts } from "./connection.ts";
+import type { CloseInfo } from "./connect_error.ts";
+import type { ConnectionTimeouts } from "./connection.ts";
 import type { ReceivedEnvelope } from "./received_envelope.ts";
 
 /** A filter with callbacks of its own. It receives its events once and in order, whatever else the client receives. */
