@@ -20,7 +20,7 @@ Deno.test("ollie without arguments prints the same list on standard error and ex
   assert(stderr.includes("Usage: ollie SUBCOMMAND"));
 });
 
-Deno.test("the help of every subcommand has examples, fits on one screen, and has colours only in a terminal", async () => {
+Deno.test("the help of every subcommand has examples, explains each option, and has colours only in a terminal", async () => {
   const subcommands = await subcommandNames();
   assert(subcommands.length >= 7);
   for (const args of [["--help"], ...subcommands.map((name) => [name, "--help"])]) {
@@ -29,7 +29,12 @@ Deno.test("the help of every subcommand has examples, fits on one screen, and ha
     assert(stdout.startsWith(`Usage: ollie ${args[0] === "--help" ? "SUBCOMMAND" : args[0]} `));
     assert(stdout.includes("Examples:\n"));
     const lines = stdout.trimEnd().split("\n");
-    assert(lines.length < 40, `${args[0]}: ${lines.length} lines`);
+    const [, options = ""] = /^Options:\n(.*?)\n\n/ms.exec(stdout) ?? [];
+    assert.equal(options === "", args[0] === "--help");
+    // Each option has its names, then at least two words on at most two lines.
+    const explained = /^ {2}(-\w,| {3}) --\S+( \S+)?\s{2,}\S+ .+(\n {27}.+)?\n?/gm;
+    assert.equal(options.replace(explained, ""), "", args[0]);
+    assert(stdout.replace(options, "").trimEnd().split("\n").length < 40, `${args[0]}: the rest exceeds one screen`);
     for (const line of lines) assert(line.length <= 80 && line === line.trimEnd(), line);
     assert(!stdout.includes("\x1b"));
   }

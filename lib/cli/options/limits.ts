@@ -46,7 +46,8 @@ export const RETENTION_OPTION = {
   retention: {
     value: "RULE",
     many: true,
-    help: "prune BUS, a directory, a database or NATS, while serving it; RULE is made of limits, such as " +
+    help: "prune BUS by RULE while serving it, such as older-than=7d or keep=100000; " +
+      "BUS is a directory, a database or NATS. RULE is made of limits, such as " +
       "older-than=7d,keep=100000,max-bytes=1G or keep-latest, and may have topic=FILTER. " +
       "Can be repeated: the first rule that matches an event applies",
   },

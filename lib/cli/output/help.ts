@@ -1,6 +1,6 @@
 /**
- * The help, made from the tables that also parse the command line. That of a subcommand fits on one screen: it has at
- * most 39 lines of 80 columns. The manual page has the rest.
+ * The help, made from the tables that also parse the command line. It explains each option in one clause, within 80
+ * columns. The manual page has the rest.
  *
  * @module
  */
@@ -19,8 +19,6 @@ import {
 const LINE_WIDTH = 80;
 /** Column of the explanation of an option. */
 const EXPLANATION_COLUMN = 27;
-/** Maximum number of lines for a subcommand, without the empty line that `printHelp` adds. */
-const MAX_LINES = 38;
 /** Maximum number of examples for a subcommand. */
 const MAX_EXAMPLES = 3;
 /** The command that shows the manual. */
@@ -43,19 +41,14 @@ export function formatCommandHelp(command: Command, backends: readonly Backend[]
     words === undefined ? [] : [`${heading(`${value}:`)}\n${formatChoices(words)}`]
   );
   const [purpose] = splitParagraphs(command.description);
-  const before = [
+  return [
     `${heading("Usage:")} ollie ${command.name} [OPTIONS] ${formatOperands(command.operands)}`.trimEnd() + "\n",
     `${heading("Examples:")}\n${formatExamples(command.examples.slice(0, MAX_EXAMPLES))}`,
     wrapAndIndent(purpose, 0),
     ...choices,
-    `${heading("Options:")}\n`,
+    `${heading("Options:")}\n${formatOptions(command.options, summarizeOption)}`,
+    formatFooter(command.operands.filter(isBusOperand), backends),
   ].join("\n");
-  const after = `\n${formatFooter(command.operands.filter(isBusOperand), backends)}`;
-  return before + formatBriefOptions(command.options, MAX_LINES - countLines(before + after)) + after;
-}
-
-function countLines(text: string): number {
-  return text.split("\n").length - 1;
 }
 
 /**
@@ -72,7 +65,7 @@ export function formatBackendHelp(backend: Backend, stream: HelpStream): string 
     `${heading("BUS:")} ${backend.addresses.join("\n  or ")}\n`,
     wrapAndIndent(`This is ${backend.summary}.`, 0),
     ...splitParagraphs(backend.description).map((paragraph) => wrapAndIndent(paragraph, 0)),
-    ...options.length === 0 ? [] : [`${heading("Options:")}\n${formatOptionLines(Object.fromEntries(options))}`],
+    ...options.length === 0 ? [] : [`${heading("Options:")}\n${formatOptions(Object.fromEntries(options))}`],
     `${heading("Examples:")}\n${formatExamples(backend.examples)}`,
   ].join("\n");
 }
@@ -120,22 +113,6 @@ function wrapAndIndent(text: string, columns: number): string {
   return wrapText(text, LINE_WIDTH - columns).map((line) => `${" ".repeat(columns)}${line}\n`).join("");
 }
 
-/** Lists options, each with the first clause of its help. Those beyond a number of lines are only named. */
-function formatBriefOptions(table: OptionTable, maxLines: number): string {
-  const options = Object.entries(table);
-  const lines = options.map(([name, option]) =>
-    formatDefinition(`  ${formatOptionNames(name, option)}`, summarizeOption(option), EXPLANATION_COLUMN)
-  );
-  for (let visible = lines.length;; visible--) {
-    const others = options.slice(visible).filter(([name]) => name !== "help").map(([name, { value }]) =>
-      `--${name}${value === undefined ? "" : ` ${value}`}`
-    );
-    const text = lines.slice(0, visible).join("") +
-      (others.length === 0 ? "" : wrapAndIndent(`and ${others.join(", ")}`, 2));
-    if (visible === 0 || countLines(text) <= maxLines) return text;
-  }
-}
-
 /** Returns the first clause of an option's help, with its words, its default and its aliases. */
 function summarizeOption({ help, words, aliases }: Option): string {
   const [clause] = help.split("; ");
@@ -151,9 +128,11 @@ function formatOptionNames(name: string, { short, value }: Option): string {
   return `${short === undefined ? "   " : `-${short},`} --${name}${value === undefined ? "" : ` ${value}`}`;
 }
 
-function formatOptionLines(table: OptionTable): string {
+function formatOptions(table: OptionTable, explain = (option: Option) => option.help): string {
   return Object.entries(table)
-    .map(([name, option]) => formatDefinition(`  ${formatOptionNames(name, option)}`, option.help, EXPLANATION_COLUMN))
+    .map(([name, option]) =>
+      formatDefinition(`  ${formatOptionNames(name, option)}`, explain(option), EXPLANATION_COLUMN)
+    )
     .join("");
 }
 

@@ -65,14 +65,12 @@ Deno.test("the help of a BUS lists only the backends that the subcommand takes",
   assert(help.includes("\nBUS (default: $OLLIE_BUS, or .): PATH, redis://HOST:PORT/KEY\n"), help);
 });
 
-Deno.test("the help describes the options that fit on one screen, and only names the others", () => {
+Deno.test("the help explains each option, however many there are", () => {
   const options = Object.fromEntries(
-    Array.from({ length: 50 }, (_, i) => [`option-${i}`, { value: "N", help: "try" }]),
+    Array.from({ length: 50 }, (_, i) => [`option-${i}`, { value: "N", help: `try ${i}` }]),
   );
-  const lines = formatCommandHelp({ ...command, options }, BACKENDS, STREAM).split("\n");
-  assert(lines.length <= 39, `${lines.length} lines`);
-  const [named] = lines.filter((line) => line.startsWith("  and --option-"));
-  assert(named !== undefined && lines.some((line) => line.includes("--option-49 N")));
+  const help = formatCommandHelp({ ...command, options }, BACKENDS, STREAM);
+  for (let i = 0; i < 50; i++) assert.match(help, new RegExp(`^ +--option-${i} N +try ${i}$`, "m"));
 });
 
 Deno.test("the help of each backend shows its addresses, its options and examples", () => {

@@ -67,7 +67,7 @@ const options = {
     value: "NAME",
     suggestions: TRANSPORTS,
     help:
-      "serve with deno, which has HTTP/2, or with ws, which withstands hostile clients (default: ws beyond loopback or with --trust-proxy, else deno)",
+      "serve with deno (HTTP/2) or ws (hardened) (default: ws beyond loopback or with --trust-proxy, else deno); ws withstands hostile clients",
   },
   "9p-mode": {
     value: "MODE",
@@ -81,7 +81,7 @@ const options = {
     value: "ADDRESS",
     many: true,
     help:
-      "take the addresses of clients from the X-Forwarded-For of the proxy at ADDRESS, such as 127.0.0.1 or 10.0.0.0/8; repeat it for several",
+      "take the addresses of clients from the X-Forwarded-For of the proxy at ADDRESS; it is one such as 127.0.0.1, or a range such as 10.0.0.0/8. Repeat it for several",
   },
   "max-buffer": {
     value: "BYTES",
