@@ -12,7 +12,13 @@ import { tryOrUndefined } from "../runtime/errors.ts";
  * @returns such as `/run/` for `/run/ollie`, and `.` for `ollie`
  */
 export function getParentDirectory(path: string): string {
-  return path.slice(0, path.lastIndexOf("/") + 1) || ".";
+  return path.slice(0, findNameStart(path)) || ".";
+}
+
+/** Returns the index at which the last name of a path begins. On Windows, a backslash separates names, too. */
+export function findNameStart(path: string): number {
+  const backslash = Deno.build.os === "windows" ? path.lastIndexOf("\\") : -1;
+  return Math.max(path.lastIndexOf("/"), backslash) + 1;
 }
 
 /**

@@ -12,7 +12,7 @@
 import { writeAllSync } from "../encoding/bytes.ts";
 import { hasCode } from "../runtime/errors.ts";
 import { retryWhileOutOfDescriptors } from "./descriptor_retry.ts";
-import { getParentDirectory, ignoreNotFound } from "./paths.ts";
+import { findNameStart, getParentDirectory, ignoreNotFound } from "./paths.ts";
 import { openRegularFile, useDescriptor } from "./regular_file.ts";
 
 const SETGID_BIT = 0o2000;
@@ -76,7 +76,8 @@ export function copyPermissions({ uid, gid, mode }: Deno.FileInfo): Permissions 
  * @returns whether anything has changed
  */
 function applyPermissions(path: string, created: Deno.FileInfo, permissions: Permissions): boolean {
-  if (created.mode === null) return false;
+  // On Windows, Deno derives a mode from the read-only attribute, and a file inherits its access control list.
+  if (created.mode === null || Deno.build.os === "windows") return false;
   const { uid, gid, mode, isRequired } = permissions;
   const createdMode = created.mode & 0o7777;
   const needsOwner = created.uid === 0 && uid !== null && uid !== 0;
@@ -187,7 +188,7 @@ export function tryLinkFile(existing: string, path: string): boolean {
 
 /** Returns an unused path in the directory of a file. Another user cannot predict it, and so cannot plant a link. */
 export function generateTemporaryPath(path: string): string {
-  const nameStart = path.lastIndexOf("/") + 1;
+  const nameStart = findNameStart(path);
   return `${path.slice(0, nameStart)}${TEMPORARY_FILE_PREFIX}${
     path.slice(nameStart, nameStart + 32)
   }-${crypto.randomUUID()}`;

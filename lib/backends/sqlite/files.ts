@@ -54,9 +54,8 @@ const FOREIGN_DATABASE_MESSAGE = "it is the database of another program; name an
  * @returns its path without symbolic links
  */
 export function prepareFiles(requestedPath: string, create: boolean): string {
-  const normalizedPath = Deno.build.os === "windows" ? requestedPath.replaceAll("\\", "/") : requestedPath;
-  if (create) createDatabase(normalizedPath);
-  const path = Deno.realPathSync(normalizedPath);
+  if (create) createDatabase(requestedPath);
+  const path = Deno.realPathSync(requestedPath);
   const file = Deno.lstatSync(path);
   if (!file.isFile) throw new NotRegularFileError(file);
   checkLocalFileSystem(path, file);
