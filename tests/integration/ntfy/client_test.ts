@@ -1,10 +1,12 @@
-/** `ollie ntfy` with the client of ntfy. */
+/** `ollie ntfy` with the client of ntfy, and the commands of docs/reference/ntfy.md. */
 import assert from "node:assert/strict";
 import { messagesIn, serveDirectory } from "../../ntfy/served_directory.ts";
 import { within } from "../../support/deadline.ts";
 import { ollie, Running, shell, startListening } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { commandsIn } from "../docs/client_commands.ts";
+import { examplesOf } from "../docs/page.ts";
+import { startNtfy } from "./ntfy_server.ts";
 
 /** Runs a program to its end. Returns what it prints. */
 async function output(program: string, ...args: string[]): Promise<string> {
@@ -36,4 +38,20 @@ Deno.test("the commands in docs/reference/ntfy.md do what they say", async () =>
   assert.doesNotMatch(stderr, /ollie|bash/);
   const { stdout } = await ollie(["events", "-f", "{payload} {headers.title}", bus]);
   assert.equal(stdout, "disk full \nfailed Backup\ndone Backup\n");
+});
+
+Deno.test("the job in docs/reference/ntfy.md forwards a readable alert to ntfy's own server", async () => {
+  using directory = temporaryDirectory();
+  await using ntfy = await startNtfy();
+  const [forward, fail] = examplesOf("docs/reference/ntfy.md").filter(({ code }) => code.includes("ollie work"));
+  const run = (code: string) =>
+    shell(code.replaceAll("/tmp/a", "./bus").replaceAll("https://ntfy.sh", ntfy.url), { cwd: directory.path });
+  const failed = await run(fail.code);
+  assert.equal(failed.code, 1, failed.stderr);
+  const forwarded = await run(forward.code.replace("ollie work", "ollie work --drain"));
+  assert.equal(forwarded.code, 0, forwarded.stderr);
+  const { title, priority, message } = JSON.parse(
+    await output("ntfy", "subscribe", "--poll", `${ntfy.url}/YOUR-TOPIC`),
+  );
+  assert.deepEqual([title, priority, message], ["A job failed", 4, fail.prints?.trim()]);
 });
