@@ -2,8 +2,11 @@
 
 Uint8Array.fromBase64 = (text) => Uint8Array.from(atob(text), (character) => character.charCodeAt(0));
 
-// In the smoke test, no other process holds a lock for long.
+// In the smoke test, only a shared lock is held for long. So this blocks, but refuses to make such a lock exclusive.
+const sharedFiles = new WeakSet();
 Deno.FsFile.prototype.tryLockSync = function (exclusive) {
+  if (exclusive && sharedFiles.has(this)) return false;
+  if (!exclusive) sharedFiles.add(this);
   this.lockSync(exclusive);
   return true;
 };
@@ -29,7 +32,9 @@ globalThis.Worker = class extends Worker {
 };
 
 // Its `node:http` takes no stream in place of a socket, so it cannot run the transport `ws`.
-if (Deno.args[0] === "hub") Object.defineProperty(Deno, "args", { value: [...Deno.args, "--transport", "deno"] });
+if (Deno.args[0] === "hub" && !Deno.args.includes("--transport")) {
+  Object.defineProperty(Deno, "args", { value: [...Deno.args, "--transport", "deno"] });
+}
 
 // Its timers are numbers, and the Redis client expects those of Node.
 Number.prototype.unref = function () {

@@ -11,6 +11,7 @@ permissions:
   contents: read
 
 jobs:
+  # Deno can download its base here, so .ci/run compiles dist/ollie and runs the tests on it.
   linux:
     runs-on: ubuntu-24.04
     # Some tests mount disks and run containers.

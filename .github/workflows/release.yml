@@ -75,6 +75,9 @@ jobs:
       - if: runner.os == 'Windows'
         run: unzip -q "dist/release/ollie-$TARGET.zip"
       - run: deno run --allow-all tools/release/smoke.ts "ollie-$TARGET/ollie"
+      # The job `check` runs all tests on its own build. These run on the file that is released, also for ARM.
+      - if: runner.os == 'Linux'
+        run: OLLIE="$PWD/ollie-$TARGET/ollie" deno task test:only tests/cli
 
   # Packages have the executables that were tried.
   packages:

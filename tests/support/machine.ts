@@ -1,8 +1,6 @@
 /** A machine with several users who share a directory. It needs root. */
 import assert from "node:assert/strict";
-import { cpSync } from "node:fs";
-import { BUNDLE, getBundleArguments } from "../../tools/release/program.ts";
-import { Running, shell } from "./ollie.ts";
+import { installOllie, Running, shell } from "./ollie.ts";
 import { temporaryDirectory } from "./temporary.ts";
 
 export const GROUP = 61_000;
@@ -26,10 +24,7 @@ export class Machine implements Disposable {
   /** @param mode of the bus, which belongs to the owner and the group */
   constructor(mode: number) {
     // The users may not enter the directories of root, where Deno and the checkout may be.
-    Deno.copyFileSync(Deno.execPath(), `${this.path}/deno`);
-    cpSync(BUNDLE, `${this.path}/bundle`, { recursive: true });
-    const command = [`${this.path}/deno`, "run", "--quiet", ...getBundleArguments(`${this.path}/bundle`)];
-    Deno.writeTextFileSync(`${this.path}/ollie`, `#!/bin/sh\nexec ${command.join(" ")} "$@"\n`, { mode: 0o755 });
+    installOllie(this.path);
     assert(new Deno.Command("chmod", { args: ["-R", "a+rX", this.path] }).outputSync().success);
     for (const [name, { uid }] of Object.entries(USERS)) this.#makeDirectory(name, uid, uid, 0o700);
     this.#makeDirectory("bus", USERS.owner.uid, GROUP, mode);

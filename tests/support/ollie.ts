@@ -1,11 +1,33 @@
-/** Runs ollie as a process: the bundle of `deno task bundle`, with the permissions of the executable. */
+/**
+ * Runs ollie as a process: the executable that the environment variable OLLIE names, or else the bundle of
+ * `deno task bundle` with the permissions of the executable.
+ */
 import assert from "node:assert/strict";
+import { cpSync } from "node:fs";
 import { Queue } from "../../lib/async/queue.ts";
 import { BUNDLE, getBundleArguments } from "../../tools/release/program.ts";
 import { within } from "./deadline.ts";
 
+const EXECUTABLE = Deno.env.get("OLLIE");
+
 /** The command line that starts ollie: a program, and the arguments before ollie's own. */
-export const OLLIE: readonly [string, ...string[]] = [Deno.execPath(), "run", "--quiet", ...getBundleArguments(BUNDLE)];
+export const OLLIE: readonly [string, ...string[]] = EXECUTABLE === undefined
+  ? [Deno.execPath(), "run", "--quiet", ...getBundleArguments(BUNDLE)]
+  : [Deno.realPathSync(EXECUTABLE)];
+
+/**
+ * Installs ollie as the program `DIRECTORY/ollie`, which needs neither the checkout nor the Deno of this user.
+ *
+ * @param runDirectory the path of the directory when the program runs, such as in a container
+ */
+export function installOllie(directory: string, runDirectory = directory): void {
+  Deno.mkdirSync(directory, { recursive: true });
+  if (EXECUTABLE !== undefined) return Deno.copyFileSync(OLLIE[0], `${directory}/ollie`);
+  Deno.copyFileSync(Deno.execPath(), `${directory}/deno`);
+  cpSync(BUNDLE, `${directory}/bundle`, { recursive: true });
+  const command = [`${runDirectory}/deno`, "run", "--quiet", ...getBundleArguments(`${runDirectory}/bundle`)];
+  Deno.writeTextFileSync(`${directory}/ollie`, `#!/bin/sh\nexec ${command.join(" ")} "$@"\n`, { mode: 0o755 });
+}
 
 /** OLLIE as a word of a shell script. */
 export const OLLIE_IN_SHELL = OLLIE.map((word) => `'${word}'`).join(" ");

@@ -13,7 +13,7 @@
  * ```
  *
  * A seed always gives the same schedule, but the processes react to it at different moments. The variable OLLIE selects
- * another `ollie` than the source, see `ollie.ts`.
+ * an executable in place of the bundle, as in the tests.
  */
 import { parseArgs } from "node:util";
 import { freePort } from "../../tests/support/ports.ts";

@@ -1,70 +1,127 @@
 /**
- * Tests an executable on its own system:
+ * Tests an executable on its own system. It covers the embedded modules and files, and the parts that differ between
+ * systems: sockets, paths, locks, watches and child processes. It prints the name of each check before it runs.
  *
  * ```sh
- * deno run --allow-all tools/release/smoke.ts dist/ollie
+ * deno run --allow-all tools/release/smoke.ts [--skip CHECK]... dist/ollie
  * ```
- *
- * The executable prints its version, and sends an event through a hub, a directory and 9P. So the test also covers the
- * embedded modules and files.
  *
  * @module
  */
 import assert from "node:assert/strict";
+import { join, resolve } from "node:path";
+import { parseArgs } from "node:util";
 import project from "../../deno.json" with { type: "json" };
 
-const [executable] = Deno.args;
+/** Time after which a process is killed, in milliseconds. So a lost event fails its check. */
+const TIMEOUT_MS = 120_000;
+
+const IS_WINDOWS = Deno.build.os === "windows";
+
+const { values: { skip = [] }, positionals: [path] } = parseArgs({
+  options: { skip: { type: "string", multiple: true } },
+  allowPositionals: true,
+});
+const executable = resolve(IS_WINDOWS && !path.endsWith(".exe") ? `${path}.exe` : path);
+
+function spawnOllie(args: string[]): Deno.ChildProcess {
+  const signal = AbortSignal.timeout(TIMEOUT_MS);
+  return new Deno.Command(executable, { args, signal, stdin: "null", stdout: "piped", stderr: "piped" }).spawn();
+}
 
 /** Runs the executable until it exits, and returns its output. */
 async function runOllie(...args: string[]): Promise<string> {
-  const { success, stdout, stderr } = await new Deno.Command(executable, { args, stdin: "null" }).output();
-  assert(success, new TextDecoder().decode(stderr));
+  const { success, stdout, stderr } = await spawnOllie(args).output();
+  assert(success, `ollie ${args.join(" ")} failed: ${new TextDecoder().decode(stderr)}`);
   return new TextDecoder().decode(stdout);
 }
 
-/** Starts a server. */
-function serve(...args: string[]): Deno.ChildProcess {
-  return new Deno.Command(executable, { args, stdin: "null", stdout: "null", stderr: "piped" }).spawn();
-}
-
-/** Waits until a server listens, and returns its address. */
-async function waitForAddress(server: Deno.ChildProcess): Promise<string> {
-  let log = "";
-  for await (const chunk of server.stderr.pipeThrough(new TextDecoderStream())) {
-    log += chunk;
-    const [, address] = /listening on (\S+)\s/.exec(log) ?? [];
-    if (address !== undefined) return address;
+/** Reads a stream until its text matches a pattern. */
+async function readUntil(stream: ReadableStream<Uint8Array<ArrayBuffer>>, pattern: RegExp): Promise<RegExpExecArray> {
+  let text = "";
+  for await (const chunk of stream.pipeThrough(new TextDecoderStream())) {
+    text += chunk;
+    const match = pattern.exec(text);
+    if (match !== null) return match;
   }
-  assert.fail(`the server did not listen: ${log}`);
+  assert.fail(`the output ended without ${pattern}: ${text}`);
 }
 
-async function testHub(): Promise<void> {
-  await using hub = serve("hub", "--listen", "127.0.0.1:0");
-  const address = await waitForAddress(hub);
-  const page = await fetch(address);
-  assert.equal(page.status, 200);
+async function fetchOk(url: string): Promise<Response> {
+  const response = await fetch(url);
+  assert.equal(response.status, 200, url);
+  return response;
+}
+
+/** Publishes `color red` to a bus, and waits until an event stream of a hub delivers it. */
+async function checkDelivery(bus: string, hubUrl: string): Promise<void> {
+  const { body } = await fetchOk(`${hubUrl}/sub/color`);
+  assert(body !== null);
+  await runOllie("pub", "--data", "red", bus, "color");
+  await readUntil(body, /^data:.*\bred\b/m);
+}
+
+async function checkTransport(transport: "deno" | "ws"): Promise<void> {
+  await using hub = spawnOllie(["hub", "--listen", "127.0.0.1:0", "--transport", transport, "mem:"]);
+  const [, url, actualTransport] = await readUntil(hub.stderr, /listening on (\S+) \(transport (\w+)\)/);
+  assert.equal(actualTransport, transport);
+  const page = await fetchOk(url);
   assert.match(await page.text(), /<title>/);
-  const events = await fetch(new URL("/sub/color", address));
-  await runOllie("pub", "--data", "red", address.replace("http", "ws"), "color");
-  for await (const event of events.body?.pipeThrough(new TextDecoderStream()) ?? []) {
-    if (event.includes("red")) return;
-  }
-  assert.fail("the event did not come");
+  const description = await fetchOk(`${url}/openapi.json`);
+  assert("/openapi.json" in (await description.json()).paths);
+  await checkDelivery(url.replace("http", "ws"), url);
 }
 
-async function testDirectory(): Promise<void> {
-  const bus = await Deno.makeTempDir({ prefix: "ollie-smoke-" });
-  try {
-    await runOllie("pub", "--data", "red", bus, "color");
-    assert.equal(await runOllie("sub", "--format", "text", bus), "color red\n");
-    await using server = serve("serve9p", "--listen", `unix:${bus}/9p`, bus);
-    assert.equal(await runOllie("sub", "--historic", "--format", "text", await waitForAddress(server)), "color red\n");
-  } finally {
-    await Deno.remove(bus, { recursive: true });
-  }
+/** Checks that a hub in its sandbox notices the event of another process, and that the bus stores the event. */
+async function checkStorage(bus: string): Promise<void> {
+  await using hub = spawnOllie(["hub", "--listen", "127.0.0.1:0", bus]);
+  const [, url] = await readUntil(hub.stderr, /listening on (\S+)\s/);
+  await checkDelivery(bus, url);
+  await runOllie("pub", "--data", "blue", url.replace("http", "ws"), "color");
+  assert.equal(await runOllie("events", "--format", "text", bus), "color red\ncolor blue\n");
+}
+
+async function checkNinep(bus: string, address: string): Promise<void> {
+  await runOllie("pub", "--data", "red", bus, "color");
+  await using server = spawnOllie(["serve9p", "--listen", address, bus]);
+  const [, actualAddress] = await readUntil(server.stderr, /listening on (\S+)\s/);
+  assert.equal(await runOllie("sub", "--historic", "--format", "text", actualAddress), "color red\n");
+}
+
+async function checkWork(bus: string): Promise<void> {
+  await runOllie("pub", "--data", "red", bus, "color");
+  const args = ["work", "--group", "paint", "--drain", bus, "--", "sh", "-c", 'echo "$OLLIE_TOPIC $(cat)"'];
+  assert.equal(await runOllie(...args), "color red\n");
+  assert.equal(await runOllie(...args), "", "a done job ran again");
+}
+
+async function runCheck(name: string, check: () => Promise<void>): Promise<void> {
+  if (skip.includes(name)) return;
+  console.log(name);
+  await check();
 }
 
 assert.equal(await runOllie("--version"), `ollie ${project.version}\n`);
-await testHub();
-// The name of an event contains a time with colons, which Windows does not allow in file names.
-if (Deno.build.os !== "windows") await testDirectory();
+await runCheck("transport-deno", () => checkTransport("deno"));
+await runCheck("transport-ws", () => checkTransport("ws"));
+
+// On macOS, the path of a socket has 103 bytes at most, and $TMPDIR would take half of them.
+const root = await Deno.makeTempDir({ prefix: "ollie-smoke-", dir: Deno.build.os === "darwin" ? "/tmp" : undefined });
+try {
+  // Each bus is behind this link. Only Windows reads the type: unlike a symbolic link, a junction needs no privilege.
+  const link = join(root, "link");
+  await Deno.mkdir(join(root, "target"));
+  await Deno.symlink(join(root, "target"), link, { type: "junction" });
+
+  await runCheck("database", () => checkStorage(`sqlite:${join(link, "bus.db")}`));
+  await runCheck("9p-tcp", () => checkNinep(`sqlite:${join(link, "9p.db")}`, "tcp:127.0.0.1:0"));
+  // Windows allows no colon in the name of an event's file, and has neither Deno's Unix sockets nor `ollie work`.
+  if (!IS_WINDOWS) {
+    await runCheck("directory", () => checkStorage(join(link, "bus")));
+    await runCheck("9p-unix", () => checkNinep(join(link, "9p"), `unix:${join(link, "socket")}`));
+    await runCheck("work", () => checkWork(join(link, "jobs")));
+  }
+} finally {
+  // On Windows, a virus scanner may still have a file open. That must not hide the result.
+  await Deno.remove(root, { recursive: true }).catch((error) => console.error(`cannot remove ${root}: ${error}`));
+}

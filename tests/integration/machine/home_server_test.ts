@@ -1,7 +1,7 @@
 /** docs/guides/home-server.md, as it is written, on a machine with systemd and the `.deb`. */
 import assert from "node:assert/strict";
-import { BUNDLE, getBundleArguments } from "../../../tools/release/program.ts";
 import { until } from "../../support/deadline.ts";
+import { installOllie } from "../../support/ollie.ts";
 import { examplesOf } from "../docs/page.ts";
 import { bootCopy } from "../packages/machine_copy.ts";
 import { Podman } from "../packages/podman.ts";
@@ -19,13 +19,9 @@ Deno.test("the guide to a home server sets up a hub, a worker, retention and a b
     });
   };
   await run("dpkg --no-triggers --install /mnt/ollie.deb");
-  // Where Deno cannot download its base, the executable has an older one. So run the bundle in its place.
-  await run(`mkdir /opt/ollie; cp ${Deno.execPath()} /opt/ollie/deno; cp -r ${BUNDLE} /opt/ollie/bundle
-    chmod -R a+rX /opt/ollie
-    printf '#!/bin/sh\\nexec /opt/ollie/deno run --quiet %s "$@"\\n' '${
-    getBundleArguments("/opt/ollie/bundle").join(" ")
-  }' \\
-      > /usr/bin/ollie`);
+  // Where Deno cannot download its base, the executable has an older one. So run the program of the other tests.
+  installOllie(`${podman.path}/program`, "/opt/ollie");
+  await run("cp -r /mnt/program /opt/ollie; chmod -R a+rX /opt/ollie; cp /opt/ollie/ollie /usr/bin/ollie");
 
   const isSetUp = await test.step("its commands print what it says", async () => {
     const [script] = examplesOf("docs/guides/backup.md");

@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { Tokens } from "../../../lib/ntfy/mod.ts";
 import { serveDirectory } from "../../ntfy/served_directory.ts";
-import { until, within } from "../../support/deadline.ts";
+import { within } from "../../support/deadline.ts";
 import { startNtfy } from "./ntfy_server.ts";
 import {
   ALIKE,

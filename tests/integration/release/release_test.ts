@@ -4,6 +4,7 @@ import { createHash } from "node:crypto";
 import { BUNDLE, ROOT } from "../../../tools/release/program.ts";
 import { getArchiveName, getDirectoryName, TARGETS } from "../../../tools/release/targets.ts";
 import { within } from "../../support/deadline.ts";
+import { installOllie } from "../../support/ollie.ts";
 import { exists, temporaryDirectory } from "../../support/temporary.ts";
 import project from "../../../deno.json" with { type: "json" };
 import { executable as compiled } from "../packages/unpacked.ts";
@@ -25,6 +26,16 @@ async function run(program: string, args: readonly string[], options: Deno.Comma
 
 function release(args: readonly string[], env: Record<string, string> = {}): Promise<Ended> {
   return run(Deno.execPath(), ["task", "--quiet", "release", ...args], { cwd: ROOT, env: { NO_COLOR: "1", ...env } });
+}
+
+async function runSmokeTest(executable: string, skipped: readonly string[] = []): Promise<void> {
+  const checks = ["transport-deno", "transport-ws", "database", "9p-tcp", "directory", "9p-unix", "work"];
+  const smoke = ["tools/release/smoke.ts", ...skipped.map((name) => `--skip=${name}`), executable];
+  assert.deepEqual(await run(Deno.execPath(), ["run", "--quiet", "--allow-all", ...smoke], { cwd: ROOT }), {
+    code: 0,
+    stdout: checks.filter((name) => !skipped.includes(name)).map((name) => `${name}\n`).join(""),
+    stderr: "",
+  });
 }
 
 const target = TARGETS.find(({ triple }) => triple === Deno.build.target);
@@ -72,12 +83,14 @@ Deno.test("a release for this machine is an archive with a correct checksum, whi
   }
   const { Spoke } = await import(`file://${unpacked}/spoke.js`);
   assert.equal(typeof Spoke.prototype.state, "function");
-  const smoke = new URL("tools/release/smoke.ts", ROOT).pathname;
-  assert.deepEqual(await run(Deno.execPath(), ["run", "--quiet", "--allow-all", smoke, executable]), {
-    code: 0,
-    stdout: "",
-    stderr: "",
-  });
+  // The older base of `.ci/old` cannot run that transport.
+  await runSmokeTest(executable, Deno.env.has("OLD_DENO") ? ["transport-ws"] : []);
+});
+
+Deno.test("the program that the tests run passes each check of the smoke test", async () => {
+  using directory = temporaryDirectory();
+  installOllie(directory.path);
+  await runSmokeTest(`${directory.path}/ollie`);
 });
 
 Deno.test("the executable runs no module that another user has put where Deno looks for missing ones", async () => {
@@ -85,7 +98,10 @@ Deno.test("the executable runs no module that another user has put where Deno lo
   const root = `${directory.path}/deno-compile-ollie`;
   Deno.mkdirSync(root);
   for (const { name } of Deno.readDirSync(BUNDLE)) Deno.writeTextFileSync(`${root}/${name}`, "Deno.exit(42);");
-  const { code, stderr } = await run(compiled, ["hub", "--listen", "0", "--iroh"], { env: { TMPDIR: directory.path } });
+  // The library of Iroh may be beside the original.
+  const copy = `${directory.path}/ollie`;
+  Deno.copyFileSync(compiled, copy);
+  const { code, stderr } = await run(copy, ["hub", "--listen", "0", "--iroh"], { env: { TMPDIR: directory.path } });
   assert.equal(code, 1);
   assert.match(stderr, /cannot load the library of Iroh, which ollie does not include/);
 });

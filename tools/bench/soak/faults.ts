@@ -1,6 +1,6 @@
 /** The faults of a soak: kills, stops with bursts, files with old names, and removals without a pause. */
+import { OLLIE } from "../../../tests/support/ollie.ts";
 import { sleep } from "../interrupt.ts";
-import { OLLIE } from "../ollie.ts";
 import type { Random } from "./random.ts";
 import type { Subscriber } from "./subscriber.ts";
 import type { SupervisedProcess } from "./supervised.ts";

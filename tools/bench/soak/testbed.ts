@@ -1,6 +1,6 @@
 /** The processes of a soak on one directory: servers, publishers and subscribers. */
+import { OLLIE } from "../../../tests/support/ollie.ts";
 import { interruptSignal } from "../interrupt.ts";
-import { OLLIE } from "../ollie.ts";
 import { Ledger } from "./ledger.ts";
 import { Publisher } from "./publisher.ts";
 import { Subscriber, type SubscriberOptions } from "./subscriber.ts";
