@@ -112,7 +112,8 @@ function parseRequestUrl({ url, headers }: Request): URL | undefined {
   return HOST_PATTERN.test(headers.get("host") ?? "localhost") ? URL.parse(url) ?? undefined : undefined;
 }
 
-function toHttpError(error: Error, log: (message: string) => void): HttpError {
+/** Converts an error to the one that a client may see. Logs an internal error. */
+export function toHttpError(error: Error, log: (message: string) => void): HttpError {
   if (error instanceof HttpError) return error;
   if (error instanceof TopicError || error instanceof FilterError) {
     return new HttpError(ERROR_CODES[error.code].http, error.message);

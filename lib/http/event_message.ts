@@ -133,7 +133,8 @@ export async function readBody(
   }
 }
 
-function createTooLargeError(maxBytes: number): HttpError {
+/** Returns the error for a payload of more than `maxBytes`. */
+export function createTooLargeError(maxBytes: number): HttpError {
   return new HttpError(413, `the event is too large: this hub accepts ${maxBytes} bytes`);
 }
 

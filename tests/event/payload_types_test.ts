@@ -1,6 +1,7 @@
 /** The `content-type` of an event decides the JSON value of its payload, and each format restores the bytes. */
 import assert from "node:assert/strict";
 import { parseEventLine } from "../../lib/bus/publish/json_line.ts";
+import { formatJobJson } from "../../lib/cli/commands/jobs/format.ts";
 import { encodeEventJson, PAYLOAD_ENCODINGS } from "../../lib/event/json.ts";
 import { toPayloadBytes } from "../../lib/event/payload.ts";
 import { decodeEnvelopePayload, formatEnvelope, parseEnvelope } from "../../lib/hub/protocol/envelope.ts";
@@ -67,4 +68,22 @@ Deno.test("a Spoke stores a string in the type that it declares", async () => {
   await spoke.publish({ type: "a", id: "" }, "red", declareType("application/json"));
   const events = served.bus.subscribe("a", { from: "start", until: "now" });
   assert.deepEqual(await Array.fromAsync(events, (event) => event.text()), ["1.10", '"red"']);
+});
+
+Deno.test("streams and jobs over HTTP have the declared type, or the encoding that the client asks for", async () => {
+  await using served = await ServedDirectory.start();
+  const request = async (path: string, init?: RequestInit) => await (await fetch(served.url + path, init)).text();
+  const { id } = JSON.parse(await request("/pub/a", { method: "POST", body: "1.10", ...declareType("text/plain") }));
+  const members = { auto: '"payload":"1.10"', text: '"payload_text":"1.10"', base64: '"payload_base64":"MS4xMA=="' };
+  for (const [encoding, member] of Object.entries(members)) {
+    const responses = [
+      await request(`/sub/a?replay=all&limit=1&payload=${encoding}`),
+      await request(`/sub/a?replay=all&limit=1&format=ndjson&payload=${encoding}`),
+      await request(`/work/${encoding}?from=start&format=ndjson&payload=${encoding}`, { method: "POST" }),
+    ];
+    for (const text of responses) assert.deepEqual(text.match(/"payload[^,]*/g), [member]);
+  }
+  const job = JSON.parse(await request(`/work/auto/job?id=${encodeURIComponent(id)}`));
+  const line = formatJobJson({ group: "auto", job, payload: await served.bus.groups.payload("auto", id) });
+  assert.equal(JSON.parse(new TextDecoder().decode(line)).payload, "1.10");
 });

@@ -111,7 +111,8 @@ function describeOperation(operation: Operation): DescribeRouteOptions {
     ...security !== "none" && { 401: "The token or the signature is missing, wrong or expired." },
     ...operation.errors,
   };
-  const responses: Operation["responses"] = { ...operation.responses, ...mapValues(errors, describeError) };
+  const errorResponses = mapValues(errors, (reason, status) => describeError(reason, status, operation.errorContent));
+  const responses: Operation["responses"] = { ...operation.responses, ...errorResponses };
   return {
     operationId,
     tags: [tag],
@@ -127,9 +128,13 @@ function describeOperation(operation: Operation): DescribeRouteOptions {
   };
 }
 
-function describeError(description: string, status: string): Operation["responses"][number] {
+function describeError(description: string, status: string, content: Body["content"]): Operation["responses"][number] {
   const retry = status === "503" && { "Retry-After": describe(COUNT, "Seconds to wait, if the hub is overloaded.") };
-  return { description, headers: { "Ollie-Error-Code": ERROR_CODE, ...retry }, content: TEXT_CONTENT };
+  return {
+    description,
+    headers: { "Ollie-Error-Code": ERROR_CODE, ...retry },
+    content: { ...TEXT_CONTENT, ...content },
+  };
 }
 
 function resolveSchemas(schemas: Body["content"] = {}) {

@@ -4,7 +4,7 @@
  * @module
  */
 import type { DelayedEvent } from "../../bus/delayed.ts";
-import { MAX_DEDUPLICATION_CHARACTERS } from "../../bus/publish/options.ts";
+import { isDeduplicationId, MAX_DEDUPLICATION_CHARACTERS } from "../../bus/publish/options.ts";
 import { ERROR_CODES } from "../../errors/error_code.ts";
 import { PAYLOAD_ENCODINGS } from "../../event/json.ts";
 import { checkTopic } from "../../event/topic.ts";
@@ -207,15 +207,63 @@ export const PUBLISH = {
   errors: { ...BUS_ERRORS, ...BODY_ERRORS },
 } satisfies Operation;
 
+/** Maximum number of events in a batch. It bounds the response. */
+export const MAX_BATCH_EVENTS = 10_000;
+
+/** Maximum size of a batch, as a multiple of that of an event. JSON takes up to six bytes for one of a payload. */
+export const BATCH_SIZE_FACTOR = 8;
+
+const IGNORED = describeOptional(v.unknown(), "Ignored, so that a line of a stream can be posted as it is.");
+
+/** A line of a batch. It is strict, since a misspelled `deduplication_id` would silently allow duplicates. */
+export const BATCH_LINE = v.pipe(
+  v.strictObject({
+    topic: EVENT_HEAD.topic,
+    payload: describeOptional(v.unknown(), "The payload as any JSON value.", { n: 5 }),
+    payload_text: describeOptional(v.string(), "The exact text of the payload. It overrides `payload`."),
+    payload_base64: describeOptional(v.string(), "The bytes of the payload. They override both others."),
+    headers: describeOptional(v.record(v.string(), v.string(), "an object of texts"), "The headers of the event."),
+    deduplication_id: describeOptional(
+      createParsedParameter({ expected: KEY_EXPECTED, parse: (id) => isDeduplicationId(id) ? id : undefined }),
+      "The `Idempotency-Key` of this event.",
+    ),
+    ...PUBLISH.query.entries,
+    id: IGNORED,
+    time: IGNORED,
+    original_time: IGNORED,
+    position: IGNORED,
+  }),
+  v.metadata({ ref: "BatchLine", description: "An event to publish. It needs one of the members for a payload." }),
+);
+
+const LINE_ERROR = defineModel("LineError", "Reports a line of a batch that has failed.", {
+  error: describe(v.string(), "The reason."),
+  code: ERROR_CODE,
+});
+
 /** `POST /pub`. */
 export const PUBLISH_EVENTS = {
   ...PUBLISH,
   operationId: "publishEvents",
   path: "/pub",
   summary: "Publish events that name their topics",
-  description: "The type of a CloudEvent is its topic. In binary mode, that is the header `CE-Type`.",
+  description: "A batch of NDJSON is published in order, and each line that is not blank gets a line in the " +
+    "response. A line that fails does not stop the others; the status is then the highest of their errors. An error " +
+    "in plain text means that no line was published. Lines inherit the parameters and event headers of the request, " +
+    "and its `Idempotency-Key` with their number.\n\n" +
+    "The type of a CloudEvent is its topic. In binary mode, that is the header `CE-Type`.",
   params: undefined,
-  body: { description: "A CloudEvent.", content: { [CLOUD_EVENT_TYPE]: CLOUD_EVENT } },
+  body: {
+    description: `Up to ${MAX_BATCH_EVENTS} lines, in ${BATCH_SIZE_FACTOR} times \`--max-message\`; or a CloudEvent.`,
+    content: { "application/x-ndjson": createList(BATCH_LINE), [CLOUD_EVENT_TYPE]: CLOUD_EVENT },
+  },
+  responses: {
+    201: {
+      description: "The bus has taken each event.",
+      content: { "application/x-ndjson": createList(RECEIPT), "application/json": RECEIPT },
+    },
+  },
+  errorContent: { "application/x-ndjson": createList(v.union([RECEIPT, LINE_ERROR])) },
 } satisfies Operation;
 
 /** `GET /sub`. */

@@ -43,6 +43,8 @@ export interface Operation {
   readonly responses: Readonly<Record<number, Body & { readonly headers?: Readonly<Record<string, v.GenericSchema>> }>>;
   /** The reason for each error status, beyond those of all operations. */
   readonly errors?: Readonly<Record<number, string>>;
+  /** The bodies that an error can have besides plain text. */
+  readonly errorContent?: Body["content"];
 }
 
 /** The validated parameters of a request. */

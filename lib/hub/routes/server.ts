@@ -17,7 +17,7 @@ import {
 } from "../../auth/credentials.ts";
 import type { OriginPolicy } from "../../auth/origin_policy.ts";
 import { setPublisherHeader } from "../../auth/publisher_header.ts";
-import type { Bus } from "../../bus/bus.ts";
+import type { Bus, Published } from "../../bus/bus.ts";
 import { formatPortableJson } from "../../encoding/json.ts";
 import { BusError, RefusedEventError } from "../../errors/bus_error.ts";
 import { formatPublicError } from "../../errors/public_error.ts";
@@ -64,7 +64,8 @@ import { serveHistory } from "./history.ts";
 import { serveLastEvent } from "./last_event.ts";
 import { cancelDelayed, listDelayed } from "./later.ts";
 import { formatMetrics, GroupMetrics } from "./metrics.ts";
-import { type PublishInput, type PublishRequest, readPublishRequest } from "./publish.ts";
+import { type PublishInput, type PublishRequest, type ReadPublishOptions, readPublishRequest } from "./publish.ts";
+import { isBatch, publishBatch } from "./publish_batch.ts";
 import { type Context, createJsonResponse, Router } from "./router.ts";
 import { type RequestContext, serveEventStream } from "./stream.ts";
 import { WorkRoutes } from "./work.ts";
@@ -134,7 +135,11 @@ export class HubServer {
     });
     app.options("*", () => new Response(null, { status: 204, headers: { allow: "GET, POST, DELETE, OPTIONS" } }));
     const router = new Router((context) => this.#createRequestContext(context));
-    router.addUnauthenticated(PUBLISH_EVENTS, ({ req }, parseInput) => this.#publish(req.raw, parseInput));
+    router.addUnauthenticated(
+      PUBLISH_EVENTS,
+      ({ req }, parseInput) =>
+        isBatch(req.raw) ? this.#publishBatch(req.raw, parseInput) : this.#publish(req.raw, parseInput),
+    );
     router.addUnauthenticated(PUBLISH, ({ req }, parseInput) => this.#publish(req.raw, parseInput));
     router.add(SUBSCRIBE_MANY, serveEventStream);
     router.add(SUBSCRIBE, (context, input) => serveEventStream(context, input, input.params.filter));
@@ -266,32 +271,51 @@ export class HubServer {
   }
 
   async #publish(request: Request, parseInput: () => PublishInput): Promise<Response> {
-    const { topic, payload, options, access } = await this.#readPublish(request, parseInput);
+    const reading = readPublishRequest(request, parseInput, this.#createReadOptions(request));
+    const event = await this.#reportRefusal(request, reading);
+    const { id, time } = await this.#withReservation(event.payload.length, () => this.#publishEvent(event));
+    return createJsonResponse<typeof RECEIPT>({ id, time }, 201);
+  }
+
+  #publishBatch(request: Request, parseInput: () => PublishInput): Promise<Response> {
+    const response = publishBatch(request, parseInput, {
+      ...this.#createReadOptions(request),
+      withReservation: (bytes, publish) => this.#withReservation(bytes, publish),
+      publish: (event) => this.#publishEvent(event),
+      log: (message) => this.#options.log?.(message),
+    });
+    return this.#reportRefusal(request, response);
+  }
+
+  #createReadOptions(request: Request): ReadPublishOptions {
+    const getCurrentAccess = () => this.#access.authenticatePublisher(request);
+    return { capabilities: this.#bus.capabilities, ...this.#limits, getCurrentAccess };
+  }
+
+  #publishEvent({ topic, payload, options, access }: PublishRequest): Promise<Published> {
     const deduplicationId = scopeDeduplicationId(access, options.deduplicationId);
     const headers = setPublisherHeader(options.headers, access, this.#bus);
-    const { length } = payload;
-    if (length > LARGE_EVENT_BYTES && this.#unpublishedBytes + length > MAX_UNPUBLISHED_BYTES) {
+    return this.hub.publish(topic, payload, { ...options, headers, deduplicationId });
+  }
+
+  async #withReservation<Result>(bytes: number, publish: () => Promise<Result>): Promise<Result> {
+    if (bytes > LARGE_EVENT_BYTES && this.#unpublishedBytes + bytes > MAX_UNPUBLISHED_BYTES) {
       throw new HttpError(503, "too many large events wait until the bus takes them; retry later", {
         "retry-after": "5",
       });
     }
-    this.#unpublishedBytes += length;
+    this.#unpublishedBytes += bytes;
     try {
-      const { id, time } = await this.hub.publish(topic, payload, { ...options, headers, deduplicationId });
-      return createJsonResponse<typeof RECEIPT>({ id, time }, 201);
+      return await publish();
     } finally {
-      this.#unpublishedBytes -= length;
+      this.#unpublishedBytes -= bytes;
     }
   }
 
-  async #readPublish(request: Request, parseInput: () => PublishInput): Promise<PublishRequest> {
+  /** Awaits the result of a publisher's request. Reports a refusal to the operator, and adapts it for the client. */
+  async #reportRefusal<Result>(request: Request, result: Promise<Result>): Promise<Result> {
     try {
-      const getCurrentAccess = () => this.#access.authenticatePublisher(request);
-      return await readPublishRequest(request, parseInput, {
-        capabilities: this.#bus.capabilities,
-        ...this.#limits,
-        getCurrentAccess,
-      });
+      return await result;
     } catch (error) {
       // A wrong header or cron expression is answered with 400. From a bus, the same error means too large: 413.
       if (error instanceof RefusedEventError) throw new HttpError(400, formatPublicError(error), {}, { cause: error });

@@ -57,6 +57,18 @@ const READY =
 /** Ports that pages name. The tests use free ones in their place. */
 const PORTS = /\b(808\d|3000|4222|1883|6379)\b/g;
 
+/** Python with the libraries that the examples import. `.ci/install` makes it. */
+export const PYTHON = "python3-guide";
+
+/** Writes each `python` block of a page into the file that its first line names, with `ports` in place of the page's. */
+export function writePythonFiles(page: string, home: string, ports: Readonly<Record<string, number>>): void {
+  for (const { language, code } of examplesOf(page)) {
+    const [, name] = /^# (\w+\.py)\n/.exec(code) ?? [];
+    if (language !== "python" || name === undefined) continue;
+    Deno.writeTextFileSync(`${home}/${name}`, code.replace(PORTS, (port) => `${ports[port]}`));
+  }
+}
+
 /**
  * Runs the examples of a page. Throws if one fails, or prints something else than the page shows.
  *
@@ -80,10 +92,12 @@ export async function runPage(
   for (const port of ["8080", ...examples.flatMap(({ code }) => code.match(PORTS) ?? [])]) {
     free[port] ??= await freePort();
   }
+  writePythonFiles(page, home, free);
   const definition = examplesOf(page).find(({ code }) => code.includes("ollie() {"))?.code;
   const setUp = definition === undefined ? "" : `cd "${fileURLToPath(ROOT)}"\n${definition}cd "${home}"\n`;
   const adapted = (code: string) =>
     setUp + code.replace(/\bollie hub (?!.*--listen)/g, "ollie hub --listen 8080 ")
+      .replace(/^python3(?= .*\.py$)/gm, PYTHON)
       // Another $HOME would be without Deno's cache.
       .replaceAll("/tmp/", `${home}/tmp/`).replaceAll("~/", `${home}/`).replace(PORTS, (port) => `${free[port]}`);
 
