@@ -55,7 +55,7 @@ export type { ErrorCode } from "./lib/errors/error_code.ts";
 export { GapError, UnreadableEventError } from "./lib/event/errors.ts";
 export { reply, RequestError } from "./lib/bus/request.ts";
 export { Job, JobCancelledError, type RetryOptions } from "./lib/work/job.ts";
-export type { GroupStatus, Jobs, JobStatus, WorkOptions } from "./lib/work/work.ts";
+export type { GroupStatus, Jobs, JobStatus, WorkerStatus, WorkOptions } from "./lib/work/work.ts";
 export type { Position, StartPosition } from "./lib/bus/position/position.ts";
 export { TopicError } from "./lib/event/topic.ts";
 export { FilterError } from "./lib/filter/filter.ts";

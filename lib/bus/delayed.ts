@@ -35,13 +35,13 @@ export interface DelayedEvents {
   list(): Promise<readonly DelayedEvent[]>;
 
   /**
-   * Reads one of them with its payload and its headers. Only a directory, a database and `mem:` have this method.
+   * Reads one of them with its payload and its headers. Its `time` is when it is due next.
    *
    * @param id of the delayed event, as `publish` returned it
-   * @returns `undefined` if there is none with this id, or it recurs
+   * @returns `undefined` if there is none with this id
    * @throws {BusError} If it cannot be read.
    */
-  read?(id: string): Promise<EventParts | undefined>;
+  read(id: string): Promise<EventParts | undefined>;
 
   /**
    * Cancels one of them. Once that has succeeded, no further occurrence of a recurring event is published.

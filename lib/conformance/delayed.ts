@@ -54,8 +54,26 @@ async function checkOrder(bus: Bus): Promise<void> {
   assert.deepEqual((await bus.later?.list())?.map(({ id }) => id), [first.id, ...ids]);
 }
 
+/** Reads a delayed and a recurring event, on a bus and through its hub. */
+async function checkRead(bus: Bus): Promise<void> {
+  await using hub = await serveHub(bus, { port: 0, dashboard: false });
+  await using client = new HubBus(hub.url);
+  const headers = { a: "b" };
+  for (const schedule of [{ due: FAR_FUTURE }, { cron: "0 3 29 2 *", timeZone: "UTC" }]) {
+    const { id, time } = await bus.publish("n.a", Uint8Array.of(0, 255), { ...schedule, headers });
+    for (const { later } of [bus, client]) {
+      const event = await later?.read(id) ?? assert.fail("no event");
+      assert.deepEqual([event.time, event.topic, [...event.payload], event.headers], [time, "n.a", [0, 255], headers]);
+      for (const other of ["*", `../events/${id}`]) assert.equal(await later?.read(other), undefined);
+    }
+    await bus.later?.cancel(id);
+    assert.equal(await client.later.read(id), undefined);
+  }
+}
+
 /** Tests the delayed events of a backend. */
 export function testDelayedEvents(backend: Backend): void {
   testOn(backend, "the bus and its servers publish an event when it is due", checkBus);
   testOn(backend, "delayed events are listed in the order in which they are due", checkOrder);
+  testOn(backend, "a delayed or recurring event can be read until it is cancelled", checkRead);
 }

@@ -182,6 +182,12 @@ export function testWork(backend: Backend): void {
     const next = takeJob(other);
     const [{ since: _, time: _time, ...status }] = await bus.groups.jobs("g");
     assert.deepEqual(status, { id: lease.id, topic: "n", state: "running", failures: 0, worker: "w" });
+    const holder = (await bus.groups.workers("g")).find(({ running }) => running === 1);
+    assert(holder?.lease !== undefined);
+    assert.deepEqual([holder.name, Date.parse(holder.lease.expires) - Date.parse(holder.lease.renewed)], [
+      "w",
+      HOUR_MS,
+    ]);
     for (const wrong of [{ secret: "other" }, { topic: "other" }, { id: "other" }]) {
       assert.equal(await bus.groups.settle("g", { ...lease, ...wrong }, { type: "done" }), "lost");
     }
@@ -237,6 +243,21 @@ export function testWork(backend: Backend): void {
       assert.deepEqual([done, open.length], accepted[0] === "done" ? [1, 0] : [0, 1]);
     });
   }
+
+  test(backend, "a group lists its workers with their jobs, also idle ones with the same name", async (bus) => {
+    await using busy = bus.work("g", "n", { worker: "w" });
+    await busy.ready;
+    const { id } = await bus.publish("n", "x");
+    await takeJob(busy);
+    await using idle = bus.work("g", "n", { worker: "w" });
+    await idle.ready;
+    const workers = (await bus.groups.workers("g")).toSorted((a, b) => b.running - a.running);
+    assert.deepEqual(workers.map(({ name, running, jobs }) => [name, running, jobs.map(({ id }) => id)]), [
+      ["w", 1, [id]],
+      ["w", 0, []],
+    ]);
+    await assert.rejects(bus.groups.workers("missing"), BusError);
+  });
 
   test(backend, "a bus closes while several workers have jobs", async (bus) => {
     const workers = Array.from({ length: 5 }, () => bus.work("g", "n"));

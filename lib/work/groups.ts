@@ -14,6 +14,7 @@ import { createGroupInUseError, createMissingGroupError } from "./errors.ts";
 import { type GroupHost, toGroupError } from "./group_host.ts";
 import { isAnswer, type JobLease, type LeaseAction, type SettleResult } from "./job.ts";
 import { type Group, type JobRow, JobStore, type StoredState, toJobStatus, toPublicState } from "./job_store.ts";
+import { toLeaseStatus } from "./outcomes.ts";
 import {
   type Attempt,
   compareJobs,
@@ -22,6 +23,7 @@ import {
   type JobState,
   type JobStatus,
   OPEN_JOB_STATES,
+  type WorkerStatus,
   type WorkGroups,
 } from "./work.ts";
 
@@ -46,6 +48,10 @@ const SELECT_JOBS =
   `SELECT *, (SELECT options ->> 'worker' FROM workers WHERE number = worker) AS workerName FROM jobs`;
 
 type ListedRow = JobRow & { readonly workerName: string | null };
+
+type WorkerRow =
+  & { readonly number: number; readonly name: string; readonly since: number }
+  & ({ readonly expires: null } | { readonly expires: number; readonly duration: number });
 
 type AttemptRow = Pick<Attempt, "number" | "worker" | "status" | "skipped"> & {
   readonly started: number;
@@ -122,6 +128,10 @@ export class StoredGroups implements WorkGroups {
       else return;
       if (isTimeSliceOver()) await yieldToEventLoop();
     }
+  }
+
+  workers(name: string): Promise<readonly WorkerStatus[]> {
+    return this.#withGroup(name, (store) => Promise.resolve(withSnapshot(store, () => listWorkers(store, name))));
   }
 
   jobs(name: string, states: readonly JobState[] = OPEN_JOB_STATES): Promise<readonly JobStatus[]> {
@@ -295,6 +305,21 @@ function countJobs(store: JobStore, name: string) {
 
 function countWorkers({ database: { sql } }: JobStore, name: string): number {
   return sql.get<{ count: number }>("SELECT count(*) AS count FROM workers WHERE name = ?", name)?.count ?? 0;
+}
+
+function listWorkers({ database: { sql } }: JobStore, name: string): WorkerStatus[] {
+  const running = sql.all<ListedRow>(`${SELECT_JOBS} WHERE name = ? AND state IN ('running', 'cancelling')`, name);
+  const jobsByWorker = Map.groupBy(running, ({ worker }) => worker);
+  const rows = sql.all<WorkerRow>(
+    `SELECT number, options ->> 'worker' AS name, since, duration, expires
+     FROM workers LEFT JOIN leases ON worker = number WHERE workers.name = ? ORDER BY number`,
+    name,
+  );
+  return rows.map((row) => {
+    const jobs = jobsByWorker.get(row.number)?.map(toListedStatus) ?? [];
+    const worker = { name: row.name, since: formatEpochMs(row.since), running: jobs.length, jobs };
+    return row.expires === null ? worker : { ...worker, lease: toLeaseStatus(row.since, row.expires, row.duration) };
+  });
 }
 
 function findJob({ database: { sql } }: JobStore, name: string, id: string): ListedRow | undefined {

@@ -56,7 +56,7 @@ export const JOB_SCHEMA: readonly string[] = [
     paused INTEGER NOT NULL, done INTEGER NOT NULL, clock INTEGER NOT NULL) STRICT, WITHOUT ROWID`,
   // `process` is the key of a process's lock. A worker without a process has one job, under a lease.
   `CREATE TABLE workers (number INTEGER PRIMARY KEY AUTOINCREMENT, ${GROUP_COLUMN}, process TEXT,
-    options TEXT NOT NULL) STRICT`,
+    options TEXT NOT NULL, since INTEGER NOT NULL) STRICT`,
   `CREATE TABLE leases (worker INTEGER PRIMARY KEY REFERENCES workers ON DELETE CASCADE, secret TEXT NOT NULL,
     duration INTEGER NOT NULL, expires INTEGER NOT NULL) STRICT`,
   "CREATE INDEX by_expiry ON leases (expires)",
@@ -280,8 +280,8 @@ export class JobStore {
   }
 
   #addWorker(name: string, process: string | null, options: StoredWorkerOptions): GroupMember {
-    const sql = "INSERT INTO workers VALUES (NULL, ?, ?, ?) RETURNING number";
-    return { number: this.#queryNumber(sql, name, process, formatFiniteJson(options)) ?? 0, options };
+    const sql = "INSERT INTO workers VALUES (NULL, ?, ?, ?, ?) RETURNING number";
+    return { number: this.#queryNumber(sql, name, process, formatFiniteJson(options), this.#now) ?? 0, options };
   }
 
   #createGroup(name: string, filters: readonly string[], order: WorkOrder, from: "start" | "now"): Group {

@@ -3,8 +3,9 @@
  *
  * @module
  */
+import { formatEpochMs } from "../time/clock.ts";
 import type { JobOutcome } from "./job.ts";
-import { computeJobBackoffMs, type WorkOptions } from "./work.ts";
+import { computeJobBackoffMs, type WorkerStatus, type WorkOptions } from "./work.ts";
 
 /** The reason that is recorded for an attempt whose worker has vanished. */
 export const WORKER_LOST_REASON = "the worker vanished";
@@ -33,4 +34,10 @@ export function computeNextAttemptDelay(
 /** Formats a record with the options of a worker. JSON has no `Infinity`. */
 export function formatFiniteJson(value: unknown): string {
   return JSON.stringify(value, (_, part) => part === Infinity ? Number.MAX_SAFE_INTEGER : part);
+}
+
+/** Returns a lease as an operator sees it. `since` and `expires` are in milliseconds since 1970. */
+export function toLeaseStatus(since: number, expires: number, leaseMs: number): WorkerStatus["lease"] {
+  // The expiry of a very long lease is capped, so the difference may be before its start.
+  return { renewed: formatEpochMs(Math.max(since, expires - leaseMs)), expires: formatEpochMs(expires) };
 }

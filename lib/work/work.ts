@@ -169,6 +169,22 @@ export interface GroupStatus extends GroupSettings {
   readonly oldest?: string;
 }
 
+/** One worker of a group. Unless it holds a lease, the bus has just found its process or its connection alive. */
+export interface WorkerStatus {
+  /** Its name, which other workers may have, too. */
+  readonly name: string;
+  /** Its IP address, if it is connected directly to NATS. */
+  readonly address?: string;
+  /** When it joined the group, or took its lease: ISO 8601, UTC. */
+  readonly since: string;
+  /** Number of jobs that it has. */
+  readonly running: number;
+  /** These jobs. A hub leaves out those that the token may not read. */
+  readonly jobs: readonly JobStatus[];
+  /** When it last took or extended its lease, and when that expires: ISO 8601, UTC. Only HTTP workers have one. */
+  readonly lease?: { readonly renewed: string; readonly expires: string };
+}
+
 /** One job. */
 export interface JobStatus {
   /** Id of its event. */
@@ -230,6 +246,13 @@ export interface WorkGroups {
   names?(): Promise<readonly string[]>;
   /** Lists the groups by name. */
   list(): Promise<readonly GroupStatus[]>;
+  /**
+   * Lists the workers of a group, also the idle ones, in the order in which they joined.
+   *
+   * @param group its name
+   * @throws {BusError} If there is no such group.
+   */
+  workers(group: string): Promise<readonly WorkerStatus[]>;
   /**
    * Lists the jobs of a group, the oldest first.
    *

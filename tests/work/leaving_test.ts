@@ -40,7 +40,7 @@ Deno.test("an operator can delete a group whose workers were killed, but not one
     await assert.rejects(bus.groups.delete("g"), /it has 1 workers; stop them first/);
   }
   // A killed process leaves such a record.
-  using _ = runSql(path, "INSERT INTO workers VALUES (9, 'g', 'killed', '{}')");
+  using _ = runSql(path, "INSERT INTO workers VALUES (9, 'g', 'killed', '{}', 0)");
   await bus.groups.delete("g");
   assert.deepEqual(await bus.groups.list(), []);
 });

@@ -22,7 +22,7 @@ Deno.test("names in the database do not lead a worker to files outside the bus",
   using _ = runSql(
     path,
     `INSERT INTO jobs (name, id, time, topic, state) VALUES ('g', '../../event', '', 'a', 'waiting');
-     INSERT INTO workers VALUES (9, 'g', '../../../lease', '{}')`,
+     INSERT INTO workers VALUES (9, 'g', '../../../lease', '{}', 0)`,
   );
   await using jobs = bus.work("g");
   await bus.publish("a", "x");

@@ -3,37 +3,41 @@
  *
  * @module
  */
-import type { Bus, Job } from "../../mod.ts";
+import type { Bus, Job, Jobs } from "../../mod.ts";
 
 /** Name of the group. */
 const GROUP = "invoices";
 
-/** Number of jobs at a time. */
+/** Number of workers. Each handles one job at a time. */
 const CONCURRENCY = 4;
 
 /** Maximum number of dead jobs. A demo may run for days, and a bus keeps the events of dead jobs. */
 const MAX_DEAD_JOBS = 20;
 
 /**
- * Starts the group's worker.
+ * Starts the group's workers.
  *
  * @param bus the demo's bus
  * @param stepMs time between two lines of a job's output, in milliseconds
- * @returns once the group exists; `working` resolves when the bus closes, and rejects if the worker fails
+ * @returns once the group exists; `working` resolves when the bus closes, and rejects if a worker fails
  */
 export async function startInvoices(bus: Bus, stepMs: number): Promise<{ readonly working: Promise<unknown> }> {
   const backoffMs = [5 * stepMs, 20 * stepMs] as const;
-  const jobs = bus.work(GROUP, "payment.settled", { retries: 2, backoffMs, limit: CONCURRENCY, worker: "billing-1" });
-  await jobs.ready;
+  const options = { retries: 2, backoffMs, limit: CONCURRENCY };
+  const workers = Array.from(
+    { length: CONCURRENCY },
+    (_, index) => bus.work(GROUP, "payment.settled", { ...options, worker: `billing-${index + 1}` }),
+  );
+  await Promise.all(workers.map(({ ready }) => ready));
   let count = 0;
-  const work = async () => {
+  const work = async (jobs: Jobs) => {
     for (let job; (job = (await jobs.next()).value) !== undefined;) {
       await sendInvoice(job, job.attempt === 1 ? ++count : 0, stepMs);
       const dead = await bus.groups?.jobs(GROUP, ["dead"]) ?? [];
       if (dead.length > MAX_DEAD_JOBS) await bus.groups?.drop(GROUP, [dead[0].id]);
     }
   };
-  return { working: Promise.all(Array.from({ length: CONCURRENCY }, work)) };
+  return { working: Promise.all(workers.map(work)) };
 }
 
 /**

@@ -12,7 +12,7 @@ import { openBus } from "../../mod.ts";
 import { ENTRY, PERMISSIONS, ROOT } from "../release/program.ts";
 import { startInvoices } from "./invoices.ts";
 import { DemoServers, quoteShellWord } from "./servers.ts";
-import { type Publish, runServices } from "./services.ts";
+import { runServices } from "./services.ts";
 
 /** The port of the dashboard, unless another program uses it. */
 const PORT = "8080";
@@ -54,10 +54,7 @@ async function runDemo(servers: DemoServers): Promise<Deno.Signal> {
   await using bus = await openBus(path);
   const { working } = await startInvoices(bus, JOB_STEP_MS);
   console.log(formatInstructions(servers, path, socket, url));
-  const publish: Publish = async (topic, payload) => {
-    await bus.publish(topic, typeof payload === "string" ? payload : JSON.stringify(payload));
-  };
-  return await Promise.race([servers.exited, runServices(publish), working.then(() => servers.exited)]);
+  return await Promise.race([servers.exited, runServices(bus), working.then(() => servers.exited)]);
 }
 
 function formatInstructions(servers: DemoServers, path: string, socket: string, url: string): string {

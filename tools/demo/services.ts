@@ -4,18 +4,27 @@
  *
  * @module
  */
+import type { Bus, PublishOptions } from "../../mod.ts";
+
+/** Time after a failed payment until the shop reminds the customer, in milliseconds. */
+const REMINDER_DELAY_MS = 180_000;
 
 /** Publishes an event. A payload that is not a string becomes its JSON. */
-export type Publish = (topic: string, payload: unknown) => Promise<unknown>;
+type Publish = (topic: string, payload: unknown, options?: PublishOptions) => Promise<unknown>;
 
 /**
  * Runs all services.
  *
- * @param publish publishes their events
+ * @param bus receives their events
  * @returns a promise that never resolves, and rejects if an event cannot be published
  */
-export async function runServices(publish: Publish): Promise<never> {
+export async function runServices(bus: Bus): Promise<never> {
+  const publish: Publish = (topic, payload, options) =>
+    bus.publish(topic, typeof payload === "string" ? payload : JSON.stringify(payload), options);
   await Promise.all([
+    publish("stock.check", { warehouse: "hall-1" }, { cron: "* * * * *", timeZone: "UTC" }),
+    publish("report.sales", { period: "day" }, { cron: "0 6 * * 1-5", timeZone: "Europe/Berlin" }),
+    scheduleReminder(publish, "o-10000"),
     ...Array.from({ length: 8 }, () => simulateCustomer(publish)),
     ...["conv-123", "conv-204", "conv-311"].map((id) => simulateConversation(publish, id)),
     ...["a81f", "c20e", "77d1"].map((id) => simulateSession(publish, id)),
@@ -35,12 +44,17 @@ async function simulateCustomer(publish: Publish): Promise<never> {
     await sleepWithJitter(900);
     if (randomInt(12) === 0) {
       await publish("payment.failed", { order, reason: pickRandom("card expired", "limit reached") });
+      await scheduleReminder(publish, order);
       continue;
     }
     await publish("payment.settled", { order, provider: pickRandom("card", "transfer"), ms: 80 + randomInt(200) });
     await sleepWithJitter(2500);
     await publish("order.shipped", { order, parcels: 1 + randomInt(2) });
   }
+}
+
+function scheduleReminder(publish: Publish, order: string): Promise<unknown> {
+  return publish("payment.reminder", { order }, { due: new Date(Date.now() + REMINDER_DELAY_MS).toISOString() });
 }
 
 async function simulateConversation(publish: Publish, id: string): Promise<never> {

@@ -3,8 +3,10 @@
  * takes two minutes, so that the chart is full of recent events. What is kept as `dashboard.png` has been through
  * `pngquant`, which takes three quarters off it.
  */
+import { openBus } from "../../mod.ts";
 import { connected, startBrowser, startHub } from "../../tests/integration/browser/browser.ts";
 import { temporaryDirectory } from "../../tests/support/temporary.ts";
+import { startInvoices } from "../demo/invoices.ts";
 import { runServices } from "../demo/services.ts";
 
 const [
@@ -26,16 +28,14 @@ const page = await browser.newPage({
 await page.goto(url);
 await connected(page);
 
-const publishing = runServices(async (topic, payload) => {
-  const body = typeof payload === "string" ? payload : JSON.stringify(payload);
-  const response = await fetch(`${url}/pub/${topic}`, { method: "POST", body });
-  await response.body?.cancel();
-});
+const bus = await openBus(directory.path);
+await startInvoices(bus, 300);
+const publishing = runServices(bus);
 await Promise.race([publishing, new Promise((resolve) => setTimeout(resolve, Number(seconds) * 1000))]);
 await page.locator("#chart").hover({ position: { x: 640, y: 50 } });
 await page.screenshot({ path: file });
 await browser.close();
 await hub[Symbol.asyncDispose]();
 directory[Symbol.dispose]();
-// `perform` never stops publishing.
+// The services never stop publishing.
 Deno.exit();

@@ -4,8 +4,13 @@
  * @module
  */
 import type { DelayedEvent, DelayedEvents } from "../../bus/delayed.ts";
+import { decodeBase64 } from "../../encoding/base64.ts";
+import type { EventParts } from "../../event/event.ts";
+import type { DelayedPage, DelayedPageQuery } from "../../hub/protocol/delayed_page.ts";
 import { HubApi } from "./hub_api.ts";
 import type { Transport } from "./transport.ts";
+
+type EncodedEvent = Omit<EventParts, "payload"> & { readonly payload_base64: string };
 
 /** The delayed events of one hub. */
 export class HubDelayedEvents implements DelayedEvents {
@@ -19,6 +24,19 @@ export class HubDelayedEvents implements DelayedEvents {
   async list(): Promise<readonly DelayedEvent[]> {
     const events = await this.#api.requestJson<(DelayedEvent & { readonly tz?: string })[]>("GET", "later");
     return events.map(({ tz, ...event }) => tz === undefined ? event : { ...event, timeZone: tz });
+  }
+
+  /** Lists some of the events, with the start of their payloads. */
+  listPage({ kind, topic, offset, limit }: DelayedPageQuery): Promise<DelayedPage> {
+    const query = new URLSearchParams({ kind, topic, offset: String(offset), limit: String(limit) });
+    return this.#api.requestJson("GET", `later/page?${query}`);
+  }
+
+  async read(id: string): Promise<EventParts | undefined> {
+    const response = await this.#api.requestOptional("GET", `later/event?${new URLSearchParams({ id })}`);
+    if (response === undefined) return undefined;
+    const { payload_base64: base64, ...event } = this.#api.parse<EncodedEvent>(response);
+    return { ...event, payload: decodeBase64(base64) };
   }
 
   async cancel(id: string): Promise<boolean> {

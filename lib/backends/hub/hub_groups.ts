@@ -12,6 +12,7 @@ import {
   type JobDetails,
   type JobState,
   type JobStatus,
+  type WorkerStatus,
   type WorkGroups,
 } from "../../work/work.ts";
 import type { HubResponse } from "./http_request.ts";
@@ -32,6 +33,10 @@ export class HubGroups implements WorkGroups {
 
   async list(): Promise<readonly GroupStatus[]> {
     return await this.#api.requestJson("GET", "work");
+  }
+
+  async workers(group: string): Promise<readonly WorkerStatus[]> {
+    return await this.#api.requestJson("GET", `${formatGroupPath(group)}/workers`);
   }
 
   /** Lists up to `limit` jobs in some states, the newest first. */

@@ -306,8 +306,7 @@ class MemoryDelayedEvents implements DelayedEvents {
 
   read(id: string): Promise<EventParts | undefined> {
     const scheduled = this.#scheduled.get(id);
-    if (scheduled === undefined || scheduled.nextOccurrence !== undefined) return Promise.resolve(undefined);
-    return Promise.resolve({ ...scheduled.parts, id, time: scheduled.event.time });
+    return Promise.resolve(scheduled && { ...scheduled.parts, id, time: scheduled.event.time });
   }
 
   cancel(id: string): Promise<boolean> {

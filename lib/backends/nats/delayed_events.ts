@@ -30,9 +30,10 @@ import {
   type Recurrence,
 } from "../../bus/publish/recurrence.ts";
 import { BusError, RefusedEventError } from "../../errors/bus_error.ts";
+import type { EventParts } from "../../event/event.ts";
 import { isRetained } from "../../event/retained.ts";
 import { formatEpochMs, parseEpochMs } from "../../time/clock.ts";
-import { encodeHeaders, findHeaderValue, type HeaderLine, parseStoredHeaders } from "./headers.ts";
+import { encodeHeaders, findHeaderValue, type HeaderLine, parseStoredHeaders, readHeaders } from "./headers.ts";
 import { RetentionPolicy, type StreamConfig } from "./library.ts";
 import type { NatsRetainedEvents } from "./retained_events.ts";
 import { SideStream } from "./stream/side_stream.ts";
@@ -225,12 +226,30 @@ export class NatsDelayedEvents implements DelayedEvents {
     return { id, time: formatEpochMs(schedule.next(Date.now())), topic, cron, timeZone };
   }
 
+  read(id: string): Promise<EventParts | undefined> {
+    return this.#busStream.requestOnce(`read ${id}`, async () => {
+      const stream = await this.#findStream(id);
+      if (stream === undefined) return undefined;
+      const query = { last_by_subj: this.#formatSubjectFilter("event", id) };
+      const message = await stream.withReadSlot(() => stream.manager.streams.getMessage(stream.name, query));
+      if (message === null) return undefined;
+      const event = await this.#readSchedule(stream, message.subject);
+      const { headers, via } = readHeaders(parseStoredHeaders(message));
+      return event && { id, time: event.time, topic: event.topic, payload: message.data, headers, via };
+    });
+  }
+
+  /** Returns the stream of the schedules, if it may have one with this id. */
+  async #findStream(id: string): Promise<Stream | undefined> {
+    // Refuse any other text, since one such as `*` would match other events.
+    if (parseDueTime(id) === undefined && !isRecurringId(id)) return undefined;
+    return (await this.#sideStream.open(false))?.stream;
+  }
+
   cancel(id: string): Promise<boolean> {
     return this.#busStream.requestOnce(`cancel ${id}`, async () => {
       const due = parseDueTime(id);
-      // Refuse any other text, since one such as `*` would match other events.
-      if (due === undefined && !isRecurringId(id)) return false;
-      const stream = (await this.#sideStream.open(false))?.stream;
+      const stream = await this.#findStream(id);
       if (stream === undefined) return false;
       if (due === undefined) return await this.#remove(stream, "*", id);
 

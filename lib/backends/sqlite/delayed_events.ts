@@ -7,7 +7,7 @@
 import { Wakeup } from "../../async/timers.ts";
 import type { Published, PublishOptions } from "../../bus/bus.ts";
 import { type DelayedEvent, type DelayedEvents, generateDelayedId } from "../../bus/delayed.ts";
-import { deriveRecurringId, isRecurringId, loadCronSchedule, type Recurrence } from "../../bus/publish/recurrence.ts";
+import { deriveRecurringId, loadCronSchedule, type Recurrence } from "../../bus/publish/recurrence.ts";
 import type { EventParts } from "../../event/event.ts";
 import type { Sqlite } from "../../files/sqlite.ts";
 import { errorMessage, warn } from "../../runtime/errors.ts";
@@ -91,7 +91,7 @@ export class DatabaseDelayedEvents implements DelayedEvents {
   }
 
   read(id: string): Promise<EventParts | undefined> {
-    return this.#withConnection("read", ({ sql }) => isRecurringId(id) ? undefined : readEvent(sql, id));
+    return this.#withConnection("read", ({ sql }) => readEvent(sql, id));
   }
 
   cancel(id: string): Promise<boolean> {

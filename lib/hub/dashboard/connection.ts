@@ -8,6 +8,7 @@ import { type HubAddress, parseHubAddress } from "../../backends/hub/address.ts"
 import { fetchAccessStatus } from "../../backends/hub/connect_error.ts";
 import { sendHubRequest } from "../../backends/hub/http_request.ts";
 import { HubClient } from "../../backends/hub/hub_client.ts";
+import { HubDelayedEvents } from "../../backends/hub/hub_delayed_events.ts";
 import { HubGroups } from "../../backends/hub/hub_groups.ts";
 import { createUrlTransport } from "../../backends/hub/transport.ts";
 import type { Published, SubscribeOptions } from "../../bus/bus.ts";
@@ -116,6 +117,11 @@ export class Connection {
     const filters = request.filters.every(mayRead) ? request.filters : this.#filters;
     return readStored(HUB_ADDRESS, { ...request, filters }, onEvent, signal);
   };
+
+  /** The delayed and the recurring events that the user may see. */
+  get later(): HubDelayedEvents {
+    return new HubDelayedEvents(createUrlTransport(HUB_ADDRESS));
+  }
 
   /** The work groups that the user may see. */
   get groups(): HubGroups {

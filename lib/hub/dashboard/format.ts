@@ -42,6 +42,23 @@ export function formatAge(time: string): string {
   return formatElapsed(Date.now() - parseEpochMs(time));
 }
 
+/** Formats how far an ISO 8601 time is from now, such as `in 5 min` or `3 s ago`. */
+export function formatRelativeTime(time: string, now: Date): string {
+  const remainingMs = parseEpochMs(time) - now.getTime();
+  const distance = formatElapsed(Math.abs(remainingMs));
+  if (distance === "now") return distance;
+  return remainingMs > 0 ? `in ${distance}` : `${distance} ago`;
+}
+
+/** Formats an ISO 8601 time as a local date and time, with the year and the zone. */
+export function formatFullTime(time: string): string {
+  return new Date(parseEpochMs(time)).toLocaleString("en", {
+    dateStyle: "medium",
+    timeStyle: "long",
+    hourCycle: "h23",
+  });
+}
+
 /** Formats a whole number of seconds, minutes, hours or days exactly, such as `30 min`. */
 export function formatDuration(milliseconds: number): string {
   const units = [[86_400_000, "d"], [3_600_000, "h"], [60_000, "min"]] as const;

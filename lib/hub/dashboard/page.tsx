@@ -10,6 +10,7 @@ import { Chart, RateStats } from "./chart.tsx";
 import { Clients, ClientsButton, useAccessInfo } from "./clients.tsx";
 import { EventsPanel } from "./events/panel.tsx";
 import { PublishForm } from "./publisher.tsx";
+import { Scheduled } from "./scheduled/panel.tsx";
 import { SearchBar } from "./search_bar.tsx";
 import { Shortcuts } from "./shortcuts.tsx";
 import { Login, Notice, Outage, Status } from "./status.tsx";
@@ -45,6 +46,7 @@ function Page() {
         </section>
         <div class="hub">
           <Groups />
+          <Scheduled />
           {clients !== undefined && showsClients.value && <Clients />}
         </div>
         <TopicTable />

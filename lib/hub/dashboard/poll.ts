@@ -1,6 +1,6 @@
 /// <reference lib="dom" />
 /**
- * Asks the hub for its groups, jobs or clients periodically, while the page is connected and in view.
+ * Asks the hub for its groups, jobs, delayed events or clients periodically, while the page is connected and in view.
  *
  * @module
  */

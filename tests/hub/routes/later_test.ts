@@ -83,6 +83,7 @@ Deno.test("a token lists the events that it may read, and cancels those that it 
   const blind = await client.publish("blind", "", YEARLY);
   const seen = await bus.publish("seen", "", { due: "2999-01-01" });
   assert.deepEqual((await client.later.list()).map(({ id }) => id), [own.id, seen.id]);
+  assert.deepEqual([(await client.later.read(seen.id))?.topic, await client.later.read(blind.id)], ["seen", undefined]);
   await assert.rejects(client.later.cancel(seen.id), /ann may not publish "seen"/);
   assert.deepEqual([await client.later.cancel(blind.id), await client.later.cancel(own.id)], [false, true]);
   const anonymous = await fetch(`${hub.url}/later`);

@@ -3,34 +3,15 @@
 import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
 import { DirectoryBus } from "../../../lib/backends/directory/directory_bus.ts";
-import { serveHub } from "../../../lib/hub/mod.ts";
+import { serveHub, Tokens } from "../../../lib/hub/mod.ts";
 import { until } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { connected, startBrowser, startHub, Tabs } from "./browser.ts";
-import { says } from "./page_parts.ts";
-
-/** Waits until some rows have these texts in some of their cells. */
-async function rowsAre(page: Page, selector: string, cells: string, rows: string[]): Promise<void> {
-  let last: string[] = [];
-  try {
-    await until(selector, async () => {
-      last = await page.locator(selector).evaluateAll(
-        (rows, cells) =>
-          rows.map((row) =>
-            Array.from(row.querySelectorAll(cells), (cell) => cell.textContent).filter(Boolean).join(" ")
-          ),
-        cells,
-      );
-      return JSON.stringify(last) === JSON.stringify(rows);
-    });
-  } catch {
-    assert.deepEqual(last, rows);
-  }
-}
+import { rowsAre, says } from "./page_parts.ts";
 
 /** Waits until the table of groups has these rows. The rate and the age change by themselves. */
 function groupsAre(page: Page, rows: string[]): Promise<void> {
-  return rowsAre(page, "#groups tr", "th, td:not(.rate, :last-child)", rows);
+  return rowsAre(page, "#groups tr", "th, td:not(.rate, .worker-count, :last-child)", rows);
 }
 
 function click(page: Page, name: string): Promise<void> {
@@ -127,6 +108,34 @@ Deno.test({ name: "the groups on the dashboard" }, async (t) => {
     await groupsAre(page, ["resize 10/m, 4 at once 0 0 0 0"]);
     await click(page, "Close");
     assert(await page.locator("#groups button").evaluate((button) => button === document.activeElement));
+  });
+
+  await t.step("a user sees each worker, with the jobs that the token may read", async () => {
+    using directory = temporaryDirectory();
+    await using bus = new DirectoryBus(directory.path);
+    await using busy = bus.work("resize", "image.*", { worker: "busy" });
+    await busy.ready;
+    await using idle = bus.work("resize", "image.*", { worker: "spare" });
+    await idle.ready;
+    for (const topic of ["image.a", "image.secret", "image.a"]) await bus.publish(topic, "x");
+    for (let count = 0; count < 2; count++) await busy.next();
+    await using hub = await serveHub(bus, {
+      port: 0,
+      tokens: await Tokens.parse("s3cret ana\nl1mited bob sub=image.a work=resize"),
+    });
+    const headers = { authorization: "Bearer s3cret" };
+    await (await fetch(`${hub.url}/work/resize?worker=curl&lease=1h`, { method: "POST", headers })).text();
+    await using tabs = await Tabs.of(browser, hub.url);
+    const page = await tabs.open();
+    await page.getByLabel("Token", { exact: true }).fill("l1mited");
+    await page.keyboard.press("Enter");
+    await says(page, "#groups .worker-count", "3");
+    await page.locator("#groups button").click();
+    await says(page, "#workers tr:nth-child(1)", /^busy2image\.a \([^)]+\), 1 hiddenconnected/);
+    await says(page, "#workers tr:nth-child(2)", /^spare0idleconnected/);
+    await says(page, "#workers tr:nth-child(3)", /^ana curl1image\.a .*(now|ago), lease ends in \d+ min/);
+    await idle.return();
+    await rowsAre(page, "#workers tr", "th", ["busy", "ana curl"]);
   });
 
   await t.step("a user sees the groups that the token grants, also on a phone", async () => {

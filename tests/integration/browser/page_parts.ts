@@ -50,3 +50,22 @@ export async function says(page: Page, selector: string, text: string | RegExp):
     assert.fail(`${selector} says ${JSON.stringify(last)} and not ${text}`);
   }
 }
+
+/** Waits until some rows have these texts in some of their cells. */
+export async function rowsAre(page: Page, selector: string, cells: string, rows: string[]): Promise<void> {
+  let last: string[] = [];
+  try {
+    await until(selector, async () => {
+      last = await page.locator(selector).evaluateAll(
+        (rows, cells) =>
+          rows.map((row) =>
+            Array.from(row.querySelectorAll(cells), (cell) => cell.textContent).filter(Boolean).join(" ")
+          ),
+        cells,
+      );
+      return JSON.stringify(last) === JSON.stringify(rows);
+    });
+  } catch {
+    assert.deepEqual(last, rows);
+  }
+}

@@ -101,8 +101,10 @@ export class DirectoryDelayedEvents implements DelayedEvents {
     }
   }
 
-  // deno-lint-ignore require-await -- so that an error becomes a rejection
   async read(id: string): Promise<EventParts | undefined> {
+    if (isRecurringId(id)) return await this.recurring.readEvent(id);
+    // Any other id could be a path traversal.
+    if (parseName(id) === undefined) return undefined;
     const event = this.statDirectory() === undefined ? "gone" : new EventFiles(this.path).read(id);
     return typeof event === "string" ? undefined : event;
   }

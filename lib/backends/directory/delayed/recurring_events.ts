@@ -34,7 +34,7 @@ import {
 } from "../../../bus/publish/recurrence.ts";
 import { BusError } from "../../../errors/bus_error.ts";
 import { toErrorCode } from "../../../errors/error_code.ts";
-import { MAX_PAYLOAD_BYTES } from "../../../event/event.ts";
+import { type EventParts, MAX_PAYLOAD_BYTES } from "../../../event/event.ts";
 import { checkTopic } from "../../../event/topic.ts";
 import { ignoreNotFound } from "../../../files/paths.ts";
 import { isSharedDirectory, readRegularFile } from "../../../files/regular_file.ts";
@@ -193,6 +193,14 @@ export class RecurringEvents {
       if (isTimeSliceOver()) await yieldToEventLoop();
     }
     return events;
+  }
+
+  /** Reads the next occurrence of an event. Returns `undefined` if the event is missing. */
+  async readEvent(id: string): Promise<EventParts | undefined> {
+    const series = await this.#read(id);
+    if (series === undefined) return undefined;
+    const { topic, payload, headers, via } = series.event;
+    return { id, time: series.nextDue, topic, payload, headers, via };
   }
 
   /** Cancels an event, also an occurrence of it that has been claimed. Returns whether it was there. */

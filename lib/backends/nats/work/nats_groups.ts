@@ -10,6 +10,7 @@ import { formatEpochMs } from "../../../time/clock.ts";
 import { createGroupInUseError, createMissingGroupError } from "../../../work/errors.ts";
 import { RECENT_STATES } from "../../../work/format.ts";
 import type { JobLease, LeaseAction, SettleResult } from "../../../work/job.ts";
+import { toLeaseStatus } from "../../../work/outcomes.ts";
 import {
   compareJobs,
   type GroupStatus,
@@ -17,6 +18,7 @@ import {
   type JobState,
   type JobStatus,
   OPEN_JOB_STATES,
+  type WorkerStatus,
   type WorkGroups,
 } from "../../../work/work.ts";
 import { isEventId, parseEventId } from "../event_id.ts";
@@ -26,7 +28,14 @@ import { StreamReplay } from "../stream/replay.ts";
 import type { Stream } from "../stream/stream.ts";
 import { formatNak, type GroupContext } from "./delivered_job.ts";
 import { fetchConsumerInfo, GroupConsumer, MAX_DELAY_MS } from "./group_consumer.ts";
-import { applyAnswer, findLease, type JobRecord, type JobRecords, toRecord } from "./job_records.ts";
+import {
+  applyAnswer,
+  findLease,
+  type JobRecord,
+  type JobRecords,
+  type RecordedLease,
+  toRecord,
+} from "./job_records.ts";
 import { queryWorkers } from "./worker_reports.ts";
 
 /** The parts of a bus that its groups use. */
@@ -44,8 +53,8 @@ interface Group extends GroupContext {
 
 /** The jobs of a group that it has delivered and not finished. */
 interface DeliveredJobs {
-  /** Number of workers. The holder of a lease counts as one. */
-  readonly workers: number;
+  /** The workers. The holder of a lease counts as one. */
+  readonly workers: readonly WorkerStatus[];
   /** Number of jobs under a lease. */
   readonly leased: number;
   /** The jobs that workers have, and those that they have requeued, by id. */
@@ -71,6 +80,11 @@ export class NatsGroups implements WorkGroups {
       if (consumer !== undefined) groups.push({ consumer, records, info });
     }
     return (await Promise.all(groups.map(readStatus))).sort((one, other) => one.name < other.name ? -1 : 1);
+  }
+
+  async workers(name: string): Promise<readonly WorkerStatus[]> {
+    const { workers } = await readDeliveredJobs(await this.#findGroup(name));
+    return workers.toSorted((a, b) => a.since.localeCompare(b.since) || a.name.localeCompare(b.name));
   }
 
   async jobs(name: string, states: readonly JobState[] = OPEN_JOB_STATES): Promise<readonly JobStatus[]> {
@@ -165,7 +179,7 @@ export class NatsGroups implements WorkGroups {
     const group = await this.#findGroup(name);
     const { consumer: { stream, name: consumer }, records } = group;
     const { workers } = await readDeliveredJobs(group);
-    if (workers > 0) throw createGroupInUseError(name, workers);
+    if (workers.length > 0) throw createGroupInUseError(name, workers.length);
     await stream.manager.consumers.delete(stream.name, consumer);
     await records.remove(name, ">");
   }
@@ -221,12 +235,12 @@ function applyLeaseAction(record: JobRecord, action: LeaseAction): JobRecord | u
 }
 
 async function readDeliveredJobs({ consumer, records }: Group): Promise<DeliveredJobs> {
-  const { workers, running } = await queryWorkers(consumer);
+  const connected = await queryWorkers(consumer);
   const recorded = await records.list(consumer.group);
   const { first } = await consumer.stream.fetchState();
-  const jobs = new Map(running.map((job) => [job.id, job]));
+  const jobs = new Map(connected.flatMap(({ jobs }) => jobs).map((job) => [job.id, job]));
   const idle: JobRecord[] = [];
-  let leased = 0;
+  const leaseHolders: WorkerStatus[] = [];
   const removals: Promise<unknown>[] = [];
   for (const record of recorded.sort(compareJobs)) {
     const { sequence } = parseEventId(record.id);
@@ -235,11 +249,16 @@ async function readDeliveredJobs({ consumer, records }: Group): Promise<Delivere
     if (sequence < first || jobs.has(record.id)) continue;
     const job = toJobStatus(record);
     jobs.set(job.id, job);
-    if (job.state === "running") leased++;
+    if (job.state === "running" && record.lease !== undefined) leaseHolders.push(toLeaseHolder(record.lease, job));
     else idle.push(record);
   }
   await Promise.all(removals);
-  return { workers: workers + leased, leased, jobs, idle };
+  return { workers: [...connected, ...leaseHolders], leased: leaseHolders.length, jobs, idle };
+}
+
+function toLeaseHolder({ options, since, expires, leaseMs }: RecordedLease, job: JobStatus): WorkerStatus {
+  const lease = toLeaseStatus(since, expires, leaseMs);
+  return { name: options.worker ?? "", since: formatEpochMs(since), running: 1, jobs: [job], lease };
 }
 
 function toJobStatus(record: JobRecord): JobStatus {
@@ -341,5 +360,14 @@ async function readStatus(group: Group): Promise<GroupStatus> {
   const [oldest] = [...deliveredJobs.filter(({ state }) => state !== "dead"), ...next].flatMap((job) => job?.time ?? [])
     .sort();
   const paused = info.paused ?? false;
-  return { name, filters, order: "none", paused, workers, jobs, done, ...oldest === undefined ? {} : { oldest } };
+  return {
+    name,
+    filters,
+    order: "none",
+    paused,
+    workers: workers.length,
+    jobs,
+    done,
+    ...oldest === undefined ? {} : { oldest },
+  };
 }

@@ -132,7 +132,7 @@ class NatsWorker implements ConnectionListener, WorkerState {
     this.#context = context;
     this.#recordedSequences = recordedSequences;
     this.#isInterrupted = !connection.isConnected;
-    this.#statusSubscription = serveWorkerStatus(context.consumer, this.activeJobs);
+    this.#statusSubscription = serveWorkerStatus(context.consumer, this.activeJobs, this.options);
     this.#renewalTimer = this.#startRenewals();
     connection.addListener(this);
     this.#run().catch((error) => jobs.fail(error));

@@ -1,10 +1,11 @@
 /**
  * Reports to an operator which workers a group has, and which jobs they handle. JetStream knows only how many jobs are
- * handled. Each worker answers a request with an empty message for itself, and with one message for each of its jobs.
+ * handled. Each worker answers a request with one message for itself, and with one message for each of its jobs.
  *
  * @module
  */
-import type { JobStatus } from "../../../work/work.ts";
+import { formatEpochMs } from "../../../time/clock.ts";
+import type { JobStatus, WorkerStatus, WorkOptions } from "../../../work/work.ts";
 import { errors, type Subscription } from "../library.ts";
 import type { DeliveredJob } from "./delivered_job.ts";
 import type { GroupConsumer } from "./group_consumer.ts";
@@ -12,32 +13,46 @@ import type { GroupConsumer } from "./group_consumer.ts";
 /** Maximum time for the first answer, in milliseconds. Each further one must come within 300 ms of the one before. */
 const FIRST_RESPONSE_TIMEOUT_MS = 1000;
 
+type WorkerHead = Pick<WorkerStatus, "name" | "address" | "since">;
+
+/** One message of a worker. The key tells apart workers with the same name. */
+type Report = { readonly key: string } & ({ readonly worker: WorkerHead } | { readonly job: JobStatus });
+
 /** Reports a worker and its jobs to each operator that asks, until the subscription is cancelled. */
-export function serveWorkerStatus(consumer: GroupConsumer, jobs: ReadonlySet<DeliveredJob>): Subscription {
-  return consumer.stream.connection.nats.subscribe(formatSubject(consumer), {
+export function serveWorkerStatus(
+  consumer: GroupConsumer,
+  jobs: ReadonlySet<DeliveredJob>,
+  { worker: name = "", proxy }: WorkOptions,
+): Subscription {
+  const { nats } = consumer.stream.connection;
+  const key = crypto.randomUUID();
+  const since = formatEpochMs(Date.now());
+  return nats.subscribe(formatSubject(consumer), {
     callback: (error, request) => {
       if (error !== null) return;
-      request.respond();
-      for (const { status } of jobs) request.respond(JSON.stringify(status));
+      const send = (report: Report) => request.respond(JSON.stringify(report));
+      // The address of a hub says nothing about its client.
+      send({ key, worker: { name, address: proxy ? undefined : nats.info?.client_ip, since } });
+      for (const { status } of jobs) send({ key, job: status });
     },
   });
 }
 
-/** Returns the number of a group's workers, and their jobs. */
-export async function queryWorkers(consumer: GroupConsumer): Promise<{ workers: number; running: JobStatus[] }> {
-  let workers = 0;
-  const running: JobStatus[] = [];
+/** Returns the connected workers of a group, with their jobs. */
+export async function queryWorkers(consumer: GroupConsumer): Promise<WorkerStatus[]> {
+  const workers = new Map<string, WorkerHead & { readonly jobs: JobStatus[] }>();
   try {
     const options = { strategy: "stall", maxWait: FIRST_RESPONSE_TIMEOUT_MS, noMux: true } as const;
     const responses = await consumer.stream.connection.nats.requestMany(formatSubject(consumer), "", options);
     for await (const response of responses) {
-      if (response.data.length === 0) workers++;
-      else running.push(response.json());
+      const report = response.json<Report>();
+      if ("worker" in report) workers.set(report.key, { ...report.worker, jobs: [] });
+      else workers.get(report.key)?.jobs.push(report.job);
     }
   } catch (error) {
     if (!(error instanceof errors.NoRespondersError)) throw error;
   }
-  return { workers, running };
+  return Array.from(workers.values(), (worker) => ({ ...worker, running: worker.jobs.length }));
 }
 
 function formatSubject({ stream, group }: GroupConsumer): string {

@@ -99,7 +99,8 @@ function preserveNumbers(value: unknown): unknown {
   return value instanceof JsonText ? parseJson(value.text) : value;
 }
 
-function toSingleLine(text: string, maxLength: number): string {
+/** Shortens a text, and replaces its newlines and other control characters. */
+export function toSingleLine(text: string, maxLength = MAX_PREVIEW_CHARACTERS): string {
   const start = text.length > maxLength ? `${text.slice(0, maxLength)}…` : text;
   // deno-lint-ignore no-control-regex
   return start.replace(/\n$/, "").replace(/\r?\n/g, "↵").replace(/[\0-\x1f\x7f-\x9f\u2028\u2029]/g, " ");

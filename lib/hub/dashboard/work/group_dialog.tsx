@@ -1,6 +1,6 @@
 /// <reference lib="dom" />
 /**
- * The dialog of one work group: its newest jobs by state, one of them in full, and the buttons of an operator.
+ * The dialog of one work group: its workers, its newest jobs by state, one job in full, and an operator's buttons.
  *
  * @module
  */
@@ -15,6 +15,7 @@ import { Button, Dialog, RadioGroup, TruncatedName } from "../widgets/controls.t
 import { Scroller } from "../widgets/scroller.tsx";
 import { actionCount, changeJobs, type OperatorAction, togglePause } from "./actions.ts";
 import { Job } from "./job.tsx";
+import { Workers } from "./workers.tsx";
 
 /** Maximum number of jobs in the list. */
 const MAX_JOBS = 100;
@@ -56,6 +57,7 @@ export function GroupDialog({ group, onClose }: { group: GroupStatus; onClose():
   );
   return (
     <Dialog id="group" title={name} toolbar={bar} onClose={onClose}>
+      <Workers group={name} />
       <div class="bar">
         <RadioGroup id="job-states" legend="State of the jobs" options={states} selected={state} />
         <span id="group-note" class="note" role="status">{outcome}</span>

@@ -43,13 +43,14 @@ export function Groups() {
   useEffect(() => setOpenName((name) => groups.find((group) => group.name === name)?.name), [groups]);
   if (groups.length === 0) return null;
   return (
-    <Panel id="groups" title="Work groups" toolbar={<span class="note">Choose one to see its jobs</span>}>
+    <Panel id="groups" title="Work groups" toolbar={<span class="note">Choose one to see its workers and jobs</span>}>
       <Scroller id="groups" label="Work groups. Arrow keys walk through them, Enter opens the jobs of one.">
         <table>
           <thead>
             <tr>
               <th>Group</th>
               <th class="limits">Limits</th>
+              <th class="number minor">Workers</th>
               <th class="number">Waiting</th>
               <th class="number minor">Running</th>
               <th class="number minor">Retrying</th>
@@ -59,17 +60,28 @@ export function Groups() {
             </tr>
           </thead>
           <tbody id="groups">
-            {groups.map((group) => <Row key={group.name} group={group} onOpen={() => setOpenName(group.name)} />)}
+            {groups.map((group) => (
+              <Row
+                key={group.name}
+                group={group}
+                onOpen={() => setOpenName(group.name)}
+              />
+            ))}
           </tbody>
         </table>
       </Scroller>
-      {openGroup && <GroupDialog group={openGroup} onClose={() => setOpenName(undefined)} />}
+      {openGroup && (
+        <GroupDialog
+          group={openGroup}
+          onClose={() => setOpenName(undefined)}
+        />
+      )}
     </Panel>
   );
 }
 
 function Row({ group, onOpen }: { group: GroupWithRate; onOpen(): void }) {
-  const { name, jobs, oldest, paused, doneRate } = group;
+  const { name, workers, jobs, oldest, paused, doneRate } = group;
   return (
     <tr onClick={onOpen}>
       <th scope="row">
@@ -78,6 +90,7 @@ function Row({ group, onOpen }: { group: GroupWithRate; onOpen(): void }) {
         </button>
       </th>
       <td class={paused ? "cut warn" : "cut note"}>{formatGroupLimits(group)}</td>
+      <td class="number minor worker-count">{workers === 0 ? <b class="warn">0</b> : formatCount(workers)}</td>
       <td class="number">{formatCount(jobs.waiting)}</td>
       <td class="number minor">{formatCount(jobs.running)}</td>
       <td class="number minor">{formatCount(jobs.retrying)}</td>
