@@ -10,6 +10,7 @@ import type { Access } from "../auth/access.ts";
 import { formatClientName } from "../auth/client_access.ts";
 import type { Bus } from "../bus/bus.ts";
 import type { DelayedEvent } from "../bus/delayed.ts";
+import { toErrorCode } from "../errors/error_code.ts";
 import { UnreadableEventError } from "../event/errors.ts";
 import type { EventParts } from "../event/event.ts";
 import { PUBLISHED_BY } from "../event/headers.ts";
@@ -17,15 +18,29 @@ import { HttpError } from "../network/http_error.ts";
 import { SEQUENCE_HEADER } from "./message.ts";
 
 /**
- * Checks that a bus can return the payloads and the headers of its delayed events.
+ * Checks that a bus can list its delayed events.
  *
  * @param bus of the server
  * @param action that needs them, for the error
  * @throws {HttpError} If it cannot.
  */
-export function checkCanReadScheduled(bus: Bus, action: string): void {
-  if (bus.later?.read !== undefined) return;
-  throw new HttpError(400, `cannot ${action}: this bus does not show their content; serve a directory or mem:`);
+export async function checkCanReadScheduled(bus: Bus, action: string): Promise<void> {
+  if (await canReadScheduled(bus)) return;
+  throw new HttpError(
+    400,
+    `cannot ${action}: this bus does not list them; serve a directory, a database, or NATS with a stream`,
+  );
+}
+
+async function canReadScheduled({ later }: Bus): Promise<boolean> {
+  try {
+    // The client of a hub always has `later`. Only a request shows whether the hub's bus has it, too.
+    await later?.read("none");
+    return later !== undefined;
+  } catch (error) {
+    if (toErrorCode(error) === "unsupported") return false;
+    throw error;
+  }
 }
 
 /** Returns the scheduled messages of some topics, in the order in which they are due. */
@@ -55,8 +70,7 @@ export async function findReplacedIds(
   sequenceId: string,
   access: Access | undefined,
 ): Promise<string[]> {
-  // Without the content, only an id can match. Do not ask for more, since the bus may have no delayed events at all.
-  if (bus.later?.read === undefined && !isFutureEventId(sequenceId)) return [];
+  if (!await canReadScheduled(bus)) return [];
   const ids: string[] = [];
   for (const { id } of await listScheduled(bus, (other) => other === topic)) {
     const { headers = {} } = await readScheduledEvent(bus, id) ?? {};
@@ -72,12 +86,6 @@ export async function findReplacedIds(
   return ids;
 }
 
-/** Whether a text may be the id of a delayed event that still waits. Such an id begins with its due time in UTC. */
-function isFutureEventId(id: string): boolean {
-  const [, second, milliseconds] = /^([\dT:-]{19}),(\d{3})/.exec(id) ?? [];
-  return Date.parse(`${second}.${milliseconds}Z`) > Date.now();
-}
-
 /** Lists delayed events without the recurring ones, which ntfy does not have. */
 async function listScheduled(bus: Bus, matchesTopic: (topic: string) => boolean): Promise<DelayedEvent[]> {
   return (await bus.later?.list() ?? []).filter(({ topic, cron }) => cron === undefined && matchesTopic(topic));
@@ -86,7 +94,7 @@ async function listScheduled(bus: Bus, matchesTopic: (topic: string) => boolean)
 async function readScheduledEvent(bus: Bus, id: string): Promise<EventParts | undefined> {
   if (isTimeSliceOver()) await yieldToEventLoop();
   try {
-    return await bus.later?.read?.(id);
+    return await bus.later?.read(id);
   } catch (error) {
     // The file of another user must not block all messages of its topic.
     if (error instanceof UnreadableEventError) return undefined;

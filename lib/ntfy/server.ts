@@ -202,7 +202,7 @@ export class NtfyServer {
     const publish = () => bus.publish(topic, payload, { headers, due });
     const sequenceId = headers?.[SEQUENCE_HEADER];
     if (sequenceId === undefined || headers?.[REMOVAL_HEADER] === "message_clear") return await publish();
-    if (due !== undefined) checkCanReadScheduled(bus, "replace scheduled messages by their sequence id");
+    if (due !== undefined) await checkCanReadScheduled(bus, "replace scheduled messages by their sequence id");
     return await this.#replaceMutex.run(async () => {
       const replaced = await findReplacedIds(bus, topic, sequenceId, access);
       // If the bus refuses the new message, the old one must stay.

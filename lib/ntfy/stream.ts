@@ -58,7 +58,7 @@ export async function readSubscription(
   const since = parameters.get("since") ?? (isPoll ? "all" : "none");
   const hasScheduled = parameters.isEnabled("scheduled") && since !== "none" && since !== "latest";
   if (hasScheduled && !isPoll) throw new HttpError(400, "cannot list scheduled messages in a stream; add poll=1");
-  if (hasScheduled) checkCanReadScheduled(bus, "list scheduled messages");
+  if (hasScheduled) await checkCanReadScheduled(bus, "list scheduled messages");
   const accepts = createMessageFilter(parameters);
   return { from: await resolveStartPosition(restorePlusSigns(since), bus, filters), isPoll, hasScheduled, accepts };
 }

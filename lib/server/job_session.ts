@@ -30,6 +30,8 @@ const FORBIDDEN_JOB_DELAY_MS = { first: 10, longest: 10_000 };
 export interface JobClient {
   /** Name of the worker, unless the request has one. */
   readonly name: string;
+  /** IP address of the client, if it is known. */
+  readonly address?: string;
   /** Returns the client's present permissions; `undefined` stands for all. */
   access?(): Access | undefined;
 }
@@ -64,7 +66,8 @@ export class JobSession {
     this.checkAccess();
     const { group, filters, options } = request;
     const worker = [client?.access?.()?.name, options.worker ?? client?.name].filter(Boolean).join(" ");
-    this.#jobs = bus.work(group, filters, client === undefined ? options : { ...options, worker, proxy: true });
+    const proxyOptions = client && { worker, address: client.address, proxy: true };
+    this.#jobs = bus.work(group, filters, { ...options, ...proxyOptions });
   }
 
   /** Resolves once the group exists. Rejects if the worker could not join. */

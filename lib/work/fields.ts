@@ -108,7 +108,7 @@ const RATE: Syntax<Rate> = {
 type FieldTable<Values> = { readonly [Key in keyof Values]: readonly [name: string, syntax: Syntax<Values[Key]>] };
 
 /** The options of a worker. */
-export const OPTION_FIELDS: FieldTable<Required<Omit<WorkOptions, "signal">>> = {
+export const OPTION_FIELDS: FieldTable<Required<Omit<WorkOptions, "signal" | "address">>> = {
   from: ["from", createEnumSyntax("start", "now")],
   retries: ["retries", createIntegerSyntax(0)],
   backoffMs: ["backoff", BACKOFF],

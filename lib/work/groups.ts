@@ -50,7 +50,7 @@ const SELECT_JOBS =
 type ListedRow = JobRow & { readonly workerName: string | null };
 
 type WorkerRow =
-  & { readonly number: number; readonly name: string; readonly since: number }
+  & { readonly number: number; readonly name: string; readonly address: string | null; readonly since: number }
   & ({ readonly expires: null } | { readonly expires: number; readonly duration: number });
 
 type AttemptRow = Pick<Attempt, "number" | "worker" | "status" | "skipped"> & {
@@ -311,13 +311,19 @@ function listWorkers({ database: { sql } }: JobStore, name: string): WorkerStatu
   const running = sql.all<ListedRow>(`${SELECT_JOBS} WHERE name = ? AND state IN ('running', 'cancelling')`, name);
   const jobsByWorker = Map.groupBy(running, ({ worker }) => worker);
   const rows = sql.all<WorkerRow>(
-    `SELECT number, options ->> 'worker' AS name, since, duration, expires
+    `SELECT number, options ->> 'worker' AS name, options ->> 'address' AS address, since, duration, expires
      FROM workers LEFT JOIN leases ON worker = number WHERE workers.name = ? ORDER BY number`,
     name,
   );
   return rows.map((row) => {
     const jobs = jobsByWorker.get(row.number)?.map(toListedStatus) ?? [];
-    const worker = { name: row.name, since: formatEpochMs(row.since), running: jobs.length, jobs };
+    const worker = {
+      name: row.name,
+      address: row.address ?? undefined,
+      since: formatEpochMs(row.since),
+      running: jobs.length,
+      jobs,
+    };
     return row.expires === null ? worker : { ...worker, lease: toLeaseStatus(row.since, row.expires, row.duration) };
   });
 }

@@ -104,7 +104,10 @@ export interface Group extends GroupCursor {
 type GroupRow = { name: string; definition: string; position: string; paused: number; done: number; clock: number };
 
 /** The options of a worker that are stored, since they still apply after its process has died. */
-export type StoredWorkerOptions = Pick<WorkOptions, "retries" | "backoffMs" | "graceMs" | "worker" | "sync" | "proxy">;
+export type StoredWorkerOptions = Pick<
+  WorkOptions,
+  "retries" | "backoffMs" | "graceMs" | "worker" | "sync" | "proxy" | "address"
+>;
 
 /** A worker of a group. */
 export interface GroupMember {
@@ -276,7 +279,15 @@ export class JobStore {
       formatFiniteJson({ filters: group.filters, order: group.order, settings }),
     );
     const worker = replaceNuls(options.worker?.slice(0, MAX_WORKER_NAME_LENGTH) ?? "");
-    return this.#addWorker(name, process, { retries, backoffMs, graceMs, worker, sync, proxy });
+    return this.#addWorker(name, process, {
+      retries,
+      backoffMs,
+      graceMs,
+      worker,
+      sync,
+      proxy,
+      address: options.address,
+    });
   }
 
   #addWorker(name: string, process: string | null, options: StoredWorkerOptions): GroupMember {

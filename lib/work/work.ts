@@ -94,6 +94,8 @@ export interface WorkOptions extends GroupSettings {
    * process dies, the attempts do not count. `@default {false}`
    */
   readonly proxy?: boolean;
+  /** IP address of the client to which a proxy passes the jobs, for the operator. */
+  readonly address?: string;
   /** Cancels the worker when it is aborted. */
   readonly signal?: AbortSignal;
 }
@@ -173,7 +175,7 @@ export interface GroupStatus extends GroupSettings {
 export interface WorkerStatus {
   /** Its name, which other workers may have, too. */
   readonly name: string;
-  /** Its IP address, if it is connected directly to NATS. */
+  /** Its IP address, if a hub or NATS knows it. A hub shows it only to a token that may do everything. */
   readonly address?: string;
   /** When it joined the group, or took its lease: ISO 8601, UTC. */
   readonly since: string;

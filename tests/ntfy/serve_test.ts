@@ -3,6 +3,7 @@
  */
 import assert from "node:assert/strict";
 import { HubBus, serveHub } from "../../lib/hub/mod.ts";
+import { NinepBus, serveNinep } from "../../lib/ninep/mod.ts";
 import { serveNtfy, Tokens } from "../../lib/ntfy/mod.ts";
 import { BusError, MemoryBus } from "../../mod.ts";
 import { within } from "../support/deadline.ts";
@@ -255,17 +256,37 @@ Deno.test("a client that may not read a topic cancels only its own scheduled mes
   assert.deepEqual(await served.bus.later?.list(), []);
 });
 
-Deno.test("on a bus that only lists its delayed events, a client can only cancel them by id", async () => {
+Deno.test("a client replaces, lists and cancels the scheduled messages of a bus behind a hub", async () => {
   await using directory = serveDirectory();
   await using hub = await serveHub(directory.bus, { port: 0, dashboard: false });
   await using bus = new HubBus(hub.url.replace("http", "ws"));
   await using served = serveNtfy(bus, { port: 0 });
-  assert.match(await post(`${served.url}/a/s`, "1", { in: "1h" }), /cannot replace scheduled messages/);
-  assert.match(await (await fetch(`${served.url}/a/json?poll=1&sched=1`)).text(), /cannot list scheduled messages/);
+  for (const text of ["1", "2"]) await post(`${served.url}/a/s`, text, { in: "1h" });
+  assert.deepEqual(messagesIn(await (await fetch(`${served.url}/a/json?poll=1&sched=1`)).text()), [{
+    event: "message",
+    message: "2",
+    sequence_id: "s",
+    topic: "a",
+  }]);
+  await (await fetch(`${served.url}/a/s`, { method: "DELETE" })).text();
   assert.match(await (await fetch(`${served.url}/a/json?poll=1&since=soon`)).text(), /40008/);
   const { id } = JSON.parse(await post(`${served.url}/a`, "1", { in: "1h" }));
   await (await fetch(`${served.url}/a/${encodeURIComponent(id)}`, { method: "DELETE" })).text();
   assert.deepEqual(await directory.bus.later?.list(), []);
+});
+
+Deno.test("on a bus that cannot list delayed events, only a message without a delay takes a sequence id", async () => {
+  await using directory = serveDirectory();
+  await using ninep = await serveNinep(directory.bus, { listen: "tcp:127.0.0.1:0" });
+  await using ninepBus = new NinepBus(ninep.addresses[0]);
+  await using hub = await serveHub(ninepBus, { port: 0, dashboard: false });
+  await using hubBus = new HubBus(hub.url);
+  for (const bus of [ninepBus, hubBus]) {
+    await using served = serveNtfy(bus, { port: 0 });
+    assert.equal(JSON.parse(await post(`${served.url}/a/s`, "1")).message, "1");
+    assert.match(await post(`${served.url}/a/s`, "1", { in: "1h" }), /cannot replace scheduled messages/);
+    assert.match(await (await fetch(`${served.url}/a/json?poll=1&sched=1`)).text(), /cannot list scheduled messages/);
+  }
 });
 
 Deno.test("a WebSocket receives each message of a replay that is longer than its buffer", async () => {

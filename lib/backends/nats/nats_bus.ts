@@ -137,6 +137,7 @@ export class NatsBus extends AbstractBus {
     const connectDelayed = async () => (await this.#connectToStream("use the delayed events")).delayed;
     this.#later = {
       list: async () => await (await connectDelayed()).list(),
+      read: async (id) => await (await connectDelayed()).read(id),
       cancel: async (id) => await (await connectDelayed()).cancel(id),
     };
   }

@@ -11,9 +11,11 @@ import { checkTopic } from "../../event/topic.ts";
 import { restorePlusSigns } from "../../http/event_message.ts";
 import { DEFAULT_PAGE_EVENTS, MAX_PAGE_EVENTS } from "../../server/history.ts";
 import { parseDue } from "../../time/parse.ts";
+import { DELAYED_KINDS, type DelayedPage, type DelayedSummary } from "../protocol/delayed_page.ts";
 import type { Operation } from "./operation.ts";
 import {
   BYTES,
+  COUNT,
   createCheckedName,
   createEnumParameter,
   createIntegerParameter,
@@ -446,4 +448,65 @@ export const CANCEL_DELAYED = {
   query: v.object({ id: describe(v.string(), "The id that publishing has returned.") }),
   responses: { 204: { description: "The event is cancelled." } },
   errors: { ...BUS_ERRORS, 404: "No event with this id waits." },
+} satisfies Operation;
+
+const DELAYED_SUMMARY = defineModel(
+  "DelayedSummary",
+  "An event that waits, with the start of its payload.",
+  {
+    ...DELAYED_EVENT.entries,
+    size: describeOptional(COUNT, "Length of the payload in bytes, unless the hub cannot read it."),
+    preview: describeOptional(v.string(), "The start of the payload, if that is text."),
+    cancellable: describe(v.boolean(), "Whether the client may cancel the event."),
+  } satisfies Members<DelayedSummary>,
+);
+
+/** A page of delayed events. */
+export const DELAYED_PAGE = defineModel(
+  "DelayedPage",
+  "Some of the waiting events that the client may read.",
+  {
+    delayed: describe(COUNT, "Number of events that are published once, whatever the query."),
+    recurring: describe(COUNT, "Number of recurring events, whatever the query."),
+    matching: describe(COUNT, "Number of events that match the query, on all pages."),
+    events: describe(createList(DELAYED_SUMMARY), "In the order in which they are due."),
+  } satisfies Members<DelayedPage>,
+);
+
+/** `GET /later/page`. */
+export const GET_DELAYED_PAGE = {
+  ...LIST_DELAYED,
+  operationId: "getDelayedPage",
+  path: "/later/page",
+  summary: "Browse the delayed and the recurring events",
+  query: v.strictObject({
+    kind: v.optional(describe(createEnumParameter(DELAYED_KINDS), "A `delayed` event is published once."), "all"),
+    topic: v.optional(describe(v.string(), "A filter with wildcards, or else a part of the topic.", "order.*"), ""),
+    offset: v.optional(describe(createIntegerParameter("a number of events", 0), "Skips so many matching events."), 0),
+    limit: v.optional(
+      describe(createIntegerParameter("a number of events from 1 to 100", 1, 100), "Maximum number of events."),
+      25,
+    ),
+  }),
+  responses: { 200: { description: "The page.", content: { "application/json": DELAYED_PAGE } } },
+} satisfies Operation;
+
+/** A delayed event that a client has looked up. */
+export const DELAYED_DETAILS = defineModel("DelayedDetails", "An event that waits, with its payload.", {
+  ...EVENT_HEAD,
+  time: DELAYED_EVENT.entries.time,
+  payload_base64: describe(v.string(), "The payload in base64."),
+  headers: EVENT_MEMBERS.headers,
+  via: describeOptional(createList(v.string()), "If the event is a copy, the identities of the buses it has been on."),
+});
+
+/** `GET /later/event`. */
+export const GET_DELAYED = {
+  ...LIST_DELAYED,
+  operationId: "getDelayedEvent",
+  path: "/later/event",
+  summary: "Read a delayed or a recurring event",
+  query: CANCEL_DELAYED.query,
+  responses: { 200: { description: "The event.", content: { "application/json": DELAYED_DETAILS } } },
+  errors: CANCEL_DELAYED.errors,
 } satisfies Operation;

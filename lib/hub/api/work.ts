@@ -15,6 +15,7 @@ import {
   type JobDetails,
   type JobStatus,
   OPEN_JOB_STATES,
+  type WorkerStatus,
 } from "../../work/work.ts";
 import {
   BODY_ERRORS,
@@ -331,6 +332,38 @@ export const LIST_JOBS = {
     200: {
       description: "The jobs whose events the client may read.",
       content: { "application/json": createList(JOB) },
+    },
+  },
+} satisfies Operation;
+
+/** A worker in a list. */
+export const WORKER = defineModel(
+  "Worker",
+  "A worker that is connected, or the holder of one lease.",
+  {
+    name: describe(v.string(), "Its name, which other workers may have, too."),
+    address: describeOptional(v.string(), "Its IP address, if that is known and the client may do everything."),
+    since: describe(TIME, "When it joined the group, or took its lease."),
+    running: describe(COUNT, "Number of jobs that it has."),
+    jobs: describe(createList(JOB), "Those of its jobs whose events the client may read."),
+    lease: describeOptional(
+      v.object({ renewed: TIME, expires: TIME }),
+      "When it last took or extended its lease, and when that expires.",
+    ),
+  } satisfies Members<WorkerStatus>,
+);
+
+/** `GET /work/GROUP/workers`. */
+export const LIST_WORKERS = {
+  ...GROUP_OPERATION,
+  operationId: "listWorkers",
+  method: "GET",
+  path: "/work/:group/workers",
+  summary: "List the workers of a group, also the idle ones",
+  responses: {
+    200: {
+      description: "The workers, in the order in which they joined.",
+      content: { "application/json": createList(WORKER) },
     },
   },
 } satisfies Operation;

@@ -72,7 +72,11 @@ export class HttpJobs {
     if (isTimeSliceOver()) await yieldToEventLoop();
 
     let { access } = context;
-    const session = new JobSession(bus, workRequest, { name: "HTTP client", access: () => access });
+    const session = new JobSession(bus, workRequest, {
+      name: "HTTP client",
+      address: context.address,
+      access: () => access,
+    });
     this.#waitingSessions.add(session);
     try {
       await session.ready;

@@ -31,10 +31,8 @@ import { MemoryBudget } from "../../runtime/memory_budget.ts";
 import { VERSION } from "../../runtime/version.ts";
 import { formatEpochMs } from "../../time/clock.ts";
 import {
-  CANCEL_DELAYED,
   GET_HISTORY,
   GET_LAST_EVENT,
-  LIST_DELAYED,
   PUBLISH,
   PUBLISH_EVENTS,
   type RECEIPT,
@@ -62,7 +60,7 @@ import { resolveClientAddress } from "./client_address.ts";
 import { addStaticRoutes } from "./dashboard.ts";
 import { serveHistory } from "./history.ts";
 import { serveLastEvent } from "./last_event.ts";
-import { cancelDelayed, listDelayed } from "./later.ts";
+import { addDelayedRoutes } from "./later.ts";
 import { formatMetrics, GroupMetrics } from "./metrics.ts";
 import { type PublishInput, type PublishRequest, type ReadPublishOptions, readPublishRequest } from "./publish.ts";
 import { isBatch, publishBatch } from "./publish_batch.ts";
@@ -145,8 +143,7 @@ export class HubServer {
     router.add(SUBSCRIBE, (context, input) => serveEventStream(context, input, input.params.filter));
     router.add(GET_LAST_EVENT, serveLastEvent);
     router.add(GET_HISTORY, serveHistory);
-    router.add(LIST_DELAYED, async (context) => createUncachedResponse(await listDelayed(context), "application/json"));
-    router.add(CANCEL_DELAYED, (context, { query }) => cancelDelayed(context, query.id));
+    addDelayedRoutes(router);
     this.#workRoutes.addTo(router);
     router.addUnauthenticated(CHECK_HEALTH, () => createUncachedResponse("ok\n"));
     router.addUnauthenticated(CHECK_READINESS, () => this.#reportReadiness());

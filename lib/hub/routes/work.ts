@@ -28,8 +28,10 @@ import {
   type JOB_DETAILS,
   LIST_GROUPS,
   LIST_JOBS,
+  LIST_WORKERS,
   MAX_IDS,
   TAKE_JOB,
+  type WORKER,
 } from "../api/work.ts";
 import { type GroupRequest, HttpJobs } from "./jobs.ts";
 import { PAYLOAD_SECURITY_HEADERS } from "./last_event.ts";
@@ -55,6 +57,7 @@ export class WorkRoutes {
   addTo(router: Router): void {
     router.add(LIST_GROUPS, (context) => this.#listGroups(context));
     router.add(LIST_JOBS, (context, input) => this.#listJobs(authorizeGroup(context, input), input));
+    router.add(LIST_WORKERS, (context, input) => this.#listWorkers(authorizeGroup(context, input)));
     router.add(TAKE_JOB, (context, input) => this.#jobs.take(authorizeGroup(context, input), input));
     router.add(GET_JOB, async (context, input) => {
       const job = await this.#findJob(authorizeGroup(context, input), input.query.id);
@@ -86,6 +89,17 @@ export class WorkRoutes {
   async #listGroups(context: RequestContext): Promise<Response> {
     const groups = await this.#singleFlight.runShared("", () => requireGroups(context).list());
     return createJsonResponse<typeof GROUP>(groups.filter(({ name }) => context.access?.mayWork(name) ?? true));
+  }
+
+  /** Lists the workers of a group, with the jobs whose events the client may read. */
+  async #listWorkers(context: GroupRequest): Promise<Response> {
+    const { group, access } = context;
+    const workers = await this.#singleFlight.runShared(`${group}/workers`, () => requireGroups(context).workers(group));
+    return createJsonResponse<typeof WORKER>(workers.map((worker) => ({
+      ...worker,
+      address: access?.mayDoEverything === false ? undefined : worker.address,
+      jobs: worker.jobs.filter(({ topic }) => access?.mayRead(topic) ?? true),
+    })));
   }
 
   /** Lists the jobs of a group whose events the client may read. */

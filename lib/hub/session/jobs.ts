@@ -95,7 +95,11 @@ export class SessionJobs {
     if (this.#workers.size === MAX_GROUPS) {
       throw new EnvelopeError(`a connection may work in ${MAX_GROUPS} groups, and no more`);
     }
-    const client = { name: `connection ${this.#session.id}`, access: () => this.#session.access };
+    const client = {
+      name: `connection ${this.#session.id}`,
+      address: this.#session.address,
+      access: () => this.#session.access,
+    };
     const worker = { jobs: new JobSession(this.#context.bus, request, client), ref, capacity, wakeup: new Wakeup() };
     this.#workers.set(group, worker);
     this.#sendJobs(group, worker);

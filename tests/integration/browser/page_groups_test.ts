@@ -134,6 +134,8 @@ Deno.test({ name: "the groups on the dashboard" }, async (t) => {
     await says(page, "#workers tr:nth-child(1)", /^busy2image\.a \([^)]+\), 1 hiddenconnected/);
     await says(page, "#workers tr:nth-child(2)", /^spare0idleconnected/);
     await says(page, "#workers tr:nth-child(3)", /^ana curl1image\.a .*(now|ago), lease ends in \d+ min/);
+    const workers = await (await fetch(`${hub.url}/work/resize/workers`, { headers })).json();
+    assert.equal(workers.at(-1).address, "127.0.0.1");
     await idle.return();
     await rowsAre(page, "#workers tr", "th", ["busy", "ana curl"]);
   });

@@ -200,7 +200,8 @@ export class RecurringEvents {
     const series = await this.#read(id);
     if (series === undefined) return undefined;
     const { topic, payload, headers, via } = series.event;
-    return { id, time: series.nextDue, topic, payload, headers, via };
+    const bytes = typeof payload === "string" ? new TextEncoder().encode(payload) : payload;
+    return { id, time: series.nextDue, topic, payload: bytes, headers, via };
   }
 
   /** Cancels an event, also an occurrence of it that has been claimed. Returns whether it was there. */

@@ -55,7 +55,7 @@ export interface RecordedLease {
   readonly since: number;
   readonly expires: number;
   /** The options of the worker that took the job. */
-  readonly options: Pick<WorkOptions, "retries" | "backoffMs" | "graceMs" | "worker">;
+  readonly options: Pick<WorkOptions, "retries" | "backoffMs" | "graceMs" | "worker" | "address">;
   /** Why the attempt before this one has failed. */
   readonly lastReason?: string;
   /** Whether its holder has answered `done`. JetStream may not have the acknowledgement yet. */
@@ -88,8 +88,8 @@ export function applyAnswer(
 ): JobRecord {
   if (answer.type === "lease") {
     const { secret, leaseMs } = answer;
-    const { retries, backoffMs, graceMs, worker } = options;
-    const leaseOptions = { retries, backoffMs, graceMs, worker };
+    const { retries, backoffMs, graceMs, worker, address } = options;
+    const leaseOptions = { retries, backoffMs, graceMs, worker, address };
     const lease = {
       secret,
       leaseMs,

@@ -258,7 +258,8 @@ async function readDeliveredJobs({ consumer, records }: Group): Promise<Delivere
 
 function toLeaseHolder({ options, since, expires, leaseMs }: RecordedLease, job: JobStatus): WorkerStatus {
   const lease = toLeaseStatus(since, expires, leaseMs);
-  return { name: options.worker ?? "", since: formatEpochMs(since), running: 1, jobs: [job], lease };
+  const { worker: name = "", address } = options;
+  return { name, address, since: formatEpochMs(since), running: 1, jobs: [job], lease };
 }
 
 function toJobStatus(record: JobRecord): JobStatus {

@@ -22,7 +22,7 @@ type Report = { readonly key: string } & ({ readonly worker: WorkerHead } | { re
 export function serveWorkerStatus(
   consumer: GroupConsumer,
   jobs: ReadonlySet<DeliveredJob>,
-  { worker: name = "", proxy }: WorkOptions,
+  { worker: name = "", proxy, address }: WorkOptions,
 ): Subscription {
   const { nats } = consumer.stream.connection;
   const key = crypto.randomUUID();
@@ -31,8 +31,7 @@ export function serveWorkerStatus(
     callback: (error, request) => {
       if (error !== null) return;
       const send = (report: Report) => request.respond(JSON.stringify(report));
-      // The address of a hub says nothing about its client.
-      send({ key, worker: { name, address: proxy ? undefined : nats.info?.client_ip, since } });
+      send({ key, worker: { name, address: proxy ? address : nats.info?.client_ip, since } });
       for (const { status } of jobs) send({ key, job: status });
     },
   });

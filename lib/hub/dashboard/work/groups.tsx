@@ -43,7 +43,7 @@ export function Groups() {
   useEffect(() => setOpenName((name) => groups.find((group) => group.name === name)?.name), [groups]);
   if (groups.length === 0) return null;
   return (
-    <Panel id="groups" title="Work groups" toolbar={<span class="note">Choose one to see its workers and jobs</span>}>
+    <Panel id="groups" title="Work groups" toolbar={<span class="note">Choose one to see its jobs</span>}>
       <Scroller id="groups" label="Work groups. Arrow keys walk through them, Enter opens the jobs of one.">
         <table>
           <thead>
