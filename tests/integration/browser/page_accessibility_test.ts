@@ -55,6 +55,7 @@ Deno.test({ name: "the dashboard is accessible" }, async (t) => {
   job?.log("a line of output\n".repeat(5000));
   await job?.fail("no disk");
   await bus.groups.pause("resize");
+  await bus.publish("report", "sales", { cron: "0 3 29 2 *" });
   const { hub, url } = await startHub("--listen", "127.0.0.1:0", "--tokens", `${path}/tokens`, `${path}/bus`);
   stack.use(hub);
   const tabs = stack.use(await Tabs.of(browser, url));
@@ -88,6 +89,13 @@ Deno.test({ name: "the dashboard is accessible" }, async (t) => {
     await page.locator("#job-states").getByText("Dead").click();
     await says(page, "#attempts .result", /no disk$/);
     await check(page, "the jobs of a group");
+    await page.keyboard.press("Escape");
+  });
+
+  await t.step("a recurring event", async () => {
+    await page.locator("#scheduled button").click();
+    await says(page, "#scheduled-event pre", "sales");
+    await check(page, "a recurring event");
     await page.keyboard.press("Escape");
   });
 
