@@ -24,7 +24,7 @@ const MAX_TOPICS = 20_000;
 /** Maximum number of topics whose stored events a search asks for by name. */
 const MAX_CANDIDATE_TOPICS = 100;
 /** Time between the last key that the user types and the request for stored events, in milliseconds. */
-const SEARCH_DEBOUNCE_MS = 300;
+export const SEARCH_DEBOUNCE_MS = 300;
 
 /** State of the connection. */
 export const status = signal<ConnectionState>({ is: "connecting" });

@@ -4,12 +4,12 @@
  * @module
  */
 import { useSignal } from "@preact/signals";
-import { useLayoutEffect, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useState } from "preact/hooks";
 import type { DelayedPageQuery, DelayedSummary } from "../../protocol/delayed_page.ts";
 import { toSingleLine } from "../events/payload.ts";
 import { formatCount, formatFullTime, formatRelativeTime, formatSize } from "../format.ts";
 import { usePoll } from "../poll.ts";
-import { connection, currentTime } from "../state.ts";
+import { connection, currentTime, SEARCH_DEBOUNCE_MS } from "../state.ts";
 import { Button, NO_AUTOCORRECT, Panel, RadioGroup, TruncatedName } from "../widgets/controls.tsx";
 import { Scroller } from "../widgets/scroller.tsx";
 import { EventDialog } from "./event_dialog.tsx";
@@ -23,11 +23,17 @@ const PAGE_SIZE = 25;
 /** The panel of the events, if there are any. */
 export function Scheduled() {
   const kind = useSignal<DelayedPageQuery["kind"]>("all");
+  const [typedText, setTypedText] = useState("");
   const [topic, setTopic] = useState("");
+  useEffect(() => {
+    // The hub lists all events for each request, so not every key may cause one.
+    const timer = setTimeout(() => setTopic(typedText.trim()), SEARCH_DEBOUNCE_MS);
+    return () => clearTimeout(timer);
+  }, [typedText]);
   const [offset, setOffset] = useState(0);
   const [openEvent, setOpenEvent] = useState<DelayedSummary>();
   const { value: page, error } = usePoll(
-    () => connection.later.listPage({ kind: kind.value, topic: topic.trim(), offset, limit: PAGE_SIZE }),
+    () => connection.later.listPage({ kind: kind.value, topic, offset, limit: PAGE_SIZE }),
     () => POLL_INTERVAL_MS,
     [kind.value, topic, offset, openEvent],
   );
@@ -50,8 +56,8 @@ export function Scheduled() {
         type="text"
         aria-label="Find scheduled events"
         placeholder="Topic or filter"
-        value={topic}
-        onInput={({ currentTarget }) => setTopic(currentTarget.value)}
+        value={typedText}
+        onInput={({ currentTarget }) => setTypedText(currentTarget.value)}
         {...NO_AUTOCORRECT}
       />
       {matching > PAGE_SIZE && <Pager offset={offset} count={matching} onMove={setOffset} />}
