@@ -1,20 +1,15 @@
 /** Installs the npm package of the client as a new user does, then builds and runs a page and a service. */
 import assert from "node:assert/strict";
-import { dirname, extname } from "node:path";
+import { extname } from "node:path";
 import { gunzipSync } from "node:zlib";
 import { buildClientPackage } from "../../../tools/release/npm_client.ts";
 import { ROOT } from "../../../tools/release/program.ts";
 import { startHub } from "../../hub/running_hub.ts";
-import { within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { startBrowser } from "../browser/browser.ts";
 import { examplesOf } from "../docs/page.ts";
-import { node } from "../runtimes.ts";
+import { createViteProject, run, succeed, TYPESCRIPT } from "./npm_project.ts";
 
-/** Exact versions, so that a test fails only after a change of Ollie. */
-const CREATE_VITE = "create-vite@9.4.1";
-const VITE = "vite@8.4.3";
-const TYPESCRIPT = "typescript@7.0.2";
 const OLD_NODE = "node@20.20.2";
 
 const tarball = await buildClientPackage();
@@ -36,33 +31,13 @@ await spoke.close();
 await pubSub.publish("paid", "bob", { euros: "120" }).catch((error) => console.log(error instanceof BusError));
 `;
 
-/** Runs a command line with a supported Node. */
-async function run(cwd: string, script: string): Promise<{ success: boolean; output: string }> {
-  const env = {
-    NO_COLOR: "1",
-    PATH: `${dirname(node)}:${Deno.env.get("PATH")}`,
-    npm_config_audit: "false",
-    npm_config_prefer_offline: "true",
-    npm_config_yes: "true",
-  };
-  const command = new Deno.Command("sh", { args: ["-ec", `exec 2>&1; ${script}`], cwd, env, stdin: "null" });
-  const { success, stdout } = await within(command.output(), `the end of ${script}`);
-  return { success, output: new TextDecoder().decode(stdout) };
-}
-
-async function succeed(cwd: string, script: string): Promise<string> {
-  const { success, output } = await run(cwd, script);
-  assert(success, `${script}: ${output}`);
-  return output;
-}
-
 Deno.test("the package has no path of the machine that built it", () => {
   assert(!gunzipSync(tarball).includes(ROOT.pathname));
 });
 
 Deno.test("the program of the guide builds in Vite's template, and runs in a browser", async () => {
   using directory = temporaryDirectory();
-  const project = `${directory.path}/page`;
+  const project = await createViteProject(directory.path, "vanilla-ts", tarball);
   const types: Record<string, string> = { ".html": "text/html", ".js": "text/javascript" };
   await using site = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, ({ url }) => {
     const path = new URL(url).pathname;
@@ -73,9 +48,6 @@ Deno.test("the program of the guide builds in Vite's template, and runs in a bro
   const origin = `http://localhost:${site.addr.port}`;
   await using hub = await startHub(`${directory.path}/bus`, { args: ["--allow-origin", origin] });
 
-  Deno.writeFileSync(`${directory.path}/client.tgz`, tarball);
-  await succeed(directory.path, `npx ${CREATE_VITE} page --template vanilla-ts --no-interactive`);
-  await succeed(project, `npm install ../client.tgz ${VITE} ${TYPESCRIPT}`);
   const { code } = examplesOf("docs/guides/browser.md").find(({ language }) => language === "ts") ?? assert.fail();
   Deno.writeTextFileSync(`${project}/src/main.ts`, code.replace("8080", `${hub.port}`));
   Deno.writeTextFileSync(`${project}/src/service.ts`, SERVICE);

@@ -1,0 +1,80 @@
+/** Creates a new user's projects with npm and Vite's templates. Running this module fills npm's cache for them. */
+import assert from "node:assert/strict";
+import { dirname } from "node:path";
+import { within } from "../../support/deadline.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+import { node } from "../runtimes.ts";
+
+/** Exact versions, so that a test fails only after a change of Ollie. */
+const CREATE_VITE = "create-vite@9.4.1";
+const VITE = "vite@8.4.3";
+export const TYPESCRIPT = "typescript@7.0.2";
+
+/** The further packages of each template, and of the guide that uses it. */
+const PACKAGES = {
+  "vanilla-ts": [],
+  "react-ts": [
+    "@hono/node-server@2.2.0",
+    "@types/node@26.6.12",
+    "@types/react@19.3.4",
+    "@types/react-dom@19.3.0",
+    "@vitejs/plugin-react@6.4.0",
+    "hono@5.0.6",
+    "oxlint@1.99.0",
+    "react@19.3.1",
+    "react-dom@19.3.1",
+  ],
+};
+
+/** A `PATH` that begins with a supported Node. */
+export const PATH_WITH_NODE = `${dirname(node)}:${Deno.env.get("PATH")}`;
+
+/** Runs a command line with a supported Node. */
+export async function run(cwd: string, script: string): Promise<{ success: boolean; output: string }> {
+  const env = {
+    NO_COLOR: "1",
+    PATH: PATH_WITH_NODE,
+    npm_config_audit: "false",
+    npm_config_prefer_offline: "true",
+    npm_config_yes: "true",
+  };
+  const command = new Deno.Command("sh", { args: ["-ec", `exec 2>&1; ${script}`], cwd, env, stdin: "null" });
+  const { success, stdout } = await within(command.output(), `the end of ${script}`);
+  return { success, output: new TextDecoder().decode(stdout) };
+}
+
+/** Runs a command line, checks that it succeeds, and returns its output. */
+export async function succeed(cwd: string, script: string): Promise<string> {
+  const { success, output } = await run(cwd, script);
+  assert(success, `${script}: ${output}`);
+  return output;
+}
+
+/**
+ * Creates a project from a template of Vite, and installs its packages.
+ *
+ * @param parent the directory to create it in
+ * @param template name of the template
+ * @param client the archive of `@ollie/client`, to install with them
+ * @returns the directory of the project
+ */
+export async function createViteProject(
+  parent: string,
+  template: keyof typeof PACKAGES,
+  client?: Uint8Array,
+): Promise<string> {
+  const project = `${parent}/${template}`;
+  await succeed(parent, `npx ${CREATE_VITE} ${template} --template ${template} --no-interactive`);
+  const packages = [VITE, TYPESCRIPT, ...PACKAGES[template]];
+  if (client !== undefined) {
+    Deno.writeFileSync(`${parent}/client.tgz`, client);
+    packages.push("../client.tgz");
+  }
+  await succeed(project, `npm install ${packages.join(" ")}`);
+  return project;
+}
+
+if (import.meta.main) {
+  using directory = temporaryDirectory();
+  await createViteProject(directory.path, "react-ts");
+}
