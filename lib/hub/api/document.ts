@@ -138,7 +138,7 @@ function describeError(description: string, status: string, content: Body["conte
 }
 
 function resolveSchemas(schemas: Body["content"] = {}) {
-  return mapValues(schemas, (schema) => ({ schema: resolver(schema) }));
+  return mapValues(schemas, (schema) => schema === undefined ? {} : { schema: resolver(schema) });
 }
 
 function mapValues<From, To>(record: Readonly<Record<string, From>>, map: (value: From, key: string) => To) {

@@ -383,7 +383,8 @@ export const EVENT_RESPONSE = {
     "ETag": describe(v.string(), "The event's id, in percent-encoding where needed. That of a CloudEvent is weak."),
     "Ollie-Time": EVENT_HEAD.time,
   },
-  content: { "*/*": v.unknown(), [CLOUD_EVENT_TYPE]: CLOUD_EVENT },
+  // No schema, since the hub does not check that a payload has its declared type.
+  content: { "*/*": undefined, [CLOUD_EVENT_TYPE]: CLOUD_EVENT },
 };
 
 /** `GET /last/TOPIC`. */

@@ -17,8 +17,8 @@ type ParameterSchema = v.GenericSchema & { readonly entries: v.ObjectEntries };
 /** The body of a request or a response. */
 export interface Body {
   readonly description: string;
-  /** Schemas by media type. That of NDJSON is an array of its lines. */
-  readonly content?: Readonly<Record<string, v.GenericSchema>>;
+  /** Schemas by media type. That of NDJSON is an array of its lines. Opaque bytes have none. */
+  readonly content?: Readonly<Record<string, v.GenericSchema | undefined>>;
 }
 
 /** One method of one path. */
