@@ -30,7 +30,7 @@ import {
   type UndeclaredName,
 } from "../event/typed_events.ts";
 import { toFilterList } from "../filter/filter.ts";
-import { appendMembers } from "../hub/protocol/envelope.ts";
+import { appendMembers, generateRetryId } from "../hub/protocol/envelope.ts";
 import { formatJsonEnvelope } from "../hub/protocol/founding.ts";
 import { checkGroupName, type Jobs, type WorkOptions } from "../work/work.ts";
 import { connect } from "./connect.ts";
@@ -187,9 +187,6 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
   readonly #subscribers = new Map<string, Subscriber>();
   /** Cancels the subscriptions, states and workers of this `Spoke`. */
   readonly #closeController = new AbortController();
-  /** Begins each idempotency key. A page without TLS has no `crypto.randomUUID`. */
-  readonly #keyPrefix = crypto.getRandomValues(new Uint32Array(4)).join("-");
-  #keyCount = 0;
 
   /**
    * Starts to connect.
@@ -577,7 +574,7 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
   }
 
   #send({ topic, json }: OutgoingEvent, { headers, deduplicationId }: SpokePublishOptions): Promise<Published> {
-    const retryId = deduplicationId === undefined ? `${this.#keyPrefix}-${++this.#keyCount}` : undefined;
+    const retryId = deduplicationId === undefined ? generateRetryId() : undefined;
     const members = JSON.stringify({ headers, deduplication_id: deduplicationId ?? undefined, retry_id: retryId });
     return this.#client.publish(topic, appendMembers(formatJsonEnvelope(topic, json), members));
   }

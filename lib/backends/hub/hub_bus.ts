@@ -21,7 +21,7 @@ import { BusEvent } from "../../event/event.ts";
 import { normalizeHeaders } from "../../event/headers.ts";
 import { enforcePayloadLimit, validatePayload } from "../../event/payload.ts";
 import { checkTopic, RESERVED_PREFIX } from "../../event/topic.ts";
-import { appendPublishOptions, formatEnvelope } from "../../hub/protocol/envelope.ts";
+import { appendMembers, appendPublishOptions, formatEnvelope, generateRetryId } from "../../hub/protocol/envelope.ts";
 import { createIncreasingClock, formatTime, systemClock } from "../../time/clock.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../work/work.ts";
 import { type CloseInfo, diagnoseConnectError, isForbidden } from "./connect_error.ts";
@@ -157,8 +157,8 @@ export class HubBus extends AbstractBus {
   }
 
   /**
-   * Publishes an event that fails if an earlier one in flight does. If the connection closes with several in flight,
-   * they fail with `unknown-outcome`. `undefined` unless the bus is connected to a server with the extensions.
+   * Publishes an event that fails if an earlier one in flight does. It has a `retry_id`, so that a reconnect does not
+   * repeat a part of the series. `undefined` unless the bus is connected to a server with the extensions.
    */
   get pipeline(): Publisher["pipeline"] {
     if (!this.#publisher?.isOpen || this.#publisher.lacksExtensions) return undefined;
@@ -180,7 +180,11 @@ export class HubBus extends AbstractBus {
     const due = resolveDueTime(topic, options);
     return this.#ensurePublisher().publish(
       topic,
-      appendPublishOptions(envelope, { ...options, ...recurrence, due }),
+      appendPublishOptions(isChained ? appendMembers(envelope, `{"retry_id":"${generateRetryId()}"}`) : envelope, {
+        ...options,
+        ...recurrence,
+        due,
+      }),
       isChained,
     );
   }

@@ -144,7 +144,7 @@ export class PublishQueue {
       const reason = `its ${event.bytes} bytes are more than the hub accepts`;
       this.#reject(first, event, new RefusedEventError(`${this.#formatErrorPrefix(event.topic)}: ${reason}`));
     }
-    this.#abandonChain();
+    this.#lastChained = 0;
     this.#sendsOneAtATime ||= wasTooLarge;
     this.#inFlightBytes = 0;
     const [next = this.#lastRef + 1] = this.#events.keys();
@@ -177,17 +177,6 @@ export class PublishQueue {
     const follows = this.#events.has(this.#lastChained) ? this.#lastChained : null;
     this.#lastChained = this.#nextUnsentRef;
     return `{"follows":${follows},${frame.slice(1)}`;
-  }
-
-  /** Rejects the chained events if several were in flight, since a retransmission could store each of them twice. */
-  #abandonChain(): void {
-    this.#lastChained = 0;
-    const sent = [...this.#events].filter(([ref, event]) => event.isChained && ref < this.#nextUnsentRef);
-    if (sent.length <= 1) return;
-    const [[ref, { topic }]] = sent;
-    const reason = `the connection closed, and this event and the next ${sent.length - 1} may or may not be stored; ` +
-      "continue after the last one that is on the bus";
-    this.settle(ref, new BusError("unknown-outcome", `${this.#formatErrorPrefix(topic)}: ${reason}`));
   }
 
   /** Rejects an event that has been removed, and the events that are chained to it. */

@@ -56,7 +56,7 @@ export interface Envelope {
   readonly time?: string;
   /** Idempotency key: the bus drops further events with the same one. */
   readonly deduplication_id?: string;
-  /** The same, but a bus without deduplication ignores it instead of refusing the event. */
+  /** The same, but ignored instead of refused where the bus cannot deduplicate the event. */
   readonly retry_id?: string;
   /** When the bus is to publish the event. */
   readonly due?: string;
@@ -248,6 +248,11 @@ export function appendPublishOptions(
   { via, time, deduplicationId: deduplication_id, due, cron, timeZone: tz }: Omit<PublishOptions, "sync" | "headers">,
 ): string {
   return appendMembers(envelope, JSON.stringify({ via, time, deduplication_id, due, cron, tz }));
+}
+
+/** Returns a `retry_id` that no other event has. A page without TLS has no `crypto.randomUUID`. */
+export function generateRetryId(): string {
+  return crypto.getRandomValues(new Uint32Array(4)).join("-");
 }
 
 /** Whether {@linkcode decodeEnvelopePayload} returns a JSON payload unchanged. */

@@ -400,9 +400,8 @@ export class ClientRequests implements FilterOwner {
       );
     }
     const originalTime = this.#mayLink && envelope.time !== undefined ? normalizeTime(envelope.time) : undefined;
-    const retryId = envelope.retry_id !== undefined && this.#context.bus.capabilities.deduplication
-      ? envelope.retry_id
-      : undefined;
+    const canDeduplicate = this.#context.bus.capabilities.deduplication && (due ?? cron) === undefined;
+    const retryId = canDeduplicate ? envelope.retry_id : undefined;
     const deduplicationId = scopeDeduplicationId(this.session.access, deduplication_id ?? retryId);
     const headers = setPublisherHeader(envelope.headers, this.session.access, this.#context.bus);
     this.#publisher.publish({

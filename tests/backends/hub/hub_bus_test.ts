@@ -69,30 +69,6 @@ Deno.test("a publisher that could not connect tries again with the next event", 
   assert.deepEqual(await published, { id: "7", time: timeOf(0) });
 });
 
-Deno.test("after a reconnect, a single pipelined event is sent again, but several fail", async () => {
-  await using hub = new ScriptedHub();
-  await using bus = new HubBus(hub.url);
-  const connected = bus.publish("n", "first");
-  const first = await hub.next();
-  await first.publish("1");
-  await connected;
-  const { pipeline } = bus;
-  assert.ok(pipeline);
-
-  const single = pipeline("n", "single");
-  first.close(1001, "restart");
-  const second = await hub.next();
-  assert.equal(await second.publish("2"), "single");
-  await single;
-
-  const failures = ["a", "b"].map((text) => assert.rejects(pipeline("n", text), { code: "unknown-outcome" }));
-  const unchained = bus.publish("n", "unchained");
-  second.close(1001, "restart");
-  await within(Promise.all(failures), "the failures");
-  assert.equal(await (await hub.next()).publish("3"), "unchained");
-  await unchained;
-});
-
 Deno.test("a subscription fails when the hub no longer accepts its token", async () => {
   let forbidden = false;
   await using hub = new ScriptedHub({ refuse: () => forbidden ? new Response("", { status: 401 }) : undefined });
