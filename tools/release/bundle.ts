@@ -9,7 +9,7 @@
  *
  * @module
  */
-import { cpSync, globSync, rmSync } from "node:fs";
+import { cpSync, globSync, readdirSync, rmSync } from "node:fs";
 import { createRequire, isBuiltin } from "node:module";
 import { dirname, join, relative, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -144,7 +144,8 @@ const packagesPlugin: Plugin = {
     });
     onLoad({ filter: /./, namespace: "npm" }, ({ path }) => ({
       loader: "default",
-      contents: Deno.readFileSync(join(cache, path)),
+      contents: Deno.readTextFileSync(join(cache, path)) +
+        (path.endsWith(".json") ? "" : readLicenseNotice(cache, path)),
     }));
     // An ES module has no `require`.
     onLoad({ filter: /./, namespace: "builtin" }, ({ path }) => ({
@@ -152,5 +153,18 @@ const packagesPlugin: Plugin = {
     }));
   },
 };
+
+/**
+ * Returns the license of a module's package as a comment, which esbuild keeps once in each chunk.
+ *
+ * @param path of the module in the cache: `NAME/VERSION/FILE`
+ */
+function readLicenseNotice(cache: string, path: string): string {
+  const directory = join(cache, ...path.split(/[\\/]/, path.startsWith("@") ? 3 : 2));
+  const { name, license } = JSON.parse(Deno.readTextFileSync(join(directory, "package.json")));
+  const file = readdirSync(directory).sort().find((file) => /^licen[cs]e/i.test(file));
+  const text = file === undefined ? "" : Deno.readTextFileSync(join(directory, file));
+  return `\n/*! ${name} (${license})\n${text.replaceAll("*/", "* /")}*/`;
+}
 
 if (import.meta.main) await writeBundle(BUNDLE);
