@@ -89,8 +89,8 @@ const SWEEP_BATCH_SIZE = 16;
 /** Number of expired leases that one transaction ends. */
 const EXPIRY_BATCH_SIZE = 256;
 
-/** The latest time that a `Date` can have. */
-const MAX_TIME = 8.64e15;
+/** The latest time that a client can parse: RFC 3339 has four digits for the year. */
+const MAX_TIME = Date.UTC(9999, 11, 31);
 
 /** A group. */
 export interface Group extends GroupCursor {

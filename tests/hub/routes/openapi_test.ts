@@ -81,3 +81,14 @@ Deno.test("a hub names a parameter that is missing, repeated or invalid", async 
     assert.deepEqual([response.status, await response.text()], [400, `${message}\n`]);
   }
 });
+
+Deno.test("a job is due at a time of RFC 3339, however long its delay is", async () => {
+  await using bus = new MemoryBus();
+  await using hub = await serveHub(bus, { port: 0 });
+  await using jobs = bus.work("g", "a");
+  await jobs.ready;
+  await bus.publish("a", "");
+  await (await jobs.next()).value?.retry({ delayMs: Number.MAX_SAFE_INTEGER });
+  const [{ due }] = await (await fetch(`${hub.url}/work/g`)).json();
+  assert.equal(due, "9999-12-31T00:00:00.000000000Z");
+});
