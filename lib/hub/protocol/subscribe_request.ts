@@ -38,7 +38,7 @@ export interface SubscribeRequest {
 }
 
 /**
- * Reads the payload of a `__subscribe`, as docs/reference/hub-protocol.md describes it.
+ * Reads the payload of a `__subscribe`, as docs/reference/subscription-protocol.md describes it.
  *
  * @param payload a JSON value
  * @param ref the `ref` of the envelope
