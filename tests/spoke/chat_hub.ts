@@ -2,6 +2,7 @@
 import { serveHub, Tokens } from "../../lib/hub/mod.ts";
 import { Spoke, SpokeRelay } from "../../lib/spoke/mod.ts";
 import type { Bus } from "../../mod.ts";
+import { freePort } from "../support/ports.ts";
 
 /** Each token is the name of its user. */
 export const TOKENS = "ana ana sub=>\nbob bob sub=chat:garden sub=__presence\ncat cat sub=chat:*\n";
@@ -10,8 +11,8 @@ export const TOKENS = "ana ana sub=>\nbob bob sub=chat:garden sub=__presence\nca
 export async function startChatHub(bus: Bus) {
   const stack = new AsyncDisposableStack();
   stack.use(bus);
-  const tokens = await Tokens.parse(TOKENS);
-  let hub = await serveHub(bus, { port: 0, dashboard: false, tokens });
+  const options = { port: await freePort(), dashboard: false, tokens: await Tokens.parse(TOKENS) };
+  let hub = await serveHub(bus, options);
   stack.defer(() => hub.close());
   const url = hub.url.replace("http", "ws");
   return {
@@ -30,7 +31,7 @@ export async function startChatHub(bus: Bus) {
     changeTokens: async (text: string) => await hub.changeTokens(await Tokens.parse(text)),
     stop: () => hub.close(),
     async restart() {
-      hub = await serveHub(bus, { port: Number(new URL(url).port), dashboard: false, tokens });
+      hub = await serveHub(bus, options);
     },
     [Symbol.asyncDispose]: () => stack.disposeAsync(),
   };

@@ -1,11 +1,11 @@
 /** `ollie hub` while it, or the server of its bus, stops under load. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { freePort } from "../../../lib/conformance/support/ports.ts";
 import { writeAll } from "../../hub/bytes_reader.ts";
 import { HubProcess } from "../../hub/hub_process.ts";
 import { RawWebSocket } from "../../hub/raw_websocket.ts";
-import { OLLIE, Running, shell, startListening, startServer, succeed } from "../../support/ollie.ts";
+import { RestartedHub } from "../../hub/running_hub.ts";
+import { OLLIE, Running, shell, startServer, succeed } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 Deno.test("the hub publishes each event that it received before SIGTERM, acknowledged or not", async () => {
@@ -74,18 +74,15 @@ Deno.test("a hub delivers each event once when the 9P server of its bus is kille
 for (const [store, scheme] of [["a directory", ""], ["a database", "sqlite:"]]) {
   Deno.test(`pub --lines stores each line once, in order, while a hub on ${store} is killed`, async () => {
     using directory = temporaryDirectory();
-    const [bus, listen] = [`${scheme}${directory.path}/bus`, `127.0.0.1:${await freePort()}`];
-    await using hubs = new AsyncDisposableStack();
-    const startHub = async () => hubs.use((await startListening("hub", ["--listen", listen, bus])).running);
-    let hub = await startHub();
-    await using publisher = new Running([...OLLIE, "pub", "-l", "-v", `ws://${listen}`, "n"]);
+    const bus = `${scheme}${directory.path}/bus`;
+    await using hub = await RestartedHub.start(bus);
+    await using publisher = new Running([...OLLIE, "pub", "-l", "-v", hub.url, "n"]);
     const bursts = [0, 1, 2].map((burst) => Array.from({ length: 500 }, (_, i) => `${burst}-${i}\n`).join(""));
     for (const burst of bursts) {
       await publisher.write(burst);
       await publisher.stdout.take(10);
-      hub.signal("SIGKILL");
-      await hub.status;
-      hub = await startHub();
+      await hub.kill();
+      await hub.restart();
       await publisher.stdout.take(490);
     }
     await publisher.closeInput();
