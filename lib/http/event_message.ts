@@ -68,6 +68,11 @@ export function detectContentType(payload: Uint8Array, decoded = readPayload(pay
   return decoded.json === undefined ? "text/plain; charset=utf-8" : "application/json";
 }
 
+/** Returns the media type of a `Content-Type`, or of an item of `Accept`: in lower case, without parameters. */
+export function parseMediaType(value: string | null): string {
+  return (value ?? "").split(";", 1)[0].trim().toLowerCase();
+}
+
 /** Encodes the value of a header: each byte of its UTF-8 becomes a character. */
 export function encodeHeader(value: string): string {
   return Buffer.from(value).toString("latin1");

@@ -33,6 +33,9 @@ import * as v from "./valibot.ts";
 /** The media type of one CloudEvent as JSON. */
 export const CLOUD_EVENT_TYPE = "application/cloudevents+json";
 
+/** The media types of JSON on lines. */
+export const NDJSON_TYPES: readonly string[] = ["application/x-ndjson", "application/ndjson", "application/jsonl"];
+
 /** How long a client may ask the hub to wait for an event, in seconds. */
 export const MAX_WAIT_SECONDS = 300;
 

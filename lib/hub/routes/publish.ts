@@ -15,7 +15,7 @@ import { loadCronSchedule, resolveRecurrence } from "../../bus/publish/recurrenc
 import type { EventHeaders } from "../../event/event.ts";
 import { normalizeHeaders } from "../../event/headers.ts";
 import { checkTopic, TopicError } from "../../event/topic.ts";
-import { type BodyLimits, readBody, toEventHeaders } from "../../http/event_message.ts";
+import { type BodyLimits, parseMediaType, readBody, toEventHeaders } from "../../http/event_message.ts";
 import { HttpError } from "../../network/http_error.ts";
 import { CLOUD_EVENT_TYPE, type PUBLISH } from "../api/events.ts";
 import type { Input } from "../api/operation.ts";
@@ -112,7 +112,7 @@ function toDeduplicationOptions(topic: string, deliveryId: string, due: string |
 
 /** Whether the body is a CloudEvent in structured mode. */
 function isCloudEvent(contentType: string): boolean {
-  const type = contentType.split(";", 1)[0].trim().toLowerCase();
+  const type = parseMediaType(contentType);
   if (type === CLOUD_EVENT_TYPE) return true;
   if (!type.startsWith("application/cloudevents")) return false;
   throw new HttpError(415, `this hub does not read ${type}; send one event as ${CLOUD_EVENT_TYPE}`);

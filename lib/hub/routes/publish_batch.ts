@@ -22,9 +22,15 @@ import { encodeTerminalSafeJson } from "../../event/json.ts";
 import { toPayloadBytes } from "../../event/payload.ts";
 import { checkTopic } from "../../event/topic.ts";
 import { createUncachedResponse, toHttpError } from "../../http/app.ts";
-import { type BodyLimits, createTooLargeError, readBody, toEventHeaders } from "../../http/event_message.ts";
+import {
+  type BodyLimits,
+  createTooLargeError,
+  parseMediaType,
+  readBody,
+  toEventHeaders,
+} from "../../http/event_message.ts";
 import { HttpError } from "../../network/http_error.ts";
-import { BATCH_LINE, BATCH_SIZE_FACTOR, MAX_BATCH_EVENTS } from "../api/events.ts";
+import { BATCH_LINE, BATCH_SIZE_FACTOR, MAX_BATCH_EVENTS, NDJSON_TYPES } from "../api/events.ts";
 import * as v from "../api/valibot.ts";
 import type { PublishInput, PublishRequest, ReadPublishOptions } from "./publish.ts";
 
@@ -48,8 +54,7 @@ type BatchLine = v.InferOutput<typeof BATCH_LINE>;
 
 /** Whether a request to `/pub` is a batch. With `CE-Type`, the same body is the data of one CloudEvent. */
 export function isBatch({ headers }: Request): boolean {
-  return /^application\/(?:x-ndjson|ndjson|jsonl)\s*(?:;|$)/i.test(headers.get("content-type") ?? "") &&
-    !headers.has("ce-type");
+  return NDJSON_TYPES.includes(parseMediaType(headers.get("content-type"))) && !headers.has("ce-type");
 }
 
 /**

@@ -15,7 +15,7 @@ import { formatPublicError } from "../../errors/public_error.ts";
 import type { PayloadEncoding } from "../../event/json.ts";
 import { toFilterList } from "../../filter/filter.ts";
 import type { ActiveResponses } from "../../http/active_responses.ts";
-import { decodeHeader } from "../../http/event_message.ts";
+import { decodeHeader, parseMediaType } from "../../http/event_message.ts";
 import {
   type EventStream,
   NO_POSITION,
@@ -25,7 +25,7 @@ import {
 } from "../../http/event_stream.ts";
 import { HttpError } from "../../network/http_error.ts";
 import { formatTime, systemClock } from "../../time/clock.ts";
-import { CLOUD_EVENT_TYPE, type FORMAT, type SUBSCRIBE_MANY } from "../api/events.ts";
+import { CLOUD_EVENT_TYPE, type FORMAT, NDJSON_TYPES, type SUBSCRIBE_MANY } from "../api/events.ts";
 import type { Input } from "../api/operation.ts";
 import type { Output } from "../api/schemas.ts";
 import { getCloudEventSource } from "./cloud_event.ts";
@@ -158,9 +158,7 @@ export interface StreamRequest extends StreamSelection {
 /** Formats by their media types. */
 const FORMATS: ReadonlyMap<string, StreamFormatName> = new Map([
   ["text/event-stream", "sse"],
-  ["application/x-ndjson", "ndjson"],
-  ["application/ndjson", "ndjson"],
-  ["application/jsonl", "ndjson"],
+  ...NDJSON_TYPES.map((type) => [type, "ndjson"] as const),
   [CLOUD_EVENT_TYPE, "cloudevents"],
 ]);
 
@@ -207,8 +205,8 @@ export function negotiateFormat(
   request: Request,
   { format, payload = "auto" }: { readonly format?: StreamFormatName; readonly payload?: PayloadEncoding },
 ): StreamFormatName {
-  const accepted = (request.headers.get("accept") ?? "").split(",").map((type) => type.split(";", 1)[0].trim());
-  format ??= accepted.map((type) => FORMATS.get(type.toLowerCase())).find((name) => name !== undefined) ?? "sse";
+  const accepted = (request.headers.get("accept") ?? "").split(",").map(parseMediaType);
+  format ??= accepted.map((type) => FORMATS.get(type)).find((name) => name !== undefined) ?? "sse";
   if (payload === "auto" || format !== "cloudevents") return format;
   throw new HttpError(400, "cannot apply payload= to CloudEvents: they have their own encoding; use format=ndjson");
 }
