@@ -6,6 +6,7 @@
  */
 import { isTimeSliceOver, yieldToEventLoop } from "../async/event_loop.ts";
 import { BusError } from "../errors/bus_error.ts";
+import { isLoopback } from "../network/address.ts";
 import { HttpError } from "../network/http_error.ts";
 import { MAX_TIMER_MS, type Timer } from "../time/clock.ts";
 import { Access, type TokenVerifier } from "./access.ts";
@@ -265,6 +266,11 @@ export function checkMayReadMetrics(access: Access | undefined): void {
       `${formatClientName(access)} may not read metrics: this needs the permission to subscribe to ">"`,
     );
   }
+}
+
+/** Whether a client may see the IP addresses of others. Without tokens, it must be on the hub's machine. */
+export function mayReadAddresses(access: Access | undefined, address: string | undefined): boolean {
+  return access?.mayDoEverything ?? isLoopback(address ?? "");
 }
 
 /**

@@ -27,6 +27,7 @@ import {
   MAX_WAIT_SECONDS,
   PAYLOAD_ENCODING,
 } from "./events.ts";
+import { CONNECTION } from "./hub.ts";
 import type { Body, Operation } from "./operation.ts";
 import {
   BYTES,
@@ -342,7 +343,7 @@ export const WORKER = defineModel(
   "A worker that is connected, or the holder of one lease.",
   {
     name: describe(v.string(), "Its name, which other workers may have, too."),
-    address: describeOptional(v.string(), "Its IP address, if that is known and the client may do everything."),
+    address: CONNECTION.entries.address,
     since: describe(TIME, "When it joined the group, or took its lease."),
     running: describe(COUNT, "Number of jobs that it has."),
     jobs: describe(createList(JOB), "Those of its jobs whose events the client may read."),

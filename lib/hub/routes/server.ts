@@ -8,7 +8,12 @@ import { isTimeSliceOver, yieldToEventLoop } from "../../async/event_loop.ts";
 import { SingleFlight } from "../../async/single_flight.ts";
 import { sleep } from "../../async/timers.ts";
 import { scopeDeduplicationId, type TokenVerifier } from "../../auth/access.ts";
-import { checkMayListConnections, checkMayReadMetrics, ClientAccess } from "../../auth/client_access.ts";
+import {
+  checkMayListConnections,
+  checkMayReadMetrics,
+  ClientAccess,
+  mayReadAddresses,
+} from "../../auth/client_access.ts";
 import {
   createLoginResponse,
   readHeaderToken,
@@ -25,7 +30,7 @@ import { ActiveResponses } from "../../http/active_responses.ts";
 import { type App, createApp, createUncachedResponse } from "../../http/app.ts";
 import type { BodyLimits } from "../../http/event_message.ts";
 import { checkHandshake, type Handler, isWebSocketUpgrade } from "../../http/transports/transport.ts";
-import { AddressRange, isLoopback } from "../../network/address.ts";
+import { AddressRange } from "../../network/address.ts";
 import { HttpError } from "../../network/http_error.ts";
 import { MemoryBudget } from "../../runtime/memory_budget.ts";
 import { VERSION } from "../../runtime/version.ts";
@@ -233,14 +238,13 @@ export class HubServer {
 
   async #listConnections({ access, address }: RequestContext): Promise<Response> {
     checkMayListConnections(access);
-    // Without tokens, every client may list the others. But only a client on this machine gets their addresses.
-    const mayReadAddresses = access?.mayDoEverything ?? isLoopback(address ?? "");
-    const list = await this.#singleFlight.runShared(mayReadAddresses ? "with addresses" : "", async () => {
+    const hasAddresses = mayReadAddresses(access, address);
+    const list = await this.#singleFlight.runShared(hasAddresses ? "with addresses" : "", async () => {
       const connections: string[] = [];
       const clients: Output<typeof CONNECTION>[] = [...this.hub.connections, ...this.#responses.clients];
       for (const connection of clients) {
         if (isTimeSliceOver()) await yieldToEventLoop();
-        connections.push(formatPortableJson(mayReadAddresses ? connection : { ...connection, address: undefined }));
+        connections.push(formatPortableJson(hasAddresses ? connection : { ...connection, address: undefined }));
       }
       return new TextEncoder().encode(`[${connections.join()}]\n`);
     });

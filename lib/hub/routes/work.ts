@@ -5,7 +5,7 @@
  */
 import { isTimeSliceOver, yieldToEventLoop } from "../../async/event_loop.ts";
 import { SingleFlight } from "../../async/single_flight.ts";
-import { checkMayWork } from "../../auth/client_access.ts";
+import { checkMayWork, mayReadAddresses } from "../../auth/client_access.ts";
 import { formatPortableJson } from "../../encoding/json.ts";
 import { BusError } from "../../errors/bus_error.ts";
 import { createSizedResponse, createUncachedResponse } from "../../http/app.ts";
@@ -97,7 +97,7 @@ export class WorkRoutes {
     const workers = await this.#singleFlight.runShared(`${group}/workers`, () => requireGroups(context).workers(group));
     return createJsonResponse<typeof WORKER>(workers.map((worker) => ({
       ...worker,
-      address: access?.mayDoEverything === false ? undefined : worker.address,
+      address: mayReadAddresses(access, context.address) ? worker.address : undefined,
       jobs: worker.jobs.filter(({ topic }) => access?.mayRead(topic) ?? true),
     })));
   }

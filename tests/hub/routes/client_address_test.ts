@@ -132,3 +132,15 @@ Deno.test("ollie hub refuses a proxy that is not an address", async () => {
   assert.equal(code, 2);
   assert.match(stderr, /--trust-proxy takes an IP address, or a range such as 10\.0\.0\.0\/8, not "localhost"/);
 });
+
+Deno.test("a hub without tokens lists the addresses of workers only to a client on its machine", async () => {
+  await using bus = new MemoryBus();
+  await using hub = await serveHub(bus, { port: 0, dashboard: false, trustedProxies: ["127.0.0.1"] });
+  await using jobs = bus.work("g", "a", { address: "192.0.2.1" });
+  await jobs.ready;
+  for (const [client, address] of [["127.0.0.1", "192.0.2.1"], ["192.0.2.7", undefined]] as const) {
+    const response = await fetch(`${hub.url}/work/g/workers`, { headers: { "x-forwarded-for": client } });
+    const [worker] = await response.json();
+    assert.equal(worker.address, address);
+  }
+});
