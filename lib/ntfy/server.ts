@@ -76,7 +76,7 @@ export class NtfyServer {
   constructor(options: NtfyServerOptions) {
     this.#options = options;
     this.#access = new ClientAccess(options.tokens, options.anonymous);
-    // The HTTP server limits the connections, and ntfy does not report which clients join and leave.
+    // The HTTP server limits the connections.
     this.#responses = new ActiveResponses(this.#access, () => {}, { log: options.log });
     this.#memory = new MemoryBudget(
       Math.max(RECEIVE_BUDGET_BYTES, MIN_MESSAGES_IN_BUDGET * options.maxMessageBytes),

@@ -21,7 +21,7 @@ import { BusEvent } from "../../event/event.ts";
 import { normalizeHeaders } from "../../event/headers.ts";
 import { enforcePayloadLimit, validatePayload } from "../../event/payload.ts";
 import { checkTopic, RESERVED_PREFIX } from "../../event/topic.ts";
-import { appendMembers, appendPublishOptions, formatEnvelope, generateRetryId } from "../../hub/protocol/envelope.ts";
+import { appendPublishOptions, formatEnvelope, generateRetryId } from "../../hub/protocol/envelope.ts";
 import { createIncreasingClock, formatTime, systemClock } from "../../time/clock.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../work/work.ts";
 import { type CloseInfo, diagnoseConnectError, isForbidden } from "./connect_error.ts";
@@ -178,15 +178,9 @@ export class HubBus extends AbstractBus {
     const envelope = formatEnvelope({ topic, payload: content, headers: normalizeHeaders(topic, options.headers) });
     const recurrence = resolveRecurrence(topic, options);
     const due = resolveDueTime(topic, options);
-    return this.#ensurePublisher().publish(
-      topic,
-      appendPublishOptions(isChained ? appendMembers(envelope, `{"retry_id":"${generateRetryId()}"}`) : envelope, {
-        ...options,
-        ...recurrence,
-        due,
-      }),
-      isChained,
-    );
+    const retryId = isChained ? generateRetryId() : undefined;
+    const frame = appendPublishOptions(envelope, { ...options, ...recurrence, due, retryId });
+    return this.#ensurePublisher().publish(topic, frame, isChained);
   }
 
   /**

@@ -245,9 +245,10 @@ export function appendMembers(envelope: string, members: string): string {
  */
 export function appendPublishOptions(
   envelope: string,
-  { via, time, deduplicationId: deduplication_id, due, cron, timeZone: tz }: Omit<PublishOptions, "sync" | "headers">,
+  options: Omit<PublishOptions, "sync" | "headers"> & { readonly retryId?: string },
 ): string {
-  return appendMembers(envelope, JSON.stringify({ via, time, deduplication_id, due, cron, tz }));
+  const { via, time, deduplicationId: deduplication_id, retryId: retry_id, due, cron, timeZone: tz } = options;
+  return appendMembers(envelope, JSON.stringify({ via, time, deduplication_id, retry_id, due, cron, tz }));
 }
 
 /** Returns a `retry_id` that no other event has. A page without TLS has no `crypto.randomUUID`. */
