@@ -108,11 +108,11 @@ export const command: Command = {
   operands: [{ value: "BUS", optional: true, suggestions: ["mem:"] }],
   description: `Serve a bus over WebSocket and HTTP, until SIGINT or SIGTERM. BUS is a directory, a database, another
 server's address, or mem:, a bus in memory that ends with the hub (default: $OLLIE_BUS, or mem:). A missing directory or
-database is created.
+database is created. The hub serves a dashboard at /, and describes its HTTP API at /openapi.json.
 
 A client sends {"type":"__subscribe","payload":{"topic":FILTER}} and receives the events that match; it publishes by
 sending {"type":TOPIC,"payload":...}. There are POST /pub/TOPIC, GET /sub/FILTER (Server-Sent Events),
-GET /last/TOPIC, /healthz, /readyz and /metrics, too, and at / a page that shows the events.
+GET /last/TOPIC, /healthz, /readyz and /metrics, too.
 
 With --9p, --mqtt and --ntfy, this process also does the work of ollie serve9p, ollie mqtt and ollie ntfy, on the same
 bus. MQTT and ntfy use the hub's tokens, certificate and origins. 9P has neither tokens nor TLS.`,
