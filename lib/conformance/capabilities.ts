@@ -18,8 +18,25 @@ const OPTIONS: readonly [keyof Capabilities, PublishOptions][] = [
   ["sync", { sync: true }],
 ];
 
+/** Options that no bus takes, each with the capability without which it may report `unsupported` instead. */
+const INVALID_OPTIONS: typeof OPTIONS = [
+  ["headers", { headers: { "a b": "c" } }],
+  ["headers", { time: "yesterday" }],
+  ["scheduling", { due: "soon" }],
+  ["scheduling", { due: "2100-01-01T00:00:00Z", deduplicationId: "short" }],
+  ["scheduling", { cron: "often", timeZone: "UTC" }],
+];
+
 /** Tests that the capabilities of a backend are true. */
 export function testCapabilities(backend: Backend): void {
+  testOn(backend, "publish rejects with the code invalid when an option is wrong", async (bus) => {
+    await bus.ping();
+    for (const [capability, options] of INVALID_OPTIONS) {
+      if (!bus.capabilities[capability]) continue;
+      await assert.rejects(() => bus.publish("n", "", options), { name: "RefusedEventError", code: "invalid" });
+    }
+  });
+
   testOn(backend, "publish honours the options in the capabilities, and refuses the others", async (bus) => {
     await bus.ping();
     await using events = bus.subscribe("n");

@@ -30,7 +30,9 @@ export function normalizeHeaders(topic: string, headers: EventHeaders | undefine
   if (headers === undefined) return undefined;
   const normalized = Object.fromEntries(Object.entries(headers).map(([name, value]) => [name.toLowerCase(), value]));
   const reason = findViolation(normalized);
-  if (reason !== undefined) throw new RefusedEventError(`cannot publish ${JSON.stringify(topic)}: ${reason}`);
+  if (reason !== undefined) {
+    throw new RefusedEventError(`cannot publish ${JSON.stringify(topic)}: ${reason}`, { code: "invalid" });
+  }
   return Object.keys(normalized).length === 0 ? undefined : normalized;
 }
 

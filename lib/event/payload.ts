@@ -23,6 +23,7 @@ export function toPayloadBytes(topic: string, payload: Uint8Array | string): Uin
     throw new RefusedEventError(
       `cannot publish ${JSON.stringify(topic)}: its payload holds half of a surrogate pair, which UTF-8 cannot ` +
         "encode; cut text between characters, or publish it as JSON",
+      { code: "invalid" },
     );
   }
   // Not `instanceof`: the bytes may come from another realm, such as a frame of a page.

@@ -9,7 +9,7 @@ import type { Published, Publisher, PublishOptions, SubscribeOptions, Subscripti
 import { type Capabilities, intersectCapabilities, NO_CAPABILITIES } from "../../bus/capabilities.ts";
 import type { DelayedEvents } from "../../bus/delayed.ts";
 import type { Position } from "../../bus/position/position.ts";
-import { checkCapabilities, resolveDueTime } from "../../bus/publish/options.ts";
+import { checkCapabilities, normalizePublishOptions } from "../../bus/publish/options.ts";
 import { resolveRecurrence } from "../../bus/publish/recurrence.ts";
 import { createOutageGap } from "../../bus/subscription/live_source.ts";
 import { RemoteSubscription } from "../../bus/subscription/remote.ts";
@@ -18,7 +18,6 @@ import { ExactJson } from "../../encoding/json.ts";
 import { BusError, SlowConsumerError } from "../../errors/bus_error.ts";
 import { GapError, UnreadableEventError } from "../../event/errors.ts";
 import { BusEvent } from "../../event/event.ts";
-import { normalizeHeaders } from "../../event/headers.ts";
 import { enforcePayloadLimit, validatePayload } from "../../event/payload.ts";
 import { checkTopic, RESERVED_PREFIX } from "../../event/topic.ts";
 import { appendPublishOptions, formatEnvelope, generateRetryId } from "../../hub/protocol/envelope.ts";
@@ -175,9 +174,9 @@ export class HubBus extends AbstractBus {
     // The server refuses the options that its own bus cannot honour.
     checkCapabilities(topic, options, PROTOCOL_CAPABILITIES);
     const content = validatePayload(topic, payload);
-    const envelope = formatEnvelope({ topic, payload: content, headers: normalizeHeaders(topic, options.headers) });
+    const { headers, due } = normalizePublishOptions(topic, options);
+    const envelope = formatEnvelope({ topic, payload: content, headers });
     const recurrence = resolveRecurrence(topic, options);
-    const due = resolveDueTime(topic, options);
     const retryId = isChained ? generateRetryId() : undefined;
     const frame = appendPublishOptions(envelope, { ...options, ...recurrence, due, retryId });
     return this.#ensurePublisher().publish(topic, frame, isChained);

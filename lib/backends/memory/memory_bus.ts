@@ -290,7 +290,9 @@ class MemoryDelayedEvents implements DelayedEvents {
       );
     }
     // The bus may have closed while `croner` loaded. A timer would then keep the process alive for ever.
-    if (this.#isClosed && nextOccurrence !== undefined) throw createRecurrenceError(topic, "the bus was closed");
+    if (this.#isClosed && nextOccurrence !== undefined) {
+      throw createRecurrenceError(topic, "the bus was closed", "closed");
+    }
     this.#remove(id);
     const scheduled = { event, parts, bytes, publish, nextOccurrence };
     this.#scheduled.set(id, scheduled);

@@ -140,6 +140,7 @@ export class NatsDelayedEvents implements DelayedEvents {
       throw createRecurrenceError(
         topic,
         `NATS cannot express the days of ${JSON.stringify(cron)}; leave out L, W and #, and write * for DAY or WEEKDAY`,
+        "unsupported",
       );
     }
     const id = await deriveRecurringId(topic, payload, { ...options, ...recurrence });

@@ -82,6 +82,7 @@ export function encodeHeaders(
     if (RESERVED_NAME_PATTERN.test(name)) {
       throw new RefusedEventError(
         `cannot publish the header ${name} to NATS: nats- and ollie- begin reserved names; give it another name`,
+        { code: "invalid" },
       );
     }
     text += `${name}: ${value}\r\n`;

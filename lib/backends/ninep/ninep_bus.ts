@@ -8,11 +8,10 @@ import { AbstractBus } from "../../bus/abstract_bus.ts";
 import type { Published, PublishOptions, SubscribeOptions, Subscription } from "../../bus/bus.ts";
 import { type Capabilities, intersectCapabilities, NO_CAPABILITIES } from "../../bus/capabilities.ts";
 import { isIdentity } from "../../bus/identity.ts";
-import { checkCapabilities, resolveDueTime } from "../../bus/publish/options.ts";
+import { checkCapabilities, normalizePublishOptions } from "../../bus/publish/options.ts";
 import { resolveRecurrence } from "../../bus/publish/recurrence.ts";
 import { BusError, RefusedEventError, toUnacknowledgedError } from "../../errors/bus_error.ts";
 import { toErrorCode } from "../../errors/error_code.ts";
-import { normalizeHeaders } from "../../event/headers.ts";
 import { validatePayload } from "../../event/payload.ts";
 import { checkTopic } from "../../event/topic.ts";
 import { parseNinepAddress } from "../../ninep/protocol/address.ts";
@@ -119,10 +118,9 @@ export class NinepBus extends AbstractBus {
     // The server refuses the options that its own bus cannot honour.
     checkCapabilities(topic, options, PROTOCOL_CAPABILITIES);
     const payload_base64 = validatePayload(topic, payload).toBase64();
-    const { via, time, deduplicationId: deduplication_id } = options;
-    const headers = normalizeHeaders(topic, options.headers);
+    const { via, deduplicationId: deduplication_id } = options;
+    const { headers, time, due } = normalizePublishOptions(topic, options);
     const { cron, timeZone: tz } = resolveRecurrence(topic, options) ?? {};
-    const due = resolveDueTime(topic, options);
     const line = utf8.encode(
       `${JSON.stringify({ topic, payload_base64, via, headers, time, deduplication_id, due, cron, tz })}\n`,
     );

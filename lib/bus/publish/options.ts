@@ -24,7 +24,9 @@ export function normalizePublishOptions(topic: string, options: PublishOptions):
   if (headers === undefined && time === undefined && due === undefined) return options;
   const originalTime = time === undefined ? undefined : normalizeTime(time);
   if (time !== undefined && originalTime === undefined) {
-    throw new RefusedEventError(`cannot publish ${JSON.stringify(topic)}: ${JSON.stringify(time)} is not a time`);
+    throw new RefusedEventError(`cannot publish ${JSON.stringify(topic)}: ${JSON.stringify(time)} is not a time`, {
+      code: "invalid",
+    });
   }
   return {
     ...options,
@@ -64,7 +66,7 @@ export function isDeduplicationId(value: unknown): value is string {
 export function resolveDueTime(topic: string, { due, time, deduplicationId }: PublishOptions): string | undefined {
   if (due === undefined) return undefined;
   const createError = (reason: string) =>
-    new RefusedEventError(`cannot publish ${JSON.stringify(topic)} later: ${reason}`);
+    new RefusedEventError(`cannot publish ${JSON.stringify(topic)} later: ${reason}`, { code: "invalid" });
   if (time !== undefined) {
     throw createError('the option "time" is for copies of earlier events; leave out one of due and time');
   }

@@ -5,6 +5,7 @@
  * @module
  */
 import { RefusedEventError } from "../../errors/bus_error.ts";
+import type { ErrorCode } from "../../errors/error_code.ts";
 import type { CronSchedule } from "../../time/cron.ts";
 import { getLocalTimeZone } from "../../time/parse.ts";
 import type { PublishOptions } from "../bus.ts";
@@ -66,8 +67,8 @@ export async function loadCronSchedule(topic: string, { cron, timeZone }: Recurr
 }
 
 /** Returns the error for a recurring event that a bus refuses. */
-export function createRecurrenceError(topic: string, reason: string): RefusedEventError {
-  return new RefusedEventError(`cannot publish ${JSON.stringify(topic)} repeatedly: ${reason}`);
+export function createRecurrenceError(topic: string, reason: string, code: ErrorCode = "invalid"): RefusedEventError {
+  return new RefusedEventError(`cannot publish ${JSON.stringify(topic)} repeatedly: ${reason}`, { code });
 }
 
 /**

@@ -8,10 +8,8 @@
  */
 import { isTimeSliceOver, yieldToEventLoop } from "../../async/event_loop.ts";
 import { checkMaySubscribe } from "../../auth/client_access.ts";
-import type { Bus, SubscribeOptions, Subscription } from "../../bus/bus.ts";
+import type { Bus } from "../../bus/bus.ts";
 import { REJECT_ON_LOSS } from "../../bus/subscription/subscription.ts";
-import { BusError } from "../../errors/bus_error.ts";
-import { formatPublicError } from "../../errors/public_error.ts";
 import { type BusEvent, type EventKey, isNewer } from "../../event/event.ts";
 import { createSizedResponse } from "../../http/app.ts";
 import { detectContentType, toResponseHeaders } from "../../http/event_message.ts";
@@ -87,7 +85,7 @@ export async function serveLastEvent(
 /** Finds the last event that is stored. */
 async function findLastEvent(bus: Bus, topic: string): Promise<BusEvent | undefined> {
   let last: BusEvent | undefined;
-  for await (const event of subscribeFromLatest(bus, topic, { until: "now" })) {
+  for await (const event of bus.subscribe(topic, { from: "latest", until: "now", ...REJECT_ON_LOSS })) {
     if (last === undefined || isNewer(event, last)) last = event;
   }
   return last;
@@ -101,21 +99,8 @@ async function waitForNextEvent(
   signal: AbortSignal,
 ): Promise<BusEvent | undefined> {
   // The subscription replays the latest event, so an event published since `findLastEvent` returned is not missed.
-  for await (const event of subscribeFromLatest(bus, topic, { signal })) {
+  for await (const event of bus.subscribe(topic, { from: "latest", signal, ...REJECT_ON_LOSS })) {
     if (predicate(event)) return event;
-  }
-}
-
-function subscribeFromLatest(
-  bus: Bus,
-  topic: string,
-  options: Pick<SubscribeOptions, "until" | "signal">,
-): Subscription {
-  try {
-    return bus.subscribe(topic, { from: "latest", ...options, ...REJECT_ON_LOSS });
-  } catch (error) {
-    // The bus keeps no events.
-    throw error instanceof BusError ? new HttpError(404, formatPublicError(error), {}, { cause: error }) : error;
   }
 }
 

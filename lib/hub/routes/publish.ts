@@ -130,7 +130,11 @@ function mergeCloudEventHeaders(sent: EventHeaders, { payload, headers }: CloudE
 /** Returns the topic of a CloudEvent that was sent without one. */
 function parseCloudEventTopic(type: string | undefined): string {
   if (type === undefined) {
-    throw new HttpError(400, "the topic is missing; write /pub/TOPIC, or send a CloudEvent whose type is the topic");
+    throw new HttpError(
+      400,
+      "the topic is missing; write /pub/TOPIC, or send a CloudEvent whose type is the topic, " +
+        "or a batch as application/x-ndjson",
+    );
   }
   const topic = decodeAttribute(type);
   try {

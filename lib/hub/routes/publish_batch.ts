@@ -14,9 +14,7 @@ import { loadCronSchedule, resolveRecurrence } from "../../bus/publish/recurrenc
 import { EVENT_OVERHEAD_BYTES } from "../../bus/subscription/subscription.ts";
 import { tryDecodeUtf8 } from "../../encoding/bytes.ts";
 import { parsePlainJson } from "../../encoding/json.ts";
-import { RefusedEventError } from "../../errors/bus_error.ts";
 import { ERROR_CODE_HEADER } from "../../errors/error_code.ts";
-import { formatPublicError } from "../../errors/public_error.ts";
 import { normalizeHeaders } from "../../event/headers.ts";
 import { encodeTerminalSafeJson } from "../../event/json.ts";
 import { toPayloadBytes } from "../../event/payload.ts";
@@ -147,7 +145,6 @@ async function readLine(line: string, defaults: LineDefaults, options: BatchOpti
     if (recurrence !== undefined) await loadCronSchedule(topic, recurrence);
     return { topic, payload, options: { headers, deduplicationId, ...recurrence, due }, access };
   } catch (error) {
-    if (error instanceof RefusedEventError) throw new HttpError(400, formatPublicError(error), {}, { cause: error });
     if (!(error instanceof EventLineError || error instanceof SyntaxError)) throw error;
     throw new HttpError(400, `cannot read the line: ${error.message}`);
   }

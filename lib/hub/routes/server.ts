@@ -24,8 +24,7 @@ import type { OriginPolicy } from "../../auth/origin_policy.ts";
 import { setPublisherHeader } from "../../auth/publisher_header.ts";
 import type { Bus, Published } from "../../bus/bus.ts";
 import { formatPortableJson } from "../../encoding/json.ts";
-import { BusError, RefusedEventError } from "../../errors/bus_error.ts";
-import { formatPublicError } from "../../errors/public_error.ts";
+import { BusError } from "../../errors/bus_error.ts";
 import { ActiveResponses } from "../../http/active_responses.ts";
 import { type App, createApp, createUncachedResponse } from "../../http/app.ts";
 import type { BodyLimits } from "../../http/event_message.ts";
@@ -318,8 +317,6 @@ export class HubServer {
     try {
       return await result;
     } catch (error) {
-      // A wrong header or cron expression is answered with 400. From a bus, the same error means too large: 413.
-      if (error instanceof RefusedEventError) throw new HttpError(400, formatPublicError(error), {}, { cause: error });
       if (!(error instanceof HttpError) || (error.status !== 401 && error.status !== 403)) throw error;
       // Few senders of webhooks show the operator a response.
       this.#options.onRefused?.(error.message);

@@ -97,8 +97,7 @@ export async function serveEventStream(
     }
     return await open(lastId === undefined ? streamRequest.from : { after: decodeHeader(lastId) });
   } catch (error) {
-    if (!(error instanceof BusError)) throw error;
-    if (lastId === undefined) throw new HttpError(400, formatPublicError(error), {}, { cause: error });
+    if (!(error instanceof BusError) || lastId === undefined) throw error;
     // An EventSource does not reconnect after a refusal. So begin anew, and report that some may be
     // missing.
     return await open(

@@ -44,7 +44,7 @@ Deno.test("HEAD is answered with the headers of the last event", async () => {
   assert.deepEqual([status, headers.get("etag"), headers.get("content-length")], [200, `"${id}"`, "3"]);
 });
 
-Deno.test("a topic without an event is answered with 404 and the reason", async () => {
+Deno.test("a topic without an event is answered with 404, or with 501 if the bus keeps none", async () => {
   await using served = await ServedDirectory.start();
   const none = await fetch(`${served.url}/last/color`);
   assert.deepEqual([none.status, await none.text()], [404, 'there is no event of "color" on this bus\n']);
@@ -53,7 +53,7 @@ Deno.test("a topic without an event is answered with 404 and the reason", async 
   await using hub = await serveHub(bus, { port: 0, dashboard: false });
   await bus.publish("color", "red");
   const forgotten = await fetch(`${hub.url}/last/color`);
-  assert.equal(forgotten.status, 404);
+  assert.equal(forgotten.status, 501);
   assert.match(await forgotten.text(), /^a mem: bus keeps no events/);
 });
 

@@ -34,7 +34,10 @@ for (const [name, open] of Object.entries(BUSES)) {
     const ids = [(await byHttp.json()).id];
     for (const [text, client] of Object.entries({ hub: hubClient, ninep: ninepClient })) {
       ids.push((await client.publish("n", text, YEARLY)).id);
-      await assert.rejects(client.publish("n", "", { cron: "0 0 30 2 *" }), /never occurs/);
+      await assert.rejects(client.publish("n", "", { cron: "0 0 30 2 *" }), {
+        code: "invalid",
+        message: /never occurs/,
+      });
       await assert.rejects(client.publish("n", "", { ...YEARLY, due: "2000-01-01" }), RefusedEventError);
     }
     const texts = [];
@@ -54,10 +57,11 @@ for (const [name, open] of Object.entries(BUSES)) {
   });
 }
 
-Deno.test("a hub responds with 400 to a request that it cannot repeat", async () => {
+Deno.test("a hub responds with 400 to a request that it cannot delay or repeat", async () => {
   await using bus = new MemoryBus();
   await using hub = await serveHub(bus, { port: 0, dashboard: false });
   const refused = [
+    ["due=10m", { "idempotency-key": "1" }, /leave out the id or the due time/],
     ["cron=often", {}, /is not a cron expression/],
     ["cron=@daily&tz=Mars", {}, /is not a time zone/],
     ["tz=UTC", {}, /no cron expression/],
@@ -67,7 +71,7 @@ Deno.test("a hub responds with 400 to a request that it cannot repeat", async ()
   for (const [query, headers, reason] of refused) {
     const response = await fetch(`${hub.url}/pub/n?${query}`, { method: "POST", body: "", headers });
     assert.match(await response.text(), reason);
-    assert.equal(response.status, 400);
+    assert.deepEqual([response.status, response.headers.get("ollie-error-code")], [400, "invalid"]);
   }
   assert.deepEqual(await bus.later.list(), []);
 });

@@ -53,14 +53,24 @@ Deno.test("a wrong line gets an error in its place, and the others are published
     { ...event, headers: { "a b": "c" } },
     { ...event, headers: { a: 1 } },
     { ...event, due: "soon" },
+    { ...event, due: "1h", deduplication_id: "1" },
     { ...event, cron: "often" },
     { ...event, idempotency_key: "misspelled" },
     { ...event, via: ["0".repeat(32)] },
   ];
-  const { status, answers } = await postLines(served, [event, "\r", ...wrong, '{"topic":"a","payload":1.10}\r', ""]);
+  const lines = [event, "\r", ...wrong, '{"topic":"a","payload":1.10}\r', ""];
+  const { status, answers, codes } = await postLines(served, lines);
   assert.equal(status, 400, JSON.stringify(answers));
+  assert.deepEqual(codes.slice(1, -1), wrong.map(() => "invalid"));
   assert.deepEqual(answers.map(Object.keys), [["id", "time"], ...wrong.map(() => ["error", "code"]), ["id", "time"]]);
   assert.deepEqual((await readStored(served.bus)).map((event) => event.text()), ["1", "1.10"]);
+});
+
+Deno.test("a batch without its content type is refused with the name of that type", async () => {
+  await using served = await ServedDirectory.start();
+  const response = await fetch(`${served.url}/pub`, { method: "POST", body: '{"topic":"a","payload":1}' });
+  assert.equal(response.status, 400);
+  assert.match(await response.text(), /application\/x-ndjson/);
 });
 
 Deno.test("a batch has the status 503 when the bus fails for one of its events", async () => {

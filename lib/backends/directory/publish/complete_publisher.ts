@@ -176,7 +176,7 @@ function parseOriginalTime(topic: string, time: string): bigint {
   const canonical = normalizeTime(time);
   if (canonical !== undefined) return parseEpochNs(canonical);
   const reason = `${JSON.stringify(time)} is not a time such as 2026-05-08T12:34:56.123456789Z`;
-  throw new RefusedEventError(`cannot publish ${JSON.stringify(topic)}: ${reason}`);
+  throw new RefusedEventError(`cannot publish ${JSON.stringify(topic)}: ${reason}`, { code: "invalid" });
 }
 
 /**

@@ -59,6 +59,7 @@ Deno.test("a copy with an invalid time is refused", async () => {
       bus.publish("n", "1", { time: wrong }),
       new RefusedEventError(
         `cannot publish "n": ${JSON.stringify(wrong)} is not a time such as 2026-05-08T12:34:56.123456789Z`,
+        { code: "invalid" },
       ),
     );
   }
