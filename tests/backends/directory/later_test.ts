@@ -1,8 +1,9 @@
 /** The files of delayed events, where other users can write, too. */
 import assert from "node:assert/strict";
 import { DirectoryDelayedEvents } from "../../../lib/backends/directory/delayed/delayed_events.ts";
-import { DuePublisher } from "../../../lib/backends/directory/delayed/due_publisher.ts";
+import { DuePublisher, DueScheduler } from "../../../lib/backends/directory/delayed/due_publisher.ts";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { until } from "../../support/deadline.ts";
 import { exists, temporaryDirectory } from "../../support/temporary.ts";
 import { namesIn } from "./bus_files.ts";
 
@@ -97,4 +98,22 @@ Deno.test("a cancel keeps the headers of a new event that takes the same name", 
   const { id } = await add(one, "1");
   const [, added] = await Promise.all([one.cancel(id), add(other, "2")]);
   assert.deepEqual([added.id, (await one.read(id))?.headers], [id, { a: "2" }]);
+});
+
+Deno.test("a new event is published although the process stalled during the last listing", async () => {
+  using directory = temporaryDirectory();
+  const delayed = new DirectoryDelayedEvents(directory.path);
+  await delayed.add("first", new Uint8Array(), DUE, {});
+  const published: string[] = [];
+  const { now } = performance;
+  // The listing starts in the constructor, and so seems to take an hour.
+  performance.now = () => now.call(performance) - 3_600_000;
+  await using scheduler = new DueScheduler(directory.path, { onPublished: (id) => void published.push(id) });
+  performance.now = now;
+  await until("the first event", () => published.length === 1);
+  await delayed.add("second", new Uint8Array(), DUE, {});
+  await until("the second event", () => {
+    scheduler.poll();
+    return published.length === 2;
+  });
 });

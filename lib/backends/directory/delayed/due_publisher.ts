@@ -145,8 +145,11 @@ function isFile(path: string): boolean {
 /** Interval between polls of the directory, in milliseconds. */
 const POLL_INTERVAL_MS = 1000;
 
-/** Minimum time between two listings, as a multiple of the duration of one. */
-const MIN_LISTING_INTERVAL_FACTOR = 20;
+/**
+ * Pause after a listing for each of its events, in milliseconds. It keeps listings to a small share of the CPU. The
+ * duration of a listing would not do: that includes all other work of a busy process.
+ */
+const LISTING_PAUSE_MS = { delayed: 0.2, recurring: 5 };
 
 /** Time until events that could not be published are tried again, in milliseconds. */
 const RETRY_DELAY_MS = 5000;
@@ -168,7 +171,7 @@ export class DueScheduler implements AsyncDisposable {
    */
   #listedMtime: number | undefined;
   /** When the directory may be listed again, on the clock of `performance.now()`. */
-  #nextListingAt = 0;
+  #nextListingAt = -Infinity;
   /** Time of the last poll, in milliseconds since 1970. */
   #polledAt = 0;
   #timer: Timer | undefined;
@@ -231,11 +234,13 @@ export class DueScheduler implements AsyncDisposable {
     if (latestMtime === undefined || latestMtime === this.#listedMtime || performance.now() < this.#nextListingAt) {
       return;
     }
-    const startedAt = performance.now();
     this.#listedMtime = Math.abs(Date.now() - latestMtime) > MTIME_GRANULARITY_MS ? latestMtime : undefined;
     // The next listing may be able to read an event that this one cannot.
     this.#events = await delayed.list(() => this.#listedMtime = undefined);
-    this.#nextListingAt = startedAt + (performance.now() - startedAt) * MIN_LISTING_INTERVAL_FACTOR;
+    this.#nextListingAt = performance.now();
+    for (const { cron } of this.#events) {
+      this.#nextListingAt += LISTING_PAUSE_MS[cron === undefined ? "delayed" : "recurring"];
+    }
   }
 
   /** Returns the time until the next event is due, or until the next poll, in milliseconds. */
