@@ -125,8 +125,12 @@ export class Replay {
     if (!this.#fanOut.isSelective) this.#firstRecentIndex = this.#fanOut.recent.count;
     const request = { ...this.request, filters: [...this.filters] };
     const subscription: ResumableSubscription = subscribeResumably(this.#context.bus, request, {
-      onGap: (gap) => session.sendGap(gap, gap.topics, { position: subscription.position, topic, ref }),
+      onGap: (gap) => {
+        const topics = gap.topics?.filter((topic) => !this.#isCancelled({ topic }));
+        session.sendGap(gap, topics, { position: subscription.position, topic, ref });
+      },
       onUnreadable: (error) => {
+        if (error.event !== undefined && this.#isCancelled(error.event)) return;
         const isNew = error.event === undefined || this.#isNew(error.event.id);
         if (isNew) session.sendUnreadable(error, subscription.position, ref);
       },
@@ -168,14 +172,14 @@ export class Replay {
     this.#pendingRead = undefined;
     if (this.#hasEnded) return;
     if (event === undefined) return this.#finish();
-    if (this.filters.size < this.request.filters.length && !this.#matches(event)) return;
+    if (this.#isCancelled(event)) return;
     if (search !== undefined && !(this.#session.mayReceive(event) && await search.matches(event))) return;
     // A client can have a hundred replays, and all of them may have found capacity for their next event.
     for (
       let wait;
       (wait = this.#session.waitForCapacity() ?? yieldBeforeEncoding(event.payload.length)) !== undefined;
     ) await wait;
-    if (!this.#hasEnded) this.#send(event, subscription.position);
+    if (!this.#hasEnded && !this.#isCancelled(event)) this.#send(event, subscription.position);
   }
 
   /** Tries to join while a read waits, with exponential backoff. */
@@ -253,7 +257,12 @@ export class Replay {
       this.#session.sentEvents?.add(id, "replay", this.#sentCountAtStart) !== false;
   }
 
-  #matches({ topic }: BusEvent): boolean {
+  /** Whether only cancelled or revoked filters match an event. The subscription to the bus still has these. */
+  #isCancelled(event: Pick<BusEvent, "topic">): boolean {
+    return this.filters.size < this.request.filters.length && !this.#matches(event);
+  }
+
+  #matches({ topic }: Pick<BusEvent, "topic">): boolean {
     if (this.#filterTree === undefined) {
       this.#filterTree = new FilterTree();
       for (const filter of this.filters) this.#filterTree.add(filter, filter);

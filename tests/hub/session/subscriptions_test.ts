@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { yieldToEventLoop } from "../../../lib/async/event_loop.ts";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { Hub } from "../../../lib/hub/mod.ts";
+import { Access, Hub } from "../../../lib/hub/mod.ts";
 import type { SubscribeOptions, Subscription } from "../../../mod.ts";
 import { until } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -174,4 +174,33 @@ Deno.test("replays that are behind cost the hub no work at each live event", asy
   const most = 50 * (10 + (performance.now() - began) / 100);
   assert(looks <= most, `the hub looked ${looks} times at 50 replays, and ${most} times are enough`);
   await hub.close();
+});
+
+Deno.test("a replay does not report the lost events of a filter that was revoked", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  for (let i = 0; i < 8; i++) await bus.publish("garden", "x".repeat(500_000));
+  const removed = await bus.publish("hr.dismissed.bob", "");
+  const oversized = await bus.publish("hr.dismissed.cat", "");
+  const hub = new Hub(bus);
+  await using _closing = { [Symbol.asyncDispose]: () => hub.close() };
+  await hub.ready;
+  const socket = new ManualSocket();
+  const access = new Access({ name: "ana" });
+  hub.addConnection(socket, { access, renewToken: () => Promise.resolve(access) });
+  hub.receive(socket, '{"type":"__authenticate","payload":{"token":"t"}}');
+  hub.receive(socket, '{"type":"__subscribe","payload":{"topic":["garden","hr.>"],"replay":"all"},"ref":1}');
+  const readUntil = (text: string) =>
+    until(text, () => {
+      if (socket.frames.some((frame) => frame.includes(text))) return true;
+      socket.release(socket.bufferedAmount);
+      return false;
+    });
+  await readUntil("xxx");
+
+  await hub.changeAccess(socket, new Access({ name: "ana", subscribe: ["garden"] }));
+  Deno.removeSync(`${directory.path}/events/${removed.id}`);
+  Deno.truncateSync(`${directory.path}/events/${oversized.id}`, 11 * 1024 * 1024);
+  await readUntil("__live");
+  assert.deepEqual(socket.frames.filter((frame) => frame.includes("dismissed")), []);
 });
