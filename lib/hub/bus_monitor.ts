@@ -37,6 +37,7 @@ export class BusMonitor {
   readonly #inFlight = new Set<PendingPublish>();
   /** Number of events that have timed out, and that the bus still tries to store. */
   #timedOutCount = 0;
+  readonly #firstPing = Promise.withResolvers<void>();
   #ticks = 0;
   /** The tick at which the unanswered ping times out. There is one at a time, so that none pile up in an outage. */
   #pingDeadline: number | undefined;
@@ -61,13 +62,14 @@ export class BusMonitor {
     return this.#failures.has("subscription");
   }
 
-  /** Starts to ping, unless it has started before. */
-  start(): void {
+  /** Starts to ping, unless it has started before. Resolves once the first ping has ended or timed out. */
+  async start(): Promise<void> {
     if (this.#timer !== undefined || this.#isClosed) return;
     const timer = this.#timer = setInterval(() => this.#tick(), TICK_INTERVAL_MS);
     // In a browser, a timer is a number.
     if (typeof timer === "object") timer.unref();
-    this.#ping();
+    this.#ping().then(this.#firstPing.resolve);
+    await this.#firstPing.promise;
   }
 
   /** Records a failed check. Logs it if the hub was ready. */
@@ -117,6 +119,7 @@ export class BusMonitor {
   close(): void {
     this.#isClosed = true;
     clearInterval(this.#timer);
+    this.#firstPing.resolve();
   }
 
   #tick(): void {
@@ -124,6 +127,7 @@ export class BusMonitor {
     if (this.#pingDeadline === undefined) this.#ping();
     else if (this.#pingDeadline === this.#ticks) {
       this.recordFailure("ping", new BusError("unavailable", "the bus does not answer"));
+      this.#firstPing.resolve();
     }
     for (const event of this.#inFlight) {
       if (event.deadline >= this.#ticks) break;

@@ -343,9 +343,10 @@ export class Hub {
           onGap: (gap) => this.#reportGap(gap),
           onUnreadable: (error) => this.#reportUnreadable(error),
         });
+        // A bus at another server knows its capabilities only after a ping, and they decide how events are published.
+        await this.#context.monitor.start();
         this.#isReady = true;
         this.#context.monitor.recordSuccess("subscription");
-        this.#context.monitor.start();
         started();
         failures = 0;
         await this.#fanOut.run(subscription);

@@ -1,8 +1,8 @@
 /** An event that a Spoke sends again, since the connection closed before its acknowledgement. */
 import assert from "node:assert/strict";
-import { serveHub } from "../../lib/hub/mod.ts";
+import { HubBus, serveHub } from "../../lib/hub/mod.ts";
 import { Spoke } from "../../lib/spoke/mod.ts";
-import { openBus } from "../../mod.ts";
+import { MemoryBus, openBus } from "../../mod.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 
 Deno.test("a resent event is stored once, unless its publisher declines the key", async () => {
@@ -27,4 +27,16 @@ Deno.test("a resent event is stored once, unless its publisher declines the key"
   await spoke.publish("n", 3, { deduplicationId: null });
   const stored = bus.subscribe("n", { from: { last: 10 }, until: "now" });
   assert.deepEqual(await Array.fromAsync(stored, (event) => event.text()), ["1", "2", "3", "3"]);
+});
+
+Deno.test("a hub that has just started takes an event although its upstream hub cannot deduplicate", async () => {
+  await using memory = new MemoryBus();
+  await using upstream = await serveHub(memory, { port: 0 });
+  await using bus = new HubBus(upstream.url);
+  await using hub = await serveHub(bus, { port: 0 });
+  assert.equal(bus.capabilities.deduplication, false);
+  await using spoke = new Spoke(hub.url);
+  const events = memory.subscribe("n");
+  await spoke.publish("n", 1);
+  assert.equal((await events.next()).value?.text(), "1");
 });
