@@ -6,6 +6,7 @@
  */
 import { isTimeSliceOver, yieldToEventLoop } from "../async/event_loop.ts";
 import type { Bus } from "../bus/bus.ts";
+import type { StartPosition } from "../bus/position/position.ts";
 import { estimateQueuedBytes } from "../bus/subscription/subscription.ts";
 import type { BusEvent } from "../event/event.ts";
 
@@ -15,6 +16,10 @@ export const DEFAULT_PAGE_EVENTS = 50;
 export const MAX_PAGE_EVENTS = 1000;
 /** Maximum bytes of a page with several events. A server holds the whole page in memory. */
 const MAX_PAGE_BYTES = 512 * 1024;
+/** Maximum number of events that the search for a page covers. Under steady pruning, it never finds the oldest one. */
+const MAX_WINDOW_EVENTS = 2 ** 26;
+
+const READ_OPTIONS = { until: "now", resumable: true, onGap() {}, onUnreadable() {} } as const;
 
 /** A request for a page. */
 export interface HistoryQuery {
@@ -45,32 +50,29 @@ export interface HistoryPage {
 export async function readHistoryPage(bus: Bus, query: HistoryQuery): Promise<HistoryPage> {
   // One event beyond the limit shows that there are more. If some do not count, the window doubles.
   for (let windowSize = query.limit + 1;; windowSize *= 2) {
-    const { events, hasMore, scannedCount } = await readWindow(bus, query, windowSize);
+    const { events, hasMore, firstId } = await readWindow(bus, query, windowSize);
+    // A short window does not mark the start: the bus also counts events that it then withholds, or finds removed.
+    const isComplete = hasMore || firstId === await findFirstId(bus, query, "start");
     query.signal.throwIfAborted();
-    if (hasMore || scannedCount < windowSize) return { events, hasMore };
+    if (isComplete || windowSize > MAX_WINDOW_EVENTS) return { events, hasMore };
   }
 }
 
 /** Reads the last events before the cursor, and keeps the newest ones that fit on a page. */
-async function readWindow(bus: Bus, { filters, before, limit, mayReceive, signal }: HistoryQuery, last: number) {
-  const page = { events: new Array<BusEvent>(), hasMore: false, scannedCount: 0 };
-  const options = { until: "now", resumable: true, signal, onGap() {}, onUnreadable() {} } as const;
-  const stored = bus.subscribe(filters, {
-    ...options,
-    from: { last, before },
-    onUnreadable: () => void page.scannedCount++,
-  });
+async function readWindow(bus: Bus, query: HistoryQuery, last: number) {
+  const { filters, before, limit, mayReceive, signal } = query;
+  const page = { events: new Array<BusEvent>(), hasMore: false };
+  const stored = bus.subscribe(filters, { ...READ_OPTIONS, signal, from: { last, before } });
   try {
     await stored.ready;
     // The event of the cursor may have been removed, or have another topic. Then its successor ends the page.
-    const successor = before === undefined
-      ? undefined
-      : await readFirst(bus.subscribe(filters, { ...options, from: { after: before } }));
+    const successorId = before === undefined ? undefined : await findFirstId(bus, query, { after: before });
+    let firstId: string | undefined;
     let bytes = 0;
     for await (const event of stored) {
-      if (event.id === before || event.id === successor?.id) break;
+      firstId ??= event.id;
+      if (event.id === before || event.id === successorId) break;
       if (isTimeSliceOver()) await yieldToEventLoop();
-      page.scannedCount++;
       if (!mayReceive(event)) continue;
       page.events.push(event);
       bytes += estimateQueuedBytes(event);
@@ -80,12 +82,16 @@ async function readWindow(bus: Bus, { filters, before, limit, mayReceive, signal
         page.hasMore = true;
       }
     }
-    return page;
+    return { ...page, firstId };
   } finally {
     await stored.return();
   }
 }
 
-async function readFirst(events: AsyncIterable<BusEvent>): Promise<BusEvent | undefined> {
-  for await (const event of events) return event;
+async function findFirstId(
+  bus: Bus,
+  { filters, signal }: HistoryQuery,
+  from: StartPosition,
+): Promise<string | undefined> {
+  for await (const { id } of bus.subscribe(filters, { ...READ_OPTIONS, signal, from })) return id;
 }

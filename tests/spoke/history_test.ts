@@ -67,6 +67,12 @@ testWithHistory("a hub in front of another hub serves its pages", async ({ url }
   assert.equal(formatPage(await spoke.history("chat:garden", { before: events[0], limit: 2 })), "…23");
 });
 
+testWithHistory("a page is full when the upstream hub withholds events", async ({ url, bus }) => {
+  for (const payload of "abcdefg") await bus.publish("direct:bob", payload);
+  await using front = await startChatHub(await openBus(url.replace("//", "//:ana@")));
+  assert.equal(formatPage(await front.connect("ana").history(">", { limit: 2 })), "…45");
+});
+
 testWithHistory("history rejects when its options are invalid, it is aborted, or the Spoke closes", async (hub) => {
   const spoke = hub.connect("bob");
   for (const options of [{ limit: 0 }, { limit: 1001 }, { before: "" }, { before: "nonsense" }]) {
