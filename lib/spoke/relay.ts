@@ -4,12 +4,13 @@
  *
  * @module
  */
+import { isForbidden } from "../backends/hub/connect_error.ts";
 import type { HubClient } from "../backends/hub/hub_client.ts";
 import type { PresenceWatcher } from "../backends/hub/presence.ts";
 import { parseReceivedEnvelope, type ReceivedEnvelope } from "../backends/hub/received_envelope.ts";
 import { toTransport } from "../backends/hub/transport.ts";
 import { RefusedEventError } from "../errors/bus_error.ts";
-import { toErrorCode } from "../errors/error_code.ts";
+import { type ErrorCode, toErrorCode } from "../errors/error_code.ts";
 import { typeAndIdToTopic } from "../event/type_and_id.ts";
 import { checkFilter, FilterTree } from "../filter/filter.ts";
 import { appendMembers, EnvelopeError, isControl, toRecord } from "../hub/protocol/envelope.ts";
@@ -85,11 +86,11 @@ export class SpokeRelay {
         const live = ref === undefined ? text : appendMembers(text, '{"ref":null}');
         for (const port of this.#subscribers.match(topic)) port.postMessage(live);
       },
-      onClose: ({ reason }) =>
-        this.#broadcastControl("__error", {
-          code: "unavailable",
-          reason: `the connection to ${transport.name} ended: ${reason}`,
-        }),
+      onClose: (closeInfo) => {
+        const reason = `the connection to ${transport.name} ended: ${closeInfo.reason}`;
+        this.#broadcastControl("__error", { code: "unavailable", reason });
+        if (isForbidden(closeInfo)) this.#revokeFilters([...this.#acceptedFilters], reason, "forbidden");
+      },
       onTokenError: ({ code, message }) => this.#broadcastControl("__error", { code, reason: message }),
       onResumeFailure: (reason) =>
         this.#broadcastControl("__gap", { after: null, at: "", time: new Date().toISOString(), reason }),
@@ -98,15 +99,7 @@ export class SpokeRelay {
         for (const port of new Set(ports)) sendControl(port, "__gap", { after, at: id, time, topics, reason });
       },
       error: (reason, _ref, _isRefused, code) => this.#broadcastControl("__error", { code, reason }),
-      onRefused: (filters, reason, code) => {
-        // Only filters that had been accepted before. For a new one, the client gets the refusal as the answer to its
-        // `__subscribe`.
-        for (const filter of filters) {
-          if (this.#acceptedFilters.delete(filter)) {
-            this.#broadcastControl("__error", { code, reason: `${filter}: ${reason}` });
-          }
-        }
-      },
+      onRefused: (filters, reason, code) => this.#revokeFilters(filters, reason, code),
     }, { maxQueueBytes: options.maxQueueBytes });
   }
 
@@ -203,6 +196,17 @@ export class SpokeRelay {
       if (Array.from(this.#filtersByPort.values()).some((others) => others.has(filter))) continue;
       this.#acceptedFilters.delete(filter);
       this.#client.unsubscribe(filter);
+    }
+  }
+
+  /** Cancels accepted filters. For a new one, the client gets the refusal as the answer to its `__subscribe`. */
+  #revokeFilters(filters: readonly string[], reason: string, code: ErrorCode): void {
+    for (const filter of filters.filter((filter) => this.#acceptedFilters.has(filter))) {
+      for (const [port, portFilters] of this.#filtersByPort) {
+        if (!portFilters.has(filter)) continue;
+        sendControl(port, "__revoked", { code, reason, topic: filter });
+        this.#unsubscribe(port, [filter]);
+      }
     }
   }
 

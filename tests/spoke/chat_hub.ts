@@ -1,6 +1,6 @@
 /** A hub with users whose rights differ, for the tests of presence and history. */
 import { serveHub, Tokens } from "../../lib/hub/mod.ts";
-import { Spoke, SpokeRelay } from "../../lib/spoke/mod.ts";
+import { Spoke, SpokeRelay, type TokenProvider } from "../../lib/spoke/mod.ts";
 import type { Bus } from "../../mod.ts";
 import { freePort } from "../support/ports.ts";
 
@@ -21,7 +21,7 @@ export async function startChatHub(bus: Bus) {
     get: (token: string, path: string) => fetch(hub.url + path, { headers: { authorization: `Bearer ${token}` } }),
     connect: (token: string) => stack.use(new Spoke(url, { token })),
     /** Returns two tabs that share a connection. */
-    connectTabs(token: string): Spoke[] {
+    connectTabs(token: string | TokenProvider): Spoke[] {
       const relay = stack.adopt(new SpokeRelay(url, { token }), (relay) => relay.close());
       return [new MessageChannel(), new MessageChannel()].map(({ port1, port2 }) => {
         relay.addConnection(stack.adopt(port1, (port) => port.close()));
