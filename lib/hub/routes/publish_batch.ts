@@ -151,9 +151,13 @@ async function readLine(line: string, defaults: LineDefaults, options: BatchOpti
 }
 
 function parseMembers(line: string): BatchLine {
-  const result = v.safeParse(BATCH_LINE, parsePlainJson(line), { abortEarly: true });
-  if (result.success) return result.output;
-  throw new EventLineError(formatIssue(result.issues[0]));
+  const json = parsePlainJson(line);
+  const result = v.safeParse(BATCH_LINE, json, { abortEarly: true });
+  if (!result.success) throw new EventLineError(formatIssue(result.issues[0]));
+  // Valibot takes an array for a record, and drops names such as `prototype`. `normalizeHeaders` checks their values.
+  const { headers } = json as Pick<BatchLine, "headers">;
+  if (Array.isArray(headers)) throw new EventLineError("headers takes an object of texts");
+  return { ...result.output, headers };
 }
 
 function formatIssue(issue: v.GenericIssue): string {

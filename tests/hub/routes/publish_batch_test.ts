@@ -52,6 +52,8 @@ Deno.test("a wrong line gets an error in its place, and the others are published
     { ...event, payload_text: "\ud83d" },
     { ...event, headers: { "a b": "c" } },
     { ...event, headers: { a: 1 } },
+    { ...event, headers: { prototype: 1 } },
+    { ...event, headers: ["a"] },
     { ...event, due: "soon" },
     { ...event, due: "1h", deduplication_id: "1" },
     { ...event, cron: "often" },
@@ -110,14 +112,14 @@ Deno.test("a line can be delayed or recur", async () => {
 
 Deno.test("each line needs the right to its topic, and gets the name of its token", async () => {
   await using served = await ServedDirectory.start({ tokens: await Tokens.parse("t alice pub=a\n") });
-  const headers = { "Content-Type": "text/plain", "published-by": "bob" };
+  const headers = { "Content-Type": "text/plain", "published-by": "bob", prototype: "p" };
   const lines = [{ topic: "b", payload: 1 }, { topic: "a", payload: "42", headers }];
   const { status, codes } = await postLines(served, lines, { authorization: "Bearer t", traceparent: "00-a" });
   assert.deepEqual([status, codes], [403, ["forbidden", undefined]]);
   const anonymous = await post(`${served.url}/pub`, JSON.stringify(lines[1]));
   assert.equal(anonymous.status, 401, await anonymous.text());
   assert.deepEqual((await readStored(served.bus)).map((event) => [event.text(), event.headers]), [
-    ["42", { "content-type": "text/plain", "published-by": "alice", traceparent: "00-a" }],
+    ["42", { "content-type": "text/plain", "published-by": "alice", prototype: "p", traceparent: "00-a" }],
   ]);
 });
 
