@@ -4,6 +4,7 @@
  * @module
  */
 import { formatPortableJson } from "../../encoding/json.ts";
+import { BusError } from "../../errors/bus_error.ts";
 import { addRoute, type App, type AppContext, createUncachedResponse } from "../../http/app.ts";
 import { GET_DOCUMENT } from "../api/hub.ts";
 import { type Input, type Operation, parseInput } from "../api/operation.ts";
@@ -56,8 +57,21 @@ export class Router {
   }
 
   async #generateDocument(): Promise<Uint8Array> {
-    const { generateDocument } = await import("../api/document.ts");
+    const { generateDocument } = await loadGenerator();
     return new TextEncoder().encode(await generateDocument([...this.#handlers.keys()]));
+  }
+}
+
+/** The specifier is computed, since a bundler fails on the optional imports of the generator's packages. */
+async function loadGenerator(): Promise<typeof import("../api/document.ts")> {
+  try {
+    return await import(new URL("../api/document.ts", import.meta.url).href);
+  } catch (cause) {
+    throw new BusError(
+      "unsupported",
+      "cannot describe the API: this program cannot load Ollie's module for that; get /openapi.json from ollie hub",
+      { cause },
+    );
   }
 }
 

@@ -138,6 +138,7 @@ Deno.test("ollie runs from a URL, with its dashboard and its workers", async () 
     assert.equal(response.status, 200, path);
     await response.body?.cancel();
   }
+  assert.equal((await (await fetch(`${url}/openapi.json`)).json()).info.version, version);
   await says([...ollie, "pub", "--data", "green\n", `${url?.replace("http", "ws")}`, "color"], directory.path, []);
   await says([...ollie, "sub", "--count", "2", "bus"], directory.path, ["red", "green"]);
   assert.deepEqual(server.missing, []);
