@@ -106,8 +106,9 @@ async function checkPublicKey(label: string, key: JWK): Promise<void> {
       `cannot use ${label}: ${kind} is damaged or not supported; use RSA, P-256, P-384, P-521 or Ed25519 for signatures`,
     );
   });
-  if ("modulusLength" in algorithm && Number(algorithm.modulusLength) < MIN_RSA_BITS) {
-    throw new TokensError(`cannot use ${label}: it has ${algorithm.modulusLength} bits; use ${MIN_RSA_BITS} or more`);
+  const bits: unknown = Reflect.get(algorithm, "modulusLength");
+  if (typeof bits === "number" && bits < MIN_RSA_BITS) {
+    throw new TokensError(`cannot use ${label}: it has ${bits} bits; use ${MIN_RSA_BITS} or more`);
   }
 }
 

@@ -207,9 +207,11 @@ function parseAccessClaims(payload: JWTPayload, claim: string): Access {
   if (typeof sub !== "string" || !/^[^\s\p{Cc}\p{Cs}]+$/u.test(sub)) {
     throw new TokensError('the claim "sub" is not the name of a client');
   }
-  const words = (Array.isArray(value) ? value.map(String) : String(value ?? "").split(/\s+/)).filter((word) =>
-    word !== ""
-  );
+  const items: unknown = typeof value === "string" ? value.split(/\s+/) : value ?? [];
+  if (!Array.isArray(items) || !items.every((item) => typeof item === "string")) {
+    throw new TokensError(`the claim ${JSON.stringify(claim)} is neither a string nor an array of strings`);
+  }
+  const words = items.filter((word) => word !== "");
   if (words.length === 0) throw new TokensError(`the claim ${JSON.stringify(claim)} is missing or empty`);
   return new Access({ name: sub, expires: exp * 1000, ...parsePermissions(words) });
 }

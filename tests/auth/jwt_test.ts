@@ -97,6 +97,8 @@ Deno.test("a token with a wrong claim or signature is refused, and the operator 
       [Object({ sub: 7 }), /sub/],
       [{ ollie: undefined }, /the claim "ollie" is missing or empty/],
       [{ ollie: [] }, /the claim "ollie" is missing or empty/],
+      [{ ollie: { toString: 1 } }, /neither a string nor an array of strings/],
+      [{ ollie: [{ toString: 1 }] }, /neither a string nor an array of strings/],
       [{ ollie: "everything" }, /"everything" is not a permission/],
       [{ ollie: ["sub=a..b"] }, /the filter "a\.\.b"/],
     ] as const
