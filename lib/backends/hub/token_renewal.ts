@@ -31,8 +31,6 @@ export interface RenewingClient {
 export class TokenRenewal {
   readonly #tokens: TokenSource;
   readonly #client: RenewingClient;
-  /** The name in the first token. The hub checks it, so that queued events are never published as another user. */
-  #name: unknown;
   #answer: PromiseWithResolvers<unknown> | undefined;
 
   constructor(tokens: TokenSource, client: RenewingClient) {
@@ -76,7 +74,7 @@ export class TokenRenewal {
   /** Sends the current token. Returns its remaining lifetime in milliseconds; `undefined` if the hub refuses it. */
   async #authenticate(): Promise<number | undefined> {
     this.#answer = Promise.withResolvers();
-    this.#client.authenticate({ token: this.#tokens.current, name: this.#name });
+    this.#client.authenticate({ token: this.#tokens.current, name: this.#tokens.user });
     const answer = await this.#answer.promise;
     if (answer instanceof BusError) {
       // Such a server checks a token only when the client connects.
@@ -85,7 +83,7 @@ export class TokenRenewal {
       return undefined;
     }
     const { name, expires_in_ms: lifetimeMs } = toRecord(answer);
-    this.#name = name;
+    this.#tokens.user ??= name;
     return typeof lifetimeMs === "number" ? lifetimeMs : Infinity;
   }
 }

@@ -144,6 +144,14 @@ Deno.test("a client with a token function", async (t) => {
     });
   }
 
+  await t.step("does not start a worker as another user", async () => {
+    using timers = new RenewalTimers();
+    await using spoke = new Spoke(url, { token: chainProviders(sign, () => sign({ sub: "bob" })) });
+    await timers.wait();
+    await using jobs = spoke.work("others", "n");
+    await assert.rejects(within(jobs.ready, "the refusal"), { code: "forbidden", message: /another user/ });
+  });
+
   await t.step("receives no event of a revoked filter, even if it does not unsubscribe", async () => {
     using client = await RawWebSocket.connect(hub.port, { protocols: [`ollie.token.${await sign()}`] });
     await client.subscribe("hr", "garden");
