@@ -1,6 +1,7 @@
 /** Runs a real `nats-server` on a free port. It can be killed and restarted with its data. */
 import { jetstreamManager, type NatsConnection } from "../../../lib/backends/nats/library.ts";
 import { connect, DenoTransport } from "../../../lib/backends/nats/transport.ts";
+import { until } from "../../support/deadline.ts";
 import { freePort } from "../../support/ports.ts";
 import { ServerProcess } from "../../support/server_process.ts";
 
@@ -90,7 +91,7 @@ export class NatsServer extends ServerProcess {
     return [first, second];
   }
 
-  /** Starts three servers with JetStream that are a cluster. They may have yet to elect a leader. */
+  /** Starts three servers with JetStream that are a cluster, and waits until each knows the leader. */
   static async startJetStreamCluster(): Promise<readonly NatsServer[] & AsyncDisposable> {
     const ports = await Array.fromAsync({ length: 3 }, () => freePort());
     const routes = JSON.stringify(ports.map((port) => `nats://127.0.0.1:${port}`));
@@ -98,11 +99,16 @@ export class NatsServer extends ServerProcess {
       const cluster = `cluster { name: test, listen: '127.0.0.1:${port}', routes: ${routes} }`;
       return NatsServer.start({ jetStream: true, config: `server_name: node${index}\n${cluster}` });
     }));
-    return Object.assign(nodes, {
-      async [Symbol.asyncDispose]() {
-        await Promise.all(nodes.map((node) => node[Symbol.asyncDispose]()));
-      },
-    });
+    await using starting = new AsyncDisposableStack();
+    for (const node of nodes) starting.use(node);
+    for (const node of nodes) await until("a leader of JetStream", () => node.#knowsLeader());
+    const running = starting.move();
+    return Object.assign(nodes, { [Symbol.asyncDispose]: () => running.disposeAsync() });
+  }
+
+  async #knowsLeader(): Promise<boolean> {
+    const response = await fetch(`${this.monitorUrl}/jsz`);
+    return Boolean((await response.json()).meta_cluster?.leader);
   }
 
   /** Returns the connections of all clients, the oldest first. */
