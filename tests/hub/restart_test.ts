@@ -55,7 +55,8 @@ const STARTS: readonly (readonly [from: StartPosition, stored: readonly string[]
   ["now", []],
   ["start", ["a2021", "b2024", "a2023", "a2022", "b2020"]],
   ["latest", ["b2024", "a2023"]],
-  [{ last: 3 }, ["b2024", "a2023", "a2022"]],
+  // By arrival, so that the pages of older events have exactly the others.
+  [{ last: 3 }, ["a2023", "a2022", "b2020"]],
   [{ since: newYear(2021) }, ["a2021", "b2024", "a2023", "a2022"]],
 ];
 

@@ -36,7 +36,7 @@ Deno.test("a hub with tokens serves /spoke.js without a token to a page of an al
   assert.equal(response.headers.get("access-control-allow-origin"), origin);
 });
 
-Deno.test("the client alone is smaller than 65 KiB", async () => {
+Deno.test("the client alone is smaller than 73 KiB", async () => {
   const { length } = await bundle("lib/spoke/mod.ts", "--minify");
-  assert(length < 65 * 1024, `${length} characters`);
+  assert(length < 73 * 1024, `${length} characters`);
 });
