@@ -306,8 +306,10 @@ Deno.test("a Spoke receives its own events, in order, if it listens", async () =
 Deno.test("a Spoke accepts an empty object, and an empty Map with toJSON", async () => {
   await using hub = new ScriptedHub();
   await using spoke = new Spoke(hub.url);
+  const peer = await hub.next();
   for (const detail of [{}, Object.create(null), Object.assign(new Map(), { toJSON: () => ({}) })]) {
     assert.equal(spoke.dispatchEvent(new CustomEvent("n", { detail })), true);
+    assert.deepEqual(await peer.publish("1"), {});
   }
 });
 

@@ -1,0 +1,25 @@
+/** The stores that need no server, as backends for the conformance suite. */
+import { DirectoryBus, prune as pruneDirectory } from "../../lib/backends/directory/mod.ts";
+import { prune as pruneDatabase, SqliteBus } from "../../lib/backends/sqlite/mod.ts";
+import { defineStoringBackend } from "../../lib/conformance/backend.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
+
+const directory = defineStoringBackend("a directory", (stack) =>
+  Promise.resolve(() => {
+    const { path } = stack.use(temporaryDirectory());
+    return {
+      open: () => new DirectoryBus(path),
+      remove: ({ length }, count) => pruneDirectory(path, { keep: length - count }),
+    };
+  }));
+
+const database = defineStoringBackend("a database", (stack) =>
+  Promise.resolve(() => {
+    const path = `${stack.use(temporaryDirectory()).path}/bus.db`;
+    return {
+      open: () => new SqliteBus(path),
+      remove: ({ length }, count) => pruneDatabase(path, { keep: length - count }),
+    };
+  }));
+
+export const LOCAL_STORES = [directory, database];

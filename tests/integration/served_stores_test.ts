@@ -1,0 +1,18 @@
+/** The conformance suite on a directory and on a database, through a hub and a 9P server. */
+import { wrapInHub, wrapInNinep } from "../../lib/conformance/backend.ts";
+import { testEvents } from "../../lib/conformance/events.ts";
+import { testPeriods } from "../../lib/conformance/periods.ts";
+import { testRetained } from "../../lib/conformance/retained.ts";
+import { testOrderedWork, testWork } from "../../lib/conformance/work.ts";
+import { LOCAL_STORES } from "../conformance/local_stores.ts";
+
+for (const store of LOCAL_STORES) {
+  for (const backend of [wrapInHub(store), wrapInNinep(store)]) {
+    testEvents(backend);
+    testPeriods(backend);
+    testRetained(backend);
+  }
+  testWork(wrapInHub(store));
+  testOrderedWork(wrapInHub(store));
+  testPeriods(wrapInHub(wrapInNinep(store)));
+}
