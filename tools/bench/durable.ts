@@ -5,6 +5,7 @@
 import { connectAsync } from "mqtt";
 import { TOKEN_PROTOCOL_PREFIX } from "../../lib/auth/credentials.ts";
 import { PLAIN_PROTOCOL } from "../../lib/hub/protocol/subprotocols.ts";
+import { Spoke } from "../../lib/spoke/mod.ts";
 import { OLLIE } from "../../tests/support/ollie.ts";
 import { freePort } from "../../tests/support/ports.ts";
 import { execute, measurePerSecond, type Row, runInterleaved } from "./measure.ts";
@@ -49,7 +50,12 @@ export async function benchDurable(scratch: string): Promise<Row[]> {
       rows.push({ label, unit: "/s", value, baseline: ["`--no-sync`", unsynced] });
     }
   }
-  return rows;
+  const [value, bare] = await runInterleaved(
+    ROUNDS,
+    () => measure(Deno.makeTempDirSync({ dir: scratch }), connectSpoke, [], undefined),
+    () => measure(Deno.makeTempDirSync({ dir: scratch }), connectWebSocket, [], undefined),
+  );
+  return [...rows, { label: "`Spoke`", unit: "/s", value, baseline: ["WebSocket", bare] }];
 }
 
 async function measure(
@@ -103,6 +109,15 @@ export async function connectWebSocket({ port, token }: Omit<Hub, "mqttPort">): 
       }),
     [Symbol.dispose]: () => socket.close(),
   };
+}
+
+/** Unlike the other clients, it sends an idempotency key with each event. */
+export function connectSpoke({ port, token }: Omit<Hub, "mqttPort">): Promise<Client> {
+  const spoke = new Spoke(`ws://127.0.0.1:${port}/`, { token });
+  return Promise.resolve({
+    publish: () => spoke.publish("color", PAYLOAD),
+    [Symbol.dispose]: () => void spoke.close(),
+  });
 }
 
 export function connectHttp({ port, token }: Omit<Hub, "mqttPort">): Promise<Client> {

@@ -9,7 +9,7 @@ import { PAGE, replaceSection } from "./report.ts";
 import { describeSetup } from "./setup.ts";
 
 /** Time after which a part has failed, in minutes. A part that waits for a lost event would never exit. */
-const PART_TIMEOUT_MINUTES = 10;
+const PART_TIMEOUT_MINUTES = 20;
 
 const PART_RUNNER = new URL("parts.ts", import.meta.url).pathname;
 

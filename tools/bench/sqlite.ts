@@ -6,7 +6,7 @@ import { createClient } from "@redis/client";
 import { SqliteBus } from "../../lib/backends/sqlite/mod.ts";
 import type { SubscribeOptions } from "../../mod.ts";
 import { OLLIE, Running } from "../../tests/support/ollie.ts";
-import { connectHttp, connectWebSocket, measureRate } from "./durable.ts";
+import { connectHttp, connectSpoke, connectWebSocket, measureRate } from "./durable.ts";
 import { sleep } from "./interrupt.ts";
 import { execute, formatThousands, measureMs, measurePerSecond, median, type Row, runInterleaved } from "./measure.ts";
 import { HONKER, installPythonPackage, NATS_SERVER, PEERS_DIRECTORY, requirePrograms } from "./peers.ts";
@@ -32,15 +32,16 @@ export async function benchSqlite(scratch: string): Promise<Row[]> {
   return [
     ...await compareServers(scratch),
     ...await compareLatency(scratch, honker),
-    ...await comparePrograms(scratch, scratch, honker),
+    ...await comparePrograms(scratch, honker),
   ];
 }
 
 async function compareServers(disk: string): Promise<Row[]> {
   const createDirectory = () => Deno.makeTempDirSync({ dir: disk });
-  const [webSocket, syncAlways, periodicSync, redis, post, syncAlwaysEightClients] = await runInterleaved(
+  const [webSocket, spoke, syncAlways, periodicSync, redis, post, syncAlwaysEightClients] = await runInterleaved(
     ROUNDS,
     () => measureHub(createDirectory(), connectWebSocket, 100, 100_000),
+    () => measureHub(createDirectory(), connectSpoke, 100, 100_000),
     () => measureJetStream(createDirectory(), "always", 1, 100),
     () => measureJetStream(createDirectory(), "2m", 1, 100),
     () => measureRedis(createDirectory()),
@@ -53,6 +54,7 @@ async function compareServers(disk: string): Promise<Row[]> {
     { ...row, baseline: [synced, syncAlways] },
     { ...row, baseline: ["JetStream, a sync in two minutes", periodicSync] },
     { ...row, baseline: ["Redis, `appendfsync always`", redis] },
+    { label: "the same from a `Spoke`", unit: "/s", value: spoke, baseline: ["WebSocket", webSocket] },
     { label: "by POST, 8 connections", unit: "/s", value: post, baseline: [synced, syncAlwaysEightClients] },
   ];
 }
@@ -91,7 +93,7 @@ async function measureRedis(directory: string): Promise<number> {
   );
 }
 
-async function comparePrograms(disk: string, directory: string, honker: readonly string[]): Promise<Row[]> {
+async function comparePrograms(disk: string, honker: readonly string[]): Promise<Row[]> {
   const runHonker = (action: string) => async (round: number) =>
     Number(await execute([...honker, action, `${disk}/honker${round}`, `${EVENTS}`]));
   const publish = (topics: number) => async (round: number) => {
@@ -109,7 +111,7 @@ async function comparePrograms(disk: string, directory: string, honker: readonly
     baseline(1000),
   );
 
-  const path = `${disk}/stored.db`;
+  const [path, directory] = [`${disk}/stored.db`, `${disk}/directory`];
   for (const address of [`sqlite:${path}`, directory]) await fillBus(address, EVENTS);
   const print = (address: string) => () => measurePerSecond(EVENTS, () => execute([...OLLIE, "sub", "-a", address]));
   const [replay, theirReplay, sub, directorySub] = await runInterleaved(
