@@ -6,8 +6,10 @@ export const CLI = new URL("../../cli.ts", import.meta.url).pathname;
 /** The command with which the tasks of deno.json run a program. */
 export const DENO_RUN = [Deno.execPath(), "run", "--quiet", "--no-prompt", "--allow-read", "--allow-write"];
 
-/** Where benchmarks write. `/var/tmp` is on a disk, also where `/tmp` is in memory: see file-hierarchy(7). */
-export const SCRATCH_ROOT = Deno.env.get("TMPDIR") ?? "/var/tmp";
+/** Returns where benchmarks write. `/var/tmp` is on a disk, also where `/tmp` is in memory: see file-hierarchy(7). */
+export function getScratchRoot(): string {
+  return Deno.env.get("TMPDIR") ?? "/var/tmp";
+}
 
 /** The unit of a figure. */
 export type Unit = "/s" | "ms" | "µs" | "MB" | "KB" | "bytes" | "% of a core" | "% of frames" | "frames" | "events";
@@ -82,6 +84,6 @@ export async function runInterleaved(
 
 /** Creates a temporary directory. It is removed at the end of the block. */
 export function createTemporaryDirectory(): Disposable & { readonly path: string } {
-  const path = Deno.makeTempDirSync({ prefix: "ollie-bench-", dir: SCRATCH_ROOT });
+  const path = Deno.makeTempDirSync({ prefix: "ollie-bench-", dir: getScratchRoot() });
   return { path, [Symbol.dispose]: () => Deno.removeSync(path, { recursive: true }) };
 }

@@ -1,6 +1,6 @@
 /** Describes the setup of a run: the machine, Deno, and the versions of the programs with which it compares Ollie. */
 import { cpus } from "node:os";
-import { execute, SCRATCH_ROOT } from "./measure.ts";
+import { execute, getScratchRoot } from "./measure.ts";
 import { HONKER, HUEY, NATS_SERVER, NPM_PACKAGES } from "./peers.ts";
 
 /** Commands that print the version of a peer or of its runtime. */
@@ -11,7 +11,7 @@ const VERSION_COMMANDS = [
 
 /** Returns the description as a list in Markdown. */
 export async function describeSetup(): Promise<string> {
-  const fileSystem = await execute(["df", "--output=fstype", SCRATCH_ROOT]);
+  const fileSystem = await execute(["df", "--output=fstype", getScratchRoot()]);
   const packages = [...NPM_PACKAGES, HUEY, HONKER].map((name) => name.replace(/(@|==)(?=[\d.]+$)/, " "));
   return [
     `- Deno ${Deno.version.deno} on ${cpus()[0].model}, ${navigator.hardwareConcurrency} cores.`,
