@@ -158,11 +158,12 @@ Deno.test("a replay does not join at the position of an event that it has yet to
 
 Deno.test("an EventSource gets the retained events anew when it reconnects to a hub in front of a hub", async () => {
   await using upstream = await ServedDirectory.start();
-  await upstream.bus.publish("lamp", "on", { headers: { retain: "true" } });
+  // The client stops after the first of two. The last retained event may have a position to resume from.
+  for (const topic of ["lamp.1", "lamp.2"]) await upstream.bus.publish(topic, "on", { headers: { retain: "true" } });
   await using bus = new HubBus(upstream.url.replace("http", "ws"));
   await using front = await serveHub(bus, { port: 0, dashboard: false });
   const read = async (headers = {}) =>
-    await (await fetch(`${front.url}/sub/lamp?replay=retained&limit=1`, { headers })).text();
+    await (await fetch(`${front.url}/sub/lamp.*?replay=retained&limit=1`, { headers })).text();
   const [, id] = /^id: (.*)$/m.exec(await read()) ?? [];
   assert.match(await read({ "last-event-id": id }), /events may have been missed[^]*"payload":"on"/);
 });
