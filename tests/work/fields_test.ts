@@ -33,5 +33,6 @@ Deno.test("an option has the same value over WebSocket, HTTP and 9P", async () =
 
   const rate = { jobs: 10, periodMs: 60_000 };
   const options = { graceMs: 7e6, backoffMs: [500, 120_000], rate, limit: null, sync: false, worker: "w", proxy: true };
-  assert.deepEqual(bus.options.map(({ address: _address, ...sent }) => sent), [options, options, options]);
+  const atHub = { ...options, address: "127.0.0.1" };
+  assert.deepEqual(bus.options, [atHub, { ...options, address: undefined }, atHub]);
 });
