@@ -156,8 +156,8 @@ export class HubBus extends AbstractBus {
   }
 
   /**
-   * Publishes an event that fails if an earlier one in flight does. It has a `retry_id`, so that a bus with deduplication
-   * drops what a reconnect repeats. `undefined` unless the bus is connected to a server with the extensions.
+   * Publishes an event that fails if an earlier one in flight does. It has a `retry_id`, so that deduplication drops
+   * the repeats after a reconnect. `undefined` unless the bus is connected to a server with the extensions.
    */
   get pipeline(): Publisher["pipeline"] {
     if (!this.#publisher?.isOpen || this.#publisher.lacksExtensions) return undefined;
