@@ -52,6 +52,7 @@ Deno.test("doctor reports a single replica, an offline one and a missing leader 
   await until("the cluster", async () => (await ollie(["pub", "--create-stream", "-d", "1", bus, "n"])).code === 0);
   await nodes[0].administer(({ streams }) => streams.add({ name: "one", subjects: ["one.>"] }));
   await assertReport([nodes[0].url("one")], 0, /note +replicas .*one replica.*nats stream edit one --replicas 3/);
+  await NatsServer.awaitReplicas(nodes);
   await assertReport([bus], 0, /ok +replicas .*3 replicas/, /note +sync .*--nats-monitor/);
 
   await nodes[2].kill();

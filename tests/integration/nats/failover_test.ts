@@ -28,6 +28,7 @@ Deno.test("a bus leaves its only seed when that node is paused", async () => {
   await using events = bus.subscribe("color", REJECT_ON_LOSS);
   await events.ready;
   await bus.publish("color", "red");
+  await NatsServer.awaitReplicas(nodes);
   await nodes[0].stop();
   await bus.publish("color", "green");
   assert.deepEqual(await takeTexts(events, 2), ["red", "green"]);
@@ -37,6 +38,7 @@ Deno.test("a subscriber that resumes at a deposed leader gets no gap and no repe
   await using nodes = await NatsServer.startJetStreamCluster();
   await using bus = new NatsBus(nodes[0].url(), { createStream: true });
   await bus.publish("color", "red");
+  await NatsServer.awaitReplicas(nodes);
   let leader: string | undefined;
   await nodes[0].administer(async ({ streams }) => leader = (await streams.info("ollie")).cluster?.leader);
   const stale = nodes[Number(leader?.slice("node".length))];
@@ -63,6 +65,7 @@ Deno.test("a worker that joins without a quorum waits for one, and retries a job
     await using first = bus.work("paint");
     await first.ready;
   }
+  await NatsServer.awaitReplicas(nodes);
   await Promise.all([nodes[1].kill(), nodes[2].kill()]);
   await using jobs = bus.work("paint");
   await nodes[1].restart();

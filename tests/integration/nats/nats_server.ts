@@ -111,6 +111,23 @@ export class NatsServer extends ServerProcess {
     return Boolean((await response.json()).meta_cluster?.leader);
   }
 
+  /**
+   * Waits until each node of a cluster has an entry in the Raft log of each replicated stream and consumer. The vote of
+   * a node that restarts with an empty log counts only if all nodes vote, so two of three could elect no leader.
+   */
+  static async awaitReplicas(nodes: readonly NatsServer[]): Promise<void> {
+    await until("the replicas", async () => {
+      const groupsByNode = await Promise.all(nodes.map((node) => node.#fetchRaftGroups()));
+      const names = groupsByNode.flatMap((groups) => Object.keys(groups));
+      return groupsByNode.every((groups) => names.every((name) => groups[name]?.committed));
+    });
+  }
+
+  async #fetchRaftGroups(): Promise<Partial<Record<string, { readonly committed: number }>>> {
+    const response = await fetch(`${this.monitorUrl}/raftz?acc=$G`);
+    return (await response.json()).$G ?? {};
+  }
+
   /** Returns the connections of all clients, the oldest first. */
   async connections(): Promise<ClientConnection[]> {
     const response = await fetch(`${this.monitorUrl}/connz`);
