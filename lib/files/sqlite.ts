@@ -7,7 +7,11 @@
  * @module
  */
 import type { DatabaseSync, SQLInputValue, StatementSync } from "node:sqlite";
+import { sleep } from "../async/timers.ts";
 import { errorMessage, hasCode, isDiskFull } from "../runtime/errors.ts";
+
+/** Default time to wait for a lock, in milliseconds. */
+const LOCK_TIMEOUT_MS = 10_000;
 
 /**
  * Whether an error from SQLite has one of some messages. Deno does not report the result code of each error.
@@ -21,6 +25,24 @@ function matchesSqliteError(error: unknown, messages: RegExp): boolean {
 /** Whether another process holds a lock that is needed. */
 export function isLocked(error: unknown): boolean {
   return matchesSqliteError(error, /database is locked|locking protocol/) || error instanceof Deno.errors.Busy;
+}
+
+/** Repeats a step while another process has the lock, up to the timeout. */
+export async function retryWhileLocked<Result>(
+  operation: () => Result | Promise<Result>,
+  timeoutMs = LOCK_TIMEOUT_MS,
+): Promise<Result> {
+  // Add up the waits. A clock would also count the time for which this process was stopped.
+  for (let waitedMs = 0;;) {
+    try {
+      return await operation();
+    } catch (error) {
+      if (!isLocked(error) || waitedMs > timeoutMs) throw error;
+    }
+    const delayMs = Math.min(1 + waitedMs / 200, 20);
+    await sleep(delayMs);
+    waitedMs += delayMs;
+  }
 }
 
 /**

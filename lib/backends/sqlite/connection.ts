@@ -13,7 +13,7 @@ import { sleep } from "../../async/timers.ts";
 import { writeAllSync } from "../../encoding/bytes.ts";
 import type { ErrorCode } from "../../errors/error_code.ts";
 import { isSameInode, openRegularFile } from "../../files/regular_file.ts";
-import { isCorrupt, isLocked, isOutOfSpaceError, Sqlite } from "../../files/sqlite.ts";
+import { isCorrupt, isLocked, isOutOfSpaceError, retryWhileLocked, Sqlite } from "../../files/sqlite.ts";
 import { errorReason, hasCode, tryOrUndefined, warn } from "../../runtime/errors.ts";
 import type { GroupDatabase } from "../../work/group_host.ts";
 import { Checkpointer, MAX_WAL_BYTES, WRITER_PRAGMAS } from "./checkpointer.ts";
@@ -29,8 +29,7 @@ const HEADROOM_BYTES = { publish: 1024 * 1024, work: 512 * 1024, prune: 0 } as c
 /** Bytes by which the reserve grows at once. */
 const RESERVE_STEP_BYTES = 64 * 1024;
 
-/** Maximum time to wait for the lock, and the time between two attempts of a worker on a full disk, in milliseconds. */
-const LOCK_TIMEOUT_MS = 10_000;
+/** Time between two attempts of a worker on a full disk, in milliseconds. */
 const DISK_FULL_RETRY_MS = 500;
 
 /**
@@ -248,21 +247,6 @@ export class Connection implements GroupDatabase, Disposable {
     if (!files.lock.tryLockSync(true)) return;
     shrinkReserve(files.reserve, HEADROOM_BYTES.publish);
     this.sql.tryExec("PRAGMA wal_checkpoint(TRUNCATE)");
-  }
-}
-
-/** Repeats a step while another process has the lock, up to the timeout. */
-export async function retryWhileLocked<Result>(operation: () => Result | Promise<Result>): Promise<Result> {
-  // Add up the waits. A clock would also count the time for which this process was stopped.
-  for (let waitedMs = 0;;) {
-    try {
-      return await operation();
-    } catch (error) {
-      if (!isLocked(error) || waitedMs > LOCK_TIMEOUT_MS) throw error;
-    }
-    const delayMs = Math.min(1 + waitedMs / 200, 20);
-    await sleep(delayMs);
-    waitedMs += delayMs;
   }
 }
 

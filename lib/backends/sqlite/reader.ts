@@ -13,7 +13,7 @@ import type { BusError } from "../../errors/bus_error.ts";
 import { UnreadableEventError } from "../../event/errors.ts";
 import type { BusEvent, EventHead } from "../../event/event.ts";
 import { encodeTopic } from "../../event/topic.ts";
-import { isLocked } from "../../files/sqlite.ts";
+import { isLocked, retryWhileLocked } from "../../files/sqlite.ts";
 import { watchDirectory } from "../../files/watch_directory.ts";
 import { tryOrUndefined } from "../../runtime/errors.ts";
 import { TableCatalog } from "../../store/catalog.ts";
@@ -21,7 +21,7 @@ import { SharedEventCache } from "../../store/event_cache.ts";
 import type { EventTable, Row, TableHead } from "../../store/event_table.ts";
 import { type LoadEvent, readNewRows, type TableReader } from "../../store/log.ts";
 import type { Offset } from "../../store/position.ts";
-import { type Connection, retryWhileLocked } from "./connection.ts";
+import type { Connection } from "./connection.ts";
 import { describeError, toBusError } from "./files.ts";
 import { DATABASE_ID_FORMAT, type DatabaseTable } from "./schema.ts";
 

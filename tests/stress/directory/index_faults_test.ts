@@ -1,5 +1,6 @@
 /** No fault of the index loses an event, and the user gets a sentence where there is something to do. */
 import { DatabaseSync } from "node:sqlite";
+import { repairIndex } from "../../../lib/backends/directory/index/repair.ts";
 import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
 import { INDEX, keyOf, make, nameAt, namesIn, readStored } from "../../backends/directory/bus_files.ts";
 import { AS_OTHERS, OLLIE, ollie, Running, shell, succeed } from "../../support/ollie.ts";
@@ -109,6 +110,18 @@ Deno.test("events wait with a warning while a stopped process holds the lock, an
   assert.match((await ollie(["doctor", bus.path])).stdout, /problem +index +another process holds its lock/);
   holder.close();
   assert.deepEqual(await subscriber.stdout.take(2), ["2", "3"]);
+});
+
+Deno.test("opening the index waits while another process locks out readers", async () => {
+  using bus = temporaryDirectory();
+  makeNumbered(bus.path, 1);
+  await succeed("events", bus.path);
+  const holder = new DatabaseSync(`${bus.path}/${INDEX}`);
+  // SQLite takes the same lock when the last connection closes.
+  holder.exec("PRAGMA locking_mode = EXCLUSIVE; BEGIN EXCLUSIVE");
+  const repairing = repairIndex(bus.path, {});
+  holder.close();
+  assert.deepEqual(await repairing, { state: "sound", events: 1 });
 });
 
 Deno.test("a subscriber that may only read keeps its position in an index beside its cursor", async () => {

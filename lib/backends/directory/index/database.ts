@@ -6,7 +6,7 @@
 import { openLockFile } from "../../../files/locked_file.ts";
 import { ignoreNotFound } from "../../../files/paths.ts";
 import { isSameInode } from "../../../files/regular_file.ts";
-import { CorruptDatabaseError, isCorrupt, isOutOfSpaceError, Sqlite } from "../../../files/sqlite.ts";
+import { CorruptDatabaseError, isCorrupt, isOutOfSpaceError, retryWhileLocked, Sqlite } from "../../../files/sqlite.ts";
 import {
   createFile,
   generateTemporaryPath,
@@ -27,7 +27,7 @@ import {
 /** The name of the database of the shared index. */
 export const SHARED_INDEX_FILE: string = padDatabaseName("events");
 
-/** Maximum time to wait for another process that creates the database, in milliseconds. It has to sync. */
+/** Maximum time to wait for another process that creates or closes the database, in milliseconds. It has to sync. */
 export const INDEX_LOCK_TIMEOUT_MS = 5000;
 
 /** Time for which a check of the files holds, in milliseconds. One event takes several statements. */
@@ -79,15 +79,17 @@ export class IndexDatabase extends Sqlite {
    */
   static async open(directory: string, name: string, schema: readonly string[]): Promise<IndexDatabase> {
     const path = resolveDatabasePath(directory, name);
-    const tryOpen = () => retryWithReserve(directory, () => IndexDatabase.#openExisting(directory, path, schema));
-    const existing = tryOpen();
+    const openOnce = () => retryWithReserve(directory, () => IndexDatabase.#openExisting(directory, path, schema));
+    // SQLite locks out readers while the first connection recovers the WAL, and while the last one checkpoints it.
+    const tryOpen = () => retryWhileLocked(openOnce, INDEX_LOCK_TIMEOUT_MS);
+    const existing = await tryOpen();
     if (existing !== undefined) return existing;
     using _lock = await openLockFile(`${directory}/lock`, INDEX_LOCK_TIMEOUT_MS);
-    const createdMeanwhile = tryOpen();
+    const createdMeanwhile = await tryOpen();
     if (createdMeanwhile !== undefined) return createdMeanwhile;
     const wasDamaged = checkDatabaseFiles(path)[0] !== undefined;
     await createDatabase(directory, path, schema);
-    const created = tryOpen();
+    const created = await tryOpen();
     if (created === undefined) throw new CorruptDatabaseError("it was changed while it was created");
     created.wasDamaged = wasDamaged;
     return created;
