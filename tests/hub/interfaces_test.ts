@@ -43,7 +43,7 @@ class Faces implements AsyncDisposable {
     await using stack = new AsyncDisposableStack();
     const { path } = stack.use(temporaryDirectory());
     const hub = stack.use(await HubProcess.start(path));
-    const bus = stack.use(new DirectoryBus(path));
+    const bus = stack.use(new DirectoryBus(path, { sync: false }));
     const plain = stack.use(await RawWebSocket.connect(hub.port));
     await plain.subscribe("p");
     const positioned = stack.use(await RawWebSocket.connect(hub.port));

@@ -53,7 +53,7 @@ Deno.test("a client that resumes does not wait for events that its filter skips"
   using first = await PacketClient.connect(served.url, DURABLE);
   await first.subscribe("+");
   await first.disconnect();
-  for (let i = 0; i < 2000; i++) await served.bus.publish("a.b", "x");
+  for (let i = 0; i < 2000; i++) await served.bus.publish("a.b", "x", { sync: false });
   await served.bus.publish("a", "end");
   using second = await PacketClient.connect(served.url, DURABLE);
   assert.deepEqual(await second.texts(1), ["end"]);

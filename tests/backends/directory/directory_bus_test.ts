@@ -262,7 +262,7 @@ Deno.test("a subscription to a missing directory creates nothing, and receives e
     if (round % 3 === 1) Deno.mkdirSync(path, { recursive: true });
     if (round % 3 === 2) Deno.mkdirSync(`${path}/events`, { recursive: true });
     const publishers = ["a", "b"].map(async (topic) => {
-      await using other = new DirectoryBus(path);
+      await using other = new DirectoryBus(path, { sync: false });
       for (let i = 0; i < 20; i++) {
         await other.publish(topic, `${i}`);
         if (i % (round + 1) === 0) await new Promise((resolve) => setTimeout(resolve));

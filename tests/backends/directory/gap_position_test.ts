@@ -12,7 +12,7 @@ const names = Array.from({ length: 10 }, (_, i) => nameAt(i));
 
 Deno.test("a client that is far behind gets one gap for 2000 removed events, without a look at each of their files", async () => {
   using directory = temporaryDirectory();
-  await using bus = new DirectoryBus(directory.path);
+  await using bus = new DirectoryBus(directory.path, { sync: false });
   await using standing = bus.subscribe("n", { from: "start", resumable: true });
   await bus.publish("n", "");
   await within(standing.next(), "the first event");

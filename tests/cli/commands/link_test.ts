@@ -14,7 +14,7 @@ Deno.test("a link copies new events that match its filter, to the byte and in or
   const [a, b] = ["a", "b"].map((name) => `${directory.path}/${name}`);
   await ollie(["pub", "-d", "old", a, "color"]);
   await using link = await Running.link("-e", "color", "-e", "session.>", a, b);
-  await using bus = new DirectoryBus(a);
+  await using bus = new DirectoryBus(a, { sync: false });
   const bytes = Uint8Array.from({ length: 100_000 }, (_, i) => i % 256);
   await bus.publish("number", "none");
   await bus.publish("session.a.b", bytes);
@@ -87,7 +87,7 @@ Deno.test("links in circles of two and of three buses copy each event once", asy
     }
     const count = 200;
     await Promise.all(buses.map(async (path, side) => {
-      await using bus = new DirectoryBus(path);
+      await using bus = new DirectoryBus(path, { sync: false });
       for (let i = 0; i < count; i++) {
         await bus.publish(`n.${side}`, `${side}.${i}`);
         if (i % 10 === 0) await new Promise((resolve) => setTimeout(resolve, 1));

@@ -8,7 +8,7 @@ async function busWith(
   path: string,
   events: [topic: string, payload: string][],
 ): Promise<{ bus: DirectoryBus; ids: string[] }> {
-  const bus = new DirectoryBus(path);
+  const bus = new DirectoryBus(path, { sync: false });
   const ids = [];
   for (const [topic, payload] of events) ids.push((await bus.publish(topic, payload)).id);
   return { bus, ids };

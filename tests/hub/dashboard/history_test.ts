@@ -22,7 +22,7 @@ async function turn(history: History, direction: "earlier" | "later", signal = n
 async function hubWith(count: number) {
   await using stack = new AsyncDisposableStack();
   const { path } = stack.use(temporaryDirectory());
-  const bus = stack.use(new DirectoryBus(path));
+  const bus = stack.use(new DirectoryBus(path, { sync: false }));
   const times: string[] = [];
   for (let i = 0; i < count; i++) times.push((await bus.publish(i % 10 === 0 ? "ten" : "other", `n${i}.`)).time);
   const hub = stack.use(await serveHub(bus, { port: 0 }));

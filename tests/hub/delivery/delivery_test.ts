@@ -254,7 +254,7 @@ Deno.test("a client that accepts batches receives the same events as one that do
   assert.equal((await batch.text()).split("\n").length, 1);
   // Payloads with newlines, in a string and between the tokens of JSON.
   const payloads = ["a\nb", '{\n  "a":\r\n  1\n}\n', ...Array.from({ length: 2000 }, (_, i) => String(i))];
-  await using bus = new DirectoryBus(directory.path);
+  await using bus = new DirectoryBus(directory.path, { sync: false });
   const publishing = (async () => {
     for (const payload of payloads) await bus.publish("n", payload);
   })();

@@ -13,7 +13,7 @@ import { ServedDirectory } from "../served_directory.ts";
 async function sceneWith(...events: readonly (readonly [topic: string, payload: string])[]) {
   await using stack = new AsyncDisposableStack();
   const { path } = stack.use(temporaryDirectory());
-  const bus = stack.use(new DirectoryBus(path));
+  const bus = stack.use(new DirectoryBus(path, { sync: false }));
   const times = [];
   for (const [topic, payload] of events) times.push((await bus.publish(topic, payload)).time);
   const hub = stack.use(await HubProcess.start(path));

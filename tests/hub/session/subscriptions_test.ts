@@ -156,7 +156,7 @@ Deno.test("replays that are behind cost the hub no work at each live event", asy
     }
   }
   using directory = temporaryDirectory();
-  await using bus = new SlowBus(directory.path);
+  await using bus = new SlowBus(directory.path, { sync: false });
   const hub = new Hub(bus);
   await hub.ready;
   const began = performance.now();
