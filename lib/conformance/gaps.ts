@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import type { Bus, SubscribeOptions } from "../bus/bus.ts";
 import { type Access, direct, hub, ninep, type Store, type StoringBackend } from "./backend.ts";
 import { within } from "./support/deadline.ts";
-import { freePort } from "./support/ports.ts";
+import { awaitPortRelease, freePort } from "./support/ports.ts";
 import { take } from "./support/reading.ts";
 import { temporaryDirectory } from "./support/temporary.ts";
 
@@ -80,6 +80,7 @@ async function resume(
   ids.push(...await publish(store, MISSED));
   if (removed > 0) await store.remove(ids, removed);
   bus = store.open();
+  if (resumes === "itself") await awaitPortRelease(server.port);
   server = await access.serve(bus, resumes === "itself" ? server.port : 0);
   if (resumes !== "itself") {
     client = access.connect(bus, server.port);

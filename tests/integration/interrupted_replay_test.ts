@@ -4,7 +4,7 @@ import { DirectoryBus, prune } from "../../lib/backends/directory/mod.ts";
 import { type Access, hub, ninep } from "../../lib/conformance/backend.ts";
 import type { PublishOptions, SubscribeOptions } from "../../mod.ts";
 import { within } from "../support/deadline.ts";
-import { freePort } from "../support/ports.ts";
+import { awaitPortRelease, freePort } from "../support/ports.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 
 /** The topics of the stored events. Their payloads are more than a client reads ahead. */
@@ -38,6 +38,7 @@ async function readAcrossRestart(
       if (found.push(value.topic) > 1) continue;
       await server.close();
       await meanwhile(bus, directory.path);
+      await awaitPortRelease(port);
       server = await access.serve(bus, port);
     }
     return found;

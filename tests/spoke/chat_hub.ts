@@ -2,7 +2,7 @@
 import { serveHub, Tokens } from "../../lib/hub/mod.ts";
 import { Spoke, SpokeRelay, type TokenProvider } from "../../lib/spoke/mod.ts";
 import type { Bus } from "../../mod.ts";
-import { freePort } from "../support/ports.ts";
+import { awaitPortRelease, freePort } from "../support/ports.ts";
 
 /** Each token is the name of its user. */
 export const TOKENS = "ana ana sub=>\nbob bob sub=chat:garden sub=__presence\ncat cat sub=chat:*\n";
@@ -31,6 +31,7 @@ export async function startChatHub(bus: Bus) {
     changeTokens: async (text: string) => await hub.changeTokens(await Tokens.parse(text)),
     stop: () => hub.close(),
     async restart() {
+      await awaitPortRelease(options.port);
       hub = await serveHub(bus, options);
     },
     [Symbol.asyncDispose]: () => stack.disposeAsync(),

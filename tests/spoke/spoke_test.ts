@@ -7,7 +7,7 @@ import { startHub } from "../hub/running_hub.ts";
 import { type Peer, ScriptedHub, timeOf } from "../hub/scripted_hub.ts";
 import { within } from "../support/deadline.ts";
 import { Running } from "../support/ollie.ts";
-import { freePort } from "../support/ports.ts";
+import { awaitPortRelease, freePort } from "../support/ports.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 import { announced } from "./announced.ts";
 
@@ -183,6 +183,7 @@ Deno.test("a Spoke dispatches status events when it connects, disconnects and mi
   assert.match(await refused, /^cannot connect to ws:/);
   assert.equal(spoke.connected, false);
   const missed = announced(spoke, "__missed");
+  await awaitPortRelease(port);
   await using back = new ScriptedHub({ port });
   await (await back.next()).accept();
   assert.equal(await missed, "the hub reports no positions, since its bus keeps no events");

@@ -5,6 +5,7 @@
  * nor a test in another file hands out. Each test file claims a block below the ephemeral ports, and keeps it until the
  * file ends. The port 10,000 higher, which a server of a Redis cluster also uses, is below them too.
  */
+import { until } from "./deadline.ts";
 
 const FIRST_PORT = 12_000;
 const BLOCKS = 100;
@@ -33,6 +34,14 @@ export async function freePort(): Promise<number> {
     // A trial listener would outlive its `close()` in a child process that another test file is just starting.
     if (!await isPortListening(port)) return port;
   }
+}
+
+/**
+ * Waits until a closed server has released its port. Test files are threads of one process, so a child that another
+ * file is starting holds a copy of each listener from `fork` to `exec`.
+ */
+export function awaitPortRelease(port: number): Promise<void> {
+  return until(`the release of port ${port}`, async () => !await isPortListening(port));
 }
 
 /** Whether a program accepts connections at a port of 127.0.0.1. */

@@ -2,9 +2,8 @@
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { ScriptedHub } from "../../hub/scripted_hub.ts";
-import { until } from "../../support/deadline.ts";
 import { OLLIE, ollie, OLLIE_IN_SHELL, Running, shell, startServer } from "../../support/ollie.ts";
-import { isPortListening } from "../../support/ports.ts";
+import { awaitPortRelease } from "../../support/ports.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 /** Characters that control a terminal. */
@@ -167,6 +166,6 @@ for (const subcommand of ["hub", "mqtt", "ntfy", "serve9p"]) {
     const port = Number(/listening on \S+:(\d+)/.exec(line)?.[1] ?? assert.fail(line));
     terminal.signal("SIGKILL");
     await terminal.status;
-    await until("the end of the server", async () => !await isPortListening(port));
+    await awaitPortRelease(port);
   });
 }

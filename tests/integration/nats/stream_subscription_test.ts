@@ -4,7 +4,7 @@ import { headers, NatsConnectionImpl } from "../../../lib/backends/nats/library.
 import { StreamReplay } from "../../../lib/backends/nats/stream/replay.ts";
 import { HubBus, serveHub } from "../../../lib/hub/mod.ts";
 import { until } from "../../support/deadline.ts";
-import { freePort } from "../../support/ports.ts";
+import { awaitPortRelease, freePort } from "../../support/ports.ts";
 import { REJECT_ON_LOSS, take, takeTexts } from "../../support/reading.ts";
 import { testOnNats } from "./test_on_nats.ts";
 
@@ -91,6 +91,7 @@ testOnNats("a replay at a hub in front of a restarted hub joins the live events"
   await bus.publish("other", "");
   await take(live, 1);
   await upstream.close();
+  await awaitPortRelease(options.port);
   upstream = await serveHub(bus, options);
   // The front hub pings on a connection of its own.
   const hasTwoConnections = async () => (await (await fetch(`${upstream.url}/connections`)).json()).length === 2;

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { RedisBus } from "../../../lib/backends/redis/mod.ts";
 import { type Bus, BusError } from "../../../mod.ts";
 import { until, within } from "../../support/deadline.ts";
+import { awaitPortRelease } from "../../support/ports.ts";
 import { storedTexts, takeTexts } from "../../support/reading.ts";
 import { TestRedis } from "./redis_server.ts";
 
@@ -152,6 +153,7 @@ Deno.test("a server that cannot be reached, or is not Redis, is reported at once
   assert.match(await messageOf(bus.publish("n", "1")), /cannot connect to .*: it is not a Redis server/);
   listener.close();
   await serving;
+  await awaitPortRelease(port);
   assert.match(await messageOf(bus.publish("n", "1")), /cannot connect to .*: connection refused/);
   await bus.close();
   assert.match(await messageOf(bus.publish("n", "1")), /was closed/);

@@ -2,8 +2,7 @@
 import assert from "node:assert/strict";
 import { serveHub } from "../../../lib/hub/mod.ts";
 import { MemoryBus } from "../../../mod.ts";
-import { until } from "../../support/deadline.ts";
-import { isPortListening } from "../../support/ports.ts";
+import { awaitPortRelease } from "../../support/ports.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { certificate } from "./certificate.ts";
 
@@ -19,6 +18,6 @@ Deno.test("a closed hub refuses a new certificate, and does not listen again", a
   });
   const port = Number(new URL(hub.url).port);
   // A child process that another test file is just starting holds a copy of the closed listener for a moment.
-  await until("the end of the listener", async () => !await isPortListening(port));
+  await awaitPortRelease(port);
   await assert.rejects(Deno.connect({ port }), Deno.errors.ConnectionRefused);
 });
