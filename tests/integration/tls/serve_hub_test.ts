@@ -17,7 +17,6 @@ Deno.test("a closed hub refuses a new certificate, and does not listen again", a
     message: "cannot use the new certificate: the server is closed",
   });
   const port = Number(new URL(hub.url).port);
-  // A child process that another test file is just starting holds a copy of the closed listener for a moment.
   await awaitPortRelease(port);
   await assert.rejects(Deno.connect({ port }), Deno.errors.ConnectionRefused);
 });
