@@ -153,15 +153,13 @@ export interface Bus extends Publisher {
   close(): Promise<void>;
 }
 
-/** Options of a published event. A database treats them as a directory does. */
+/** Options of a published event. A bus refuses an option unless it has its {@linkcode Capabilities | capability}. */
 export interface PublishOptions {
   /**
-   * Whether a directory or a database waits until the event would survive a power cut. With `false`, a cut in the next
-   * half minute can remove the event. In a directory, it can also empty it, or strip its headers.
+   * Whether to wait until the event would survive a power cut. With `false`, a cut in the next half minute can remove
+   * the event, empty it, or strip its headers. `true` needs the capability `sync`.
    *
-   * Other backends refuse `true`: their server decides.
-   *
-   * @default {true}
+   * @default true with that capability; otherwise the server decides
    */
   readonly sync?: boolean;
   /** Identities of the buses that the event has been on before, at most 64: {@linkcode BusEvent.via}. */
@@ -169,38 +167,34 @@ export interface PublishOptions {
   /** Metadata of the payload, such as its `content-type`: {@linkcode BusEvent.headers}. */
   readonly headers?: EventHeaders;
   /**
-   * When the event was published first, if it is a copy from another bus: ISO 8601, UTC. A directory or a database
-   * gives the copy this time. If it has an event of the same time, topic and payload, it returns that one's id and
-   * writes nothing. Other backends date the copy when they receive it, and keep this time as its `originalTime`.
+   * When the event was published first, if it is a copy from another bus: ISO 8601, UTC. A subscriber reads it as
+   * `originalTime ?? time`; {@linkcode Capabilities.backdating} states which. It needs the capability `headers`.
    */
   readonly time?: string;
   /**
-   * A name for the event that stays the same when it is published again. Only the first event of that name is
-   * published: in a directory, in a database or on Redis within two minutes, and in a JetStream stream for as long as
-   * the stream remembers names. Later calls return the id of the first event. A bus that keeps no events refuses the
-   * name. In a directory or a database, `time` replaces it. A hub and a 9P server pass it on to their bus, and take
-   * at most 1000 characters.
+   * A name for the event that stays the same when it is published again, of 1 to 1000 characters. Within the
+   * `deduplicationWindow`, only the first event of a name is published, and later calls return its id and time. The name
+   * alone decides, whatever the topic, the payload and the `time` are. It needs the capability `deduplication`.
    */
   readonly deduplicationId?: string;
   /**
-   * How long a directory, a database or Redis remembers the `deduplicationId`: two minutes, or four days. With
-   * `"days"`, a directory forgets it sooner if its event is removed. Use the same window each time. Other backends
-   * refuse `"days"`, also the clients of a hub or a 9P server.
+   * How long the bus remembers the `deduplicationId` at least. `"minutes"`: two minutes, unless the operator of a stream
+   * has set another time. `"days"`: four days, or until the event is removed; it needs the capability
+   * `longDeduplication`. Use the same window each time.
    *
    * @default {"minutes"}
    */
   readonly deduplicationWindow?: "minutes" | "days";
   /**
    * When to publish the event: ISO 8601; without a zone, it is the local time. Until then, {@linkcode Bus.later} has
-   * it, under the id that `publish` returns. If the time has come already, the event is published at once. A `mem:` bus
-   * publishes it while it is open, a directory or a database while a process subscribes to it or serves it, or when
-   * `ollie tick` runs. NATS 2.14 and later publishes it itself. Redis, older NATS, and NATS without a stream refuse it.
+   * it, under the id that `publish` returns. If the time has come already, the event is published at once. A later time
+   * needs the capability `scheduling`, and a process that runs then: a server, a subscriber, or `ollie tick`.
    */
   readonly due?: string;
   /**
    * A cron expression, such as `0 3 * * *`. The event is then published at each of its times, as a delayed event is,
    * until {@linkcode Bus.later} cancels it. `publish` returns its id there, and its next time. The same event, or one
-   * with the same topic and `deduplicationId`, replaces it at any later time. Redis refuses such an event.
+   * with the same topic and `deduplicationId`, replaces it at any later time. It needs the capability `scheduling`.
    */
   readonly cron?: string;
   /**

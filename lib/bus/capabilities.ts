@@ -10,6 +10,12 @@ export interface Capabilities {
   readonly replay: boolean;
   /** Whether an event carries more than its topic and payload: the options `headers`, `via` and `time`. */
   readonly headers: boolean;
+  /**
+   * Whether the option `time` dates an event, which otherwise has it as its `originalTime`. Time, topic and payload then
+   * identify a stored event: a copy without a `deduplicationId` is not stored again. Another event of the same time and
+   * topic may be dated up to a millisecond later.
+   */
+  readonly backdating: boolean;
   /** Whether events keep the header `published-by`, in which a server names the token of their publisher. */
   readonly publishedBy: boolean;
   /** Whether `publish` takes a `deduplicationId`. That of a recurring event needs only `scheduling`. */
@@ -37,6 +43,7 @@ export interface Capabilities {
 export const NO_CAPABILITIES: Capabilities = {
   replay: false,
   headers: false,
+  backdating: false,
   publishedBy: false,
   deduplication: false,
   longDeduplication: false,
@@ -50,6 +57,7 @@ export const NO_CAPABILITIES: Capabilities = {
 export const FILE_CAPABILITIES: Capabilities = {
   replay: true,
   headers: true,
+  backdating: true,
   publishedBy: true,
   deduplication: true,
   longDeduplication: true,

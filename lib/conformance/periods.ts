@@ -11,6 +11,8 @@ import { REJECT_ON_LOSS, take, takeTexts } from "./support/reading.ts";
 /** The events of a case, in their order: the last part of the topic, and the payload. */
 const HISTORY = ["red 1", "blue 2", "blue 3", "red 4", "red 5"].map((event) => event.split(" "));
 
+const ORIGINAL_TIME = "2026-05-08T12:34:56.123456789Z";
+
 /** Where a subscription begins, and which events of the history it returns then. */
 interface Period {
   readonly from: (history: readonly Published[]) => SubscribeOptions["from"];
@@ -166,17 +168,40 @@ const CASES: Readonly<Record<string, Case>> = {
     assert.deepEqual([stored.headers, live.headers], [headers, headers]);
   },
   "the time of the original of a copy": async (bus, topic) => {
-    const time = "2026-05-08T12:34:56.123456789Z";
-    await bus.publish(topic, "1", { time });
+    await bus.publish(topic, "1", { time: ORIGINAL_TIME });
     await using events = bus.subscribe(topic, { from: "start" });
     const [copy] = await take(events, 1);
-    assert.equal(copy.originalTime ?? copy.time, time);
+    assert.equal(copy.originalTime ?? copy.time, ORIGINAL_TIME);
   },
   "an event that is published twice with one deduplication id": async (bus, topic) => {
     const deduplicationId = `${topic}/1`;
     const first = await bus.publish(topic, "1", { deduplicationId });
     assert.deepEqual(await bus.publish(topic, "2", { deduplicationId }), first);
     assert.equal(await readAllTexts(bus, topic, { from: "start", until: "now" }), "1");
+  },
+  "equal copies with three deduplication ids": async (bus, topic) => {
+    const publish = (id: number) => bus.publish(topic, "1", { time: ORIGINAL_TIME, deduplicationId: `${topic}/${id}` });
+    const published = await Promise.all([1, 2, 3].map(publish));
+    assert.deepEqual(await Promise.all([1, 2, 3].map(publish)), published);
+    assert.equal(await readAllTexts(bus, topic, { from: "start", until: "now" }), "1 1 1");
+    // A link or an import would merge equal events of one time.
+    assert.equal(new Set(published.map(({ time }) => time)).size, 3);
+  },
+  "copies of three times with one deduplication id": async (bus, topic) => {
+    const publish = (day: number) =>
+      bus.publish(topic, "1", { time: `2020-01-0${day}T00:00Z`, deduplicationId: topic });
+    const first = await publish(1);
+    assert.deepEqual([await publish(2), await publish(3)], [first, first]);
+    assert.equal(await readAllTexts(bus, topic, { from: "start", until: "now" }), "1");
+  },
+  "equal copies without a deduplication id, whatever their headers": async (bus, topic) => {
+    await bus.ping();
+    const publish = bus.pipeline ?? bus.publish.bind(bus);
+    for (const headers of [undefined, undefined, { a: "b" }]) {
+      await publish(topic, "1", { time: ORIGINAL_TIME, headers });
+    }
+    const expected = bus.capabilities.backdating ? "1" : "1 1 1";
+    assert.equal(await readAllTexts(bus, topic, { from: "start", until: "now" }), expected);
   },
   "each event since a time, and none twice in three runs with one cursor": async (bus, topic) => {
     let text: string | undefined;

@@ -244,12 +244,14 @@ async function copyEvent(event: BusEvent, source: LinkEnd, target: LinkEnd, chec
   }
   const topic = sanitizeTopic(event.topic);
   checkOrder();
+  const { capabilities } = target.bus;
   const options = limitDeduplication({
     via: [...via, from],
     headers,
     time: originalTime,
-    deduplicationId: deriveDeduplicationId(event, from),
-  }, target.bus.capabilities);
+    // A backdated copy is recognized for as long as it is stored, and an id only for minutes.
+    deduplicationId: capabilities.backdating ? undefined : deriveDeduplicationId(event, from),
+  }, capabilities);
   // If an event fails, those behind it must not overtake its retry.
   await (target.bus.enqueue?.(topic, payload, options) ?? target.bus.publish(topic, payload, options));
 }

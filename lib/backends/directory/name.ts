@@ -43,6 +43,9 @@ const ZONE_SPELLINGS = {
 /** How an event was published, which decides how its name spells the time zone. */
 export type Origin = keyof typeof ZONE_SPELLINGS;
 
+/** All origins. */
+export const ORIGINS: readonly Origin[] = ["published", "headed", "linked"];
+
 /**
  * Formats the name of an event.
  *

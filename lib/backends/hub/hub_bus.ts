@@ -38,6 +38,7 @@ const PROTOCOL_CAPABILITIES: Capabilities = {
   ...NO_CAPABILITIES,
   replay: true,
   headers: true,
+  backdating: true,
   deduplication: true,
   scheduling: true,
   work: true,

@@ -196,6 +196,7 @@ export class NatsBus extends AbstractBus {
     return {
       replay: hasStream,
       headers: true,
+      backdating: false,
       publishedBy: true,
       deduplication: hasStream,
       longDeduplication: false,

@@ -138,7 +138,8 @@ export class SqliteBus extends AbstractBus {
     if (recurrence !== undefined) return this.#track(this.#delayed.addRecurring(event, { ...options, ...recurrence }));
     const store = (batch: Batch) => {
       if (due !== undefined) return batch.deduplicate(options, () => this.#delayed.add(batch, event, due));
-      return time === undefined ? batch.deduplicate(options, () => batch.append(event)) : batch.appendCopy(event, time);
+      if (time === undefined) return batch.deduplicate(options, () => batch.append(event));
+      return batch.deduplicate(options, () => batch.appendCopy(event, time, options.deduplicationId !== undefined));
     };
     return this.#writer.write(store, bytes.length, sync);
   }

@@ -22,6 +22,9 @@ import { DATABASE_ID_FORMAT, type DatabaseTable, formatCopyId, formatId, isCopyI
 const MAX_TRANSACTION_CHANGES = 1000;
 const MAX_TRANSACTION_BYTES = 1024 * 1024;
 
+/** How far one query searches for the end of a series of equal copies, in nanoseconds. */
+const MAX_COPY_SHIFT_NS = 999_999n;
+
 /** An event whose parts have been checked. */
 export interface NewEvent extends Metadata {
   readonly topic: string;
@@ -158,22 +161,37 @@ export class Batch {
     }
   }
 
-  /** Adds an event with the time of its original, unless one with the same time, topic and payload is stored. */
-  appendCopy(event: NewEvent, time: string): Published {
-    const key = DATABASE_ID_FORMAT.toKeyPrefix(time);
-    if (this.#rows.some((row) => row.key.startsWith(key))) this.#table.insert(this.#rows.splice(0));
-    const duplicate = this.sql.get<{ key: string }>(
+  /**
+   * Adds an event with the time of its original, unless one with the same time, topic and payload is stored.
+   *
+   * @param isDistinct whether its deduplication id shows that it is another event. It is then dated after the equal
+   * ones, since links and imports would merge them
+   */
+  appendCopy(event: NewEvent, time: string, isDistinct: boolean): Published {
+    const duplicate = this.#findLastEqual(event, time, time);
+    if (duplicate === undefined) {
+      const id = formatCopyId(time, this.#seq + 1);
+      this.#addRow(event, id, Date.now());
+      return { id, time };
+    }
+    if (!isDistinct) return { id: duplicate, time };
+    const last = this.#findLastEqual(event, time, formatTime(parseEpochNs(time) + MAX_COPY_SHIFT_NS)) ?? duplicate;
+    return this.appendCopy(event, formatTime(parseEpochNs(DATABASE_ID_FORMAT.parseTime(last)) + 1n), true);
+  }
+
+  /** Returns the id of the last event with the same topic and payload between two times, inclusive. */
+  #findLastEqual({ topic, payload }: NewEvent, earliest: string, latest: string): string | undefined {
+    const [low, high] = [DATABASE_ID_FORMAT.toKeyPrefix(earliest), `${DATABASE_ID_FORMAT.toKeyPrefix(latest)}~`];
+    if (this.#rows.some(({ key }) => key >= low && key <= high)) this.#table.insert(this.#rows.splice(0));
+    return this.sql.get<{ key: string }>(
       `SELECT key FROM log INDEXED BY by_topic_and_key
-       WHERE topic = (SELECT id FROM topics WHERE name = ?) AND key BETWEEN ? AND ? AND payload = ?`,
-      encodeTopic(event.topic),
-      key,
-      `${key}~`,
-      event.payload,
-    );
-    if (duplicate !== undefined) return { id: duplicate.key, time };
-    const id = formatCopyId(time, this.#seq + 1);
-    this.#addRow(event, id, Date.now());
-    return { id, time };
+       WHERE topic = (SELECT id FROM topics WHERE name = ?) AND key BETWEEN ? AND ? AND payload = ?
+       ORDER BY key DESC LIMIT 1`,
+      encodeTopic(topic),
+      low,
+      high,
+      payload,
+    )?.key;
   }
 
   /** Calls `publish` only for the first event with a deduplication id, and returns the first result. */

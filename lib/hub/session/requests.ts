@@ -400,8 +400,10 @@ export class ClientRequests implements FilterOwner {
       );
     }
     const originalTime = this.#mayLink && envelope.time !== undefined ? normalizeTime(envelope.time) : undefined;
-    const canDeduplicate = this.#context.bus.capabilities.deduplication && (due ?? cron) === undefined;
-    const retryId = canDeduplicate ? envelope.retry_id : undefined;
+    const { deduplication, backdating } = this.#context.bus.capabilities;
+    // A backdated copy is recognized without an id. With one, each run of an import would store it again.
+    const isBackdated = backdating && originalTime !== undefined;
+    const retryId = deduplication && !isBackdated && (due ?? cron) === undefined ? envelope.retry_id : undefined;
     const deduplicationId = scopeDeduplicationId(this.session.access, deduplication_id ?? retryId);
     const headers = setPublisherHeader(envelope.headers, this.session.access, this.#context.bus);
     this.#publisher.publish({

@@ -18,8 +18,8 @@ import { openRegularFile, readRegularFile } from "../../../files/regular_file.ts
 import { isOutOfDescriptors } from "../../../runtime/errors.ts";
 import { normalizeTime, parseEpochNs } from "../../../time/parse.ts";
 import { DirectoryDelayedEvents } from "../delayed/delayed_events.ts";
-import { formatName } from "../name.ts";
-import { ABANDONED_FILE_AGE_MS, type NewEvent } from "./event_writer.ts";
+import { formatName, ORIGINS } from "../name.ts";
+import { ABANDONED_FILE_AGE_MS, findOrigin, type NewEvent } from "./event_writer.ts";
 import { IdempotencyKey, removeStaleKeysIfDue } from "./idempotency_key.ts";
 import { DirectoryPublisher, type DirectoryPublisherOptions, type WriteOptions } from "./publisher.ts";
 
@@ -43,8 +43,8 @@ export class CompletePublisher extends DirectoryPublisher {
   }
 
   /**
-   * With `time`, an event of the same time, topic and payload is not written again. `deduplicationId` then has no
-   * effect. With `due` or `cron`, the event waits in `later/`.
+   * With `time` and no `deduplicationId`, an event of the same time, topic and payload is not written again.
+   * With `due` or `cron`, the event waits in `later/`.
    *
    * @throws {RefusedEventError} If the headers or the time are not valid.
    */
@@ -64,15 +64,14 @@ export class CompletePublisher extends DirectoryPublisher {
     }
     const due = resolveDueTime(topic, options);
     if (due !== undefined) return this.delayed.add(topic, bytes, due, checkedOptions);
-    if (time !== undefined) {
-      const names = this.#generateCopyNames(topic, bytes, parseOriginalTime(topic, time), checkedOptions);
-      return this.write(topic, bytes, checkedOptions, { names });
-    }
-    if (deduplicationId === undefined) return super.startPublish(topic, bytes, checkedOptions);
-    return this.#publishDeduplicated(topic, bytes, deduplicationId, checkedOptions);
+    const names = time === undefined
+      ? this.generateNames(topic, checkedOptions)
+      : this.#generateCopyNames(topic, bytes, parseOriginalTime(topic, time), checkedOptions);
+    if (deduplicationId === undefined) return this.write(topic, bytes, checkedOptions, { names });
+    return this.#publishDeduplicated(topic, bytes, names, { ...checkedOptions, deduplicationId });
   }
 
-  /** Yields the names that a copy may have. Returns that of the same event, if the directory has it. */
+  /** Yields the names that a copy may have. Without a deduplication id, returns that of an equal stored event. */
   *#generateCopyNames(
     topic: string,
     payload: Uint8Array,
@@ -81,21 +80,22 @@ export class CompletePublisher extends DirectoryPublisher {
   ): Generator<string | undefined, string> {
     // The directory may have the event from elsewhere: `ollie pub --json` may have copied it before a link does, or the
     // reverse.
-    const localOrigin = options.headers === undefined ? "published" : "headed";
-    const [origin, other] = options.via === undefined
-      ? [localOrigin, "linked"] as const
-      : ["linked", localOrigin] as const;
+    const origin = findOrigin(options);
+    const otherOrigins = ORIGINS.filter((other) => other !== origin);
     // Staging an event costs more than `lstat`. So check the name first, unless the time is probably free.
     let isLikelyFree = true;
     const startedAt = performance.now();
     for (let timeNs = originalTimeNs;;) {
       const name = formatName(timeNs, topic, origin);
-      const otherName = formatName(timeNs, topic, other);
-      while (this.writer.isStaged(name) || this.writer.isStaged(otherName)) yield undefined;
-      if (isLikelyFree && !this.#hasEventFile(otherName)) yield name;
-      const existingNames = [name, otherName].filter((name) => this.#hasEventFile(name));
-      const duplicateName = existingNames.find((name) => this.#hasPayload(name, payload));
-      if (duplicateName !== undefined) return duplicateName;
+      const otherNames = otherOrigins.map((other) => formatName(timeNs, topic, other));
+      const spellings = [name, ...otherNames];
+      while (spellings.some((name) => this.writer.isStaged(name))) yield undefined;
+      if (isLikelyFree && !otherNames.some((name) => this.#statEvent(name))) yield name;
+      const existingNames = spellings.filter((name) => this.#statEvent(name));
+      if (options.deduplicationId === undefined) {
+        const duplicateName = existingNames.find((name) => this.#hasPayload(name, payload));
+        if (duplicateName !== undefined) return duplicateName;
+      }
       isLikelyFree = existingNames.length === 0;
       const writerState = isLikelyFree
         ? checkOtherWriter(`${this.path}/tmp/${name}`, performance.now() - startedAt)
@@ -110,18 +110,30 @@ export class CompletePublisher extends DirectoryPublisher {
   async #publishDeduplicated(
     topic: string,
     payload: Uint8Array,
-    deduplicationId: string,
-    options: WriteOptions,
+    names: NewEvent["names"],
+    options: WriteOptions & { readonly deduplicationId: string },
   ): Promise<Published> {
+    const { deduplicationId, time } = options;
     // Enqueue before the key is locked, to preserve the order of the calls.
-    let names: NewEvent["names"] | undefined;
+    let lockedKey: IdempotencyKey | undefined;
+    let publishedName: string | undefined;
     const opening = Promise.withResolvers<IdempotencyKey>();
-    const ready = opening.promise.then((key) => void (names = this.#generateKeyedNames(key, topic, options)));
+    const ready = opening.promise.then((key) => {
+      publishedName = key.findPublishedName(this.nextTimeNs(), (name) => this.#statEvent(name));
+      lockedKey = key;
+    });
     // The writer reports the failure when the event reaches the head of the queue.
     ready.catch(() => {});
     const writing = this.write(topic, payload, options, {
       ready,
-      names: { next: () => names?.next() ?? { value: undefined } },
+      names: {
+        next: () => {
+          if (lockedKey === undefined) return { value: undefined };
+          return publishedName === undefined ? names.next() : { done: true, value: publishedName };
+        },
+      },
+      onStaged: (name, file) =>
+        lockedKey?.recordName(name, time === undefined ? undefined : { now: this.nextTimeNs(), file: file.statSync() }),
       syncFirst: async () => await (await opening.promise).sync(),
     });
     const committing = this.#openKeySlots.run(async () => {
@@ -139,19 +151,8 @@ export class CompletePublisher extends DirectoryPublisher {
     return await writing;
   }
 
-  /** Yields fresh names, and records each in a key. Returns the name that the key has already, if any. */
-  *#generateKeyedNames(key: IdempotencyKey, topic: string, options: PublishOptions): Generator<string, string> {
-    const publishedName = key.findPublishedName(this.nextTimeNs(), (name) => this.#hasEventFile(name));
-    if (publishedName !== undefined) return publishedName;
-    for (const names = this.generateNames(topic, options);;) {
-      const { value: name } = names.next();
-      key.recordName(name);
-      yield name;
-    }
-  }
-
-  #hasEventFile(name: string): boolean {
-    return ignoreNotFound(() => Deno.lstatSync(`${this.path}/events/${name}`)) !== undefined;
+  #statEvent(name: string): Deno.FileInfo | undefined {
+    return ignoreNotFound(() => Deno.lstatSync(`${this.path}/events/${name}`));
   }
 
   /** Whether an event has this payload. An event that this process cannot read counts as another one. */

@@ -52,6 +52,8 @@ export interface NewEvent extends Pick<PublishOptions, "sync" | "via" | "headers
   readonly ready?: Promise<void>;
   /** Whether it must fail if an earlier event with this flag fails while it waits. `@default {false}` */
   readonly isChained?: boolean;
+  /** Is called when the event holds its name, with its file in `tmp/`. If it throws, the event fails. */
+  readonly onStaged?: (name: string, file: Deno.FsFile) => void;
   /** Syncs another file that must reach the disk before the event does. */
   readonly syncFirst?: () => Promise<void>;
   /** Is called when the event is in `events/`, in the order of the events. */
@@ -304,6 +306,7 @@ class Batch {
     this.#files.set(file, sync && payload instanceof Uint8Array);
     try {
       for (const [subdirectory, text] of listSidecars(event)) this.#stageSidecar(subdirectory, name, text, sync);
+      event.onStaged?.(name, file);
     } catch (error) {
       this.unstage(name, event);
       throw error;

@@ -7,6 +7,9 @@
  * key never outlives its event: without the newline, `events/` shows how far the process came before a kill or a power
  * cut.
  *
+ * The name of a copy does not show when it was published, and another copy may take it after a kill. So the key of a
+ * copy is `NAME/TIME/FILE`, with the time of the call and the identity of the event's file.
+ *
  * An id that lasts for days counts only while its event is stored. So the limits of a directory bound these files, too.
  *
  * @module
@@ -34,8 +37,8 @@ export type DeduplicationWindow = keyof typeof WINDOWS;
 /** How long a file stays after its window has ended, in milliseconds. The clocks of publishers may differ. */
 const EXPIRY_MARGIN_MS = 120_000;
 
-/** Maximum bytes of a file: a name and a newline. */
-const MAX_KEY_FILE_BYTES = 256;
+/** Maximum bytes of a file: a name, a time, the identity of a file, and a newline. */
+const MAX_KEY_FILE_BYTES = 384;
 
 /** Maximum time to wait for another publisher with the same id, in milliseconds. It has to sync twice. */
 const LOCK_TIMEOUT_MS = 10_000;
@@ -80,23 +83,28 @@ export class IdempotencyKey implements Disposable {
    * Returns the event that was published with the deduplication id recently.
    *
    * @param now the current time, in nanoseconds since 1970
-   * @param isPublished whether an event is in the directory
+   * @param statEvent returns the file of an event, if it is in the directory
    */
-  findPublishedName(now: bigint, isPublished: (name: string) => boolean): string | undefined {
+  findPublishedName(now: bigint, statEvent: (name: string) => Deno.FileInfo | undefined): string | undefined {
     const text = this.#file.statSync().size > MAX_KEY_FILE_BYTES ? "" : readLocked(this.#file);
-    // After a power cut, a NUL byte may stand in the place of the newline.
-    const [name, ...rest] = text.replaceAll("\0", "").split("\n");
-    const age = parseEpochMs(formatTime(now)) - parseEpochMs(parseNameTime(name));
-    // The age is NaN if the file is new, or does not hold a name.
-    if (!(Math.abs(age) < 1000 * DEDUPLICATION_WINDOW_SECONDS[this.#window])) return undefined;
-    return (this.#window === "minutes" && rest.length > 0) || isPublished(name) ? name : undefined;
+    const { name, time, fileId, isCommitted } = parseKey(text);
+    const age = parseEpochMs(formatTime(now)) - parseEpochMs(time);
+    if (!isEventName(name) || !(Math.abs(age) < 1000 * DEDUPLICATION_WINDOW_SECONDS[this.#window])) return undefined;
+    if (isCommitted && this.#window === "minutes") return name;
+    const file = statEvent(name);
+    if (file === undefined) return undefined;
+    return isCommitted || fileId === undefined || fileId === formatFileId(file) ? name : undefined;
   }
 
-  /** Records the name of an event that is about to be published. */
-  recordName(name: string): void {
+  /**
+   * Records the name of an event that is about to be published.
+   *
+   * @param copy the current time and the event's file, if the name has the time of an original
+   */
+  recordName(name: string, copy?: { readonly now: bigint; readonly file: Deno.FileInfo }): void {
     this.#file.truncateSync(0);
     this.#file.seekSync(0, Deno.SeekMode.Start);
-    writeAllSync(this.#file, name);
+    writeAllSync(this.#file, copy === undefined ? name : `${name}/${formatTime(copy.now)}/${formatFileId(copy.file)}`);
   }
 
   /** Resolves when the name would survive a power cut. */
@@ -114,6 +122,18 @@ export class IdempotencyKey implements Disposable {
   [Symbol.dispose](): void {
     this.#file.close();
   }
+}
+
+function parseKey(text: string): { name: string; time: string; fileId?: string; isCommitted: boolean } {
+  // After a power cut, a NUL byte may stand in the place of the newline.
+  const [line, ...rest] = text.replaceAll("\0", "").split("\n");
+  const [name, time = parseNameTime(name), fileId] = line.split("/");
+  return { name, time, fileId, isCommitted: rest.length > 0 };
+}
+
+/** Identifies a file across a rename. A file system reuses the number of an inode. */
+function formatFileId({ ino, birthtime }: Deno.FileInfo): string {
+  return `${ino} ${birthtime?.getTime()}`;
 }
 
 /** Creates a file, unless it exists. Returns whether it is new. */
@@ -199,8 +219,8 @@ function readMtime(path: string): number | undefined {
 /** Whether the event of a key was stored, and is not any more. */
 function isEventRemoved(busPath: string, path: string): boolean {
   try {
-    const [name, ...rest] = readRegularTextFile(path, MAX_KEY_FILE_BYTES).split("\n");
-    return rest.length > 0 && isEventName(name) && readMtime(`${busPath}/events/${name}`) === undefined;
+    const { name, isCommitted } = parseKey(readRegularTextFile(path, MAX_KEY_FILE_BYTES));
+    return isCommitted && isEventName(name) && readMtime(`${busPath}/events/${name}`) === undefined;
   } catch {
     // It is not a key that this user may read. It is removed when its window ends.
     return false;

@@ -97,7 +97,7 @@ export class DirectoryPublisher implements Publisher {
     topic: string,
     payload: Uint8Array,
     { sync = this.sync, via, headers, isChained }: WriteOptions,
-    naming: Pick<NewEvent, "names" | "ready" | "syncFirst">,
+    naming: Pick<NewEvent, "names" | "ready" | "onStaged" | "syncFirst">,
   ): Promise<Published> {
     const onRenamed = (id: string) => this.#onRenamed?.({ id, time: parseNameTime(id), topic, payload, via, headers });
     const name = await this.writer.write({ payload, sync, via, headers, isChained, onRenamed, ...naming });

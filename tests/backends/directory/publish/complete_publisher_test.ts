@@ -149,8 +149,8 @@ Deno.test("concurrent calls with one deduplication id publish one event", async 
 });
 
 /** Publishes with a deduplication id, and returns the file that remembers it. */
-async function publishWithKey(bus: DirectoryBus, path: string): Promise<string> {
-  await bus.publish("n", "first", { deduplicationId: "a" });
+async function publishWithKey(bus: DirectoryBus, path: string, time?: string): Promise<string> {
+  await bus.publish("n", "first", { time, deduplicationId: "a" });
   const [file] = Array.from(Deno.readDirSync(`${path}/keys`), ({ name }) => name).filter((name) => name.length === 32);
   return `${path}/keys/${file}`;
 }
@@ -172,6 +172,20 @@ for (
     Deno.writeTextFileSync(file, leave(name));
     if (expected[0] === "again") Deno.removeSync(`${path}/events/${name}`);
     for (let i = 0; i < 2; i++) await bus.publish("n", "again", { deduplicationId: "a" });
+    assert.deepEqual(payloadsIn(path), expected);
+  });
+}
+
+for (const [moment, expected] of [["before", ["other", "again"]], ["after", ["first", "other"]]] as const) {
+  Deno.test(`a copy with an id is published once beside another if a process was killed ${moment} its rename`, async () => {
+    using directory = temporaryDirectory();
+    const { path } = directory;
+    await using bus = new DirectoryBus(path);
+    const file = await publishWithKey(bus, path, time);
+    Deno.writeTextFileSync(file, Deno.readTextFileSync(file).trimEnd());
+    if (moment === "before") Deno.renameSync(`${path}/events/${namesIn(path)[0]}`, `${path}/lost`);
+    await bus.publish("n", "other", { time, deduplicationId: "b" });
+    await bus.publish("n", "again", { time, deduplicationId: "a" });
     assert.deepEqual(payloadsIn(path), expected);
   });
 }
