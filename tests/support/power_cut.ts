@@ -1,25 +1,53 @@
-/** A disk whose power a test can cut: ext4 in a file, on a loop device. It needs root. */
+/** A disk whose power a test can cut, and whose syncs can fail: ext4 in a file, on a loop device. It needs root. */
 import assert from "node:assert/strict";
 import { until } from "./deadline.ts";
-import { temporaryDirectory } from "./temporary.ts";
+import { fillRest, smallDisk } from "./small_disk.ts";
+import { type TemporaryDirectory, temporaryDirectory } from "./temporary.ts";
 
-/** `EXT4_IOC_SHUTDOWN` with `EXT4_GOING_FLAGS_NOLOGFLUSH`: nothing more reaches the device. */
+/**
+ * `EXT4_IOC_SHUTDOWN` with `EXT4_GOING_FLAGS_NOLOGFLUSH`: nothing more reaches the device. SIGSTOP keeps a process from
+ * noticing the end of another. It waits for one thread, which may be in a sync; only SIGKILL reaches all at once.
+ */
 const SHUT_DOWN = `
-import fcntl, os, signal, struct, sys
-for pid in sys.argv[2:]: os.kill(int(pid), signal.SIGSTOP)
+import contextlib, fcntl, os, signal, struct, sys
+for number in signal.SIGSTOP, signal.SIGKILL:
+  for pid in sys.argv[2:]:
+    with contextlib.suppress(ProcessLookupError): os.kill(int(pid), number)
 fcntl.ioctl(os.open(sys.argv[1], 0), 0x8004587D, struct.pack('I', 2))`;
 
 /** A mounted disk. It is removed at the end of the block. */
 export class CuttableDisk implements Disposable {
-  readonly #directory = temporaryDirectory();
-  readonly #image = `${this.#directory.path}/image`;
+  readonly #directory: TemporaryDirectory;
+  readonly #image: string;
+  readonly #isThin: boolean;
   /** Where it is mounted. */
-  readonly path = `${this.#directory.path}/disk`;
+  readonly path: string;
 
-  constructor() {
+  /** @param options `thin` makes a thinly provisioned disk, for {@linkcode failSyncs}. */
+  constructor({ thin = false } = {}) {
+    this.#isThin = thin;
+    this.#directory = thin ? smallDisk("size=260M") : temporaryDirectory();
+    this.#image = `${this.#directory.path}/image`;
+    this.path = `${this.#directory.path}/disk`;
     Deno.mkdirSync(this.path);
-    assert(run("mkfs.ext4", "-q", "-b", "4096", "-N", "60000", this.#image, "256M"));
+    // Lazy initialization would later punch holes into the image, where the inodes are.
+    assert(run("mkfs.ext4", "-q", "-b", "4096", "-N", "60000", "-E", "lazy_itable_init=0", this.#image, "256M"));
+    // The journal and the inodes keep their space, so that the file system outlives a failed write.
+    if (thin) assert(run("fallocate", "--length", "256M", this.#image));
     this.#mount();
+  }
+
+  /**
+   * Exhausts the space behind a thin disk until the end of the block. Writes succeed, but the sync of a newly allocated
+   * block fails. Linux then marks its page as clean, so a later sync succeeds without it.
+   */
+  failSyncs(): Disposable {
+    assert(this.#isThin, "only a thin disk can fail");
+    const filler = `${this.#directory.path}/filler`;
+    Deno.mkdirSync(filler);
+    assert(run("fstrim", this.path));
+    fillRest(filler);
+    return { [Symbol.dispose]: () => Deno.removeSync(filler, { recursive: true }) };
   }
 
   /** Commits the journal, as the system does every few seconds. Names then reach the disk, but not their content. */
@@ -32,7 +60,7 @@ export class CuttableDisk implements Disposable {
   /**
    * Cuts the power. Each later use of a file fails.
    *
-   * @param pids the processes that stop at that moment, or their groups as negative numbers. A sync that the cut
+   * @param pids the processes that are killed first, or their groups as negative numbers. A sync that the cut
    * interrupts can report success, which no process would see after a real cut
    */
   async cut(...pids: number[]): Promise<void> {

@@ -129,8 +129,6 @@ async function cutUnderLoad(disk: CuttableDisk, round: string, ledger: Ledger, s
   await Promise.race([load, until("the webhooks", () => ledger.sent.length > wanted)]);
   isCut = true;
   await disk.cut(hub.pid, ...[subscriber, worker, ...scripts].map(({ pid }) => -pid));
-  hub.signal("SIGKILL");
-  for (const { pid } of [subscriber, worker, ...scripts]) killGroup(pid);
   await load;
 
   const [received, ran, ...published] = await Promise.all(outputs.map(({ lines }) => lines));
@@ -145,14 +143,6 @@ async function follow(output: Lines): Promise<{ lines: Promise<string[]> }> {
   const first = await output.next();
   assert(first !== undefined, "a program has exited before the power cut");
   return { lines: output.rest().then((rest) => [first, ...rest]) };
-}
-
-function killGroup(pid: number): void {
-  try {
-    Deno.kill(-pid, "SIGKILL");
-  } catch {
-    // The cut has ended it.
-  }
 }
 
 /** Records the jobs of one worker, which takes a job only when the result of the last one is stored. */
