@@ -1,8 +1,8 @@
 /**
  * A connection to a SQLite database, and the kinds of its errors.
  *
- * No code may open the files of an open database except through SQLite. To close any descriptor of a file would release
- * all locks that this process has on it.
+ * No code may close a descriptor of an open database or of its shared memory, except through SQLite. That would release
+ * all locks that this process has on the file.
  *
  * @module
  */
@@ -12,6 +12,9 @@ import { errorMessage, hasCode, isDiskFull } from "../runtime/errors.ts";
 
 /** Default time to wait for a lock, in milliseconds. */
 const LOCK_TIMEOUT_MS = 10_000;
+
+/** Maximum time between two attempts to take a lock, in milliseconds. */
+const MAX_LOCK_DELAY_MS = 20;
 
 /**
  * Whether an error from SQLite has one of some messages. Deno does not report the result code of each error.
@@ -27,22 +30,47 @@ export function isLocked(error: unknown): boolean {
   return matchesSqliteError(error, /database is locked|locking protocol/) || error instanceof Deno.errors.Busy;
 }
 
-/** Repeats a step while another process has the lock, up to the timeout. */
+/** Options of {@linkcode retryWhileLocked}. */
+export interface LockWaitOptions {
+  /** Time after which the error of the lock is thrown, in milliseconds. `@default {10_000}` */
+  readonly timeoutMs?: number;
+  /** Returns a number that changes while the holder of the lock makes progress. Each change restarts the timeout. */
+  readonly readProgress?: () => number;
+  readonly signal?: AbortSignal;
+}
+
+/** Repeats a step while another process has the lock, without blocking the event loop. */
 export async function retryWhileLocked<Result>(
   operation: () => Result | Promise<Result>,
-  timeoutMs = LOCK_TIMEOUT_MS,
+  { timeoutMs = LOCK_TIMEOUT_MS, readProgress, signal }: LockWaitOptions = {},
 ): Promise<Result> {
-  // Add up the waits. A clock would also count the time for which this process was stopped.
+  let lastProgress: number | undefined;
   for (let waitedMs = 0;;) {
+    signal?.throwIfAborted();
     try {
       return await operation();
     } catch (error) {
-      if (!isLocked(error) || waitedMs > timeoutMs) throw error;
+      if (!isLocked(error)) throw error;
+      const progress = readProgress?.();
+      if (progress !== lastProgress) waitedMs = 0;
+      lastProgress = progress;
+      if (waitedMs > timeoutMs) throw error;
     }
-    const delayMs = Math.min(1 + waitedMs / 200, 20);
-    await sleep(delayMs);
-    waitedMs += delayMs;
+    const sleptAt = performance.now();
+    await sleep(Math.min(1 + waitedMs / 200, MAX_LOCK_DELAY_MS));
+    // The time for which this process was stopped does not count.
+    waitedMs += Math.min(performance.now() - sleptAt, 2 * MAX_LOCK_DELAY_MS);
   }
+}
+
+/** Whether the system has failed to read, write or sync a file of a database. */
+export function isIoError(error: unknown): boolean {
+  return matchesSqliteError(error, /disk I\/O error/);
+}
+
+/** Whether an error is `SQLITE_IOERR_FSYNC`. */
+export function isFailedSync(error: unknown): boolean {
+  return error instanceof Error && "errcode" in error && error.errcode === 1034;
 }
 
 /**
@@ -97,6 +125,16 @@ export class Sqlite {
     return this.get<Record<string, number>>(`PRAGMA ${name}`)?.[name] ?? 0;
   }
 
+  /** Whether the database has a write-ahead log. */
+  get usesWal(): boolean {
+    return this.get<{ journal_mode: string }>("PRAGMA journal_mode")?.journal_mode === "wal";
+  }
+
+  /** Counts the rows that this connection has changed. */
+  countChanges(): number {
+    return this.get<{ count: number }>("SELECT total_changes() AS count")?.count ?? 0;
+  }
+
   /** Runs statements that return nothing. */
   exec(sql: string): void {
     this.#connection.exec(sql);
@@ -137,16 +175,6 @@ export class Sqlite {
       // After some errors, SQLite has rolled back already.
       this.tryExec("ROLLBACK");
       throw error;
-    }
-  }
-
-  /** Runs transactions that block until they are on the disk. Only then do other processes see them. */
-  withFullSync<Result>(write: () => Result): Result {
-    this.exec("PRAGMA synchronous = FULL");
-    try {
-      return write();
-    } finally {
-      this.tryExec("PRAGMA synchronous = NORMAL");
     }
   }
 

@@ -186,6 +186,21 @@ export function tryLinkFile(existing: string, path: string): boolean {
   }
 }
 
+/**
+ * Whether a file is mounted by itself. No hard link can cross a mount. The device number cannot tell: a bind mount may
+ * have that of its directory, and a file of an overlay may have another one.
+ */
+export function isMountPoint(path: string): boolean {
+  const probe = generateTemporaryPath(path);
+  try {
+    Deno.linkSync(path, probe);
+  } catch (error) {
+    return hasCode(error, "EXDEV");
+  }
+  removeQuietly(probe);
+  return false;
+}
+
 /** Returns an unused path in the directory of a file. Another user cannot predict it, and so cannot plant a link. */
 export function generateTemporaryPath(path: string): string {
   const nameStart = findNameStart(path);

@@ -6,24 +6,16 @@
 import { BusError } from "../errors/bus_error.ts";
 import { toErrorCode } from "../errors/error_code.ts";
 import type { BusEvent, EventHead } from "../event/event.ts";
+import type { Outcome, Transaction } from "../files/group_commit.ts";
 import type { Sqlite } from "../files/sqlite.ts";
 import { errorReason } from "../runtime/errors.ts";
 
 /** The database of the groups. */
 export interface GroupDatabase {
+  /** For queries. */
   readonly sql: Sqlite;
-  /**
-   * Whether the disk is full, and the space reserved for the groups is nearly used up. They then discard their history.
-   */
-  readonly isLowOnSpace: boolean;
-  /**
-   * Runs a transaction. It waits for other processes, and for room on the disk.
-   *
-   * @param change may be called several times
-   */
-  write<Result>(change: () => Result): Promise<Result>;
-  /** Resolves when the transactions so far would survive a power cut, if the database is on a disk. */
-  sync?(): Promise<void>;
+  /** Commits commands for a `JobStore`. It fails if the database stays locked, or the disk is full. */
+  commitJobs(transaction: Transaction): Promise<Outcome[]>;
 }
 
 /** A group's filters, and its position in the log of its bus. */
@@ -81,16 +73,12 @@ export interface GroupHost {
   findBacklogEvent(group: GroupCursor, id: string): EventHead | undefined;
   /** Notifies a listener of a group's new events until the signal is aborted. */
   follow(group: GroupCursor, listener: GroupListener, signal: AbortSignal): void;
-  /** Whether an event is still stored. */
-  isStored(id: string): boolean;
   /**
    * Reads the event of a job. Returns `undefined` if it has been removed.
    *
    * @throws {BusError} If it cannot be read.
    */
   read(group: string, id: string): BusEvent | undefined;
-  /** Is called when a group no longer needs an event. Without an id, the group has been deleted. */
-  release?(group: string, id?: string): void;
   /** Publishes an event, once for each `deduplicationId`. */
   publish(topic: string, payload: string, options: { readonly deduplicationId: string }): Promise<unknown>;
 

@@ -10,10 +10,21 @@ import { waitAtMost } from "../async/timers.ts";
 import type { EventHead } from "../event/event.ts";
 import { tryOrUndefined } from "../runtime/errors.ts";
 import { formatEpochMs } from "../time/clock.ts";
-import { createGroupInUseError, createMissingGroupError } from "./errors.ts";
+import { createMissingGroupError } from "./errors.ts";
 import { type GroupHost, toGroupError } from "./group_host.ts";
 import { isAnswer, type JobLease, type LeaseAction, type SettleResult } from "./job.ts";
-import { type Group, type JobRow, JobStore, type StoredState, toJobStatus, toPublicState } from "./job_store.ts";
+import { JobClient } from "./job_client.ts";
+import {
+  countWorkers,
+  type Group,
+  type JobRow,
+  listGroups,
+  type OperatorAction,
+  selectNewEvents,
+  type StoredState,
+  toJobStatus,
+  toPublicState,
+} from "./job_store.ts";
 import { toLeaseStatus } from "./outcomes.ts";
 import {
   type Attempt,
@@ -72,24 +83,24 @@ export class StoredGroups implements WorkGroups {
   }
 
   async names(): Promise<readonly string[]> {
-    return await this.#withStore((store) => store.listGroups().map(({ name }) => name)) ?? [];
+    return await this.#withClient((client) => listGroups(client.sql).map(({ name }) => name)) ?? [];
   }
 
   async list(): Promise<readonly GroupStatus[]> {
-    return await this.#withStore(async (store) => {
+    return await this.#withClient(async (client) => {
       await this.#host.update();
       const statuses: GroupStatus[] = [];
-      for (const { name } of store.listGroups()) {
+      for (const { name } of listGroups(client.sql)) {
         // A bus can have thousands of groups, and an operator may delete one meanwhile.
         if (isTimeSliceOver()) await yieldToEventLoop();
-        if (store.findGroup(name) !== undefined) statuses.push(await this.#readStatus(store, name));
+        if (client.findGroup(name) !== undefined) statuses.push(await this.#readStatus(client, name));
       }
       return statuses;
     }) ?? [];
   }
 
-  async #readStatus(store: JobStore, name: string): Promise<GroupStatus> {
-    const { group, newest, workers, counts } = withSnapshot(store, () => countJobs(store, name));
+  async #readStatus(client: JobClient, name: string): Promise<GroupStatus> {
+    const { group, newest, workers, counts } = withSnapshot(client, () => countJobs(client, name));
     const jobs = { waiting: 0, running: 0, retrying: 0, dead: 0 };
     let { done } = group;
     let oldest: string | undefined;
@@ -100,7 +111,7 @@ export class StoredGroups implements WorkGroups {
       if (state !== "dead" && (oldest === undefined || time < oldest)) oldest = time;
     };
     for (const row of counts) count(toPublicState(row), row.jobs, row.oldest);
-    for await (const events of this.#readBacklog(store, group, newest)) {
+    for await (const events of this.#readBacklog(client, group, newest)) {
       for (const { time } of events) count("waiting", 1, time);
     }
     const { filters, order, paused, settings } = group;
@@ -118,12 +129,12 @@ export class StoredGroups implements WorkGroups {
   }
 
   /** Returns the events that have not become jobs, or jobs with a number above `newest`, in pages. */
-  async *#readBacklog(store: JobStore, group: Group, newest?: number): AsyncGenerator<EventHead[]> {
+  async *#readBacklog(client: JobClient, group: Group, newest?: number): AsyncGenerator<EventHead[]> {
     for (let { position } = group;;) {
       const page = this.#host.readNextPage({ ...group, position });
       if (page !== undefined) {
         position = page.position;
-        yield store.selectNewEvents(group, page.events, newest);
+        yield selectNewEvents(client.sql, group, page.events, newest);
       } else if (this.#host.needsUpdate) await this.#host.update();
       else return;
       if (isTimeSliceOver()) await yieldToEventLoop();
@@ -131,21 +142,21 @@ export class StoredGroups implements WorkGroups {
   }
 
   workers(name: string): Promise<readonly WorkerStatus[]> {
-    return this.#withGroup(name, (store) => Promise.resolve(withSnapshot(store, () => listWorkers(store, name))));
+    return this.#withGroup(name, (client) => Promise.resolve(withSnapshot(client, () => listWorkers(client, name))));
   }
 
   jobs(name: string, states: readonly JobState[] = OPEN_JOB_STATES): Promise<readonly JobStatus[]> {
-    return this.#withGroup(name, async (store, group) => {
+    return this.#withGroup(name, async (client, group) => {
       // Deduplicate by id: a job that changes its state during the listing may be found twice.
       const jobs = new Map<string, JobStatus>();
       if (states.includes("waiting")) {
         await this.#host.update();
-        for await (const events of this.#readBacklog(store, group)) {
+        for await (const events of this.#readBacklog(client, group)) {
           for (const event of events) jobs.set(event.id, { ...event, state: "waiting", failures: 0 });
         }
       }
       for (const state of new Set(states.flatMap((state) => STORED_STATES[state]))) {
-        for await (const rows of readPages(store, name, state)) {
+        for await (const rows of readPages(client, name, state)) {
           for (const row of rows) jobs.set(row.id, toListedStatus(row));
         }
       }
@@ -154,22 +165,22 @@ export class StoredGroups implements WorkGroups {
   }
 
   job(name: string, id: string): Promise<JobDetails | undefined> {
-    return this.#withGroup(name, async (store) => {
-      if (findJob(store, name, id) === undefined) await this.#host.update();
-      const job = withSnapshot(store, () => this.#readDetails(store, name, id));
+    return this.#withGroup(name, async (client) => {
+      if (findJob(client, name, id) === undefined) await this.#host.update();
+      const job = withSnapshot(client, () => this.#readDetails(client, name, id));
       // An operator needs the attempts of a job most if its event is unreadable.
       const headers = job && tryOrUndefined(() => this.#host.read(name, id))?.headers;
       return headers ? { ...job, headers } : job;
     });
   }
 
-  #readDetails(store: JobStore, name: string, id: string): JobDetails | undefined {
-    const row = findJob(store, name, id);
+  #readDetails(client: JobClient, name: string, id: string): JobDetails | undefined {
+    const row = findJob(client, name, id);
     if (row === undefined) {
-      const event = this.#findBacklogEvent(store, name, id);
+      const event = this.#findBacklogEvent(client, name, id);
       return event && { ...event, state: "waiting", failures: 0, attempts: [] };
     }
-    const attempts = store.database.sql.all<AttemptRow>(
+    const attempts = client.sql.all<AttemptRow>(
       "SELECT * FROM attempts WHERE job = ? ORDER BY number",
       row.number,
     );
@@ -179,10 +190,10 @@ export class StoredGroups implements WorkGroups {
     return { ...toListedStatus(row), attempts: attempts.map(toAttempt) };
   }
 
-  #findBacklogEvent(store: JobStore, name: string, id: string): EventHead | undefined {
-    const group = store.getGroup(name);
+  #findBacklogEvent(client: JobClient, name: string, id: string): EventHead | undefined {
+    const group = client.getGroup(name);
     const event = this.#host.findBacklogEvent(group, id);
-    return event && store.selectNewEvents(group, [event]).at(0);
+    return event && selectNewEvents(client.sql, group, [event]).at(0);
   }
 
   async payload(name: string, id: string): Promise<Uint8Array | undefined> {
@@ -190,10 +201,10 @@ export class StoredGroups implements WorkGroups {
   }
 
   settle(name: string, lease: JobLease, action: LeaseAction): Promise<SettleResult> {
-    return this.#withGroup(name, async (store) => {
-      const { standing, syncs } = await store.write(() => store.settle(name, lease, action));
-      if (syncs) await store.database.sync?.();
-      if (isAnswer(action)) await awaitCleanup(store.announce());
+    return this.#withGroup(name, async (client) => {
+      const sync = !isLeasedWithoutSync(client, name, lease.id);
+      const standing = await client.changes.run("settle", [name, lease, action], { sync });
+      if (isAnswer(action)) await awaitCleanup(client.announce());
       return standing;
     });
   }
@@ -214,59 +225,51 @@ export class StoredGroups implements WorkGroups {
   #applyAction(
     name: string,
     requestedIds: readonly string[] | undefined,
-    action: "retry" | "drop" | "cancel",
+    action: OperatorAction,
   ): Promise<number> {
-    return this.#withGroup(name, async (store) => {
+    return this.#withGroup(name, async (client) => {
       const ids = [...new Set(requestedIds ?? (await this.jobs(name, ["dead"])).map(({ id }) => id))];
       if (requestedIds !== undefined) await this.#host.update();
-      const apply = (id: string) => {
-        const event = action === "retry" ? undefined : this.#findBacklogEvent(store, name, id);
-        if (event !== undefined) store.add(store.getGroup(name), event);
-        const job = findJob(store, name, id);
-        // Another operator may have retried a dead job meanwhile.
-        return job !== undefined && (requestedIds !== undefined || job.state === "dead") && store[action](job);
-      };
+      const select = (ids: readonly string[]) => ({
+        ids,
+        backlog: action === "retry" ? [] : ids.flatMap((id) => this.#findBacklogEvent(client, name, id) ?? []),
+        isDeadOnly: requestedIds === undefined,
+      });
       let count = 0;
       for (let offset = 0; offset < ids.length; offset += PAGE_SIZE) {
-        if (isTimeSliceOver()) await yieldToEventLoop();
-        count += await store.writeDurably(() => ids.slice(offset, offset + PAGE_SIZE).filter(apply).length);
+        count += await client.changes.run("applyAction", [name, action, select(ids.slice(offset, offset + PAGE_SIZE))]);
       }
-      if (action === "cancel") await awaitCleanup(store.announce());
+      if (action === "cancel") await awaitCleanup(client.announce());
       return count;
     });
   }
 
   pause(name: string): Promise<void> {
-    return this.#withGroup(name, (store) => store.writeDurably(() => store.setPaused(name, true)));
+    return this.#withGroup(name, (client) => client.changes.run("setPaused", [name, true]));
   }
 
   resume(name: string): Promise<void> {
-    return this.#withGroup(name, (store) => store.writeDurably(() => store.setPaused(name, false)));
+    return this.#withGroup(name, (client) => client.changes.run("setPaused", [name, false]));
   }
 
   delete(name: string): Promise<void> {
-    return this.#withGroup(name, (store) =>
-      store.writeDurably(() => {
-        const workers = countWorkers(store, store.getGroup(name).name);
-        if (workers > 0) throw createGroupInUseError(name, workers);
-        store.deleteGroup(name);
-      }));
+    return this.#withGroup(name, (client) => client.changes.run("deleteGroup", [name]));
   }
 
-  async #withGroup<Result>(name: string, use: (store: JobStore, group: Group) => Promise<Result>): Promise<Result> {
-    const outcome = await this.#withStore(async (store) => ({ result: await use(store, store.getGroup(name)) }));
+  async #withGroup<Result>(name: string, use: (client: JobClient, group: Group) => Promise<Result>): Promise<Result> {
+    const outcome = await this.#withClient(async (client) => ({ result: await use(client, client.getGroup(name)) }));
     if (outcome === undefined) throw createMissingGroupError(name);
     return outcome.result;
   }
 
-  /** Calls a function with the job store. Returns `undefined` if the bus has never had a group. */
-  async #withStore<Result>(use: (store: JobStore) => Result | Promise<Result>): Promise<Result | undefined> {
+  /** Calls a function with the job client. Returns `undefined` if the bus has never had a group. */
+  async #withClient<Result>(use: (client: JobClient) => Result | Promise<Result>): Promise<Result | undefined> {
     try {
       const database = await this.#host.open();
       if (database === undefined) return undefined;
-      const store = JobStore.getOrCreate(this.#host, database);
-      await awaitCleanup(store.removeDeadWorkers());
-      return await use(store);
+      const client = JobClient.getOrCreate(this.#host, database);
+      await awaitCleanup(client.removeDeadWorkers());
+      return await use(client);
     } catch (error) {
       throw toGroupError(this.#host, error);
     }
@@ -279,8 +282,8 @@ function awaitCleanup(work: Promise<void>): Promise<void> {
 }
 
 /** Runs queries that see no change of another process. Node 22 would not parse a `using` declaration. */
-function withSnapshot<Result>({ database }: JobStore, queries: () => Result): Result {
-  const snapshot = database.sql.snapshot();
+function withSnapshot<Result>({ sql }: JobClient, queries: () => Result): Result {
+  const snapshot = sql.snapshot();
   try {
     return queries();
   } finally {
@@ -288,12 +291,12 @@ function withSnapshot<Result>({ database }: JobStore, queries: () => Result): Re
   }
 }
 
-function countJobs(store: JobStore, name: string) {
-  const { sql } = store.database;
+function countJobs(client: JobClient, name: string) {
+  const { sql } = client;
   return {
-    group: store.getGroup(name),
+    group: client.getGroup(name),
     newest: sql.get<{ seq: number }>("SELECT seq FROM sqlite_sequence WHERE name = 'jobs'")?.seq ?? 0,
-    workers: countWorkers(store, name),
+    workers: countWorkers(sql, name),
     counts: sql.all<Pick<JobRow, "state" | "failures" | "at"> & { jobs: number; oldest: string }>(
       `SELECT state, failures, at, count(*) AS jobs, min(time) AS oldest FROM jobs
        WHERE name = ? GROUP BY state, failures = 0 AND at <= ?`,
@@ -303,11 +306,13 @@ function countJobs(store: JobStore, name: string) {
   };
 }
 
-function countWorkers({ database: { sql } }: JobStore, name: string): number {
-  return sql.get<{ count: number }>("SELECT count(*) AS count FROM workers WHERE name = ?", name)?.count ?? 0;
+function isLeasedWithoutSync({ sql }: JobClient, name: string, id: string): boolean {
+  const query = `SELECT 1 FROM jobs JOIN workers ON workers.number = worker
+    WHERE jobs.name = ? AND id = ? AND NOT options ->> 'sync'`;
+  return sql.get(query, name, id) !== undefined;
 }
 
-function listWorkers({ database: { sql } }: JobStore, name: string): WorkerStatus[] {
+function listWorkers({ sql }: JobClient, name: string): WorkerStatus[] {
   const running = sql.all<ListedRow>(`${SELECT_JOBS} WHERE name = ? AND state IN ('running', 'cancelling')`, name);
   const jobsByWorker = Map.groupBy(running, ({ worker }) => worker);
   const rows = sql.all<WorkerRow>(
@@ -328,15 +333,15 @@ function listWorkers({ database: { sql } }: JobStore, name: string): WorkerStatu
   });
 }
 
-function findJob({ database: { sql } }: JobStore, name: string, id: string): ListedRow | undefined {
+function findJob({ sql }: JobClient, name: string, id: string): ListedRow | undefined {
   return sql.get(`${SELECT_JOBS} WHERE name = ? AND id = ?`, name, id);
 }
 
-async function* readPages(store: JobStore, name: string, state: StoredState): AsyncGenerator<ListedRow[]> {
+async function* readPages(client: JobClient, name: string, state: StoredState): AsyncGenerator<ListedRow[]> {
   const sql =
     `${SELECT_JOBS} WHERE name = ? AND state = ? AND (at, number) > (?, ?) ORDER BY at, number LIMIT ${PAGE_SIZE}`;
   for (let last = { at: Number.MIN_SAFE_INTEGER, number: 0 }; last !== undefined;) {
-    const rows = store.database.sql.all<ListedRow>(sql, name, state, last.at, last.number);
+    const rows = client.sql.all<ListedRow>(sql, name, state, last.at, last.number);
     yield rows;
     last = rows[PAGE_SIZE - 1];
     if (isTimeSliceOver()) await yieldToEventLoop();

@@ -14,16 +14,15 @@
  *
  * @module
  */
-import { SingleFlight } from "../async/single_flight.ts";
 import { BusError } from "../errors/bus_error.ts";
 import type { EventHead } from "../event/event.ts";
 import { decodeTopic, encodeTopic } from "../event/topic.ts";
+import { applyCommands, type Command, type Outcome } from "../files/group_commit.ts";
 import type { Sqlite } from "../files/sqlite.ts";
-import { warn } from "../runtime/errors.ts";
 import { formatEpochMs, MAX_SKEW_MS } from "../time/clock.ts";
 import { compileSelector, createAnnouncement } from "./announcements.ts";
-import { checkGroupFilters, checkGroupOrder, createMissingGroupError } from "./errors.ts";
-import type { GroupCursor, GroupDatabase, GroupHost } from "./group_host.ts";
+import { checkGroupFilters, checkGroupOrder, createGroupInUseError, createMissingGroupError } from "./errors.ts";
+import type { EventPage, GroupCursor, GroupHost } from "./group_host.ts";
 import {
   isAnswer,
   type JobAnswer,
@@ -99,6 +98,8 @@ export interface Group extends GroupCursor {
   readonly paused: boolean;
   /** Number of the done jobs that it has forgotten. */
   readonly done: number;
+  /** About the latest time at which it has changed. */
+  readonly clock: number;
 }
 
 type GroupRow = { name: string; definition: string; position: string; paused: number; done: number; clock: number };
@@ -141,19 +142,67 @@ export type NoJob =
   | { readonly type: "wait"; readonly until: number };
 
 /** The result of a worker's request for a job. */
-export type TakeResult = { readonly type: "job"; readonly job: JobRow } | NoJob;
+type TakeResult = { readonly type: "job"; readonly job: JobRow } | NoJob;
 
-const stores = new WeakMap<GroupDatabase, JobStore>();
+/** A worker's request to join a group. */
+export interface JoinRequest {
+  /** `undefined` stands for those that the group has, and for all events if it is new. */
+  readonly filters: readonly string[] | undefined;
+  readonly order: WorkOrder | undefined;
+  /** The position of the group, if it is new. */
+  readonly position: string;
+  /** Those that are defined replace the group's. */
+  readonly settings: GroupSettings;
+  readonly options: StoredWorkerOptions;
+  /** The key of its process's lock. */
+  readonly process: string;
+}
 
-/** The groups of one bus. A method that changes them must be called within {@linkcode JobStore.write}. */
+/** The next events of a group. A claim brings them along, since only the event loop has the index of a directory. */
+export interface Backlog {
+  /** The group's position when they were read. */
+  readonly after: string;
+  /** `undefined` if there were none. */
+  readonly page: EventPage | undefined;
+}
+
+/** The result of a claim. */
+export interface Claim {
+  readonly jobs: JobRow[];
+  /** The reason if there are too few. */
+  noJob?: NoJob;
+  /** The last event that was removed before it could become a job. */
+  missedId?: string;
+}
+
+/** An action of an operator on a job. */
+export type OperatorAction = "retry" | "drop" | "cancel";
+
+/** The jobs of such an action. */
+export interface JobSelection {
+  readonly ids: readonly string[];
+  /** Those of their events that have yet to become jobs. */
+  readonly backlog: readonly EventHead[];
+  /** Whether to skip a job that is not dead. Another operator may have retried it meanwhile. */
+  readonly isDeadOnly: boolean;
+}
+
+/** The bus, as a transaction sees it. */
+export interface JobStoreHost extends Pick<GroupHost, "read"> {
+  /** Whether the space reserved for the groups on a full disk is nearly used up. They then discard their history. */
+  isLowOnSpace(): boolean;
+  /** Whether an event is still stored. */
+  isStored(id: string): boolean;
+  /** Is called when a group no longer needs an event. Without an id, the group has been deleted. */
+  release?(group: string, id?: string): void;
+}
+
+/** The groups of one bus. Its other public methods are the commands of {@linkcode JobStore.apply}. */
 export class JobStore {
-  readonly database: GroupDatabase;
-  readonly #host: GroupHost;
+  readonly #host: JobStoreHost;
   readonly #sql: Sqlite;
   /** The groups as the current transaction has read them. */
-  #groupCache: Map<string, Group> | undefined;
-  /** Callbacks that run after the current transaction commits. */
-  #afterCommit: (() => void)[] = [];
+  readonly #groupCache = new Map<string, Group>();
   /** The time of the current transaction. */
   #now = 0;
   /** The groups whose next job is a retry, if one is due. */
@@ -162,72 +211,40 @@ export class JobStore {
   readonly #endedSinceTrim = new Map<string, number>();
   /** The last row of `forgotten` that the sweep has checked. */
   #sweepCursor = { name: "", id: "" };
-  readonly #announcing = new SingleFlight();
 
-  /** Returns the store that the workers and the operators of this process share. */
-  static getOrCreate(host: GroupHost, database: GroupDatabase): JobStore {
-    const store = stores.get(database) ?? new JobStore(host, database);
-    stores.set(database, store);
-    return store;
-  }
-
-  private constructor(host: GroupHost, database: GroupDatabase) {
+  constructor(sql: Sqlite, host: JobStoreHost) {
+    this.#sql = sql;
     this.#host = host;
-    this.database = database;
-    this.#sql = database.sql;
   }
 
-  /** Runs a transaction, as {@linkcode GroupDatabase.write} does. */
-  async write<Result>(change: () => Result): Promise<Result> {
-    const { result, effects } = await this.database.write(() => {
-      this.#groupCache = new Map();
-      this.#afterCommit = [];
-      this.#now = Date.now();
-      try {
-        return { result: change(), effects: this.#afterCommit };
-      } finally {
-        this.#groupCache = undefined;
-      }
-    });
-    for (const effect of effects) effect();
-    return result;
-  }
-
-  /** Runs a transaction, and resolves when it would survive a power cut. */
-  async writeDurably<Result>(change: () => Result): Promise<Result> {
-    const result = await this.write(change);
-    await this.database.sync?.();
-    return result;
+  /** Applies the commands of one transaction, which the caller has begun. */
+  apply(commands: readonly Command[]): Outcome[] {
+    this.#groupCache.clear();
+    this.#now = Date.now();
+    return applyCommands(this, commands);
   }
 
   // Groups.
 
-  /** Returns all groups, by name. */
-  listGroups(): Group[] {
-    return listGroups(this.#sql);
-  }
-
-  /** Returns a group; `undefined` if there is none. */
-  findGroup(name: string): Group | undefined {
-    const cached = this.#groupCache?.get(name);
+  #findGroup(name: string): Group | undefined {
+    const cached = this.#groupCache.get(name);
     if (cached !== undefined) return cached;
-    const row = this.#sql.get<GroupRow>("SELECT * FROM groups WHERE name = ?", name);
-    if (row === undefined) return undefined;
-    const group = toGroup(row);
-    if (this.#groupCache !== undefined) this.#correctClockRollback(row);
-    this.#groupCache?.set(name, group);
+    const group = findGroup(this.#sql, name);
+    if (group === undefined) return undefined;
+    this.#correctClockRollback(group);
+    this.#groupCache.set(name, group);
     return group;
   }
 
   /** @throws {BusError} If there is no such group. */
-  getGroup(name: string): Group {
-    const group = this.findGroup(name);
+  #getGroup(name: string): Group {
+    const group = this.#findGroup(name);
     if (group === undefined) throw createMissingGroupError(name);
     return group;
   }
 
   /** Keeps jobs from waiting until a clock that has been set back reaches their times again. */
-  #correctClockRollback({ name, clock }: GroupRow): void {
+  #correctClockRollback({ name, clock }: Group): void {
     const now = this.#now;
     const rollbackMs = clock - now;
     if (rollbackMs > MAX_SKEW_MS) {
@@ -243,19 +260,21 @@ export class JobStore {
 
   #setGroupColumn(name: string, column: "position" | "paused" | "definition", value: string | number): void {
     this.#sql.run(`UPDATE groups SET ${column} = ? WHERE name = ?`, value, name);
-    this.#groupCache?.delete(name);
+    this.#groupCache.delete(name);
   }
 
   /** Pauses or resumes a group. */
   setPaused(name: string, paused: boolean): void {
-    this.#setGroupColumn(this.getGroup(name).name, "paused", Number(paused));
+    this.#setGroupColumn(this.#getGroup(name).name, "paused", Number(paused));
   }
 
-  /** Deletes a group with its jobs. */
+  /** Deletes a group with its jobs, unless it has workers. */
   deleteGroup(name: string): void {
+    const workers = countWorkers(this.#sql, this.#getGroup(name).name);
+    if (workers > 0) throw createGroupInUseError(name, workers);
     this.#sql.run("DELETE FROM groups WHERE name = ?", name);
-    this.#groupCache?.delete(name);
-    this.#afterCommit.push(() => this.#host.release?.(name));
+    this.#groupCache.delete(name);
+    this.#host.release?.(name);
   }
 
   // Workers.
@@ -263,15 +282,14 @@ export class JobStore {
   /**
    * Adds a worker to a group, which is created if it is missing.
    *
-   * @param filters `undefined` stands for those that the group has, and for all events if it is new
    * @throws {BusError} If the group has other filters or another order. Then nothing has changed.
    */
-  join(name: string, filters: readonly string[] | undefined, options: WorkOptions, process: string): GroupMember {
-    const { from = "start", order, rate, limit, announce, history, retries, backoffMs, graceMs, sync, proxy } = options;
-    const group = this.findGroup(name) ?? this.#createGroup(name, filters ?? [">"], order ?? "none", from);
+  join(name: string, request: JoinRequest): GroupMember {
+    const { filters, order, position, options, process } = request;
+    const group = this.#findGroup(name) ?? this.#createGroup(name, filters ?? [">"], order ?? "none", position);
     checkGroupFilters(name, filters, group.filters);
     checkGroupOrder(name, order, group.order);
-    const overrides = Object.entries({ rate, limit, announce, history }).filter(([, value]) => value !== undefined);
+    const overrides = Object.entries(request.settings).filter(([, value]) => value !== undefined);
     const settings = { ...group.settings, ...Object.fromEntries(overrides) };
     this.#setGroupColumn(
       name,
@@ -279,15 +297,7 @@ export class JobStore {
       formatFiniteJson({ filters: group.filters, order: group.order, settings }),
     );
     const worker = replaceNuls(options.worker?.slice(0, MAX_WORKER_NAME_LENGTH) ?? "");
-    return this.#addWorker(name, process, {
-      retries,
-      backoffMs,
-      graceMs,
-      worker,
-      sync,
-      proxy,
-      address: options.address,
-    });
+    return this.#addWorker(name, process, { ...options, worker });
   }
 
   #addWorker(name: string, process: string | null, options: StoredWorkerOptions): GroupMember {
@@ -295,11 +305,10 @@ export class JobStore {
     return { number: this.#queryNumber(sql, name, process, formatFiniteJson(options), this.#now) ?? 0, options };
   }
 
-  #createGroup(name: string, filters: readonly string[], order: WorkOrder, from: "start" | "now"): Group {
-    const position = this.#host.createStartPosition({ name, filters }, from);
+  #createGroup(name: string, filters: readonly string[], order: WorkOrder, position: string): Group {
     const definition = formatFiniteJson({ filters, order, settings: {} });
     this.#sql.run("INSERT INTO groups VALUES (?, ?, ?, 0, 0, ?)", name, definition, position, this.#now);
-    return this.getGroup(name);
+    return this.#getGroup(name);
   }
 
   /** Removes a worker. Its jobs wait until it has had the time to stop them. */
@@ -312,30 +321,23 @@ export class JobStore {
     this.#trimHistory(name);
   }
 
-  /** Removes the workers whose processes have died, and those whose leases have expired. */
-  async removeDeadWorkers(): Promise<void> {
-    const processes = this.#sql.all<{ process: string }>("SELECT DISTINCT process FROM workers WHERE process NOT NULL");
-    for (const { process } of processes) {
-      if (this.#host.isAlive(process)) continue;
-      await this.write(() => {
-        for (const row of this.#sql.all<WorkerRow>("SELECT * FROM workers WHERE process = ?", process)) {
-          const member = toMember(row);
-          this.leave(row.name, member, {
-            type: member.options.proxy ? "release" : "abandon",
-            reason: WORKER_LOST_REASON,
-          });
-        }
-      });
+  /** Removes the workers of a process that has died. */
+  removeProcess(process: string): void {
+    for (const row of this.#sql.all<WorkerRow>("SELECT * FROM workers WHERE process = ?", process)) {
+      const member = toMember(row);
+      this.leave(row.name, member, { type: member.options.proxy ? "release" : "abandon", reason: WORKER_LOST_REASON });
     }
-    const sql = `SELECT * FROM leases JOIN workers ON number = worker WHERE expires <= ? LIMIT ${EXPIRY_BATCH_SIZE}`;
-    const findExpired = () => this.#sql.all<WorkerRow & { duration: number }>(sql, Date.now());
-    if (findExpired().length === 0) return;
-    await this.write(() => {
-      for (const row of findExpired()) this.leave(row.name, toMember(row), toExpiredLeaseOutcome(row.duration));
-    });
   }
 
   // Leases.
+
+  /** Removes some workers whose leases have expired. */
+  expireLeases(): void {
+    const sql = `SELECT * FROM leases JOIN workers ON number = worker WHERE expires <= ? LIMIT ${EXPIRY_BATCH_SIZE}`;
+    for (const row of this.#sql.all<WorkerRow & { duration: number }>(sql, this.#now)) {
+      this.leave(row.name, toMember(row), toExpiredLeaseOutcome(row.duration));
+    }
+  }
 
   /** Moves a running job to a new worker, which belongs to no process. */
   #lease(job: JobRow, secret: string, leaseMs: number, options: StoredWorkerOptions): void {
@@ -350,10 +352,10 @@ export class JobStore {
     this.#sql.run("UPDATE jobs SET worker = ? WHERE number = ?", number, job.number);
   }
 
-  /** Performs an action on a job under a lease. `syncs` is whether its worker wants to wait for the disk. */
-  settle(name: string, lease: JobLease, action: LeaseAction): { standing: SettleResult; syncs?: boolean } {
+  /** Performs an action on a job under a lease. */
+  settle(name: string, lease: JobLease, action: LeaseAction): SettleResult {
     // Reading the group corrects the expiry first, if the clock has been set back.
-    this.getGroup(name);
+    this.#getGroup(name);
     const job = this.#sql.get<JobRow & { options: string; duration: number }>(
       `SELECT jobs.*, options, duration FROM jobs JOIN leases USING (worker) JOIN workers ON workers.number = worker
        WHERE jobs.name = ? AND id = ? AND secret = ? AND expires > ?`,
@@ -362,7 +364,7 @@ export class JobStore {
       lease.secret,
       this.#now,
     );
-    if (job === undefined || decodeTopic(job.topic) !== lease.topic) return { standing: "lost" };
+    if (job === undefined || decodeTopic(job.topic) !== lease.topic) return "lost";
     const options: StoredWorkerOptions = JSON.parse(job.options);
     if (action.type === "log") {
       this.log(job, action, options);
@@ -374,52 +376,29 @@ export class JobStore {
       this.#endAttempt(job, action, options);
       this.#sql.run("DELETE FROM workers WHERE number = ?", job.worker);
     }
-    const standing = job.state === "cancelling" && !isAnswer(action) ? "cancelled" : "ok";
-    return { standing, syncs: action.type !== "log" && options.sync !== false };
+    return job.state === "cancelling" && !isAnswer(action) ? "cancelled" : "ok";
   }
 
   // Events become jobs.
 
-  /**
-   * Returns the events that match a group and have never been its jobs.
-   *
-   * @param upTo jobs with higher numbers do not count
-   */
-  selectNewEvents(group: GroupCursor, events: readonly EventHead[], upTo = Number.MAX_SAFE_INTEGER): EventHead[] {
-    const isSelected = compileSelector(group);
-    const selected = events.filter(({ topic }) => isSelected(topic));
-    return this.#sql.all<{ key: number }>(
-      `SELECT key FROM json_each(?)
-       WHERE NOT EXISTS (SELECT 1 FROM jobs WHERE name = ? AND id = value AND +number <= ?)
-         AND NOT EXISTS (SELECT 1 FROM forgotten WHERE name = ? AND id = value)`,
-      JSON.stringify(selected.map(({ id }) => id)),
-      group.name,
-      upTo,
-      group.name,
-    ).map(({ key }) => selected[key]);
-  }
-
-  /** Makes jobs of the next events. Returns whether there were any. */
-  #enqueueNextPage(group: Group): boolean {
-    const page = this.#host.readNextPage(group);
+  /** Makes jobs of the next events. Returns whether there were any, or may be some that the claim has not brought. */
+  #enqueueNextPage(group: Group, backlog: Backlog | undefined, claim: Claim): boolean {
+    if (backlog?.after !== group.position) return true;
+    const { page } = backlog;
     if (page === undefined) return false;
-    for (const event of this.selectNewEvents(group, page.events)) this.add(group, event);
+    this.#addJobs(group, page.events);
     this.#setGroupColumn(group.name, "position", page.position);
-    const last = this.selectNewEvents(group, page.removed).at(-1);
-    if (last !== undefined) {
-      const message =
-        `${this.#host.name}: events up to ${last.id} were removed before the group ${group.name} took them`;
-      this.#afterCommit.push(() => warn({ message }));
-    }
+    claim.missedId = selectNewEvents(this.#sql, group, page.removed).at(-1)?.id;
     return true;
   }
 
-  /** Makes a job of an event that {@linkcode selectNewEvents} has returned. */
-  add(group: Group, { id, time, topic: decoded }: EventHead): void {
-    const topic = encodeTopic(decoded);
-    const { state, lane } = this.#chooseQueueState(group, topic);
-    const sql = "INSERT INTO jobs (name, id, time, topic, state, lane) VALUES (?, ?, ?, ?, ?, ?)";
-    this.#sql.run(sql, group.name, id, time, topic, state, lane);
+  #addJobs(group: Group, events: readonly EventHead[]): void {
+    for (const { id, time, topic: decoded } of selectNewEvents(this.#sql, group, events)) {
+      const topic = encodeTopic(decoded);
+      const { state, lane } = this.#chooseQueueState(group, topic);
+      const sql = "INSERT INTO jobs (name, id, time, topic, state, lane) VALUES (?, ?, ?, ?, ?, ?)";
+      this.#sql.run(sql, group.name, id, time, topic, state, lane);
+    }
   }
 
   /** Returns the state and the lane with which a job enters the queue. */
@@ -431,27 +410,23 @@ export class JobStore {
 
   // Attempts.
 
-  /** Returns the groups in which a worker might get a job now, apart from new events. */
-  listReadyGroups(): string[] {
-    const now = Date.now();
-    const rows = this.#sql.all<{ name: string }>(
-      `SELECT name FROM groups WHERE NOT paused AND (clock > ? OR EXISTS (
-         SELECT 1 FROM jobs WHERE name = groups.name AND state IN ('waiting', 'retrying') AND at <= ?))`,
-      now + MAX_SKEW_MS,
-      now,
-    );
-    return rows.map(({ name }) => name);
+  /**
+   * Begins attempts of the next jobs of a group.
+   *
+   * @param workers The number of a worker appears once for each job that it wants.
+   */
+  claim(name: string, workers: readonly number[], backlog: Backlog | undefined): Claim {
+    const claim: Claim = { jobs: [] };
+    for (const worker of workers) {
+      const next = this.#claimNextJob(name, worker, (group) => this.#enqueueNextPage(group, backlog, claim));
+      if (next.type !== "job") return { ...claim, noJob: next };
+      claim.jobs.push(next.job);
+    }
+    return claim;
   }
 
-  /** Returns the numbers of the running jobs that an operator has cancelled. */
-  listCancellingJobs(): number[] {
-    const sql = "SELECT number FROM groups CROSS JOIN jobs USING (name) WHERE state = 'cancelling'";
-    return this.#sql.all<{ number: number }>(sql).map(({ number }) => number);
-  }
-
-  /** Begins an attempt of the next job of a group. */
-  claim(name: string, { number: worker }: GroupMember): TakeResult {
-    const group = this.getGroup(name);
+  #claimNextJob(name: string, worker: number, enqueue: (group: Group) => boolean): TakeResult {
+    const group = this.#getGroup(name);
     const { limit, rate } = group.settings;
     const countRunningSql = "SELECT count(*) AS number FROM jobs WHERE name = ? AND state IN ('running', 'cancelling')";
     if (group.paused || (limit && (this.#queryNumber(countRunningSql, name) ?? 0) >= limit)) {
@@ -465,7 +440,7 @@ export class JobStore {
         rate.periodMs;
       if (nextAllowedAt > this.#now) return { type: "wait", until: nextAllowedAt };
     }
-    const next = this.#chooseNextJob(group);
+    const next = this.#chooseNextJob(group, enqueue);
     if (next.type !== "job") return next;
     const { job } = next;
     if (rate) {
@@ -482,15 +457,15 @@ export class JobStore {
   }
 
   /** Chooses the next job. New jobs and retries alternate, so that neither starves the others. */
-  #chooseNextJob(group: Group): TakeResult {
+  #chooseNextJob(group: Group, enqueue: (group: Group) => boolean): TakeResult {
     const findDueRetry = () => this.#findFirstJob(group, "retrying", this.#now);
     const prefersRetry = this.#groupsPreferringRetry.delete(group.name);
     if (!prefersRetry) this.#groupsPreferringRetry.add(group.name);
     const job = (prefersRetry ? findDueRetry() : undefined) ?? this.#findFirstJob(group, "waiting");
     if (job !== undefined) return { type: "job", job };
     // On a full disk, more blocked jobs would take the space that the others need.
-    const mayEnqueue = !this.database.isLowOnSpace || this.#findFirstJob(group, "blocked") === undefined;
-    const hasEnqueued = mayEnqueue && this.#enqueueNextPage(group);
+    const mayEnqueue = !this.#host.isLowOnSpace() || this.#findFirstJob(group, "blocked") === undefined;
+    const hasEnqueued = mayEnqueue && enqueue(group);
     const fallback = (hasEnqueued ? this.#findFirstJob(group, "waiting") : undefined) ?? findDueRetry();
     if (fallback !== undefined) return { type: "job", job: fallback };
     const until = hasEnqueued ? this.#now : this.#findFirstJob(group, "retrying")?.at;
@@ -504,7 +479,7 @@ export class JobStore {
 
   /** Adds output to an attempt, as {@linkcode claim} has returned it. */
   log(claimed: JobRow, output: JobOutput, options: StoredWorkerOptions): void {
-    if (this.database.isLowOnSpace || this.#readOwnedState(claimed) === undefined) return;
+    if (this.#host.isLowOnSpace() || this.#readOwnedState(claimed) === undefined) return;
     const { number, attempts } = claimed;
     const before = this.#sql.get<JobOutput>("SELECT * FROM attempts WHERE job = ? AND number = ?", number, attempts);
     const { text, skipped } = joinOutput(before ?? NO_OUTPUT, output);
@@ -551,7 +526,7 @@ export class JobStore {
     const delayMs = computeNextAttemptDelay(outcome, ended.failures, options);
     if (delayMs === undefined) return this.#endJob(ended, "dead", graceMs);
     // Reading the group corrects the other due times first, if the clock has been set back.
-    this.getGroup(job.name);
+    this.#getGroup(job.name);
     const at = this.#computeDeadline(Math.max(delayMs || 0, graceMs));
     this.#updateJob({ ...ended, state: "retrying", at });
     // An immediate retry must not starve new jobs.
@@ -575,13 +550,13 @@ export class JobStore {
     const ended = { ...job, state, lane: null, at: this.#now };
     this.#updateJob(ended);
     this.#unblockLane(job, graceMs);
-    if (this.getGroup(name).settings.announce) {
+    if (this.#getGroup(name).settings.announce) {
       const event = createAnnouncement(name, toJobStatus(ended), () => this.#host.read(name, id));
       if (event !== undefined) {
         this.#sql.run("INSERT INTO outbox VALUES (?, ?, ?)", crypto.randomUUID(), event.topic, event.payload);
       }
     }
-    if (state === "done") this.#afterCommit.push(() => this.#host.release?.(name, id));
+    if (state === "done") this.#host.release?.(name, id);
     const count = (this.#endedSinceTrim.get(name) ?? 0) + 1;
     this.#endedSinceTrim.set(name, count);
     if (count > this.#getHistoryLimit(name) / 10) this.#trimHistory(name);
@@ -602,21 +577,32 @@ export class JobStore {
     return Math.min(this.#now + Math.ceil(delayMs), MAX_TIME);
   }
 
-  // The actions of an operator. Each returns whether it applies to a job.
+  // The actions of an operator.
+
+  /** Applies an action to jobs. Returns the number of those to which it applies. */
+  applyAction(name: string, action: OperatorAction, { ids, backlog, isDeadOnly }: JobSelection): number {
+    this.#addJobs(this.#getGroup(name), backlog);
+    return ids.filter((id) => {
+      const job = this.#sql.get<JobRow>("SELECT * FROM jobs WHERE name = ? AND id = ?", name, id);
+      if (job === undefined || (isDeadOnly && job.state !== "dead")) return false;
+      if (action === "retry") return this.#retry(job);
+      return action === "cancel" ? this.#cancel(job) : this.#drop(job);
+    }).length;
+  }
 
   /** Lets workers try a job again at once. */
-  retry(job: JobRow): boolean {
+  #retry(job: JobRow): boolean {
     const isEnded = job.state === "dead" || job.state === "cancelled";
     if (!isEnded && job.state !== "retrying") return false;
     const queueState = isEnded
-      ? this.#chooseQueueState(this.getGroup(job.name), job.topic)
+      ? this.#chooseQueueState(this.#getGroup(job.name), job.topic)
       : { state: "waiting" as const };
     this.#updateJob({ ...job, ...queueState, at: 0, failures: 0, reason: "" });
     return true;
   }
 
   /** Cancels a job that has not ended. */
-  cancel(job: JobRow): boolean {
+  #cancel(job: JobRow): boolean {
     if (job.state === "done" || job.state === "dead" || job.state === "cancelled") return false;
     if (job.worker === null) this.#endJob(job, "cancelled");
     else this.#sql.run("UPDATE jobs SET state = 'cancelling' WHERE number = ?", job.number);
@@ -624,7 +610,7 @@ export class JobStore {
   }
 
   /** Forgets a job that no worker has. */
-  drop(job: JobRow): boolean {
+  #drop(job: JobRow): boolean {
     if (job.worker !== null) return false;
     this.#purgeJobs(job.name, "SELECT number FROM jobs WHERE number = ?", job.number);
     this.#unblockLane(job);
@@ -634,7 +620,7 @@ export class JobStore {
   // History.
 
   #getHistoryLimit(name: string): number {
-    return this.database.isLowOnSpace ? 0 : this.findGroup(name)?.settings.history ?? DEFAULT_JOB_HISTORY;
+    return this.#host.isLowOnSpace() ? 0 : this.#findGroup(name)?.settings.history ?? DEFAULT_JOB_HISTORY;
   }
 
   /** Forgets the oldest finished jobs of a group. Older dead jobs stay, but without their attempts. */
@@ -644,7 +630,7 @@ export class JobStore {
     const olderJobsSql =
       "SELECT number FROM jobs WHERE name = ? AND state = ? ORDER BY at DESC, number DESC LIMIT ? OFFSET ?";
     // A step takes a bounded time and disk space, also when the history has just been shortened.
-    const batchSize = this.database.isLowOnSpace ? SWEEP_BATCH_SIZE : 1000 + Math.ceil(historyLimit / 10);
+    const batchSize = this.#host.isLowOnSpace() ? SWEEP_BATCH_SIZE : 1000 + Math.ceil(historyLimit / 10);
     for (const state of ["done", "cancelled"]) {
       this.#purgeJobs(name, olderJobsSql, name, state, batchSize, historyLimit);
     }
@@ -666,7 +652,7 @@ export class JobStore {
     );
     this.#sql.run(`INSERT OR IGNORE INTO forgotten SELECT name, id ${jobs}`, numbers);
     const purged = this.#sql.all<{ id: string }>(`DELETE ${jobs} RETURNING id`, numbers);
-    this.#afterCommit.push(() => purged.forEach(({ id }) => this.#host.release?.(name, id)));
+    for (const { id } of purged) this.#host.release?.(name, id);
     this.#sweepForgotten(purged.length);
   }
 
@@ -685,22 +671,9 @@ export class JobStore {
     }
   }
 
-  /** Publishes the ends of jobs. Several processes may do so at once, since the bus deduplicates them by id. */
-  announce(): Promise<void> {
-    return this.#announcing.runShared("", () => this.#flushOutbox());
-  }
-
-  async #flushOutbox(): Promise<void> {
-    for (;;) {
-      const events = this.#sql.all<{ id: string; topic: string; payload: string }>(
-        "SELECT * FROM outbox ORDER BY rowid LIMIT 100",
-      );
-      if (events.length === 0) return;
-      // The end of a job must be stored before an event announces it.
-      await this.database.sync?.();
-      for (const { id, topic, payload } of events) await this.#host.publish(topic, payload, { deduplicationId: id });
-      await this.write(() => events.forEach(({ id }) => this.#sql.run("DELETE FROM outbox WHERE id = ?", id)));
-    }
+  /** Removes the ends of jobs from the outbox, once they are published. */
+  removeAnnouncements(ids: readonly string[]): void {
+    for (const id of ids) this.#sql.run("DELETE FROM outbox WHERE id = ?", id);
   }
 
   #queryNumber(sql: string, ...values: (string | number | null)[]): number | undefined {
@@ -711,6 +684,41 @@ export class JobStore {
 /** Returns all groups of a database, by name. */
 export function listGroups(sql: Sqlite): Group[] {
   return sql.all<GroupRow>("SELECT * FROM groups ORDER BY name").map(toGroup);
+}
+
+/** Returns a group; `undefined` if there is none. */
+export function findGroup(sql: Sqlite, name: string): Group | undefined {
+  const row = sql.get<GroupRow>("SELECT * FROM groups WHERE name = ?", name);
+  return row && toGroup(row);
+}
+
+/** Counts the workers of a group, in all processes. */
+export function countWorkers(sql: Sqlite, name: string): number {
+  return sql.get<{ count: number }>("SELECT count(*) AS count FROM workers WHERE name = ?", name)?.count ?? 0;
+}
+
+/**
+ * Returns the events that match a group and have never been its jobs.
+ *
+ * @param upTo jobs with higher numbers do not count
+ */
+export function selectNewEvents(
+  sql: Sqlite,
+  group: GroupCursor,
+  events: readonly EventHead[],
+  upTo = Number.MAX_SAFE_INTEGER,
+): EventHead[] {
+  const isSelected = compileSelector(group);
+  const selected = events.filter(({ topic }) => isSelected(topic));
+  return sql.all<{ key: number }>(
+    `SELECT key FROM json_each(?)
+       WHERE NOT EXISTS (SELECT 1 FROM jobs WHERE name = ? AND id = value AND +number <= ?)
+         AND NOT EXISTS (SELECT 1 FROM forgotten WHERE name = ? AND id = value)`,
+    JSON.stringify(selected.map(({ id }) => id)),
+    group.name,
+    upTo,
+    group.name,
+  ).map(({ key }) => selected[key]);
 }
 
 /** Returns the events of all jobs that are neither done nor cancelled. */
@@ -730,9 +738,9 @@ function toMember({ number, options }: WorkerRow): GroupMember {
   return { number, options: JSON.parse(options) };
 }
 
-function toGroup({ name, definition, position, paused, done }: GroupRow): Group {
+function toGroup({ name, definition, position, paused, done, clock }: GroupRow): Group {
   const { filters, order, settings } = JSON.parse(definition);
-  return { name, filters, order, settings, position, paused: paused > 0, done };
+  return { name, filters, order, settings, position, paused: paused > 0, done, clock };
 }
 
 /** Returns the state that an operator sees. */

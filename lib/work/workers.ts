@@ -1,20 +1,19 @@
 /**
- * The workers of one process on a bus that keeps its groups in SQLite. One process at a time may change the groups. So
- * each collects the requests and answers of its workers, and stores them in one transaction.
+ * The workers of one process on a bus that keeps its groups in SQLite.
  *
  * @module
  */
 import { isTimeSliceOver, yieldToEventLoop } from "../async/event_loop.ts";
 import { sleep, waitAtMost, Wakeup } from "../async/timers.ts";
 import { BusError } from "../errors/bus_error.ts";
-import { toErrorCode } from "../errors/error_code.ts";
 import { formatPublicError } from "../errors/public_error.ts";
 import type { BusEvent } from "../event/event.ts";
 import { isLocked } from "../files/sqlite.ts";
 import { errorMessage, isOutOfDescriptors, warn } from "../runtime/errors.ts";
 import { type GroupHost, type ProcessLock, toGroupError } from "./group_host.ts";
 import { Job, type JobAnswer, JobCancelledError } from "./job.ts";
-import { type GroupMember, type JobRow, JobStore, type NoJob } from "./job_store.ts";
+import { JobClient } from "./job_client.ts";
+import type { GroupMember, JobRow, JoinRequest, NoJob } from "./job_store.ts";
 import type { Jobs, WorkOptions } from "./work.ts";
 import { LEAVE_TIMEOUT_MS, WorkerJobs } from "./worker_jobs.ts";
 
@@ -39,7 +38,7 @@ interface LocalGroup {
 interface Worker {
   readonly group: LocalGroup;
   readonly jobs: WorkerJobs;
-  /** Whether its answers wait until they would survive a power cut. */
+  /** Whether its changes wait until they would survive a power cut. */
   readonly syncs: boolean;
   /** `undefined` until it has joined. */
   member?: GroupMember;
@@ -54,16 +53,9 @@ interface ClaimedJob {
   readonly row: JobRow;
 }
 
-/** A change that waits for the next transaction. */
-interface PendingChange {
-  /** Returns a function that reports the result, once the transaction is stored. */
-  apply(store: JobStore): () => void;
-  reject(error: unknown): void;
-}
-
 /** The resources that the first worker takes, and the last one releases. */
 interface Resources {
-  readonly store: JobStore;
+  readonly client: JobClient;
   readonly lock: ProcessLock;
   /** Ends the polls. */
   readonly released: AbortController;
@@ -78,8 +70,6 @@ export class Workers {
     number,
     { readonly id: string; readonly worker: Worker; readonly stop: AbortController }
   >();
-  /** The changes that are not stored yet. While there are any, one loop runs transactions. */
-  readonly #pendingChanges: PendingChange[] = [];
   /** The workers that have not left completely. */
   readonly #activeWorkers = new Set<Worker>();
   #resources: Promise<Resources> | undefined;
@@ -117,11 +107,15 @@ export class Workers {
   async #join(worker: Worker, filters: readonly string[] | undefined, options: WorkOptions): Promise<void> {
     const { group } = worker;
     try {
-      const { store, lock } = await (this.#resources ??= this.#acquireResources());
-      if (store.findGroup(group.name) === undefined) await this.#host.update();
-      worker.member = await this.#queueChange(() => store.join(group.name, filters, options, lock.key));
-      if (worker.syncs) await store.database.sync?.();
-      if (!group.ended.signal.aborted) group.dispatching ??= this.#followGroup(group, store);
+      const { client, lock } = await (this.#resources ??= this.#acquireResources());
+      if (client.findGroup(group.name) === undefined) await this.#host.update();
+      const position = this.#host.createStartPosition(
+        { name: group.name, filters: filters ?? [">"] },
+        options.from ?? "start",
+      );
+      const request = { filters, position, process: lock.key, ...splitOptions(options) };
+      worker.member = await client.changes.run("join", [group.name, request], { sync: worker.syncs });
+      if (!group.ended.signal.aborted) group.dispatching ??= this.#followGroup(group, client);
       await this.#host.update();
       worker.isReady = true;
       group.wakeup.notify();
@@ -131,24 +125,24 @@ export class Workers {
   }
 
   async #acquireResources(): Promise<Resources> {
-    const store = JobStore.getOrCreate(this.#host, await this.#host.create());
+    const client = JobClient.getOrCreate(this.#host, await this.#host.create());
     const lock = this.#host.lockProcess();
     const released = new AbortController();
-    this.#poll(() => this.#pollChanges(store, lock), released.signal);
+    this.#poll(() => this.#pollChanges(client, lock), released.signal);
     // Clean up in a separate loop: waiting for the write lock must not delay the cancelling of a job.
-    this.#poll(() => store.removeDeadWorkers().then(() => this.#announce(store)), released.signal);
-    return { store, lock, released };
+    this.#poll(() => client.removeDeadWorkers().then(() => this.#announce(client)), released.signal);
+    return { client, lock, released };
   }
 
   /** Follows the events of a group, and dispatches its jobs. */
-  #followGroup(group: LocalGroup, store: JobStore): Promise<void> {
+  #followGroup(group: LocalGroup, client: JobClient): Promise<void> {
     const failWorkers = (error: unknown) => this.#fail(group.workers, error);
     this.#host.follow(
-      store.getGroup(group.name),
+      client.getGroup(group.name),
       { onEvents: () => group.wakeup.notify(), onError: failWorkers },
       group.ended.signal,
     );
-    return this.#dispatchJobs(group, store);
+    return this.#dispatchJobs(group, client);
   }
 
   async #leave(worker: Worker): Promise<void> {
@@ -173,12 +167,12 @@ export class Workers {
     }
   }
 
-  async #releaseJobs({ group: { name }, member }: Worker): Promise<void> {
+  async #releaseJobs({ group: { name }, member, syncs }: Worker): Promise<void> {
     const resources = await this.#resources?.catch(() => {});
     if (member === undefined || resources === undefined) return;
     const release = { type: "release", reason: "the worker left" } as const;
-    await this.#queueChange((store) => store.leave(name, member, release)).catch(this.#throwGroupError);
-    await this.#announce(resources.store);
+    await resources.client.changes.run("leave", [name, member, release], { sync: syncs }).catch(this.#throwGroupError);
+    await this.#announce(resources.client);
     this.#groups.get(name)?.wakeup.notify();
   }
 
@@ -218,21 +212,21 @@ export class Workers {
   }
 
   /** Aborts the jobs that an operator has cancelled, and wakes the groups whose jobs are due. */
-  #pollChanges(store: JobStore, lock: ProcessLock): void {
+  #pollChanges(client: JobClient, lock: ProcessLock): void {
     if (!lock.renew()) {
       throw new BusError("not-found", `cannot use the work groups of ${this.#host.name}: they were removed`);
     }
-    for (const number of this.#runningJobs.size === 0 ? [] : store.listCancellingJobs()) {
+    for (const number of this.#runningJobs.size === 0 ? [] : client.listCancellingJobs()) {
       const running = this.#runningJobs.get(number);
       running?.stop.abort(new JobCancelledError(running.id));
     }
-    for (const name of store.listReadyGroups()) this.#groups.get(name)?.wakeup.notify();
+    for (const name of client.listReadyGroups()) this.#groups.get(name)?.wakeup.notify();
   }
 
   /** Publishes the ends of jobs. After a failure they stay in the database, and the jobs go on. */
-  async #announce(store: JobStore): Promise<void> {
+  async #announce(client: JobClient): Promise<void> {
     try {
-      await store.announce();
+      await client.announce();
       this.#hasWarnedOfAnnounceFailure = false;
     } catch (error) {
       if (!this.#hasWarnedOfAnnounceFailure) {
@@ -242,56 +236,19 @@ export class Workers {
     }
   }
 
-  // Transactions.
-
-  /** Changes the groups in the next transaction. `apply` may refuse with a `BusError` before it changes anything. */
-  #queueChange<Result>(apply: (store: JobStore) => Result): Promise<Result> {
-    return new Promise((resolve, reject) => {
-      const applyOrRefuse = (store: JobStore) => {
-        try {
-          const result = apply(store);
-          return () => resolve(result);
-        } catch (error) {
-          // Any other failure may come after a change, and must undo the transaction.
-          if (!["invalid", "not-found", "conflict"].includes(toErrorCode(error))) throw error;
-          return () => reject(error);
-        }
-      };
-      if (this.#pendingChanges.push({ apply: applyOrRefuse, reject }) === 1) this.#runTransactions();
-    });
-  }
-
-  async #runTransactions(): Promise<void> {
-    while (this.#pendingChanges.length > 0) {
-      if (isTimeSliceOver()) await yieldToEventLoop();
-      try {
-        const { store } = await this.#resources ?? {};
-        if (store === undefined) {
-          throw new BusError("conflict", `cannot change a job of ${this.#host.name}: its worker has left`);
-        }
-        // Changes that have come while the transaction waited for the lock share it.
-        const reports = await store.write(() => this.#pendingChanges.map(({ apply }) => apply(store)));
-        this.#pendingChanges.splice(0, reports.length);
-        for (const report of reports) report();
-      } catch (error) {
-        for (const { reject } of this.#pendingChanges.splice(0)) reject(error);
-      }
-    }
-  }
-
   // Jobs.
 
   /** Claims jobs for the idle workers of a group, until the last one has left. */
-  async #dispatchJobs(group: LocalGroup, store: JobStore): Promise<void> {
+  async #dispatchJobs(group: LocalGroup, client: JobClient): Promise<void> {
     while (!group.ended.signal.aborted) {
       let waitMs = Infinity;
       try {
         if (group.workers.values().some(({ isReady, jobs }) => isReady && jobs.demand > 0)) {
-          const { claimed, noJob } = await this.#queueChange(() => claimJobs(store, group));
+          const { claimed, noJob } = await this.#claimJobs(group, client);
           for (const job of claimed) {
             // A thousand workers may wait, and it takes 5 ms to read 10 MiB.
             if (isTimeSliceOver()) await yieldToEventLoop();
-            this.#deliver(job, store);
+            this.#deliver(job, client);
           }
           if (noJob?.type === "wait") waitMs = Math.min(noJob.until - Date.now(), POLL_INTERVAL_MS);
         }
@@ -303,19 +260,43 @@ export class Workers {
     }
   }
 
-  #deliver({ worker, member, row }: ClaimedJob, store: JobStore): void {
-    const { group, jobs } = worker;
+  /** Claims a job for each pending `next()`. `noJob` is the reason if there are too few. */
+  async #claimJobs(
+    { name, workers }: LocalGroup,
+    client: JobClient,
+  ): Promise<{ claimed: ClaimedJob[]; noJob?: NoJob }> {
+    const takers: Omit<ClaimedJob, "row">[] = [];
+    const sync = workers.values().some(({ syncs }) => syncs);
+    // Count the demand as late as possible, so that one transaction serves all of it.
+    const { jobs, noJob, missedId } = await client.changes.run("claim", () => {
+      for (const worker of workers) {
+        const { member, jobs, isReady } = worker;
+        if (!isReady || member === undefined) continue;
+        for (let demand = jobs.demand; demand > 0; demand--) takers.push({ worker, member });
+      }
+      return [name, takers.map(({ member }) => member.number), client.readBacklog(name, takers.length)];
+    }, { sync });
+    if (missedId !== undefined) {
+      warn({ message: `${this.#host.name}: events up to ${missedId} were removed before the group ${name} took them` });
+    }
+    return { claimed: jobs.map((row, at) => ({ ...takers[at], row })), noJob };
+  }
+
+  #deliver({ worker, member, row }: ClaimedJob, client: JobClient): void {
+    const { group, jobs, syncs: sync } = worker;
     // A worker that leaves releases all its jobs.
     if (!group.workers.has(worker)) return;
     const answer = async (answer: JobAnswer) => {
+      if (!this.#activeWorkers.has(worker)) {
+        throw new BusError("conflict", `cannot change a job of ${this.#host.name}: its worker has left`);
+      }
       // The worker may never be able to handle this job. So the other workers come first from now on.
       if (answer.type === "release" && group.workers.delete(worker)) group.workers.add(worker);
-      const recorded = this.#queueChange((store) => store.answer(row, answer, member.options));
+      const recorded = client.changes.run("answer", [row, answer, member.options], { sync });
       // The end of a job may let another one begin.
       group.wakeup.notify();
       await recorded.catch(this.#throwGroupError);
       if (this.#runningJobs.get(row.number) === running) this.#runningJobs.delete(row.number);
-      if (worker.syncs) await store.database.sync?.().catch(this.#throwGroupError);
     };
     const running = { id: row.id, worker, stop: new AbortController() };
     this.#runningJobs.set(row.number, running);
@@ -331,7 +312,7 @@ export class Workers {
         signal: running.stop.signal,
         answer,
         extend: () => Promise.resolve(),
-        log: (output) => this.#queueChange((store) => store.log(row, output, member.options)),
+        log: (output) => client.changes.run("log", [row, output, member.options], { sync }),
       }),
     );
   }
@@ -351,17 +332,12 @@ export class Workers {
   }
 }
 
-/** Claims a job for each pending `next()`. `noJob` is the reason if there are too few. */
-function claimJobs(store: JobStore, { name, workers }: LocalGroup): { claimed: ClaimedJob[]; noJob?: NoJob } {
-  const claimed: ClaimedJob[] = [];
-  for (const worker of workers) {
-    const { member, jobs, isReady } = worker;
-    if (!isReady || member === undefined) continue;
-    for (let demand = jobs.demand; demand > 0; demand--) {
-      const result = store.claim(name, member);
-      if (result.type !== "job") return { claimed, noJob: result };
-      claimed.push({ worker, member, row: result.job });
-    }
-  }
-  return { claimed };
+/** Separates the options of a worker from those of its group. */
+function splitOptions(options: WorkOptions): Pick<JoinRequest, "order" | "settings" | "options"> {
+  const { order, rate, limit, announce, history, retries, backoffMs, graceMs, worker, sync, proxy, address } = options;
+  return {
+    order,
+    settings: { rate, limit, announce, history },
+    options: { retries, backoffMs, graceMs, worker, sync, proxy, address },
+  };
 }

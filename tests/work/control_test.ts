@@ -189,22 +189,10 @@ Deno.test("a worker gets no job before it is ready", async () => {
   const { bus } = buses;
   await using ready = bus.work("g");
   await ready.ready;
-  // The next worker is ready only once the disk has its place in the group.
-  const [syncBegun, syncAllowed] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
-  const { sync } = Deno.FsFile.prototype;
-  Deno.FsFile.prototype.sync = async function () {
-    syncBegun.resolve();
-    await syncAllowed.promise;
-    await sync.call(this);
-  };
-  const joining = takeJob(bus.work("g"));
-  try {
-    await syncBegun.promise;
-    for (const payload of ["1", "2", "3"]) await bus.publish("n", payload, { sync: false });
-    assert.deepEqual([(await takeJob(ready)).text(), (await takeJob(ready)).text()], ["1", "2"]);
-  } finally {
-    Deno.FsFile.prototype.sync = sync;
-    syncAllowed.resolve();
-  }
-  assert.equal((await joining).text(), "3");
+  for (const payload of "12") await bus.publish("n", payload);
+  await using joining = bus.work("g");
+  const job = takeJob(joining);
+  const other = takeJob(ready);
+  assert.equal(await Promise.race([job, joining.ready.then(() => "ready")]), "ready");
+  assert.deepEqual([(await other).text(), (await job).text()], ["1", "2"]);
 });

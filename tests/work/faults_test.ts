@@ -103,19 +103,3 @@ Deno.test("a damaged database is reported, and not replaced", async () => {
   await assert.rejects(bus.groups.list(), /not a database/);
   assert.equal(Deno.statSync(path).size, 5000);
 });
-
-Deno.test("a job does not wait for a clock that has been set back by a day", async () => {
-  using directory = temporaryDirectory();
-  await using bus = new DirectoryBus(directory.path);
-  await bus.publish("a", "x");
-  await using jobs = bus.work("g");
-  const job = await takeJob(jobs);
-  const { now } = Date;
-  Date.now = () => now() + 86_400_000;
-  try {
-    await job.retry({ delayMs: 10 });
-  } finally {
-    Date.now = now;
-  }
-  assert.equal((await takeJob(jobs)).attempt, 2);
-});

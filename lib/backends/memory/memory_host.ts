@@ -20,7 +20,7 @@ import {
   type ProcessLock,
   toGroupError,
 } from "../../work/group_host.ts";
-import { JOB_SCHEMA } from "../../work/job_store.ts";
+import { JOB_SCHEMA, JobStore, type JobStoreHost } from "../../work/job_store.ts";
 
 /** Maximum number of groups. They stay when their workers have left, and clients of a server can create them. */
 const MAX_GROUPS = 1000;
@@ -29,7 +29,7 @@ const MAX_GROUPS = 1000;
 const PAGE_SIZE = 256;
 
 /** The host of one bus's groups. */
-export class MemoryHost implements GroupHost {
+export class MemoryHost implements GroupHost, JobStoreHost {
   readonly name = "mem:";
   readonly publish: GroupHost["publish"];
   readonly #backlog: Backlog;
@@ -65,8 +65,11 @@ export class MemoryHost implements GroupHost {
     if (this.#database === undefined) {
       const sql = new Sqlite(":memory:");
       sql.exec(JOB_SCHEMA.join(";"));
-      const write: GroupDatabase["write"] = (change) => new Promise((resolve) => resolve(sql.transaction(change)));
-      this.#database = { sql, isLowOnSpace: false, write };
+      const store = new JobStore(sql, this);
+      this.#database = {
+        sql,
+        commitJobs: ({ commands }) => new Promise((resolve) => resolve(sql.transaction(() => store.apply(commands)))),
+      };
     }
     return this.#database;
   }
@@ -124,6 +127,10 @@ export class MemoryHost implements GroupHost {
 
   follow({ name }: GroupCursor, listener: GroupListener, signal: AbortSignal): void {
     this.#groups.get(name)?.follow(listener, signal);
+  }
+
+  isLowOnSpace(): boolean {
+    return false;
   }
 
   isStored(): boolean {

@@ -1,278 +1,194 @@
 /**
- * An open database, whose transactions wait for the lock, for the disk and for checkpoints without blocking the event
- * loop. SQLite commits to its write-ahead log (WAL) without a sync. {@linkcode Connection.sync} then syncs the WAL in
- * another thread.
- *
- * On a full disk, even a removal needs space in the WAL, and a checkpoint needs space in the file. So each transaction
- * first reserves that space.
+ * An open database. It reads in the caller's thread, and hands each transaction to a writer (`writer.ts`).
  *
  * @module
  */
-import { SingleFlight } from "../../async/single_flight.ts";
-import { sleep } from "../../async/timers.ts";
-import { writeAllSync } from "../../encoding/bytes.ts";
-import type { ErrorCode } from "../../errors/error_code.ts";
+import { CommitQueue, type Outcome, type Transaction } from "../../files/group_commit.ts";
 import { isSameInode, openRegularFile } from "../../files/regular_file.ts";
-import { isCorrupt, isLocked, isOutOfSpaceError, retryWhileLocked, Sqlite } from "../../files/sqlite.ts";
-import { errorReason, hasCode, tryOrUndefined, warn } from "../../runtime/errors.ts";
+import { isCorrupt, retryWhileLocked, Sqlite } from "../../files/sqlite.ts";
+import { WriterHandle } from "../../files/writer_thread.ts";
+import { hasCode, tryOrUndefined, warn } from "../../runtime/errors.ts";
 import type { GroupDatabase } from "../../work/group_host.ts";
-import { Checkpointer, MAX_WAL_BYTES, WRITER_PRAGMAS } from "./checkpointer.ts";
-import { checkSchema, describeError, lstatIfExists, prepareFiles, prepareRunDirectory } from "./files.ts";
-import { DatabaseTable, PAGE_BYTES } from "./schema.ts";
+import { checkSchema, lstatIfExists, prepareFiles, prepareRunDirectory } from "./files.ts";
+import type { Removals } from "./removals.ts";
+import { DatabaseTable } from "./schema.ts";
+import { StampChecker } from "./stamp.ts";
+import { DatabaseWriter, MAX_WAL_BYTES, openWriter, type TransactionKind } from "./writer.ts";
 
-/**
- * The reserved bytes that each kind of transaction must leave for the kinds listed after it. Prune can only remove
- * events whose jobs have ended.
- */
-const HEADROOM_BYTES = { publish: 1024 * 1024, work: 512 * 1024, prune: 0 } as const;
+/** The files of an open database were removed, replaced or overwritten. A commit would be lost. */
+export class ReplacedFilesError extends Error {
+  override name = "ReplacedFilesError";
 
-/** Bytes by which the reserve grows at once. */
-const RESERVE_STEP_BYTES = 64 * 1024;
-
-/** Time between two attempts of a worker on a full disk, in milliseconds. */
-const DISK_FULL_RETRY_MS = 500;
-
-/**
- * Number of retries of prune on a full disk. Its checkpoint does nothing while a refused publisher runs another one.
- */
-const PRUNE_RETRIES = 8;
-
-/** Time for which the disk counts as full after a failed transaction, in milliseconds. */
-const DISK_FULL_WINDOW_MS = 5000;
-
-/** The open files of a connection that may write. SQLite holds no lock on any of them. */
-type SideFiles = Readonly<Record<"wal" | "commit" | "lock" | "reserve", Deno.FsFile>>;
+  constructor() {
+    super("its files were removed or replaced while they were open; start this program again");
+  }
+}
 
 /** A connection to one database. Its methods throw the errors of SQLite and of the system. */
-export class Connection implements GroupDatabase, Disposable {
+export class Connection implements GroupDatabase, AsyncDisposable {
   /** The path of the file, without symbolic links. */
   readonly path: string;
+  /** Can only read. It closes after the writer, so SQLite does not remove the side files. */
   readonly sql: Sqlite;
   readonly table: DatabaseTable;
-  /** Whether this process may only read the files. */
-  readonly isReadOnly: boolean;
+  readonly removals: CommitQueue<Removals> = new CommitQueue((transaction) => this.commit("remove", transaction));
+  readonly #writer: WriterHandle<DatabaseWriter>;
   readonly #file: Deno.FileInfo;
   readonly #wal: Deno.FileInfo;
+  readonly #stamps: StampChecker;
+  /** `FILE-run/lock`, or the reason why this process may only read. */
+  readonly #lock: Deno.FsFile | Error;
   readonly #resources: DisposableStack;
-  readonly #checkpointer: Checkpointer;
-  readonly #syncs = new SingleFlight();
-  /** The files, or the reason why this connection may not write. */
-  #writeAccess: SideFiles | Error;
-  /** The size of the WAL after the last checkpoint. It is over the limit if a reader has prevented that. */
-  #walBytesAfterCheckpoint = 0;
-  /** When a worker or prune last found the disk full, on the clock of `performance.now()`. */
-  #diskFullAt = -Infinity;
+  /** The error that has shown the file to be damaged. */
+  #damage: Error | undefined;
+  #isWalOversized = false;
 
-  /** @param create whether to create a missing database */
-  static open(path: string, create: boolean): Promise<Connection> {
-    return retryWhileLocked(() => new Connection(prepareFiles(path, create)));
+  /** @param purpose A bus creates a missing database, and completes the commit of a killed process. */
+  static open(path: string, purpose: "bus" | "maintenance"): Promise<Connection> {
+    return retryWhileLocked(() => new Connection(prepareFiles(path, purpose === "bus"), purpose === "bus"));
   }
 
-  private constructor(path: string) {
+  private constructor(path: string, recovers: boolean) {
     using resources = new DisposableStack();
-    const connect = (readOnly: boolean) => resources.adopt(new Sqlite(path, { readOnly }), (sql) => sql.close());
     this.path = path;
+    // On an overlay file system, this gives the WAL its final inode.
+    tryOrUndefined(() => openRegularFile(`${path}-wal`, { write: true }).close());
     this.#file = Deno.lstatSync(path);
     // SQLite names no reason if it cannot open a file.
     this.#wal = resources.use(openRegularFile(`${path}-wal`)).statSync();
-    // This connection cannot change a file that is refused. It closes last, so SQLite does not remove the side files.
-    const reader = connect(true);
-    checkSchema(reader);
-    this.#writeAccess = openSideFiles(path, resources);
-    this.isReadOnly = this.#writeAccess instanceof Error;
-    this.sql = this.isReadOnly ? reader : connect(false);
-    if (this.sql !== reader) {
-      // A copy by VACUUM INTO has another mode.
-      this.sql.exec(`PRAGMA journal_mode = WAL; ${WRITER_PRAGMAS}`);
-      checkSchema(reader);
+    this.#stamps = new StampChecker(path);
+    if (!this.#stamps.verify()) {
+      throw new Error(
+        "the file was replaced, but the log of the old one is left; " +
+          `stop all programs that use it, then move ${path}-wal away, which has the last events of the old file`,
+      );
     }
+    this.sql = resources.adopt(new Sqlite(path, { readOnly: true }), (sql) => sql.close());
+    checkSchema(this.sql);
     this.sql.exec("PRAGMA cache_size = -16000; PRAGMA temp_store = MEMORY");
     this.table = new DatabaseTable(this.sql);
-    this.#checkpointer = resources.use(new Checkpointer(path));
+    this.#writer = new WriterHandle(new URL("./writer.ts", import.meta.url), openWriter, path);
+    this.#lock = openLock(path, resources);
+    if (!(this.#lock instanceof Error)) {
+      // SQLite recovers the commit of a process that was killed before its sync. No subscriber may see that unsynced.
+      const needsRecovery = recovers && this.#wal.size > 0 && this.#lock.tryLockSync(true);
+      if (needsRecovery || !this.sql.usesWal) {
+        this.#checkpoint();
+        checkSchema(this.sql);
+      }
+      if (needsRecovery) this.#lock.unlockSync();
+      if (!this.#lock.tryLockSync(false)) throw new Deno.errors.Busy();
+    }
     // A program may exit without closing its bus.
-    const close = () => this[Symbol.dispose]();
-    globalThis.addEventListener("unload", close);
-    resources.defer(() => globalThis.removeEventListener("unload", close));
+    const release = () => {
+      this.#writer.closeSync();
+      this.#release();
+    };
+    globalThis.addEventListener("unload", release);
+    resources.defer(() => globalThis.removeEventListener("unload", release));
     this.#resources = resources.move();
   }
 
   /** Why this connection may not write; otherwise `undefined`. */
   get writeError(): Error | undefined {
-    return this.#writeAccess instanceof Error ? this.#writeAccess : undefined;
-  }
-
-  get isLowOnSpace(): boolean {
-    return performance.now() - this.#diskFullAt < DISK_FULL_WINDOW_MS;
+    return this.#lock instanceof Error ? this.#lock : this.#damage;
   }
 
   /** Stops all writes if an error shows that the file is damaged, also the checkpoint at the end. */
   stopWritesIfCorrupt(error: unknown): void {
-    if (isCorrupt(error) && error instanceof Error) this.#writeAccess = error;
+    if (isCorrupt(error) && error instanceof Error) this.#damage = error;
   }
 
-  get #sideFiles(): SideFiles {
-    if (this.#writeAccess instanceof Error) throw this.#writeAccess;
-    return this.#writeAccess;
-  }
-
-  /** Whether the file or its WAL has been removed or replaced. */
+  /** Whether the file or its WAL has been removed, replaced or overwritten. */
   get isRemoved(): boolean {
     return tryOrUndefined(() => this.checkFiles()) === undefined;
   }
 
   /**
-   * Returns the sizes of the file and its WAL.
+   * Returns the size of the WAL.
    *
-   * @throws {Error} If one of them has been removed or replaced. A commit would then be lost.
+   * @throws {ReplacedFilesError} If the file or its WAL is no longer the one that was opened.
    */
-  checkFiles(): { readonly fileBytes: number; readonly walBytes: number } {
+  checkFiles(): { readonly walBytes: number } {
+    if (this.#resources.disposed) throw new Error("the bus was closed");
     const [file, wal] = [lstatIfExists(this.path), lstatIfExists(`${this.path}-wal`)];
-    if (file?.size && isSameInode(file, this.#file) && wal && isSameInode(wal, this.#wal)) {
-      return { fileBytes: file.size, walBytes: wal.size };
-    }
-    throw new Error("its files were removed or replaced while they were open; start this program again");
+    const isInPlace = file?.size && isSameInode(file, this.#file) && wal && isSameInode(wal, this.#wal);
+    if (!isInPlace || !this.#stamps.verify()) throw new ReplacedFilesError();
+    return { walBytes: wal.size };
   }
 
-  /**
-   * Runs a transaction. It fails if the database stays locked, or the disk is full.
-   *
-   * @param change may be called several times
-   */
-  async transact<Result>(kind: keyof typeof HEADROOM_BYTES, change: () => Result): Promise<Result> {
-    for (let retries = 0;; retries++) {
-      try {
-        return await retryWhileLocked(() => this.#commit(kind, change, retries > 0));
-      } catch (error) {
-        if (!isOutOfSpaceError(error) || retries === (kind === "prune" ? PRUNE_RETRIES : 1)) throw error;
-        if (kind !== "publish") this.#diskFullAt = performance.now();
-        if (retries > 0) await sleep(retries);
-        await this.reclaimSpace(kind);
-      }
-    }
+  /** Checks the files, and that no damage has stopped the writes. */
+  checkHealth(): void {
+    this.checkFiles();
+    if (this.#damage !== undefined) throw this.#damage;
   }
 
-  /** Runs a transaction of the work groups. It waits for as long as it takes, since a lost result repeats a job. */
-  async write<Result>(change: () => Result): Promise<Result> {
-    for (let attempt = 1;; attempt++) {
-      try {
-        return await this.transact("work", change);
-      } catch (error) {
-        if (!isLocked(error) && !isOutOfSpaceError(error)) throw error;
-        if (attempt === 1) warn({ message: `the work groups of sqlite:${this.path} wait: ${describeError(error)}` });
-        await sleep(DISK_FULL_RETRY_MS);
-      }
-    }
-  }
-
-  async #commit<Result>(kind: keyof typeof HEADROOM_BYTES, change: () => Result, isFull: boolean): Promise<Result> {
-    await this.#checkpointer.running;
-    const { reserve } = this.#sideFiles;
-    const { fileBytes, walBytes } = this.checkFiles();
-    if (
-      walBytes > MAX_WAL_BYTES &&
-      (walBytes < this.#walBytesAfterCheckpoint || walBytes > 1.25 * this.#walBytesAfterCheckpoint)
-    ) {
-      await this.#restartWal();
-      return await this.#commit(kind, change, isFull);
-    }
-    const commit = () =>
-      this.sql.transaction(() => {
-        const result = change();
-        const growth = Math.max(0, this.sql.readPragma("page_count") * PAGE_BYTES - fileBytes);
-        growReserve(reserve, growth + HEADROOM_BYTES[kind]);
-        // Publishers refill the reserve, but not while this transaction holds the lock.
-        if (isFull) shrinkReserve(reserve, growth + HEADROOM_BYTES[kind]);
-        return result;
-      });
-    try {
-      return kind === "work" || this.table.hasEpoch ? commit() : this.sql.withFullSync(commit);
-    } catch (error) {
+  /** Runs a transaction. It fails if the database stays locked, or the disk is full. */
+  async commit(kind: TransactionKind, transaction: Transaction): Promise<Outcome[]> {
+    if (this.writeError !== undefined) throw this.writeError;
+    this.checkFiles();
+    const outcomes = await this.#writer.call("commit", kind, transaction).catch((error) => {
       this.stopWritesIfCorrupt(error);
       throw error;
-    }
-  }
-
-  async #restartWal(): Promise<void> {
-    await this.#checkpointer.run("RESTART");
-    const { walBytes } = this.checkFiles();
-    const isOversized = (bytes: number) => bytes > 4 * MAX_WAL_BYTES;
-    if (isOversized(walBytes) && !isOversized(this.#walBytesAfterCheckpoint)) {
+    });
+    // Check again, since the writer may have waited for seconds.
+    const isWalOversized = this.checkFiles().walBytes > 4 * MAX_WAL_BYTES;
+    if (isWalOversized && !this.#isWalOversized) {
       warn({ message: `${this.path}-wal grows: another program keeps a transaction open; end it, or let it finish` });
     }
-    this.#walBytesAfterCheckpoint = walBytes > MAX_WAL_BYTES ? walBytes : 0;
-    if (this.#walBytesAfterCheckpoint === 0) shrinkReserve(this.#sideFiles.reserve, MAX_WAL_BYTES);
+    this.#isWalOversized = isWalOversized;
+    return outcomes;
   }
 
-  /**
-   * Checkpoints and truncates the WAL. Also frees the part of the reserve that a kind of transaction may use.
-   */
-  async reclaimSpace(kind: keyof typeof HEADROOM_BYTES): Promise<void> {
-    await this.#checkpointer.running;
-    shrinkReserve(this.#sideFiles.reserve, HEADROOM_BYTES[kind]);
-    const { hasFailed } = await this.#checkpointer.run("TRUNCATE");
-    if (!hasFailed) return;
-    // Another writer has taken the released space. The next transaction refills the reserve from the space of the WAL.
-    shrinkReserve(this.#sideFiles.reserve, 0);
-    await this.#checkpointer.run("TRUNCATE");
+  commitJobs(transaction: Transaction): Promise<Outcome[]> {
+    return this.commit("work", transaction);
   }
 
-  /** Resolves when the transactions so far would survive a power cut. Calls during one sync share the next one. */
-  sync(): Promise<void> {
-    return this.#syncs.runShared("", async () => {
-      await this.#sideFiles.wal.syncData().catch((cause) => {
-        // The system may have dropped a part of the WAL. No later commit could then be recovered.
-        const reason = `the disk has failed to sync (${
-          errorReason(cause)
-        }), so the last events may or may not be stored`;
-        this.#writeAccess = new Error(`${reason}; check the disk, and start this program again`, { cause });
-        // The caller wraps it in a `BusError`, which names the database and keeps this code.
-        throw Object.assign(this.#writeAccess, { code: "unknown-outcome" satisfies ErrorCode });
-      });
-    });
+  /** Whether a worker or a removal of this connection has lately found the disk full. */
+  isLowOnSpace(): Promise<boolean> {
+    return this.#writer.call("isLowOnSpace");
   }
 
-  /** Wakes the subscribers of other processes. A watch of the WAL would report a commit before they can see it. */
-  notifySubscribers(): void {
-    // A failure only delays subscribers, since they also poll.
-    tryOrUndefined(() => this.#sideFiles.commit.truncateSync());
+  /** Returns the space of the WAL to the file system, and most of the reserve. */
+  reclaimSpace(): Promise<void> {
+    return this.#writer.call("reclaimSpace", "publish");
   }
 
-  /** Closes the connection. The last one empties the WAL, so that the file alone holds the bus. */
-  [Symbol.dispose](): void {
+  /** Empties the WAL in the caller's thread, so that the file alone holds the bus. */
+  #checkpoint(): void {
+    using writer = new DatabaseWriter(this.path);
+    // Reading joins a new WAL. Otherwise the writer would be its last connection, and remove it.
+    this.table.head();
+    writer.reclaimSpace("publish");
+  }
+
+  /** Closes the connection. The last one empties the WAL. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#writer.close();
+    this.#release();
+  }
+
+  #release(): void {
+    if (this.#resources.disposed) return;
     using _resources = this.#resources;
-    const files = this.#writeAccess;
-    this.#writeAccess = new Error("the bus was closed");
-    if (files instanceof Error || this.isRemoved) return;
-    files.lock.unlockSync();
-    if (!files.lock.tryLockSync(true)) return;
-    shrinkReserve(files.reserve, HEADROOM_BYTES.publish);
-    this.sql.tryExec("PRAGMA wal_checkpoint(TRUNCATE)");
+    if (this.#lock instanceof Error) return;
+    this.#lock.unlockSync();
+    if (!this.#lock.tryLockSync(true)) return;
+    // After a failure, the WAL stays for the next process.
+    if (this.#damage === undefined) tryOrUndefined(() => this.checkFiles().walBytes > 0 && this.#checkpoint());
+    this.#stamps.closeFile();
   }
 }
 
-/** Returns the files of a writer, or the reason why this process may only read. */
-function openSideFiles(path: string, resources: DisposableStack): SideFiles | Error {
-  const open = (suffix: string) => resources.use(openRegularFile(path + suffix, { read: true, write: true }));
+/** Opens the lock of the connections that may write. Returns the reason if this process may only read. */
+function openLock(path: string, resources: DisposableStack): Deno.FsFile | Error {
   try {
-    const wal = open("-wal");
+    openRegularFile(`${path}-wal`, { read: true, write: true }).close();
     prepareRunDirectory(path);
-    const lock = open("-run/lock");
-    if (!lock.tryLockSync(false)) throw new Deno.errors.Busy();
-    return { wal, lock, commit: open("-run/commit"), reserve: open("-run/reserve") };
+    return resources.use(openRegularFile(`${path}-run/lock`, { read: true, write: true }));
   } catch (error) {
     const isRefused = error instanceof Deno.errors.PermissionDenied || error instanceof Deno.errors.NotCapable;
     if (error instanceof Error && (isRefused || hasCode(error, "EROFS"))) return error;
     throw error;
   }
-}
-
-function growReserve(file: Deno.FsFile, bytes: number): void {
-  for (let size = file.seekSync(0, Deno.SeekMode.End); size < bytes; size += RESERVE_STEP_BYTES) {
-    // Random bytes, since some file systems allocate no blocks for zeros.
-    writeAllSync(file, crypto.getRandomValues(new Uint8Array(RESERVE_STEP_BYTES)));
-  }
-}
-
-function shrinkReserve(file: Deno.FsFile, bytes: number): void {
-  if (file.statSync().size > bytes) file.truncateSync(bytes);
 }

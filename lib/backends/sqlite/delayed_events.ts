@@ -6,16 +6,15 @@
  */
 import { Wakeup } from "../../async/timers.ts";
 import type { Published, PublishOptions } from "../../bus/bus.ts";
-import { type DelayedEvent, type DelayedEvents, generateDelayedId } from "../../bus/delayed.ts";
+import type { DelayedEvent, DelayedEvents } from "../../bus/delayed.ts";
 import { deriveRecurringId, loadCronSchedule, type Recurrence } from "../../bus/publish/recurrence.ts";
 import type { EventParts } from "../../event/event.ts";
-import type { Sqlite } from "../../files/sqlite.ts";
+import type { CommitQueue } from "../../files/group_commit.ts";
 import { errorMessage, warn } from "../../runtime/errors.ts";
-import { formatMetadata, parseMetadata } from "../../store/event_table.ts";
 import { formatEpochMs, formatTime, MAX_SKEW_MS, parseEpochMs, systemClock } from "../../time/clock.ts";
+import { type Batch, type NewEvent, type Occurrence, readDelayedEvent } from "./batch.ts";
 import type { Connection } from "./connection.ts";
 import { toBusError } from "./files.ts";
-import type { Batch, NewEvent, Writer } from "./writer.ts";
 
 /** Time between two polls for the events that other processes have added, in milliseconds. */
 const POLL_INTERVAL_MS = 1000;
@@ -38,23 +37,19 @@ const SELECT_DELAYED = "SELECT id, due, topic, cron, zone, last, since, length(p
 export class DatabaseDelayedEvents implements DelayedEvents {
   readonly #name: string;
   readonly #connect: () => Promise<Connection>;
-  readonly #writer: Writer;
+  readonly #commits: CommitQueue<Batch>;
   /** Wakes the loop of {@linkcode runScheduler}. */
   #wakeup: Wakeup | undefined;
 
-  constructor(name: string, connect: () => Promise<Connection>, writer: Writer) {
+  constructor(name: string, connect: () => Promise<Connection>, commits: CommitQueue<Batch>) {
     this.#name = name;
     this.#connect = connect;
-    this.#writer = writer;
+    this.#commits = commits;
   }
 
-  /** Adds an event in a transaction. */
-  add({ sql }: Batch, event: NewEvent, due: string): Published {
-    const id = generateDelayedId(due);
-    const insert = "INSERT INTO delayed (id, due, topic, metadata, payload) VALUES (?, ?, ?, ?, ?)";
-    sql.run(insert, id, due, event.topic, formatMetadata(event), event.payload);
+  /** Wakes the scheduler, after this process has added an event. */
+  wake(): void {
     this.#wakeup?.notify();
-    return { id, time: due };
   }
 
   /** Adds a recurring event, or replaces the one with the same id. */
@@ -63,20 +58,13 @@ export class DatabaseDelayedEvents implements DelayedEvents {
     const { cron, timeZone } = options;
     const schedule = await loadCronSchedule(topic, options);
     const id = await deriveRecurringId(topic, payload, options);
-    const add = ({ sql }: Batch) => {
-      const now = Date.now();
-      const existing = sql.get<DelayedRow>(`${SELECT_DELAYED} WHERE id = ?`, id);
-      // A deployment that runs during a downtime must not drop the occurrence that was missed.
-      const hasSameSchedule = existing?.cron === cron && existing.zone === timeZone &&
-        existing.since <= now + MAX_SKEW_MS;
-      const { last, since } = hasSameSchedule ? existing : { last: now, since: now };
-      const due = formatEpochMs(schedule.next(since));
-      const insert = "INSERT OR REPLACE INTO delayed VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)";
-      sql.run(insert, id, due, topic, cron, timeZone, last, since, formatMetadata(event), payload);
-      this.#wakeup?.notify();
-      return { id, time: due };
-    };
-    return await this.#writer.write(add, payload.length, true);
+    const now = Date.now();
+    const times = { last: now, since: now, due: formatEpochMs(schedule.next(now)) };
+    const published = await this.#commits.run("addRecurring", [id, event, { cron, timeZone }, times], {
+      bytes: payload.length,
+    });
+    this.wake();
+    return published;
   }
 
   list(): Promise<readonly DelayedEvent[]> {
@@ -91,20 +79,11 @@ export class DatabaseDelayedEvents implements DelayedEvents {
   }
 
   read(id: string): Promise<EventParts | undefined> {
-    return this.#withConnection("read", ({ sql }) => readEvent(sql, id));
+    return this.#withConnection("read", ({ sql }) => readDelayedEvent(sql, id));
   }
 
   cancel(id: string): Promise<boolean> {
-    return this.#withConnection("cancel one of", async (connection) => {
-      const { sql } = connection;
-      const existed = await connection.transact("work", () => {
-        if (sql.get("DELETE FROM delayed WHERE id = ? RETURNING 1", id) === undefined) return false;
-        sql.run("DELETE FROM keys WHERE id = ?", id);
-        return true;
-      });
-      await connection.sync();
-      return existed;
-    });
+    return this.#withConnection("cancel one of", ({ removals }) => removals.run("removeDelayed", [id]));
   }
 
   /** @param signal ends the call early */
@@ -118,8 +97,13 @@ export class DatabaseDelayedEvents implements DelayedEvents {
           ...sql.all<DelayedRow>(`${SELECT_DELAYED} WHERE due <= ? ORDER BY due, id LIMIT ${DUE_BATCH_SIZE}`, now),
         ];
         if (rows.length === 0) break;
-        const changes = await Promise.all(rows.map(prepareOccurrence));
-        ids.push(...await Promise.all(changes.map((change, at) => this.#writer.write(change, rows[at].bytes, true))));
+        const plans = await Promise.all(rows.map((row) => row.cron === null ? undefined : planOccurrence(row)));
+        const published = rows.map((row, at) =>
+          row.cron === null || plans[at] === undefined
+            ? this.#commits.run("publishDelayed", [row.id], { bytes: row.bytes })
+            : this.#commits.run("advanceRecurring", [row.id, row.since, plans[at]], { bytes: row.bytes })
+        );
+        ids.push(...await Promise.all(published));
       }
       return ids.filter((id) => id !== undefined);
     });
@@ -159,37 +143,16 @@ export class DatabaseDelayedEvents implements DelayedEvents {
   }
 }
 
-/** Returns the change for a row that is due or misdated. That returns the id of the event, if it publishes one. */
-async function prepareOccurrence(row: DelayedRow): Promise<(batch: Batch) => string | undefined> {
-  if (row.cron === null) {
-    return (batch) => {
-      const event = readEvent(batch.sql, row.id);
-      batch.sql.run("DELETE FROM delayed WHERE id = ?", row.id);
-      return event && batch.append(event).id;
-    };
-  }
-  const { id, topic, cron, zone, last, since } = row;
+/** Returns the next state of a recurring event that is due or misdated. */
+async function planOccurrence(row: DelayedRow & { readonly cron: string }): Promise<Occurrence> {
+  const { topic, cron, zone, last, since } = row;
   const schedule = await loadCronSchedule(topic, { cron, timeZone: zone });
-  return (batch) => {
-    const now = Date.now();
-    /** Moves the row, unless another process has done so, or has replaced it. Returns whether it did. */
-    const advance = (newLast: number, newSince: number) => {
-      const sql = "UPDATE delayed SET due = ?, last = ?, since = ? WHERE id = ? AND since = ? RETURNING 1";
-      return batch.sql.get(sql, formatEpochMs(schedule.next(newSince)), newLast, newSince, id, since) !== undefined;
-    };
-    // The clock was set back, a while before this process noticed it. `last` stays, in case this clock is the wrong
-    // one.
-    if (since > now + MAX_SKEW_MS) return void advance(last, now - MAX_SKEW_MS);
-    // The earlier clock reading was wrong, and the clock has been corrected.
-    if (since !== last && last <= now + MAX_SKEW_MS) return void advance(last, last);
-    const occurredAt = Math.max(now, parseEpochMs(row.due));
-    const event = advance(occurredAt, occurredAt) ? readEvent(batch.sql, id) : undefined;
-    return event && batch.append(event).id;
-  };
-}
-
-function readEvent(sql: Sqlite, id: string): EventParts | undefined {
-  const select = "SELECT due, topic, metadata, payload FROM delayed WHERE id = ?";
-  const row = sql.get<{ due: string; topic: string; metadata: string | null; payload: Uint8Array }>(select, id);
-  return row && { id, time: row.due, topic: row.topic, payload: row.payload, ...parseMetadata(row.metadata) };
+  const now = Date.now();
+  const moveTo = (last: number, since: number) => ({ last, since, due: formatEpochMs(schedule.next(since)) });
+  // The clock was set back, a while before this process noticed it. `last` stays, in case this clock is the wrong one.
+  if (since > now + MAX_SKEW_MS) return { ...moveTo(last, now - MAX_SKEW_MS), occurs: false };
+  // The earlier clock reading was wrong, and the clock has been corrected.
+  if (since !== last && last <= now + MAX_SKEW_MS) return { ...moveTo(last, last), occurs: false };
+  const occurredAt = Math.max(now, parseEpochMs(row.due));
+  return { ...moveTo(occurredAt, occurredAt), occurs: true };
 }

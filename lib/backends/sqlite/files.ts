@@ -6,6 +6,7 @@
  * FILE                the database
  * FILE-wal, FILE-shm  SQLite's write-ahead log, and its index
  * FILE-run/commit     changes after each commit of events, which wakes the subscribers of other processes
+ * FILE-run/failed     exists from an I/O error until the next checkpoint
  * FILE-run/lock       has a shared lock from each connection that may write
  * FILE-run/reserve    reserved disk space
  * FILE-run/workers/   the locks of the processes with workers
@@ -32,6 +33,7 @@ import {
   GROUP_WRITE,
   hasDenoPermission,
   inheritPermissions,
+  isMountPoint,
   PRIVATE_FILE,
   removeQuietly,
   STICKY_BIT,
@@ -59,6 +61,7 @@ export function prepareFiles(requestedPath: string, create: boolean): string {
   const file = Deno.lstatSync(path);
   if (!file.isFile) throw new NotRegularFileError(file);
   checkLocalFileSystem(path, file);
+  checkMount(path);
   // SQLite would take an empty file for a new database, and delete its WAL.
   if (file.size === 0) throw new Error("the file is empty; restore it from a backup, or remove it to begin a new bus");
   // A bus has no rollback journal. SQLite would roll back one that another user has forged.
@@ -106,7 +109,7 @@ function createDatabase(path: string): void {
     using resources = new DisposableStack();
     const connection = resources.adopt(new Sqlite(Deno.realPathSync(temporary)), (sql) => sql.close());
     connection.exec(`PRAGMA journal_mode = MEMORY; PRAGMA page_size = ${PAGE_BYTES}; PRAGMA auto_vacuum = INCREMENTAL;
-      BEGIN; PRAGMA application_id = ${APPLICATION_ID}; PRAGMA user_version = ${SCHEMA_VERSION};
+      PRAGMA fullfsync = ON; BEGIN; PRAGMA application_id = ${APPLICATION_ID}; PRAGMA user_version = ${SCHEMA_VERSION};
       ${
       DATABASE_SCHEMA.join(";")
     }; INSERT INTO identity VALUES ('${generateIdentity()}'); COMMIT; PRAGMA journal_mode = WAL`);
@@ -126,6 +129,15 @@ function checkLocalFileSystem(path: string, info: Deno.FileInfo): void {
   throw new Error(
     "it is on a network file system, where the locks of SQLite do not hold; " +
       "run ollie hub on the machine that has the disk, and use its URL",
+  );
+}
+
+/** Refuses a file that is mounted without its directory. Its WAL would be private to a container, and end with it. */
+function checkMount(path: string): void {
+  const directory = getParentDirectory(path);
+  if (!hasDenoPermission("read", directory) || !hasDenoPermission("write", directory) || !isMountPoint(path)) return;
+  throw new Error(
+    "the file is mounted by itself, so its log would stay outside the mount and lose events; mount its directory",
   );
 }
 

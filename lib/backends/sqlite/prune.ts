@@ -4,6 +4,7 @@
  * @module
  */
 import { sleep } from "../../async/timers.ts";
+import type { Arguments, Returned } from "../../files/group_commit.ts";
 import { isOutOfSpaceError } from "../../files/sqlite.ts";
 import type { EventTable, Row } from "../../store/event_table.ts";
 import {
@@ -23,13 +24,14 @@ import { listRules, PRUNE_BATCH_SIZE, type Rule } from "../../store/retention/ru
 import { compileUnfinished } from "../../store/work/unfinished_events.ts";
 import { Connection } from "./connection.ts";
 import { describeError, lstatIfExists, toBusError } from "./files.ts";
-import { removeExpiredKeys } from "./writer.ts";
+import type { Removals } from "./removals.ts";
 
 /** Maximum bytes that one transaction removes. SQLite reads each page that it frees. */
 const MAX_REMOVED_BYTES = 8 * 1024 * 1024;
 
-/** Number of pages that one transaction frees. It fits into the reserve of a full disk. */
-const VACUUM_PAGES = 32;
+/** Number of pages that one transaction frees, and the number that fits into the reserve of a full disk. */
+const VACUUM_PAGES = 512;
+const FULL_DISK_VACUUM_PAGES = 32;
 
 /** The free pages that a server keeps for new events: a share of all pages, and a minimum. */
 const FREE_PAGE_RATIO = 0.25;
@@ -70,7 +72,7 @@ export async function prune(path: string, options: PruneOptions): Promise<Pruned
   try {
     return (await target.prune(listRules(options), options)).removed;
   } finally {
-    target.close();
+    await target.close();
   }
 }
 
@@ -114,7 +116,7 @@ class DatabaseTarget implements RetentionTarget {
   }
 
   async prune(rules: readonly Rule[], options: RunOptions): Promise<PruneRun> {
-    this.#connection ??= await Connection.open(this.#path, false).catch((error) => {
+    this.#connection ??= await Connection.open(this.#path, "maintenance").catch((error) => {
       throw toBusError(`prune ${this.name}`, error);
     });
     const pruning = new DatabasePruning(this.#connection, options);
@@ -122,8 +124,8 @@ class DatabaseTarget implements RetentionTarget {
     return pruning;
   }
 
-  close(): void {
-    this.#connection?.[Symbol.dispose]();
+  async close(): Promise<void> {
+    await this.#connection?.[Symbol.asyncDispose]();
   }
 }
 
@@ -141,12 +143,12 @@ class DatabasePruning extends Pruner {
   }
 
   async run(rules: readonly Rule[]): Promise<void> {
-    const { table, sql } = this.#connection;
+    const { table } = this.#connection;
     await this.applyRules(table, rules);
     if (this.options.dryRun) return;
-    while (table.hasTooManyEmptyTopics) await this.#write(() => table.mergeEmptyTopics());
+    while (table.hasTooManyEmptyTopics) await this.#write("mergeEmptyTopics");
     if (!this.options.isQuick) {
-      while (await this.#write(() => removeExpiredKeys(sql, PRUNE_BATCH_SIZE)));
+      while (await this.#write("removeExpiredKeys", PRUNE_BATCH_SIZE));
       await this.#removeEmptyEpochs();
     }
     await this.#vacuum();
@@ -163,16 +165,9 @@ class DatabasePruning extends Pruner {
     };
     const isLarge = slice.reduce((sum, { bytes }) => sum + bytes, 0) > MAX_REMOVED_BYTES;
     if (isLarge && slice.length > 1) return await removeHalves();
-    const remove = () => {
-      const ids = slice.map(({ id }) => id);
-      const removalSeq = table.head().seq + 1;
-      table.allocateSeqs(() => removalSeq);
-      const sql = "DELETE FROM keys WHERE id IN (SELECT value FROM json_each(?)) AND +window = 'days'";
-      table.database.run(sql, JSON.stringify(ids));
-      return table.markRemoved(ids, removalSeq);
-    };
+    const remove = () => this.#write("removeEvents", slice.map(({ id }) => id));
     try {
-      for (const bytes of this.options.dryRun ? slice.map(({ bytes }) => bytes) : await this.#write(remove)) {
+      for (const bytes of this.options.dryRun ? slice.map(({ bytes }) => bytes) : await remove()) {
         this.removed.events++;
         this.removed.bytes += bytes;
       }
@@ -195,22 +190,30 @@ class DatabasePruning extends Pruner {
     while (end !== undefined) {
       const epochs = sql.all<{ first: number; isEmpty: number }>(select, end.first);
       const empty = epochs.filter(({ isEmpty }) => isEmpty);
-      await this.#write(() => empty.forEach(({ first }) => sql.run("DELETE FROM epochs WHERE first = ?", first)));
+      if (empty.length > 0) await this.#write("removeEpochs", empty.map(({ first }) => first));
       end = epochs[PRUNE_BATCH_SIZE - 1];
     }
   }
 
   /** Shrinks the file. The frequent runs of a server leave some free pages, unless the disk is full. */
   async #vacuum(): Promise<void> {
-    const { sql, isLowOnSpace } = this.#connection;
+    const { sql } = this.#connection;
     const allowedFreePages = Math.max(MIN_FREE_PAGES, sql.readPragma("page_count") * FREE_PAGE_RATIO);
     const freePages = sql.readPragma("freelist_count");
-    if (freePages <= (this.options.isQuick && !isLowOnSpace ? allowedFreePages : 0)) return;
-    for (let done = 0; done < freePages; done += VACUUM_PAGES) {
-      // The statement frees one page for each row that is read.
-      await this.#write(() => sql.all(`PRAGMA incremental_vacuum(${VACUUM_PAGES})`));
+    if (freePages === 0) return;
+    const isLowOnSpace = await this.timeSlice.awaitUntimed(this.#connection.isLowOnSpace());
+    if (this.options.isQuick && !isLowOnSpace && freePages <= allowedFreePages) return;
+    let step = isLowOnSpace ? FULL_DISK_VACUUM_PAGES : VACUUM_PAGES;
+    for (let done = 0; done < freePages;) {
+      try {
+        await this.#write("vacuum", step);
+        done += step;
+      } catch (error) {
+        if (!isOutOfSpaceError(error) || step === FULL_DISK_VACUUM_PAGES) throw error;
+        step = FULL_DISK_VACUUM_PAGES;
+      }
     }
-    await this.timeSlice.awaitUntimed(this.#connection.reclaimSpace("publish"));
+    await this.timeSlice.awaitUntimed(this.#connection.reclaimSpace());
   }
 
   /** Sleeps, so that the publishers of other processes can take the lock, too. */
@@ -218,27 +221,16 @@ class DatabasePruning extends Pruner {
     const startedAt = performance.now();
     if (startedAt < this.#timeSliceEnd) return;
     await this.timeSlice.awaitUntimed(sleep(1));
-    this.#extendTimeSlice(startedAt);
-  }
-
-  #extendTimeSlice(waitedSince: number): void {
     const now = performance.now();
-    this.#timeSliceEnd = Math.max(
-      this.#timeSliceEnd,
-      now + Math.min(MAX_SLICE_MS, WORK_TO_WAIT_RATIO * (now - waitedSince)),
-    );
+    this.#timeSliceEnd = now + Math.min(MAX_SLICE_MS, WORK_TO_WAIT_RATIO * (now - startedAt));
   }
 
-  async #write<Result>(change: () => Result): Promise<Result> {
+  async #write<Method extends keyof Removals>(
+    method: Method,
+    ...args: Arguments<Removals[Method]>
+  ): Promise<Returned<Removals[Method]>> {
     this.options.signal?.throwIfAborted();
     await this.yieldIfExpired();
-    const workedMsBefore = this.timeSlice.busyMs;
-    const startedAt = performance.now();
-    const result = await this.#connection.transact("prune", () => {
-      this.#extendTimeSlice(startedAt);
-      return change();
-    });
-    this.removalMs += this.timeSlice.busyMs - workedMsBefore;
-    return result;
+    return await this.timeSlice.awaitUntimed(this.#connection.removals.run(method, args));
   }
 }

@@ -81,10 +81,7 @@ export class DatabaseReader implements TableReader {
     read: (table: EventTable) => Result | Promise<Result>,
   ): Promise<Result> {
     try {
-      return await retryWhileLocked(() => {
-        signal.throwIfAborted();
-        return read(this.#connection.table);
-      });
+      return await retryWhileLocked(() => read(this.#connection.table), { signal });
     } catch (error) {
       this.#connection.stopWritesIfCorrupt(error);
       throw toBusError(`read the events in ${this.name}`, error);

@@ -13,24 +13,30 @@ import { isIdentity } from "../../bus/identity.ts";
 import { normalizePublishOptions } from "../../bus/publish/options.ts";
 import { resolveRecurrence } from "../../bus/publish/recurrence.ts";
 import { LogSubscription } from "../../bus/subscription/log_subscription.ts";
+import type { BusError } from "../../errors/bus_error.ts";
 import type { BusEvent, EventHead } from "../../event/event.ts";
 import { validatePayload } from "../../event/payload.ts";
 import { checkTopic } from "../../event/topic.ts";
-import { CorruptDatabaseError } from "../../files/sqlite.ts";
+import { CommitQueue, type Outcome, type Transaction } from "../../files/group_commit.ts";
+import { CorruptDatabaseError, isCorrupt } from "../../files/sqlite.ts";
 import { warn } from "../../runtime/errors.ts";
 import { TableLog } from "../../store/log.ts";
 import { type Offset, parsePosition } from "../../store/position.ts";
 import { TableHost } from "../../store/work/table_host.ts";
+import type { Timer } from "../../time/clock.ts";
 import type { GroupHost } from "../../work/group_host.ts";
 import { StoredGroups } from "../../work/groups.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../work/work.ts";
 import { Workers } from "../../work/workers.ts";
-import { Connection } from "./connection.ts";
+import type { Batch } from "./batch.ts";
+import { Connection, ReplacedFilesError } from "./connection.ts";
 import { DatabaseDelayedEvents } from "./delayed_events.ts";
 import { describeError, toBusError } from "./files.ts";
 import { DatabaseCatalog, DatabaseReader } from "./reader.ts";
 import { DATABASE_ID_FORMAT, type DatabaseTable } from "./schema.ts";
-import { type Batch, Writer } from "./writer.ts";
+
+/** Time between two checks of a served database, in milliseconds. */
+const CHECK_INTERVAL_MS = 500;
 
 /** Options of a {@linkcode SqliteBus}. */
 export interface SqliteBusOptions {
@@ -65,7 +71,7 @@ export class SqliteBus extends AbstractBus {
   readonly #path: string;
   readonly #name: string;
   readonly #sync: boolean;
-  readonly #writer: Writer;
+  readonly #commits = new CommitQueue<Batch>((transaction) => this.#commit(transaction));
   readonly #catalog: DatabaseCatalog;
   readonly #delayed: DatabaseDelayedEvents;
   readonly #workers: Workers;
@@ -76,7 +82,8 @@ export class SqliteBus extends AbstractBus {
   #reader: DatabaseReader | undefined;
   /** Stops publishing the delayed events. */
   #schedulerController: AbortController | undefined;
-  #isServed = false;
+  /** Is set while the bus is served. */
+  #checkTimer: Timer | undefined;
 
   /**
    * Opens no file yet. The first use creates a missing database.
@@ -90,9 +97,8 @@ export class SqliteBus extends AbstractBus {
     const connect = () => this.#connect();
     this.#path = path;
     this.#sync = sync;
-    this.#writer = new Writer({ name, connect, onCommit: () => this.#reader?.wake() });
     this.catalog = this.#catalog = new DatabaseCatalog(name, connect);
-    this.later = this.#delayed = new DatabaseDelayedEvents(name, connect, this.#writer);
+    this.later = this.#delayed = new DatabaseDelayedEvents(name, connect, this.#commits);
     const host = new DatabaseHost(name, connect, this);
     this.#workers = new Workers(host);
     this.groups = new StoredGroups(host);
@@ -104,7 +110,7 @@ export class SqliteBus extends AbstractBus {
   }
 
   #connect(): Promise<Connection> {
-    return this.#connection ??= Connection.open(this.#path, true).catch((error) => {
+    return this.#connection ??= Connection.open(this.#path, "bus").catch((error) => {
       this.#connection = undefined;
       throw toBusError(`open ${this.#name}`, error);
     });
@@ -132,16 +138,25 @@ export class SqliteBus extends AbstractBus {
     const bytes = validatePayload(topic, payload);
     const recurrence = resolveRecurrence(topic, rawOptions);
     const options = normalizePublishOptions(topic, rawOptions);
-    const { headers, via, due, time, sync = this.#sync } = options;
+    const { headers, via, due, time, deduplicationId, deduplicationWindow, sync = this.#sync } = options;
     // The caller may change its bytes before they are written.
     const event = { topic, payload: bytes === payload ? new Uint8Array(bytes) : bytes, headers, via };
     if (recurrence !== undefined) return this.#track(this.#delayed.addRecurring(event, { ...options, ...recurrence }));
-    const store = (batch: Batch) => {
-      if (due !== undefined) return batch.deduplicate(options, () => this.#delayed.add(batch, event, due));
-      if (time === undefined) return batch.deduplicate(options, () => batch.append(event));
-      return batch.deduplicate(options, () => batch.appendCopy(event, time, options.deduplicationId !== undefined));
-    };
-    return this.#writer.write(store, bytes.length, sync);
+    const needsOptions = (due ?? time ?? deduplicationId) !== undefined;
+    const storeOptions = needsOptions ? { due, time, deduplicationId, deduplicationWindow } : undefined;
+    const published = this.#commits.run("publish", [event, storeOptions], { sync, bytes: bytes.length });
+    return due === undefined ? published : published.finally(() => this.#delayed.wake());
+  }
+
+  async #commit(transaction: Transaction): Promise<Outcome[]> {
+    try {
+      const connection = await this.#connect();
+      const outcomes = await connection.commit("publish", transaction);
+      this.#reader?.wake();
+      return outcomes;
+    } catch (error) {
+      throw toBusError(`publish to ${this.#name}`, error);
+    }
   }
 
   /**
@@ -177,19 +192,30 @@ export class SqliteBus extends AbstractBus {
   }
 
   /**
-   * Prepares the bus for a server. Opens the file, makes the first commit, which blocks for its sync, and publishes
-   * delayed events until the bus is closed.
+   * Prepares the bus for a server. Opens the file, starts its writer, and publishes delayed events until the bus is
+   * closed.
+   *
+   * @param onFailure Is called once if the files are replaced or damaged. The bus then takes no more events, so the
+   * server should exit.
    */
-  async serve(): Promise<void> {
-    const { writeError } = await this.#connect();
+  async serve(onFailure?: (error: BusError) => void): Promise<void> {
+    const connection = await this.#connect();
     // On a full disk, the server must still start and prune.
-    if (writeError === undefined) await this.#writer.write(() => {}, 0, false).catch(warn);
-    this.#isServed = true;
+    if (connection.writeError === undefined) await this.#commit({ commands: [], sync: true }).catch(warn);
+    this.#checkTimer ??= setInterval(() => {
+      try {
+        connection.checkHealth();
+      } catch (error) {
+        if (!(error instanceof ReplacedFilesError || isCorrupt(error))) return;
+        clearInterval(this.#checkTimer);
+        onFailure?.(toBusError(`use ${this.#name}`, error));
+      }
+    }, CHECK_INTERVAL_MS);
     this.#updateScheduler();
   }
 
   #updateScheduler(): void {
-    if (!this.#isServed && this.#subscriptions.size === 0) {
+    if (this.#checkTimer === undefined && this.#subscriptions.size === 0) {
       this.#schedulerController?.abort();
       this.#schedulerController = undefined;
     } else if (this.#schedulerController === undefined) {
@@ -227,8 +253,7 @@ export class SqliteBus extends AbstractBus {
   override async ping(): Promise<void> {
     const connection = await this.#connect();
     try {
-      connection.checkFiles();
-      if (!connection.isReadOnly && connection.writeError !== undefined) throw connection.writeError;
+      connection.checkHealth();
     } catch (error) {
       throw toBusError(`use ${this.#name}`, error);
     }
@@ -238,14 +263,15 @@ export class SqliteBus extends AbstractBus {
   /** Cancels all subscriptions and workers, waits for the events that are being written, and closes the file. */
   protected override async closeBackend(): Promise<void> {
     await this.#workers.close();
-    this.#isServed = false;
+    clearInterval(this.#checkTimer);
+    this.#checkTimer = undefined;
     for (const subscription of this.#subscriptions) subscription.end();
     this.#updateScheduler();
     await Promise.allSettled(this.#tasks);
-    await this.#writer.running;
+    await this.#commits.running;
     const connection = this.#connection;
     this.#connection = this.#reader = undefined;
-    (await connection?.catch(() => undefined))?.[Symbol.dispose]();
+    await (await connection?.catch(() => undefined))?.[Symbol.asyncDispose]();
   }
 }
 

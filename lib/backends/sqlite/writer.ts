@@ -1,238 +1,173 @@
 /**
- * Writes events with group commit: those that arrive during one sync share the next transaction and the next sync. An
- * event commits together with its headers and its idempotency key.
+ * Commits the transactions of a database. It blocks while SQLite syncs, so it usually runs in the writer thread.
+ *
+ * On a full disk, even a removal needs space in the write-ahead log (WAL), and a checkpoint needs space in the file. So
+ * each transaction first reserves that space.
  *
  * @module
  */
-import { queueMacrotask } from "../../async/event_loop.ts";
-import { Queue } from "../../async/queue.ts";
-import type { Published, PublishOptions } from "../../bus/bus.ts";
-import { DEDUPLICATION_WINDOW_SECONDS } from "../../bus/publish/options.ts";
-import { isRetained } from "../../event/retained.ts";
-import { encodeTopic } from "../../event/topic.ts";
-import type { Sqlite } from "../../files/sqlite.ts";
-import { formatMetadata, type Metadata, type NewRow } from "../../store/event_table.ts";
-import { formatTime, MAX_SKEW_MS, systemClock } from "../../time/clock.ts";
-import { parseEpochNs } from "../../time/parse.ts";
-import type { Connection } from "./connection.ts";
-import { toBusError } from "./files.ts";
-import { DATABASE_ID_FORMAT, type DatabaseTable, formatCopyId, formatId, isCopyId } from "./schema.ts";
+import { sleep } from "../../async/timers.ts";
+import { writeAllSync } from "../../encoding/bytes.ts";
+import type { ErrorCode } from "../../errors/error_code.ts";
+import { DurableSqlite } from "../../files/durable_sqlite.ts";
+import { applyCommands, type Command, type Outcome, type Transaction } from "../../files/group_commit.ts";
+import { openRegularFile } from "../../files/regular_file.ts";
+import { isFailedSync, isOutOfSpaceError, retryWhileLocked } from "../../files/sqlite.ts";
+import { tryOrUndefined } from "../../runtime/errors.ts";
+import { JobStore } from "../../work/job_store.ts";
+import { Batch } from "./batch.ts";
+import { Removals } from "./removals.ts";
+import { DatabaseTable, PAGE_BYTES } from "./schema.ts";
+import { identifyFiles, type Inodes, writeStamp } from "./stamp.ts";
 
-/** Maximum number of changes in a transaction, and the bytes after which it takes no more. It blocks the event loop. */
-const MAX_TRANSACTION_CHANGES = 1000;
-const MAX_TRANSACTION_BYTES = 1024 * 1024;
+/** Size of the WAL in bytes from which on a writer runs a checkpoint. */
+export const MAX_WAL_BYTES = 16 * 1024 * 1024;
 
-/** How far one query searches for the end of a series of equal copies, in nanoseconds. */
-const MAX_COPY_SHIFT_NS = 999_999n;
+/** The kinds of transactions. Their commands call a `Batch`, a `JobStore` and `Removals`. */
+export type TransactionKind = "publish" | "work" | "remove";
 
-/** An event whose parts have been checked. */
-export interface NewEvent extends Metadata {
-  readonly topic: string;
-  readonly payload: Uint8Array;
+/**
+ * The reserved bytes that each kind of transaction must leave for the kinds listed after it. Prune can only remove
+ * events whose jobs have ended.
+ */
+const HEADROOM_BYTES = { publish: 1024 * 1024, work: 512 * 1024, remove: 0 } as const;
+
+/** Bytes by which the reserve grows at once. */
+const RESERVE_STEP_BYTES = 64 * 1024;
+
+/** Number of retries of a removal on a full disk. Its checkpoint fails while a refused publisher runs another one. */
+const REMOVAL_RETRIES = 8;
+
+/** Time for which the disk counts as full after a failed transaction, in milliseconds. */
+const DISK_FULL_WINDOW_MS = 5000;
+
+/** Opens a database that a `Connection` has checked, and keeps open. */
+export function openWriter(path: string): Promise<DatabaseWriter> {
+  return retryWhileLocked(() => new DatabaseWriter(path));
 }
 
-/** A change that waits for its transaction. */
-interface Change {
-  readonly bytes: number;
-  readonly sync: boolean;
-  /** Returns a function that reports the result, once the transaction is stored. */
-  apply(batch: Batch): () => void;
-  reject(error: unknown): void;
-}
+/** The writing connection to one database. Its methods throw the errors of SQLite and of the system. */
+export class DatabaseWriter implements Disposable {
+  readonly #path: string;
+  readonly #inodes: Inodes;
+  readonly #sql: DurableSqlite;
+  readonly #table: DatabaseTable;
+  readonly #jobs: JobStore;
+  readonly #reserve: Deno.FsFile;
+  readonly #commitFile: Deno.FsFile;
+  readonly #resources: DisposableStack;
+  /** When a worker or prune last found the disk full, on the clock of `performance.now()`. */
+  #diskFullAt = -Infinity;
 
-/** Options of a {@linkcode Writer}. */
-export interface WriterOptions {
-  /** The address of the bus. */
-  readonly name: string;
-  connect(): Promise<Connection>;
-  /** Called when a transaction is stored. */
-  onCommit(): void;
-}
-
-/** The writer of one bus. */
-export class Writer {
-  readonly #options: WriterOptions;
-  readonly #pendingChanges = new Queue<Change>();
-  /** The loop that commits, while changes wait. */
-  running: Promise<void> | undefined;
-
-  constructor(options: WriterOptions) {
-    this.#options = options;
-  }
-
-  /**
-   * Applies a change in the next transaction. If that fails, so do the changes that wait behind it.
-   *
-   * @param change may be called several times
-   * @param bytes the size of its payload
-   * @param sync whether to wait for the disk
-   */
-  write<Result>(change: (batch: Batch) => Result, bytes: number, sync: boolean): Promise<Result> {
-    return new Promise((resolve, reject) => {
-      const apply = (batch: Batch) => {
-        const result = change(batch);
-        return () => resolve(result);
-      };
-      this.#pendingChanges.push({ apply, reject, bytes, sync });
-      this.running ??= this.#commitAll();
+  constructor(path: string) {
+    using resources = new DisposableStack();
+    const open = (name: string) => resources.use(openRegularFile(`${path}-run/${name}`, { read: true, write: true }));
+    this.#path = path;
+    this.#inodes = identifyFiles(path);
+    this.#reserve = open("reserve");
+    this.#commitFile = open("commit");
+    const options = { getFailureMarker: () => `${path}-run/failed`, maxWalBytes: MAX_WAL_BYTES };
+    const sql = this.#sql = resources.adopt(new DurableSqlite(path, options), (sql) => sql.close());
+    // A copy by VACUUM INTO has another journal mode.
+    sql.exec(
+      "PRAGMA fullfsync = ON; PRAGMA journal_mode = WAL; PRAGMA cache_size = -16000; PRAGMA temp_store = MEMORY",
+    );
+    const table = this.#table = new DatabaseTable(sql);
+    this.#jobs = new JobStore(sql, {
+      isLowOnSpace: () => this.isLowOnSpace(),
+      isStored: (id) => table.has(id),
+      read: (_group, id) => table.load(table.find(id)),
     });
+    this.#resources = resources.move();
   }
 
-  async #commitAll(): Promise<void> {
-    while (this.#pendingChanges.size > 0) {
-      // The callers that have just got their results can then join this transaction.
-      await new Promise<void>(queueMacrotask);
-      const changes = this.#takeChanges();
+  isLowOnSpace(): boolean {
+    return performance.now() - this.#diskFullAt < DISK_FULL_WINDOW_MS;
+  }
+
+  /** Runs a transaction. It fails if the database stays locked, or the disk is full. */
+  async commit(kind: TransactionKind, transaction: Transaction): Promise<Outcome[]> {
+    let failedSync: unknown;
+    for (let retries = 0;; retries++) {
       try {
-        await this.#commit(changes);
+        return await retryWhileLocked(() => this.#commitOnce(kind, transaction, retries > 0));
       } catch (error) {
-        const failure = toBusError(`publish to ${this.#options.name}`, error);
-        for (const { reject } of changes) reject(failure);
-        for (let change; (change = this.#pendingChanges.shift()) !== undefined;) change.reject(failure);
+        if (isFailedSync(error)) failedSync = error;
+        if (!isOutOfSpaceError(error) || retries === (kind === "remove" ? REMOVAL_RETRIES : 1)) {
+          throw kind === "publish" && failedSync !== undefined ? toUnknownOutcome(failedSync) : error;
+        }
+        if (kind !== "publish") this.#diskFullAt = performance.now();
+        if (retries > 0) await sleep(retries);
+        this.reclaimSpace(kind);
       }
     }
-    this.running = undefined;
   }
 
-  #takeChanges(): Change[] {
-    const changes: Change[] = [];
-    for (let bytes = 0; bytes < MAX_TRANSACTION_BYTES && changes.length < MAX_TRANSACTION_CHANGES;) {
-      const change = this.#pendingChanges.shift();
-      if (change === undefined) break;
-      changes.push(change);
-      bytes += change.bytes;
+  #commitOnce(kind: TransactionKind, { commands, sync }: Transaction, isFull: boolean): Outcome[] {
+    if (this.#resources.disposed) throw new Error("the bus was closed");
+    const sql = this.#sql;
+    const beginsEpoch = kind !== "work" && !this.#table.hasEpoch;
+    const outcomes = sql.commit(() => {
+      const changesBefore = sql.countChanges();
+      const outcomes = this.#apply(kind, commands);
+      // An idle worker must not write. A repeated event must, so that SQLite syncs an original that had `sync: false`.
+      if (kind === "work" && sql.countChanges() === changesBefore) return outcomes;
+      writeStamp(sql, this.#inodes);
+      const growth = Math.max(0, sql.readPragma("page_count") * PAGE_BYTES - Deno.lstatSync(this.#path).size);
+      const neededBytes = growth + HEADROOM_BYTES[kind];
+      // Publishers refill the reserve, but not while this transaction holds the lock.
+      resizeReserve(this.#reserve, neededBytes, isFull ? neededBytes : neededBytes + MAX_WAL_BYTES);
+      return outcomes;
+    }, sync || beginsEpoch);
+    // This wakes the subscribers of other processes. A failure only delays them, since they also poll.
+    if (kind === "publish") tryOrUndefined(() => this.#commitFile.truncateSync());
+    return outcomes;
+  }
+
+  #apply(kind: TransactionKind, commands: readonly Command[]): Outcome[] {
+    if (kind === "work") return this.#jobs.apply(commands);
+    if (kind === "remove") return applyCommands(new Removals(this.#table), commands);
+    const batch = new Batch(this.#table);
+    const outcomes = applyCommands(batch, commands);
+    batch.finish();
+    return outcomes;
+  }
+
+  /** Tries to empty the WAL. Also frees the part of the reserve that a kind of transaction may use. */
+  reclaimSpace(kind: TransactionKind): void {
+    // Another writer may take the released space. The next transaction refills the reserve from the space of the WAL.
+    for (const reserveBytes of [HEADROOM_BYTES[kind], 0]) {
+      resizeReserve(this.#reserve, 0, reserveBytes);
+      try {
+        this.#sql.checkpoint("TRUNCATE");
+        return;
+      } catch (error) {
+        if (!isOutOfSpaceError(error)) return;
+      }
     }
-    return changes;
   }
 
-  async #commit(changes: readonly Change[]): Promise<void> {
-    const connection = await this.#options.connect();
-    const resolvers = await connection.transact("publish", () => {
-      const batch = new Batch(connection.table);
-      const resolvers = changes.map(({ apply }) => apply(batch));
-      batch.finish();
-      return resolvers;
-    });
-    if (changes.some(({ sync }) => sync)) await connection.sync();
-    connection.notifySubscribers();
-    this.#options.onCommit();
-    for (const resolve of resolvers) resolve();
+  close(): void {
+    this.#resources.dispose();
+  }
+
+  [Symbol.dispose](): void {
+    this.close();
   }
 }
 
-/** The events of one transaction. */
-export class Batch {
-  readonly sql: Sqlite;
-  readonly #table: DatabaseTable;
-  /** The rows that have yet to be inserted. */
-  readonly #rows: NewRow[] = [];
-  #seq: number;
-  /** The time of the next event, in nanoseconds since 1970. */
-  #nextTimeNs = systemClock();
-  /** No stored key is higher. */
-  readonly #maxKey: string;
-  #addedIdempotencyKeys = 0;
-
-  constructor(table: DatabaseTable) {
-    this.#table = table;
-    this.sql = table.database;
-    const { seq, maxKey, lastKey } =
-      this.sql.get<{ seq: number | null; maxKey: string | null; lastKey: string | null }>(
-        `SELECT (SELECT last FROM state) AS seq, (SELECT max(key) FROM log) AS maxKey,
-        (SELECT key FROM log ORDER BY seq DESC LIMIT 1) AS lastKey`,
-      ) ?? {};
-    this.#seq = seq ?? 0;
-    this.#maxKey = maxKey ?? "";
-    // The clocks of processes differ by a millisecond. Times still rise with the sequence numbers, unless a clock was
-    // wrong.
-    if (lastKey && !isCopyId(lastKey) && lastKey >= DATABASE_ID_FORMAT.toKeyPrefix(formatTime(this.#nextTimeNs))) {
-      if (lastKey < table.findFutureKey()) this.#nextTimeNs = parseEpochNs(DATABASE_ID_FORMAT.parseTime(lastKey)) + 1n;
-    }
-  }
-
-  /** Adds an event with the current time. */
-  append(event: NewEvent): Published {
-    for (;;) {
-      const time = formatTime(this.#nextTimeNs++);
-      const id = formatId(time);
-      if (id <= this.#maxKey && this.#table.findSeq(id) !== undefined) continue;
-      this.#addRow(event, id, null);
-      return { id, time };
-    }
-  }
-
-  /**
-   * Adds an event with the time of its original, unless one with the same time, topic and payload is stored.
-   *
-   * @param isDistinct whether its deduplication id shows that it is another event. It is then dated after the equal
-   * ones, since links and imports would merge them
-   */
-  appendCopy(event: NewEvent, time: string, isDistinct: boolean): Published {
-    const duplicate = this.#findLastEqual(event, time, time);
-    if (duplicate === undefined) {
-      const id = formatCopyId(time, this.#seq + 1);
-      this.#addRow(event, id, Date.now());
-      return { id, time };
-    }
-    if (!isDistinct) return { id: duplicate, time };
-    const last = this.#findLastEqual(event, time, formatTime(parseEpochNs(time) + MAX_COPY_SHIFT_NS)) ?? duplicate;
-    return this.appendCopy(event, formatTime(parseEpochNs(DATABASE_ID_FORMAT.parseTime(last)) + 1n), true);
-  }
-
-  /** Returns the id of the last event with the same topic and payload between two times, inclusive. */
-  #findLastEqual({ topic, payload }: NewEvent, earliest: string, latest: string): string | undefined {
-    const [low, high] = [DATABASE_ID_FORMAT.toKeyPrefix(earliest), `${DATABASE_ID_FORMAT.toKeyPrefix(latest)}~`];
-    if (this.#rows.some(({ key }) => key >= low && key <= high)) this.#table.insert(this.#rows.splice(0));
-    return this.sql.get<{ key: string }>(
-      `SELECT key FROM log INDEXED BY by_topic_and_key
-       WHERE topic = (SELECT id FROM topics WHERE name = ?) AND key BETWEEN ? AND ? AND payload = ?
-       ORDER BY key DESC LIMIT 1`,
-      encodeTopic(topic),
-      low,
-      high,
-      payload,
-    )?.key;
-  }
-
-  /** Calls `publish` only for the first event with a deduplication id, and returns the first result. */
-  deduplicate(options: PublishOptions, publish: () => Published): Published {
-    const { deduplicationId, deduplicationWindow: window = "minutes" } = options;
-    if (deduplicationId === undefined) return publish();
-    const sql = "SELECT id, time FROM keys WHERE name = ? AND window = ? AND added BETWEEN ? AND ?";
-    const first = this.sql.get<Published>(sql, deduplicationId, window, ...computeWindowBounds(window));
-    if (first !== undefined) return { id: first.id, time: first.time };
-    const { id, time } = publish();
-    this.sql.run("INSERT OR REPLACE INTO keys VALUES (?, ?, ?, ?, ?)", deduplicationId, window, id, time, Date.now());
-    this.#addedIdempotencyKeys++;
-    return { id, time };
-  }
-
-  /** Stores the events. */
-  finish(): void {
-    this.#table.insert(this.#rows);
-    // The first transaction of a connection blocks for its sync. It always allocates a sequence number, to begin the
-    // epoch.
-    this.#table.allocateSeqs((last) => this.#seq > last || this.#table.hasEpoch ? this.#seq : last + 1);
-    if (this.#addedIdempotencyKeys > 0) removeExpiredKeys(this.sql, 2 * this.#addedIdempotencyKeys);
-  }
-
-  #addRow(event: NewEvent, key: string, stamp: number | null): void {
-    const { topic, payload, headers } = event;
-    const [seq, bytes, metadata] = [++this.#seq, payload.length, formatMetadata(event)];
-    this.#rows.push({ seq, key, topic, bytes, isRetained: isRetained(headers), stamp, metadata, payload });
-  }
+/** SQLite has rolled the transaction back, but the next process may recover it from the WAL. */
+function toUnknownOutcome(cause: unknown): Error {
+  const message = "the disk has failed to sync, so the event may or may not be stored; check the disk and its space";
+  // The caller wraps it in a `BusError`, which names the database and keeps this code.
+  return Object.assign(new Error(message, { cause }), { code: "unknown-outcome" satisfies ErrorCode });
 }
 
-/** Returns the times between which an unexpired key was added. A later time is from a wrong clock. */
-function computeWindowBounds(window: keyof typeof DEDUPLICATION_WINDOW_SECONDS): [earliest: number, latest: number] {
-  return [Date.now() - DEDUPLICATION_WINDOW_SECONDS[window] * 1000, Date.now() + MAX_SKEW_MS];
-}
-
-/** Removes some expired idempotency keys, in a transaction. Returns whether there were any. */
-export function removeExpiredKeys(sql: Sqlite, limit: number): boolean {
-  const expired = `SELECT name FROM keys WHERE window = ?1 AND added < ?2
-    UNION ALL SELECT name FROM keys WHERE window = ?1 AND added > ?3 LIMIT ?4 + 0`;
-  const remove = `DELETE FROM keys WHERE +window = ?1 AND name IN (${expired}) RETURNING 1`;
-  const windows = ["minutes", "days"] as const;
-  return windows.flatMap((window) => sql.all(remove, window, ...computeWindowBounds(window), limit)).length > 0;
+function resizeReserve(file: Deno.FsFile, minBytes: number, maxBytes: number): void {
+  let size = file.seekSync(0, Deno.SeekMode.End);
+  for (; size < minBytes; size += RESERVE_STEP_BYTES) {
+    // Random bytes, since some file systems allocate no blocks for zeros.
+    writeAllSync(file, crypto.getRandomValues(new Uint8Array(RESERVE_STEP_BYTES)));
+  }
+  if (size > maxBytes) file.truncateSync(maxBytes);
 }

@@ -8,6 +8,7 @@ import { BACKENDS, type BusFiles, type BusOptions, findBackend, locateBus } from
 import type { BackendOption } from "../../bus/backend.ts";
 import type { Bus } from "../../bus/bus.ts";
 import { CA_OPTION } from "../../bus/ca_option.ts";
+import { disableWriterThread } from "../../files/writer_thread.ts";
 import { findCaProblem } from "../../network/certificates.ts";
 import { freezeProxySettings } from "../../network/proxy.ts";
 import { CommandError, UsageError } from "../errors.ts";
@@ -70,6 +71,8 @@ export async function resolveAnyBus(
   usage: ResolveBusOptions = {},
 ): Promise<ResolvedBus> {
   checkShared(address);
+  // Unlike a server, such a subcommand has nothing else to do while it waits for the disk.
+  disableWriterThread();
   const options = await readBusOptions(address, backendFlags);
   const permissions = listRequiredPermissions(await findBackend(address).access(address));
   const { path, database } = locateBus(address);

@@ -75,7 +75,9 @@ serveSandboxed<ServerSettings, ReadyReport>(async (settings, supervisor) => {
   if (report === undefined) return;
   applyFileChanges(commandName, interfaces.reloadable, settings);
   supervisor.ready(report);
-  await supervisor.stopped;
+  // Exit with an error, so that a service manager starts the server again.
+  const failure = await Promise.race([supervisor.stopped, supervisor.failed]);
+  if (failure !== undefined) throw failure;
 });
 
 /**

@@ -11,6 +11,7 @@ import { type BusOptions, findBackend, locateBus } from "../../backends/registry
 import type { BusAccess } from "../../bus/backend.ts";
 import { resolvePath } from "../../files/paths.ts";
 import { createDirectories } from "../../files/writer.ts";
+import { findReadableModules } from "../../files/writer_thread.ts";
 import { formatUrlHostPort } from "../../network/address.ts";
 import { readProxyVariables } from "../../network/proxy.ts";
 import { formatMissingPermission } from "../../runtime/errors.ts";
@@ -215,9 +216,12 @@ function startWorker(module: URL, { files, sockets, hosts, discoversHosts }: Wor
   const otherPermissions = { import: listImportHosts(module), env: false, ffi: false, run: false, sys };
   // Deno cannot widen the permissions of a running worker, and a failover may lead to any host name and port.
   const net = discoversHosts ? "inherit" : [...hosts, ...sockets.map(toUnixNetScope)];
+  // The worker starts the writer thread, which loads its own modules.
+  const modules = files.length > 0 ? findReadableModules() : undefined;
+  const read = modules === undefined ? paths : [...paths, modules];
   return new Worker(module, {
     type: "module",
-    deno: { permissions: { read: paths, write: paths, net, ...otherPermissions } },
+    deno: { permissions: { read, write: paths, net, ...otherPermissions } },
   });
 }
 

@@ -40,6 +40,8 @@ export interface Supervisor<Ready> {
   readonly commandName: string;
   /** Resolves when the server must stop. */
   readonly stopped: Promise<void>;
+  /** Resolves with the reason if the bus has failed, and only a new process can use it again. */
+  readonly failed: Promise<Error>;
 
   /**
    * Opens the bus. A directory or a database is made if it is missing, and kept within its limits for as long as the
@@ -65,10 +67,10 @@ export function serveSandboxed<Settings, Ready = void>(
   globalThis.addEventListener("message", async (event) => {
     if (!(event instanceof MessageEvent)) return;
     const [port] = event.ports;
-    const [commandName, served, settings, proxies, log, shutDown]: StartMessage<Settings> = event.data;
+    const [commandName, served, settings, proxies, logFormat, shutDown]: StartMessage<Settings> = event.data;
     if (shutDown !== undefined) delegateShutDown(shutDown);
     cacheProxyVariables(proxies);
-    setLogFormat(log);
+    setLogFormat(logFormat);
     const report = (report: SandboxReport<Ready>) => port.postMessage(report);
     const fail = (error: unknown) => report({ ended: reportFailure(commandName, error) });
     const onUncaught = (event: Event, error: unknown) => {
@@ -79,13 +81,15 @@ export function serveSandboxed<Settings, Ready = void>(
     globalThis.addEventListener("unhandledrejection", (event) => onUncaught(event, event.reason));
     const stopped = Promise.withResolvers<void>();
     port.onmessage = () => stopped.resolve();
+    const failed = Promise.withResolvers<Error>();
+    const log = (message: string) => logLine(commandName, message, { level: "warning" });
     try {
       await using resources = new AsyncDisposableStack();
       await serve(settings, {
         commandName,
         stopped: stopped.promise,
-        openBus: () =>
-          openServedBus(served, resources, (message) => logLine(commandName, message, { level: "warning" })),
+        failed: failed.promise,
+        openBus: () => openServedBus(served, resources, log, failed.resolve),
         ready: (ready) => report({ ready }),
       });
     } catch (error) {
@@ -99,6 +103,7 @@ async function openServedBus(
   { address, options, retention, sync }: ServedBus,
   resources: AsyncDisposableStack,
   log: (message: string) => void,
+  onFailure: (error: Error) => void,
 ): Promise<Bus> {
   const { path, database } = locateBus(address);
   if (path !== undefined) ensureBusDirectory(path);
@@ -116,7 +121,7 @@ async function openServedBus(
   if (database !== undefined) {
     const sqlite = await import("../../backends/sqlite/mod.ts");
     const bus = resources.use(new sqlite.SqliteBus(database, { sync }));
-    await bus.serve();
+    await bus.serve(onFailure);
     if (retention.length > 0) resources.use(sqlite.retain(database, { rules: retention, log }));
     return bus;
   }

@@ -80,10 +80,6 @@ export abstract class TableHost {
     return event && !this.queryTable((table) => new GroupPosition(table, position).hasPassed(id)) ? event : undefined;
   }
 
-  isStored(id: string): boolean {
-    return this.findHead(id) !== undefined;
-  }
-
   follow({ filters }: GroupCursor, { onEvents, onError }: GroupListener, signal: AbortSignal): void {
     const events = this.subscribe(filters, { resumable: true, signal, onGap: onEvents });
     const read = async () => {

@@ -1,5 +1,6 @@
 /** Databases for tests. */
 import { DatabaseSync } from "node:sqlite";
+import { SqliteBus } from "../../../lib/backends/sqlite/mod.ts";
 import type { Bus, SubscribeOptions } from "../../../mod.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
@@ -13,6 +14,15 @@ export function temporaryDatabase(): Disposable & Readonly<Record<"directory" | 
     address: `sqlite:${path}`,
     [Symbol.dispose]: () => directory[Symbol.dispose](),
   };
+}
+
+/** Registers a test with a new database. */
+export function testOnDatabase(name: string, run: (bus: SqliteBus, path: string) => Promise<void>): void {
+  Deno.test(name, async () => {
+    using database = temporaryDatabase();
+    await using bus = new SqliteBus(database.path);
+    await run(bus, database.path);
+  });
 }
 
 /** Runs statements as another program would, and returns its connection. */

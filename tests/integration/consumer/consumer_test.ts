@@ -6,6 +6,7 @@ import assert from "node:assert/strict";
 import { findLinkedFiles } from "../../../tools/release/contents.ts";
 import { type RunningHub, startHub } from "../../hub/running_hub.ts";
 import { Running } from "../../support/ollie.ts";
+import { SyncGate } from "../../support/sync_gate.ts";
 import { type TemporaryDirectory, temporaryDirectory } from "../../support/temporary.ts";
 import { startBrowser } from "../browser/browser.ts";
 import { bun, node } from "../runtimes.ts";
@@ -120,6 +121,34 @@ Deno.test("a program in Deno uses hub and spoke by URL and bundled", async () =>
   Deno.renameSync(bundle, `${elsewhere.path}/bundle.js`);
   await says([Deno.execPath(), "run", ...permissions, "bundle.js", hub.url], elsewhere.path, IN_DENO);
 });
+
+for (const form of ["by URL", "bundled"] as const) {
+  Deno.test(`a program in Deno uses a database ${form}, and exits by itself`, async () => {
+    using directory = temporaryDirectory();
+    using gate = new SyncGate("*bus.db-wal");
+    await using server = new PackageServer();
+    const { path } = directory;
+    const [source, bundle] = [write(directory, "database.ts", server.url), `${path}/bundle.js`];
+    if (form === "bundled") await says(deno("bundle", server, "--output", bundle, source), path, []);
+    Deno.writeTextFileSync(`${path}/writer_thread_server.ts`, 'console.log("planted");');
+    const permissions = ["--no-prompt", `--allow-read=${path}`, `--allow-write=${path}`];
+    const command = deno("run", server, ...permissions, form === "bundled" ? bundle : source, "bus.db");
+    await using program = new Running([...gate.under, "env", "-C", path, `DENO_DIR=${path}/cache`, ...command]);
+    assert.equal(await program.stdout.next(), "red");
+    if (form === "by URL") {
+      // Its event loop runs during a sync.
+      gate.hold();
+      await program.write("green");
+      await gate.awaitSync(program.pid);
+      await program.write("blue");
+      assert.deepEqual(await program.stdout.take(2), ["sent", "sent"]);
+      gate.open();
+    }
+    await program.closeInput();
+    assert.deepEqual([await program.stderr.rest(), (await program.status).code], [[], 0]);
+    assert.equal(Deno.statSync(`${path}/bus.db-wal`).size, 0);
+  });
+}
 
 Deno.test("ollie runs from a URL, with its dashboard and its workers", async () => {
   using directory = temporaryDirectory();

@@ -16,13 +16,14 @@ class Ledger {
   readonly acknowledged = new Set<string>();
   /** Those that the hub has got in the last round. Their sender repeats them. */
   readonly sent: string[] = [];
+  /** The ids of the events that the subscriber and the worker have got. */
   readonly received: string[] = [];
   readonly ran: string[] = [];
 }
 
-const SUB = ["-f", "{headers.name}{headers.x-github-delivery}", "--cursor"];
+const SUB = ["-f", "{id}", "--cursor"];
 const WORK = ["-g", "g", "-e", "job", "--retries", "100", "--backoff", "1ms"];
-const COMMAND = ["--", "sh", "-c", "echo $OLLIE_HEADER_NAME"];
+const COMMAND = ["--", "sh", "-c", "echo $OLLIE_ID"];
 
 /** Loads a bus from several processes, cuts the power of its disk if one is given, and kills them. */
 async function failUnderLoad(path: string, round: number, ledger: Ledger, disk?: CuttableDisk): Promise<void> {
@@ -36,7 +37,7 @@ async function failUnderLoad(path: string, round: number, ledger: Ledger, disk?:
     "sh",
     "-ec",
     `for n in $(seq -f ${round}.%g 9999); do
-    ${OLLIE_IN_SHELL} pub --in 200ms --header name=$n -d $n ${bus} job; echo $n; done`,
+    ${OLLIE_IN_SHELL} pub --in 200ms --header name=$n -d $n ${bus} job && echo $n; done`,
   ]);
   const send = async (name: string) => {
     ledger.sent.push(name);
@@ -51,6 +52,12 @@ async function failUnderLoad(path: string, round: number, ledger: Ledger, disk?:
   assert.deepEqual(last.filter((name) => ledger.acknowledged.has(name) && !stored.includes(name)), []);
   for (const name of last) await send(name);
   ledger.ran.push(await worker.stdout.next() ?? "");
+  if (disk !== undefined && round % 2 === 1) {
+    using _failure = disk.failSyncs();
+    await assert.rejects(async () => {
+      for (let n = 0;; n++) await send(`${round}-failing-${n}`);
+    }, /disk/);
+  }
   const sending = Promise.allSettled(Array.from({ length: 4 }, async (_, sender) => {
     for (let n = 0; n < 200; n++) await send(`${round}-${sender}-${n}`);
   }));
@@ -77,16 +84,16 @@ async function checkLedger(path: string, ledger: Ledger): Promise<void> {
   assert.equal(new Set(names).size, names.length);
   assert.deepEqual([...ledger.acknowledged.difference(new Set(names))], []);
 
-  const run = async (...args: string[]) => (await ollie(args)).stdout.split("\n");
+  const run = async (...args: string[]) => (await ollie(args)).stdout.split("\n").slice(0, -1);
   const received = new Set([...ledger.received, ...await run("events", ...SUB, `${path}.cursor`, `sqlite:${path}`)]);
-  assert.deepEqual(names.filter((name) => !received.has(name)), []);
+  assert.deepEqual(received, new Set(events.map(({ id }) => id)));
   const ran = new Set([...ledger.ran, ...await run("work", "--drain", ...WORK, `sqlite:${path}`, ...COMMAND)]);
-  assert.deepEqual(names.filter((name, at) => events[at].topic === "job" && !ran.has(name)), []);
+  assert.deepEqual(ran, new Set(events.filter(({ topic }) => topic === "job").map(({ id }) => id)));
   await succeed("doctor", `sqlite:${path}`);
 }
 
-Deno.test(`no acknowledged event is lost, stripped or repeated in ${ROUNDS} power cuts under load`, async () => {
-  using disk = new CuttableDisk();
+Deno.test(`no acknowledged or delivered event is lost or repeated in ${ROUNDS} power cuts with failed syncs`, async () => {
+  using disk = new CuttableDisk({ thin: true });
   const [path, ledger] = [`${disk.path}/bus.db`, new Ledger()];
   for (let round = 0; round < ROUNDS; round++) {
     await failUnderLoad(path, round, ledger, disk);

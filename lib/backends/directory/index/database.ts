@@ -81,7 +81,7 @@ export class IndexDatabase extends Sqlite {
     const path = resolveDatabasePath(directory, name);
     const openOnce = () => retryWithReserve(directory, () => IndexDatabase.#openExisting(directory, path, schema));
     // SQLite locks out readers while the first connection recovers the WAL, and while the last one checkpoints it.
-    const tryOpen = () => retryWhileLocked(openOnce, INDEX_LOCK_TIMEOUT_MS);
+    const tryOpen = () => retryWhileLocked(openOnce, { timeoutMs: INDEX_LOCK_TIMEOUT_MS });
     const existing = await tryOpen();
     if (existing !== undefined) return existing;
     using _lock = await openLockFile(`${directory}/lock`, INDEX_LOCK_TIMEOUT_MS);
@@ -170,7 +170,12 @@ export class IndexDatabase extends Sqlite {
   /** Runs a transaction that writes. Other processes see the change only once it would survive a power cut. */
   writeDurably<Result>(change: () => Result): Result {
     this.verify();
-    return this.withFullSync(() => this.write(change));
+    this.exec("PRAGMA synchronous = FULL");
+    try {
+      return this.write(change);
+    } finally {
+      this.tryExec("PRAGMA synchronous = NORMAL");
+    }
   }
 
   override snapshot(): Disposable {

@@ -7,7 +7,7 @@ import { isTimeSliceOver, yieldToEventLoop } from "../../../async/event_loop.ts"
 import { sleep } from "../../../async/timers.ts";
 import type { EventParts } from "../../../event/event.ts";
 import { ignoreNotFound } from "../../../files/paths.ts";
-import { isLocked, isOutOfSpaceError } from "../../../files/sqlite.ts";
+import { isLocked, isOutOfSpaceError, retryWhileLocked } from "../../../files/sqlite.ts";
 import { formatEpochMs, formatTime, systemClock } from "../../../time/clock.ts";
 import { checkSubdirectory, MTIME_GRANULARITY_MS } from "../layout.ts";
 import { isEventName, sortKeyToName, toLowerBoundKey, toSortKey } from "../name.ts";
@@ -66,21 +66,8 @@ export function isIndexFresh(index: EventIndex): boolean {
  *
  * @throws {Error} If the index stays locked and does not change, or the transaction fails.
  */
-export async function writeWhenUnlocked(index: EventIndex, write: () => void, signal?: AbortSignal): Promise<void> {
-  let lockWait = { seq: -1, at: 0, tries: 0 };
-  for (;;) {
-    signal?.throwIfAborted();
-    try {
-      return write();
-    } catch (error) {
-      if (!isLocked(error)) throw error;
-      const { seq } = index.head();
-      if (seq !== lockWait.seq) lockWait = { seq, at: performance.now(), tries: 0 };
-      // Elapsed time alone is not enough, since this process may have been suspended.
-      if (++lockWait.tries > 50 && performance.now() - lockWait.at > STALL_TIMEOUT_MS) throw error;
-      await sleep(Math.min(lockWait.tries, 20));
-    }
-  }
+export function writeWhenUnlocked(index: EventIndex, write: () => void, signal?: AbortSignal): Promise<void> {
+  return retryWhileLocked(write, { timeoutMs: STALL_TIMEOUT_MS, readProgress: () => index.head().seq, signal });
 }
 
 /** Indexes events in order. On a full disk, it indexes as many as fit, and then throws. */

@@ -4,6 +4,7 @@
  * ```
  * DIR/work/groups___.db   the groups, their jobs and the history
  * DIR/work/workers/       a locked file for each process with workers
+ * DIR/work/failed         exists from an I/O error until the next checkpoint
  * DIR/work/lock           is locked while the database is created
  * DIR/work/reserve        reserved disk space for the database
  * DIR/work/spare          an empty file, which becomes a worker's if the disk has no inode left
@@ -16,14 +17,16 @@ import type { SubscribeOptions, Subscription } from "../../../bus/bus.ts";
 import type { BusEvent, EventHead } from "../../../event/event.ts";
 import { ignoreNotFound } from "../../../files/paths.ts";
 import { isCorrupt } from "../../../files/sqlite.ts";
+import { WriterHandle } from "../../../files/writer_thread.ts";
 import { errorReason } from "../../../runtime/errors.ts";
 import { TableHost } from "../../../store/work/table_host.ts";
-import type { GroupCursor, GroupHost, GroupListener } from "../../../work/group_host.ts";
+import type { GroupCursor, GroupDatabase, GroupHost, GroupListener } from "../../../work/group_host.ts";
 import type { DirectoryFollower } from "../follower.ts";
 import type { EventIndex } from "../index/event_index.ts";
 import { checkSubdirectory, ensureSubdirectory } from "../layout.ts";
 import { FILE_NAME_ID_FORMAT, parseName } from "../name.ts";
 import { DirectoryGroupDatabase } from "./group_database.ts";
+import { openWriter } from "./group_writer.ts";
 
 const WORK_SUBDIRECTORIES = ["work", "work/workers"] as const;
 
@@ -44,12 +47,31 @@ export interface GroupBus extends Pick<GroupHost, "publish"> {
   subscribe(filters: readonly string[], options: SubscribeOptions): Subscription;
 }
 
+/** The database of the groups, with its writer. */
+interface GroupConnection extends GroupDatabase {
+  readonly isRemoved: boolean;
+  close(): Promise<void>;
+}
+
+async function connect(busPath: string, create: boolean): Promise<GroupConnection> {
+  const reader = await DirectoryGroupDatabase.open(busPath, create);
+  const writer = new WriterHandle(new URL("./group_writer.ts", import.meta.url), openWriter, busPath);
+  return {
+    sql: reader.sql,
+    get isRemoved() {
+      return reader.isRemoved;
+    },
+    commitJobs: (transaction) => writer.call("commit", transaction),
+    close: () => writer.close().finally(() => reader[Symbol.dispose]()),
+  };
+}
+
 /** The host of one directory's groups. */
 export class DirectoryHost extends TableHost implements GroupHost {
   readonly name: string;
   readonly publish: GroupHost["publish"];
   readonly #bus: GroupBus;
-  protected database: DirectoryGroupDatabase | undefined;
+  protected database: GroupConnection | undefined;
   /** The index that the last update has filled. */
   #updatedIndex: EventIndex | undefined;
   /** Opens and closes the database one call at a time. */
@@ -64,7 +86,7 @@ export class DirectoryHost extends TableHost implements GroupHost {
 
   // The database.
 
-  async open(): Promise<DirectoryGroupDatabase | undefined> {
+  async open(): Promise<GroupDatabase | undefined> {
     try {
       return await this.#open(false);
     } catch (error) {
@@ -72,29 +94,29 @@ export class DirectoryHost extends TableHost implements GroupHost {
     }
   }
 
-  create(): Promise<DirectoryGroupDatabase> {
+  create(): Promise<GroupDatabase> {
     return this.#open(true);
   }
 
-  #open(create: boolean): Promise<DirectoryGroupDatabase> {
+  #open(create: boolean): Promise<GroupDatabase> {
     return this.#openCloseQueue.runExclusive(async () => {
-      if (this.database?.isRemoved) this.#close();
+      if (this.database?.isRemoved) await this.#close();
       if (create) {
         for (const subdirectory of ["events", ...WORK_SUBDIRECTORIES] as const) {
           ensureSubdirectory(this.name, subdirectory);
         }
       }
-      return this.database ??= await DirectoryGroupDatabase.open(this.name, create);
+      return this.database ??= await connect(this.name, create);
     });
   }
 
   /** Closes the database. The next use opens it again. */
   close(): Promise<void> {
-    return this.#openCloseQueue.runExclusive(() => Promise.resolve(this.#close()));
+    return this.#openCloseQueue.runExclusive(() => this.#close());
   }
 
-  #close(): void {
-    this.database?.[Symbol.dispose]();
+  async #close(): Promise<void> {
+    await this.database?.close();
     this.database = undefined;
   }
 

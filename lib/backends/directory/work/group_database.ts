@@ -4,16 +4,15 @@
  *
  * @module
  */
-import { sleep } from "../../../async/timers.ts";
 import { writeAllSync } from "../../../encoding/bytes.ts";
+import { DurableSqlite } from "../../../files/durable_sqlite.ts";
 import { openLockFile } from "../../../files/locked_file.ts";
 import { isOnNetworkFileSystem } from "../../../files/network_file_system.ts";
 import { ignoreNotFound } from "../../../files/paths.ts";
 import { isSameInode, openRegularFile } from "../../../files/regular_file.ts";
-import { isLocked, isOutOfSpaceError, Sqlite } from "../../../files/sqlite.ts";
-import { createLockFile, inheritPermissions, syncIfReadable, writeFileAtomically } from "../../../files/writer.ts";
-import { warn } from "../../../runtime/errors.ts";
-import type { GroupDatabase } from "../../../work/group_host.ts";
+import { isOutOfSpaceError, retryWhileLocked, Sqlite } from "../../../files/sqlite.ts";
+import { createLockFile, inheritPermissions, writeFileAtomically } from "../../../files/writer.ts";
+import { retryUntilWritable } from "../../../work/job_client.ts";
 import { JOB_SCHEMA } from "../../../work/job_store.ts";
 import { checkConnection, checkDatabaseFiles, padDatabaseName, resolveDatabasePath } from "../database_file.ts";
 import { checkSubdirectory } from "../layout.ts";
@@ -27,28 +26,33 @@ const DATABASE_FILE = padDatabaseName("groups");
 const RESERVE_BYTES = 1024 * 1024;
 const RESERVE_STEP_BYTES = 16 * 1024;
 
-/** Time between two attempts to fill the reserve, and to write to a full disk, in milliseconds. */
+/** Time between two attempts to fill the reserve, in milliseconds. */
 const DISK_FULL_RETRY_MS = 500;
 
 /** Time after which a process reports that it waits for the lock, in milliseconds. */
 const LOCK_WARNING_DELAY_MS = 5000;
 
+/** Size of the WAL in bytes from which on a writer runs a checkpoint. */
+const MAX_WAL_BYTES = 1024 * 1024;
+
 /** The database of one directory. */
-export class DirectoryGroupDatabase implements GroupDatabase, Disposable {
-  readonly sql: Sqlite;
-  readonly #busPath: string;
+export class DirectoryGroupDatabase implements Disposable {
+  readonly sql: DurableSqlite;
   readonly #path: string;
   readonly #file: Deno.FileInfo;
   readonly #reserve: DiskReserve;
   #isClosed = false;
 
   private constructor(busPath: string, path: string, file: Deno.FileInfo) {
-    this.#busPath = busPath;
     this.#path = path;
     this.#file = file;
     this.#reserve = new DiskReserve(busPath);
+    const getFailureMarker = () => {
+      checkSubdirectory(busPath, "work");
+      return `${busPath}/work/failed`;
+    };
     try {
-      this.sql = checkConnection(new Sqlite(path), path);
+      this.sql = checkConnection(new DurableSqlite(path, { getFailureMarker, maxWalBytes: MAX_WAL_BYTES }), path);
     } catch (error) {
       throw explainOpenError(error, busPath, path, file);
     }
@@ -80,7 +84,8 @@ export class DirectoryGroupDatabase implements GroupDatabase, Disposable {
     const file = checkDatabaseFiles(path)[0] ?? Deno.lstatSync(path);
     const database = new DirectoryGroupDatabase(busPath, path, file);
     try {
-      await database.#runWithRetry(() => database.#prepare(), create);
+      const prepare = () => database.#runWithReserve(() => database.#prepare());
+      await (create ? retryUntilWritable(busPath, prepare) : prepare());
       return database;
     } catch (error) {
       database.sql.close();
@@ -90,13 +95,12 @@ export class DirectoryGroupDatabase implements GroupDatabase, Disposable {
 
   #prepare(): void {
     const { sql } = this;
-    sql.exec("PRAGMA synchronous = NORMAL; PRAGMA journal_size_limit = 4000000");
     if (sql.readSchema() === "") {
       // Small pages, since each job changes several of them. The switch to WAL cannot use a journal file.
-      if (sql.get<{ journal_mode: string }>("PRAGMA journal_mode")?.journal_mode !== "wal") {
+      if (!sql.usesWal) {
         sql.exec("PRAGMA page_size = 1024; PRAGMA journal_mode = MEMORY; PRAGMA journal_mode = WAL");
       }
-      sql.transaction(() => sql.readSchema() === "" && sql.exec(JOB_SCHEMA.join(";")));
+      sql.commit(() => sql.readSchema() === "" && sql.exec(JOB_SCHEMA.join(";")));
     }
     // Another user may have added a trigger or a view that never ends.
     if (sql.readSchema() !== JOB_SCHEMA.toSorted().join()) {
@@ -115,57 +119,30 @@ export class DirectoryGroupDatabase implements GroupDatabase, Disposable {
   }
 
   /**
-   * SQLite itself would block the event loop while it syncs. It holds no lock on its WAL, so opening that file is safe.
+   * Runs a transaction. It fails if the database stays locked, or the disk is full and the reserve is used up.
+   *
+   * @param change It may be called several times.
    */
-  sync(): Promise<void> {
-    return syncIfReadable(`${this.#path}-wal`);
+  async write<Result>(change: () => Result, sync: boolean): Promise<Result> {
+    const result = await this.#runWithReserve(() => this.sql.commit(change, sync));
+    this.#reserve.fill();
+    return result;
   }
 
-  write<Result>(change: () => Result): Promise<Result> {
-    return this.#runWithRetry(() => {
-      const result = this.sql.transaction(change);
-      this.#reserve.fill();
-      return result;
-    }, true);
-  }
-
-  /** Repeats a step until no other process has the lock, and the disk has space. */
-  async #runWithRetry<Result>(operation: () => Result, waitsForSpace: boolean): Promise<Result> {
-    const startedAt = performance.now();
-    let hasWarned = false;
-    const wait = (milliseconds: number, reason: string | undefined) => {
-      if (reason !== undefined && !hasWarned) warn({ message: `the work groups of ${this.#busPath} wait: ${reason}` });
-      hasWarned ||= reason !== undefined;
-      return sleep(milliseconds);
-    };
-    for (let isFull = false;;) {
-      if (this.#isClosed) throw new Error("the bus was closed");
+  /** Repeats a step on a full disk, with more of the reserve each time. */
+  async #runWithReserve<Result>(operation: () => Result): Promise<Result> {
+    for (let isFull = false;; isFull = true) {
       try {
-        if (isFull) this.#restartWal();
-        return operation();
+        return await retryWhileLocked(() => {
+          if (this.#isClosed) throw new Error("the bus was closed");
+          // Otherwise the WAL would consume the whole reserve.
+          if (isFull && !this.sql.checkpoint("RESTART")) throw new Deno.errors.Busy();
+          return operation();
+        }, { timeoutMs: LOCK_WARNING_DELAY_MS });
       } catch (error) {
-        if (isLocked(error)) {
-          const waitedMs = performance.now() - startedAt;
-          const reason = "another process holds their lock; if that process is stopped, continue or kill it";
-          await wait(Math.min(waitedMs / 10, 100), waitedMs > LOCK_WARNING_DELAY_MS ? reason : undefined);
-        } else if (!isOutOfSpaceError(error)) {
-          throw error;
-        } else if (!isFull) {
-          isFull = true;
-        } else if (!this.#reserve.release()) {
-          if (!waitsForSpace) throw error;
-          await wait(
-            DISK_FULL_RETRY_MS,
-            "their database cannot be written; if the disk is full, make room with ollie prune",
-          );
-        }
+        if (!isOutOfSpaceError(error) || (isFull && !this.#reserve.release())) throw error;
       }
     }
-  }
-
-  /** Checkpoints and restarts the WAL. Otherwise it would consume the whole reserve. */
-  #restartWal(): void {
-    if (this.sql.get<{ busy: number }>("PRAGMA wal_checkpoint(RESTART)")?.busy) throw new Deno.errors.Busy();
   }
 
   /** Closes the database. Its side files stay, since a full or read-only disk could not have new ones. */

@@ -3,11 +3,12 @@
  *
  * @module
  */
-import { MAX_WAL_BYTES } from "../../../backends/sqlite/checkpointer.ts";
 import { Connection } from "../../../backends/sqlite/connection.ts";
 import { describeError, lstatIfExists } from "../../../backends/sqlite/files.ts";
 import { SCHEMA_VERSION } from "../../../backends/sqlite/schema.ts";
+import { MAX_WAL_BYTES } from "../../../backends/sqlite/writer.ts";
 import { CorruptDatabaseError } from "../../../files/sqlite.ts";
+import { disableWriterThread } from "../../../files/writer_thread.ts";
 import { checkTemporaryDirectory } from "./directory_checks.ts";
 import { type Finding, note, ok, problem } from "./finding.ts";
 
@@ -16,13 +17,14 @@ export async function checkDatabase(path: string): Promise<Finding[]> {
   if (lstatIfExists(path) === undefined) {
     return [problem("database", `there is no file ${path}`, "check the path, or publish an event to create it")];
   }
+  disableWriterThread();
   try {
-    using connection = await Connection.open(path, false);
+    await using connection = await Connection.open(path, "maintenance");
     const { table, writeError } = connection;
     const { walBytes } = connection.checkFiles();
     checkIntegrity(connection);
     const lockError = writeError ??
-      await connection.transact("publish", () => undefined).catch((error: unknown) => error);
+      await connection.commit("publish", { commands: [], sync: true }).then(() => undefined, (error: unknown) => error);
     return [
       ok(
         "database",

@@ -12,6 +12,7 @@ import { reply } from "../../../bus/request.ts";
 import { BusError } from "../../../errors/bus_error.ts";
 import type { EventParts } from "../../../event/event.ts";
 import { TopicError } from "../../../event/topic.ts";
+import { disableWriterThread } from "../../../files/writer_thread.ts";
 import { throttleLog } from "../../../network/accept.ts";
 import { JobSession, type TakenJob } from "../../../server/job_session.ts";
 import { isAnswer, type Job, type JobAction, type JobAnswer } from "../../../work/job.ts";
@@ -174,6 +175,8 @@ async function serveWorker(bus: Bus, worker: StartWorkerMessage): Promise<void> 
 }
 
 serveSandboxed<MessagePort>(async (port, supervisor) => {
+  // The commands run in another thread, so this one can wait for the disk.
+  disableWriterThread();
   const bus = await Promise.race([supervisor.openBus(), supervisor.stopped]);
   if (bus === undefined) return;
   port.onmessage = ({ data }: MessageEvent<StartWorkerMessage>) => serveWorker(bus, data);

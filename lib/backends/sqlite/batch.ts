@@ -1,0 +1,207 @@
+/**
+ * The commands that add events to a database. An event commits together with its headers and its idempotency key.
+ *
+ * @module
+ */
+import type { Published, PublishOptions } from "../../bus/bus.ts";
+import { generateDelayedId } from "../../bus/delayed.ts";
+import { DEDUPLICATION_WINDOW_SECONDS } from "../../bus/publish/options.ts";
+import type { Recurrence } from "../../bus/publish/recurrence.ts";
+import type { EventParts } from "../../event/event.ts";
+import { isRetained } from "../../event/retained.ts";
+import { encodeTopic } from "../../event/topic.ts";
+import type { Sqlite } from "../../files/sqlite.ts";
+import { formatMetadata, type Metadata, type NewRow, parseMetadata } from "../../store/event_table.ts";
+import { formatTime, MAX_SKEW_MS, systemClock } from "../../time/clock.ts";
+import { parseEpochNs } from "../../time/parse.ts";
+import { DATABASE_ID_FORMAT, type DatabaseTable, formatCopyId, formatId, isCopyId } from "./schema.ts";
+
+/** How far one query searches for the end of a series of equal copies, in nanoseconds. */
+const MAX_COPY_SHIFT_NS = 999_999n;
+
+/** An event whose parts have been checked. */
+export interface NewEvent extends Metadata {
+  readonly topic: string;
+  readonly payload: Uint8Array;
+}
+
+/** The options that decide whether and when an event is stored. They have been checked. */
+type StoreOptions = Pick<PublishOptions, "due" | "time" | "deduplicationId" | "deduplicationWindow">;
+
+/** The times of a recurring event, as the table `delayed` has them. */
+interface RecurringTimes {
+  readonly last: number;
+  readonly since: number;
+  readonly due: string;
+}
+
+/** The next times of a recurring event. */
+export interface Occurrence extends RecurringTimes {
+  /** Whether to publish it. Otherwise its times are only corrected. */
+  readonly occurs: boolean;
+}
+
+/** The events of one transaction. */
+export class Batch {
+  readonly #sql: Sqlite;
+  readonly #table: DatabaseTable;
+  /** The rows that have yet to be inserted. */
+  readonly #rows: NewRow[] = [];
+  #seq: number;
+  /** The time of the next event, in nanoseconds since 1970. */
+  #nextTimeNs = systemClock();
+  /** No stored key is higher. */
+  readonly #maxKey: string;
+  #addedIdempotencyKeys = 0;
+
+  constructor(table: DatabaseTable) {
+    this.#table = table;
+    this.#sql = table.database;
+    const { seq, maxKey, lastKey } =
+      this.#sql.get<{ seq: number | null; maxKey: string | null; lastKey: string | null }>(
+        `SELECT (SELECT last FROM state) AS seq, (SELECT max(key) FROM log) AS maxKey,
+        (SELECT key FROM log ORDER BY seq DESC LIMIT 1) AS lastKey`,
+      ) ?? {};
+    this.#seq = seq ?? 0;
+    this.#maxKey = maxKey ?? "";
+    // The clocks of processes differ by a millisecond. Times still rise with the sequence numbers, unless a clock was
+    // wrong.
+    if (lastKey && !isCopyId(lastKey) && lastKey >= DATABASE_ID_FORMAT.toKeyPrefix(formatTime(this.#nextTimeNs))) {
+      if (lastKey < table.findFutureKey()) this.#nextTimeNs = parseEpochNs(DATABASE_ID_FORMAT.parseTime(lastKey)) + 1n;
+    }
+  }
+
+  /** Adds an event, a delayed one, or a copy. */
+  publish(event: NewEvent, options: StoreOptions = {}): Published {
+    const { due, time, deduplicationId } = options;
+    return this.#deduplicate(options, () => {
+      if (due !== undefined) return this.#addDelayed(event, due);
+      return time === undefined ? this.#append(event) : this.#appendCopy(event, time, deduplicationId !== undefined);
+    });
+  }
+
+  #addDelayed(event: NewEvent, due: string): Published {
+    const id = generateDelayedId(due);
+    const insert = "INSERT INTO delayed (id, due, topic, metadata, payload) VALUES (?, ?, ?, ?, ?)";
+    this.#sql.run(insert, id, due, event.topic, formatMetadata(event), event.payload);
+    return { id, time: due };
+  }
+
+  /** Publishes a delayed event, unless another process has done so. Returns its new id. */
+  publishDelayed(id: string): string | undefined {
+    const event = readDelayedEvent(this.#sql, id);
+    this.#sql.run("DELETE FROM delayed WHERE id = ?", id);
+    return event && this.#append(event).id;
+  }
+
+  /** Adds a recurring event, or replaces the one with the same id. */
+  addRecurring(id: string, event: NewEvent, { cron, timeZone }: Recurrence, times: RecurringTimes): Published {
+    // A deployment that runs during a downtime must not drop the occurrence that was missed.
+    const select = "SELECT last, since, due FROM delayed WHERE id = ? AND cron = ? AND zone = ? AND since <= ?";
+    const existing = this.#sql.get<RecurringTimes>(select, id, cron, timeZone, times.since + MAX_SKEW_MS);
+    const { last, since, due } = existing ?? times;
+    const insert = "INSERT OR REPLACE INTO delayed VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)";
+    this.#sql.run(insert, id, due, event.topic, cron, timeZone, last, since, formatMetadata(event), event.payload);
+    return { id, time: due };
+  }
+
+  /** Moves a recurring event, unless another process has moved or replaced it. Returns the id of its occurrence. */
+  advanceRecurring(id: string, oldSince: number, { due, last, since, occurs }: Occurrence): string | undefined {
+    const update = "UPDATE delayed SET due = ?, last = ?, since = ? WHERE id = ? AND since = ? RETURNING 1";
+    const hasMoved = this.#sql.get(update, due, last, since, id, oldSince) !== undefined;
+    const event = hasMoved && occurs ? readDelayedEvent(this.#sql, id) : undefined;
+    return event && this.#append(event).id;
+  }
+
+  /** Adds an event with the current time. */
+  #append(event: NewEvent): Published {
+    for (;;) {
+      const time = formatTime(this.#nextTimeNs++);
+      const id = formatId(time);
+      if (id <= this.#maxKey && this.#table.findSeq(id) !== undefined) continue;
+      this.#addRow(event, id, null);
+      return { id, time };
+    }
+  }
+
+  /**
+   * Adds an event with the time of its original, unless one with the same time, topic and payload is stored.
+   *
+   * @param isDistinct whether its deduplication id shows that it is another event. It is then dated after the equal
+   * ones, since links and imports would merge them
+   */
+  #appendCopy(event: NewEvent, time: string, isDistinct: boolean): Published {
+    const duplicate = this.#findLastEqual(event, time, time);
+    if (duplicate === undefined) {
+      const id = formatCopyId(time, this.#seq + 1);
+      this.#addRow(event, id, Date.now());
+      return { id, time };
+    }
+    if (!isDistinct) return { id: duplicate, time };
+    const last = this.#findLastEqual(event, time, formatTime(parseEpochNs(time) + MAX_COPY_SHIFT_NS)) ?? duplicate;
+    return this.#appendCopy(event, formatTime(parseEpochNs(DATABASE_ID_FORMAT.parseTime(last)) + 1n), true);
+  }
+
+  /** Returns the id of the last event with the same topic and payload between two times, inclusive. */
+  #findLastEqual({ topic, payload }: NewEvent, earliest: string, latest: string): string | undefined {
+    const [low, high] = [DATABASE_ID_FORMAT.toKeyPrefix(earliest), `${DATABASE_ID_FORMAT.toKeyPrefix(latest)}~`];
+    if (this.#rows.some(({ key }) => key >= low && key <= high)) this.#table.insert(this.#rows.splice(0));
+    return this.#sql.get<{ key: string }>(
+      `SELECT key FROM log INDEXED BY by_topic_and_key
+       WHERE topic = (SELECT id FROM topics WHERE name = ?) AND key BETWEEN ? AND ? AND payload = ?
+       ORDER BY key DESC LIMIT 1`,
+      encodeTopic(topic),
+      low,
+      high,
+      payload,
+    )?.key;
+  }
+
+  /** Calls `publish` only for the first event with a deduplication id, and returns the first result. */
+  #deduplicate(options: StoreOptions, publish: () => Published): Published {
+    const { deduplicationId, deduplicationWindow: window = "minutes" } = options;
+    if (deduplicationId === undefined) return publish();
+    const sql = "SELECT id, time FROM keys WHERE name = ? AND window = ? AND added BETWEEN ? AND ?";
+    const first = this.#sql.get<Published>(sql, deduplicationId, window, ...computeWindowBounds(window));
+    if (first !== undefined) return { id: first.id, time: first.time };
+    const { id, time } = publish();
+    this.#sql.run("INSERT OR REPLACE INTO keys VALUES (?, ?, ?, ?, ?)", deduplicationId, window, id, time, Date.now());
+    this.#addedIdempotencyKeys++;
+    return { id, time };
+  }
+
+  /** Stores the events. */
+  finish(): void {
+    this.#table.insert(this.#rows);
+    // The first transaction of a connection always allocates a sequence number, to begin the epoch.
+    this.#table.allocateSeqs((last) => this.#seq > last || this.#table.hasEpoch ? this.#seq : last + 1);
+    if (this.#addedIdempotencyKeys > 0) removeExpiredKeys(this.#sql, 2 * this.#addedIdempotencyKeys);
+  }
+
+  #addRow(event: NewEvent, key: string, stamp: number | null): void {
+    const { topic, payload, headers } = event;
+    const [seq, bytes, metadata] = [++this.#seq, payload.length, formatMetadata(event)];
+    this.#rows.push({ seq, key, topic, bytes, isRetained: isRetained(headers), stamp, metadata, payload });
+  }
+}
+
+/** Reads a delayed or a recurring event. Its time is when it is due. */
+export function readDelayedEvent(sql: Sqlite, id: string): EventParts | undefined {
+  const select = "SELECT due, topic, metadata, payload FROM delayed WHERE id = ?";
+  const row = sql.get<{ due: string; topic: string; metadata: string | null; payload: Uint8Array }>(select, id);
+  return row && { id, time: row.due, topic: row.topic, payload: row.payload, ...parseMetadata(row.metadata) };
+}
+
+/** Returns the times between which an unexpired key was added. A later time is from a wrong clock. */
+function computeWindowBounds(window: keyof typeof DEDUPLICATION_WINDOW_SECONDS): [earliest: number, latest: number] {
+  return [Date.now() - DEDUPLICATION_WINDOW_SECONDS[window] * 1000, Date.now() + MAX_SKEW_MS];
+}
+
+/** Removes some expired idempotency keys, in a transaction. Returns whether there were any. */
+export function removeExpiredKeys(sql: Sqlite, limit: number): boolean {
+  const expired = `SELECT name FROM keys WHERE window = ?1 AND added < ?2
+    UNION ALL SELECT name FROM keys WHERE window = ?1 AND added > ?3 LIMIT ?4 + 0`;
+  const remove = `DELETE FROM keys WHERE +window = ?1 AND name IN (${expired}) RETURNING 1`;
+  const windows = ["minutes", "days"] as const;
+  return windows.flatMap((window) => sql.all(remove, window, ...computeWindowBounds(window), limit)).length > 0;
+}

@@ -1,0 +1,185 @@
+/**
+ * Detects a database file that does not belong to its write-ahead log (WAL), such as a backup that was moved or copied
+ * over it. SQLite would apply the WAL to any file, and corrupt it.
+ *
+ * Each commit writes a stamp, which names the stamp before it. So the WAL names each stamp that its own file can have,
+ * wherever a checkpoint has got to. SQLite shows only the two files combined, so this module reads them itself.
+ *
+ * @see https://sqlite.org/fileformat.html, sections 1.3 and 4.1
+ * @see https://sqlite.org/howtocorrupt.html, sections 1.4 and 2.2
+ * @module
+ */
+import { openRegularFile } from "../../files/regular_file.ts";
+import type { Sqlite } from "../../files/sqlite.ts";
+import { tryOrUndefined } from "../../runtime/errors.ts";
+import { PAGE_BYTES } from "./schema.ts";
+
+/** The page of the first table. Its only row is at the end of the page. */
+const STAMP_PAGE = 3;
+const MAX_STAMP_BYTES = 256;
+
+const FILE_HEADER = { bytes: 100, writeVersion: 18, schemaCookie: 40 } as const;
+const WAL_HEADER = { bytes: 32, checksum: 24 } as const;
+const FRAME_HEADER = { bytes: 24, salt: 8, checksum: 16 } as const;
+
+/** The identities of a file and its WAL. A copy of both has two new ones. */
+export interface Inodes {
+  readonly file: string;
+  readonly wal: string;
+}
+
+interface Stamp extends Inodes {
+  /** The number of the commit, a dash, and a random text. */
+  readonly id: string;
+  readonly parent: string;
+  /** A backup by SQLite has the stamp of its source, but another cookie. */
+  readonly schemaCookie: number;
+}
+
+/** The state of the file without its WAL. */
+interface FileState extends Pick<Stamp, "id" | "schemaCookie"> {
+  readonly usesWal: boolean;
+}
+
+/** Identifies the files of a database. File systems reuse the numbers of inodes, so the time of creation counts. */
+export function identifyFiles(path: string): Inodes {
+  const [file, wal] = [path, `${path}-wal`].map((path) => {
+    const { ino, birthtime } = Deno.lstatSync(path);
+    return `${ino}-${birthtime?.getTime()}`;
+  });
+  return { file, wal };
+}
+
+/** Stamps the current transaction. */
+export function writeStamp(sql: Sqlite, inodes: Inodes): void {
+  const parent = sql.get<{ id: string }>("SELECT json ->> 'id' AS id FROM stamp")?.id ?? "0";
+  const id = `${parseInt(parent) + 1}-${crypto.randomUUID().slice(0, 8)}`;
+  const stamp: Stamp = { id, parent, schemaCookie: sql.readPragma("schema_version"), ...inodes };
+  sql.run("INSERT OR REPLACE INTO stamp VALUES (1, ?)", JSON.stringify(stamp));
+}
+
+/** The open database files. To close one releases the locks of all connections that this process has to it. */
+const descriptors = new Map<string, Deno.FsFile>();
+
+/** Compares one file with its WAL, for as long as a connection is open. */
+export class StampChecker {
+  readonly #path: string;
+  readonly #inodes: Inodes;
+  readonly #descriptorKey: string;
+  #verified: FileState | undefined;
+
+  constructor(path: string) {
+    this.#path = path;
+    this.#inodes = identifyFiles(path);
+    this.#descriptorKey = `${this.#inodes.file} ${path}`;
+  }
+
+  /** Whether the file belongs to its WAL. It reads the WAL only if the file has changed. */
+  verify(): boolean {
+    for (;;) {
+      const state = this.#readFileState();
+      if (isSameState(state, this.#verified)) return true;
+      using wal = openRegularFile(`${this.#path}-wal`);
+      const header = readAt(wal, 0, WAL_HEADER.bytes);
+      if (!this.#hasRegressed(state) && this.#matchesFrames(state, readFrames(wal, header))) {
+        this.#verified = state;
+        return true;
+      }
+      // Another process may have run a checkpoint meanwhile, and restarted the WAL.
+      const isSameWal = readAt(wal, 0, WAL_HEADER.bytes).join() === header.join();
+      if (isSameWal && isSameState(state, this.#readFileState())) return false;
+    }
+  }
+
+  /** Reveals a backup even beside an empty WAL. */
+  #hasRegressed({ id, usesWal }: FileState): boolean {
+    const before = this.#verified;
+    return before !== undefined && (parseInt(id) < parseInt(before.id) || (before.usesWal && !usesWal));
+  }
+
+  #matchesFrames(state: FileState, frames: Iterable<Frame>): boolean {
+    const ids = new Set<string>();
+    const cookies = new Set<number>();
+    for (const { pageNumber, page } of frames) {
+      if (!state.usesWal) return false;
+      if (pageNumber === 1) {
+        // Another program raises the cookie when it adds a view.
+        const cookie = readUint32(page, FILE_HEADER.schemaCookie);
+        cookies.add(cookie).add(cookie - 1);
+      }
+      const stamp = pageNumber === STAMP_PAGE ? parseStamp(page) : undefined;
+      if (stamp !== undefined) {
+        if (stamp.wal === this.#inodes.wal && stamp.file !== this.#inodes.file) return false;
+        ids.add(stamp.parent).add(stamp.id);
+        cookies.add(stamp.schemaCookie);
+      }
+      if (ids.has(state.id) && cookies.has(state.schemaCookie)) return true;
+    }
+    return ids.size === 0;
+  }
+
+  #readFileState(): FileState {
+    const file = descriptors.get(this.#descriptorKey) ?? openRegularFile(this.#path);
+    descriptors.set(this.#descriptorKey, file);
+    const header = readAt(file, 0, FILE_HEADER.bytes);
+    return {
+      id: parseStamp(readAt(file, STAMP_PAGE * PAGE_BYTES - MAX_STAMP_BYTES, MAX_STAMP_BYTES))?.id ?? "0",
+      schemaCookie: readUint32(header, FILE_HEADER.schemaCookie),
+      usesWal: header[FILE_HEADER.writeVersion] === 2,
+    };
+  }
+
+  /** Closes the file. Call it only while no connection to the database is open. */
+  closeFile(): void {
+    descriptors.get(this.#descriptorKey)?.close();
+    descriptors.delete(this.#descriptorKey);
+  }
+}
+
+function isSameState(state: FileState, other: FileState | undefined): boolean {
+  return state.id === other?.id && state.schemaCookie === other.schemaCookie && state.usesWal === other.usesWal;
+}
+
+function parseStamp(page: Uint8Array): Stamp | undefined {
+  const text = new TextDecoder().decode(page.subarray(-MAX_STAMP_BYTES));
+  return tryOrUndefined(() => JSON.parse(text.slice(text.lastIndexOf("{"))));
+}
+
+interface Frame {
+  readonly pageNumber: number;
+  readonly page: Uint8Array;
+}
+
+/** Yields the frames of a WAL, up to the first that is torn or older than its header. */
+function* readFrames(wal: Deno.FsFile, header: Uint8Array): Generator<Frame> {
+  const frameBytes = FRAME_HEADER.bytes + PAGE_BYTES;
+  let [first, second] = [readUint32(header, WAL_HEADER.checksum), readUint32(header, WAL_HEADER.checksum + 4)];
+  for (let offset: number = WAL_HEADER.bytes;; offset += frameBytes) {
+    const frame = readAt(wal, offset, frameBytes);
+    // The checksum covers neither the salt nor itself. Its words have the byte order of the machine.
+    const words = new Uint32Array(frame.buffer);
+    for (const part of [words.subarray(0, FRAME_HEADER.salt / 4), words.subarray(FRAME_HEADER.bytes / 4)]) {
+      for (let at = 0; at < part.length; at += 2) {
+        first = (first + part[at] + second) >>> 0;
+        second = (second + part[at + 1] + first) >>> 0;
+      }
+    }
+    const pageNumber = readUint32(frame, 0);
+    const isIntact = first === readUint32(frame, FRAME_HEADER.checksum) &&
+      second === readUint32(frame, FRAME_HEADER.checksum + 4);
+    if (pageNumber === 0 || !isIntact) return;
+    yield { pageNumber, page: frame.subarray(FRAME_HEADER.bytes) };
+  }
+}
+
+/** Reads a part of a file. The bytes beyond its end are zero. */
+function readAt(file: Deno.FsFile, offset: number, length: number): Uint8Array {
+  const bytes = new Uint8Array(length);
+  file.seekSync(offset, Deno.SeekMode.Start);
+  file.readSync(bytes);
+  return bytes;
+}
+
+function readUint32(bytes: Uint8Array, offset: number): number {
+  return new DataView(bytes.buffer, bytes.byteOffset).getUint32(offset);
+}
