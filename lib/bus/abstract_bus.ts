@@ -21,6 +21,7 @@ import type {
 import { type Capabilities, NO_CAPABILITIES } from "./capabilities.ts";
 import { request } from "./request.ts";
 import { DurableSubscription } from "./subscription/durable.ts";
+import { findPeriodConflict } from "./subscription/period.ts";
 
 /**
  * Maximum number of filters of a work group. A group can outlive its workers, and each of its filters takes about a
@@ -107,6 +108,8 @@ export abstract class AbstractBus implements Bus {
 
   subscribe(filter: string | readonly string[], options: SubscribeOptions = {}): Subscription {
     const filters = toFilterList(filter);
+    const conflict = findPeriodConflict(options);
+    if (conflict !== undefined) throw new BusError("invalid", `cannot subscribe: ${conflict}`);
     const normalized = normalizeTimes(options);
     const { cursor } = normalized;
     if (cursor === undefined) return this.subscribeTo(filters, normalized);

@@ -246,7 +246,7 @@ export interface SubscribeOptions {
    *
    * - `"now"`: after the events that are stored when it begins.
    * - `{ before }`: after the events dated before this time, once it has come. ISO 8601; without a zone, it is the
-   *   local time.
+   *   local time. `{ last }` counts only these events. `"latest"` and `"retained"` refuse a time.
    */
   readonly until?: "now" | { readonly before: string };
   /**

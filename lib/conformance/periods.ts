@@ -133,6 +133,16 @@ const CASES: Readonly<Record<string, Case>> = {
     { from: () => ({ last: 2 }), events: "2 3" },
     ([, , , fourth]) => ({ before: fourth.time }),
   ),
+  "the last two events before both an id and an earlier time": createBoundedCase(
+    { from: ([, , , , fifth]) => ({ last: 2, before: fifth.id }), events: "1 2" },
+    ([, , third]) => ({ before: third.time }),
+  ),
+  "an error for the latest or the retained events until a time": async (bus, topic) => {
+    const [, , { time: before }] = await publishHistory(bus, topic);
+    for (const from of ["latest", "retained"] as const) {
+      await assert.rejects(readAllTexts(bus, `${topic}.*`, { from, until: { before } }), { code: "invalid" });
+    }
+  },
   "the last two events before an event, for a subscriber whose clock is behind": async (bus, topic) => {
     const [, , , fourth] = await publishHistory(bus, topic);
     using _ = setClockBack(300);

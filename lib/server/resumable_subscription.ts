@@ -42,8 +42,8 @@ const BATCH_BYTES = 1024 * 1024;
  */
 export function subscribeResumably(bus: Bus, request: ResumableRequest, callbacks: Callbacks): ResumableSubscription {
   const { filters, from = "now", until, end } = request;
-  if (from === "retained" && until !== "now" && end !== undefined) {
-    return new ResumedRetainedSubscription(bus, { filters, until, end }, callbacks);
+  if (from === "retained" && until === undefined && end !== undefined) {
+    return new ResumedRetainedSubscription(bus, { filters, end }, callbacks);
   }
   if (from === "retained" || (until === "now" && from !== "now")) {
     return new SubscriptionWithEnd(bus, request, callbacks);
@@ -138,11 +138,11 @@ class ResumedRetainedSubscription implements ResumableSubscription {
   readonly #batch: BusEvent[] = [];
   #unchanged: BusEvent[] = [];
 
-  constructor(bus: Bus, { filters, until, end }: ResumableRequest & { readonly end: Position }, callbacks: Callbacks) {
+  constructor(bus: Bus, { filters, end }: ResumableRequest & { readonly end: Position }, callbacks: Callbacks) {
     this.#bus = bus;
     this.#filters = filters;
     this.end = end;
-    this.#afterEnd = bus.subscribe(filters, { from: { after: end }, until, resumable: true, ...callbacks });
+    this.#afterEnd = bus.subscribe(filters, { from: { after: end }, resumable: true, ...callbacks });
     this.#retained = bus.subscribe(filters, { from: "retained", until: "now", resumable: true, ...callbacks });
     this.ready = this.#retained.ready;
     // A failure reaches `next()`, too.

@@ -196,7 +196,7 @@ export class TableLog implements Log<Offset> {
       const rows = order === "date"
         ? table.readBeforeKey(before.key, { ...query, limit })
         : table.readBeforeSeq(before.seq, { ...query, limit });
-      for (const row of rows) if (this.#matches(row) && ++found === count) return row;
+      for (const row of rows) if (this.#matches(row) && row.key < this.#endKey && ++found === count) return row;
       if (rows.length < limit) break;
       [before, limit] = [rows[limit - 1], ROWS_PER_PAGE];
       if (isTimeSliceOver()) await yieldToEventLoop();

@@ -13,6 +13,9 @@ const START_OPTIONS = ["after", "replay", "since"] as const;
 
 const TIME_HINT = "a length of time such as 10m, or a time";
 
+/** Where a subscription begins and ends. */
+type Period = Pick<SubscribeOptions, "from" | "until">;
+
 /** The options of a request, as an interface has them. */
 export interface PeriodOptions {
   /** Returns the text of an option; `undefined` if the request lacks it. */
@@ -28,7 +31,7 @@ export interface PeriodOptions {
  *
  * @throws {Error} The interface's error, if an option is invalid, or two do not go together.
  */
-export function parsePeriod(options: PeriodOptions): Pick<SubscribeOptions, "from" | "until"> {
+export function parsePeriod(options: PeriodOptions): Period {
   const { get, spell = (name) => `${name}=`, refuse } = options;
   const [first, second] = START_OPTIONS.filter((name) => get(name) !== undefined);
   if (second !== undefined) {
@@ -49,10 +52,22 @@ export function parsePeriod(options: PeriodOptions): Pick<SubscribeOptions, "fro
     throw refuse(`${spell("before")} needs ${spell("replay")} with a number of events`);
   }
   const stored = before !== undefined && typeof replay === "object" ? { ...replay, before } : replay;
-  return {
+  const period: Period = {
     from: after !== undefined ? { after } : since !== undefined ? { since } : stored,
     until: until === undefined || until === "now" ? until : { before: until },
   };
+  const conflict = findPeriodConflict(period);
+  if (conflict !== undefined) throw refuse(conflict);
+  return period;
+}
+
+/**
+ * Returns why a start and an end do not go together; `undefined` if they do. A stream has only the present retained
+ * and latest events at hand, so an end time would omit each topic that has changed since.
+ */
+export function findPeriodConflict({ from, until }: Period): string | undefined {
+  if (typeof until !== "object" || (from !== "latest" && from !== "retained")) return undefined;
+  return `the ${from} events are those of now, and do not go with an end time; end now, or replay all events`;
 }
 
 function parseReplay(text: string): StartPosition | undefined {

@@ -72,7 +72,7 @@ export function parseRange(options: RangeOptions): EventRange {
   if (cursor !== undefined && (snapshotFlag !== undefined || last !== undefined)) {
     throwConflict(snapshotFlag ?? "--last", "--cursor", "a cursor resumes after the events that have been printed");
   }
-  if (snapshotFlag !== undefined && end !== undefined) {
+  if (snapshotFlag !== undefined && typeof end === "object") {
     throwConflict(snapshotFlag, "--until", `${snapshotFlag} prints the last events that there are now`);
   }
   if (speed !== undefined && options.new) throwConflict("--speed", "--new", "--speed replays stored events");

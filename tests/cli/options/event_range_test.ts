@@ -34,6 +34,7 @@ Deno.test("parseRange returns where the events start and end, how many there are
     [{ all: true, count: "3" }, "start", "now", 3, true],
     [{ all: true, new: true, cursor: "f" }, "now", "now", Infinity, true],
     [{ latest: true }, "latest", "now", Infinity, true],
+    [{ latest: true, until: "now" }, "latest", "now", Infinity, true],
     [{ retained: true }, "retained", "now", Infinity, true],
     [{ retained: true, monitor: true }, "retained", undefined, Infinity, false],
     [{ latest: true, monitor: true }, "latest", undefined, Infinity, false],
@@ -64,7 +65,7 @@ Deno.test("contradictory options are refused with the reason", () => {
     [{ historic: true, new: true }, "--historic and --new do not go together: events have one start"],
     [{ last: "2", since: PAST }, "--last and --since do not go together: events have one start"],
     [
-      { retained: true, until: "now" },
+      { retained: true, until: FUTURE },
       "--retained and --until do not go together: --retained prints the last events that there are now",
     ],
     [{ latest: true, after: "7" }, "--latest and --after do not go together: events have one start"],

@@ -323,6 +323,7 @@ Deno.test("invalid and contradictory parameters are refused with the reason", as
       ["/sub/a?from=now", /^unknown parameter "from"; use topic=, after=, replay=, /],
       ["/sub/a?limit=1&limit=2", /^limit= is there more than once; only topic= can be repeated$/],
       ["/sub/a?since=1h&replay=all", /^replay= and since= both say where to begin; use one of them$/],
+      ["/sub/a?replay=latest&until=1h", /^the latest events are those of now, and do not go with an end time/],
       ["/sub/a?wait=1&until=now", /^until= and wait= both say where to end; use one of them$/],
       ["/sub/a?until=now", /^the stream would end before it begins; say where to begin with replay=/],
       ["/sub/a?since=1h&until=2h", /^the stream would end before it begins/],

@@ -230,7 +230,7 @@ Deno.test("a client learns nothing about last events that it may not read", asyn
   for (const topic of ["a", "direct:alice", "direct:bob", "b"]) await bus.publish(topic, JSON.stringify(topic));
   await using hub = await HubProcess.start("--tokens", `${directory.path}/tokens`, `${directory.path}/bus`);
   using peer = await RawWebSocket.connect(hub.port, { headers: { authorization: "Bearer one" } });
-  await peer.say(subscribe(["a", "direct:*"], { replay: "latest", until: "2100-01-01" }));
+  await peer.say(subscribe(["a", "direct:*"], { replay: "latest" }));
   const heard = await upTo(peer, "__subscribed");
   assert.deepEqual(summary(heard), ["a", "direct:alice", "__subscribed"]);
   assert.doesNotMatch(JSON.stringify(heard), /bob/);

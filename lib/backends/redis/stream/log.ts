@@ -85,7 +85,8 @@ export class RedisLog implements Log<string> {
   /** Returns the first of the last few entries that match; `undefined` if there are fewer. */
   async #findNthLastId(count: number, beforeId: string | undefined): Promise<string | undefined> {
     if (beforeId !== undefined) checkEventId(beforeId);
-    for (let matchCount = 0, before = beforeId ?? this.#endId;;) {
+    const [end] = [beforeId, this.#endId].filter((id) => id !== undefined).sort(this.compare);
+    for (let matchCount = 0, before: string | undefined = end;;) {
       const entries = await this.#reader.readBackwards(before, Infinity);
       if (entries.length === 0) return undefined;
       for (const { offset, content } of entries) {
