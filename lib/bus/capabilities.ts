@@ -8,6 +8,12 @@
 export interface Capabilities {
   /** Whether the bus stores events, so that a subscription can replay them and resume. */
   readonly replay: boolean;
+  /**
+   * Whether the bus removes single events, and records their topics. Otherwise it cuts off the start of its log. Then a
+   * gap may concern other topics, an unfinished job keeps other events too, and a retained event stays only for
+   * `from: "retained"`.
+   */
+  readonly tombstones: boolean;
   /** Whether an event carries more than its topic and payload: the options `headers`, `via` and `time`. */
   readonly headers: boolean;
   /**
@@ -42,6 +48,7 @@ export interface Capabilities {
 /** The capabilities of a bus that only delivers topics and payloads to its present subscribers. */
 export const NO_CAPABILITIES: Capabilities = {
   replay: false,
+  tombstones: false,
   headers: false,
   backdating: false,
   publishedBy: false,
@@ -56,6 +63,7 @@ export const NO_CAPABILITIES: Capabilities = {
 /** The capabilities of a directory and of a database. */
 export const FILE_CAPABILITIES: Capabilities = {
   replay: true,
+  tombstones: true,
   headers: true,
   backdating: true,
   publishedBy: true,

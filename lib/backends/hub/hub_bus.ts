@@ -37,6 +37,7 @@ import { toTransport, type Transport } from "./transport.ts";
 const PROTOCOL_CAPABILITIES: Capabilities = {
   ...NO_CAPABILITIES,
   replay: true,
+  tombstones: true,
   headers: true,
   backdating: true,
   deduplication: true,

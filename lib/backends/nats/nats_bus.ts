@@ -195,6 +195,7 @@ export class NatsBus extends AbstractBus {
     const isMissing = noStream?.kind === "missing" || noStream?.kind === "disabled";
     return {
       replay: hasStream,
+      tombstones: false,
       headers: true,
       backdating: false,
       publishedBy: true,

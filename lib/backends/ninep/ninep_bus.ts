@@ -27,6 +27,7 @@ import { NinepSubscription } from "./subscription.ts";
 const PROTOCOL_CAPABILITIES: Capabilities = {
   ...NO_CAPABILITIES,
   replay: true,
+  tombstones: true,
   headers: true,
   backdating: true,
   deduplication: true,
