@@ -22,6 +22,8 @@ const OPTIONS: readonly [keyof Capabilities, PublishOptions][] = [
 const INVALID_OPTIONS: typeof OPTIONS = [
   ["headers", { headers: { "a b": "c" } }],
   ["headers", { time: "yesterday" }],
+  ["headers", { via: ["nowhere"] }],
+  ["deduplication", { deduplicationId: "" }],
   ["scheduling", { due: "soon" }],
   ["scheduling", { due: "2100-01-01T00:00:00Z", deduplicationId: "short" }],
   ["scheduling", { cron: "often", timeZone: "UTC" }],
@@ -58,6 +60,13 @@ export function testCapabilities(backend: Backend): void {
     // A refused, repeated or scheduled event would come before this one.
     await bus.publish("n", "last");
     assert.equal((await take(events, 1))[0].text(), "last");
+  });
+
+  testOn(backend, "an empty list of buses is the same as none", async (bus) => {
+    await using events = bus.subscribe("n");
+    await events.ready;
+    await bus.publish("n", "1", { via: [] });
+    assert.equal((await take(events, 1))[0].via, undefined);
   });
 
   testOn(backend, "a bus replays events if its capabilities say so", async (bus) => {

@@ -176,11 +176,11 @@ export class HubBus extends AbstractBus {
     // The server refuses the options that its own bus cannot honour.
     checkCapabilities(topic, options, PROTOCOL_CAPABILITIES);
     const content = validatePayload(topic, payload);
-    const { headers, due } = normalizePublishOptions(topic, options);
-    const envelope = formatEnvelope({ topic, payload: content, headers });
+    const checked = normalizePublishOptions(topic, options);
+    const envelope = formatEnvelope({ topic, payload: content, headers: checked.headers });
     const recurrence = resolveRecurrence(topic, options);
     const retryId = isChained ? generateRetryId() : undefined;
-    const frame = appendPublishOptions(envelope, { ...options, ...recurrence, due, retryId });
+    const frame = appendPublishOptions(envelope, { ...checked, ...recurrence, retryId });
     return this.#ensurePublisher().publish(topic, frame, isChained);
   }
 

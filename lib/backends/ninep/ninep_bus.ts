@@ -120,8 +120,7 @@ export class NinepBus extends AbstractBus {
     // The server refuses the options that its own bus cannot honour.
     checkCapabilities(topic, options, PROTOCOL_CAPABILITIES);
     const payload_base64 = validatePayload(topic, payload).toBase64();
-    const { via, deduplicationId: deduplication_id } = options;
-    const { headers, time, due } = normalizePublishOptions(topic, options);
+    const { headers, time, due, via, deduplicationId: deduplication_id } = normalizePublishOptions(topic, options);
     const { cron, timeZone: tz } = resolveRecurrence(topic, options) ?? {};
     const line = utf8.encode(
       `${JSON.stringify({ topic, payload_base64, via, headers, time, deduplication_id, due, cron, tz })}\n`,

@@ -9,31 +9,37 @@ import { formatEpochMs } from "../../time/clock.ts";
 import { normalizeTime } from "../../time/parse.ts";
 import type { PublishOptions } from "../bus.ts";
 import type { Capabilities } from "../capabilities.ts";
+import { isVia, MAX_HOPS } from "../identity.ts";
 
 /**
- * Checks headers and times.
+ * Checks the options, by the same rules for each backend.
  *
  * @param topic the event's topic, for the error
  * @param options of the event
  * @returns the options, with names of headers in lower case and times as in events. Without `due` if that time has
- * passed
- * @throws {RefusedEventError} If a header cannot be sent, or a time is invalid.
+ * passed, and without an empty `via`
+ * @throws {RefusedEventError} If an option is invalid.
  */
 export function normalizePublishOptions(topic: string, options: PublishOptions): PublishOptions {
-  const { headers, time, due } = options;
-  if (headers === undefined && time === undefined && due === undefined) return options;
+  const { headers, time, due, via, deduplicationId } = options;
+  if (deduplicationId === "") refuseOption(topic, "its deduplication id is empty; name the event, or leave out the id");
+  if ((headers ?? time ?? due ?? via) === undefined) return options;
+  if (via?.length && !isVia(via)) refuseOption(topic, `"via" takes the identities of ${MAX_HOPS} buses at most`);
   const originalTime = time === undefined ? undefined : normalizeTime(time);
   if (time !== undefined && originalTime === undefined) {
-    throw new RefusedEventError(`cannot publish ${JSON.stringify(topic)}: ${JSON.stringify(time)} is not a time`, {
-      code: "invalid",
-    });
+    refuseOption(topic, `${JSON.stringify(time)} is not a time such as 2026-05-08T12:34:56.123456789Z`);
   }
   return {
     ...options,
+    via: via?.length ? via : undefined,
     headers: normalizeHeaders(topic, headers),
     time: originalTime,
     due: resolveDueTime(topic, options),
   };
+}
+
+function refuseOption(topic: string, reason: string): never {
+  throw new RefusedEventError(`cannot publish ${JSON.stringify(topic)}: ${reason}`, { code: "invalid" });
 }
 
 /**
@@ -63,7 +69,7 @@ export function isDeduplicationId(value: unknown): value is string {
  * @returns in the form of `formatTime`; `undefined` if the event is to be published now
  * @throws {RefusedEventError} If `due` is not a time, or another option does not go with it.
  */
-export function resolveDueTime(topic: string, { due, time, deduplicationId }: PublishOptions): string | undefined {
+function resolveDueTime(topic: string, { due, time, deduplicationId }: PublishOptions): string | undefined {
   if (due === undefined) return undefined;
   const createError = (reason: string) =>
     new RefusedEventError(`cannot publish ${JSON.stringify(topic)} later: ${reason}`, { code: "invalid" });

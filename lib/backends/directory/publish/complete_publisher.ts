@@ -7,16 +7,14 @@
 import { isTimeSliceOver } from "../../../async/event_loop.ts";
 import { Semaphore } from "../../../async/semaphore.ts";
 import type { Published, PublishOptions } from "../../../bus/bus.ts";
-import { resolveDueTime } from "../../../bus/publish/options.ts";
+import { normalizePublishOptions } from "../../../bus/publish/options.ts";
 import { resolveRecurrence } from "../../../bus/publish/recurrence.ts";
-import { RefusedEventError } from "../../../errors/bus_error.ts";
-import { normalizeHeaders } from "../../../event/headers.ts";
 import { toPayloadBytes, validatePayload } from "../../../event/payload.ts";
 import { checkTopic } from "../../../event/topic.ts";
 import { ignoreNotFound } from "../../../files/paths.ts";
 import { openRegularFile, readRegularFile } from "../../../files/regular_file.ts";
 import { isOutOfDescriptors } from "../../../runtime/errors.ts";
-import { normalizeTime, parseEpochNs } from "../../../time/parse.ts";
+import { parseEpochNs } from "../../../time/parse.ts";
 import { DirectoryDelayedEvents } from "../delayed/delayed_events.ts";
 import { formatName, ORIGINS } from "../name.ts";
 import { ABANDONED_FILE_AGE_MS, findOrigin, type NewEvent } from "./event_writer.ts";
@@ -46,27 +44,26 @@ export class CompletePublisher extends DirectoryPublisher {
    * With `time` and no `deduplicationId`, an event of the same time, topic and payload is not written again.
    * With `due` or `cron`, the event waits in `later/`.
    *
-   * @throws {RefusedEventError} If the headers or the time are not valid.
+   * @throws {RefusedEventError} If an option is invalid.
    */
   protected override startPublish(
     topic: string,
     payload: Uint8Array | string,
     options: WriteOptions = {},
   ): Promise<Published> {
-    const { headers, time, deduplicationId, sync = this.sync } = options;
     checkTopic(topic);
     const bytes = toPayloadBytes(topic, payload);
-    const checkedOptions = { ...options, sync, headers: headers && normalizeHeaders(topic, headers) };
     const recurrence = resolveRecurrence(topic, options);
+    const checkedOptions = { ...normalizePublishOptions(topic, options), sync: options.sync ?? this.sync };
+    const { due, time, deduplicationId } = checkedOptions;
     if (recurrence !== undefined) {
       const { recurring } = this.delayed;
       return recurring.add(topic, validatePayload(topic, bytes), { ...checkedOptions, ...recurrence });
     }
-    const due = resolveDueTime(topic, options);
     if (due !== undefined) return this.delayed.add(topic, bytes, due, checkedOptions);
     const names = time === undefined
       ? this.generateNames(topic, checkedOptions)
-      : this.#generateCopyNames(topic, bytes, parseOriginalTime(topic, time), checkedOptions);
+      : this.#generateCopyNames(topic, bytes, parseEpochNs(time), checkedOptions);
     if (deduplicationId === undefined) return this.write(topic, bytes, checkedOptions, { names });
     return this.#publishDeduplicated(topic, bytes, names, { ...checkedOptions, deduplicationId });
   }
@@ -171,13 +168,6 @@ export class CompletePublisher extends DirectoryPublisher {
 function isSameBytes(one: Uint8Array, other: Uint8Array): boolean {
   for (let at = 0; at < one.length; at++) if (one[at] !== other[at]) return false;
   return true;
-}
-
-function parseOriginalTime(topic: string, time: string): bigint {
-  const canonical = normalizeTime(time);
-  if (canonical !== undefined) return parseEpochNs(canonical);
-  const reason = `${JSON.stringify(time)} is not a time such as 2026-05-08T12:34:56.123456789Z`;
-  throw new RefusedEventError(`cannot publish ${JSON.stringify(topic)}: ${reason}`, { code: "invalid" });
 }
 
 /**

@@ -130,7 +130,7 @@ Deno.test("an event with a deduplication id is published once in two minutes", a
   const first = await publish("1", "a/2026_\n\ud800é");
   now += 119_000_000_000n;
   assert.deepEqual(await publish("2", "a/2026_\n\ud800é"), first);
-  await publish("3", "");
+  await publish("3", "b");
   now += 1_000_000_000n;
   assert.notDeepEqual(await publish("4", "a/2026_\n\ud800é"), first);
   assert.deepEqual(payloadsIn(directory.path), ["1", "3", "4"]);
