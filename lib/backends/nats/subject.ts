@@ -95,6 +95,16 @@ export function filterToSubject(prefix: string, filter: string): string {
 }
 
 /**
+ * Whether the subject of a filter selects only the events of that filter.
+ *
+ * @param prefix the prefix of the bus's subjects
+ * @param filter a valid filter
+ */
+export function hasExactSubject(prefix: string, filter: string): boolean {
+  return filter === "*" || subjectToTopic(prefix, filterToSubject(prefix, filter)) === filter;
+}
+
+/**
  * Whether a subject includes all subjects of another.
  *
  * @param wide a subject with or without wildcards

@@ -35,6 +35,33 @@ testOnNats("prune spares the unfinished jobs of a stream unless it is forced", S
   assert.equal((await bus.prune({ keep: 2, force: true })).events, 4);
 });
 
+const GROUP_FILTERS = {
+  "an exact subject": ["a.order:1"],
+  "a filter on ids": ["a.order:*"],
+  "overlapping filters": ["*.order:1", "b.*"],
+  "many filters": Array.from({ length: 20 }, (_, i) => `a.order:${i}`),
+};
+
+for (const [kind, filters] of Object.entries(GROUP_FILTERS)) {
+  testOnNats(`other events do not count as the jobs of a group with ${kind}`, STREAM, async (bus) => {
+    {
+      await using jobs = bus.work("g", filters);
+      await jobs.ready;
+    }
+    const readBacklog = async () => {
+      const [{ jobs, oldest }] = await bus.groups?.list() ?? [];
+      const { events, unfinished } = await bus.prune({ keep: 0, dryRun: true });
+      return { waiting: jobs.waiting, oldest, events, unfinished };
+    };
+    await Promise.all(Array.from({ length: 100 }, () => bus.publish("a.sensor", "")));
+    assert.deepEqual(await readBacklog(), { waiting: 0, oldest: undefined, events: 100, unfinished: 0 });
+    const { time } = await bus.publish("a.order:1", "job");
+    assert.deepEqual(await readBacklog(), { waiting: 1, oldest: time, events: 100, unfinished: 1 });
+    await bus.prune({ keep: 0 });
+    assert.deepEqual(await storedTexts(bus), ["job"]);
+  });
+}
+
 testOnNats("a server's retention sets the limits of a stream", STREAM, async (bus, server) => {
   await publishSix(bus);
   const rule = "keep=2,older-than=100s,max-bytes=100000";

@@ -14,8 +14,8 @@ import { listRules } from "../../../store/retention/rules.ts";
 import { parseEpochMs } from "../../../time/clock.ts";
 import { parseEventId } from "../event_id.ts";
 import { DiscardPolicy } from "../library.ts";
-import { filterToSubject, subjectToTopic } from "../subject.ts";
-import { CONSUMER_PREFIX } from "../work/group_consumer.ts";
+import { filterToSubject, hasExactSubject } from "../subject.ts";
+import { GroupConsumer } from "../work/group_consumer.ts";
 import { StreamReplay } from "./replay.ts";
 import type { Stream } from "./stream.ts";
 
@@ -81,8 +81,7 @@ export async function purgeStream(stream: Stream, options: PruneOptions): Promis
   const { filters, olderThanMs = Infinity, keep = Infinity, maxBytes = Infinity, keepLatest } = rule;
   if (keepLatest) throw createError(KEEP_LATEST_UNSUPPORTED);
   const subjects = filters.map((filter) => {
-    const subject = filterToSubject(prefix, filter);
-    if (matchesAll(filter) || subjectToTopic(prefix, subject) === filter) return subject;
+    if (hasExactSubject(prefix, filter)) return filterToSubject(prefix, filter);
     throw createError(`NATS cannot express the filter ${JSON.stringify(filter)}; use * only for a whole segment`);
   });
 
@@ -106,16 +105,17 @@ export async function purgeStream(stream: Stream, options: PruneOptions): Promis
       remaining.bytes += payload.length;
     }
   }
-  const lastFinished = force ? Infinity : await findLastFinished(stream);
+  const groups = force ? [] : await listGroupProgress(stream);
   const cutoffTime = Date.now() - olderThanMs;
   const pruned = { ...emptyResult };
   let lastPurged = 0;
-  for await (const { id, time, payload } of readEvents(false)) {
+  for await (const { id, time, topic, payload } of readEvents(false)) {
     if (remaining.events <= keep && remaining.bytes <= maxBytes && parseEpochMs(time) >= cutoffTime) break;
     remaining.events--;
     remaining.bytes -= payload.length;
     const { sequence } = parseEventId(id);
-    if (sequence > lastFinished) {
+    // The events after an unfinished job stay, too. Subscribers notice a gap only at the start of a stream.
+    if (pruned.unfinished > 0 || groups.some((group) => sequence > group.lastFinished && group.matches(topic))) {
       pruned.unfinished++;
       continue;
     }
@@ -129,15 +129,12 @@ export async function purgeStream(stream: Stream, options: PruneOptions): Promis
   return pruned;
 }
 
-/** Returns the sequence up to which all work groups have finished their jobs. */
-async function findLastFinished({ manager, name }: Stream): Promise<number> {
-  let lastFinished = Infinity;
-  for await (const consumer of manager.consumers.list(name)) {
-    if (!consumer.name.startsWith(CONSUMER_PREFIX)) continue;
-    if (consumer.num_ack_pending > 0) lastFinished = Math.min(lastFinished, consumer.ack_floor.stream_seq);
-    else if (consumer.num_pending > 0) lastFinished = Math.min(lastFinished, consumer.delivered.stream_seq);
-  }
-  return lastFinished;
+/** Returns the topics of each work group, and the sequence up to which it has finished its jobs. */
+async function listGroupProgress(stream: Stream) {
+  return (await GroupConsumer.list(stream)).map(({ consumer: { matches }, info }) => {
+    const { stream_seq: lastFinished } = info.num_ack_pending > 0 ? info.ack_floor : info.delivered;
+    return { matches, lastFinished };
+  });
 }
 
 function matchesAll(filter: string): boolean {

@@ -17,7 +17,7 @@ import { CONSUMER_NOT_FOUND, isPermanentError, isStreamNotFound, type Stream } f
 /**
  * Prefix of the names of consumers that are work groups. Other consumers of the stream may belong to other programs.
  */
-export const CONSUMER_PREFIX = "work-";
+const CONSUMER_PREFIX = "work-";
 
 /**
  * Time without an acknowledgement after which JetStream redelivers a job, in milliseconds. It is longer than a
@@ -83,6 +83,15 @@ export class GroupConsumer {
     const [, prefix, filters] = DESCRIPTION_PATTERN.exec(info.config.description ?? "") ?? [];
     if (prefix !== stream.prefix || !info.name.startsWith(CONSUMER_PREFIX)) return undefined;
     return new GroupConsumer(stream, info.name.slice(CONSUMER_PREFIX.length), JSON.parse(filters), info);
+  }
+
+  /** Returns all groups of a bus, each with its present state. */
+  static async list(stream: Stream): Promise<{ consumer: GroupConsumer; info: ConsumerInfo }[]> {
+    const infos = await Array.fromAsync(stream.manager.consumers.list(stream.name));
+    return infos.flatMap((info) => {
+      const consumer = GroupConsumer.from(stream, info);
+      return consumer === undefined ? [] : [{ consumer, info }];
+    });
   }
 
   /**

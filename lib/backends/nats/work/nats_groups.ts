@@ -26,6 +26,7 @@ import type { ConsumerInfo } from "../library.ts";
 import { fetchStoredEvent } from "../message.ts";
 import { StreamReplay } from "../stream/replay.ts";
 import type { Stream } from "../stream/stream.ts";
+import { filterToSubject, hasExactSubject } from "../subject.ts";
 import { formatNak, type GroupContext } from "./delivered_job.ts";
 import { fetchConsumerInfo, GroupConsumer, MAX_DELAY_MS } from "./group_consumer.ts";
 import {
@@ -74,11 +75,7 @@ export class NatsGroups implements WorkGroups {
 
   async list(): Promise<readonly GroupStatus[]> {
     const { stream, records } = await this.#connect();
-    const groups: Group[] = [];
-    for await (const info of stream.manager.consumers.list(stream.name)) {
-      const consumer = GroupConsumer.from(stream, info);
-      if (consumer !== undefined) groups.push({ consumer, records, info });
-    }
+    const groups = (await GroupConsumer.list(stream)).map((group) => ({ ...group, records }));
     return (await Promise.all(groups.map(readStatus))).sort((one, other) => one.name < other.name ? -1 : 1);
   }
 
@@ -95,7 +92,7 @@ export class NatsGroups implements WorkGroups {
     }
     const group = await this.#findGroup(name);
     const { jobs } = await readDeliveredJobs(group);
-    const waiting = states.includes("waiting") ? await readWaitingJobs(group) : [];
+    const waiting = states.includes("waiting") ? (await Array.fromAsync(readWaitingJobs(group))).flat() : [];
     return [...jobs.values(), ...waiting].filter(({ state }) => states.includes(state)).sort(compareJobs);
   }
 
@@ -317,13 +314,38 @@ async function findWaitingJob(group: Group, id: string): Promise<JobStatus | und
   return event !== undefined && group.consumer.matches(event.topic) ? toWaitingJob(event) : undefined;
 }
 
-/** Returns the jobs that no worker has had yet. */
-async function readWaitingJobs({ consumer: { stream, filters, matches }, info }: Group): Promise<JobStatus[]> {
-  if (info.num_pending === 0) return [];
+/** Reads the jobs that no worker has had yet, in batches. */
+async function* readWaitingJobs({ consumer: { stream, filters, matches }, info }: Group): AsyncGenerator<JobStatus[]> {
+  if (info.num_pending === 0) return;
   const after = info.delivered.stream_seq;
+  const { last } = await stream.fetchState();
   const replay = new StreamReplay(stream, stream.toFilterSubjects(filters), { after }, { headersOnly: true });
-  const toJobs = (events: readonly BusEvent[]) => events.filter(({ topic }) => matches(topic)).map(toWaitingJob);
-  return (await Array.fromAsync(replay.readEvents(), toJobs)).flat();
+  for await (const events of replay.readEvents(last)) {
+    yield events.filter(({ topic }) => matches(topic)).map(toWaitingJob);
+  }
+}
+
+/** Counts the jobs that no worker has had yet, and finds the time of the next one. */
+async function measureBacklog(group: Group): Promise<{ count: number; time?: string }> {
+  const { consumer: { stream, filters }, info: { config, delivered, num_pending } } = group;
+  if (num_pending === 0) return { count: 0 };
+  const { prefix } = stream;
+  const subjects = config.filter_subjects ?? [config.filter_subject];
+  const isExact = (subject: string | undefined) =>
+    filters.some((filter) => filterToSubject(prefix, filter) === subject && hasExactSubject(prefix, filter));
+  if (subjects.every(isExact)) {
+    const seq = delivered.stream_seq + 1;
+    const next = await Promise.all(subjects.map((subject) => fetchStoredEvent(stream, { seq, next_by_subj: subject })));
+    return { count: num_pending, time: next.flatMap((event) => event?.time ?? []).sort()[0] };
+  }
+  // The subjects select more than the filters do, so JetStream's count includes events that are not jobs.
+  let count = 0;
+  let time: string | undefined;
+  for await (const jobs of readWaitingJobs(group)) {
+    count += jobs.length;
+    time ??= jobs.at(0)?.time;
+  }
+  return { count, time };
 }
 
 function toWaitingJob({ id, time, topic }: BusEvent): JobStatus {
@@ -343,23 +365,20 @@ async function readEvent(group: Group, id: string): Promise<BusEvent | undefined
 }
 
 async function readStatus(group: Group): Promise<GroupStatus> {
-  const { consumer: { stream, group: name, filters }, records, info } = group;
+  const { consumer: { group: name, filters }, records, info } = group;
   const { workers, leased, jobs: byId } = await readDeliveredJobs(group);
   const deliveredJobs = [...byId.values()];
   const jobs = { waiting: 0, running: 0, retrying: 0, dead: 0 };
   for (const state of OPEN_JOB_STATES) jobs[state] = deliveredJobs.filter((job) => job.state === state).length;
   // The jobs of a worker that has vanished are pending, and no worker reports them.
   jobs.running = Math.max(jobs.running, info.num_ack_pending - jobs.waiting - jobs.retrying - jobs.dead);
-  jobs.waiting += info.num_pending;
+  const backlog = await measureBacklog(group);
+  jobs.waiting += backlog.count;
   // The count of unhandled deliveries includes those of leased jobs.
   const notDone = await records.readUnhandledDeliveries(name) + jobs.running - leased;
   const done = Math.max(0, info.delivered.consumer_seq - notDone);
-  // The oldest job has been tried, or is the next event of one of the group's subjects.
-  const readNext = (subject: string) =>
-    fetchStoredEvent(stream, { seq: info.delivered.stream_seq + 1, next_by_subj: subject });
-  const next = info.num_pending === 0 ? [] : await Promise.all(stream.toFilterSubjects(filters).map(readNext));
-  const [oldest] = [...deliveredJobs.filter(({ state }) => state !== "dead"), ...next].flatMap((job) => job?.time ?? [])
-    .sort();
+  const liveJobs = deliveredJobs.filter(({ state }) => state !== "dead");
+  const [oldest] = [...liveJobs, backlog].flatMap(({ time }) => time ?? []).sort();
   const paused = info.paused ?? false;
   return {
     name,
