@@ -316,6 +316,11 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     return this.#queryNumber("SELECT max(seq) AS number FROM log WHERE key = ?", this.ids.toKey(id));
   }
 
+  /** Returns the key of an event, also of a tombstone. */
+  findKey(seq: number): string | undefined {
+    return this.database.get<Pick<Row, "key">>("SELECT key FROM log WHERE seq = ?", seq)?.key;
+  }
+
   /** Returns the lowest number among the events and tombstones whose keys come after a text. */
   findFirstSeqAfter(key: string): number | undefined {
     const first = this.database.get<Pick<Row, "seq" | "key">>("SELECT seq, key FROM log ORDER BY seq LIMIT 1");

@@ -16,8 +16,8 @@ import { isOutOfDescriptors } from "../runtime/errors.ts";
 import { formatTime, systemClock } from "../time/clock.ts";
 import { type EventTable, type IdFormat, type Row, ROWS_PER_PAGE, type TableHead } from "./event_table.ts";
 import {
+  dropBelowFloor,
   formatPosition,
-  isBelowFloor,
   locatePosition,
   type Offset,
   parsePosition,
@@ -224,12 +224,14 @@ export class TableLog implements Log<Offset> {
   async *#readByDate(head: Offset, selection: ReplayRange): AsyncGenerator<Page<undefined>> {
     const { filters } = this.#query;
     for (let key = selection.floor?.time ?? ""; key < this.#endKey;) {
-      const rows = await this.#reader.read(this.#query, (table) => {
+      const page = await this.#reader.read(this.#query, (table) => {
         const upTo = locatePosition(table, head)?.seq ?? 0;
-        return table.readAfterKey(key, { filters, upTo, removedAfter: upTo, limit: ROWS_PER_PAGE, withContent: true });
-      }) ?? [];
-      yield this.#toUnpositionedPage(rows.filter((row) => !isBelowFloor(selection, row.seq, row.key)));
-      key = rows[ROWS_PER_PAGE - 1]?.key ?? MAX_KEY;
+        const query = { filters, upTo, removedAfter: upTo, limit: ROWS_PER_PAGE, withContent: true };
+        const rows = table.readAfterKey(key, query);
+        return { rows: dropBelowFloor(table, selection, rows), lastKey: rows[ROWS_PER_PAGE - 1]?.key };
+      });
+      yield this.#toUnpositionedPage(page?.rows ?? []);
+      key = page?.lastKey ?? MAX_KEY;
       if (isTimeSliceOver()) await yieldToEventLoop();
     }
   }
@@ -260,7 +262,7 @@ export class TableLog implements Log<Offset> {
       limit: ROWS_PER_PAGE,
       withContent: true,
     });
-    const selected = rows.filter((row) => !isBelowFloor(selection, row.seq, row.key));
+    const selected = dropBelowFloor(table, selection, rows);
     return {
       entries: selected.map((row) => this.#toEntry(row, { epoch, seq: row.seq, selection })),
       reached: { epoch, seq: rows[ROWS_PER_PAGE - 1]?.seq ?? upTo, selection },

@@ -5,7 +5,7 @@
  */
 import type { Position } from "../bus/position/position.ts";
 import { BusError } from "../errors/bus_error.ts";
-import type { EventTable, IdFormat, TableHead } from "./event_table.ts";
+import type { EventTable, IdFormat, Row, TableHead } from "./event_table.ts";
 
 /** The stored events with which a subscription begins. */
 export interface ReplayRange {
@@ -69,9 +69,13 @@ export function locatePosition(table: EventTable, offset: Offset): Offset | unde
   };
 }
 
-/** Whether an event is before the first one of a selection. */
-export function isBelowFloor(selection: ReplayRange | undefined, seq: number, key: string): boolean {
-  if (selection?.floor === undefined || seq > selection.upTo) return false;
-  const { floor } = selection;
-  return key < floor.time || (key.startsWith(floor.time) && seq < floor.seq);
+/** Returns the rows that are not before the first event of a selection, by date. */
+export function dropBelowFloor(table: EventTable, selection: ReplayRange | undefined, rows: Row[]): Row[] {
+  if (selection?.floor === undefined) return rows;
+  const { time, seq } = selection.floor;
+  // Events of one time are ordered by key. A position cannot hold that key, since it may name a topic.
+  const firstKey = table.findKey(seq);
+  const floorKey = firstKey?.startsWith(time) ? firstKey : time;
+  // A tombstone also stands for the earlier removals of its topic, whatever their dates.
+  return rows.filter((row) => row.key >= floorKey || row.seq > selection.upTo || row.removed > 0);
 }

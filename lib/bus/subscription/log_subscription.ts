@@ -228,7 +228,9 @@ export class LogSubscription<Offset> extends PullSubscription {
   /** Returns what the subscriber gets for an entry; `undefined` to skip it. Adds a removed event to the gap. */
   #load({ before, content }: QueuedEntry<Offset | undefined>): EventOrError | "later" | undefined {
     if (content instanceof GapError) return content;
-    if (this.#query.before !== undefined && content.time >= this.#query.before) return undefined;
+    // A tombstone after the end may stand for earlier events of its topic.
+    const isTombstone = !(content instanceof BusEvent) && content.isRemoved;
+    if (!isTombstone && this.#query.before !== undefined && content.time >= this.#query.before) return undefined;
     if (content instanceof BusEvent) return enforcePayloadLimit(this.#log?.name ?? "", content);
     let loaded;
     try {

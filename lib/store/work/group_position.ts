@@ -9,7 +9,7 @@
  */
 import { formatEpochMs } from "../../time/clock.ts";
 import type { EventTable } from "../event_table.ts";
-import { formatPosition, isBelowFloor, locatePosition, type Offset, parsePosition } from "../position.ts";
+import { formatPosition, locatePosition, type Offset, parsePosition } from "../position.ts";
 
 /** Maximum number of indexes. While the shared one has stalled, each process has its own. */
 const MAX_OFFSETS = 100;
@@ -64,7 +64,8 @@ export class GroupPosition {
    * Whether an event predates a group that began with `from: "now"`. A later copy has an old date, too.
    */
   excludes(id: string, seq: number): boolean {
-    if (!isBelowFloor(this.offset.selection, seq, this.#table.ids.toKey(id))) return false;
+    const { floor, upTo = 0 } = this.offset.selection ?? {};
+    if (floor === undefined || seq > upTo || this.#table.ids.toKey(id) >= floor.time) return false;
     const { written = 0 } = this.#table.readTimes(id);
     return this.#table.ids.toKeyPrefix(formatEpochMs(written)) <= this.#since;
   }
