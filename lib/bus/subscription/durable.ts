@@ -170,10 +170,15 @@ export class DurableSubscription implements Subscription {
         if (this.#subscribeToRest === undefined || this.#isCancelled) break;
         this.#subscription = this.#subscribeToRest();
         this.#subscribeToRest = undefined;
-      } else if (this.#endTime !== undefined && event.time >= this.#endTime) {
+      } else if (this.#endTime !== undefined && event.time >= this.#endTime && !this.#cursor?.state.has(event)) {
         // Leave an event after the end time unhandled, so that the next run delivers it.
         this.#inFlight.push({ position: undefined, number: ++this.#lastEventNumber, isHandled: false });
-      } else if (this.#track(event, this.#unacknowledged)) return event;
+      } else if (this.#track(event, this.#unacknowledged)) {
+        return event;
+      } else {
+        // Pass the handled event. Otherwise its removal would be a gap.
+        await this.#save(this.#advancePosition());
+      }
     }
     await this.#closeIfAllHandled();
     return undefined;
