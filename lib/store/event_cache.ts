@@ -20,7 +20,8 @@ const MAX_CACHE_BYTES = 4 * 1024 * 1024;
  */
 export class SharedEventCache {
   readonly #load: LoadEvent;
-  readonly #events = new Map<string, BusEvent>();
+  /** By sequence number, since a new file can have the name of a removed one. */
+  readonly #events = new Map<number, BusEvent>();
   #bytes = 0;
   /** When the whole cache expires, on the clock of `performance.now()`. */
   #expiresAt = 0;
@@ -37,11 +38,12 @@ export class SharedEventCache {
       this.#bytes = 0;
       this.#expiresAt = now + CACHE_TTL_MS;
     }
-    const cached = this.#events.get(row.id);
-    if (cached !== undefined) return cached;
+    const cached = this.#events.get(row.seq);
+    // Another index numbers the events differently.
+    if (cached?.id === row.id) return cached;
     const event = this.#load(row);
     if (typeof event !== "string") {
-      this.#events.set(row.id, event);
+      this.#events.set(row.seq, event);
       this.#bytes += estimateQueuedBytes(event);
     }
     return event;

@@ -49,8 +49,6 @@ type ReadListener = (name: string, payload: Uint8Array, file: Deno.FileInfo) => 
 export class EventFiles {
   readonly #busPath: string;
   readonly #onRead: ReadListener | undefined;
-  /** The last event. Subscribers that wait for the same event read it one after another. */
-  #lastEvent: BusEvent | undefined;
   #cachedIsShared = false;
   /** When to check the permissions again, on the clock of `performance.now()`. */
   #nextPermissionCheckAt = 0;
@@ -66,13 +64,12 @@ export class EventFiles {
    *
    * @param name the name of its file
    * @param row its row in the index, which may have cached its payload
-   * @returns the event, which callers share; `"gone"` if the file is missing; `"none"` for a directory, or for a
+   * @returns the event; `"gone"` if the file is missing; `"none"` for a directory, or for a
    * name that is not an event's
    * @throws {UnreadableEventError} If the file cannot be read, or is larger than a payload may be.
    * @throws {BusError} If this process has too many open files. Another call may succeed.
    */
   read(name: string, row?: RowContent): BusEvent | "gone" | "none" {
-    if (this.#lastEvent?.id === name) return this.#lastEvent;
     const path = `${this.#busPath}/events/${name}`;
     const parsed = parseName(name);
     if (parsed === undefined) return "none";
@@ -82,7 +79,7 @@ export class EventFiles {
       // Read these first, since prune removes them after the event.
       const { via, headers } = this.readSidecars(name);
       const payload = (row && this.#readCached(name, row)) ?? readRegularFile(path, isShared, MAX_PAYLOAD_BYTES);
-      return this.#lastEvent = new BusEvent({ id: name, time: head.time, topic: head.topic, payload, via, headers });
+      return new BusEvent({ id: name, time: head.time, topic: head.topic, payload, via, headers });
     } catch (error) {
       if (error instanceof FileTooLargeError) throw new OversizedEventError(this.#busPath, head, error.bytes);
       // Deno replaces invalid UTF-8 in a name, and then cannot find the file by it.
