@@ -19,7 +19,7 @@ export interface RedisLogOptions {
   readonly server: RedisServer;
   readonly keys: StreamKeys;
   readonly tails: Tails<string>;
-  /** The newest event that this bus has published. A subscription with `from: "now"` begins after it. */
+  /** The newest event that this bus has published. Live events begin after it. */
   readonly published: string;
 }
 
@@ -61,14 +61,10 @@ export class RedisLog implements Log<string> {
     if (from === "latest" || from === "retained") {
       // A topic may get a newer event meanwhile. A live subscription delivers it later, and any other one here.
       const read = from === "latest" ? readLatest : readRetained;
-      return { after: head, snapshot: { pages: read(this.#options, this.#query, isLive ? head : AFTER_LAST) } };
+      const after = await this.#findLiveStart(head);
+      return { after, snapshot: { pages: read(this.#options, this.#query, isLive ? after : AFTER_LAST) } };
     }
-    if (from === "now") {
-      const { published } = this.#options;
-      // A replica that has replaced the server may lack the event that this bus published last.
-      const isStored = isAfterId(published, head) && !isAfterId(published, await this.head());
-      return { after: isStored ? published : head };
-    }
+    if (from === "now") return { after: await this.#findLiveStart(head) };
     if (typeof from === "object" && "after" in from) return { after: from.after };
     this.#ignoresInitialGap = true;
     const { last, removed, first } = await this.#reader.fetchState();
@@ -80,6 +76,14 @@ export class RedisLog implements Log<string> {
     }
     // Another program may have removed an entry from the middle of the stream.
     return { after: first !== "" && isAfterId(removed, first) ? BEFORE_FIRST : removed };
+  }
+
+  /** Returns where the live events begin. The tail may not have reached the events of this bus yet. */
+  async #findLiveStart(head: string): Promise<string> {
+    const { published } = this.#options;
+    // A replica that has replaced the server may lack the event that this bus published last.
+    const isStored = isAfterId(published, head) && !isAfterId(published, await this.head());
+    return isStored ? published : head;
   }
 
   /** Returns the first of the last few entries that match; `undefined` if there are fewer. */

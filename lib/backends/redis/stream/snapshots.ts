@@ -111,9 +111,8 @@ export async function* readLatest(source: Source, query: LogQuery, maxId: string
 async function findIdsByHash(source: Source, query: LogQuery): Promise<string[]> {
   const { latest } = source.keys;
   if (query.filters.every(isLiteral)) {
-    return replyToArray(await send(source, query, ["HMGET", latest, ...query.filters])).map(replyToText).filter((id) =>
-      id !== ""
-    );
+    const reply = await send(source, query, ["HMGET", latest, ...new Set(query.filters)]);
+    return replyToArray(reply).map(replyToText).filter((id) => id !== "");
   }
   // The scan may return a topic twice.
   const ids = new Map<string, string>();
