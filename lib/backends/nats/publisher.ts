@@ -69,6 +69,8 @@ interface PendingEvent {
   readonly time: string;
   /** Whether an event of an earlier call may have the same message id. */
   readonly hasDeduplicationId: boolean;
+  /** Is called before the result if the stream had its deduplication id already. */
+  readonly onDuplicate?: () => void;
   /** When it was queued, as `performance.now()`. */
   readonly queuedAt: number;
   /** When it was first sent; `Infinity` until then. */
@@ -172,7 +174,7 @@ export class NatsPublisher {
   publish(
     subject: string,
     payload: Uint8Array,
-    options: QueueOptions = {},
+    options: QueueOptions & Pick<PendingEvent, "onDuplicate"> = {},
     reserved?: readonly HeaderLine[],
   ): Promise<Published> {
     const { via, headers: eventHeaders, time: originalTime, deduplicationId, isChained = false } = options;
@@ -214,6 +216,7 @@ export class NatsPublisher {
         id,
         time,
         hasDeduplicationId,
+        onDuplicate: options.onDuplicate,
         token: ++this.#lastToken,
         isChained,
         queuedAt,
@@ -430,6 +433,7 @@ export class NatsPublisher {
   /** Settles an event that the stream had already. If that is from an earlier call, it has a time of its own. */
   async #acknowledgeDuplicate(stream: Stream, pending: PendingEvent, sequence: number): Promise<void> {
     pending.isInLog = true;
+    if (pending.hasDeduplicationId) pending.onDuplicate?.();
     // More duplicates are likely, and each would fail a whole batch.
     if (stream.publishPolicy.isAtomic) this.#batchLimit = 1;
     const isOutOfOrder = pending.token > this.#lastAppended.token && sequence < this.#lastAppended.sequence;

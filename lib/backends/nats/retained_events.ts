@@ -22,6 +22,7 @@ import { errorMessage } from "../../runtime/errors.ts";
 import { formatEpochMs, parseEpochMs } from "../../time/clock.ts";
 import { formatEventId, isEventId, parseEventId } from "./event_id.ts";
 import { EXPECTED_SEQUENCE_HEADER, findHeaderValue, ORIGINAL_HEADER, parseStoredHeaders } from "./headers.ts";
+import { fetchStoredEvent } from "./message.ts";
 import type { NatsPublisher } from "./publisher.ts";
 import { findLatest } from "./stream/latest.ts";
 import { StreamReplay } from "./stream/replay.ts";
@@ -34,6 +35,7 @@ const MAX_COPY_DELAY_MS = 5000;
 
 /** A retained event that the stream of the bus has stored. */
 interface Original extends Published {
+  readonly topic: string;
   readonly payload: Uint8Array;
   readonly options: PublishOptions;
 }
@@ -63,26 +65,45 @@ export class NatsRetainedEvents {
 
   /** Does what {@linkcode NatsPublisher.publish} does. If the event is retained, it then stores the copy. */
   publish(subject: string, payload: Uint8Array, options: QueueOptions = {}): Promise<Published> {
-    const publishing = this.#publisher.publish(subject, payload, options);
-    if (!isRetained(options.headers)) return publishing;
-    const copying = this.#copy(publishing, subject, payload, options);
+    if (!isRetained(options.headers)) return this.#publisher.publish(subject, payload, options);
+    let isDuplicate = false;
+    const publishing = this.#publisher.publish(subject, payload, { ...options, onDuplicate: () => isDuplicate = true });
+    const topic = subjectToTopic(this.#busStream.prefix, subject);
+    const copying = this.#copy(
+      publishing,
+      async (published) =>
+        isDuplicate ? await this.#fetchOriginal(published) : { ...published, topic, payload, options },
+    );
     this.#pendingCopies = Promise.allSettled([this.#pendingCopies, copying]).then(() => {});
     return copying;
   }
 
-  async #copy(publishing: Promise<Published>, subject: string, payload: Uint8Array, options: PublishOptions) {
+  async #copy(publishing: Promise<Published>, findOriginal: (published: Published) => Promise<Original | undefined>) {
     const opening = this.#sideStream.open(true);
     await Promise.allSettled([publishing, opening]);
     const published = await publishing;
-    const copy = this.#toCopySubject(subjectToTopic(this.#busStream.prefix, subject));
     try {
-      await this.#storeCoalesced(await opening, copy, { ...published, payload, options });
+      const original = await findOriginal(published);
+      if (original !== undefined) {
+        await this.#storeCoalesced(await opening, this.#toCopySubject(original.topic), original);
+      }
       return published;
     } catch (error) {
       throw new BusError("unknown-outcome", `published ${published.id}, but cannot retain it: ${errorMessage(error)}`, {
         cause: error,
       });
     }
+  }
+
+  /**
+   * Returns the first event of a deduplication id, if it is stored and retained. It may differ from its repeat, and its
+   * publisher may have died before the copy.
+   */
+  async #fetchOriginal({ id }: Published): Promise<Original | undefined> {
+    const event = await fetchStoredEvent(this.#busStream, { seq: parseEventId(id).sequence });
+    if (event === undefined || !isRetained(event.headers)) return undefined;
+    const { time, topic, payload, headers, via, originalTime } = event;
+    return { id, time, topic, payload, options: { headers, via, time: originalTime } };
   }
 
   /** Returns where the copy of a topic's event belongs. Creates that stream if it is missing. */
