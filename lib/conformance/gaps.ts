@@ -159,6 +159,17 @@ async function initCursor(cursor: string, store: Store, access: Access): Promise
   await server.close();
 }
 
+/** Returns the stored events and the gaps of one run. It acknowledges each event but one. */
+async function readStored(bus: Bus, options: SubscribeOptions, unacknowledged?: string): Promise<string> {
+  const found: string[] = [];
+  await using events = bus.subscribe("n", { until: "now", ...options, ack: "manual", onGap: () => found.push("GAP") });
+  for await (const event of events) {
+    found.push(event.text());
+    if (event.text() !== unacknowledged) await event.ack();
+  }
+  return found.join(" ");
+}
+
 /** Tests the gaps of a backend. */
 export function testGaps(backend: StoringBackend): void {
   const test = (name: string, run: (create: () => Store) => Promise<void>) =>
@@ -195,6 +206,53 @@ export function testGaps(backend: StoringBackend): void {
       );
     },
   );
+
+  test("a cursor gets no gap for an event that it acknowledged a run before an earlier one", async (create) => {
+    using directory = temporaryDirectory();
+    for (const hasEnd of [false, true]) {
+      const [store, cursor] = [create(), `${directory.path}/${hasEnd}`];
+      await using bus = store.open();
+      const [first, second] = [await bus.publish("n", "n1"), await bus.publish("n", "n2")];
+      assert.equal(await readStored(bus, { cursor }, "n1"), "n1 n2");
+      assert.equal(await readStored(bus, { cursor, until: hasEnd ? { before: second.time } : "now" }), "n1");
+      await store.remove([first.id, second.id], 2);
+      assert.equal(await readStored(bus, { cursor }), "");
+    }
+  });
+
+  test("a subscriber gets a gap when events before and after its end time were removed", async (create) => {
+    const store = create();
+    await using bus = store.open();
+    const published = [await bus.publish("other", ""), await bus.publish("n", "n1"), await bus.publish("n", "n2")];
+    await store.remove(published.map(({ id }) => id), 3);
+    const period = { from: { after: published[0].id }, until: { before: published[2].time } };
+    assert.equal(await readStored(bus, period), "GAP");
+  });
+
+  test("a cursor from a time gets a gap when its event was removed with an older copy", async (create) => {
+    using directory = temporaryDirectory();
+    const [store, cursor] = [create(), `${directory.path}/cursor`];
+    await using bus = store.open();
+    const first = await bus.publish("n", "n1");
+    assert.equal(await readStored(bus, { from: "start" }), "n1");
+    const copy = await bus.publish("n", "n2", { time: "2020-01-01T00:00Z" });
+    await readStored(bus, { cursor, from: { since: first.time } }, "n1");
+    await store.remove([first.id, copy.id], 2);
+    assert.equal(await readStored(bus, { cursor }), "GAP");
+  });
+
+  test("a subscriber receives a new copy in place of a removed one of the same time", async (create) => {
+    const store = create();
+    await using bus = store.open();
+    await using publisher = store.open();
+    // Several subscriptions may share a cache.
+    await using _other = bus.subscribe("other");
+    for (const payload of ["n1", "n2"]) {
+      const { id } = await publisher.publish("n", payload, { time: "2020-01-01T00:00Z" });
+      assert.equal(await readStored(bus, { from: "start" }), payload);
+      await store.remove([id], 1);
+    }
+  });
 
   test("a cursor that always has an event in flight gets no gap for acknowledged ones", async (create) => {
     using directory = temporaryDirectory();

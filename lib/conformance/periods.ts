@@ -168,6 +168,25 @@ const CASES: Readonly<Record<string, Case>> = {
     const before = new Date(Date.now() + 200).toISOString().replace("Z", "999999Z");
     assert.equal(await readAllTexts(bus, `${topic}.*`, { from: "start", until: { before } }), "1 2 3 4 5");
   },
+  "the last event of a topic once, for a filter that is given twice": async (bus, topic) => {
+    await bus.publish(topic, "1");
+    await using events = bus.subscribe([topic, topic], { from: "latest", until: "now" });
+    assert.deepEqual(await takeTexts(events, Infinity), ["1"]);
+  },
+  "the last event of a burst first, beside another live subscription": async (bus, topic) => {
+    await using other = bus.subscribe(`${topic}.none`);
+    await other.ready;
+    await Promise.all(Array.from({ length: 200 }, (_, index) => bus.publish(topic, String(index + 1))));
+    await using events = bus.subscribe(topic, { from: "latest" });
+    assert.deepEqual(await takeTexts(events, 1), ["200"]);
+  },
+  "as many last events as requested, among copies of one time": async (bus, topic) => {
+    for (const name of ["c", "b", "a"]) {
+      await bus.publish(`${topic}.${name}`, "1", { time: ORIGINAL_TIME });
+      assert.equal(await readAllTexts(bus, `${topic}.*`, { from: { last: 1 }, until: "now" }), "1");
+    }
+    assert.equal(await readAllTexts(bus, `${topic}.*`, { from: { last: 3 }, until: "now" }), "1 1 1");
+  },
   "headers with other letters than English ones": async (bus, topic) => {
     const headers = { "content-type": "text/plain", title: "Grüße, 世界 🌍" };
     await bus.publish(topic, "1", { headers });

@@ -96,6 +96,14 @@ export function testRetained(backend: Backend): void {
 
 /** Tests the retained events of a backend that stores events, and removes old ones. */
 export function testRetainedAfterRemoval(backend: StoringBackend, { hasDelayedEvents = true } = {}): void {
+  testOn(backend, "an event that deduplication drops is not retained", async (bus) => {
+    await bus.publish("door", "open", { ...RETAIN, deduplicationId: "1" });
+    await bus.publish("lamp", "on", { ...RETAIN, deduplicationId: "1" });
+    await bus.publish("door", "knock", { deduplicationId: "2" });
+    await bus.publish("door", "closed", { ...RETAIN, deduplicationId: "2" });
+    assert.deepEqual(await listRetained(bus), ["door open"]);
+  });
+
   Deno.test(`${backend.name}: the last event of several publishers at the same time is the retained one`, async () => {
     await using stack = new AsyncDisposableStack();
     const store = (await backend.start(stack))();
