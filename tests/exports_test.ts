@@ -92,7 +92,15 @@ Deno.test("the exports for directories, 9P and browsers load no package", () => 
     const entry = file.slice(2);
     return [...loadedWith(entry, importsOf(entry))].some((path) => path.startsWith("npm:"));
   });
-  assert.deepEqual(withPackages.map(([name]) => name), ["./nats", "./redis", "./iroh", "./mqtt", "./ntfy", "./pubsub"]);
+  assert.deepEqual(withPackages.map(([name]) => name), [
+    "./nats",
+    "./redis",
+    "./iroh",
+    "./mqtt",
+    "./ntfy",
+    "./pubsub",
+    "./conformance",
+  ]);
 });
 
 Deno.test("the export ./spoke loads no server", () => {

@@ -172,14 +172,15 @@ export interface PublishOptions {
    */
   readonly time?: string;
   /**
-   * A name for the event that stays the same when it is published again, of 1 to 1000 characters. Within the
-   * `deduplicationWindow`, only the first event of a name is published, and later calls return its id and time. The name
-   * alone decides, whatever the topic, the payload and the `time` are. It needs the capability `deduplication`.
+   * A name for the event that stays the same when it is published again. Within the `deduplicationWindow`, only the
+   * first event of a name is published, and later calls return its id and time. The name alone decides, whatever the
+   * topic, the payload and the `time` are. It must not be empty, and servers take 1000 characters at most. It needs the
+   * capability `deduplication`.
    */
   readonly deduplicationId?: string;
   /**
-   * How long the bus remembers the `deduplicationId` at least. `"minutes"`: two minutes, unless the operator of a stream
-   * has set another time. `"days"`: four days, or until the event is removed; it needs the capability
+   * How long the bus remembers the `deduplicationId` at least. `"minutes"`: two minutes, unless the operator of a
+   * stream has set another time. `"days"`: four days, or until the event is removed; it needs the capability
    * `longDeduplication`. Use the same window each time.
    *
    * @default {"minutes"}
@@ -250,8 +251,9 @@ export interface SubscribeOptions {
    */
   readonly until?: "now" | { readonly before: string };
   /**
-   * Whether the subscriber needs {@linkcode Subscription.position}. A directory then returns its stored events in the
-   * order of their arrival, and counts `{ last }` in that order unless `until` is a time. Otherwise it goes by date.
+   * Whether the subscriber needs {@linkcode Subscription.position}. Stored events then come in the order of their
+   * arrival, and `{ last }` counts in that order unless `until` is a time. Otherwise a bus with `backdating` goes by
+   * date. A subscription at a server is always resumable.
    *
    * @default {false}
    */

@@ -10,16 +10,18 @@ export interface Capabilities {
   readonly replay: boolean;
   /**
    * Whether the bus removes single events, and records their topics. Otherwise it cuts off the start of its log. Then a
-   * gap may concern other topics, an unfinished job keeps other events too, and a retained event stays only for
-   * `from: "retained"`.
+   * gap may concern other topics, an unfinished job keeps the later events too, and a retained event stays only for
+   * `from: "retained"`. A repeat of a removed event may return another time with the first id.
    */
   readonly tombstones: boolean;
   /** Whether an event carries more than its topic and payload: the options `headers`, `via` and `time`. */
   readonly headers: boolean;
   /**
-   * Whether the option `time` dates an event, which otherwise has it as its `originalTime`. Time, topic and payload then
-   * identify a stored event: a copy without a `deduplicationId` is not stored again. Another event of the same time and
-   * topic may be dated up to a millisecond later.
+   * Whether the option `time` dates an event, which otherwise has it as its `originalTime`. Time, topic and payload
+   * then identify a stored event: a copy without a `deduplicationId` is not stored again.
+   *
+   * A copy may overtake events that no subscriber has seen. If a stored event has its time and topic, it may be dated
+   * up to a millisecond later. If a removed event had them, it may get that id, and count as handled already.
    */
   readonly backdating: boolean;
   /** Whether events keep the header `published-by`, in which a server names the token of their publisher. */

@@ -10,8 +10,12 @@ import { NinepBus, serveNinep } from "../ninep/mod.ts";
 export interface Store {
   /** Opens the bus. A bus that stays open during `remove` may still cache the removed events. */
   open(): Bus;
-  /** Removes the first few of the events with these ids. */
-  remove(ids: readonly string[], count: number): Promise<unknown>;
+  /**
+   * Prunes the first few of the stored events, which have these ids. Unfinished jobs stay.
+   *
+   * @param options `keepLatest` spares the last event of each topic; it is true only with the capability `tombstones`
+   */
+  remove(ids: readonly string[], count: number, options?: { readonly keepLatest: boolean }): Promise<unknown>;
 }
 
 /** Serves a bus, if clients reach it at a server. */

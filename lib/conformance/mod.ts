@@ -8,6 +8,7 @@ import { type Backend, defineStoringBackend, type StoringBackend } from "./backe
 import { testDelayedEvents } from "./delayed.ts";
 import { testEvents } from "./events.ts";
 import { testGaps } from "./gaps.ts";
+import { testModel } from "./model/property.ts";
 import { testPeriods } from "./periods.ts";
 import { testRetained, testRetainedAfterRemoval } from "./retained.ts";
 import { testOrderedWork, testWork } from "./work.ts";
@@ -26,7 +27,7 @@ export interface ConformanceOptions {
 
 /**
  * Registers the suite with `Deno.test`. Call it at the top level of a test file. The tests listen on loopback ports,
- * and write temporary files.
+ * write temporary files, and read the variables `OLLIE_MODEL_RUNS` and `OLLIE_MODEL_SEED`.
  *
  * @param subject a backend with `open` if it has only live events, and with `start` if it stores events
  * @param options of the suite
@@ -53,6 +54,7 @@ export function testBackend(subject: Backend | Omit<StoringBackend, "open">, opt
 
 function testLiveFeatures(backend: Backend, { skip = [] }: ConformanceOptions): void {
   testEvents(backend);
+  testModel(backend, { hasRetained: !skip.includes("retained") });
   if (!skip.includes("retained")) testRetained(backend);
   if (!skip.includes("delayed")) testDelayedEvents(backend);
   if (skip.includes("work")) return;

@@ -9,7 +9,7 @@ const directory = defineStoringBackend("a directory", (stack) =>
     const { path } = stack.use(temporaryDirectory());
     return {
       open: () => new DirectoryBus(path),
-      remove: ({ length }, count) => pruneDirectory(path, { keep: length - count }),
+      remove: ({ length }, count, options) => pruneDirectory(path, { ...options, keep: length - count }),
     };
   }));
 
@@ -18,7 +18,7 @@ const database = defineStoringBackend("a database", (stack) =>
     const path = `${stack.use(temporaryDirectory()).path}/bus.db`;
     return {
       open: () => new SqliteBus(path),
-      remove: ({ length }, count) => pruneDatabase(path, { keep: length - count }),
+      remove: ({ length }, count, options) => pruneDatabase(path, { ...options, keep: length - count }),
     };
   }));
 

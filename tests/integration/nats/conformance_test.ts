@@ -4,6 +4,7 @@ import { defineStoringBackend } from "../../../lib/conformance/backend.ts";
 import { testDelayedEvents } from "../../../lib/conformance/delayed.ts";
 import { testEvents } from "../../../lib/conformance/events.ts";
 import { testGaps } from "../../../lib/conformance/gaps.ts";
+import { testModel } from "../../../lib/conformance/model/property.ts";
 import { testPeriods } from "../../../lib/conformance/periods.ts";
 import { testRetained, testRetainedAfterRemoval } from "../../../lib/conformance/retained.ts";
 import { testEngineWork, testWork } from "../../../lib/conformance/work.ts";
@@ -14,9 +15,13 @@ const jetStream = defineStoringBackend("a NATS stream", async (stack) => {
   let buses = 0;
   return () => {
     const stream = `bus${++buses}`;
+    const open = () => new NatsBus(server.url(stream), { stream, createStream: true });
     return {
-      open: () => new NatsBus(server.url(stream), { stream, createStream: true }),
-      remove: (_, count) => server.administer(({ streams }) => streams.purge(stream, { seq: count + 1 })),
+      open,
+      async remove({ length }, count) {
+        await using bus = open();
+        await bus.prune({ keep: length - count });
+      },
     };
   };
 });
@@ -25,6 +30,7 @@ testEvents({ name: "NATS", open: async (stack) => stack.use(new NatsBus(stack.us
 testEvents(jetStream);
 testPeriods(jetStream);
 testGaps(jetStream);
+testModel(jetStream);
 testRetained(jetStream);
 testRetainedAfterRemoval(jetStream, { hasDelayedEvents: NatsServer.hasSchedules });
 if (NatsServer.hasSchedules) testDelayedEvents(jetStream);

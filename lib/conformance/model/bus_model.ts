@@ -1,0 +1,312 @@
+/**
+ * The reference model of a bus: its specification, as lists in memory. It knows no backend, only capabilities.
+ *
+ * Most methods return what a bus must answer. Where a bus has a choice, as for an id, the method takes the answer and
+ * asserts that it is allowed. No time passes: no deduplication id expires, and no delayed event becomes due.
+ */
+import assert from "node:assert/strict";
+import type { Published, PublishOptions, SubscribeOptions } from "../../bus/bus.ts";
+import type { Capabilities } from "../../bus/capabilities.ts";
+import type { GapError } from "../../event/errors.ts";
+import { compileFilters } from "../../filter/filter.ts";
+
+/** The arguments of `publish`. */
+export interface Draft extends PublishOptions {
+  readonly topic: string;
+  readonly payload: string;
+}
+
+/** A published event. */
+export interface ModelEvent extends Published {
+  readonly draft: Draft;
+  isRemoved: boolean;
+}
+
+/** The arguments of `subscribe`. */
+export interface Query extends Pick<SubscribeOptions, "from" | "until" | "resumable"> {
+  readonly filters: readonly string[];
+}
+
+/** A bus. */
+export class BusModel {
+  /** All events in the order of their arrival, also the removed ones. */
+  readonly log: ModelEvent[] = [];
+  /** The ids of the delayed and the recurring events, by what identifies each. */
+  readonly scheduled = new Map<string, string>();
+  readonly groups = new Map<string, GroupModel>();
+  readonly capabilities: Capabilities;
+  readonly #byDeduplicationId = new Map<string, ModelEvent>();
+
+  constructor(capabilities: Capabilities) {
+    this.capabilities = capabilities;
+  }
+
+  get stored(): ModelEvent[] {
+    return this.log.filter(({ isRemoved }) => !isRemoved);
+  }
+
+  /** Returns the codes with one of which the bus refuses an event; none if it takes the event. */
+  listPublishErrors(draft: Draft): string[] {
+    const has = (...options: (keyof Draft)[]) => options.some((option) => draft[option] !== undefined);
+    const can = this.capabilities;
+    return listCodes({
+      invalid: [
+        draft.deduplicationId === "",
+        draft.via?.some((identity) => !/^[0-9a-f]{32}$/.test(identity)),
+        has("due") && has("time", "deduplicationId"),
+        has("cron") ? has("time", "due") : has("timeZone"),
+      ],
+      unsupported: [
+        !can.headers && has("headers", "via", "time"),
+        !can.deduplication && has("deduplicationId") && !has("cron"),
+        !can.longDeduplication && draft.deduplicationWindow === "days",
+        !can.scheduling && (isDelayed(draft) || has("cron", "timeZone")),
+        !can.sync && draft.sync,
+      ],
+    });
+  }
+
+  /** Whether the bus may have forgotten a deduplication id: one for days lasts until its event is removed, at least. */
+  mayHaveForgotten({ deduplicationId = "", deduplicationWindow }: Draft): boolean {
+    return deduplicationWindow === "days" && this.#byDeduplicationId.get(deduplicationId)?.isRemoved === true;
+  }
+
+  /** Whether a copy may get the id of a removed event. A cursor or a group may then take it for a repeat. */
+  mayReuseId({ time, topic }: Draft): boolean {
+    if (time === undefined || !this.capabilities.backdating) return false;
+    return this.log.some(({ draft, isRemoved }) => isRemoved && draft.time === time && draft.topic === topic);
+  }
+
+  /** Takes an event with the bus's answer. Returns it if subscribers receive it. */
+  publish(draft: Draft, { id, time }: Published): ModelEvent | undefined {
+    if (draft.cron !== undefined || isDelayed(draft)) return void this.#schedule(draft, id);
+    const first = this.#findFirst(draft, id);
+    if (first !== undefined) {
+      assert.equal(id, first.id, "a repeat returns the first id");
+      if (!first.isRemoved || this.capabilities.tombstones) assert.equal(time, first.time);
+      return undefined;
+    }
+
+    assert(!this.stored.some((event) => event.id === id), "a new event has a new id");
+    if (draft.time !== undefined && this.capabilities.backdating) {
+      const isTaken = this.stored.some((event) => event.time === draft.time && event.draft.topic === draft.topic);
+      assert(isTaken ? Date.parse(time) === Date.parse(draft.time) : time === draft.time, "a copy keeps its time");
+    }
+    const event = { id, time, draft, isRemoved: false };
+    this.log.push(event);
+    if (draft.deduplicationId !== undefined) this.#byDeduplicationId.set(draft.deduplicationId, event);
+    for (const group of this.groups.values()) group.add(event);
+    return event;
+  }
+
+  /** Returns the event that a draft repeats. */
+  #findFirst(draft: Draft, answeredId: string): ModelEvent | undefined {
+    if (draft.deduplicationId !== undefined) return this.#byDeduplicationId.get(draft.deduplicationId);
+    if (draft.time === undefined || !this.capabilities.backdating) return undefined;
+    const equal = this.stored.filter(({ draft: { time, topic, payload } }) =>
+      time === draft.time && topic === draft.topic && payload === draft.payload
+    );
+    // The bus may also recognize a copy that it had to date later.
+    return equal.find(({ time }) => time === draft.time) ?? equal.find(({ id }) => id === answeredId);
+  }
+
+  #schedule({ topic, payload, headers = {}, cron, timeZone, deduplicationId }: Draft, id: string): void {
+    const key = cron === undefined
+      ? id
+      : JSON.stringify([topic, deduplicationId ?? [cron, timeZone, headers, payload]]);
+    assert.equal(id, this.scheduled.get(key) ?? id, "a recurring event replaces itself");
+    this.scheduled.set(key, id);
+  }
+
+  /** Returns the codes with one of which the bus refuses a subscription. */
+  listSubscribeErrors({ from = "now", until }: Query, hasCursor = false): string[] {
+    const isPerTopic = from === "latest" || from === "retained";
+    const isLast = typeof from === "object" && "last" in from;
+    return listCodes({
+      invalid: [isPerTopic && typeof until === "object", hasCursor && (isPerTopic || isLast)],
+      unsupported: [!this.capabilities.replay && (hasCursor || (from !== "now" && from !== "retained"))],
+    });
+  }
+
+  /** Returns the events that a subscription delivers before the live ones. A removed one stands for a gap. */
+  replay({ filters, from = "now", until, resumable }: Query): ModelEvent[] {
+    const isWanted = (event: ModelEvent) => matches(filters, event) && (event.isRemoved || isBefore(event, until));
+    const byArrival = this.stored.filter(isWanted);
+    const byDate = this.sortByDate(byArrival);
+    const ordered = resumable ? byArrival : byDate;
+    const keepOrder = (selected: ModelEvent[]) => ordered.filter((event) => selected.includes(event));
+    const findIndex = (id: string) => this.log.findLastIndex((event) => event.id === id);
+
+    if (from === "now") return [];
+    if (from === "start") return ordered;
+    if (from === "latest") return keepOrder(selectLatest(byDate));
+    if (from === "retained") {
+      const retained = this.#listRetained().filter((event) => isWanted(event) && event.draft.payload !== "");
+      return retained.map((event) => ({ ...event, isRemoved: false }));
+    }
+    if ("since" in from) return ordered.filter(({ time }) => time >= from.since);
+    if ("after" in from) return this.log.slice(findIndex(from.after) + 1).filter(isWanted);
+    if (from.before === undefined) return keepOrder((typeof until === "object" ? byDate : ordered).slice(-from.last));
+    const earlier = this.log.slice(0, findIndex(from.before)).filter((event) => byArrival.includes(event));
+    return byArrival.slice(Math.max(0, earlier.length - from.last));
+  }
+
+  /** Removes all but the newest events, as far as no retained state and no job needs them. */
+  prune(keep: number, keepLatest: boolean): void {
+    const byDate = this.sortByDate(this.stored);
+    const unfinished = [...this.groups.values()].flatMap((group) => group.list("waiting", "dead"));
+    for (const event of byDate.slice(0, Math.max(0, byDate.length - keep))) {
+      if (this.capabilities.tombstones) {
+        const isLatest = keepLatest && selectLatest(byDate).includes(event);
+        if (isLatest || unfinished.includes(event) || this.#holdsRetainedState(event)) continue;
+      } else if (unfinished.includes(event)) break;
+      event.isRemoved = true;
+    }
+  }
+
+  /** Without `backdating`, the bus dates events as they arrive. */
+  sortByDate(events: ModelEvent[]): ModelEvent[] {
+    return this.capabilities.backdating ? events.toSorted((a, b) => a.time + a.id < b.time + b.id ? -1 : 1) : events;
+  }
+
+  /** Returns the last retained event of each topic. */
+  #listRetained(): ModelEvent[] {
+    return selectLatest(this.sortByDate(this.capabilities.tombstones ? this.stored : this.log).filter(isRetained));
+  }
+
+  /** An empty event is needed only while it hides another. */
+  #holdsRetainedState(event: ModelEvent): boolean {
+    const ofTopic = this.stored.filter((other) => isRetained(other) && other.draft.topic === event.draft.topic);
+    return this.#listRetained().includes(event) && (event.draft.payload !== "" || ofTopic.length > 1);
+  }
+}
+
+/** What a subscriber did with a delivery. */
+export type Receipt = { readonly event: ModelEvent; readonly isAcknowledged: boolean } | GapError;
+
+/** A subscriber that resumes. It receives each event until it acknowledges it, or a gap if the event was removed. */
+export class CursorModel {
+  readonly #bus: BusModel;
+  readonly #filters: readonly string[];
+  readonly #replayed: ModelEvent[];
+  /** The stored events that are dated before its `since`. A gap does not go by date, so it may concern them. */
+  readonly #tooOld: ModelEvent[];
+  readonly #firstLive: number;
+  readonly #handled = new Set<ModelEvent>();
+  /** The number of its events before its position. */
+  #passed = 0;
+
+  constructor(bus: BusModel, query: Query) {
+    this.#bus = bus;
+    this.#filters = query.filters;
+    const wanted = bus.replay(query);
+    const isByDate = typeof query.from === "object" && "since" in query.from;
+    this.#replayed = isByDate ? bus.replay({ ...query, from: "start" }) : wanted;
+    this.#tooOld = this.#replayed.filter((event) => !wanted.includes(event));
+    for (const event of this.#tooOld) this.#handled.add(event);
+    this.#firstLive = bus.log.length;
+  }
+
+  get #ahead(): ModelEvent[] {
+    const live = this.#bus.log.slice(this.#firstLive).filter((event) => matches(this.#filters, event));
+    return [...this.#replayed, ...live].slice(this.#passed);
+  }
+
+  /** Returns the events of its next run. */
+  listOwed(until: Query["until"]): ModelEvent[] {
+    return this.#ahead.filter((event) => !event.isRemoved && !this.#handled.has(event) && isBefore(event, until));
+  }
+
+  /** Takes the deliveries of a run, which may have stopped before the end. */
+  finishRun(receipts: readonly Receipt[], hasEnded: boolean): void {
+    const ahead = this.#ahead;
+    let reached = 0;
+    for (const receipt of receipts) {
+      if (receipt instanceof Error) {
+        for (const event of this.#explainGap(receipt)) this.#handled.add(event);
+      } else {
+        reached = ahead.indexOf(receipt.event) + 1;
+        if (receipt.isAcknowledged) this.#handled.add(receipt.event);
+      }
+    }
+    if (hasEnded) {
+      reached = ahead.length;
+      const lost = ahead.filter((event) => event.isRemoved && !this.#handled.has(event));
+      assert.equal(lost[0]?.id, undefined, "a gap reports each removed event");
+    }
+    const firstUnhandled = ahead.slice(0, reached).findIndex((event) => !this.#handled.has(event));
+    const handled = ahead.slice(0, firstUnhandled === -1 ? reached : firstUnhandled);
+    this.#passed += handled.findLastIndex((event) => !this.#tooOld.includes(event)) + 1;
+  }
+
+  /** Returns the events that a gap stands for. */
+  #explainGap({ until, topics, message }: GapError): ModelEvent[] {
+    const removed = this.#ahead.filter(({ isRemoved }) => isRemoved);
+    if (!this.#bus.capabilities.tombstones) {
+      assert(this.#bus.log.some(({ id, isRemoved }) => isRemoved && id === until.id), `a false gap: ${message}`);
+      return removed;
+    }
+    const last = removed.findLastIndex(({ id }) => id === until.id);
+    assert(last !== -1, `a false gap: ${message}`);
+    return removed.slice(0, last + 1).filter(({ draft }) => topics?.includes(draft.topic) ?? true);
+  }
+}
+
+/** The methods with which a worker answers a job. */
+export type Answer = "ack" | "retry" | "fail" | "release";
+
+type JobState = "waiting" | "dead" | "done";
+
+/** A work group. Each matching event is a job, and a worker gets any job that waits. */
+export class GroupModel {
+  readonly filters: readonly string[];
+  readonly #jobs = new Map<ModelEvent, { state: JobState; failures: number }>();
+
+  constructor(filters: readonly string[], stored: readonly ModelEvent[]) {
+    this.filters = filters;
+    for (const event of stored) this.add(event);
+  }
+
+  add(event: ModelEvent): void {
+    if (matches(this.filters, event)) this.#jobs.set(event, { state: "waiting", failures: 0 });
+  }
+
+  list(...states: JobState[]): ModelEvent[] {
+    return [...this.#jobs].filter(([, { state }]) => states.includes(state)).map(([event]) => event);
+  }
+
+  /** Takes a job that a worker has received, and its answer. Returns the job's event. */
+  settle({ id, attempt }: { id: string; attempt: number }, answer: Answer, retries: number): ModelEvent {
+    const [event, job] = [...this.#jobs].findLast(([event]) => event.id === id) ?? assert.fail(`${id} is not a job`);
+    assert.deepEqual({ state: "waiting", failures: attempt - 1 }, job);
+    if (answer === "retry") job.failures++;
+    if (answer === "ack") job.state = "done";
+    else if (answer === "fail" || job.failures > retries) job.state = "dead";
+    return event;
+  }
+}
+
+/** Whether an event matches one of the filters. */
+export function matches(filters: readonly string[], { draft }: ModelEvent): boolean {
+  return compileFilters(filters)(draft.topic);
+}
+
+function isBefore({ time }: ModelEvent, until: Query["until"]): boolean {
+  return typeof until !== "object" || time < until.before;
+}
+
+function isDelayed({ due }: Draft): boolean {
+  return due !== undefined && Date.parse(due) > Date.now();
+}
+
+function isRetained({ draft }: ModelEvent): boolean {
+  return draft.headers?.retain === "true";
+}
+
+function selectLatest(events: readonly ModelEvent[]): ModelEvent[] {
+  return [...new Map(events.map((event) => [event.draft.topic, event])).values()];
+}
+
+function listCodes(rules: Record<string, (boolean | undefined)[]>): string[] {
+  return Object.keys(rules).filter((code) => rules[code].includes(true));
+}

@@ -1,0 +1,329 @@
+/** Performs the steps of one run on a bus and on the model, and compares their answers. */
+import assert from "node:assert/strict";
+import type { Bus, SubscribeOptions, Subscription } from "../../bus/bus.ts";
+import type { CursorStore } from "../../bus/position/cursor_store.ts";
+import type { StartPosition } from "../../bus/position/position.ts";
+import { BusError } from "../../errors/bus_error.ts";
+import type { GapError } from "../../event/errors.ts";
+import type { BusEvent } from "../../event/event.ts";
+import type { Access, Store } from "../backend.ts";
+import { REJECT_ON_LOSS, take, takeJob } from "../support/reading.ts";
+import {
+  BusModel,
+  CursorModel,
+  type Draft,
+  GroupModel,
+  matches,
+  type ModelEvent,
+  type Query,
+  type Receipt,
+} from "./bus_model.ts";
+import { PAST_TIMES, type QueryPlan, type Step, type Steps, TOPICS } from "./steps.ts";
+
+const RETRIES = 1;
+
+/** The bus of a run. */
+export interface Subject {
+  /** An empty store, or a bus that stores no events. A restart leaves such a bus open. */
+  readonly source: Store | Bus;
+  readonly access: Access;
+  readonly hasRetained: boolean;
+}
+
+/** The objects that a restart replaces. */
+interface Session {
+  readonly bus: Bus;
+  /** The client of the server, or the bus itself. */
+  readonly client: Bus;
+  readonly resources: AsyncDisposableStack;
+  readonly followers: Follower[];
+}
+
+/** A live subscription. */
+interface Follower {
+  readonly filters: readonly string[];
+  readonly events: Subscription;
+  /** The ids that may come first, since `from: "now"` can begin a moment early. */
+  readonly earlyIds: Set<string>;
+}
+
+/** Runs steps. Rejects at the first difference between the bus and the model. */
+export async function runSteps(subject: Subject, steps: readonly Step[]): Promise<void> {
+  await using driver = new Driver(subject, await openSession(subject));
+  for (const step of steps) await driver.perform(step);
+  await driver.finish();
+}
+
+async function openSession({ source, access }: Subject): Promise<Session> {
+  await using resources = new AsyncDisposableStack();
+  const bus = "subscribe" in source ? source : resources.use(source.open());
+  const server = await access.serve(bus, 0);
+  resources.defer(async () => void await server.close());
+  const client = access.connect(bus, server.port);
+  if (client !== bus) resources.use(client);
+  await client.ping();
+  return { bus, client, resources: resources.move(), followers: [] };
+}
+
+class Driver implements AsyncDisposable {
+  readonly #subject: Subject;
+  readonly #model: BusModel;
+  readonly #cursors = new Map<string, { query: Query; store: CursorStore; model: CursorModel }>();
+  #session: Session;
+
+  constructor(subject: Subject, session: Session) {
+    this.#subject = subject;
+    this.#session = session;
+    this.#model = new BusModel(session.client.capabilities);
+  }
+
+  perform([kind, values]: Step): Promise<void> {
+    switch (kind) {
+      case "publish":
+        return this.#publish(values);
+      case "burst":
+        return this.#publishAtOnce(values);
+      case "read":
+        return this.#read(this.#resolve(values));
+      case "follow":
+        return this.#follow({ ...this.#resolve(values), until: undefined });
+      case "resume":
+        return this.#resume(values);
+      case "work":
+        return this.#work(values);
+      case "prune":
+        return this.#prune(values);
+      case "restart":
+        return this.#restart();
+    }
+  }
+
+  /** Compares all that the steps have left unread. */
+  async finish(): Promise<void> {
+    // A follower would receive a surplus event before these.
+    for (const topic of TOPICS) await this.#publish({ topic, payload: "end" });
+    await this.#read({ filters: [">"], from: "start", until: "now", resumable: true });
+    if (this.#subject.hasRetained) await this.#read({ filters: [">"], from: "retained", until: "now" });
+    for (const { query, store, model } of this.#cursors.values()) {
+      await this.#compareRun(model, { ...query, until: "now", cursor: store });
+    }
+    await this.#compareGroups();
+    const later = this.#session.client.later ?? this.#session.bus.later;
+    if (later === undefined || !this.#model.capabilities.scheduling) return;
+    assert.deepEqual((await later.list()).map(({ id }) => id).sort(), [...this.#model.scheduled.values()].sort());
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#session.resources.disposeAsync();
+  }
+
+  async #publish(draft: Draft): Promise<void> {
+    const { topic, payload, ...options } = draft;
+    const publish = () => this.#session.client.publish(topic, payload, options);
+    const errors = this.#model.listPublishErrors(draft);
+    if (errors.length > 0) return await assertRefused(publish, errors);
+    // The model leaves these two outcomes open.
+    if (this.#model.mayHaveForgotten(draft)) return;
+    if (this.#model.mayReuseId(draft) && this.#cursors.size + this.#model.groups.size > 0) return;
+    // A backdated copy may overtake the events that no reader has seen.
+    if (options.time !== undefined && this.#model.capabilities.backdating) await this.#listStoredIds();
+    await this.#compareLive(this.#model.publish(draft, await publish()));
+  }
+
+  async #publishAtOnce(drafts: readonly Draft[]): Promise<void> {
+    const model = this.#model;
+    const valid = drafts.filter((draft) =>
+      model.listPublishErrors(draft).length === 0 && !model.mayHaveForgotten(draft)
+    );
+    const answers = await Promise.all(
+      valid.map(({ topic, payload, ...options }) => this.#session.client.publish(topic, payload, options)),
+    );
+    for (const [index, draft] of valid.entries()) await this.#compareLive(model.publish(draft, answers[index]));
+  }
+
+  async #compareLive(event: ModelEvent | undefined): Promise<void> {
+    if (event === undefined) return;
+    for (const { filters, events, earlyIds } of this.#session.followers) {
+      if (!matches(filters, event)) continue;
+      earlyIds.delete(event.id);
+      let received = await take(events, 1);
+      while (earlyIds.delete(received[0]?.id)) received = await take(events, 1);
+      earlyIds.clear();
+      this.#compareEvents(received, [event]);
+    }
+  }
+
+  async #read(query: Query): Promise<void> {
+    if (await this.#checkRefusal(query)) return;
+    await this.#compareRun(new CursorModel(this.#model, query), query);
+  }
+
+  async #follow(query: Query): Promise<void> {
+    if (await this.#checkRefusal(query)) return;
+    const { filters, from } = query;
+    const { client, resources, followers } = this.#session;
+    const model = new CursorModel(this.#model, query);
+    const earlyIds = from === "now" ? this.#model.log.map(({ id }) => id) : [];
+    const gaps: GapError[] = [];
+    resources.defer(() => model.finishRun(gaps.filter(({ until }) => !earlyIds.includes(until.id)), false));
+    const events = resources.use(client.subscribe(filters, { ...query, onGap: (gap) => gaps.push(gap) }));
+    await events.ready;
+    const expected = model.listOwed(undefined);
+    this.#compareEvents(await take(events, expected.length), expected, from);
+    followers.push({ filters, events, earlyIds: new Set(earlyIds) });
+  }
+
+  async #resume({ name, plan, acks, toEnd }: Steps["resume"]): Promise<void> {
+    const query = { ...this.#resolve(plan), resumable: true };
+    let cursor = this.#cursors.get(name);
+    if (cursor === undefined) {
+      let saved: string | undefined;
+      const store = { load: () => saved, save: (text: string) => void (saved = text) };
+      if (await this.#checkRefusal(query, store)) return;
+      cursor = { query, store, model: new CursorModel(this.#model, { ...query, until: undefined }) };
+      this.#cursors.set(name, cursor);
+    }
+    await this.#compareRun(cursor.model, { ...cursor.query, until: query.until, cursor: cursor.store }, acks, toEnd);
+  }
+
+  async #work({ name, filters, from, answers }: Steps["work"]): Promise<void> {
+    const { capabilities, groups, stored } = this.#model;
+    const group = groups.get(name) ?? new GroupModel(filters, from === "start" ? stored : []);
+    const work = async () => {
+      await using jobs = this.#session.client.work(name, group.filters, { from, retries: RETRIES, backoffMs: [1, 1] });
+      await jobs.ready;
+      for (const answer of answers) {
+        if (group.list("waiting").length === 0) break;
+        const job = await takeJob(jobs);
+        this.#compareEvents([job], [group.settle(job, answer, RETRIES)]);
+        await job[answer]();
+      }
+    };
+    const isSupported = capabilities.work && (capabilities.replay || from === "now");
+    if (!isSupported) return await assertRefused(work, ["unsupported"]);
+    groups.set(name, group);
+    await work();
+    await this.#compareGroups();
+  }
+
+  async #prune(step: Steps["prune"]): Promise<void> {
+    const { source } = this.#subject;
+    const ids = this.#model.sortByDate(this.#model.stored).map(({ id }) => id);
+    if ("subscribe" in source || ids.length <= step.keep) return;
+    const keepLatest = step.keepLatest && this.#model.capabilities.tombstones;
+    await source.remove(ids, ids.length - step.keep, { keepLatest });
+    this.#model.prune(step.keep, keepLatest);
+    assert.deepEqual(await this.#listStoredIds(), this.#model.stored.map(({ id }) => id));
+  }
+
+  async #restart(): Promise<void> {
+    await this.#session.resources.disposeAsync();
+    this.#session = await openSession(this.#subject);
+  }
+
+  #resolve(plan: QueryPlan): Query {
+    const { client, bus } = this.#session;
+    const until = plan.end === undefined ? "now" : { before: this.#pickTime(plan.end) };
+    // The client of a server is always resumable, since it may have to reconnect.
+    return {
+      filters: plan.filters,
+      from: this.#resolveStart(plan),
+      until,
+      resumable: plan.resumable || client !== bus,
+    };
+  }
+
+  #resolveStart({ from, anchor, last }: QueryPlan): StartPosition {
+    const { stored, log, capabilities } = this.#model;
+    // With backdating, the id of a removed event does not show when it arrived.
+    const anchors = capabilities.backdating ? stored : log;
+    const id = anchors.at(anchor % anchors.length)?.id;
+    if (from === "since") return { since: this.#pickTime(anchor) };
+    if (from === "after") return id === undefined ? "start" : { after: id };
+    if (from === "last") return { last };
+    if (from === "last-before") return { last, before: id };
+    return from === "retained" && !this.#subject.hasRetained ? "now" : from;
+  }
+
+  #pickTime(number: number): string {
+    const times = [...this.#model.log.map(({ time }) => time), PAST_TIMES[1]];
+    return times[number % times.length];
+  }
+
+  async #listStoredIds(): Promise<string[]> {
+    await using events = this.#session.bus.subscribe(">", {
+      from: "start",
+      until: "now",
+      resumable: true,
+      ...REJECT_ON_LOSS,
+    });
+    return (await take(events, Infinity)).map(({ id }) => id);
+  }
+
+  /** Returns whether the model refuses a subscription. If so, checks that the bus does. */
+  async #checkRefusal(query: Query, cursor?: CursorStore): Promise<boolean> {
+    const errors = this.#model.listSubscribeErrors(query, cursor !== undefined);
+    if (errors.length === 0) return false;
+    await assertRefused(async () => {
+      await using events = this.#session.client.subscribe(query.filters, { ...query, cursor });
+      await events.ready;
+    }, errors);
+    return true;
+  }
+
+  /** Compares the events and the gaps of a subscription that ends. */
+  async #compareRun(model: CursorModel, query: Query & SubscribeOptions, acks: boolean[] = [], toEnd = true) {
+    const expected = model.listOwed(query.until).slice(0, toEnd ? Infinity : acks.length);
+    const receipts: Receipt[] = [];
+    const received: BusEvent[] = [];
+    const onGap = (gap: Receipt) => receipts.push(gap);
+    await using events = this.#session.client.subscribe(query.filters, { ...query, ack: "manual", onGap });
+    await events.ready;
+    for (let index = 0; toEnd || index < expected.length; index++) {
+      const [event] = await take(events, 1);
+      if (event === undefined) break;
+      const isAcknowledged = acks[index] ?? true;
+      if (isAcknowledged) await event.ack();
+      received.push(event);
+      receipts.push({ event: expected[index], isAcknowledged });
+    }
+    this.#compareEvents(received, expected, query.from);
+    model.finishRun(receipts, toEnd);
+  }
+
+  #compareEvents(received: readonly BusEvent[], expected: readonly ModelEvent[], from?: StartPosition): void {
+    const actual = received.map((event) => {
+      const { id, time, originalTime, topic, headers, via } = event;
+      return { id, time, originalTime, topic, payload: event.text(), headers, via };
+    });
+    const wanted = expected.map(({ id, time, draft }) => {
+      const { topic, payload, headers, via } = draft;
+      const originalTime = this.#model.capabilities.backdating ? undefined : draft.time;
+      return { id, time, originalTime, topic, payload, headers: omitEmpty(headers), via: omitEmpty(via) };
+    });
+    // Retained events come in any order.
+    if (from === "retained") assert.deepEqual(new Set(actual), new Set(wanted));
+    else assert.deepEqual(actual, wanted);
+  }
+
+  async #compareGroups(): Promise<void> {
+    if (this.#model.groups.size === 0) return;
+    const statuses = await this.#session.client.groups?.list() ?? [];
+    const actual = statuses.map(({ name, jobs, done }) => {
+      return { name, waiting: jobs.waiting + jobs.retrying, running: jobs.running, dead: jobs.dead, done };
+    });
+    const expected = Array.from(this.#model.groups, ([name, group]) => {
+      const [waiting, dead, done] = [group.list("waiting"), group.list("dead"), group.list("done")];
+      return { name, waiting: waiting.length, running: 0, dead: dead.length, done: done.length };
+    });
+    assert.deepEqual(actual, expected.sort((a, b) => a.name < b.name ? -1 : 1));
+  }
+}
+
+function omitEmpty<Value extends object>(value: Value | undefined): Value | undefined {
+  return Object.keys(value ?? {}).length === 0 ? undefined : value;
+}
+
+function assertRefused(action: () => Promise<unknown>, codes: readonly string[]): Promise<void> {
+  return assert.rejects(action, (error) => error instanceof BusError && codes.includes(error.code), codes.join(" or "));
+}

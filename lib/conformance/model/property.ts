@@ -1,0 +1,46 @@
+/**
+ * Tests that a backend agrees with the reference model on generated steps.
+ *
+ * By default, each test repeats the same few runs. `OLLIE_MODEL_RUNS` sets their number, picks a random seed, and
+ * shrinks a run that fails. `OLLIE_MODEL_SEED` repeats the seed that a failure has printed.
+ */
+import assert from "node:assert/strict";
+import { type Backend, direct, hub, ninep, type StoringBackend } from "../backend.ts";
+import { runSteps } from "./driver.ts";
+import * as fc from "./fast_check.ts";
+import { steps } from "./steps.ts";
+
+/** The default runs of each route take a second or two. */
+const ROUTES = [
+  { name: "directly", access: direct, defaultRuns: 15 },
+  { name: "through a hub", access: hub, defaultRuns: 3 },
+  { name: "through a 9P server", access: ninep, defaultRuns: 5 },
+];
+
+/** Compares a backend with the model: directly, and through each server. */
+export function testModel(backend: Backend | StoringBackend, { hasRetained = true } = {}): void {
+  for (const [index, { name, access, defaultRuns }] of ROUTES.entries()) {
+    Deno.test(`${backend.name}: the bus agrees with the model, ${name}`, async () => {
+      await using stack = new AsyncDisposableStack();
+      const createStore = "start" in backend ? await backend.start(stack) : undefined;
+      const property = fc.asyncProperty(steps, async (steps) => {
+        await using resources = new AsyncDisposableStack();
+        await runSteps({ source: createStore?.() ?? await backend.open(resources), access, hasRetained }, steps);
+      });
+      const runs = readInteger("OLLIE_MODEL_RUNS");
+      const seed = readInteger("OLLIE_MODEL_SEED") ?? (runs === undefined ? index : undefined);
+      await fc.assert(property, { numRuns: runs ?? defaultRuns, seed, endOnFailure: runs === undefined });
+    });
+  }
+}
+
+function readInteger(variable: string): number | undefined {
+  const text = Deno.env.get(variable);
+  if (text === undefined) return undefined;
+  assert.match(
+    text,
+    /^-?\d+$/,
+    `cannot read ${variable}: ${JSON.stringify(text)} is not an integer; set one, or unset it`,
+  );
+  return Number(text);
+}

@@ -1,0 +1,99 @@
+/** Generates the steps of a run. Each set of values is small, so that topics, times and ids often collide. */
+import type { Answer, Draft } from "./bus_model.ts";
+import * as fc from "./fast_check.ts";
+
+/** The topics of all events. Each filter matches one at least. */
+export const TOPICS = ["a.x", "a.y", "order:1", "sensor"];
+
+/** The times of copies. */
+export const PAST_TIMES = [1, 2, 3].map((day) => `2020-01-0${day}T00:00:00.000000000Z`);
+
+const START_KINDS = ["start", "now", "latest", "retained", "since", "after", "last", "last-before"] as const;
+
+/** A subscription. Ids and times are not known yet, so `anchor` and `end` pick events by number. */
+export interface QueryPlan {
+  readonly filters: readonly string[];
+  readonly from: typeof START_KINDS[number];
+  readonly anchor: number;
+  readonly last: number;
+  readonly end: number | undefined;
+  readonly resumable: boolean;
+}
+
+/** The arguments of each kind of step. */
+export interface Steps {
+  publish: Draft;
+  /** Publishes without waiting for each event. */
+  burst: Draft[];
+  read: QueryPlan;
+  follow: QueryPlan;
+  /** Reads with a cursor. `acks` has an element for each event to take; with `toEnd`, the rest is acknowledged. */
+  resume: { name: string; plan: QueryPlan; acks: boolean[]; toEnd: boolean };
+  work: { name: string; filters: readonly string[]; from: "start" | "now"; answers: Answer[] };
+  prune: { keep: number; keepLatest: boolean };
+  restart: null;
+}
+
+/** One step of a run. */
+export type Step = { [Kind in keyof Steps]: readonly [Kind, Steps[Kind]] }[keyof Steps];
+
+/** Generates one of the values once in `period` times, and otherwise `undefined`. */
+function pickOnceIn<const Value>(period: number, ...values: Value[]): fc.Arbitrary<Value | undefined> {
+  return fc.oneof({ weight: period - 1, arbitrary: fc.constant(undefined) }, fc.constantFrom(...values));
+}
+
+/** @param rarity the period of the options that often keep an event from subscribers */
+function generateDraft(rarity: number): fc.Arbitrary<Draft> {
+  return fc.record({
+    topic: fc.constantFrom(...TOPICS),
+    payload: fc.constantFrom("1", "", "é\n"),
+    headers: pickOnceIn<Draft["headers"]>(2, { retain: "true" }, { retain: "true", a: "b" }, { a: "c" }, {}),
+    time: pickOnceIn(2, ...PAST_TIMES),
+    via: pickOnceIn(6, ["0".repeat(32)], ["1".repeat(32), "2".repeat(32)], [], ["nowhere"]),
+    deduplicationId: pickOnceIn(3, "i", "j", "k", "é /", ""),
+    deduplicationWindow: pickOnceIn(rarity, "minutes", "days"),
+    sync: pickOnceIn(rarity, false, true),
+    due: pickOnceIn(rarity, PAST_TIMES[0], "2100-01-01T00:00:00Z"),
+    cron: pickOnceIn(rarity, "0 3 29 2 *"),
+    timeZone: pickOnceIn(2 * rarity, "Antarctica/Troll"),
+  }).map((draft) => {
+    // A publisher must use an id with one window only.
+    const suffix = draft.deduplicationWindow === "days" ? " for days" : "";
+    return { ...draft, deduplicationId: draft.deduplicationId && draft.deduplicationId + suffix };
+  });
+}
+
+const filters = fc.constantFrom([">"], ["*"], ["a.*"], ["order:*"], ["a.x", "sensor"], ["a.>", "*.x"], ["a.x", "a.x"]);
+const name = fc.constantFrom("one", "two");
+const answers = fc.array(fc.constantFrom<Answer>("ack", "retry", "fail", "release"), { maxLength: 5 });
+const plan = fc.record<QueryPlan>({
+  filters,
+  from: fc.constantFrom(...START_KINDS),
+  anchor: fc.nat(30),
+  last: fc.integer({ min: 1, max: 4 }),
+  end: fc.option(fc.nat(30), { nil: undefined, freq: 2 }),
+  resumable: fc.boolean(),
+});
+
+function weighStep<Kind extends keyof Steps>(weight: number, kind: Kind, values: fc.Arbitrary<Steps[Kind]>) {
+  return { weight, arbitrary: fc.tuple(fc.constant(kind), values) };
+}
+
+const step: fc.Arbitrary<Step> = fc.oneof(
+  weighStep(12, "publish", generateDraft(40)),
+  weighStep(3, "publish", generateDraft(3)),
+  weighStep(1, "burst", fc.array(generateDraft(40).map((draft) => ({ ...draft, time: undefined })), { maxLength: 5 })),
+  weighStep(6, "read", plan),
+  weighStep(1, "follow", plan),
+  weighStep(
+    4,
+    "resume",
+    fc.record({ name, plan, acks: fc.array(fc.boolean(), { maxLength: 4 }), toEnd: fc.boolean() }),
+  ),
+  weighStep(1, "work", fc.record({ name, filters, from: fc.constantFrom("start", "now"), answers })),
+  weighStep(2, "prune", fc.record({ keep: fc.nat(6), keepLatest: fc.boolean() })),
+  weighStep(1, "restart", fc.constant(null)),
+);
+
+/** The steps of one run. */
+export const steps: fc.Arbitrary<Step[]> = fc.noBias(fc.array(step, { maxLength: 80, size: "max" }));

@@ -1,0 +1,7 @@
+/** The reference model on the buses that need no other program. */
+import { testModel } from "../../lib/conformance/model/property.ts";
+import { MemoryBus } from "../../mod.ts";
+import { LOCAL_STORES } from "./local_stores.ts";
+
+for (const store of LOCAL_STORES) testModel(store);
+testModel({ name: "memory", open: (stack) => Promise.resolve(stack.use(new MemoryBus())) });
