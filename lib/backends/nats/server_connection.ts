@@ -160,12 +160,17 @@ export class ServerConnection {
     return this.nats.info?.cluster !== undefined;
   }
 
+  /** Whether the server is NATS 2.9, the oldest supported release, which needs some workarounds. */
+  get isVersion29(): boolean {
+    return this.nats.info?.version.startsWith("2.9.") ?? false;
+  }
+
   /**
    * Sends a request that opens a stream. In a cluster, it waits for an election and tries other nodes. NATS 2.9
    * sometimes drops a request if several clients begin at once, so it is retried there, too.
    */
   async requestJetStream<Result>(request: JetStreamRequest<Result>): Promise<Result> {
-    const mayRecover = this.hasJetStream && (this.isClustered || this.nats.info?.version.startsWith("2.9."));
+    const mayRecover = this.hasJetStream && (this.isClustered || this.isVersion29);
     // The last refusal must reach a command before its own timeout hides the reason.
     const deadline = performance.now() + RESPONSE_TIMEOUT_MS - HEALTH_CHECK_INTERVAL_MS;
     for (;;) {

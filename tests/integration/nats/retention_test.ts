@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { NatsBus } from "../../../lib/backends/nats/mod.ts";
 import { until } from "../../support/deadline.ts";
 import { OLLIE, ollie, Running } from "../../support/ollie.ts";
-import { storedTexts } from "../../support/reading.ts";
+import { storedTexts, takeJob } from "../../support/reading.ts";
 import { NatsServer } from "./nats_server.ts";
 import { testOnNats } from "./test_on_nats.ts";
 
@@ -33,6 +33,23 @@ testOnNats("prune spares the unfinished jobs of a stream unless it is forced", S
   const { events, unfinished } = await bus.prune({ keep: 2 });
   assert.deepEqual([events, unfinished], [0, 4]);
   assert.equal((await bus.prune({ keep: 2, force: true })).events, 4);
+});
+
+testOnNats("prune still spares an unfinished job after it has removed a finished one", STREAM, async (bus) => {
+  await publishSix(bus);
+  await using jobs = bus.work("g");
+  await (await takeJob(jobs)).ack();
+  await (await takeJob(jobs)).fail();
+  assert.equal((await bus.prune({ keep: 0 })).events, 1);
+  assert.equal((await bus.prune({ keep: 0 })).events, 0);
+});
+
+testOnNats("a group that begins with new events counts each as a waiting job", STREAM, async (bus) => {
+  await publishSix(bus);
+  await using jobs = bus.work("g", ">", { from: "now" });
+  await jobs.ready;
+  await publishSix(bus);
+  assert.equal((await bus.groups.list())[0].jobs.waiting, 6);
 });
 
 const GROUP_FILTERS = {

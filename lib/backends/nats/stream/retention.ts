@@ -108,6 +108,8 @@ export async function purgeStream(stream: Stream, options: PruneOptions): Promis
   const groups = force ? [] : await listGroupProgress(stream);
   const cutoffTime = Date.now() - olderThanMs;
   const pruned = { ...emptyResult };
+  // After a purge, a consumer of NATS 2.9 forgets all unacknowledged jobs, also those whose events stay.
+  const deletesEach = !dryRun && groups.length > 0 && stream.connection.isVersion29;
   let lastPurged = 0;
   for await (const { id, time, topic, payload } of readEvents(false)) {
     if (remaining.events <= keep && remaining.bytes <= maxBytes && parseEpochMs(time) >= cutoffTime) break;
@@ -122,7 +124,9 @@ export async function purgeStream(stream: Stream, options: PruneOptions): Promis
     pruned.events++;
     pruned.bytes += payload.length;
     lastPurged = sequence;
+    if (deletesEach) await manager.streams.deleteMessage(name, sequence, false);
   }
+  if (deletesEach) return pruned;
   if (signal?.aborted) return emptyResult;
   if (dryRun || lastPurged === 0) return pruned;
   for (const filter of subjects) await manager.streams.purge(name, { filter, seq: lastPurged + 1 });

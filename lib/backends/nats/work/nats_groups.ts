@@ -316,9 +316,9 @@ async function findWaitingJob(group: Group, id: string): Promise<JobStatus | und
 
 /** Reads the jobs that no worker has had yet, in batches. */
 async function* readWaitingJobs({ consumer: { stream, filters, matches }, info }: Group): AsyncGenerator<JobStatus[]> {
-  if (info.num_pending === 0) return;
   const after = info.delivered.stream_seq;
   const { last } = await stream.fetchState();
+  if (after >= last) return;
   const replay = new StreamReplay(stream, stream.toFilterSubjects(filters), { after }, { headersOnly: true });
   for await (const events of replay.readEvents(last)) {
     yield events.filter(({ topic }) => matches(topic)).map(toWaitingJob);
@@ -328,12 +328,14 @@ async function* readWaitingJobs({ consumer: { stream, filters, matches }, info }
 /** Counts the jobs that no worker has had yet, and finds the time of the next one. */
 async function measureBacklog(group: Group): Promise<{ count: number; time?: string }> {
   const { consumer: { stream, filters }, info: { config, delivered, num_pending } } = group;
-  if (num_pending === 0) return { count: 0 };
+  // NATS 2.9 can count too few events for a group that began with new ones.
+  const isCounted = !stream.connection.isVersion29;
+  if (isCounted && num_pending === 0) return { count: 0 };
   const { prefix } = stream;
   const subjects = config.filter_subjects ?? [config.filter_subject];
   const isExact = (subject: string | undefined) =>
     filters.some((filter) => filterToSubject(prefix, filter) === subject && hasExactSubject(prefix, filter));
-  if (subjects.every(isExact)) {
+  if (isCounted && subjects.every(isExact)) {
     const seq = delivered.stream_seq + 1;
     const next = await Promise.all(subjects.map((subject) => fetchStoredEvent(stream, { seq, next_by_subj: subject })));
     return { count: num_pending, time: next.flatMap((event) => event?.time ?? []).sort()[0] };
