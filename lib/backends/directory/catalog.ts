@@ -8,10 +8,11 @@ import { BusError } from "../../errors/bus_error.ts";
 import { toErrorCode } from "../../errors/error_code.ts";
 import type { BusEvent, EventHead } from "../../event/event.ts";
 import { ignoreNotFound } from "../../files/paths.ts";
-import { errorReason } from "../../runtime/errors.ts";
+import { errorReason, tryOrUndefined } from "../../runtime/errors.ts";
 import { TableCatalog } from "../../store/catalog.ts";
 import type { Row } from "../../store/event_table.ts";
 import type { EventFiles } from "./event_files.ts";
+import type { DirectoryFollower } from "./follower.ts";
 import type { EventIndex } from "./index/event_index.ts";
 import { parseName } from "./name.ts";
 
@@ -26,17 +27,20 @@ export class DirectoryCatalog extends TableCatalog {
   readonly #busPath: string;
   readonly #files: EventFiles;
   readonly #queryIndex: QueryIndex;
+  readonly #follower: DirectoryFollower;
 
   /**
    * @param busPath the directory of the bus
    * @param files its events
    * @param queryIndex queries its index
+   * @param follower has that index while it is open
    */
-  constructor(busPath: string, files: EventFiles, queryIndex: QueryIndex) {
+  constructor(busPath: string, files: EventFiles, queryIndex: QueryIndex, follower: DirectoryFollower) {
     super();
     this.#busPath = busPath;
     this.#files = files;
     this.#queryIndex = queryIndex;
+    this.#follower = follower;
   }
 
   protected open(): Promise<EventIndex | undefined> {
@@ -47,15 +51,31 @@ export class DirectoryCatalog extends TableCatalog {
     return this.#statEntry(id);
   }
 
-  // deno-lint-ignore require-await -- so that an error becomes a rejection
   async find(name: string): Promise<CatalogEntry | undefined> {
-    return this.#statEntry(name);
+    const entry = this.#statEntry(name);
+    if (entry !== undefined) await this.#syncUnlessIndexed(name);
+    return entry;
   }
 
-  // deno-lint-ignore require-await -- as above
   async read({ id }: EventHead): Promise<BusEvent | undefined> {
     const event = this.#files.read(id);
-    return typeof event === "string" ? undefined : event;
+    if (typeof event === "string") return undefined;
+    await this.#syncUnlessIndexed(id);
+    return event;
+  }
+
+  /** A lookup by name bypasses the index, and so may find an event whose publisher has yet to sync it. */
+  async #syncUnlessIndexed(name: string): Promise<void> {
+    const { index } = this.#follower;
+    const isIndexed = tryOrUndefined(() => {
+      index?.database.verify();
+      return index?.has(name);
+    });
+    try {
+      if (!isIndexed) await this.#files.syncNames();
+    } catch (error) {
+      throw this.wrapError(error);
+    }
   }
 
   /** Returns the entry of a file; `undefined` if it is missing or not an event. */

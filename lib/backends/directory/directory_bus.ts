@@ -140,11 +140,11 @@ export class DirectoryBus extends AbstractBus {
     this.#fallbackReader = this.#createReader(() => Promise.resolve(createMemoryIndex(path)));
     this.#files = new EventFiles(path, (...read) => this.#reader.follower.index?.cachePayload(...read));
     this.#events = new SharedEventCache((row) => this.#files.read(row.id, row));
-    this.catalog = new DirectoryCatalog(path, this.#files, this.#queryIndex);
+    this.catalog = new DirectoryCatalog(path, this.#files, this.#queryIndex, this.#reader.follower);
     this.#publisher = new CompletePublisher(path, {
       clock: options.clock,
       sync: options.sync,
-      onRenamed: (event) => this.#reportOwnEvent(event),
+      onRenamed: (event, stored) => this.#reportOwnEvent(event, stored),
     });
     this.later = this.#publisher.delayed;
     const isStalled = () => this.#reader.follower.stallReason !== undefined;
@@ -192,8 +192,8 @@ export class DirectoryBus extends AbstractBus {
     return isDelayed ? publishing.finally(() => this.#dueScheduler?.poll()) : publishing;
   }
 
-  #reportOwnEvent(event: EventParts): void {
-    this.#reader.follower.addOwnEvent(new BusEvent(event));
+  #reportOwnEvent(event: EventParts, stored: Promise<unknown>): void {
+    this.#reader.follower.addOwnEvent(new BusEvent(event), stored);
     for (const pending of this.#pendingSubscriptions) pending.firstPublished ??= event.id;
   }
 

@@ -23,7 +23,8 @@ import {
   readRegularFile,
   readRegularTextFile,
 } from "../../files/regular_file.ts";
-import { errorReason, isOutOfDescriptors } from "../../runtime/errors.ts";
+import { syncIfReadable } from "../../files/writer.ts";
+import { errorReason, hasCode, isOutOfDescriptors } from "../../runtime/errors.ts";
 import type { RowContent } from "../../store/event_table.ts";
 import { checkSubdirectory } from "./layout.ts";
 import { mayBeCopiedByLink, mayHaveHeaders, parseName } from "./name.ts";
@@ -52,11 +53,32 @@ export class EventFiles {
   #cachedIsShared = false;
   /** When to check the permissions again, on the clock of `performance.now()`. */
   #nextPermissionCheckAt = 0;
+  #isBusSynced = false;
 
   /** @param busPath the directory of the bus */
   constructor(busPath: string, onRead?: ReadListener) {
     this.#busPath = busPath;
     this.#onRead = onRead;
+  }
+
+  /**
+   * Resolves when the names that are in `events/` now would survive a power cut. A publisher syncs an event's content
+   * before the rename, but its name only afterwards, when readers can already see it.
+   *
+   * @throws {Error} If the sync fails. The caller must not deliver the new events.
+   */
+  async syncNames(): Promise<void> {
+    // The publisher may have created the bus a moment ago.
+    const directories = this.#isBusSynced ? ["events"] : ["events", ".", ".."];
+    try {
+      await Promise.all(directories.map((directory) => syncIfReadable(`${this.#busPath}/${directory}`)));
+      this.#isBusSynced = true;
+    } catch (error) {
+      // Publishers cannot sync on such a file system either.
+      if (hasCode(error, "ENOTSUP", "ENOSYS")) return;
+      if (isOutOfDescriptors(error)) throw error;
+      throw new Error(`its new events cannot be synced: ${errorReason(error)}; check its disk`, { cause: error });
+    }
   }
 
   /**

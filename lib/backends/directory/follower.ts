@@ -1,9 +1,10 @@
 /**
  * Keeps the index of a directory open and up to date, and reports its new rows.
  *
- * Watch events name the new files in the order of their arrival, so the follower assigns their sequence numbers at
- * once. If some may have been dropped, the next one would overtake them. The follower then stops indexing until it has
- * listed the directory. It also lists a changed directory now and then, since a drop can go unnoticed.
+ * Watch events name the new files in the order of their arrival, so the follower syncs their names and assigns
+ * their sequence numbers. The files that arrive during one sync share the next one. If watch events may have been
+ * dropped, the next one would overtake them. The follower then stops indexing until it has listed the directory. It
+ * also lists a changed directory now and then, since a drop can go unnoticed.
  *
  * To confirm that the watch has reported all changes up to a moment, the follower passes a barrier through it: it
  * creates a file, and waits for that file's watch event.
@@ -79,6 +80,13 @@ export interface FollowerOptions extends Pick<ListingOptions, "onProgress"> {
   onError(error: unknown): void;
 }
 
+/** A file that may be new in `events/`. */
+interface AddedFile {
+  readonly name: string;
+  /** The acknowledgement of an event of this process. The follower need not sync that one again. */
+  readonly stored?: Promise<unknown>;
+}
+
 /** Follows one directory. */
 export class DirectoryFollower {
   /** The index; `undefined` while the directory is missing, or the index cannot be opened. */
@@ -100,7 +108,7 @@ export class DirectoryFollower {
   /** Whether the index may lack events that the watch does not report. */
   #needsListing = true;
   /** Names from watch events whose files may have been added or removed. */
-  #addedNames: string[] = [];
+  #addedFiles: AddedFile[] = [];
   #removedNames: string[] = [];
   /** The events of this process whose watch events have yet to come, and the bytes added since it was empty. */
   readonly #ownEvents = new Map<string, BusEvent>();
@@ -125,7 +133,8 @@ export class DirectoryFollower {
   /** Whether the follower is live, and either caught up or stalled. */
   get isFollowing(): boolean {
     if (!this.#isLive || this.index === undefined) return false;
-    return this.stallReason !== undefined || (!this.#needsListing && this.#addedNames.length === 0);
+    if (this.stallReason !== undefined) return true;
+    return !this.#needsListing && this.#addedFiles.length === 0 && this.#flushing === undefined;
   }
 
   /** Reports new events from the next {@linkcode update} on, until {@linkcode pause}. */
@@ -170,8 +179,8 @@ export class DirectoryFollower {
     return this.#nextUpdate;
   }
 
-  /** Reports an event of this process without waiting for its watch event. */
-  addOwnEvent(event: BusEvent): void {
+  /** Reports an event of this process once it is stored, without waiting for its watch event. */
+  addOwnEvent(event: BusEvent, stored: Promise<unknown>): void {
     if (this.#watcher === undefined) return;
     if (this.#ownEvents.size === 0) this.#ownEventBytes = 0;
     if ((this.#ownEventBytes += estimateQueuedBytes(event)) > MAX_OWN_EVENT_BYTES) {
@@ -179,7 +188,7 @@ export class DirectoryFollower {
     } else {
       this.#ownEvents.set(event.id, event);
     }
-    this.#queueName(event.id);
+    this.#queueFile({ name: event.id, stored });
   }
 
   /** Returns an event that this process has published a moment ago, so that its files need not be read back. */
@@ -246,15 +255,15 @@ export class DirectoryFollower {
         watcher?.clearOverflow();
         await this.#runTimedListing(() => refreshIndex(index, options));
         this.#needsListing = watcher?.hasOverflowed === true;
-        if (this.#needsListing) this.#addedNames = [];
+        if (this.#needsListing) this.#addedFiles = [];
         else await this.#flush();
         break;
       }
       const freshness = readFreshness(this.#busPath);
       await watcher.awaitBarrier();
+      await this.#flush();
       signal.throwIfAborted();
       if (this.#needsListing) continue;
-      await this.#flush();
       const removedNames = this.#removedNames.splice(0);
       for (let at = 0; at < removedNames.length; at += ROWS_PER_PAGE) {
         await writeWhenUnlocked(index, () => index.remove(removedNames.slice(at, at + ROWS_PER_PAGE)), signal);
@@ -298,7 +307,7 @@ export class DirectoryFollower {
     } else if (!(error instanceof Deno.errors.NotFound)) throw error;
     this.#lastListing.due = Math.min(this.#lastListing.due, performance.now() + MAX_STALLED_LISTING_INTERVAL_MS);
     this.#needsListing = true;
-    this.#addedNames = [];
+    this.#addedFiles = [];
     this.#removedNames = [];
   }
 
@@ -332,7 +341,7 @@ export class DirectoryFollower {
     if (isOnNetworkFileSystem(this.#busPath, eventsDirectory)) return void (this.#watchedDirectory = eventsDirectory);
     try {
       this.#watcher = new DirectoryWatcher(`${this.#busPath}/events`, index.database.directory, {
-        onFileAdded: (name) => this.#ownEvents.delete(name) || this.#queueName(name),
+        onFileAdded: (name) => this.#ownEvents.delete(name) || this.#queueFile({ name }),
         onFileRemoved: (name) => this.#removedNames.push(name),
         onChange: () => this.#schedulePoll(BARRIER_INTERVAL_MS),
         onOverflow: () => this.#requireListing(),
@@ -354,7 +363,7 @@ export class DirectoryFollower {
     this.#watcher = this.#watchedDirectory = undefined;
     this.#lastListing = { stamp: "", due: 0 };
     this.#ownEvents.clear();
-    this.#addedNames = [];
+    this.#addedFiles = [];
     this.#removedNames = [];
     this.#needsListing = true;
   }
@@ -362,13 +371,13 @@ export class DirectoryFollower {
   #requireListing(): void {
     this.#ownEvents.clear();
     this.#needsListing = true;
-    this.#addedNames = [];
+    this.#addedFiles = [];
     this.#removedNames = [];
     this.#schedulePoll(0);
   }
 
-  #queueName(name: string): void {
-    this.#addedNames.push(name);
+  #queueFile(file: AddedFile): void {
+    this.#addedFiles.push(file);
     if (this.#isFlushScheduled) return;
     this.#isFlushScheduled = true;
     // In a burst, all watch events of one macrotask share a transaction.
@@ -382,28 +391,48 @@ export class DirectoryFollower {
     });
   }
 
-  /** Indexes the events that the watch has reported, and reports the new rows. */
+  /** Indexes the events that the watch has reported so far, and reports the new rows. */
   async #flush(): Promise<void> {
-    while (this.#flushing !== undefined) await this.#flushing;
+    // The running flush lacks the latest files. The next one has them, whichever caller starts it.
+    if (this.#flushing !== undefined) await this.#flushing;
     const { index } = this;
-    if (index === undefined || this.#needsListing || this.#addedNames.length === 0) return;
-    await (this.#flushing = this.#indexAddedNames(index, this.#abortController.signal).finally(() =>
-      this.#flushing = undefined
-    ));
+    if (index !== undefined && !this.#needsListing && this.#addedFiles.length > 0) {
+      this.#flushing ??= this.#indexAddedFiles(index).finally(() => this.#flushing = undefined);
+    }
+    await this.#flushing;
   }
 
-  async #indexAddedNames(index: EventIndex, signal: AbortSignal): Promise<void> {
-    while (this.#addedNames.length > 0 && !this.#needsListing) {
-      index.database.verify();
-      const names: string[] = [];
-      // If the index has the name, another process has added it, or the file was moved out.
-      for (const name of this.#addedNames.splice(0, ROWS_PER_PAGE)) {
-        (!this.#ownEvents.has(name) && index.has(name) ? this.#removedNames : names).push(name);
-      }
-      await addToIndex(index, names, signal, this.#ownEvents);
-      await this.#emitNewRows();
-      if (isTimeSliceOver()) await yieldToEventLoop();
+  async #indexAddedFiles(index: EventIndex): Promise<void> {
+    const { signal } = this.#abortController;
+    const isObsolete = () => signal.aborted || index !== this.index;
+    try {
+      const names = await this.#syncNewFiles(index, this.#addedFiles.splice(0));
+      do {
+        if (isObsolete()) return;
+        await addToIndex(index, names.splice(0, ROWS_PER_PAGE), signal, this.#ownEvents);
+        await this.#emitNewRows();
+        if (isTimeSliceOver()) await yieldToEventLoop();
+      } while (names.length > 0);
+    } catch (error) {
+      if (isObsolete()) return;
+      // Later files must not overtake these.
+      this.#needsListing = true;
+      throw error;
     }
+  }
+
+  /** Returns the names that the index lacks, once they would survive a power cut. */
+  async #syncNewFiles(index: EventIndex, files: readonly AddedFile[]): Promise<string[]> {
+    index.database.verify();
+    const newFiles: AddedFile[] = [];
+    for (const file of files) {
+      // If the index has the name, another process has added it, or the file was moved out.
+      if (file.stored === undefined && index.has(file.name)) this.#removedNames.push(file.name);
+      else newFiles.push(file);
+    }
+    let sharedSync: Promise<void> | undefined;
+    await Promise.all(newFiles.map(({ stored }) => stored ?? (sharedSync ??= index.files.syncNames())));
+    return newFiles.map(({ name }) => name);
   }
 
   /** Reports the rows that any process has added. */

@@ -1,10 +1,12 @@
 /**
  * Reads a bus while its process has too many open files. Prints each event and job that comes after that. The argument
- * is a directory. It contains the bus, and a file `event` that becomes the first event.
+ * is a directory. It contains the bus, and the files `event` and `second` that become its events.
  */
+import { openSharedIndex } from "../../../lib/backends/directory/index/open.ts";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { until } from "../../support/deadline.ts";
 import { make, nameAt } from "./bus_files.ts";
+import { replace } from "./scripted_watch.ts";
 
 // Deno 2.9 prepares for signals a moment after its start, and panics if it then gets no file descriptor. A listener
 // makes it prepare now.
@@ -14,10 +16,11 @@ const [directory] = Deno.args;
 const path = `${directory}/bus`;
 make(path, []);
 await using bus = new DirectoryBus(path);
-await using events = bus.subscribe("n", { onUnreadable: ({ message }) => console.log(message) });
-await using jobs = bus.work("g");
+await using events = bus.subscribe(">", { onUnreadable: ({ message }) => console.log(message) });
+await using jobs = bus.work("g", "n");
 await Promise.all([events.ready, jobs.ready]);
 const next = Promise.all([events.next(), jobs.next()]);
+const index = await openSharedIndex(path);
 
 const files: Deno.FsFile[] = [];
 try {
@@ -26,12 +29,24 @@ try {
   // There are no more file descriptors.
 }
 Deno.renameSync(`${directory}/event`, `${path}/events/${nameAt(0)}`);
+// As if another process had synced and numbered the event.
+index?.add([nameAt(0)]);
 // The subscription waits, and the worker has given its job back.
 await until("the subscription", () => events.caughtUp === false);
 await until("the worker", async () => (await bus.groups.jobs("g", ["retrying"])).length > 0);
+// This process has to sync the second event by itself.
+const syncAttempt = Promise.withResolvers<void>();
+const { openSync } = Deno;
+using _openSync = replace("openSync", (file, options) => {
+  if (file === `${path}/events`) syncAttempt.resolve();
+  return openSync(file, options);
+});
+Deno.renameSync(`${directory}/second`, `${path}/events/${nameAt(1)}.second`);
+await syncAttempt.promise;
 for (const file of files) file.close();
 
 const [{ value: event }, { value: job }] = await next;
 console.log(`event ${event?.text()}`);
 console.log(`job ${job?.text()}, attempt ${job?.attempt}`);
 await job?.ack();
+console.log(`event ${(await events.next()).value?.text()}`);

@@ -1,4 +1,4 @@
-/** What Ollie has acknowledged survives a power cut. */
+/** What Ollie has acknowledged or delivered survives a power cut. */
 import assert from "node:assert/strict";
 import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
 import type { BusEvent } from "../../../mod.ts";
@@ -10,6 +10,9 @@ import { REJECT_ON_LOSS } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 const CUTS = 20;
+
+/** In one of this many rounds, syncs fail shortly before the cut. */
+const ROUNDS_PER_FAILURE = 4;
 
 /** Scripts that publish until they fail, and print the payload of each acknowledged event. */
 const SCRIPTS = {
@@ -40,14 +43,14 @@ interface Ledger {
   readonly sent: string[];
 }
 
-Deno.test(`no acknowledged event is lost, empty, stripped or repeated in ${CUTS} power cuts under load`, async () => {
-  using disk = new CuttableDisk();
+Deno.test(`no acknowledged or delivered event is lost, damaged or repeated in ${CUTS} power cuts under load`, async () => {
+  using disk = new CuttableDisk({ thin: true });
   const [bus, cursor] = [`${disk.path}/bus`, `${disk.path}/cursor`];
   const ledger: Ledger = { acknowledged: new Set(), received: new Set(), ran: new Set(), done: new Set(), sent: [] };
   const shellFunction = await succeed("completions", "--pub");
   await succeed("pub", "--cron", "* * * * * *", "--header", "check=tick", "-d", "tick", bus, "tick");
   for (let round = 0; round < CUTS; round++) {
-    await cutUnderLoad(disk, `${round}`, ledger, shellFunction);
+    await cutUnderLoad(disk, round, ledger, shellFunction);
     await disk.restart();
     await checkEvents(bus, ledger);
   }
@@ -66,7 +69,7 @@ Deno.test(`no acknowledged event is lost, empty, stripped or repeated in ${CUTS}
 });
 
 /** Starts all programs, cuts the power once each of them is at work, and kills them. */
-async function cutUnderLoad(disk: CuttableDisk, round: string, ledger: Ledger, shellFunction: string): Promise<void> {
+async function cutUnderLoad(disk: CuttableDisk, round: number, ledger: Ledger, shellFunction: string): Promise<void> {
   const bus = `${disk.path}/bus`;
   await using processes = new AsyncDisposableStack();
   // Each leads a process group, so that its children die with it.
@@ -112,6 +115,14 @@ async function cutUnderLoad(disk: CuttableDisk, round: string, ledger: Ledger, s
   await Promise.all(Array.from({ length: 3 }, () => postNew("job")));
   const outputs = await Promise.all([subscriber, worker, ...scripts].map(({ stdout }) => follow(stdout)));
 
+  if (round % ROUNDS_PER_FAILURE === 1) {
+    using _failure = disk.failSyncs();
+    // The disk may still have a few blocks that it has used before.
+    await assert.rejects(async () => {
+      for (;;) await postNew("job");
+    }, /no space left|input\/output error/);
+  }
+
   let isCut = false;
   const repeat = async (step: () => Promise<void>) => {
     try {
@@ -125,7 +136,7 @@ async function cutUnderLoad(disk: CuttableDisk, round: string, ledger: Ledger, s
     repeat(() => disk.commitJournal()),
     ...topics.map((topic) => repeat(() => postNew(topic))),
   ]);
-  const wanted = 10 + Math.random() * 50;
+  const wanted = ledger.sent.length + 10 + Math.random() * 50;
   await Promise.race([load, until("the webhooks", () => ledger.sent.length > wanted)]);
   isCut = true;
   await disk.cut(hub.pid, ...[subscriber, worker, ...scripts].map(({ pid }) => -pid));
@@ -154,8 +165,8 @@ function recordJobs(payloads: readonly string[], { ran, done }: Ledger): void {
   }
 }
 
-/** Checks that each stored event is whole, and that each acknowledged one is stored once. */
-async function checkEvents(path: string, { acknowledged }: Ledger): Promise<void> {
+/** Checks that each stored event is whole, and that each acknowledged or delivered one is stored once. */
+async function checkEvents(path: string, { acknowledged, received, ran }: Ledger): Promise<void> {
   // These readers change nothing: the programs of the next round must recover by themselves.
   const copies = new Map<string, number>();
   for (const directory of [path, `${path}/later`]) {
@@ -170,6 +181,8 @@ async function checkEvents(path: string, { acknowledged }: Ledger): Promise<void
     }
   }
   assert.deepEqual([...acknowledged].filter((payload) => !copies.has(payload)), []);
+  const published = new Set(payloadsIn(path));
+  assert.deepEqual([...received, ...ran].filter((payload) => !published.has(payload)), []);
   assert.deepEqual([...copies].filter(([, count]) => count > 1), []);
 }
 

@@ -128,7 +128,7 @@ export class DuePublisher extends DirectoryPublisher {
         via,
         headers,
         names,
-        onRenamed: this.#listener.onPublished,
+        onRenamed: (name) => this.#listener.onPublished?.(name),
       });
       return true;
     } catch (error) {

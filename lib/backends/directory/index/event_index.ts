@@ -3,6 +3,7 @@
  *
  * - An event gets its sequence number from the first process that sees its file. The file is checked in the same
  *   transaction, so a late report of a removed file adds no row.
+ * - That process first syncs the name of the file. So a power cut cannot erase an event that has a row.
  * - If prune has removed an event that this index has never indexed, a tombstone stands for it.
  * - A row caches a small payload once it has been read, if each user who can open the index may read the file.
  *
@@ -49,13 +50,13 @@ export interface Freshness {
 /** The index of one directory. Each of its own changes is a transaction. */
 export class EventIndex extends EventTable<IndexDatabase> {
   readonly busPath: string;
-  readonly #files: EventFiles;
+  readonly files: EventFiles;
   readonly #pendingCacheRows: [stamp: number, payload: Uint8Array, key: string][] = [];
 
   constructor(busPath: string, database: IndexDatabase) {
     super(database, FILE_NAME_ID_FORMAT);
     this.busPath = busPath;
-    this.#files = new EventFiles(busPath);
+    this.files = new EventFiles(busPath);
   }
 
   protected override verify(): void {
@@ -91,7 +92,7 @@ export class EventIndex extends EventTable<IndexDatabase> {
   }
 
   /**
-   * Assigns sequence numbers, in order, to the events that exist and are not indexed.
+   * Assigns sequence numbers, in order, to the events that exist and are not indexed. Their names must be synced.
    *
    * @param loadedEvents events that are already in memory, whose headers need not be read
    */
@@ -114,7 +115,7 @@ export class EventIndex extends EventTable<IndexDatabase> {
           }
           continue;
         }
-        const { headers } = loadedEvents?.get(name) ?? { headers: this.#files.readHeaders(name) };
+        const { headers } = loadedEvents?.get(name) ?? { headers: this.files.readHeaders(name) };
         rows.push({ seq: ++last, key: toSortKey(name), topic, bytes: info.size, isRetained: isRetained(headers) });
       }
       this.insert(rows);

@@ -162,6 +162,7 @@ export async function rescanDirectory(
   }
 
   const endKey = toLowerBoundKey(formatTime(systemClock()));
+  if (newKeys.size > 0) await index.files.syncNames();
   await writeWhenUnlocked(index, () => {
     for (const name of index.checkPruned()) if (seen.add(name)) newKeys.add(toSortKey(name));
   }, signal);

@@ -56,8 +56,8 @@ export interface NewEvent extends Pick<PublishOptions, "sync" | "via" | "headers
   readonly onStaged?: (name: string, file: Deno.FsFile) => void;
   /** Syncs another file that must reach the disk before the event does. */
   readonly syncFirst?: () => Promise<void>;
-  /** Is called when the event is in `events/`, in the order of the events. */
-  readonly onRenamed?: (name: string) => void;
+  /** Is called when the event is in `events/`, in the order of the events. `stored` settles after step 4. */
+  readonly onRenamed?: (name: string, stored: Promise<unknown>) => void;
 }
 
 /** A call of {@linkcode EventWriter.write}. */
@@ -185,7 +185,7 @@ export class EventWriter {
         this.#fail(write, error);
       }
     }
-    for (const { name, isNew, event } of renamed) if (isNew) event.onRenamed?.(name);
+    for (const { name, isNew, event, result } of renamed) if (isNew) event.onRenamed?.(name, result.promise);
     return renamed;
   }
 

@@ -20,8 +20,8 @@ export interface DirectoryPublisherOptions {
   readonly clock?: Clock;
   /** The default of {@linkcode PublishOptions.sync}. `@default {true}` */
   readonly sync?: boolean;
-  /** Receives each new event once it is in `events/`, in order. */
-  readonly onRenamed?: (event: EventParts) => void;
+  /** Receives each new event once it is in `events/`, in order. `stored` settles with its acknowledgement. */
+  readonly onRenamed?: (event: EventParts, stored: Promise<unknown>) => void;
 }
 
 /** The options of an event, and how it was submitted. */
@@ -99,7 +99,8 @@ export class DirectoryPublisher implements Publisher {
     { sync = this.sync, via, headers, isChained }: WriteOptions,
     naming: Pick<NewEvent, "names" | "ready" | "onStaged" | "syncFirst">,
   ): Promise<Published> {
-    const onRenamed = (id: string) => this.#onRenamed?.({ id, time: parseNameTime(id), topic, payload, via, headers });
+    const onRenamed = (id: string, stored: Promise<unknown>) =>
+      this.#onRenamed?.({ id, time: parseNameTime(id), topic, payload, via, headers }, stored);
     const name = await this.writer.write({ payload, sync, via, headers, isChained, onRenamed, ...naming });
     return { id: name, time: parseNameTime(name) };
   }
