@@ -2,16 +2,15 @@
  * The ids of events in a stream: `SEQUENCE-STREAM`. The second part identifies the stream by its time of creation. If a
  * stream is removed and created again, its sequence numbers begin again, and ids of the old one must not match.
  *
- * A position is such an id, with the sequence 0 before the first event. After a received event, `@` and the time of the
- * event follow. The time shows whether the server has lost the event and given its number to another one. `~` and
- * a sequence may follow last. No event up to that sequence matches the subscriber's filters, so their removal is not a
- * gap.
+ * A position is such an id, with the sequence 0 before the first event. `@` and the time when the server stored the
+ * event follow, if that is known. The time shows whether the server has lost the event and given its number to another
+ * one. `~` and a sequence may follow last. No event up to that sequence matches the subscriber's filters, so their
+ * removal is not a gap.
  *
  * @module
  */
 import type { Position } from "../../bus/position/position.ts";
 import { BusError } from "../../errors/bus_error.ts";
-import type { EventKey } from "../../event/event.ts";
 import { formatTime } from "../../time/clock.ts";
 
 const EVENT_ID_PATTERN = /^(\d{1,16})-([0-9a-z]{1,16})$/;
@@ -26,8 +25,8 @@ export interface EventIdParts {
 
 /** A point in a stream: after an event, and after further ones that do not match the subscriber's filters. */
 export interface Offset extends EventIdParts {
-  /** The time of the event, if the subscriber has received it. */
-  readonly time: string | undefined;
+  /** When the server stored the event, in decimal nanoseconds since 1970; `undefined` if that is not known. */
+  readonly storedAt: string | undefined;
   /** The last scanned sequence. No event between `sequence` and this one matches the filters. */
   readonly passed: number;
 }
@@ -67,22 +66,15 @@ export function toStreamId(created: string): string {
   return parseServerTime(created).toString(36);
 }
 
-/** Returns the offset at a sequence whose event the subscriber has not received. */
-export function createOffset(streamId: string, sequence: number): Offset {
-  return { sequence, streamId, time: undefined, passed: sequence };
-}
-
-/** Returns the offset after a received event. */
-export function toEventOffset({ id, time }: EventKey): Offset {
-  const hyphen = id.indexOf("-");
-  const sequence = Number(id.slice(0, hyphen));
-  return { sequence, streamId: id.slice(hyphen + 1), time, passed: sequence };
+/** Returns the offset after the event with a sequence. */
+export function createOffset(streamId: string, sequence: number, storedAt?: string): Offset {
+  return { sequence, streamId, storedAt, passed: sequence };
 }
 
 /** Formats a position. */
-export function formatPosition({ sequence, streamId, time, passed }: Offset): Position {
-  if (time === undefined) return `${passed}-${streamId}`;
-  return passed === sequence ? `${sequence}-${streamId}@${time}` : `${sequence}-${streamId}@${time}~${passed}`;
+export function formatPosition({ sequence, streamId, storedAt, passed }: Offset): Position {
+  if (storedAt === undefined) return `${passed}-${streamId}`;
+  return `${sequence}-${streamId}@${storedAt}${passed === sequence ? "" : `~${passed}`}`;
 }
 
 /**
@@ -91,9 +83,9 @@ export function formatPosition({ sequence, streamId, time, passed }: Offset): Po
  * @throws {BusError} If the text is neither.
  */
 export function parsePosition(position: Position): Offset {
-  const [, id = position, time, passed] = /^(.*)@(\d{4}-[\d:.T-]+Z)(?:~(\d{1,16}))?$/.exec(position) ?? [];
+  const [, id = position, storedAt, passed] = /^(.*)@(\d{1,19})(?:~(\d{1,16}))?$/.exec(position) ?? [];
   const parts = parseEventId(id);
-  return { ...parts, time, passed: Number(passed ?? parts.sequence) };
+  return { ...parts, storedAt, passed: Number(passed ?? parts.sequence) };
 }
 
 /**

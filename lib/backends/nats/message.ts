@@ -6,7 +6,7 @@
  */
 import { BusEvent, createFallbackId } from "../../event/event.ts";
 import { type Clock, formatTime } from "../../time/clock.ts";
-import { formatEventId, normalizeServerTime } from "./event_id.ts";
+import { createOffset, formatEventId, type Offset, parseServerTime } from "./event_id.ts";
 import {
   findHeaderValue,
   type HeaderLine,
@@ -21,6 +21,9 @@ import { subjectToTopic } from "./subject.ts";
 
 /** The subjects of the copies of retained events begin with this. A copy has the id and the time of its event. */
 const RETAINED_PREFIX = "_ollie.retained.";
+
+/** When the server stored each event. The event's own time is that of its publisher's clock. */
+const storeTimes = new WeakMap<BusEvent, string>();
 
 /** An event of a stream, with its position. */
 export interface StreamMessage {
@@ -56,7 +59,7 @@ export function readMessage(stream: Stream, message: Msg): StreamMessage | undef
     event: toEvent(stream, message, {
       lines: parseMessageHeaders(message),
       sequence,
-      getStoredTime: () => formatTime(BigInt(tokens[sequenceIndex + 2])),
+      storedAt: tokens[sequenceIndex + 2],
     }),
   };
 }
@@ -78,23 +81,23 @@ export async function fetchStoredEvent(
   if (message === null) return undefined;
   const { seq, timestamp } = message;
   const lines = parseStoredHeaders(message);
-  return toEvent(stream, message, { lines, sequence: seq, getStoredTime: () => normalizeServerTime(timestamp) });
+  return toEvent(stream, message, { lines, sequence: seq, storedAt: `${parseServerTime(timestamp)}` });
 }
 
 /** Returns the event of a message. If its publisher has not dated it, the time when it was stored counts. */
 function toEvent(
   stream: Stream,
   message: Pick<Msg, "data" | "subject">,
-  { lines, sequence, getStoredTime }: {
+  { lines, sequence, storedAt }: {
     readonly lines: readonly HeaderLine[];
     readonly sequence: number;
-    readonly getStoredTime: () => string;
+    readonly storedAt: string;
   },
 ): BusEvent {
-  const { time: messageTime = getStoredTime(), originalTime, via, headers } = readHeaders(lines);
+  const { time: messageTime = formatTime(BigInt(storedAt)), originalTime, via, headers } = readHeaders(lines);
   const original = stream.prefix.startsWith(RETAINED_PREFIX) ? findHeaderValue(lines, ORIGINAL_HEADER) : undefined;
   const [id = formatEventId({ sequence, streamId: stream.id }), time = messageTime] = original?.split(" ") ?? [];
-  return new BusEvent({
+  const event = new BusEvent({
     id,
     time,
     topic: subjectToTopic(stream.prefix, message.subject),
@@ -103,6 +106,15 @@ function toEvent(
     via,
     headers,
   });
+  if (original === undefined) storeTimes.set(event, storedAt);
+  return event;
+}
+
+/** Returns the offset after an event that was read from a stream. */
+export function toEventOffset(event: BusEvent): Offset {
+  const { id } = event;
+  const hyphen = id.indexOf("-");
+  return createOffset(id.slice(hyphen + 1), Number(id.slice(0, hyphen)), storeTimes.get(event));
 }
 
 /**

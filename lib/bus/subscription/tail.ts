@@ -221,6 +221,8 @@ export class TailReader<Offset> implements BudgetedQueue {
     if (this.state === "detached") return;
     this.state = "following";
     while (this.#queue.first !== undefined && this.#hasRead(this.#queue.first)) this.shift();
+    // The tail may move back to scan skipped entries again. A subscription that is level with it moves along.
+    if (this.#queue.size === 0 && !this.#isAfter(this.#tail.reached)) this.#ownOffset = undefined;
   }
 
   /** Queues an entry of the tail. */

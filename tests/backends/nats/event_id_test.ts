@@ -31,16 +31,16 @@ Deno.test("text that is not an event id is refused", () => {
   }
 });
 
-Deno.test("a position holds the id of an event, and its time if the event was received", () => {
-  const time = "2026-05-08T12:34:56.123456789Z";
-  const offset = { sequence: 42, streamId: "a", time, passed: 42 };
+Deno.test("a position holds the id of an event, and the time when it was stored", () => {
+  const storedAt = "1778243696123456789";
+  const offset = { sequence: 42, streamId: "a", storedAt, passed: 42 };
   assert.deepEqual(parsePosition(formatPosition(offset)), {
     sequence: 42,
     streamId: "a",
-    time,
+    storedAt,
     passed: 42,
   });
   assert.equal(parsePosition(formatPosition({ ...offset, passed: 45 })).passed, 45);
-  assert.deepEqual(parsePosition("0-a"), { sequence: 0, streamId: "a", time: undefined, passed: 0 });
+  assert.deepEqual(parsePosition("0-a"), { sequence: 0, streamId: "a", storedAt: undefined, passed: 0 });
   assert.throws(() => parsePosition("42-a@noon"), /"42-a@noon" is not the id of an event/);
 });

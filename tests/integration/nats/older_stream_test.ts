@@ -1,8 +1,9 @@
 /** A server that comes back with an older copy of its stream, as after a power cut or from a backup. */
 import assert from "node:assert/strict";
 import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
-import type { GapError } from "../../../mod.ts";
-import { within } from "../../support/deadline.ts";
+import { type GapError, openBus, type SubscribeOptions } from "../../../mod.ts";
+import { until } from "../../support/deadline.ts";
+import { startListening } from "../../support/ollie.ts";
 import { takeTexts } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { NatsServer } from "./nats_server.ts";
@@ -50,46 +51,126 @@ class Gate implements AsyncDisposable {
   }
 }
 
-Deno.test("a subscriber gets a gap error if the stream has other events than those received", async () => {
-  using directory = temporaryDirectory();
-  const [store, backup] = [`${directory.path}/store`, `${directory.path}/backup`];
-  await using server = await NatsServer.start({ config: `jetstream { store_dir: "${store}" }\n` });
-  await using gate = new Gate(server.port);
-  await using subscriber = new NatsBus(gate.url, STREAM);
-  const errors: GapError[] = [];
-  const onGap = (gap: GapError) => errors.push(gap);
-  await using events = subscriber.subscribe("n", { onGap });
-  const cursor = `${directory.path}/cursor`;
-  await events.ready;
-  {
+function listTexts(prefix: string, count: number): string[] {
+  return Array.from({ length: count }, (_, i) => `${prefix} ${i}`);
+}
+
+/** Starts a server with three events, and takes its backup. Subscribers connect at `url`. */
+async function startBackedUpServer() {
+  const resources = new AsyncDisposableStack();
+  const { path } = resources.use(temporaryDirectory());
+  const [store, backup] = [`${path}/store`, `${path}/backup`];
+  const server = resources.use(await NatsServer.start({ config: `jetstream { store_dir: "${store}" }\n` }));
+  const gate = resources.use(new Gate(server.port));
+  const publish = async (texts: readonly string[], topic = "n") => {
     await using publisher = new NatsBus(server.url(), STREAM);
-    await publisher.publish("n", "1");
-    await server.kill();
-    await copy(store, backup);
-    await server.restart();
-    for (const text of ["2", "3"]) await publisher.publish("n", text);
-    assert.deepEqual(await takeTexts(events, 3), ["1", "2", "3"]);
-    assert.deepEqual(await takeTexts(publisher.subscribe("n", { from: "start", until: "now", cursor }), 4), [
-      "1",
-      "2",
-      "3",
-    ]);
-    assert.equal(errors.length, 0);
-  }
-  gate.isOpen = false;
+    return await Promise.all(texts.map((text) => publisher.publish(topic, text)));
+  };
+  await publish(listTexts("kept", 3));
   await server.kill();
-  await copy(backup, store);
+  await copy(store, backup);
   await server.restart();
-  await using publisher = new NatsBus(server.url(), STREAM);
-  // These have the numbers of the lost events, and more.
-  for (const text of ["4", "5", "6"]) await publisher.publish("n", text);
-  gate.isOpen = true;
-  assert.deepEqual(await within(takeTexts(events, 1), "an event"), ["6"]);
-  assert.equal(errors.length, 1);
-  // A subscriber that resumes gets one, too.
-  await publisher.publish("n", "7");
-  assert.deepEqual(await takeTexts(publisher.subscribe("n", { until: "now", cursor, onGap }), 4), ["6", "7"]);
-  assert.equal(errors.length, 2);
+  return {
+    url: gate.url,
+    path,
+    publish,
+    /** Restores the backup, and publishes events before any subscriber can reconnect. */
+    async restore(texts: readonly string[]) {
+      gate.isOpen = false;
+      await server.kill();
+      await copy(backup, store);
+      await server.restart();
+      await publish(texts);
+      gate.isOpen = true;
+    },
+    [Symbol.asyncDispose]: () => resources.disposeAsync(),
+  };
+}
+
+/** Opens a stream directly, or through a hub of its own. */
+async function connect(url: string, route: string) {
+  const resources = new AsyncDisposableStack();
+  const hub = route === "directly" ? undefined : await startListening("hub", ["--listen", "127.0.0.1:0", url]);
+  resources.use(hub?.running);
+  const bus = resources.use(await openBus(hub?.address.replace(/^http/, "ws") ?? url));
+  const received: string[] = [];
+  const subscribe = (options: SubscribeOptions = {}) =>
+    bus.subscribe("n", { ...options, onGap: () => received.push("GAP") });
+  /** Returns the payloads and gaps up to the payload `end`, or to the end of the subscription. */
+  const read = async (events: ReturnType<typeof subscribe>) => {
+    for (let text; (text = (await takeTexts(events, 1))[0]) !== undefined && text !== "end";) received.push(text);
+    await events[Symbol.asyncDispose]();
+    return received.splice(0);
+  };
+  return { received, subscribe, read, [Symbol.asyncDispose]: () => resources.disposeAsync() };
+}
+
+for (const route of ["directly", "through a hub"]) {
+  for (const count of [0, 2, 7]) {
+    const newTexts = listTexts("new", count);
+
+    Deno.test(`a cursor gets one gap and all ${count} events that follow 5 lost ones, ${route}`, async () => {
+      await using server = await startBackedUpServer();
+      const runCursors = async () => {
+        await using client = await connect(server.url, route);
+        const run = (from: "start" | "now") =>
+          client.read(client.subscribe({ from, until: "now", cursor: `${server.path}/${from}` }));
+        return [await run("start"), await run("now")];
+      };
+      await server.publish(listTexts("lost", 5));
+      assert.deepEqual(await runCursors(), [[...listTexts("kept", 3), ...listTexts("lost", 5)], []]);
+      await server.restore(newTexts);
+      assert.deepEqual(await runCursors(), [["GAP", ...newTexts], ["GAP", ...newTexts]]);
+      assert.deepEqual(await runCursors(), [[], []]);
+    });
+
+    Deno.test(`a live subscriber gets one gap and all ${count} events that follow 5 lost ones, ${route}`, async () => {
+      await using server = await startBackedUpServer();
+      await using client = await connect(server.url, route);
+      await using events = client.subscribe();
+      await events.ready;
+      await server.publish(listTexts("lost", 5));
+      await takeTexts(events, 5);
+      await server.restore(newTexts);
+      const reading = client.read(events);
+      await until("the gap", () => client.received.length > 0);
+      await server.publish(["end"]);
+      assert.deepEqual(await reading, ["GAP", ...newTexts]);
+    });
+  }
+}
+
+Deno.test("a subscriber gets the events that replace lost ones of other topics", async () => {
+  await using server = await startBackedUpServer();
+  await using client = await connect(server.url, "directly");
+  await using first = client.subscribe();
+  await first.ready;
+  await server.publish(listTexts("lost", 5), "other");
+  await until("a heartbeat", () => /~8$|^8-/.test(first.position ?? ""));
+  await using second = client.subscribe();
+  await second.ready;
+  await server.restore([...listTexts("new", 7), "end"]);
+  for (const events of [first, second]) assert.deepEqual(await client.read(events), listTexts("new", 7));
+});
+
+Deno.test("a subscriber gets one gap and all new events if the stream loses events during its replay", async () => {
+  await using server = await startBackedUpServer();
+  await server.publish(listTexts("lost", 1000));
+  await using client = await connect(server.url, "directly");
+  await using events = client.subscribe({ from: "start", until: "now" });
+  await takeTexts(events, 4);
+  await server.restore(listTexts("new", 100));
+  const received = await client.read(events);
+  assert.deepEqual(received.filter((text) => !text.startsWith("lost")), ["GAP", ...listTexts("new", 100)]);
+});
+
+Deno.test("a subscriber gets a gap and all stored events after an id beyond the end of the stream", async () => {
+  await using server = await startBackedUpServer();
+  const { id: after } = (await server.publish(listTexts("lost", 5)))[4];
+  await server.restore(["new"]);
+  await using client = await connect(server.url, "directly");
+  const received = await client.read(client.subscribe({ from: { after }, until: "now" }));
+  assert.deepEqual(received, ["GAP", ...listTexts("kept", 3), "new"]);
 });
 
 Deno.test("a subscriber gets no gap error if its server comes back with all events", async () => {

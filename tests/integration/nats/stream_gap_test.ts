@@ -1,7 +1,7 @@
 /** The gaps that readers of a stream get, live and in a replay. */
 import assert from "node:assert/strict";
 import { parseNatsAddress } from "../../../lib/backends/nats/address.ts";
-import { type Offset, parseEventId } from "../../../lib/backends/nats/event_id.ts";
+import { createOffset, type Offset, parseEventId } from "../../../lib/backends/nats/event_id.ts";
 import { ServerConnection } from "../../../lib/backends/nats/server_connection.ts";
 import { StreamReplay } from "../../../lib/backends/nats/stream/replay.ts";
 import { Stream } from "../../../lib/backends/nats/stream/stream.ts";
@@ -26,7 +26,7 @@ for (const filter of ["n", ">"]) {
     let asked = 0;
     stream.fetchState = async () => {
       // The consumer begins before the first event, and the stream removes the first ones after it has sent them.
-      if (++asked === 1) return { ...await info(), last: 0 };
+      if (++asked === 1) return { ...await info(), last: 0, head: createOffset(stream.id, 0) };
       await until("the last event", async () => {
         const [consumer] = await stream.manager.consumers.list("EVENTS").next();
         return consumer.delivered.stream_seq === 9;

@@ -159,6 +159,20 @@ Deno.test("a slow subscriber gets a gap exactly for the events that it misses", 
   assert(inGaps.every((gap) => gap.length > 0));
 });
 
+for (const [count, expected] of [[2, "GAP 1 2"], [7, "GAP 1 2 3 4 5 6 7"]] as const) {
+  Deno.test(`a subscriber gets one gap and all ${count} events that follow 5 lost ones`, async () => {
+    await using server = await TestRedis.start(["--appendonly", "no"]);
+    await using bus = new RedisBus(server.url());
+    await bus.publish("n", "kept");
+    await server.run("SAVE");
+    const after = (await publish(bus, 5))[4];
+    await server.kill();
+    await server.restart();
+    await publish(bus, count);
+    assert.equal(await read(bus, { after }), expected);
+  });
+}
+
 Deno.test("a cursor gets one gap if the server has lost the last event that the subscriber had handled", async () => {
   await using server = await TestRedis.start(["--appendonly", "no"]);
   await using bus = new RedisBus(server.url());

@@ -6,8 +6,8 @@
 import type { Entry, Page } from "../../../bus/subscription/page.ts";
 import { GapError } from "../../../event/errors.ts";
 import type { BusEvent } from "../../../event/event.ts";
-import { createOffset, formatEventId, type Offset, parseEventId, toEventOffset } from "../event_id.ts";
-import { fetchStoredEvent } from "../message.ts";
+import { createOffset, formatEventId, type Offset, parseEventId } from "../event_id.ts";
+import { toEventOffset } from "../message.ts";
 import type { Stream, StreamState } from "./stream.ts";
 
 /** Removed events of a stream. */
@@ -106,16 +106,4 @@ export function createReplacedGap(stream: Stream, { first, firstTime }: StreamSt
     }, ` +
     "which was created again or has lost events since: events after it may have been missed";
   return gap;
-}
-
-/**
- * Whether a stream has another event than the one that a subscriber has received with the same number. After a power
- * cut, a server may have lost the last events, and gives their numbers to new ones.
- *
- * @returns `false`, too, if the event was removed, or the server does not respond
- */
-export async function isSequenceReused(stream: Stream, { sequence, time }: Offset): Promise<boolean> {
-  if (time === undefined) return false;
-  const event = await fetchStoredEvent(stream, { seq: sequence }).catch(() => undefined);
-  return event !== undefined && event.time !== time;
 }

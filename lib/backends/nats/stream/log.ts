@@ -13,20 +13,14 @@ import type { Tails } from "../../../bus/subscription/tail.ts";
 import type { GapError } from "../../../event/errors.ts";
 import type { BusEvent } from "../../../event/event.ts";
 import { formatEpochMs, parseEpochMs } from "../../../time/clock.ts";
-import {
-  createOffset,
-  formatEventId,
-  formatPosition,
-  type Offset,
-  parseEventId,
-  parsePosition,
-  toEventOffset,
-} from "../event_id.ts";
+import { createOffset, formatPosition, type Offset, parseEventId, parsePosition } from "../event_id.ts";
+import { toEventOffset } from "../message.ts";
 import type { PublishedPosition } from "../publisher.ts";
 import type { NatsRetainedEvents } from "../retained_events.ts";
-import { createRemovedGap, createReplacedGap, isSequenceReused, toPage } from "./gap.ts";
+import { createRemovedGap, toPage } from "./gap.ts";
 import { findLatest, type LatestEvents } from "./latest.ts";
 import { StreamReplay } from "./replay.ts";
+import { fetchOffset, findResumption } from "./rollback.ts";
 import type { StreamSource } from "./sources.ts";
 import type { ConsumerStart, Stream, StreamState } from "./stream.ts";
 
@@ -80,11 +74,24 @@ export class NatsLog implements Log<Offset> {
   }
 
   async head(): Promise<Offset> {
-    const { last } = await this.#readState();
-    return createOffset(this.#stream.id, last);
+    return (await this.#readState()).head;
   }
 
   async *scan(after: Offset, end: Offset, hasMore: boolean): AsyncGenerator<Page<Offset>> {
+    // The tail also drops its entries when the stream has lost events.
+    let unchecked = hasMore ? after : yield* this.#scanRange(after, end, false);
+    while (unchecked !== undefined) {
+      const state = await this.#readState(unchecked);
+      const { after, gap } = await findResumption(this.#stream, state, unchecked, this.#query.signal);
+      yield toPage(after, gap === undefined ? [] : [gap], after.passed);
+      // The old end may be lost, too, so its time does not count.
+      end = gap === undefined && end.passed < state.last ? createOffset(this.#stream.id, end.passed) : state.head;
+      unchecked = yield* this.#scanRange(after, end, true);
+    }
+  }
+
+  /** Reads up to an offset. After an interruption, it stops and returns the offset that it has reached. */
+  async *#scanRange(after: Offset, end: Offset, hasMore: boolean): AsyncGenerator<Page<Offset>, Offset | undefined> {
     const { from, signal } = this.#query;
     if (after.passed >= end.passed) return;
     const last = await this.#findEnd(end.passed);
@@ -95,60 +102,60 @@ export class NatsLog implements Log<Offset> {
     const subjects = this.#options.listSubjects();
     const replay = new StreamReplay(this.#stream, subjects, { after: after.passed, hasMore }, { signal });
     for await (const batch of replay.readBatches(last)) {
+      if (replay.wasInterrupted) return after;
       const page = toPage(after, batch.arrivals.filter(isInRange), batch.isLast ? last : batch.last);
       yield page;
       after = page.reached;
     }
+    // Prefer the time of the newer event, which the stream keeps for longer.
+    const isEndNewer = after.passed === end.passed && end.sequence > after.sequence && end.storedAt !== undefined;
+    if (isEndNewer) yield { entries: [], reached: end };
   }
 
   // Where a subscription begins.
 
   async locate(head: Offset): Promise<LogStart<Offset>> {
-    const { from, isLive } = this.#query;
+    const { from, isLive, signal } = this.#query;
     const { published, retained } = this.#options;
     const { id } = this.#stream;
     const last = this.#lastStored = Math.max(
       head.passed,
       isLive && published?.streamId === id ? published.sequence : 0,
     );
-    const liveStart = last === head.passed ? head : createOffset(id, last);
-    if (from === "now") return { after: liveStart };
-    if (from === "retained") return { after: liveStart, snapshot: { pages: retained.read(this.#query, last) } };
+    const findOffset = async (sequence: number) =>
+      sequence === head.passed ? head : await fetchOffset(this.#stream, sequence, signal);
+    if (from === "now") return { after: await findOffset(last) };
+    if (from === "retained") {
+      return { after: await findOffset(last), snapshot: { pages: retained.read(this.#query, last) } };
+    }
     if (from === "latest") {
       const { maxSequence, batches } = await findLatest(this.#stream, this.#query);
       return {
-        after: maxSequence > last ? createOffset(id, maxSequence) : liveStart,
+        after: await findOffset(Math.max(maxSequence, last)),
         snapshot: { pages: toPages(batches) },
       };
     }
     // Events that were removed before the first stored one are no gap for this subscription.
     if (from === "start") return { after: createOffset(id, (await this.#readState()).first - 1) };
     if ("after" in from) return await this.#resumeAt(parsePosition(from.after));
-    if ("since" in from) return { after: createOffset(id, await this.#findSequenceBeforeTime(from.since, last)) };
+    if ("since" in from) return { after: await findOffset(await this.#findSequenceBeforeTime(from.since, last)) };
     return {
-      after: from.last === 0 ? liveStart : createOffset(id, await this.#findSequenceBeforeLast(from.last, from.before)),
+      after: await findOffset(from.last === 0 ? last : await this.#findSequenceBeforeLast(from.last, from.before)),
     };
   }
 
   async #resumeAt(position: Offset): Promise<LogStart<Offset>> {
     const stream = this.#stream;
-    const { sequence, streamId, passed } = position;
     const resume = (after: Offset, gap?: GapError) => {
       const pages = gap === undefined ? [] : [{ entries: [{ offset: after, content: gap }], reached: after }];
       return { after, snapshot: { before: position, pages } };
     };
     const state = await this.#readState(position);
     const lastRemoved = state.first - 1;
-    const isSameStream = streamId === stream.id;
-    if (!isSameStream || sequence > state.last || await isSequenceReused(stream, position)) {
-      const after = createOffset(stream.id, isSameStream ? Math.min(sequence, state.last) : lastRemoved);
-      return resume(after, createReplacedGap(stream, state, formatEventId(position)));
-    }
-    // Scan skipped events again while they are stored. After a power cut, others may have their numbers.
-    if (sequence >= lastRemoved) return resume({ ...position, passed: sequence });
-    if (passed >= lastRemoved && passed <= state.last) return resume(position);
-    const gap = createRemovedGap(stream, { after: sequence, until: lastRemoved, time: state.firstTime });
-    return resume(createOffset(stream.id, lastRemoved), gap);
+    const { after, gap } = await findResumption(stream, state, position, this.#query.signal);
+    if (gap !== undefined || after.passed >= lastRemoved) return resume(after, gap);
+    const removed = { after: after.sequence, until: lastRemoved, time: state.firstTime };
+    return resume(createOffset(stream.id, lastRemoved), createRemovedGap(stream, removed));
   }
 
   /**

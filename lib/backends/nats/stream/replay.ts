@@ -51,6 +51,8 @@ interface PullConsumer {
 
 /** Reads the stored events of a stream. */
 export class StreamReplay implements Disposable {
+  /** Whether a request has failed. The server may have restarted, and lost events that were already read. */
+  wasInterrupted = false;
   readonly #stream: Stream;
   readonly #subjects: readonly string[];
   readonly #from: ConsumerStart;
@@ -127,6 +129,7 @@ export class StreamReplay implements Disposable {
       try {
         return await this.#readBatch(until);
       } catch (error) {
+        this.wasInterrupted = true;
         this.#consumer = undefined;
         throw error;
       }

@@ -8,7 +8,14 @@ import { sleep } from "../../../async/timers.ts";
 import { BusError } from "../../../errors/bus_error.ts";
 import { checkLeader, isUnavailable, TOO_FEW_NODES } from "../cluster.ts";
 import { classifyNatsError, describeJetStreamError, isForbidden } from "../error_reason.ts";
-import { type EventIdParts, normalizeServerTime, toStreamId } from "../event_id.ts";
+import {
+  createOffset,
+  type EventIdParts,
+  normalizeServerTime,
+  type Offset,
+  parseServerTime,
+  toStreamId,
+} from "../event_id.ts";
 import {
   AckPolicy,
   type ConsumerConfig,
@@ -58,6 +65,8 @@ export interface StreamState {
   readonly last: number;
   /** When the last event was stored. */
   readonly lastTime: string;
+  /** The offset after that event. */
+  readonly head: Offset;
 }
 
 /**
@@ -387,6 +396,7 @@ export class Stream {
       firstTime: normalizeServerTime(`${messages === 0 ? last_ts : first_ts}`),
       last: last_seq,
       lastTime: normalizeServerTime(`${last_ts}`),
+      head: createOffset(this.#id, last_seq, messages === 0 ? undefined : `${parseServerTime(`${last_ts}`)}`),
     };
   }
 }

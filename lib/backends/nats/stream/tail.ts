@@ -8,15 +8,15 @@
 import type { Page } from "../../../bus/subscription/page.ts";
 import type { TailListener } from "../../../bus/subscription/tail.ts";
 import { BusError } from "../../../errors/bus_error.ts";
-import type { GapError } from "../../../event/errors.ts";
 import type { BusEvent } from "../../../event/event.ts";
 import { classifyNatsError, describeNatsError } from "../error_reason.ts";
-import { createOffset, formatEventId, type Offset } from "../event_id.ts";
+import type { Offset } from "../event_id.ts";
 import { errors, type Msg, type Subscription } from "../library.ts";
 import { readMessage } from "../message.ts";
 import type { ConnectionListener } from "../server_connection.ts";
-import { createReplacedGap, insertGap, isSequenceReused, type SequenceJump, toPage } from "./gap.ts";
+import { insertGap, type SequenceJump, toPage } from "./gap.ts";
 import { StreamInterest } from "./interest.ts";
+import { fetchOffset, findResumption } from "./rollback.ts";
 import type { Stream } from "./stream.ts";
 
 /** Maximum time between two messages from the server, in milliseconds. Without events it sends heartbeats. */
@@ -27,6 +27,12 @@ const HEARTBEAT_INTERVAL_MS = 2000;
  * events. A replay that is ahead waits for that, and a consumer with a new subject reads its events from there.
  */
 const SELECTION_HEARTBEAT_INTERVAL_MS = 100;
+
+/**
+ * Number of skipped events after which an offset gets the time of the last one. A time shows the loss of events only
+ * while its own event is stored.
+ */
+const MAX_SKIPPED_EVENTS = 1000;
 
 /**
  * Follows a stream until the signal is aborted. After a reconnect, a lost message or a change of the filters, a new
@@ -54,7 +60,7 @@ export async function followStream(
     using consumer = current = new PushConsumer(stream, subjects, signal);
     try {
       const { after, gaps } = await consumer.requestWithRetry(async () => {
-        const start = await findStart(stream, offset);
+        const start = await findStart(stream, offset, signal);
         await consumer.create(
           start.after.sequence,
           interest === undefined ? HEARTBEAT_INTERVAL_MS : SELECTION_HEARTBEAT_INTERVAL_MS,
@@ -65,48 +71,39 @@ export async function followStream(
       offset = append(toPage(after, gaps, after.passed));
       if (interest !== undefined) {
         while (consumer.isCatchingUp) offset = append(await consumer.readPage(offset, interest));
-        offset = append({ entries: [], reached: skipPassed(offset) });
+        offset = append({ entries: [], reached: await consumer.skipPassed(offset) });
         interest.confirm();
       }
-      while (!interest?.hasChanged) offset = append(await consumer.readPage(offset));
+      while (!interest?.hasChanged) {
+        offset = append(await consumer.readPage(offset));
+        if (offset.passed - offset.sequence > MAX_SKIPPED_EVENTS) {
+          offset = append({ entries: [], reached: await consumer.skipPassed(offset) });
+        }
+      }
       // The next consumer cannot determine whether removed events matched, so this one advances past them first.
       const { first } = await consumer.requestWithRetry(() => stream.fetchState());
       while (offset.passed < first - 1) offset = append(await consumer.readPage(offset));
-      offset = skipPassed(offset);
+      offset = await consumer.skipPassed(offset);
     } catch (error) {
       if (!(error instanceof ConsumerLostError)) throw error;
     }
   }
 }
 
-/**
- * Returns an offset from which a reader does not scan the skipped events again. With other subjects, it would find
- * events there that are older than its subscription.
- */
-function skipPassed(offset: Offset): Offset {
-  return offset.passed > offset.sequence ? createOffset(offset.streamId, offset.passed) : offset;
-}
-
 /** Returns where the next consumer begins, and the gaps that have opened since the last one ended at an offset. */
-async function findStart(stream: Stream, offset: Offset | undefined) {
+async function findStart(stream: Stream, offset: Offset | undefined, signal: AbortSignal) {
   const state = await stream.fetchState(offset);
-  if (offset === undefined) return { after: createOffset(stream.id, state.last), gaps: [] };
-  const { sequence, streamId, time } = offset;
-  if (streamId !== stream.id || state.last < sequence) {
+  if (offset === undefined) return { after: state.head, gaps: [] };
+  if (offset.streamId !== stream.id) {
     throw new BusError(
       "gap",
       `the stream ${JSON.stringify(stream.name)} at ${stream.connection.address} was created again, ` +
         "and events may have been missed",
     );
   }
-  const isReplaced = await isSequenceReused(stream, offset);
-  const replacedGaps: GapError[] = isReplaced ? [createReplacedGap(stream, state, formatEventId(offset))] : [];
-  // If the server has lost its last events, it has yet to search those that replace them.
-  const after = { ...offset, time: isReplaced ? undefined : time, passed: Math.min(offset.passed, state.last) };
-  return {
-    after,
-    gaps: insertGap(stream, replacedGaps, [{ at: replacedGaps.length, after: after.passed, before: Infinity }], state),
-  };
+  const { after, gap } = await findResumption(stream, state, offset, signal);
+  if (gap !== undefined) return { after, gaps: [gap] };
+  return { after, gaps: insertGap(stream, [], [{ at: 0, after: after.passed, before: Infinity }], state) };
 }
 
 /** A consumer has ended, and another one can continue. */
@@ -215,6 +212,15 @@ class PushConsumer implements ConnectionListener, Disposable {
     const filtered = interest &&
       arrivals.filter((arrival) => arrival instanceof Error || interest.wasSubscribed(arrival.topic));
     return toPage(offset, filtered ?? arrivals, scannedSequence);
+  }
+
+  /**
+   * Returns an offset from which a reader does not scan the skipped events again. With other subjects, it would find
+   * events there that are older than its subscription.
+   */
+  async skipPassed(offset: Offset): Promise<Offset> {
+    if (offset.passed === offset.sequence) return offset;
+    return await this.requestWithRetry(() => fetchOffset(this.#stream, offset.passed, this.#signal));
   }
 
   /** Ends the wait of {@linkcode readPage} with an empty page. */
