@@ -4,7 +4,7 @@
  * @module
  */
 import { HelpRequest, UsageError } from "./lib/cli/errors.ts";
-import { findClosestMatch, formatList, printHelp } from "./lib/cli/options/args.ts";
+import { checkEncoding, findClosestMatch, formatList, printHelp } from "./lib/cli/options/args.ts";
 import type { Subcommands } from "./lib/cli/options/command.ts";
 
 /**
@@ -128,6 +128,7 @@ export async function main(args: readonly string[]): Promise<number> {
   const isSubcommand = name !== undefined && Object.hasOwn(SUBCOMMANDS, name);
   try {
     if (!isSubcommand) return await runTopLevel(name, rest);
+    checkEncoding(rest);
     const subcommand = await SUBCOMMANDS[name].load();
     // The programs that ollie starts must get the user's own $TZ. `pub` resolves the zone only if it parses a time.
     if (!SPAWNING_SUBCOMMANDS.includes(name) && name !== "pub") {

@@ -285,3 +285,18 @@ function editDistance(from: string, to: string): number {
   }
   return last[to.length];
 }
+
+/**
+ * Refuses arguments that may have lost bytes. Deno replaces invalid UTF-8 by U+FFFD. So does Node in the launcher of
+ * the npm package, and then not even the system's copy of the command line shows whether the user typed that character.
+ *
+ * @throws {UsageError} If an argument has U+FFFD. The message omits the argument, which may hold a secret.
+ */
+export function checkEncoding(args: readonly string[]): void {
+  const index = args.findIndex((argument) => argument.includes("\ufffd"));
+  if (index === -1) return;
+  throw new UsageError(
+    `cannot use argument ${index + 1}: it is not UTF-8, or has the replacement character U+FFFD; ` +
+      "pass such a payload on standard input, and convert other text with iconv",
+  );
+}

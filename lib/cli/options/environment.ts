@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { UsageError } from "../errors.ts";
 
 /**
  * Reads an optional variable. Call it before the process drops its `env` permission. A variable that it may not read
@@ -10,10 +11,16 @@
  *
  * @param name name of the variable
  * @returns `undefined` if it is unset or empty
+ * @throws {UsageError} If it is not UTF-8.
  */
 export function readOptionalEnv(name: string): string | undefined {
   const mayRead = Deno.permissions.querySync({ name: "env", variable: name }).state === "granted";
-  return mayRead ? Deno.env.get(name) || undefined : undefined;
+  try {
+    return mayRead ? Deno.env.get(name) || undefined : undefined;
+  } catch (error) {
+    if (!(error instanceof Deno.errors.InvalidData)) throw error;
+    throw new UsageError(`cannot read $${name}: it is not UTF-8; convert it with iconv, or unset it`);
+  }
 }
 
 /**

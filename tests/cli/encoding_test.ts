@@ -1,0 +1,42 @@
+/** Input that is not UTF-8 keeps its bytes, or is refused. */
+import assert from "node:assert/strict";
+import { ollie, shell, succeed } from "../support/ollie.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
+
+const REFUSED = {
+  "a payload": "ollie pub -d $text ./bus",
+  "a topic": "ollie pub -d x ./bus $text",
+  "a header": "ollie pub -d x --header name=$text ./bus",
+  "a key": "ollie pub -d x --id $text ./bus",
+  "a path": "ollie pub -d x ./$text",
+  "a request": "ollie request --timeout 1 -d $text ./bus topic",
+  "the command of a worker": "ollie work -g g --drain ./bus -- echo $text",
+  "a variable": "OLLIE_BUS=./$text ollie pub -d x",
+};
+
+for (const [name, command] of Object.entries(REFUSED)) {
+  Deno.test(`${name} that is not UTF-8 is refused`, async () => {
+    using directory = temporaryDirectory();
+    const { code, stderr } = await shell(`text=$'caf\\xe9'; ${command}`, { cwd: directory.path });
+    assert.match(stderr, /argument \d: it is not UTF-8.*standard input|\$OLLIE_BUS: it is not UTF-8/);
+    assert.deepEqual({ code, files: [...Deno.readDirSync(directory.path)] }, { code: 2, files: [] });
+  });
+}
+
+Deno.test("standard input keeps bytes that are not UTF-8, and U+FFFD", async () => {
+  const stdin = Uint8Array.of(0xe9, 0xef, 0xbf, 0xbd);
+  for (const options of [[], ["--lines"]]) {
+    using directory = temporaryDirectory();
+    await ollie(["pub", ...options, directory.path], { stdin });
+    const { payload_base64 } = JSON.parse(await succeed("events", "-f", "json", directory.path));
+    assert.deepEqual(Uint8Array.fromBase64(payload_base64), stdin);
+  }
+});
+
+Deno.test("a line of JSON can have U+FFFD in its topic, headers and payload", async () => {
+  using directory = temporaryDirectory();
+  const event = { topic: "\ufffd", headers: { name: "\ufffd" }, payload: "\ufffd" };
+  await ollie(["pub", "--json", directory.path], { stdin: JSON.stringify(event) });
+  const { topic, headers, payload } = JSON.parse(await succeed("events", "-f", "json", directory.path));
+  assert.deepEqual({ topic, headers, payload }, event);
+});
