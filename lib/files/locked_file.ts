@@ -6,7 +6,7 @@
  */
 import { ignoreNotFound } from "./paths.ts";
 import { isSameInode, openRegularFile } from "./regular_file.ts";
-import { createLockFile, type Permissions, writeFileAtomically } from "./writer.ts";
+import { copyPermissions, createLockFile, type Permissions, writeFileAtomically } from "./writer.ts";
 
 /** Default time to wait for another process to unlock a file, in milliseconds. */
 const LOCK_TIMEOUT_MS = 500;
@@ -87,6 +87,19 @@ export function writeLocked(
   } catch (error) {
     throw error instanceof Deno.errors.AlreadyExists ? createBusyError() : error;
   }
+}
+
+/**
+ * Replaces a locked file by a copy if it has another name, as after `cp -al`. Call it before a change in place.
+ *
+ * @returns the file that has the path now, which is locked. The other one is closed
+ */
+export function breakHardLink(path: string, file: Deno.FsFile): Deno.FsFile {
+  const info = file.statSync();
+  // A new lock file is empty, and has a second name for a moment.
+  if ((info.nlink ?? 1) <= 1 || info.size === 0) return file;
+  using shared = file;
+  return writeLocked(path, readLocked(shared), copyPermissions(info), "replace");
 }
 
 function createBusyError(): Error {

@@ -102,9 +102,9 @@ export abstract class TableHost {
     return {
       key,
       renew() {
-        const { nlink, mtime } = file.statSync();
+        const { mtime } = file.statSync();
         if (Math.abs(Date.now() - Number(mtime)) > LOCK_TOUCH_INTERVAL_MS) file.utimeSync(new Date(), new Date());
-        return nlink !== 0 && database?.isRemoved === false;
+        return ignoreNotFound(() => Deno.lstatSync(path)) !== undefined && database?.isRemoved === false;
       },
       [Symbol.dispose]: () => {
         file.close();

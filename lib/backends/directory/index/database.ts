@@ -19,6 +19,7 @@ import { isDiskFull } from "../../../runtime/errors.ts";
 import {
   checkConnection,
   checkDatabaseFiles,
+  claimDatabase,
   DATABASE_SUFFIXES,
   padDatabaseName,
   resolveDatabasePath,
@@ -70,7 +71,8 @@ export class IndexDatabase extends Sqlite {
   }
 
   /**
-   * Opens the database in a directory. Replaces one that is missing, damaged or has another schema.
+   * Opens the database in a directory. Replaces one that is missing or damaged, has another schema, or belongs to
+   * another directory.
    *
    * @param directory exists, and is not a link
    * @param name of the database there
@@ -96,7 +98,7 @@ export class IndexDatabase extends Sqlite {
   }
 
   static #openExisting(directory: string, path: string, schema: readonly string[]): IndexDatabase | undefined {
-    if (!checkDatabaseFiles(path)[0]?.size) return undefined;
+    if (!checkDatabaseFiles(path)[0]?.size || !claimDatabase(path)) return undefined;
     const database = checkConnection(new IndexDatabase(directory, path), path);
     try {
       database.#configure();

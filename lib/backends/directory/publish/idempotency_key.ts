@@ -17,7 +17,7 @@
 import { isTimeSliceOver, yieldToEventLoop } from "../../../async/event_loop.ts";
 import { DEDUPLICATION_WINDOW_SECONDS } from "../../../bus/publish/options.ts";
 import { writeAllSync } from "../../../encoding/bytes.ts";
-import { openLocked, openLockFile, readLocked } from "../../../files/locked_file.ts";
+import { breakHardLink, openLocked, openLockFile, readLocked } from "../../../files/locked_file.ts";
 import { getParentDirectory, ignoreNotFound } from "../../../files/paths.ts";
 import { isSameInode, readRegularTextFile } from "../../../files/regular_file.ts";
 import { createFile, inheritPermissions, syncPath } from "../../../files/writer.ts";
@@ -76,7 +76,8 @@ export class IdempotencyKey implements Disposable {
     const { part } = WINDOWS[window];
     ensureSubdirectory(busPath, part);
     const directory = `${busPath}/${part}`;
-    return new IdempotencyKey(await openLockFile(`${directory}/${name}`, LOCK_TIMEOUT_MS), directory, window);
+    const path = `${directory}/${name}`;
+    return new IdempotencyKey(breakHardLink(path, await openLockFile(path, LOCK_TIMEOUT_MS)), directory, window);
   }
 
   /**

@@ -14,7 +14,13 @@ import { isOutOfSpaceError, retryWhileLocked, Sqlite } from "../../../files/sqli
 import { createLockFile, inheritPermissions, writeFileAtomically } from "../../../files/writer.ts";
 import { retryUntilWritable } from "../../../work/job_client.ts";
 import { JOB_SCHEMA } from "../../../work/job_store.ts";
-import { checkConnection, checkDatabaseFiles, padDatabaseName, resolveDatabasePath } from "../database_file.ts";
+import {
+  checkConnection,
+  checkDatabaseFiles,
+  claimDatabase,
+  padDatabaseName,
+  resolveDatabasePath,
+} from "../database_file.ts";
 import { checkSubdirectory } from "../layout.ts";
 
 const DATABASE_FILE = padDatabaseName("groups");
@@ -82,6 +88,12 @@ export class DirectoryGroupDatabase implements Disposable {
       if (checkDatabaseFiles(path)[0] === undefined) writeFileAtomically(path, "", permissions, "replace").close();
     }
     const file = checkDatabaseFiles(path)[0] ?? Deno.lstatSync(path);
+    if (!claimDatabase(path)) {
+      throw new Error(
+        "their database is a hard link to that of another bus; stop the programs of both, " +
+          `and run this in ${busPath}: cp -a work work.new && rm -r work && mv work.new work`,
+      );
+    }
     const database = new DirectoryGroupDatabase(busPath, path, file);
     try {
       const prepare = () => database.#runWithReserve(() => database.#prepare());
