@@ -180,7 +180,7 @@ async function runTopLevel(name: string | undefined, rest: readonly string[]): P
     }
     case "-V":
     case "--version": {
-      const { VERSION } = await import("./lib/runtime/version.ts");
+      const { VERSION } = await import("./lib/platform/runtime/version.ts");
       return await printAndSucceed(`ollie ${VERSION}`);
     }
     default: {

@@ -43,19 +43,26 @@
  */
 export { openBus } from "./lib/backends/open.ts";
 export type { BusOptions } from "./lib/backends/registry.ts";
-export { type Link, link, type LinkEnd, type LinkOptions } from "./lib/link/link.ts";
+export { type Link, link, type LinkEnd, type LinkOptions } from "./lib/core/link/link.ts";
 export { MemoryBus, type MemoryBusOptions } from "./lib/backends/memory/memory_bus.ts";
-export type { Bus, Published, PublishOptions, RequestOptions, SubscribeOptions, Subscription } from "./lib/bus/bus.ts";
-export type { Capabilities } from "./lib/bus/capabilities.ts";
-export type { DelayedEvent } from "./lib/bus/delayed.ts";
-export type { CursorStore } from "./lib/bus/position/cursor_store.ts";
-export { BusEvent, type EventHeaders, MAX_PAYLOAD_BYTES } from "./lib/event/event.ts";
-export { BusError, RefusedEventError, SlowConsumerError } from "./lib/errors/bus_error.ts";
-export type { ErrorCode } from "./lib/errors/error_code.ts";
-export { GapError, UnreadableEventError } from "./lib/event/errors.ts";
-export { reply, RequestError } from "./lib/bus/request.ts";
-export { Job, JobCancelledError, type RetryOptions } from "./lib/work/job.ts";
-export type { GroupStatus, Jobs, JobStatus, WorkerStatus, WorkOptions } from "./lib/work/work.ts";
-export type { Position, StartPosition } from "./lib/bus/position/position.ts";
-export { TopicError } from "./lib/event/topic.ts";
-export { FilterError } from "./lib/filter/filter.ts";
+export type {
+  Bus,
+  Published,
+  PublishOptions,
+  RequestOptions,
+  SubscribeOptions,
+  Subscription,
+} from "./lib/core/bus/bus.ts";
+export type { Capabilities } from "./lib/core/bus/capabilities.ts";
+export type { DelayedEvent } from "./lib/core/bus/delayed.ts";
+export type { CursorStore } from "./lib/core/bus/position/cursor_store.ts";
+export { BusEvent, type EventHeaders, MAX_PAYLOAD_BYTES } from "./lib/core/event/event.ts";
+export { BusError, RefusedEventError, SlowConsumerError } from "./lib/platform/errors/bus_error.ts";
+export type { ErrorCode } from "./lib/platform/errors/error_code.ts";
+export { GapError, UnreadableEventError } from "./lib/core/event/errors.ts";
+export { reply, RequestError } from "./lib/core/bus/request.ts";
+export { Job, JobCancelledError, type RetryOptions } from "./lib/core/work/job.ts";
+export type { GroupStatus, Jobs, JobStatus, WorkerStatus, WorkOptions } from "./lib/core/work/work.ts";
+export type { Position, StartPosition } from "./lib/core/bus/position/position.ts";
+export { TopicError } from "./lib/core/event/topic.ts";
+export { FilterError } from "./lib/core/filter/filter.ts";

@@ -110,7 +110,7 @@ Deno.test("one module creates the files of a bus and of a cursor", () => {
     /^lib\/(?:backends\/(?:directory|sqlite)|store|bus|work|files)\//.test(path)
   );
   const found = modules.filter((path) => creates.test(readCode(path)));
-  assert.deepEqual(found, ["lib/files/writer.ts"]);
+  assert.deepEqual(found, ["lib/platform/files/writer.ts"]);
 });
 
 Deno.test("a server takes the message of a bus's error only for its log", () => {
@@ -119,7 +119,11 @@ Deno.test("a server takes the message of a bus's error only for its log", () => 
     /errorMessage\(error\)|instanceof (Bus|RefusedEvent|UnreadableEvent|Gap|SlowConsumer)Error\b[^:]*error\.message/;
   const isAllowed = /\b(log|report|warn)\b/;
   // The errors of these decoders are about the client's own input.
-  const decoders = ["lib/hub/routes/cloud_event.ts", "lib/mqtt/protocol/codec.ts", "lib/http/event_message.ts"];
+  const decoders = [
+    "lib/servers/hub/routes/cloud_event.ts",
+    "lib/protocols/mqtt/codec.ts",
+    "lib/servers/http/event_message.ts",
+  ];
   const found = [...IMPORTS.keys()].filter((path) => isServer.test(path) && !decoders.includes(path)).flatMap((path) =>
     readCode(path).split("\n").filter((line) => takesMessage.test(line) && !isAllowed.test(line))
       .map((line) => `${path}: ${line.trim()}`)

@@ -1,6 +1,6 @@
 /** Each module that the package exports loads only the modules that it needs. */
 import assert from "node:assert/strict";
-import { VERSION } from "../lib/runtime/version.ts";
+import { VERSION } from "../lib/platform/runtime/version.ts";
 
 const ROOT = new URL("../", import.meta.url);
 

@@ -3,10 +3,10 @@
  *
  * @module
  */
-import { redactSecrets } from "../bus/address.ts";
-import type { Bus } from "../bus/bus.ts";
-import { BusError } from "../errors/bus_error.ts";
-import { findCaProblem } from "../network/certificates.ts";
+import { redactSecrets } from "../core/bus/address.ts";
+import type { Bus } from "../core/bus/bus.ts";
+import { BusError } from "../platform/errors/bus_error.ts";
+import { findCaProblem } from "../platform/network/certificates.ts";
 import { BACKENDS, type BusOptions, findBackend, listSchemes } from "./registry.ts";
 
 /**

@@ -3,12 +3,12 @@
  *
  * @module
  */
-import { quoteAddress } from "../bus/address.ts";
-import type { Backend } from "../bus/backend.ts";
-import { BusError } from "../errors/bus_error.ts";
-import { iroh } from "../iroh/backend.ts";
+import { quoteAddress } from "../core/bus/address.ts";
+import type { Backend } from "../core/bus/backend.ts";
+import { BusError } from "../platform/errors/bus_error.ts";
 import { directory, type DirectoryOptions, parseDirectoryPath } from "./directory/backend.ts";
 import { hub } from "./hub/backend.ts";
+import { iroh } from "./iroh/backend.ts";
 import { memory } from "./memory/backend.ts";
 import { nats } from "./nats/backend.ts";
 import type { NatsOptions } from "./nats/options.ts";

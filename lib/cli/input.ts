@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { concatBytes } from "../encoding/bytes.ts";
-import { errorReason } from "../runtime/errors.ts";
+import { concatBytes } from "../platform/encoding/bytes.ts";
+import { errorReason } from "../platform/runtime/errors.ts";
 import { CommandError } from "./errors.ts";
 
 const NEWLINE = 10;

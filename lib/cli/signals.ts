@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { LIBC_PATH } from "../runtime/libc.ts";
+import { LIBC_PATH } from "../platform/runtime/libc.ts";
 
 /** Exit status after an interrupt, as in shells. */
 export const EXIT_INTERRUPTED = 130;

@@ -2,9 +2,9 @@
  * The backends of the conformance suite, and the servers through which clients reach them. Each module of the suite
  * exports functions that register the same test bodies for any backend. They use only the public API.
  */
-import type { Bus } from "../bus/bus.ts";
-import { HubBus, serveHub } from "../hub/mod.ts";
-import { NinepBus, serveNinep } from "../ninep/mod.ts";
+import type { Bus } from "../core/bus/bus.ts";
+import { HubBus, serveHub } from "../servers/hub/mod.ts";
+import { NinepBus, serveNinep } from "../servers/ninep/mod.ts";
 
 /** Stored events, of which the first can be removed. */
 export interface Store {

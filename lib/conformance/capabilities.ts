@@ -1,8 +1,8 @@
 /** The capabilities of a bus: it has each feature that it reports, and refuses the others. */
 import assert from "node:assert/strict";
-import type { PublishOptions } from "../bus/bus.ts";
-import type { Capabilities } from "../bus/capabilities.ts";
-import { trySubscribe } from "../bus/subscription/probe.ts";
+import type { PublishOptions } from "../core/bus/bus.ts";
+import type { Capabilities } from "../core/bus/capabilities.ts";
+import { trySubscribe } from "../core/bus/subscription/probe.ts";
 import { type Backend, testOn } from "./backend.ts";
 import { take } from "./support/reading.ts";
 

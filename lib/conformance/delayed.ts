@@ -1,8 +1,8 @@
 /** Delayed events on each backend, and through each server. */
 import assert from "node:assert/strict";
-import type { Bus } from "../bus/bus.ts";
-import { HubBus, serveHub } from "../hub/mod.ts";
-import { NinepBus, serveNinep } from "../ninep/mod.ts";
+import type { Bus } from "../core/bus/bus.ts";
+import { HubBus, serveHub } from "../servers/hub/mod.ts";
+import { NinepBus, serveNinep } from "../servers/ninep/mod.ts";
 import { type Backend, testOn } from "./backend.ts";
 
 const FAR_FUTURE = "2999-12-24T18:00:00.000000000Z";

@@ -1,10 +1,10 @@
 /** Live events, and the input that every bus refuses. */
 import assert from "node:assert/strict";
-import type { Bus } from "../bus/bus.ts";
-import { reply } from "../bus/request.ts";
-import { RefusedEventError } from "../errors/bus_error.ts";
-import { MAX_PAYLOAD_BYTES } from "../event/event.ts";
-import { TopicError } from "../event/topic.ts";
+import type { Bus } from "../core/bus/bus.ts";
+import { reply } from "../core/bus/request.ts";
+import { MAX_PAYLOAD_BYTES } from "../core/event/event.ts";
+import { TopicError } from "../core/event/topic.ts";
+import { RefusedEventError } from "../platform/errors/bus_error.ts";
 import { type Backend, testOn } from "./backend.ts";
 import { testCapabilities } from "./capabilities.ts";
 import { within } from "./support/deadline.ts";

@@ -2,7 +2,7 @@
  * Which subscribers get a gap when events are removed while they are away: on each backend, directly and at a server.
  */
 import assert from "node:assert/strict";
-import type { Bus, SubscribeOptions } from "../bus/bus.ts";
+import type { Bus, SubscribeOptions } from "../core/bus/bus.ts";
 import { type Access, direct, hub, ninep, type Store, type StoringBackend } from "./backend.ts";
 import { within } from "./support/deadline.ts";
 import { awaitPortRelease, freePort } from "./support/ports.ts";

@@ -3,8 +3,8 @@
  * its server.
  */
 import assert from "node:assert/strict";
-import type { Bus, Published, SubscribeOptions } from "../bus/bus.ts";
-import { readHistoryPage } from "../server/history.ts";
+import type { Bus, Published, SubscribeOptions } from "../core/bus/bus.ts";
+import { readHistoryPage } from "../servers/shared/history.ts";
 import { type Backend, testOn } from "./backend.ts";
 import { REJECT_ON_LOSS, take, takeTexts } from "./support/reading.ts";
 

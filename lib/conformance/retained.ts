@@ -1,7 +1,7 @@
 /** Retained events: which ones a bus returns, and that they outlast the removal of old events. */
 import assert from "node:assert/strict";
-import type { Bus } from "../bus/bus.ts";
-import { subscribeResumably } from "../server/resumable_subscription.ts";
+import type { Bus } from "../core/bus/bus.ts";
+import { subscribeResumably } from "../servers/shared/resumable_subscription.ts";
 import { type Backend, type StoringBackend, testOn } from "./backend.ts";
 import { within } from "./support/deadline.ts";
 import { REJECT_ON_LOSS, take, takeTexts } from "./support/reading.ts";

@@ -1,9 +1,9 @@
 /** Work groups: which worker receives which job, and the effect of each answer. */
 import assert from "node:assert/strict";
-import type { Bus } from "../bus/bus.ts";
-import { BusError } from "../errors/bus_error.ts";
-import type { JobLease } from "../work/job.ts";
-import { JOB_STATES, type WorkGroups, type WorkOptions } from "../work/work.ts";
+import type { Bus } from "../core/bus/bus.ts";
+import type { JobLease } from "../core/work/job.ts";
+import { JOB_STATES, type WorkGroups, type WorkOptions } from "../core/work/work.ts";
+import { BusError } from "../platform/errors/bus_error.ts";
 import { type Backend, testOn } from "./backend.ts";
 import { until, within } from "./support/deadline.ts";
 import { takeJob } from "./support/reading.ts";

@@ -7,7 +7,7 @@ import { type CloseInfo, isForbidden } from "../backends/hub/connect_error.ts";
 import { HubClient } from "../backends/hub/hub_client.ts";
 import type { HubClientHandlers, HubClientOptions } from "../backends/hub/options.ts";
 import type { Transport } from "../backends/hub/transport.ts";
-import { BusError } from "../errors/bus_error.ts";
+import { BusError } from "../platform/errors/bus_error.ts";
 
 /**
  * Starts a client. If the hub refuses it, the client fails with the reason, and calls `onClose` without a time to

@@ -4,12 +4,12 @@
  * @module
  */
 import type { ReceivedEnvelope } from "../backends/hub/received_envelope.ts";
-import type { BusError } from "../errors/bus_error.ts";
-import { decodeBase64 } from "../encoding/base64.ts";
-import { PUBLISHED_BY } from "../event/headers.ts";
-import { readPayload } from "../event/readable_payload.ts";
-import { topicToTypeAndId, type TypeAndId } from "../event/type_and_id.ts";
-import { tryOrUndefined } from "../runtime/errors.ts";
+import { PUBLISHED_BY } from "../core/event/headers.ts";
+import { readPayload } from "../core/event/readable_payload.ts";
+import { topicToTypeAndId, type TypeAndId } from "../core/event/type_and_id.ts";
+import { decodeBase64 } from "../platform/encoding/base64.ts";
+import type { BusError } from "../platform/errors/bus_error.ts";
+import { tryOrUndefined } from "../platform/runtime/errors.ts";
 
 /** Members of a {@linkcode SpokeEvent}. */
 export interface SpokeEventInit<Detail> extends CustomEventInit<Detail> {

@@ -5,10 +5,10 @@
  */
 import type { HubClient } from "../backends/hub/hub_client.ts";
 import { toReceivedEnvelope } from "../backends/hub/received_envelope.ts";
-import { BusError } from "../errors/bus_error.ts";
-import { typeAndIdToTopic } from "../event/type_and_id.ts";
-import { eventNameToFilter } from "../event/typed_events.ts";
-import { toRecord } from "../hub/protocol/envelope.ts";
+import { typeAndIdToTopic } from "../core/event/type_and_id.ts";
+import { eventNameToFilter } from "../core/event/typed_events.ts";
+import { BusError } from "../platform/errors/bus_error.ts";
+import { toRecord } from "../protocols/hub/envelope.ts";
 import { type SpokeEvent, toSpokeEvent } from "./event.ts";
 
 /** Options of {@linkcode Spoke.history}. */

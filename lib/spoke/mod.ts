@@ -12,15 +12,15 @@
  *
  * @module
  */
-export type { Published } from "../bus/bus.ts";
-export { BusError, RefusedEventError, SlowConsumerError } from "../errors/bus_error.ts";
-export type { ErrorCode } from "../errors/error_code.ts";
-export { BusEvent, type EventHeaders, type EventParts } from "../event/event.ts";
-export { Job, JobCancelledError } from "../work/job.ts";
-export type { JobAction, JobAnswer, JobLease, JobOutput, JobOwner } from "../work/job.ts";
-export type { GroupSettings, Jobs, Rate, WorkOptions, WorkOrder } from "../work/work.ts";
-export { TopicError } from "../event/topic.ts";
-export type { TypeAndId } from "../event/type_and_id.ts";
+export type { Published } from "../core/bus/bus.ts";
+export { BusError, RefusedEventError, SlowConsumerError } from "../platform/errors/bus_error.ts";
+export type { ErrorCode } from "../platform/errors/error_code.ts";
+export { BusEvent, type EventHeaders, type EventParts } from "../core/event/event.ts";
+export { Job, JobCancelledError } from "../core/work/job.ts";
+export type { JobAction, JobAnswer, JobLease, JobOutput, JobOwner } from "../core/work/job.ts";
+export type { GroupSettings, Jobs, Rate, WorkOptions, WorkOrder } from "../core/work/work.ts";
+export { TopicError } from "../core/event/topic.ts";
+export type { TypeAndId } from "../core/event/type_and_id.ts";
 export type {
   AnyEvents,
   DeclaredName,
@@ -30,8 +30,8 @@ export type {
   PayloadByName,
   SubscribeArguments,
   UndeclaredName,
-} from "../event/typed_events.ts";
-export { FilterError } from "../filter/filter.ts";
+} from "../core/event/typed_events.ts";
+export { FilterError } from "../core/filter/filter.ts";
 export {
   Spoke,
   type SpokeOptions,
@@ -48,4 +48,4 @@ export type { SpokeSubscribeOptions, SpokeSubscription } from "./subscription.ts
 export { SpokeRelay } from "./relay.ts";
 export type { SpokeHistoryOptions, SpokeHistoryPage } from "./history.ts";
 export type { SpokePresence, SpokePresenceEvents, SpokePresenceOptions } from "./presence.ts";
-export type { PresenceMember } from "../hub/protocol/presence.ts";
+export type { PresenceMember } from "../protocols/hub/presence.ts";

@@ -4,8 +4,8 @@
  * @module
  */
 import type { ClientPresence, PresenceWatcher } from "../backends/hub/presence.ts";
-import { BusError } from "../errors/bus_error.ts";
-import { type PresenceMember, subtractMembers } from "../hub/protocol/presence.ts";
+import { BusError } from "../platform/errors/bus_error.ts";
+import { type PresenceMember, subtractMembers } from "../protocols/hub/presence.ts";
 import type { SpokeListener } from "./event.ts";
 
 /** Options of {@linkcode Spoke.presence}. */

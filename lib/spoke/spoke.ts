@@ -12,10 +12,9 @@ import { startHubWorker } from "../backends/hub/hub_worker.ts";
 import type { Subscriber } from "../backends/hub/options.ts";
 import type { TokenProvider } from "../backends/hub/token_source.ts";
 import { createSocketTransport, toTransport, type Transport } from "../backends/hub/transport.ts";
-import type { Published } from "../bus/bus.ts";
-import { BusError } from "../errors/bus_error.ts";
-import { RESERVED_PREFIX } from "../event/topic.ts";
-import type { TypeAndId } from "../event/type_and_id.ts";
+import type { Published } from "../core/bus/bus.ts";
+import { RESERVED_PREFIX } from "../core/event/topic.ts";
+import type { TypeAndId } from "../core/event/type_and_id.ts";
 import {
   type AnyEvents,
   type DeclaredName,
@@ -28,11 +27,12 @@ import {
   type PayloadByName,
   type SubscribeArguments,
   type UndeclaredName,
-} from "../event/typed_events.ts";
-import { toFilterList } from "../filter/filter.ts";
-import { appendMembers, generateRetryId } from "../hub/protocol/envelope.ts";
-import { formatJsonEnvelope } from "../hub/protocol/founding.ts";
-import { checkGroupName, type Jobs, type WorkOptions } from "../work/work.ts";
+} from "../core/event/typed_events.ts";
+import { toFilterList } from "../core/filter/filter.ts";
+import { checkGroupName, type Jobs, type WorkOptions } from "../core/work/work.ts";
+import { BusError } from "../platform/errors/bus_error.ts";
+import { appendMembers, generateRetryId } from "../protocols/hub/envelope.ts";
+import { formatJsonEnvelope } from "../protocols/hub/founding.ts";
 import { connect } from "./connect.ts";
 import { type SpokeEvent, type SpokeListener, type SpokeStatus, toSpokeEvent } from "./event.ts";
 import { fetchHistoryPage, type SpokeHistoryOptions, type SpokeHistoryPage } from "./history.ts";

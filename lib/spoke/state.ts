@@ -9,9 +9,9 @@ import type { Subscriber } from "../backends/hub/options.ts";
 import type { ReceivedEnvelope } from "../backends/hub/received_envelope.ts";
 import type { TokenProvider } from "../backends/hub/token_source.ts";
 import { toTransport, type Transport } from "../backends/hub/transport.ts";
-import { BusError } from "../errors/bus_error.ts";
-import { isNewer } from "../event/event.ts";
-import { eventNameToFilter } from "../event/typed_events.ts";
+import { isNewer } from "../core/event/event.ts";
+import { eventNameToFilter } from "../core/event/typed_events.ts";
+import { BusError } from "../platform/errors/bus_error.ts";
 import { connect } from "./connect.ts";
 import { type SpokeEvent, type SpokeListener, type SpokeStatus, toSpokeEvent } from "./event.ts";
 

@@ -3,12 +3,12 @@
  *
  * @module
  */
-import { Queue } from "../async/queue.ts";
 import type { HubClient } from "../backends/hub/hub_client.ts";
 import type { Subscriber } from "../backends/hub/options.ts";
 import type { ReceivedEnvelope } from "../backends/hub/received_envelope.ts";
-import type { Position, StartPosition } from "../bus/position/position.ts";
-import { BusError, SlowConsumerError } from "../errors/bus_error.ts";
+import type { Position, StartPosition } from "../core/bus/position/position.ts";
+import { Queue } from "../platform/async/queue.ts";
+import { BusError, SlowConsumerError } from "../platform/errors/bus_error.ts";
 import { SpokeEvent, toSpokeEvent } from "./event.ts";
 
 /** Maximum characters of envelopes that are queued for a subscriber. */

@@ -1,7 +1,7 @@
 /** Long work of many clients takes turns. The clock of these tests only moves when work is done. */
 import assert from "node:assert/strict";
 import { setImmediate } from "node:timers/promises";
-import { isTimeSliceOver, yieldForLongStep, yieldToEventLoop } from "../../lib/async/event_loop.ts";
+import { isTimeSliceOver, yieldForLongStep, yieldToEventLoop } from "../../lib/platform/async/event_loop.ts";
 
 let now = 1000;
 performance.now = () => now;

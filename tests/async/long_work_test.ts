@@ -1,6 +1,6 @@
 /** The long work that clients ask for. */
 import assert from "node:assert/strict";
-import { SlicedTaskRunner, yieldToEventLoop } from "../../lib/async/event_loop.ts";
+import { SlicedTaskRunner, yieldToEventLoop } from "../../lib/platform/async/event_loop.ts";
 
 Deno.test("work in progress stops when the hub closes", async () => {
   let steps = 0;

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { Queue } from "../../lib/async/queue.ts";
+import { Queue } from "../../lib/platform/async/queue.ts";
 
 Deno.test("property: a queue returns its items in order", () => {
   fc.assert(fc.property(fc.array(fc.option(fc.nat()), { maxLength: 200 }), (steps) => {

@@ -1,7 +1,7 @@
 /** Access to a hub: tokens, pages of other sites, host names that resolve to this machine, TLS. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { Tokens } from "../../lib/hub/mod.ts";
+import { Tokens } from "../../lib/servers/hub/mod.ts";
 import { BytesReader, writeAll } from "../hub/bytes_reader.ts";
 import { EventStream } from "../hub/event_stream.ts";
 import { HubProcess } from "../hub/hub_process.ts";

@@ -1,8 +1,8 @@
 /** A hub that accepts the tokens of an identity provider. */
 import assert from "node:assert/strict";
 import { base64url, exportJWK, generateKeyPair, type JWTPayload, SignJWT } from "jose";
-import { parseKeySet, parseSecret } from "../../lib/auth/jwt_keys.ts";
-import { type JwtOptions, JwtTokens } from "../../lib/auth/jwt_tokens.ts";
+import { parseKeySet, parseSecret } from "../../lib/servers/auth/jwt_keys.ts";
+import { type JwtOptions, JwtTokens } from "../../lib/servers/auth/jwt_tokens.ts";
 import { HubProcess } from "../hub/hub_process.ts";
 import { RawWebSocket } from "../hub/raw_websocket.ts";
 import { until } from "../support/deadline.ts";

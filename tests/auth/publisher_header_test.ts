@@ -1,9 +1,9 @@
 /** Servers name the token of a publisher in `published-by`, and no client can set that header. */
 import assert from "node:assert/strict";
-import { MAX_HEADER_CHARACTERS } from "../../lib/event/headers.ts";
-import { HubBus, serveHub, Tokens } from "../../lib/hub/mod.ts";
-import { serveMqtt } from "../../lib/mqtt/mod.ts";
-import { serveNtfy } from "../../lib/ntfy/mod.ts";
+import { MAX_HEADER_CHARACTERS } from "../../lib/core/event/headers.ts";
+import { HubBus, serveHub, Tokens } from "../../lib/servers/hub/mod.ts";
+import { serveMqtt } from "../../lib/servers/mqtt/mod.ts";
+import { serveNtfy } from "../../lib/servers/ntfy/mod.ts";
 import { type Bus, link, MemoryBus, RefusedEventError } from "../../mod.ts";
 import { TestClient } from "../mqtt/mqtt_client.ts";
 import { take } from "../support/reading.ts";

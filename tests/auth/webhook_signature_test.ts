@@ -1,6 +1,6 @@
 /** The signatures of webhooks, with the examples that GitHub and Standard Webhooks publish. */
 import assert from "node:assert/strict";
-import { readDeliveryId, verifyWebhook } from "../../lib/auth/webhook_signature.ts";
+import { readDeliveryId, verifyWebhook } from "../../lib/servers/auth/webhook_signature.ts";
 
 const GITHUB_SECRET = "It's a Secret to Everybody";
 const GITHUB_SIGNATURE = "sha256=757107ea0eb2509fc211221cce984b8a37570b6d7586c22c46f4379c8b043e17";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { NinepBus } from "../../lib/ninep/mod.ts";
+import { NinepBus } from "../../lib/servers/ninep/mod.ts";
 import { BusError, MemoryBus, openBus } from "../../mod.ts";
 
 Deno.test("an address selects its backend", async () => {

@@ -4,9 +4,9 @@ import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { NatsBus } from "../../lib/backends/nats/mod.ts";
 import { RedisBus } from "../../lib/backends/redis/mod.ts";
 import { SqliteBus } from "../../lib/backends/sqlite/mod.ts";
-import { listCapabilities, NO_CAPABILITIES } from "../../lib/bus/capabilities.ts";
-import { HubBus, serveHub } from "../../lib/hub/mod.ts";
-import { NinepBus } from "../../lib/ninep/mod.ts";
+import { listCapabilities, NO_CAPABILITIES } from "../../lib/core/bus/capabilities.ts";
+import { HubBus, serveHub } from "../../lib/servers/hub/mod.ts";
+import { NinepBus } from "../../lib/servers/ninep/mod.ts";
 import { type Bus, MemoryBus } from "../../mod.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 

@@ -1,7 +1,7 @@
 /** The identity of a bus, which does not depend on its address, and the buses that an event has been on. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { generateIdentity } from "../../lib/bus/identity.ts";
+import { generateIdentity } from "../../lib/core/bus/identity.ts";
 import { BusError, MemoryBus } from "../../mod.ts";
 import { take } from "../support/reading.ts";
 import { exists, temporaryDirectory } from "../support/temporary.ts";

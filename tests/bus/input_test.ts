@@ -1,6 +1,6 @@
 /** Payloads that only JavaScript without types can pass. */
 import assert from "node:assert/strict";
-import { Hub } from "../../lib/hub/mod.ts";
+import { Hub } from "../../lib/servers/hub/mod.ts";
 import { type Bus, MemoryBus } from "../../mod.ts";
 import { takeTexts } from "../support/reading.ts";
 

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { deriveIdentity, generateIdentity, isIdentity, isVia, MAX_HOPS } from "../../lib/bus/identity.ts";
+import { deriveIdentity, generateIdentity, isIdentity, isVia, MAX_HOPS } from "../../lib/core/bus/identity.ts";
 
 Deno.test("an identity is 32 hexadecimal digits, new ones differ, and a name always has the same identity", async () => {
   const identities = [generateIdentity(), generateIdentity(), await deriveIdentity("a"), await deriveIdentity("b")];

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { REPLY_ERROR, REPLY_TO } from "../../lib/bus/mod.ts";
+import { REPLY_ERROR, REPLY_TO } from "../../lib/core/bus/mod.ts";
 import { MemoryBus, type Published, reply, RequestError } from "../../mod.ts";
 
 Deno.test("a request returns the first answer", async () => {

@@ -1,6 +1,6 @@
 /** Checks that a bus keeps the `via` of an event. */
 import assert from "node:assert/strict";
-import { generateIdentity } from "../../lib/bus/identity.ts";
+import { generateIdentity } from "../../lib/core/bus/identity.ts";
 import type { Bus } from "../../mod.ts";
 import { take } from "../support/reading.ts";
 

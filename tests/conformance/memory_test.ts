@@ -4,8 +4,8 @@ import { testDelayedEvents } from "../../lib/conformance/delayed.ts";
 import { testEvents } from "../../lib/conformance/events.ts";
 import { testRetained } from "../../lib/conformance/retained.ts";
 import { testOrderedWork, testWork } from "../../lib/conformance/work.ts";
-import { serveHub } from "../../lib/hub/mod.ts";
-import { serveIroh } from "../../lib/iroh/mod.ts";
+import { serveHub } from "../../lib/servers/hub/mod.ts";
+import { serveIroh } from "../../lib/servers/iroh/mod.ts";
 import { openBus } from "../../mod.ts";
 
 const memory: Backend = { name: "memory", open: async (stack) => stack.use(await openBus("mem:")) };

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { extractRawMember } from "../../lib/encoding/json.ts";
+import { extractRawMember } from "../../lib/platform/encoding/json.ts";
 
 Deno.test("extractRawMember returns the text of a member unchanged", () => {
   for (

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { ExactJson, JsonText, parseExactJson, parseJson, stringifyJson } from "../../lib/encoding/json.ts";
+import { ExactJson, JsonText, parseExactJson, parseJson, stringifyJson } from "../../lib/platform/encoding/json.ts";
 
 const number = fc.oneof(
   fc.double({ noNaN: true, noDefaultInfinity: true }).map((it) => JSON.stringify(it)),

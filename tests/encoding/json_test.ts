@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { isTooComplex, parsePlainJson } from "../../lib/encoding/json.ts";
+import { isTooComplex, parsePlainJson } from "../../lib/platform/encoding/json.ts";
 
 Deno.test("JSON is too complex if it has too many levels or parts", () => {
   const nested = (depth: number) => "[".repeat(depth) + "]".repeat(depth);

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { concatBytes } from "../../lib/encoding/bytes.ts";
-import { createChunkEscaper, toPrintable, toPrintableBytes } from "../../lib/encoding/printable.ts";
+import { concatBytes } from "../../lib/platform/encoding/bytes.ts";
+import { createChunkEscaper, toPrintable, toPrintableBytes } from "../../lib/platform/encoding/printable.ts";
 
 const utf8 = new TextEncoder();
 const text = (bytes: Uint8Array) => new TextDecoder("utf-8", { ignoreBOM: true }).decode(bytes);

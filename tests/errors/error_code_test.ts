@@ -1,7 +1,7 @@
 /** An error has the same code through every interface. */
-import { ERROR_CODES, parseErrorCode } from "../../lib/errors/error_code.ts";
-import { serveHub } from "../../lib/hub/mod.ts";
-import { Reason } from "../../lib/mqtt/protocol/reason.ts";
+import { ERROR_CODES, parseErrorCode } from "../../lib/platform/errors/error_code.ts";
+import { Reason } from "../../lib/protocols/mqtt/reason.ts";
+import { serveHub } from "../../lib/servers/hub/mod.ts";
 import { BusError, MemoryBus, openBus } from "../../mod.ts";
 import { serve } from "../ninep/transcript.ts";
 import assert from "node:assert/strict";

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { isHeaders, normalizeHeaders } from "../../lib/event/headers.ts";
+import { isHeaders, normalizeHeaders } from "../../lib/core/event/headers.ts";
 
 Deno.test("a header keeps its value under any name", () => {
   const headers = normalizeHeaders("n", JSON.parse('{"__proto__": "1", "Constructor": "2"}'));

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { parseEventLine } from "../../lib/bus/publish/json_line.ts";
-import { BusEvent } from "../../lib/event/event.ts";
-import { encodeEventJson } from "../../lib/event/json.ts";
+import { parseEventLine } from "../../lib/core/bus/publish/json_line.ts";
+import { BusEvent } from "../../lib/core/event/event.ts";
+import { encodeEventJson } from "../../lib/core/event/json.ts";
 
 const utf8 = new TextEncoder();
 

@@ -7,7 +7,7 @@ import {
   MAX_TOPIC_BYTES,
   sanitizeTopic,
   TopicError,
-} from "../../lib/event/topic.ts";
+} from "../../lib/core/event/topic.ts";
 
 const utf8 = new TextEncoder();
 

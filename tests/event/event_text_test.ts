@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { BusEvent } from "../../lib/event/event.ts";
-import { formatEventText } from "../../lib/event/text.ts";
+import { BusEvent } from "../../lib/core/event/event.ts";
+import { formatEventText } from "../../lib/core/event/text.ts";
 
 const utf8 = new TextEncoder();
 

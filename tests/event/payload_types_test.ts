@@ -1,11 +1,11 @@
 /** The `content-type` of an event decides the JSON value of its payload, and each format restores the bytes. */
 import assert from "node:assert/strict";
-import { parseEventLine } from "../../lib/bus/publish/json_line.ts";
 import { formatJobJson } from "../../lib/cli/commands/jobs/format.ts";
-import { encodeEventJson, PAYLOAD_ENCODINGS } from "../../lib/event/json.ts";
-import { toPayloadBytes } from "../../lib/event/payload.ts";
-import { decodeEnvelopePayload, formatEnvelope, parseEnvelope } from "../../lib/hub/protocol/envelope.ts";
-import { createPubSub } from "../../lib/pubsub/pubsub.ts";
+import { parseEventLine } from "../../lib/core/bus/publish/json_line.ts";
+import { encodeEventJson, PAYLOAD_ENCODINGS } from "../../lib/core/event/json.ts";
+import { toPayloadBytes } from "../../lib/core/event/payload.ts";
+import { decodeEnvelopePayload, formatEnvelope, parseEnvelope } from "../../lib/protocols/hub/envelope.ts";
+import { createPubSub } from "../../lib/spoke/pubsub/pubsub.ts";
 import { Spoke } from "../../lib/spoke/spoke.ts";
 import { MemoryBus } from "../../mod.ts";
 import { ServedDirectory } from "../hub/served_directory.ts";

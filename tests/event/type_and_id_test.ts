@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { checkTopic } from "../../lib/event/topic.ts";
-import { eventNameToTopic, topicToTypeAndId, typeAndIdToTopic } from "../../lib/event/type_and_id.ts";
-import { isLiteral } from "../../lib/filter/filter.ts";
+import { checkTopic } from "../../lib/core/event/topic.ts";
+import { eventNameToTopic, topicToTypeAndId, typeAndIdToTopic } from "../../lib/core/event/type_and_id.ts";
+import { isLiteral } from "../../lib/core/filter/filter.ts";
 
 const PIECES = ["a", "é", ".", ":", "*", ">", "%", "2E", "%2E", "%2A", "%25", "%20", "%2e", "%61"];
 const type = fc.stringMatching(/^[ab]{1,2}(\.[ab]{1,2})?$/);

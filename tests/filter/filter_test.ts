@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { checkFilter, compileFilter, compileFilters, FilterError, FilterTree } from "../../lib/filter/filter.ts";
+import { checkFilter, compileFilter, compileFilters, FilterError, FilterTree } from "../../lib/core/filter/filter.ts";
 
 /** Each row: a filter, topics that it matches, topics that it does not. */
 const TABLE: [filter: string, matches: string[], others: string[]][] = [

@@ -1,11 +1,11 @@
 /** Event streams: when events are formatted and sent, and the heartbeats between them. */
 import assert from "node:assert/strict";
-import { isTimeSliceOver, yieldToEventLoop } from "../../lib/async/event_loop.ts";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import type { Bus } from "../../lib/bus/bus.ts";
-import { ResponseCounters } from "../../lib/http/active_responses.ts";
-import { EventStream, type EventStreamOptions } from "../../lib/http/event_stream.ts";
-import { createCloudEventFormat, STREAM_FORMATS } from "../../lib/hub/routes/stream_format.ts";
+import type { Bus } from "../../lib/core/bus/bus.ts";
+import { isTimeSliceOver, yieldToEventLoop } from "../../lib/platform/async/event_loop.ts";
+import { ResponseCounters } from "../../lib/servers/http/active_responses.ts";
+import { EventStream, type EventStreamOptions } from "../../lib/servers/http/event_stream.ts";
+import { createCloudEventFormat, STREAM_FORMATS } from "../../lib/servers/hub/routes/stream_format.ts";
 import { BusEvent, MemoryBus } from "../../mod.ts";
 import { within } from "../support/deadline.ts";
 import { temporaryDirectory } from "../support/temporary.ts";

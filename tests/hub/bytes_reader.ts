@@ -1,5 +1,5 @@
 /** Reads a connection by numbers of bytes and by lines. */
-import { concatBytes } from "../../lib/encoding/bytes.ts";
+import { concatBytes } from "../../lib/platform/encoding/bytes.ts";
 import { within } from "../support/deadline.ts";
 
 /** A source of bytes, such as a connection. */

@@ -3,7 +3,7 @@
  * which events it must receive.
  */
 import assert from "node:assert/strict";
-import { compileFilter } from "../../lib/filter/mod.ts";
+import { compileFilter } from "../../lib/core/filter/mod.ts";
 import type { Bus } from "../../mod.ts";
 import { within } from "../support/deadline.ts";
 import type { Heard, RawWebSocket } from "./raw_websocket.ts";

@@ -1,8 +1,8 @@
 /** Names that clients of a hub and of a 9P server give to events, so that the bus publishes each once. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { HubBus, serveHub, Tokens } from "../../lib/hub/mod.ts";
-import { NinepBus, serveNinep } from "../../lib/ninep/mod.ts";
+import { HubBus, serveHub, Tokens } from "../../lib/servers/hub/mod.ts";
+import { NinepBus, serveNinep } from "../../lib/servers/ninep/mod.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 
 Deno.test("a client of a hub cannot suppress the events of another by their deduplication ids", async () => {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { BusEvent } from "../../lib/event/event.ts";
+import { BusEvent } from "../../lib/core/event/event.ts";
 import {
   appendMembers,
   decodeEnvelopePayload,
@@ -8,7 +8,7 @@ import {
   formatEnvelope,
   isControl,
   parseEnvelope,
-} from "../../lib/hub/protocol/envelope.ts";
+} from "../../lib/protocols/hub/envelope.ts";
 
 const encoder = new TextEncoder();
 const bytes = (payload: Uint8Array | string) => typeof payload === "string" ? encoder.encode(payload) : payload;

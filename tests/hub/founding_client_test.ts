@@ -1,7 +1,7 @@
 /** A hub and clients that know only the founding protocol, with the ids of their applications. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { Access, Hub, HubBus, serveHub } from "../../lib/hub/mod.ts";
+import { Access, Hub, HubBus, serveHub } from "../../lib/servers/hub/mod.ts";
 import { type Bus, MemoryBus } from "../../mod.ts";
 import { until } from "../support/deadline.ts";
 import { take } from "../support/reading.ts";

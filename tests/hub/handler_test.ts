@@ -1,8 +1,8 @@
 /** createHubHandler, with which a program mounts a hub in a server of its own. */
 import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
-import { Hono } from "../../lib/http/hono.ts";
-import { createHubHandler, Tokens } from "../../lib/hub/mod.ts";
+import { Hono } from "../../lib/servers/http/hono.ts";
+import { createHubHandler, Tokens } from "../../lib/servers/hub/mod.ts";
 import { MemoryBus, openBus } from "../../mod.ts";
 import { Running } from "../support/ollie.ts";
 import { takeTexts } from "../support/reading.ts";
@@ -27,7 +27,7 @@ Deno.test("a program serves a hub under a prefix with permission for its bus and
   Deno.writeTextFileSync(
     `${directory.path}/main.ts`,
     `import { openBus } from "${import.meta.resolve("../../mod.ts")}";
-    import { createHubHandler } from "${import.meta.resolve("../../lib/hub/mod.ts")}";
+    import { createHubHandler } from "${import.meta.resolve("../../lib/servers/hub/mod.ts")}";
     const hub = await createHubHandler(await openBus("${bus}"), { prefix: "/bus" });
     Deno.serve({ hostname: "127.0.0.1", port: 0, onListen: ({ port }) => console.log(String(port)) }, (request, info) =>
       new URL(request.url).pathname.startsWith("/bus") ? hub(request, info) : new Response("my app"));`,

@@ -1,11 +1,11 @@
 /** The hub alone: with sockets that the test controls, with a server, and on a bus that fails. */
 import assert from "node:assert/strict";
-import { yieldToEventLoop } from "../../lib/async/event_loop.ts";
-import { AbstractBus } from "../../lib/bus/mod.ts";
-import { QueuedEvent } from "../../lib/bus/subscription/queued.ts";
-import { Hub } from "../../lib/hub/hub.ts";
-import { serveHub } from "../../lib/hub/mod.ts";
-import type { HubOptions } from "../../lib/hub/options.ts";
+import { AbstractBus } from "../../lib/core/bus/mod.ts";
+import { QueuedEvent } from "../../lib/core/bus/subscription/queued.ts";
+import { yieldToEventLoop } from "../../lib/platform/async/event_loop.ts";
+import { Hub } from "../../lib/servers/hub/hub.ts";
+import { serveHub } from "../../lib/servers/hub/mod.ts";
+import type { HubOptions } from "../../lib/servers/hub/options.ts";
 import { BusError, type BusEvent, MemoryBus, type Subscription } from "../../mod.ts";
 import { until, within } from "../support/deadline.ts";
 import { measuredBy } from "../support/garbage.ts";

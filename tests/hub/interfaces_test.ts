@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { decodeEnvelopePayload, parseEnvelope } from "../../lib/hub/protocol/envelope.ts";
+import { decodeEnvelopePayload, parseEnvelope } from "../../lib/protocols/hub/envelope.ts";
 import { until } from "../support/deadline.ts";
 import { OLLIE, Running, shell, startServer } from "../support/ollie.ts";
 import { temporaryDirectory } from "../support/temporary.ts";

@@ -1,5 +1,5 @@
 /** A socket that a test controls: it holds its frames until the test lets it send. */
-import { SocketAdapter } from "../../lib/hub/transports/socket.ts";
+import { SocketAdapter } from "../../lib/servers/hub/transports/socket.ts";
 
 /** A socket in this process. */
 export class ManualSocket {

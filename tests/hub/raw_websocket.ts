@@ -4,7 +4,7 @@
  *
  * @see https://www.rfc-editor.org/rfc/rfc6455
  */
-import { concatBytes } from "../../lib/encoding/bytes.ts";
+import { concatBytes } from "../../lib/platform/encoding/bytes.ts";
 import { within } from "../support/deadline.ts";
 import { BytesReader, writeAll } from "./bytes_reader.ts";
 

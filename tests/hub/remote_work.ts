@@ -1,8 +1,8 @@
 /** Tests of what a server must carry between a worker or an operator and the groups of its directory. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import type { WorkGroups } from "../../lib/bus/mod.ts";
-import { isLost, JobCancelledError, MAX_OUTPUT_LENGTH } from "../../lib/work/job.ts";
+import type { WorkGroups } from "../../lib/core/bus/mod.ts";
+import { isLost, JobCancelledError, MAX_OUTPUT_LENGTH } from "../../lib/core/work/job.ts";
 import type { Bus, Job } from "../../mod.ts";
 import { until } from "../support/deadline.ts";
 import { takeJob } from "../support/reading.ts";

@@ -3,9 +3,9 @@
  * messages.
  */
 import assert from "node:assert/strict";
-import { Queue } from "../../lib/async/queue.ts";
-import { toRecord } from "../../lib/hub/protocol/envelope.ts";
-import { BATCH_PROTOCOL } from "../../lib/hub/protocol/subprotocols.ts";
+import { Queue } from "../../lib/platform/async/queue.ts";
+import { toRecord } from "../../lib/protocols/hub/envelope.ts";
+import { BATCH_PROTOCOL } from "../../lib/protocols/hub/subprotocols.ts";
 import { within } from "../support/deadline.ts";
 
 /** A message from a client. */

@@ -1,6 +1,6 @@
 /** serveHub, with which a program runs a hub. */
 import assert from "node:assert/strict";
-import { serveHub, Tokens } from "../../lib/hub/mod.ts";
+import { serveHub, Tokens } from "../../lib/servers/hub/mod.ts";
 import { BusError, MemoryBus, openBus } from "../../mod.ts";
 import { takeTexts } from "../support/reading.ts";
 import { temporaryDirectory } from "../support/temporary.ts";

@@ -1,5 +1,5 @@
 /** The transport of the hubs that a test file starts. Each test file has its own copy of this module. */
-import type { HubTransport } from "../../lib/hub/mod.ts";
+import type { HubTransport } from "../../lib/servers/hub/mod.ts";
 
 let chosen: HubTransport | undefined;
 

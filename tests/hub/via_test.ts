@@ -1,8 +1,8 @@
 /** The identity of a hub's bus, and the `via` of events for clients that ask for it. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { listCapabilities } from "../../lib/bus/capabilities.ts";
-import { generateIdentity } from "../../lib/bus/identity.ts";
+import { listCapabilities } from "../../lib/core/bus/capabilities.ts";
+import { generateIdentity } from "../../lib/core/bus/identity.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 import { HubProcess } from "./hub_process.ts";
 import { RawWebSocket } from "./raw_websocket.ts";

@@ -1,6 +1,6 @@
 /** The hub's protocol, tested with raw bytes: partial and fragmented frames, and every kind of invalid input. */
 import assert from "node:assert/strict";
-import { concatBytes } from "../../lib/encoding/bytes.ts";
+import { concatBytes } from "../../lib/platform/encoding/bytes.ts";
 import { until } from "../support/deadline.ts";
 import { writeAll } from "./bytes_reader.ts";
 import { HubProcess } from "./hub_process.ts";

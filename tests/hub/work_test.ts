@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import process from "node:process";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { Hub, type HubSocket } from "../../lib/hub/mod.ts";
+import { Hub, type HubSocket } from "../../lib/servers/hub/mod.ts";
 import { MemoryBus } from "../../mod.ts";
 import { until } from "../support/deadline.ts";
 import { temporaryDirectory } from "../support/temporary.ts";

@@ -1,7 +1,7 @@
 /** A reader that comes late to a server without a directory. */
 import assert from "node:assert/strict";
 import { hub, ninep } from "../../lib/conformance/backend.ts";
-import { HubBus, serveHub } from "../../lib/hub/mod.ts";
+import { HubBus, serveHub } from "../../lib/servers/hub/mod.ts";
 import { MemoryBus } from "../../mod.ts";
 import { Switchboard } from "../hub/switchboard.ts";
 import { within } from "../support/deadline.ts";

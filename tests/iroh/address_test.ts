@@ -1,8 +1,8 @@
 /** The addresses of hubs over Iroh, and the types and the errors of its library. */
 import assert from "node:assert/strict";
-import { deriveSecret, parseIrohAddress } from "../../lib/iroh/address.ts";
-import { formatIrohError } from "../../lib/iroh/endpoint.ts";
-import { type IrohLibrary, loadIroh } from "../../lib/iroh/library.ts";
+import { deriveSecret, parseIrohAddress } from "../../lib/backends/iroh/address.ts";
+import { formatIrohError } from "../../lib/backends/iroh/endpoint.ts";
+import { type IrohLibrary, loadIroh } from "../../lib/backends/iroh/library.ts";
 
 const SECRET = "0123456789abcdef".repeat(2);
 const ENDPOINT = "endpointaacxrv6645wm55nu3hniuismaakhvreosriuhfme2wq4iovnavyxaaqbab7qaaab";
@@ -43,7 +43,7 @@ Deno.test("a key always has the same secret, and two keys have different secrets
 });
 
 Deno.test("the npm package has what Ollie's types say", async () => {
-  const library: IrohLibrary = await import("../../lib/iroh/package.ts");
+  const library: IrohLibrary = await import("../../lib/backends/iroh/package.ts");
   assert.equal(await loadIroh(), library);
 });
 

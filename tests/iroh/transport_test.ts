@@ -1,7 +1,7 @@
 /** A Spoke over Iroh, in one process with its hub. */
 import assert from "node:assert/strict";
-import { serveHub } from "../../lib/hub/mod.ts";
-import { irohTransport, serveIroh } from "../../lib/iroh/mod.ts";
+import { serveHub } from "../../lib/servers/hub/mod.ts";
+import { irohTransport, serveIroh } from "../../lib/servers/iroh/mod.ts";
 import { Spoke } from "../../lib/spoke/mod.ts";
 import { MemoryBus, openBus } from "../../mod.ts";
 import { within } from "../support/deadline.ts";

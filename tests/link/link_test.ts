@@ -1,7 +1,7 @@
 /** Links within one process: which events they copy to which bus. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { generateIdentity, MAX_HOPS } from "../../lib/bus/identity.ts";
+import { generateIdentity, MAX_HOPS } from "../../lib/core/bus/identity.ts";
 import { type Bus, BusError, type BusEvent, link, MemoryBus, RefusedEventError } from "../../mod.ts";
 import { until, within } from "../support/deadline.ts";
 import { take, takeTexts } from "../support/reading.ts";

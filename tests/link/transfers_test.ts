@@ -1,6 +1,6 @@
 /** The events in flight of a link: in order, limited, and retried. */
 import assert from "node:assert/strict";
-import { Transfers } from "../../lib/link/transfers.ts";
+import { Transfers } from "../../lib/core/link/transfers.ts";
 import { BusError, BusEvent, RefusedEventError } from "../../mod.ts";
 import { until, within } from "../support/deadline.ts";
 

@@ -1,7 +1,7 @@
 /** A subscription sends retained messages, and then live ones. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { serveMqtt } from "../../lib/mqtt/mod.ts";
+import { serveMqtt } from "../../lib/servers/mqtt/mod.ts";
 import { type Bus, MemoryBus } from "../../mod.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 import { steppedClock, TurnCounter } from "../support/turns.ts";

@@ -1,8 +1,8 @@
 /** The flags and properties of a message reach the subscribers, as their subscriptions ask. */
 import assert from "node:assert/strict";
 import { prune } from "../../lib/backends/directory/mod.ts";
-import { NO_CAPABILITIES } from "../../lib/bus/capabilities.ts";
-import { serveMqtt } from "../../lib/mqtt/mod.ts";
+import { NO_CAPABILITIES } from "../../lib/core/bus/capabilities.ts";
+import { serveMqtt } from "../../lib/servers/mqtt/mod.ts";
 import { MemoryBus, RefusedEventError } from "../../mod.ts";
 import { take, takeTexts } from "../support/reading.ts";
 import { DURABLE, PacketClient, secondsLater } from "./packet_client.ts";

@@ -1,6 +1,6 @@
 /** MQTT.js as a client in tests, which read its messages one after another. */
 import { connect, type IClientOptions, type IPublishPacket, type MqttClient } from "mqtt";
-import { Queue } from "../../lib/async/queue.ts";
+import { Queue } from "../../lib/platform/async/queue.ts";
 import { within } from "../support/deadline.ts";
 
 /** A message that a client has received. */

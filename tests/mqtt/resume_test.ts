@@ -1,7 +1,7 @@
 /** What a session keeps while its client is away: messages in flight, and the will. */
 import assert from "node:assert/strict";
 import { prune } from "../../lib/backends/directory/mod.ts";
-import { serveMqtt } from "../../lib/mqtt/mod.ts";
+import { serveMqtt } from "../../lib/servers/mqtt/mod.ts";
 import { MemoryBus } from "../../mod.ts";
 import { takeTexts } from "../support/reading.ts";
 import { DURABLE, PacketClient, secondsLater } from "./packet_client.ts";

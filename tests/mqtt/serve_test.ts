@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import mqtt from "mqtt-packet";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { serveMqtt, Tokens } from "../../lib/mqtt/mod.ts";
+import { serveMqtt, Tokens } from "../../lib/servers/mqtt/mod.ts";
 import { BusError, MemoryBus, reply } from "../../mod.ts";
 import { handshakeText } from "../hub/raw_websocket.ts";
 import { within } from "../support/deadline.ts";

@@ -1,6 +1,6 @@
 /** An MQTT server in the process of a test. */
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { type ServedMqtt, serveMqtt, type ServeMqttOptions } from "../../lib/mqtt/mod.ts";
+import { type ServedMqtt, serveMqtt, type ServeMqttOptions } from "../../lib/servers/mqtt/mod.ts";
 import { type Bus, MemoryBus } from "../../mod.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { Sessions } from "../../lib/mqtt/sessions.ts";
+import { Sessions } from "../../lib/servers/mqtt/sessions.ts";
 
 const OWNER = { takeOver: () => Promise.reject(new Error("the session is free")) };
 

@@ -1,6 +1,6 @@
 /** The clients of a shared subscription divide its messages. */
 import assert from "node:assert/strict";
-import { Tokens } from "../../lib/mqtt/mod.ts";
+import { Tokens } from "../../lib/servers/mqtt/mod.ts";
 import { Buffer } from "node:buffer";
 import { DURABLE, PacketClient } from "./packet_client.ts";
 import { serveDirectory, serveMemory } from "./served_directory.ts";

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { checkTopic } from "../../lib/bus/mod.ts";
-import { compileFilters } from "../../lib/filter/filter.ts";
-import { MqttError } from "../../lib/mqtt/protocol/reason.ts";
-import { toBusFilters, toBusTopic, toMqttTopicName } from "../../lib/mqtt/protocol/topic.ts";
+import { checkTopic } from "../../lib/core/bus/mod.ts";
+import { compileFilters } from "../../lib/core/filter/filter.ts";
+import { MqttError } from "../../lib/protocols/mqtt/reason.ts";
+import { toBusFilters, toBusTopic, toMqttTopicName } from "../../lib/protocols/mqtt/topic.ts";
 
 const NAMES: readonly (readonly [name: string, topic: string])[] = [
   ["home/kitchen/temperature", "home.kitchen.temperature"],

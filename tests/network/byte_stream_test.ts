@@ -1,6 +1,6 @@
 /** The event loop reads its sockets between the turns of long work. This test needs the real clock. */
 import assert from "node:assert/strict";
-import { queueMacrotask } from "../../lib/async/event_loop.ts";
+import { queueMacrotask } from "../../lib/platform/async/event_loop.ts";
 import { within } from "../support/deadline.ts";
 
 Deno.test("a connection is served while one turn follows another", async () => {

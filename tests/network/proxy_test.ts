@@ -1,6 +1,6 @@
 /** The rule for proxies. `tests/integration/hub/forward_proxy_test.ts` runs the subcommands through real ones. */
 import assert from "node:assert/strict";
-import { parseUrlCredentials, type ProxyVariables, selectProxy } from "../../lib/network/proxy.ts";
+import { parseUrlCredentials, type ProxyVariables, selectProxy } from "../../lib/platform/network/proxy.ts";
 
 function variableFor(url: string, variables: ProxyVariables): string | undefined {
   return selectProxy(new URL(url), variables)?.variable;

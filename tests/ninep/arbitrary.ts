@@ -1,7 +1,13 @@
 /** Messages for property tests, generated from the table that also encodes them. */
-import { FILE_NAMES } from "../../lib/ninep/tree/file_names.ts";
+import { FILE_NAMES } from "../../lib/servers/ninep/tree/file_names.ts";
 import fc from "fast-check";
-import { type Dialect, getLayout, type Message, type MessageName, MESSAGES } from "../../lib/ninep/protocol/message.ts";
+import {
+  type Dialect,
+  getLayout,
+  type Message,
+  type MessageName,
+  MESSAGES,
+} from "../../lib/protocols/ninep/message.ts";
 
 // Generates objects of the kind that the decoder returns.
 const PLAIN = { noNullPrototype: true } as const;

@@ -1,5 +1,5 @@
-import { Encoder } from "../../lib/ninep/protocol/codec.ts";
-import type { Dialect, Message } from "../../lib/ninep/protocol/message.ts";
+import { Encoder } from "../../lib/protocols/ninep/codec.ts";
+import type { Dialect, Message } from "../../lib/protocols/ninep/message.ts";
 
 /** Encodes one message as a frame of its own. */
 export function encodeMessage(message: Message, dialect: Dialect): Uint8Array {

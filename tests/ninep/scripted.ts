@@ -1,6 +1,6 @@
 /** A bus that a test controls, so that it can fail at any moment. */
-import { AbstractBus } from "../../lib/bus/mod.ts";
-import { PullSubscription, type ReaderOptions } from "../../lib/bus/subscription/subscription.ts";
+import { AbstractBus } from "../../lib/core/bus/mod.ts";
+import { PullSubscription, type ReaderOptions } from "../../lib/core/bus/subscription/subscription.ts";
 import { BusEvent, GapError, type Published, type SubscribeOptions, type Subscription } from "../../mod.ts";
 
 /** Returns an event of the topic `n`. */

@@ -1,6 +1,6 @@
 /** serveNinep, with which a program serves a bus. */
 import assert from "node:assert/strict";
-import { serveNinep } from "../../lib/ninep/mod.ts";
+import { serveNinep } from "../../lib/servers/ninep/mod.ts";
 import { BusError, MemoryBus, openBus } from "../../mod.ts";
 import { take } from "../support/reading.ts";
 import { exists, temporaryDirectory } from "../support/temporary.ts";

@@ -17,12 +17,12 @@
  * Twstat is not changed, and any other missing number is 0. The entries of an Rreaddir are `QID OFFSET TYPE NAME`.
  */
 import assert from "node:assert/strict";
-import { yieldToEventLoop } from "../../lib/async/event_loop.ts";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { connectToServer } from "../../lib/ninep/protocol/address.ts";
-import { decodeMessage } from "../../lib/ninep/protocol/codec.ts";
-import { formatMessage } from "../../lib/ninep/protocol/format.ts";
-import { FrameReader } from "../../lib/ninep/protocol/frames.ts";
+import { yieldToEventLoop } from "../../lib/platform/async/event_loop.ts";
+import { connectToServer } from "../../lib/protocols/ninep/address.ts";
+import { decodeMessage } from "../../lib/protocols/ninep/codec.ts";
+import { formatMessage } from "../../lib/protocols/ninep/format.ts";
+import { FrameReader } from "../../lib/protocols/ninep/frames.ts";
 import {
   type Dialect,
   getLayout,
@@ -33,10 +33,10 @@ import {
   NOFID,
   NOTAG,
   QTDIR,
-} from "../../lib/ninep/protocol/message.ts";
-import { listen } from "../../lib/ninep/server/listen.ts";
-import { NinepServer, type NinepServerOptions } from "../../lib/ninep/server/server.ts";
-import { EventTree } from "../../lib/ninep/tree/event_tree.ts";
+} from "../../lib/protocols/ninep/message.ts";
+import { listen } from "../../lib/servers/ninep/server/listen.ts";
+import { NinepServer, type NinepServerOptions } from "../../lib/servers/ninep/server/server.ts";
+import { EventTree } from "../../lib/servers/ninep/tree/event_tree.ts";
 import { type Bus, MemoryBus } from "../../mod.ts";
 import { within } from "../support/deadline.ts";
 import { temporaryDirectory } from "../support/temporary.ts";

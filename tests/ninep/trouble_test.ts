@@ -3,13 +3,13 @@
  * clients.
  */
 import assert from "node:assert/strict";
-import { formatEventText } from "../../lib/event/text.ts";
-import { formatMessage } from "../../lib/ninep/protocol/format.ts";
-import { ORDWR, OREAD, OWRITE } from "../../lib/ninep/protocol/message.ts";
-import { EventStream } from "../../lib/ninep/tree/event.ts";
-import type { OpenMode } from "../../lib/ninep/tree/file.ts";
-import { LinePublisher } from "../../lib/ninep/tree/pub.ts";
-import { MemoryBudget } from "../../lib/runtime/memory_budget.ts";
+import { formatEventText } from "../../lib/core/event/text.ts";
+import { MemoryBudget } from "../../lib/platform/runtime/memory_budget.ts";
+import { formatMessage } from "../../lib/protocols/ninep/format.ts";
+import { ORDWR, OREAD, OWRITE } from "../../lib/protocols/ninep/message.ts";
+import { EventStream } from "../../lib/servers/ninep/tree/event.ts";
+import type { OpenMode } from "../../lib/servers/ninep/tree/file.ts";
+import { LinePublisher } from "../../lib/servers/ninep/tree/pub.ts";
 import { BusError, MemoryBus, type Published } from "../../mod.ts";
 import { until } from "../support/deadline.ts";
 import { takeTexts } from "../support/reading.ts";

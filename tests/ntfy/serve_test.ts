@@ -2,9 +2,9 @@
  * ntfy clients publish events to a bus, and receive events from it. The requests are from the documentation of ntfy.
  */
 import assert from "node:assert/strict";
-import { HubBus, serveHub } from "../../lib/hub/mod.ts";
-import { NinepBus, serveNinep } from "../../lib/ninep/mod.ts";
-import { serveNtfy, Tokens } from "../../lib/ntfy/mod.ts";
+import { HubBus, serveHub } from "../../lib/servers/hub/mod.ts";
+import { NinepBus, serveNinep } from "../../lib/servers/ninep/mod.ts";
+import { serveNtfy, Tokens } from "../../lib/servers/ntfy/mod.ts";
 import { BusError, MemoryBus } from "../../mod.ts";
 import { within } from "../support/deadline.ts";
 import { Lines } from "../support/ollie.ts";

@@ -1,7 +1,7 @@
 /** An ntfy server in the process of a test, and the messages that clients print. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { serveNtfy, type ServeNtfyOptions } from "../../lib/ntfy/mod.ts";
+import { serveNtfy, type ServeNtfyOptions } from "../../lib/servers/ntfy/mod.ts";
 import type { Bus } from "../../mod.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 

@@ -1,8 +1,8 @@
 /** The limit for the filters of all clients. */
 import assert from "node:assert/strict";
-import { ClientAccess } from "../../lib/auth/client_access.ts";
-import { ActiveResponses } from "../../lib/http/active_responses.ts";
-import { FilterQuota } from "../../lib/server/filter_quota.ts";
+import { ClientAccess } from "../../lib/servers/auth/client_access.ts";
+import { ActiveResponses } from "../../lib/servers/http/active_responses.ts";
+import { FilterQuota } from "../../lib/servers/shared/filter_quota.ts";
 
 Deno.test("if all clients together have too many filters, those with the most lose their connections", () => {
   const closed: string[] = [];

@@ -1,7 +1,7 @@
 /** How late a hub sends events. */
 import assert from "node:assert/strict";
-import { LatencyHistogram } from "../../lib/server/latency_histogram.ts";
-import { formatEpochMs } from "../../lib/time/clock.ts";
+import { formatEpochMs } from "../../lib/platform/time/clock.ts";
+import { LatencyHistogram } from "../../lib/servers/shared/latency_histogram.ts";
 
 Deno.test("latency is counted in the bucket of the time that an event took", () => {
   const latency = new LatencyHistogram();

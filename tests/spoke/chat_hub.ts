@@ -1,5 +1,5 @@
 /** A hub with users whose rights differ, for the tests of presence and history. */
-import { serveHub, Tokens } from "../../lib/hub/mod.ts";
+import { serveHub, Tokens } from "../../lib/servers/hub/mod.ts";
 import { Spoke, SpokeRelay, type TokenProvider } from "../../lib/spoke/mod.ts";
 import type { Bus } from "../../mod.ts";
 import { awaitPortRelease, freePort } from "../support/ports.ts";

@@ -1,6 +1,6 @@
 /** The members of a topic, as a `Spoke` reports them. */
 import assert from "node:assert/strict";
-import { serveHub } from "../../lib/hub/mod.ts";
+import { serveHub } from "../../lib/servers/hub/mod.ts";
 import { Spoke, type SpokePresence } from "../../lib/spoke/mod.ts";
 import { MemoryBus } from "../../mod.ts";
 import { until } from "../support/deadline.ts";

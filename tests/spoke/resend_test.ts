@@ -1,6 +1,6 @@
 /** An event that a Spoke sends again, since the connection closed before its acknowledgement. */
 import assert from "node:assert/strict";
-import { HubBus, serveHub } from "../../lib/hub/mod.ts";
+import { HubBus, serveHub } from "../../lib/servers/hub/mod.ts";
 import { Spoke } from "../../lib/spoke/mod.ts";
 import { MemoryBus, openBus } from "../../mod.ts";
 import { temporaryDirectory } from "../support/temporary.ts";

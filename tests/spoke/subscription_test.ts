@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { createPubSub } from "@graphql-yoga/subscription";
 import { DirectoryBus, prune } from "../../lib/backends/directory/mod.ts";
 import { createUrlTransport } from "../../lib/backends/hub/transport.ts";
-import { Hub, serveHub, Tokens } from "../../lib/hub/mod.ts";
+import { Hub, serveHub, Tokens } from "../../lib/servers/hub/mod.ts";
 import {
   BusError,
   SlowConsumerError,

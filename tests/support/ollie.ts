@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { cpSync } from "node:fs";
-import { Queue } from "../../lib/async/queue.ts";
+import { Queue } from "../../lib/platform/async/queue.ts";
 import { BUNDLE, getBundleArguments } from "../../tools/release/program.ts";
 import { within } from "./deadline.ts";
 

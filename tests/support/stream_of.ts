@@ -1,5 +1,5 @@
 /** A simulated connection, for tests in which the network must take no time. */
-import type { DuplexStream } from "../../lib/network/byte_stream.ts";
+import type { DuplexStream } from "../../lib/platform/network/byte_stream.ts";
 
 /** Returns a stream that has some bytes at once, and then ends. It ignores what is written. */
 export function streamOf(bytes: Uint8Array): DuplexStream {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { createIncreasingClock, formatTime, systemClock } from "../../lib/time/clock.ts";
+import { createIncreasingClock, formatTime, systemClock } from "../../lib/platform/time/clock.ts";
 
 Deno.test("property: a time is formatted as Date formats it, with nanoseconds", () => {
   const milliseconds = fc.nat({ max: Date.UTC(9999, 11, 31, 23, 59, 59, 999) });

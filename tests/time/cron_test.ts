@@ -1,6 +1,6 @@
 /** The times of cron expressions, above all where daylight saving changes. */
 import assert from "node:assert/strict";
-import { CronSchedule } from "../../lib/time/cron.ts";
+import { CronSchedule } from "../../lib/platform/time/cron.ts";
 
 const BERLIN = "Europe/Berlin";
 /** Its clocks change by half an hour. */

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { normalizeTime } from "../../lib/time/parse.ts";
+import { normalizeTime } from "../../lib/platform/time/parse.ts";
 
 Deno.test("a time may be a date, and keeps its nanoseconds", () => {
   assert.equal(normalizeTime("2026-12-01T08:00:00,123456789+01:00"), "2026-12-01T07:00:00.123456789Z");

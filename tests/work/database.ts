@@ -1,5 +1,5 @@
 /** Opens the database of a directory's work groups, as another program would. */
-import { Sqlite } from "../../lib/files/sqlite.ts";
+import { Sqlite } from "../../lib/platform/sqlite/sqlite.ts";
 
 /** Returns the path of the database. */
 export function databasePath(bus: string): string {

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { EventIndex } from "../../lib/backends/directory/index/event_index.ts";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { CorruptDatabaseError } from "../../lib/files/sqlite.ts";
+import { CorruptDatabaseError } from "../../lib/platform/sqlite/sqlite.ts";
 import { readLines } from "../../tools/bench/lines.ts";
 import { within } from "../support/deadline.ts";
 import { takeJob } from "../support/reading.ts";

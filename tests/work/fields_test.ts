@@ -1,8 +1,8 @@
 /** Each interface reads the options of a worker in the same way. */
 import assert from "node:assert/strict";
 import { NinepClient } from "../../lib/backends/ninep/client.ts";
-import { serveHub } from "../../lib/hub/mod.ts";
-import { serveNinep } from "../../lib/ninep/mod.ts";
+import { serveHub } from "../../lib/servers/hub/mod.ts";
+import { serveNinep } from "../../lib/servers/ninep/mod.ts";
 import { type Jobs, MemoryBus, type WorkOptions } from "../../mod.ts";
 import { RawWebSocket } from "../hub/raw_websocket.ts";
 

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { computeJobBackoffMs } from "../../lib/work/work.ts";
+import { computeJobBackoffMs } from "../../lib/core/work/work.ts";
 
 Deno.test("the delay between two attempts doubles up to the longest one", () => {
   const delays = (first: number) => {

@@ -3,8 +3,8 @@
  * to each event.
  */
 import { connectAsync } from "mqtt";
-import { TOKEN_PROTOCOL_PREFIX } from "../../lib/auth/credentials.ts";
-import { PLAIN_PROTOCOL } from "../../lib/hub/protocol/subprotocols.ts";
+import { TOKEN_PROTOCOL_PREFIX } from "../../lib/protocols/hub/credentials.ts";
+import { PLAIN_PROTOCOL } from "../../lib/protocols/hub/subprotocols.ts";
 import { Spoke } from "../../lib/spoke/mod.ts";
 import { OLLIE } from "../../tests/support/ollie.ts";
 import { freePort } from "../../tests/support/ports.ts";

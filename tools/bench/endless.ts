@@ -2,10 +2,10 @@
  * The counterpart of go9p/server: a 9P server with one file, `event`, of which every read returns 100 bytes at once.
  * Its argument is the path of the socket.
  */
-import { DMDIR, QTDIR, QTFILE, type Stat } from "../../lib/ninep/protocol/message.ts";
-import { listen } from "../../lib/ninep/server/listen.ts";
-import { NinepServer } from "../../lib/ninep/server/server.ts";
-import type { File } from "../../lib/ninep/tree/file.ts";
+import { DMDIR, QTDIR, QTFILE, type Stat } from "../../lib/protocols/ninep/message.ts";
+import { listen } from "../../lib/servers/ninep/server/listen.ts";
+import { NinepServer } from "../../lib/servers/ninep/server/server.ts";
+import type { File } from "../../lib/servers/ninep/tree/file.ts";
 
 const data = new TextEncoder().encode(`${"x".repeat(99)}\n`);
 

@@ -2,7 +2,7 @@
  * The hub: its throughput to many WebSockets, compared with Bun's `publish` and with nats-server, and the costs of
  * connections and topics.
  */
-import type { HubTransport } from "../../lib/hub/mod.ts";
+import type { HubTransport } from "../../lib/servers/hub/mod.ts";
 import { formatThousands, measureMs, type Row, runInterleaved } from "./measure.ts";
 import { measureAllProtocols } from "./one_process.ts";
 import { installNpmPackages, NATS_SERVER, PEERS_DIRECTORY, requirePrograms } from "./peers.ts";

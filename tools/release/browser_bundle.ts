@@ -24,7 +24,7 @@ const ESBUILD_FLAGS = [
 const PACKAGES = ["preact", "@preact/signals", "@preact/signals-core", "uplot"];
 
 /** The module with the lines of each file that a hub serves, by its name. */
-const SERVED_JSON_PATH = "lib/hub/dashboard/served.json";
+const SERVED_JSON_PATH = "lib/dashboard/served.json";
 
 /**
  * Bundles a module with all its imports.
@@ -48,13 +48,13 @@ export async function bundle(entry: string, ...flags: readonly string[]): Promis
 
 /** Returns the lines of each file that a hub serves, by its name. */
 export async function buildServedFiles(): Promise<Record<string, string[]>> {
-  const readStaticFile = (name: string) => Deno.readTextFile(new URL(`lib/hub/dashboard/static/${name}`, ROOT));
+  const readStaticFile = (name: string) => Deno.readTextFile(new URL(`lib/dashboard/static/${name}`, ROOT));
   // Names stay as they are, so that users can read the scripts.
   const bundleScript = (entry: string, ...flags: string[]) =>
     bundle(entry, "--minify-whitespace", "--line-limit=120", ...flags);
   const aliases = PACKAGES.map((name) => `--alias:${name}=${resolvePackageDirectory(name)}`);
   const bundlePage = (entry: string) =>
-    bundleScript(`lib/hub/dashboard/${entry}`, "--jsx=automatic", "--jsx-import-source=preact", ...aliases);
+    bundleScript(`lib/dashboard/${entry}`, "--jsx=automatic", "--jsx-import-source=preact", ...aliases);
   const texts = {
     "index.html": await readStaticFile("index.html"),
     "icon.svg": await readStaticFile("icon.svg"),

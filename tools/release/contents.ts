@@ -3,8 +3,8 @@
  *
  * @module
  */
+import served from "../../lib/dashboard/served.json" with { type: "json" };
 import type { ArchivedFile } from "./archive.ts";
-import served from "../../lib/hub/dashboard/served.json" with { type: "json" };
 import { ENTRY, ROOT } from "./program.ts";
 
 /** Files that belong in the archives although no document links to them. */

@@ -11,7 +11,7 @@ import { writeBundle, writeImportMap } from "./bundle.ts";
 import { getBundleArguments, ROOT } from "./program.ts";
 
 /** With this module, Deno would embed the native library of Iroh. */
-const EXCLUDED_MODULE = "lib-iroh-package.js";
+const EXCLUDED_MODULE = "lib-backends-iroh-package.js";
 
 /**
  * Compiles the executable.

@@ -21,7 +21,7 @@ const CLIENT_NAME = `${PACKAGE_METADATA.name.split("/")[0]}/client`;
 export const CLIENT_FILE = "ollie-client.tgz";
 
 /** The modules, by the names under which the package exports them. */
-const EXPORTS = { ".": "lib/spoke/mod.ts", "./pubsub": "lib/pubsub/mod.ts" };
+const EXPORTS = { ".": "lib/spoke/mod.ts", "./pubsub": "lib/spoke/pubsub/mod.ts" };
 
 /** Deno's name for a package: its name on npm, and a range of versions. */
 const NPM_SPECIFIER = /npm:(@?[^@"]+)@([^"]+)/;

@@ -3,8 +3,8 @@
  *
  * @module
  */
-import type { Backend } from "../../bus/backend.ts";
-import { BusError } from "../../errors/bus_error.ts";
+import type { Backend } from "../../core/bus/backend.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
 
 /** Options of a directory that are not in its address. */
 export interface DirectoryOptions {

@@ -3,14 +3,14 @@
  *
  * @module
  */
-import type { CatalogEntry } from "../../bus/catalog.ts";
-import { BusError } from "../../errors/bus_error.ts";
-import { toErrorCode } from "../../errors/error_code.ts";
-import type { BusEvent, EventHead } from "../../event/event.ts";
-import { ignoreNotFound } from "../../files/paths.ts";
-import { errorReason, tryOrUndefined } from "../../runtime/errors.ts";
-import { TableCatalog } from "../../store/catalog.ts";
-import type { Row } from "../../store/event_table.ts";
+import type { CatalogEntry } from "../../core/bus/catalog.ts";
+import type { BusEvent, EventHead } from "../../core/event/event.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
+import { toErrorCode } from "../../platform/errors/error_code.ts";
+import { ignoreNotFound } from "../../platform/files/paths.ts";
+import { errorReason, tryOrUndefined } from "../../platform/runtime/errors.ts";
+import { TableCatalog } from "../store/catalog.ts";
+import type { Row } from "../store/event_table.ts";
 import type { EventFiles } from "./event_files.ts";
 import type { DirectoryFollower } from "./follower.ts";
 import type { EventIndex } from "./index/event_index.ts";

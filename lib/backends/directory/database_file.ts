@@ -8,11 +8,11 @@
  *
  * @module
  */
-import { getParentDirectory, ignoreNotFound } from "../../files/paths.ts";
-import { readRegularTextFile } from "../../files/regular_file.ts";
-import type { Sqlite } from "../../files/sqlite.ts";
-import { GROUP_WRITE, inheritPermissions, writeFileAtomically } from "../../files/writer.ts";
-import { isOutOfDescriptors, tryOrUndefined } from "../../runtime/errors.ts";
+import { getParentDirectory, ignoreNotFound } from "../../platform/files/paths.ts";
+import { readRegularTextFile } from "../../platform/files/regular_file.ts";
+import { GROUP_WRITE, inheritPermissions, writeFileAtomically } from "../../platform/files/writer.ts";
+import { isOutOfDescriptors, tryOrUndefined } from "../../platform/runtime/errors.ts";
+import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
 
 /** File name suffixes of a database, its write-ahead log and its shared memory. */
 export const DATABASE_SUFFIXES = ["", "-wal", "-shm"] as const;

@@ -7,13 +7,13 @@
  *
  * @module
  */
-import { isVia, MAX_HOPS } from "../../bus/identity.ts";
-import { BusError } from "../../errors/bus_error.ts";
-import { toErrorCode } from "../../errors/error_code.ts";
-import { OversizedEventError, UnreadableEventError } from "../../event/errors.ts";
-import { BusEvent, type EventHeaders, type EventParts, MAX_PAYLOAD_BYTES } from "../../event/event.ts";
-import { isHeaders, MAX_HEADER_CHARACTERS } from "../../event/headers.ts";
-import { ignoreNotFound } from "../../files/paths.ts";
+import { isVia, MAX_HOPS } from "../../core/bus/identity.ts";
+import { OversizedEventError, UnreadableEventError } from "../../core/event/errors.ts";
+import { BusEvent, type EventHeaders, type EventParts, MAX_PAYLOAD_BYTES } from "../../core/event/event.ts";
+import { isHeaders, MAX_HEADER_CHARACTERS } from "../../core/event/headers.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
+import { toErrorCode } from "../../platform/errors/error_code.ts";
+import { ignoreNotFound } from "../../platform/files/paths.ts";
 import {
   FileTooLargeError,
   isSharedDirectory,
@@ -22,10 +22,10 @@ import {
   readIfUnchanged,
   readRegularFile,
   readRegularTextFile,
-} from "../../files/regular_file.ts";
-import { syncIfReadable } from "../../files/writer.ts";
-import { errorReason, hasCode, isOutOfDescriptors } from "../../runtime/errors.ts";
-import type { RowContent } from "../../store/event_table.ts";
+} from "../../platform/files/regular_file.ts";
+import { syncIfReadable } from "../../platform/files/writer.ts";
+import { errorReason, hasCode, isOutOfDescriptors } from "../../platform/runtime/errors.ts";
+import type { RowContent } from "../store/event_table.ts";
 import { checkSubdirectory } from "./layout.ts";
 import { mayBeCopiedByLink, mayHaveHeaders, parseName } from "./name.ts";
 

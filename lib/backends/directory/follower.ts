@@ -11,21 +11,21 @@
  *
  * @module
  */
-import { isTimeSliceOver, queueMacrotask, yieldToEventLoop } from "../../async/event_loop.ts";
-import { estimateQueuedBytes } from "../../bus/subscription/subscription.ts";
-import type { TailListener } from "../../bus/subscription/tail.ts";
-import { BusError } from "../../errors/bus_error.ts";
-import { toErrorCode } from "../../errors/error_code.ts";
-import type { BusEvent } from "../../event/event.ts";
-import { isOnNetworkFileSystem } from "../../files/network_file_system.ts";
-import { ignoreNotFound } from "../../files/paths.ts";
-import { isSameInode } from "../../files/regular_file.ts";
-import { isCorrupt, isLocked, isOutOfSpaceError } from "../../files/sqlite.ts";
-import { errorReason, isOutOfDescriptors, warn } from "../../runtime/errors.ts";
-import { ROWS_PER_PAGE, type TableHead } from "../../store/event_table.ts";
-import { readNewRows } from "../../store/log.ts";
-import type { Offset } from "../../store/position.ts";
-import type { Timer } from "../../time/clock.ts";
+import { estimateQueuedBytes } from "../../core/bus/subscription/subscription.ts";
+import type { TailListener } from "../../core/bus/subscription/tail.ts";
+import type { BusEvent } from "../../core/event/event.ts";
+import { isTimeSliceOver, queueMacrotask, yieldToEventLoop } from "../../platform/async/event_loop.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
+import { toErrorCode } from "../../platform/errors/error_code.ts";
+import { isOnNetworkFileSystem } from "../../platform/files/network_file_system.ts";
+import { ignoreNotFound } from "../../platform/files/paths.ts";
+import { isSameInode } from "../../platform/files/regular_file.ts";
+import { errorReason, isOutOfDescriptors, warn } from "../../platform/runtime/errors.ts";
+import { isCorrupt, isLocked, isOutOfSpaceError } from "../../platform/sqlite/sqlite.ts";
+import type { Timer } from "../../platform/time/clock.ts";
+import { ROWS_PER_PAGE, type TableHead } from "../store/event_table.ts";
+import { readNewRows } from "../store/log.ts";
+import type { Offset } from "../store/position.ts";
 import { UntrustedFileError } from "./database_file.ts";
 import { INDEX_LOCKED_MESSAGE } from "./index/database.ts";
 import type { EventIndex } from "./index/event_index.ts";

@@ -4,13 +4,13 @@
  *
  * @module
  */
-import { generateIdentity, isIdentity } from "../../bus/identity.ts";
-import { BusError } from "../../errors/bus_error.ts";
-import { toErrorCode } from "../../errors/error_code.ts";
-import { ignoreNotFound } from "../../files/paths.ts";
-import { FileTooLargeError, readRegularTextFile } from "../../files/regular_file.ts";
-import { createDirectories, inheritPermissions, writeFileAtomically } from "../../files/writer.ts";
-import { errorReason } from "../../runtime/errors.ts";
+import { generateIdentity, isIdentity } from "../../core/bus/identity.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
+import { toErrorCode } from "../../platform/errors/error_code.ts";
+import { ignoreNotFound } from "../../platform/files/paths.ts";
+import { FileTooLargeError, readRegularTextFile } from "../../platform/files/regular_file.ts";
+import { createDirectories, inheritPermissions, writeFileAtomically } from "../../platform/files/writer.ts";
+import { errorReason } from "../../platform/runtime/errors.ts";
 
 /** Maximum bytes of the file. Another user may have made it arbitrarily large. */
 const MAX_IDENTITY_FILE_BYTES = 1000;

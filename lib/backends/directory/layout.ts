@@ -7,8 +7,8 @@
  *
  * @module
  */
-import { getParentDirectory, ignoreNotFound } from "../../files/paths.ts";
-import { createDirectories, createDirectory, inheritPermissions } from "../../files/writer.ts";
+import { getParentDirectory, ignoreNotFound } from "../../platform/files/paths.ts";
+import { createDirectories, createDirectory, inheritPermissions } from "../../platform/files/writer.ts";
 
 /** A subdirectory of a bus, or `.` for the bus itself. Check a parent before its children. */
 export type Subdirectory =

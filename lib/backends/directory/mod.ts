@@ -17,8 +17,8 @@
 export { DirectoryBus, type DirectoryBusOptions } from "./directory_bus.ts";
 export type { DirectoryOptions } from "./backend.ts";
 export { prune } from "./prune/prune.ts";
-export type { PruneLimits, PrunePolicy, PruneRule } from "../../store/retention/rules.ts";
-export type { BusSummary, TopicCount } from "../../bus/catalog.ts";
+export type { PruneLimits, PrunePolicy, PruneRule } from "../store/retention/rules.ts";
+export type { BusSummary, TopicCount } from "../../core/bus/catalog.ts";
 export { retain } from "./prune/retention.ts";
-export type { Pruned, PruneOptions, PruneProgress } from "../../store/retention/pruning.ts";
-export type { RetainOptions, Retention } from "../../store/retention/retention.ts";
+export type { Pruned, PruneOptions, PruneProgress } from "../store/retention/pruning.ts";
+export type { RetainOptions, Retention } from "../store/retention/retention.ts";

@@ -4,9 +4,9 @@
  *
  * @module
  */
-import { decodeTopic, encodeTopic } from "../../event/topic.ts";
-import type { IdFormat } from "../../store/event_table.ts";
-import { formatTime } from "../../time/clock.ts";
+import { decodeTopic, encodeTopic } from "../../core/event/topic.ts";
+import { formatTime } from "../../platform/time/clock.ts";
+import type { IdFormat } from "../store/event_table.ts";
 
 /** The parts of a name. */
 export interface EventName {

@@ -3,10 +3,10 @@
  *
  * @module
  */
-import { BusError } from "../../errors/bus_error.ts";
-import { toErrorCode } from "../../errors/error_code.ts";
-import { ignoreNotFound } from "../../files/paths.ts";
-import { errorReason } from "../../runtime/errors.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
+import { toErrorCode } from "../../platform/errors/error_code.ts";
+import { ignoreNotFound } from "../../platform/files/paths.ts";
+import { errorReason } from "../../platform/runtime/errors.ts";
 import { ensureSubdirectory } from "./layout.ts";
 
 /**

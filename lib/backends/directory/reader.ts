@@ -4,16 +4,16 @@
  *
  * @module
  */
-import { INITIAL_RETRY_DELAY_MS, sleep } from "../../async/timers.ts";
-import type { LogQuery } from "../../bus/subscription/log.ts";
-import { type TailListener, Tails } from "../../bus/subscription/tail.ts";
-import { BusError } from "../../errors/bus_error.ts";
-import { toErrorCode } from "../../errors/error_code.ts";
-import { isCorrupt } from "../../files/sqlite.ts";
-import { errorReason } from "../../runtime/errors.ts";
-import type { TableHead } from "../../store/event_table.ts";
-import type { TableReader } from "../../store/log.ts";
-import type { Offset } from "../../store/position.ts";
+import type { LogQuery } from "../../core/bus/subscription/log.ts";
+import { type TailListener, Tails } from "../../core/bus/subscription/tail.ts";
+import { INITIAL_RETRY_DELAY_MS, sleep } from "../../platform/async/timers.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
+import { toErrorCode } from "../../platform/errors/error_code.ts";
+import { errorReason } from "../../platform/runtime/errors.ts";
+import { isCorrupt } from "../../platform/sqlite/sqlite.ts";
+import type { TableHead } from "../store/event_table.ts";
+import type { TableReader } from "../store/log.ts";
+import type { Offset } from "../store/position.ts";
 import { DirectoryFollower, type FollowerOptions } from "./follower.ts";
 import type { EventIndex } from "./index/event_index.ts";
 import { FILE_NAME_ID_FORMAT } from "./name.ts";

@@ -7,12 +7,12 @@
  *
  * @module
  */
-import { computeHashPair } from "../../encoding/hash.ts";
-import { ignoreNotFound } from "../../files/paths.ts";
-import { readRegularTextFile } from "../../files/regular_file.ts";
-import { createFile, hasDenoPermission, inheritPermissions } from "../../files/writer.ts";
-import { tryOrUndefined } from "../../runtime/errors.ts";
-import { formatEpochMs } from "../../time/clock.ts";
+import { computeHashPair } from "../../platform/encoding/hash.ts";
+import { ignoreNotFound } from "../../platform/files/paths.ts";
+import { readRegularTextFile } from "../../platform/files/regular_file.ts";
+import { createFile, hasDenoPermission, inheritPermissions } from "../../platform/files/writer.ts";
+import { tryOrUndefined } from "../../platform/runtime/errors.ts";
+import { formatEpochMs } from "../../platform/time/clock.ts";
 import { checkSubdirectory, ensureSubdirectory, readSmallDirectory } from "./layout.ts";
 
 /** Maximum bytes of a file: the length of the longest path that Linux takes. */

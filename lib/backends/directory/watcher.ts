@@ -6,10 +6,10 @@
  *
  * @module
  */
-import { waitAtMost } from "../../async/timers.ts";
-import { copyString } from "../../encoding/copy_string.ts";
-import { watchDirectory } from "../../files/watch_directory.ts";
-import { createDirectory, createFile, inheritPermissions, PRIVATE_FILE } from "../../files/writer.ts";
+import { waitAtMost } from "../../platform/async/timers.ts";
+import { copyString } from "../../platform/encoding/copy_string.ts";
+import { watchDirectory } from "../../platform/files/watch_directory.ts";
+import { createDirectory, createFile, inheritPermissions, PRIVATE_FILE } from "../../platform/files/writer.ts";
 import { parseName } from "./name.ts";
 
 /** Time after which a barrier counts as dropped, in milliseconds. */

@@ -3,10 +3,10 @@
  *
  * @module
  */
-import { quoteAddress } from "../../bus/address.ts";
-import { BusError } from "../../errors/bus_error.ts";
-import { decodePercentEscapes } from "../../network/address.ts";
-import { tryOrUndefined } from "../../runtime/errors.ts";
+import { quoteAddress } from "../../core/bus/address.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
+import { decodePercentEscapes } from "../../platform/network/address.ts";
+import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import { denoNetwork } from "./deno_network.ts";
 
 /** The parts of a hub's address. */

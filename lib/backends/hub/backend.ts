@@ -3,9 +3,9 @@
  *
  * @module
  */
-import type { Backend } from "../../bus/backend.ts";
-import { CA_OPTION } from "../../bus/ca_option.ts";
-import { listRequiredHosts, selectProxy } from "../../network/proxy.ts";
+import type { Backend } from "../../core/bus/backend.ts";
+import { CA_OPTION } from "../../core/bus/ca_option.ts";
+import { listRequiredHosts, selectProxy } from "../../platform/network/proxy.ts";
 
 /** A hub as a bus, over WebSocket. */
 export const hub: Backend<{ readonly ca?: string }> = {

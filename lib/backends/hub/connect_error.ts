@@ -4,12 +4,12 @@
  *
  * @module
  */
-import { TOKEN_REFUSAL_PREFIX } from "../../auth/credentials.ts";
-import { BusError } from "../../errors/bus_error.ts";
-import { classifyHttpStatus } from "../../errors/error_code.ts";
-import { CLOSE_UNAUTHORIZED } from "../../hub/protocol/subprotocols.ts";
-import { isTimeout, NO_RESPONSE_REASON } from "../../network/response_timeout.ts";
-import { errorMessage, explainPermissionError, formatRootCause } from "../../runtime/errors.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
+import { classifyHttpStatus } from "../../platform/errors/error_code.ts";
+import { isTimeout, NO_RESPONSE_REASON } from "../../platform/network/response_timeout.ts";
+import { errorMessage, explainPermissionError, formatRootCause } from "../../platform/runtime/errors.ts";
+import { TOKEN_REFUSAL_PREFIX } from "../../protocols/hub/credentials.ts";
+import { CLOSE_UNAUTHORIZED } from "../../protocols/hub/subprotocols.ts";
 import type { HubAddress } from "./address.ts";
 import { denoNetwork } from "./deno_network.ts";
 import { sendHubRequest, TOKEN_REMEDY } from "./http_request.ts";

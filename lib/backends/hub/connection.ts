@@ -12,11 +12,11 @@
  *
  * @module
  */
-import { waitAtMost } from "../../async/timers.ts";
-import { EXTENSIONS_AGREEMENT, EXTENSIONS_OFFER } from "../../hub/protocol/founding.ts";
-import { BATCH_PROTOCOL } from "../../hub/protocol/subprotocols.ts";
-import { errorMessage } from "../../runtime/errors.ts";
-import type { Timer } from "../../time/clock.ts";
+import { waitAtMost } from "../../platform/async/timers.ts";
+import { errorMessage } from "../../platform/runtime/errors.ts";
+import type { Timer } from "../../platform/time/clock.ts";
+import { EXTENSIONS_AGREEMENT, EXTENSIONS_OFFER } from "../../protocols/hub/founding.ts";
+import { BATCH_PROTOCOL } from "../../protocols/hub/subprotocols.ts";
 import type { CloseInfo } from "./connect_error.ts";
 import type { ClientSocket, OtherWebSocket, Transport } from "./transport.ts";
 

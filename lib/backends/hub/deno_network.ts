@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { explainCertificateError, findCaProblem, isNonTlsResponse } from "../../network/certificates.ts";
+import { explainCertificateError, findCaProblem, isNonTlsResponse } from "../../platform/network/certificates.ts";
 import {
   createProxyAwareClient,
   explainHiddenProxyError,
@@ -12,7 +12,7 @@ import {
   fetchWithProxy,
   isProxyRefusal,
   selectProxy,
-} from "../../network/proxy.ts";
+} from "../../platform/network/proxy.ts";
 
 /**
  * The functions that need Deno; `undefined` in another runtime. The bundles for browsers define `globalThis.Deno`, and

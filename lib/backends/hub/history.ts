@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { BusError } from "../../errors/bus_error.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
 import type { SubscriptionsClient } from "./subscriptions.ts";
 import { formatMissingExtension } from "./without_extensions.ts";
 

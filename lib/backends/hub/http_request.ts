@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { ERROR_CODE_HEADER, type ErrorCode, parseErrorCode } from "../../errors/error_code.ts";
-import { awaitResponse, readResponseBody } from "../../network/response_timeout.ts";
+import { ERROR_CODE_HEADER, type ErrorCode, parseErrorCode } from "../../platform/errors/error_code.ts";
+import { awaitResponse, readResponseBody } from "../../platform/network/response_timeout.ts";
 import type { HubAddress } from "./address.ts";
 import { denoNetwork } from "./deno_network.ts";
 

@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { BusError } from "../../errors/bus_error.ts";
-import { classifyHttpStatus } from "../../errors/error_code.ts";
-import { errorReason } from "../../runtime/errors.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
+import { classifyHttpStatus } from "../../platform/errors/error_code.ts";
+import { errorReason } from "../../platform/runtime/errors.ts";
 import { formatHttpRefusal, type HubResponse } from "./http_request.ts";
 import type { Transport } from "./transport.ts";
 

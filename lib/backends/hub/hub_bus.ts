@@ -4,25 +4,25 @@
  *
  * @module
  */
-import { AbstractBus } from "../../bus/abstract_bus.ts";
-import type { Published, Publisher, PublishOptions, SubscribeOptions, Subscription } from "../../bus/bus.ts";
-import { type Capabilities, intersectCapabilities, NO_CAPABILITIES } from "../../bus/capabilities.ts";
-import type { DelayedEvents } from "../../bus/delayed.ts";
-import type { Position } from "../../bus/position/position.ts";
-import { checkCapabilities, normalizePublishOptions } from "../../bus/publish/options.ts";
-import { resolveRecurrence } from "../../bus/publish/recurrence.ts";
-import { createOutageGap } from "../../bus/subscription/live_source.ts";
-import { RemoteSubscription } from "../../bus/subscription/remote.ts";
-import type { EventOrError } from "../../bus/subscription/subscription.ts";
-import { ExactJson } from "../../encoding/json.ts";
-import { BusError, SlowConsumerError } from "../../errors/bus_error.ts";
-import { GapError, UnreadableEventError } from "../../event/errors.ts";
-import { BusEvent } from "../../event/event.ts";
-import { enforcePayloadLimit, validatePayload } from "../../event/payload.ts";
-import { checkTopic, RESERVED_PREFIX } from "../../event/topic.ts";
-import { appendPublishOptions, formatEnvelope, generateRetryId } from "../../hub/protocol/envelope.ts";
-import { createIncreasingClock, formatTime, systemClock } from "../../time/clock.ts";
-import type { Jobs, WorkGroups, WorkOptions } from "../../work/work.ts";
+import { AbstractBus } from "../../core/bus/abstract_bus.ts";
+import type { Published, Publisher, PublishOptions, SubscribeOptions, Subscription } from "../../core/bus/bus.ts";
+import { type Capabilities, intersectCapabilities, NO_CAPABILITIES } from "../../core/bus/capabilities.ts";
+import type { DelayedEvents } from "../../core/bus/delayed.ts";
+import type { Position } from "../../core/bus/position/position.ts";
+import { checkCapabilities, normalizePublishOptions } from "../../core/bus/publish/options.ts";
+import { resolveRecurrence } from "../../core/bus/publish/recurrence.ts";
+import { createOutageGap } from "../../core/bus/subscription/live_source.ts";
+import { RemoteSubscription } from "../../core/bus/subscription/remote.ts";
+import type { EventOrError } from "../../core/bus/subscription/subscription.ts";
+import { GapError, UnreadableEventError } from "../../core/event/errors.ts";
+import { BusEvent } from "../../core/event/event.ts";
+import { enforcePayloadLimit, validatePayload } from "../../core/event/payload.ts";
+import { checkTopic, RESERVED_PREFIX } from "../../core/event/topic.ts";
+import type { Jobs, WorkGroups, WorkOptions } from "../../core/work/work.ts";
+import { ExactJson } from "../../platform/encoding/json.ts";
+import { BusError, SlowConsumerError } from "../../platform/errors/bus_error.ts";
+import { createIncreasingClock, formatTime, systemClock } from "../../platform/time/clock.ts";
+import { appendPublishOptions, formatEnvelope, generateRetryId } from "../../protocols/hub/envelope.ts";
 import { type CloseInfo, diagnoseConnectError, isForbidden } from "./connect_error.ts";
 import { HubClient } from "./hub_client.ts";
 import { HubDelayedEvents } from "./hub_delayed_events.ts";

@@ -7,14 +7,14 @@
  *
  * @module
  */
-import { computeBackoffMs, waitAtMost } from "../../async/timers.ts";
-import type { Published } from "../../bus/bus.ts";
-import { BusError, RefusedEventError } from "../../errors/bus_error.ts";
-import { TopicError } from "../../event/topic.ts";
-import { typeAndIdToTopic } from "../../event/type_and_id.ts";
-import { isControl } from "../../hub/protocol/envelope.ts";
-import { CLOSE_OTHER_NAME, CLOSE_UNAUTHORIZED } from "../../hub/protocol/subprotocols.ts";
-import type { Timer } from "../../time/clock.ts";
+import type { Published } from "../../core/bus/bus.ts";
+import { TopicError } from "../../core/event/topic.ts";
+import { typeAndIdToTopic } from "../../core/event/type_and_id.ts";
+import { computeBackoffMs, waitAtMost } from "../../platform/async/timers.ts";
+import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
+import type { Timer } from "../../platform/time/clock.ts";
+import { isControl } from "../../protocols/hub/envelope.ts";
+import { CLOSE_OTHER_NAME, CLOSE_UNAUTHORIZED } from "../../protocols/hub/subprotocols.ts";
 import { type CloseInfo, TokenRevokedError } from "./connect_error.ts";
 import { ClientConnection } from "./connection.ts";
 import { ClientHistory, HISTORY_REF_PREFIX } from "./history.ts";

@@ -3,10 +3,10 @@
  *
  * @module
  */
-import type { DelayedEvent, DelayedEvents } from "../../bus/delayed.ts";
-import { decodeBase64 } from "../../encoding/base64.ts";
-import type { EventParts } from "../../event/event.ts";
-import type { DelayedPage, DelayedPageQuery } from "../../hub/protocol/delayed_page.ts";
+import type { DelayedEvent, DelayedEvents } from "../../core/bus/delayed.ts";
+import type { EventParts } from "../../core/event/event.ts";
+import { decodeBase64 } from "../../platform/encoding/base64.ts";
+import type { DelayedPage, DelayedPageQuery } from "../../protocols/hub/delayed_page.ts";
 import { HubApi } from "./hub_api.ts";
 import type { Transport } from "./transport.ts";
 

@@ -3,9 +3,8 @@
  *
  * @module
  */
-import { formatLeaseToken } from "../../hub/protocol/lease_token.ts";
-import { formatJobAction } from "../../work/fields.ts";
-import type { JobLease, LeaseAction, SettleResult } from "../../work/job.ts";
+import { formatJobAction } from "../../core/work/fields.ts";
+import type { JobLease, LeaseAction, SettleResult } from "../../core/work/job.ts";
 import {
   checkGroupName,
   type GroupStatus,
@@ -14,7 +13,8 @@ import {
   type JobStatus,
   type WorkerStatus,
   type WorkGroups,
-} from "../../work/work.ts";
+} from "../../core/work/work.ts";
+import { formatLeaseToken } from "../../protocols/hub/lease_token.ts";
 import type { HubResponse } from "./http_request.ts";
 import { HubApi } from "./hub_api.ts";
 import type { Transport } from "./transport.ts";

@@ -4,18 +4,18 @@
  *
  * @module
  */
-import { waitAtMost } from "../../async/timers.ts";
-import { ExactJson } from "../../encoding/json.ts";
-import { BusError } from "../../errors/bus_error.ts";
-import { type ErrorCode, toErrorCode } from "../../errors/error_code.ts";
-import { TopicError } from "../../event/topic.ts";
-import { typeAndIdToTopic } from "../../event/type_and_id.ts";
-import { toRecord } from "../../hub/protocol/envelope.ts";
-import type { Timer } from "../../time/clock.ts";
-import { formatJobAction, formatWorkOptions } from "../../work/fields.ts";
-import { Job, type JobAnswer, JobCancelledError, type JobOutput } from "../../work/job.ts";
-import type { Jobs, WorkOptions } from "../../work/work.ts";
-import { LEAVE_TIMEOUT_MS, WorkerJobs } from "../../work/worker_jobs.ts";
+import { TopicError } from "../../core/event/topic.ts";
+import { typeAndIdToTopic } from "../../core/event/type_and_id.ts";
+import { formatJobAction, formatWorkOptions } from "../../core/work/fields.ts";
+import { Job, type JobAnswer, JobCancelledError, type JobOutput } from "../../core/work/job.ts";
+import type { Jobs, WorkOptions } from "../../core/work/work.ts";
+import { LEAVE_TIMEOUT_MS, WorkerJobs } from "../../core/work/worker_jobs.ts";
+import { waitAtMost } from "../../platform/async/timers.ts";
+import { ExactJson } from "../../platform/encoding/json.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
+import { type ErrorCode, toErrorCode } from "../../platform/errors/error_code.ts";
+import type { Timer } from "../../platform/time/clock.ts";
+import { toRecord } from "../../protocols/hub/envelope.ts";
 import { type CloseInfo, diagnoseConnectError, isForbidden } from "./connect_error.ts";
 import { HubClient } from "./hub_client.ts";
 import { DEFAULT_TIMING } from "./options.ts";

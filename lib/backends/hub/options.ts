@@ -3,13 +3,13 @@
  *
  * @module
  */
-import { INITIAL_RETRY_DELAY_MS, MAX_RETRY_DELAY_MS } from "../../async/timers.ts";
-import type { SubscribeOptions } from "../../bus/bus.ts";
-import type { Position } from "../../bus/position/position.ts";
-import type { BusError } from "../../errors/bus_error.ts";
-import type { ErrorCode } from "../../errors/error_code.ts";
-import type { GapError } from "../../event/errors.ts";
-import { RESPONSE_TIMEOUT_MS } from "../../network/response_timeout.ts";
+import type { SubscribeOptions } from "../../core/bus/bus.ts";
+import type { Position } from "../../core/bus/position/position.ts";
+import type { GapError } from "../../core/event/errors.ts";
+import { INITIAL_RETRY_DELAY_MS, MAX_RETRY_DELAY_MS } from "../../platform/async/timers.ts";
+import type { BusError } from "../../platform/errors/bus_error.ts";
+import type { ErrorCode } from "../../platform/errors/error_code.ts";
+import { RESPONSE_TIMEOUT_MS } from "../../platform/network/response_timeout.ts";
 import type { CloseInfo } from "./connect_error.ts";
 import type { ConnectionTimeouts } from "./connection.ts";
 import type { ReceivedEnvelope } from "./received_envelope.ts";

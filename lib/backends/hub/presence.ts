@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { BusError } from "../../errors/bus_error.ts";
-import { toRecord } from "../../hub/protocol/envelope.ts";
-import { parseMembers, type PresenceMember, subtractMembers } from "../../hub/protocol/presence.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
+import { toRecord } from "../../protocols/hub/envelope.ts";
+import { parseMembers, type PresenceMember, subtractMembers } from "../../protocols/hub/presence.ts";
 import type { SubscriptionsClient } from "./subscriptions.ts";
 import { formatMissingExtension } from "./without_extensions.ts";
 

@@ -4,8 +4,8 @@
  *
  * @module
  */
-import type { Published } from "../../bus/bus.ts";
-import { BusError, RefusedEventError, toUnacknowledgedError } from "../../errors/bus_error.ts";
+import type { Published } from "../../core/bus/bus.ts";
+import { BusError, RefusedEventError, toUnacknowledgedError } from "../../platform/errors/bus_error.ts";
 
 /** Maximum bytes in flight. They bound the `bufferedAmount` of the socket, and the load of a hub whose bus is slow. */
 const MAX_IN_FLIGHT_BYTES = 256 * 1024;

@@ -3,15 +3,15 @@
  *
  * @module
  */
-import { isIdentity, isVia } from "../../bus/identity.ts";
-import type { Position } from "../../bus/position/position.ts";
-import { BusError } from "../../errors/bus_error.ts";
-import { type ErrorCode, parseErrorCode } from "../../errors/error_code.ts";
-import type { EventParts } from "../../event/event.ts";
-import { isHeaders } from "../../event/headers.ts";
-import { decodeEnvelopePayload, type Envelope, EnvelopeError, toRecord } from "../../hub/protocol/envelope.ts";
-import { tryOrUndefined } from "../../runtime/errors.ts";
-import { parseEpochMs } from "../../time/clock.ts";
+import { isIdentity, isVia } from "../../core/bus/identity.ts";
+import type { Position } from "../../core/bus/position/position.ts";
+import type { EventParts } from "../../core/event/event.ts";
+import { isHeaders } from "../../core/event/headers.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
+import { type ErrorCode, parseErrorCode } from "../../platform/errors/error_code.ts";
+import { tryOrUndefined } from "../../platform/runtime/errors.ts";
+import { parseEpochMs } from "../../platform/time/clock.ts";
+import { decodeEnvelopePayload, type Envelope, EnvelopeError, toRecord } from "../../protocols/hub/envelope.ts";
 
 const utf8 = new TextEncoder();
 

@@ -13,12 +13,12 @@
  *
  * @module
  */
-import type { Position, StartPosition } from "../../bus/position/position.ts";
-import { formatStart } from "../../bus/subscription/period.ts";
-import { BusError } from "../../errors/bus_error.ts";
-import type { ErrorCode } from "../../errors/error_code.ts";
-import { FilterTree, isLiteral } from "../../filter/filter.ts";
-import { formatTypeAndId } from "../../hub/protocol/founding.ts";
+import type { Position, StartPosition } from "../../core/bus/position/position.ts";
+import { formatStart } from "../../core/bus/subscription/period.ts";
+import { FilterTree, isLiteral } from "../../core/filter/filter.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
+import type { ErrorCode } from "../../platform/errors/error_code.ts";
+import { formatTypeAndId } from "../../protocols/hub/founding.ts";
 import type { HubClientHandlers, HubClientOptions, Subscriber } from "./options.ts";
 import type { ControlPayload, ReceivedEnvelope } from "./received_envelope.ts";
 import { findFilterRefusal } from "./without_extensions.ts";

@@ -5,10 +5,10 @@
  *
  * @module
  */
-import { computeBackoffMs, sleep } from "../../async/timers.ts";
-import { BusError } from "../../errors/bus_error.ts";
-import { toRecord } from "../../hub/protocol/envelope.ts";
-import { MAX_TIMER_MS } from "../../time/clock.ts";
+import { computeBackoffMs, sleep } from "../../platform/async/timers.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
+import { MAX_TIMER_MS } from "../../platform/time/clock.ts";
+import { toRecord } from "../../protocols/hub/envelope.ts";
 import type { TokenSource } from "./token_source.ts";
 
 /** `ref` of an `__authenticate`. */

@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { BusError } from "../../errors/bus_error.ts";
-import { RESPONSE_TIMEOUT_MS } from "../../network/response_timeout.ts";
-import { errorMessage } from "../../runtime/errors.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
+import { RESPONSE_TIMEOUT_MS } from "../../platform/network/response_timeout.ts";
+import { errorMessage } from "../../platform/runtime/errors.ts";
 import { SUBPROTOCOL_PATTERN } from "./address.ts";
 
 /**

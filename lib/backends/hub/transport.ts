@@ -4,9 +4,9 @@
  *
  * @module
  */
-import { TOKEN_PROTOCOL_PREFIX } from "../../auth/credentials.ts";
-import { BusError } from "../../errors/bus_error.ts";
-import { BATCH_PROTOCOL, PLAIN_PROTOCOL } from "../../hub/protocol/subprotocols.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
+import { TOKEN_PROTOCOL_PREFIX } from "../../protocols/hub/credentials.ts";
+import { BATCH_PROTOCOL, PLAIN_PROTOCOL } from "../../protocols/hub/subprotocols.ts";
 import { type HubAddress, parseHubAddress } from "./address.ts";
 import { explainConnectFailure, explainRequestFailure } from "./connect_error.ts";
 import { denoNetwork } from "./deno_network.ts";

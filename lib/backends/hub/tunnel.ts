@@ -7,10 +7,10 @@
 import { Buffer } from "node:buffer";
 import { request } from "node:http";
 import type { Duplex } from "node:stream";
-import { formatUrlHostPort, stripBrackets } from "../../network/address.ts";
-import { NodeStream } from "../../network/node_stream.ts";
-import { createProxyRefusalError, parseUrlCredentials } from "../../network/proxy.ts";
-import { ws } from "../../network/ws.ts";
+import { formatUrlHostPort, stripBrackets } from "../../platform/network/address.ts";
+import { NodeStream } from "../../platform/network/node_stream.ts";
+import { createProxyRefusalError, parseUrlCredentials } from "../../platform/network/proxy.ts";
+import { ws } from "../../platform/network/ws.ts";
 import type { HubAddress } from "./address.ts";
 import { createUrlTransport, type Transport } from "./transport.ts";
 

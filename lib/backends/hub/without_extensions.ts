@@ -4,12 +4,12 @@
  *
  * @module
  */
-import { ExactJson } from "../../encoding/json.ts";
-import { RefusedEventError } from "../../errors/bus_error.ts";
-import { eventNameToTopic, topicToTypeAndId, typeAndIdToTopic } from "../../event/type_and_id.ts";
-import { isLiteral } from "../../filter/filter.ts";
-import { decodeEnvelopePayload, toRecord } from "../../hub/protocol/envelope.ts";
-import { formatFoundingEnvelope } from "../../hub/protocol/founding.ts";
+import { eventNameToTopic, topicToTypeAndId, typeAndIdToTopic } from "../../core/event/type_and_id.ts";
+import { isLiteral } from "../../core/filter/filter.ts";
+import { ExactJson } from "../../platform/encoding/json.ts";
+import { RefusedEventError } from "../../platform/errors/bus_error.ts";
+import { decodeEnvelopePayload, toRecord } from "../../protocols/hub/envelope.ts";
+import { formatFoundingEnvelope } from "../../protocols/hub/founding.ts";
 import { type ReceivedEnvelope, toReceivedEnvelope } from "./received_envelope.ts";
 
 const utf8 = new TextEncoder();

@@ -3,8 +3,8 @@
  *
  * @module
  */
-import type { Backend } from "../../bus/backend.ts";
-import { BusError } from "../../errors/bus_error.ts";
+import type { Backend } from "../../core/bus/backend.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
 
 /** A bus within one process. */
 export const memory: Backend = {

@@ -4,27 +4,28 @@
  *
  * @module
  */
-import { notifyInBatches, yieldToEventLoop } from "../../async/event_loop.ts";
-import { AbstractBus } from "../../bus/abstract_bus.ts";
-import type { Published, PublishOptions, SubscribeOptions, Subscription } from "../../bus/bus.ts";
-import { type Capabilities, NO_CAPABILITIES } from "../../bus/capabilities.ts";
-import { type DelayedEvent, type DelayedEvents, generateDelayedId } from "../../bus/delayed.ts";
-import { generateIdentity } from "../../bus/identity.ts";
-import { checkCapabilities, normalizePublishOptions } from "../../bus/publish/options.ts";
+import { AbstractBus } from "../../core/bus/abstract_bus.ts";
+import type { Published, PublishOptions, SubscribeOptions, Subscription } from "../../core/bus/bus.ts";
+import { type Capabilities, NO_CAPABILITIES } from "../../core/bus/capabilities.ts";
+import { type DelayedEvent, type DelayedEvents, generateDelayedId } from "../../core/bus/delayed.ts";
+import { generateIdentity } from "../../core/bus/identity.ts";
+import { checkCapabilities, normalizePublishOptions } from "../../core/bus/publish/options.ts";
 import {
   createRecurrenceError,
   deriveRecurringId,
   loadCronSchedule,
   resolveRecurrence,
-} from "../../bus/publish/recurrence.ts";
-import { Backlog, QueuedEvent, QueuedSubscription } from "../../bus/subscription/queued.ts";
-import { estimateQueuedBytes, EVENT_OVERHEAD_BYTES } from "../../bus/subscription/subscription.ts";
-import { BusError, RefusedEventError } from "../../errors/bus_error.ts";
-import { BusEvent, type EventParts } from "../../event/event.ts";
-import { validatePayload } from "../../event/payload.ts";
-import { isRetained } from "../../event/retained.ts";
-import { checkTopic } from "../../event/topic.ts";
-import { compileFilters, FilterTree } from "../../filter/filter.ts";
+} from "../../core/bus/publish/recurrence.ts";
+import { Backlog, QueuedEvent, QueuedSubscription } from "../../core/bus/subscription/queued.ts";
+import { estimateQueuedBytes, EVENT_OVERHEAD_BYTES } from "../../core/bus/subscription/subscription.ts";
+import { BusEvent, type EventParts } from "../../core/event/event.ts";
+import { validatePayload } from "../../core/event/payload.ts";
+import { isRetained } from "../../core/event/retained.ts";
+import { checkTopic } from "../../core/event/topic.ts";
+import { compileFilters, FilterTree } from "../../core/filter/filter.ts";
+import type { Jobs, WorkGroups, WorkOptions } from "../../core/work/work.ts";
+import { notifyInBatches, yieldToEventLoop } from "../../platform/async/event_loop.ts";
+import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
 import {
   type Clock,
   createIncreasingClock,
@@ -34,10 +35,9 @@ import {
   parseEpochMs,
   systemClock,
   type Timer,
-} from "../../time/clock.ts";
-import { StoredGroups } from "../../work/groups.ts";
-import type { Jobs, WorkGroups, WorkOptions } from "../../work/work.ts";
-import { Workers } from "../../work/workers.ts";
+} from "../../platform/time/clock.ts";
+import { StoredGroups } from "../store/work/groups.ts";
+import { Workers } from "../store/work/workers.ts";
 import { MemoryHost } from "./memory_host.ts";
 
 const CAPABILITIES: Capabilities = {

@@ -4,13 +4,13 @@
  *
  * @module
  */
-import type { Backlog, QueuedEvent } from "../../bus/subscription/queued.ts";
-import { BusError, SlowConsumerError } from "../../errors/bus_error.ts";
-import type { BusEvent, EventHead } from "../../event/event.ts";
-import { Sqlite } from "../../files/sqlite.ts";
-import { FilterTree } from "../../filter/filter.ts";
-import type { BudgetedQueue } from "../../runtime/memory_budget.ts";
-import { compileSelector } from "../../work/announcements.ts";
+import type { Backlog, QueuedEvent } from "../../core/bus/subscription/queued.ts";
+import type { BusEvent, EventHead } from "../../core/event/event.ts";
+import { FilterTree } from "../../core/filter/filter.ts";
+import { compileSelector } from "../../core/work/announcements.ts";
+import { BusError, SlowConsumerError } from "../../platform/errors/bus_error.ts";
+import type { BudgetedQueue } from "../../platform/runtime/memory_budget.ts";
+import { Sqlite } from "../../platform/sqlite/sqlite.ts";
 import {
   type EventPage,
   type GroupCursor,
@@ -19,8 +19,8 @@ import {
   type GroupListener,
   type ProcessLock,
   toGroupError,
-} from "../../work/group_host.ts";
-import { JOB_SCHEMA, JobStore, type JobStoreHost } from "../../work/job_store.ts";
+} from "../store/work/group_host.ts";
+import { JOB_SCHEMA, JobStore, type JobStoreHost } from "../store/work/job_store.ts";
 
 /** Maximum number of groups. They stay when their workers have left, and clients of a server can create them. */
 const MAX_GROUPS = 1000;

@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { quoteAddress } from "../../bus/address.ts";
-import { BusError } from "../../errors/bus_error.ts";
-import { decodePercentEscapes } from "../../network/address.ts";
+import { quoteAddress } from "../../core/bus/address.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
+import { decodePercentEscapes } from "../../platform/network/address.ts";
 
 /** The parts of a NATS bus's address. */
 export interface NatsAddress {

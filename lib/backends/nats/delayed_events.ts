@@ -14,25 +14,25 @@
  * @see https://github.com/nats-io/nats-architecture-and-design/blob/main/adr/ADR-51.md
  * @module
  */
-import type { Published, PublishOptions } from "../../bus/bus.ts";
+import type { Published, PublishOptions } from "../../core/bus/bus.ts";
 import {
   compareByDueTime,
   type DelayedEvent,
   type DelayedEvents,
   generateDelayedId,
   parseDueTime,
-} from "../../bus/delayed.ts";
+} from "../../core/bus/delayed.ts";
 import {
   createRecurrenceError,
   deriveRecurringId,
   isRecurringId,
   loadCronSchedule,
   type Recurrence,
-} from "../../bus/publish/recurrence.ts";
-import { BusError, RefusedEventError } from "../../errors/bus_error.ts";
-import type { EventParts } from "../../event/event.ts";
-import { isRetained } from "../../event/retained.ts";
-import { formatEpochMs, parseEpochMs } from "../../time/clock.ts";
+} from "../../core/bus/publish/recurrence.ts";
+import type { EventParts } from "../../core/event/event.ts";
+import { isRetained } from "../../core/event/retained.ts";
+import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
+import { formatEpochMs, parseEpochMs } from "../../platform/time/clock.ts";
 import { encodeHeaders, findHeaderValue, type HeaderLine, parseStoredHeaders, readHeaders } from "./headers.ts";
 import { RetentionPolicy, type StreamConfig } from "./library.ts";
 import type { NatsRetainedEvents } from "./retained_events.ts";

@@ -3,10 +3,10 @@
  *
  * @module
  */
-import { type ErrorCode, toErrorCode } from "../../errors/error_code.ts";
-import { explainCertificateError } from "../../network/certificates.ts";
-import { NO_RESPONSE_REASON } from "../../network/response_timeout.ts";
-import { errorReason } from "../../runtime/errors.ts";
+import { type ErrorCode, toErrorCode } from "../../platform/errors/error_code.ts";
+import { explainCertificateError } from "../../platform/network/certificates.ts";
+import { NO_RESPONSE_REASON } from "../../platform/network/response_timeout.ts";
+import { errorReason } from "../../platform/runtime/errors.ts";
 import { errors, JetStreamApiError } from "./library.ts";
 
 /**

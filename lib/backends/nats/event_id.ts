@@ -9,9 +9,9 @@
  *
  * @module
  */
-import type { Position } from "../../bus/position/position.ts";
-import { BusError } from "../../errors/bus_error.ts";
-import { formatTime } from "../../time/clock.ts";
+import type { Position } from "../../core/bus/position/position.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
+import { formatTime } from "../../platform/time/clock.ts";
 
 const EVENT_ID_PATTERN = /^(\d{1,16})-([0-9a-z]{1,16})$/;
 

@@ -18,11 +18,11 @@
  *
  * @module
  */
-import { parseVia } from "../../bus/identity.ts";
-import { RefusedEventError } from "../../errors/bus_error.ts";
-import type { EventHeaders } from "../../event/event.ts";
-import { isHeaders, MAX_HEADER_CHARACTERS } from "../../event/headers.ts";
-import { parseEpochMs } from "../../time/clock.ts";
+import { parseVia } from "../../core/bus/identity.ts";
+import type { EventHeaders } from "../../core/event/event.ts";
+import { isHeaders, MAX_HEADER_CHARACTERS } from "../../core/event/headers.ts";
+import { RefusedEventError } from "../../platform/errors/bus_error.ts";
+import { parseEpochMs } from "../../platform/time/clock.ts";
 import { type Msg, type MsgHdrs, MsgImpl, type StoredMsg } from "./library.ts";
 
 /** The header by which a stream recognizes a repeated event. */

@@ -4,8 +4,8 @@
  *
  * @module
  */
-import { BusEvent, createFallbackId } from "../../event/event.ts";
-import { type Clock, formatTime } from "../../time/clock.ts";
+import { BusEvent, createFallbackId } from "../../core/event/event.ts";
+import { type Clock, formatTime } from "../../platform/time/clock.ts";
 import { createOffset, formatEventId, type Offset, parseServerTime } from "./event_id.ts";
 import {
   findHeaderValue,

@@ -7,26 +7,33 @@
  *
  * @module
  */
-import { waitAtMost } from "../../async/timers.ts";
-import { AbstractBus } from "../../bus/abstract_bus.ts";
-import type { Published, Publisher, PublishOptions, Selection, SubscribeOptions, Subscription } from "../../bus/bus.ts";
-import type { Capabilities } from "../../bus/capabilities.ts";
-import type { DelayedEvents } from "../../bus/delayed.ts";
-import { deriveIdentity } from "../../bus/identity.ts";
-import { checkCapabilities, normalizePublishOptions } from "../../bus/publish/options.ts";
-import { resolveRecurrence } from "../../bus/publish/recurrence.ts";
-import { LiveSubscriptions } from "../../bus/subscription/live_source.ts";
-import type { LogQuery } from "../../bus/subscription/log.ts";
-import { LogSubscription } from "../../bus/subscription/log_subscription.ts";
-import { Backlog } from "../../bus/subscription/queued.ts";
-import type { PullSubscription } from "../../bus/subscription/subscription.ts";
-import { BusError, RefusedEventError } from "../../errors/bus_error.ts";
-import { validatePayload } from "../../event/payload.ts";
-import { checkTopic } from "../../event/topic.ts";
-import { awaitResponse } from "../../network/response_timeout.ts";
-import type { Pruned, PruneOptions } from "../../store/retention/pruning.ts";
-import type { RetainOptions } from "../../store/retention/retention.ts";
-import type { Jobs, WorkGroups, WorkOptions } from "../../work/work.ts";
+import { AbstractBus } from "../../core/bus/abstract_bus.ts";
+import type {
+  Published,
+  Publisher,
+  PublishOptions,
+  Selection,
+  SubscribeOptions,
+  Subscription,
+} from "../../core/bus/bus.ts";
+import type { Capabilities } from "../../core/bus/capabilities.ts";
+import type { DelayedEvents } from "../../core/bus/delayed.ts";
+import { deriveIdentity } from "../../core/bus/identity.ts";
+import { checkCapabilities, normalizePublishOptions } from "../../core/bus/publish/options.ts";
+import { resolveRecurrence } from "../../core/bus/publish/recurrence.ts";
+import { LiveSubscriptions } from "../../core/bus/subscription/live_source.ts";
+import type { LogQuery } from "../../core/bus/subscription/log.ts";
+import { LogSubscription } from "../../core/bus/subscription/log_subscription.ts";
+import { Backlog } from "../../core/bus/subscription/queued.ts";
+import type { PullSubscription } from "../../core/bus/subscription/subscription.ts";
+import { validatePayload } from "../../core/event/payload.ts";
+import { checkTopic } from "../../core/event/topic.ts";
+import type { Jobs, WorkGroups, WorkOptions } from "../../core/work/work.ts";
+import { waitAtMost } from "../../platform/async/timers.ts";
+import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
+import { awaitResponse } from "../../platform/network/response_timeout.ts";
+import type { Pruned, PruneOptions } from "../store/retention/pruning.ts";
+import type { RetainOptions } from "../store/retention/retention.ts";
 import { type NatsAddress, parseNatsAddress } from "./address.ts";
 import { NatsDelayedEvents } from "./delayed_events.ts";
 import { classifyNatsError, describeNatsError } from "./error_reason.ts";

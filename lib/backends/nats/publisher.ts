@@ -11,13 +11,13 @@
  *
  * @module
  */
-import type { Published } from "../../bus/bus.ts";
-import type { QueueOptions } from "../../bus/publish/in_order.ts";
-import { BusError, RefusedEventError } from "../../errors/bus_error.ts";
-import type { ErrorCode } from "../../errors/error_code.ts";
-import { PUBLISH_TIMEOUT_MS } from "../../network/response_timeout.ts";
-import { tryOrUndefined } from "../../runtime/errors.ts";
-import { type Clock, createIncreasingClock, formatTime, systemClock } from "../../time/clock.ts";
+import type { Published } from "../../core/bus/bus.ts";
+import type { QueueOptions } from "../../core/bus/publish/in_order.ts";
+import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
+import type { ErrorCode } from "../../platform/errors/error_code.ts";
+import { PUBLISH_TIMEOUT_MS } from "../../platform/network/response_timeout.ts";
+import { tryOrUndefined } from "../../platform/runtime/errors.ts";
+import { type Clock, createIncreasingClock, formatTime, systemClock } from "../../platform/time/clock.ts";
 import { CLUSTER_UNAVAILABLE, STREAM_OFFLINE } from "./cluster.ts";
 import { classifyNatsError, describeNatsError } from "./error_reason.ts";
 import { formatEventId } from "./event_id.ts";

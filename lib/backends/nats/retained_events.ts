@@ -8,18 +8,18 @@
  *
  * @module
  */
-import { SingleFlight } from "../../async/single_flight.ts";
-import type { Published, PublishOptions } from "../../bus/bus.ts";
-import type { QueueOptions } from "../../bus/publish/in_order.ts";
-import type { LogQuery } from "../../bus/subscription/log.ts";
-import type { Page } from "../../bus/subscription/page.ts";
-import { BusError } from "../../errors/bus_error.ts";
-import { toErrorCode } from "../../errors/error_code.ts";
-import { BusEvent } from "../../event/event.ts";
-import { isRetained } from "../../event/retained.ts";
-import { PUBLISH_TIMEOUT_MS } from "../../network/response_timeout.ts";
-import { errorMessage } from "../../runtime/errors.ts";
-import { formatEpochMs, parseEpochMs } from "../../time/clock.ts";
+import type { Published, PublishOptions } from "../../core/bus/bus.ts";
+import type { QueueOptions } from "../../core/bus/publish/in_order.ts";
+import type { LogQuery } from "../../core/bus/subscription/log.ts";
+import type { Page } from "../../core/bus/subscription/page.ts";
+import { BusEvent } from "../../core/event/event.ts";
+import { isRetained } from "../../core/event/retained.ts";
+import { SingleFlight } from "../../platform/async/single_flight.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
+import { toErrorCode } from "../../platform/errors/error_code.ts";
+import { PUBLISH_TIMEOUT_MS } from "../../platform/network/response_timeout.ts";
+import { errorMessage } from "../../platform/runtime/errors.ts";
+import { formatEpochMs, parseEpochMs } from "../../platform/time/clock.ts";
 import { formatEventId, isEventId, parseEventId } from "./event_id.ts";
 import { EXPECTED_SEQUENCE_HEADER, findHeaderValue, ORIGINAL_HEADER, parseStoredHeaders } from "./headers.ts";
 import { fetchStoredEvent } from "./message.ts";

@@ -4,9 +4,9 @@
  *
  * @module
  */
-import { sleep, waitAtMost } from "../../async/timers.ts";
-import { BusError } from "../../errors/bus_error.ts";
-import { NO_RESPONSE_REASON, RESPONSE_TIMEOUT_MS } from "../../network/response_timeout.ts";
+import { sleep, waitAtMost } from "../../platform/async/timers.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
+import { NO_RESPONSE_REASON, RESPONSE_TIMEOUT_MS } from "../../platform/network/response_timeout.ts";
 import type { NatsAddress } from "./address.ts";
 import { isUnavailable } from "./cluster.ts";
 import { classifyNatsError, describeNatsError } from "./error_reason.ts";

@@ -7,9 +7,9 @@
  *
  * @module
  */
-import { waitAtMost } from "../../async/timers.ts";
-import { concatBytes } from "../../encoding/bytes.ts";
-import { closeStream } from "../../network/byte_stream.ts";
+import { waitAtMost } from "../../platform/async/timers.ts";
+import { concatBytes } from "../../platform/encoding/bytes.ts";
+import { closeStream } from "../../platform/network/byte_stream.ts";
 import {
   checkOptions,
   type ConnectionOptions,

@@ -3,8 +3,8 @@
  *
  * @module
  */
-import type { Backend } from "../../bus/backend.ts";
-import { joinHostPort } from "../../network/address.ts";
+import type { Backend } from "../../core/bus/backend.ts";
+import { joinHostPort } from "../../platform/network/address.ts";
 
 /** The files of a 9P server as a bus. */
 export const ninep: Backend = {
@@ -23,7 +23,7 @@ authentication here: every client that can connect can read and publish.`,
     ["ollie sub -m unix:/run/ollie", "print new events from there"],
   ],
   async access(address) {
-    const { parseNinepAddress } = await import("../../ninep/protocol/address.ts");
+    const { parseNinepAddress } = await import("../../protocols/ninep/address.ts");
     const server = parseNinepAddress(address);
     return server.transport === "unix"
       ? { sockets: [server.path] }

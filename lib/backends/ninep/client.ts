@@ -3,19 +3,20 @@
  *
  * @module
  */
-import { BusError } from "../../errors/bus_error.ts";
-import type { ByteStream } from "../../network/byte_stream.ts";
-import { NO_RESPONSE_REASON, RESPONSE_TIMEOUT_MS } from "../../network/response_timeout.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
+import type { ByteStream } from "../../platform/network/byte_stream.ts";
+import { NO_RESPONSE_REASON, RESPONSE_TIMEOUT_MS } from "../../platform/network/response_timeout.ts";
+import type { Timer } from "../../platform/time/clock.ts";
 import {
   ConnectionLostError,
   connectToServer,
   formatNinepAddress,
   type NinepAddress,
   parseNinepAddress,
-} from "../../ninep/protocol/address.ts";
-import { decodeMessage, decodeStats } from "../../ninep/protocol/codec.ts";
-import { CODES_ANAME, createStandardError, NinepError, parseRerror } from "../../ninep/protocol/error.ts";
-import { FrameReader, FrameWriter } from "../../ninep/protocol/frames.ts";
+} from "../../protocols/ninep/address.ts";
+import { decodeMessage, decodeStats } from "../../protocols/ninep/codec.ts";
+import { CODES_ANAME, createStandardError, NinepError, parseRerror } from "../../protocols/ninep/error.ts";
+import { FrameReader, FrameWriter } from "../../protocols/ninep/frames.ts";
 import {
   type Fields,
   FrameError,
@@ -31,8 +32,7 @@ import {
   OWRITE,
   type Stat,
   type TypedMessage,
-} from "../../ninep/protocol/message.ts";
-import type { Timer } from "../../time/clock.ts";
+} from "../../protocols/ninep/message.ts";
 
 /** The mode in which to open a file. `"overwrite"` empties it first. */
 export type FileAccessMode = "read" | "write" | "overwrite" | "readwrite";

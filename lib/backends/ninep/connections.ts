@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { computeBackoffMs, sleep } from "../../async/timers.ts";
-import { ConnectionLostError } from "../../ninep/protocol/address.ts";
-import { ServerEndingError } from "../../ninep/protocol/error.ts";
+import { computeBackoffMs, sleep } from "../../platform/async/timers.ts";
+import { ConnectionLostError } from "../../protocols/ninep/address.ts";
+import { ServerEndingError } from "../../protocols/ninep/error.ts";
 import { NinepClient, type RemoteFile } from "./client.ts";
 
 /** A connection, with the open `pub.json` and the identity of the bus, once they are requested. */

@@ -4,20 +4,20 @@
  *
  * @module
  */
-import { AbstractBus } from "../../bus/abstract_bus.ts";
-import type { Published, PublishOptions, SubscribeOptions, Subscription } from "../../bus/bus.ts";
-import { type Capabilities, intersectCapabilities, NO_CAPABILITIES } from "../../bus/capabilities.ts";
-import { isIdentity } from "../../bus/identity.ts";
-import { checkCapabilities, normalizePublishOptions } from "../../bus/publish/options.ts";
-import { resolveRecurrence } from "../../bus/publish/recurrence.ts";
-import { BusError, RefusedEventError, toUnacknowledgedError } from "../../errors/bus_error.ts";
-import { toErrorCode } from "../../errors/error_code.ts";
-import { validatePayload } from "../../event/payload.ts";
-import { checkTopic } from "../../event/topic.ts";
-import { parseNinepAddress } from "../../ninep/protocol/address.ts";
-import { toBusError } from "../../ninep/protocol/bus_error.ts";
-import { NinepError, ServerEndingError } from "../../ninep/protocol/error.ts";
-import { isOption } from "../../ninep/protocol/request.ts";
+import { AbstractBus } from "../../core/bus/abstract_bus.ts";
+import type { Published, PublishOptions, SubscribeOptions, Subscription } from "../../core/bus/bus.ts";
+import { type Capabilities, intersectCapabilities, NO_CAPABILITIES } from "../../core/bus/capabilities.ts";
+import { isIdentity } from "../../core/bus/identity.ts";
+import { checkCapabilities, normalizePublishOptions } from "../../core/bus/publish/options.ts";
+import { resolveRecurrence } from "../../core/bus/publish/recurrence.ts";
+import { validatePayload } from "../../core/event/payload.ts";
+import { checkTopic } from "../../core/event/topic.ts";
+import { BusError, RefusedEventError, toUnacknowledgedError } from "../../platform/errors/bus_error.ts";
+import { toErrorCode } from "../../platform/errors/error_code.ts";
+import { parseNinepAddress } from "../../protocols/ninep/address.ts";
+import { toBusError } from "../../protocols/ninep/bus_error.ts";
+import { NinepError, ServerEndingError } from "../../protocols/ninep/error.ts";
+import { isOption } from "../../protocols/ninep/request.ts";
 import type { NinepClient } from "./client.ts";
 import { ConnectionManager, type NinepConnection } from "./connections.ts";
 import { parseRecord } from "./record.ts";

@@ -3,13 +3,13 @@
  *
  * @module
  */
-import { isVia } from "../../bus/identity.ts";
-import type { Position } from "../../bus/position/position.ts";
-import { parseBase64 } from "../../encoding/base64.ts";
-import { BusError } from "../../errors/bus_error.ts";
-import { BusEvent } from "../../event/event.ts";
-import { isHeaders } from "../../event/headers.ts";
-import { tryOrUndefined } from "../../runtime/errors.ts";
+import { isVia } from "../../core/bus/identity.ts";
+import type { Position } from "../../core/bus/position/position.ts";
+import { BusEvent } from "../../core/event/event.ts";
+import { isHeaders } from "../../core/event/headers.ts";
+import { parseBase64 } from "../../platform/encoding/base64.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
+import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 
 /** The members that each event has. */
 const EVENT_KEYS = ["id", "time", "topic", "payload_base64"] as const;

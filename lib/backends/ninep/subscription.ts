@@ -3,17 +3,17 @@
  *
  * @module
  */
-import type { SubscribeOptions } from "../../bus/bus.ts";
-import type { Position, StartPosition } from "../../bus/position/position.ts";
-import { formatStart } from "../../bus/subscription/period.ts";
-import { RemoteSubscription } from "../../bus/subscription/remote.ts";
-import type { EventOrError } from "../../bus/subscription/subscription.ts";
-import { concatBytes } from "../../encoding/bytes.ts";
-import { BusError } from "../../errors/bus_error.ts";
-import { GapError, UnreadableEventError } from "../../event/errors.ts";
-import { enforcePayloadLimit } from "../../event/payload.ts";
-import { parseGap, toBusError } from "../../ninep/protocol/bus_error.ts";
-import { NinepError } from "../../ninep/protocol/error.ts";
+import type { SubscribeOptions } from "../../core/bus/bus.ts";
+import type { Position, StartPosition } from "../../core/bus/position/position.ts";
+import { formatStart } from "../../core/bus/subscription/period.ts";
+import { RemoteSubscription } from "../../core/bus/subscription/remote.ts";
+import type { EventOrError } from "../../core/bus/subscription/subscription.ts";
+import { GapError, UnreadableEventError } from "../../core/event/errors.ts";
+import { enforcePayloadLimit } from "../../core/event/payload.ts";
+import { concatBytes } from "../../platform/encoding/bytes.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
+import { parseGap, toBusError } from "../../protocols/ninep/bus_error.ts";
+import { NinepError } from "../../protocols/ninep/error.ts";
 import type { RemoteFile } from "./client.ts";
 import type { ConnectionManager, NinepConnection } from "./connections.ts";
 import { parseBounds, parseEventRecord } from "./record.ts";

@@ -12,9 +12,9 @@
  *
  * @module
  */
-import { quoteAddress } from "../../bus/address.ts";
-import { BusError } from "../../errors/bus_error.ts";
-import { decodePercentEscapes, joinHostPort } from "../../network/address.ts";
+import { quoteAddress } from "../../core/bus/address.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
+import { decodePercentEscapes, joinHostPort } from "../../platform/network/address.ts";
 
 /** A server on the network. An IPv6 address has no brackets. */
 export interface Host {

@@ -3,8 +3,8 @@
  *
  * @module
  */
-import type { Backend } from "../../bus/backend.ts";
-import { CA_OPTION } from "../../bus/ca_option.ts";
+import type { Backend } from "../../core/bus/backend.ts";
+import { CA_OPTION } from "../../core/bus/ca_option.ts";
 import type { RedisOptions } from "./options.ts";
 
 /** Redis as a bus. */

@@ -3,11 +3,11 @@
  *
  * @module
  */
-import { BusError } from "../../errors/bus_error.ts";
-import type { ErrorCode } from "../../errors/error_code.ts";
-import { explainCertificateError, isNonTlsResponse } from "../../network/certificates.ts";
-import { NO_RESPONSE_REMEDY } from "../../network/response_timeout.ts";
-import { errorMessage, errorReason, formatCauseChain, formatMissingPermission } from "../../runtime/errors.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
+import type { ErrorCode } from "../../platform/errors/error_code.ts";
+import { explainCertificateError, isNonTlsResponse } from "../../platform/network/certificates.ts";
+import { NO_RESPONSE_REMEDY } from "../../platform/network/response_timeout.ts";
+import { errorMessage, errorReason, formatCauseChain, formatMissingPermission } from "../../platform/runtime/errors.ts";
 import type { RedisAddress } from "./address.ts";
 import { ErrorReply } from "./library.ts";
 

@@ -3,20 +3,27 @@
  *
  * @module
  */
-import { waitAtMost } from "../../async/timers.ts";
-import { AbstractBus } from "../../bus/abstract_bus.ts";
-import type { Published, Publisher, PublishOptions, Selection, SubscribeOptions, Subscription } from "../../bus/bus.ts";
-import { type Capabilities, formatMissingStream, NO_CAPABILITIES } from "../../bus/capabilities.ts";
-import { deriveIdentity, generateIdentity } from "../../bus/identity.ts";
-import { checkCapabilities, normalizePublishOptions } from "../../bus/publish/options.ts";
-import { LiveSubscriptions } from "../../bus/subscription/live_source.ts";
-import { LogSubscription } from "../../bus/subscription/log_subscription.ts";
-import { Backlog } from "../../bus/subscription/queued.ts";
-import type { PullSubscription } from "../../bus/subscription/subscription.ts";
-import { Tails } from "../../bus/subscription/tail.ts";
-import { BusError } from "../../errors/bus_error.ts";
-import { validatePayload } from "../../event/payload.ts";
-import { checkTopic } from "../../event/topic.ts";
+import { AbstractBus } from "../../core/bus/abstract_bus.ts";
+import type {
+  Published,
+  Publisher,
+  PublishOptions,
+  Selection,
+  SubscribeOptions,
+  Subscription,
+} from "../../core/bus/bus.ts";
+import { type Capabilities, formatMissingStream, NO_CAPABILITIES } from "../../core/bus/capabilities.ts";
+import { deriveIdentity, generateIdentity } from "../../core/bus/identity.ts";
+import { checkCapabilities, normalizePublishOptions } from "../../core/bus/publish/options.ts";
+import { LiveSubscriptions } from "../../core/bus/subscription/live_source.ts";
+import { LogSubscription } from "../../core/bus/subscription/log_subscription.ts";
+import { Backlog } from "../../core/bus/subscription/queued.ts";
+import type { PullSubscription } from "../../core/bus/subscription/subscription.ts";
+import { Tails } from "../../core/bus/subscription/tail.ts";
+import { validatePayload } from "../../core/event/payload.ts";
+import { checkTopic } from "../../core/event/topic.ts";
+import { waitAtMost } from "../../platform/async/timers.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
 import { findAddressTemplate, parseRedisAddress, type RedisAddress } from "./address.ts";
 import { ChannelPublisher } from "./channels/publisher.ts";
 import { ChannelReader } from "./channels/reader.ts";

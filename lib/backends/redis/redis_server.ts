@@ -6,8 +6,8 @@
  */
 import { Buffer } from "node:buffer";
 import { once } from "node:events";
-import { computeBackoffMs, INITIAL_RETRY_DELAY_MS, sleep } from "../../async/timers.ts";
-import { BusError } from "../../errors/bus_error.ts";
+import { computeBackoffMs, INITIAL_RETRY_DELAY_MS, sleep } from "../../platform/async/timers.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
 import type { RedisAddress } from "./address.ts";
 import { classifyError, ConnectionLostError, isErrorReply, suggestRemedy } from "./errors.ts";
 import type { Reply } from "./reply.ts";

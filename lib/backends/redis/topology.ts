@@ -9,9 +9,9 @@
  */
 import { Buffer } from "node:buffer";
 import { type ConnectionOptions, createSecureContext } from "node:tls";
-import { BusError } from "../../errors/bus_error.ts";
-import { isIpAddress } from "../../network/address.ts";
-import { RESPONSE_TIMEOUT_MS } from "../../network/response_timeout.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
+import { isIpAddress } from "../../platform/network/address.ts";
+import { RESPONSE_TIMEOUT_MS } from "../../platform/network/response_timeout.ts";
 import { ADDRESS_TEMPLATES, type Endpoint, formatEndpoint, type Host, type RedisAddress } from "./address.ts";
 import { classifyError, ConnectionLostError, isErrorReply } from "./errors.ts";
 import {

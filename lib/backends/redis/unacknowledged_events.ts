@@ -4,11 +4,11 @@
  *
  * @module
  */
-import type { Published } from "../../bus/bus.ts";
-import { EVENT_OVERHEAD_BYTES } from "../../bus/subscription/subscription.ts";
-import { BusError } from "../../errors/bus_error.ts";
-import { PUBLISH_TIMEOUT_MS } from "../../network/response_timeout.ts";
-import type { Timer } from "../../time/clock.ts";
+import type { Published } from "../../core/bus/bus.ts";
+import { EVENT_OVERHEAD_BYTES } from "../../core/bus/subscription/subscription.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
+import { PUBLISH_TIMEOUT_MS } from "../../platform/network/response_timeout.ts";
+import type { Timer } from "../../platform/time/clock.ts";
 import { ConnectionLostError } from "./errors.ts";
 import type { RedisServer } from "./redis_server.ts";
 

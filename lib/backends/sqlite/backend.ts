@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { quoteAddress } from "../../bus/address.ts";
-import type { Backend } from "../../bus/backend.ts";
-import { BusError } from "../../errors/bus_error.ts";
+import { quoteAddress } from "../../core/bus/address.ts";
+import type { Backend } from "../../core/bus/backend.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
 
 /** A SQLite database as a bus. */
 export const sqlite: Backend<{ readonly sync?: boolean }> = {

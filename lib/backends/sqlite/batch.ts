@@ -3,17 +3,17 @@
  *
  * @module
  */
-import type { Published, PublishOptions } from "../../bus/bus.ts";
-import { generateDelayedId } from "../../bus/delayed.ts";
-import { DEDUPLICATION_WINDOW_SECONDS } from "../../bus/publish/options.ts";
-import type { Recurrence } from "../../bus/publish/recurrence.ts";
-import type { EventParts } from "../../event/event.ts";
-import { isRetained } from "../../event/retained.ts";
-import { encodeTopic } from "../../event/topic.ts";
-import type { Sqlite } from "../../files/sqlite.ts";
-import { formatMetadata, type Metadata, type NewRow, parseMetadata } from "../../store/event_table.ts";
-import { formatTime, MAX_SKEW_MS, systemClock } from "../../time/clock.ts";
-import { parseEpochNs } from "../../time/parse.ts";
+import type { Published, PublishOptions } from "../../core/bus/bus.ts";
+import { generateDelayedId } from "../../core/bus/delayed.ts";
+import { DEDUPLICATION_WINDOW_SECONDS } from "../../core/bus/publish/options.ts";
+import type { Recurrence } from "../../core/bus/publish/recurrence.ts";
+import type { EventParts } from "../../core/event/event.ts";
+import { isRetained } from "../../core/event/retained.ts";
+import { encodeTopic } from "../../core/event/topic.ts";
+import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
+import { formatTime, MAX_SKEW_MS, systemClock } from "../../platform/time/clock.ts";
+import { parseEpochNs } from "../../platform/time/parse.ts";
+import { formatMetadata, type Metadata, type NewRow, parseMetadata } from "../store/event_table.ts";
 import { DATABASE_ID_FORMAT, type DatabaseTable, formatCopyId, formatId, isCopyId } from "./schema.ts";
 
 /** How far one query searches for the end of a series of equal copies, in nanoseconds. */

@@ -3,12 +3,12 @@
  *
  * @module
  */
-import { CommitQueue, type Outcome, type Transaction } from "../../files/group_commit.ts";
-import { isSameInode, openRegularFile } from "../../files/regular_file.ts";
-import { isCorrupt, retryWhileLocked, Sqlite } from "../../files/sqlite.ts";
-import { WriterHandle } from "../../files/writer_thread.ts";
-import { hasCode, tryOrUndefined, warn } from "../../runtime/errors.ts";
-import type { GroupDatabase } from "../../work/group_host.ts";
+import { isSameInode, openRegularFile } from "../../platform/files/regular_file.ts";
+import { hasCode, tryOrUndefined, warn } from "../../platform/runtime/errors.ts";
+import { CommitQueue, type Outcome, type Transaction } from "../../platform/sqlite/group_commit.ts";
+import { isCorrupt, retryWhileLocked, Sqlite } from "../../platform/sqlite/sqlite.ts";
+import { WriterHandle } from "../../platform/sqlite/writer_thread.ts";
+import type { GroupDatabase } from "../store/work/group_host.ts";
 import { checkSchema, lstatIfExists, prepareFiles, prepareRunDirectory } from "./files.ts";
 import type { Removals } from "./removals.ts";
 import { DatabaseTable } from "./schema.ts";

@@ -4,14 +4,14 @@
  *
  * @module
  */
-import { Wakeup } from "../../async/timers.ts";
-import type { Published, PublishOptions } from "../../bus/bus.ts";
-import type { DelayedEvent, DelayedEvents } from "../../bus/delayed.ts";
-import { deriveRecurringId, loadCronSchedule, type Recurrence } from "../../bus/publish/recurrence.ts";
-import type { EventParts } from "../../event/event.ts";
-import type { CommitQueue } from "../../files/group_commit.ts";
-import { errorMessage, warn } from "../../runtime/errors.ts";
-import { formatEpochMs, formatTime, MAX_SKEW_MS, parseEpochMs, systemClock } from "../../time/clock.ts";
+import type { Published, PublishOptions } from "../../core/bus/bus.ts";
+import type { DelayedEvent, DelayedEvents } from "../../core/bus/delayed.ts";
+import { deriveRecurringId, loadCronSchedule, type Recurrence } from "../../core/bus/publish/recurrence.ts";
+import type { EventParts } from "../../core/event/event.ts";
+import { Wakeup } from "../../platform/async/timers.ts";
+import { errorMessage, warn } from "../../platform/runtime/errors.ts";
+import type { CommitQueue } from "../../platform/sqlite/group_commit.ts";
+import { formatEpochMs, formatTime, MAX_SKEW_MS, parseEpochMs, systemClock } from "../../platform/time/clock.ts";
 import { type Batch, type NewEvent, type Occurrence, readDelayedEvent } from "./batch.ts";
 import type { Connection } from "./connection.ts";
 import { toBusError } from "./files.ts";

@@ -17,13 +17,12 @@
  *
  * @module
  */
-import { generateIdentity } from "../../bus/identity.ts";
-import { BusError } from "../../errors/bus_error.ts";
-import { toErrorCode } from "../../errors/error_code.ts";
-import { isOnNetworkFileSystem } from "../../files/network_file_system.ts";
-import { getParentDirectory, ignoreNotFound } from "../../files/paths.ts";
-import { NotRegularFileError, openRegularFile } from "../../files/regular_file.ts";
-import { CorruptDatabaseError, isCorrupt, isLocked, isOutOfSpaceError, Sqlite } from "../../files/sqlite.ts";
+import { generateIdentity } from "../../core/bus/identity.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
+import { toErrorCode } from "../../platform/errors/error_code.ts";
+import { isOnNetworkFileSystem } from "../../platform/files/network_file_system.ts";
+import { getParentDirectory, ignoreNotFound } from "../../platform/files/paths.ts";
+import { NotRegularFileError, openRegularFile } from "../../platform/files/regular_file.ts";
 import {
   copyPermissions,
   createDirectory,
@@ -39,8 +38,9 @@ import {
   STICKY_BIT,
   syncParent,
   tryLinkFile,
-} from "../../files/writer.ts";
-import { errorMessage, errorReason } from "../../runtime/errors.ts";
+} from "../../platform/files/writer.ts";
+import { errorMessage, errorReason } from "../../platform/runtime/errors.ts";
+import { CorruptDatabaseError, isCorrupt, isLocked, isOutOfSpaceError, Sqlite } from "../../platform/sqlite/sqlite.ts";
 import { APPLICATION_ID, DATABASE_SCHEMA, PAGE_BYTES, SCHEMA_VERSION } from "./schema.ts";
 
 /** The header string, and the offset of the application id. See https://sqlite.org/fileformat.html, section 1.3. */

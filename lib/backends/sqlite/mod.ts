@@ -13,6 +13,6 @@
  */
 export { SqliteBus, type SqliteBusOptions } from "./sqlite_bus.ts";
 export { prune, retain } from "./prune.ts";
-export type { Pruned, PruneOptions, PruneProgress } from "../../store/retention/pruning.ts";
-export type { RetainOptions, Retention } from "../../store/retention/retention.ts";
-export type { PruneLimits, PrunePolicy, PruneRule } from "../../store/retention/rules.ts";
+export type { Pruned, PruneOptions, PruneProgress } from "../store/retention/pruning.ts";
+export type { RetainOptions, Retention } from "../store/retention/retention.ts";
+export type { PruneLimits, PrunePolicy, PruneRule } from "../store/retention/rules.ts";

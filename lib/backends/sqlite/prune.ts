@@ -3,25 +3,19 @@
  *
  * @module
  */
-import { sleep } from "../../async/timers.ts";
-import type { Arguments, Returned } from "../../files/group_commit.ts";
-import { isOutOfSpaceError } from "../../files/sqlite.ts";
-import type { EventTable, Row } from "../../store/event_table.ts";
-import {
-  type Pruned,
-  type PruneOptions,
-  Pruner,
-  type PruneRun,
-  type RunOptions,
-} from "../../store/retention/pruning.ts";
+import { sleep } from "../../platform/async/timers.ts";
+import type { Arguments, Returned } from "../../platform/sqlite/group_commit.ts";
+import { isOutOfSpaceError } from "../../platform/sqlite/sqlite.ts";
+import type { EventTable, Row } from "../store/event_table.ts";
+import { type Pruned, type PruneOptions, Pruner, type PruneRun, type RunOptions } from "../store/retention/pruning.ts";
 import {
   type RetainOptions,
   type Retention,
   RetentionLoop,
   type RetentionTarget,
-} from "../../store/retention/retention.ts";
-import { listRules, PRUNE_BATCH_SIZE, type Rule } from "../../store/retention/rules.ts";
-import { compileUnfinished } from "../../store/work/unfinished_events.ts";
+} from "../store/retention/retention.ts";
+import { listRules, PRUNE_BATCH_SIZE, type Rule } from "../store/retention/rules.ts";
+import { compileUnfinished } from "../store/work/unfinished_events.ts";
 import { Connection } from "./connection.ts";
 import { describeError, lstatIfExists, toBusError } from "./files.ts";
 import type { Removals } from "./removals.ts";

@@ -4,23 +4,23 @@
  *
  * @module
  */
-import { yieldToEventLoop } from "../../async/event_loop.ts";
-import { sleep, Wakeup } from "../../async/timers.ts";
-import type { CatalogEntry } from "../../bus/catalog.ts";
-import type { LogQuery } from "../../bus/subscription/log.ts";
-import { type TailListener, Tails } from "../../bus/subscription/tail.ts";
-import type { BusError } from "../../errors/bus_error.ts";
-import { UnreadableEventError } from "../../event/errors.ts";
-import type { BusEvent, EventHead } from "../../event/event.ts";
-import { encodeTopic } from "../../event/topic.ts";
-import { isLocked, retryWhileLocked } from "../../files/sqlite.ts";
-import { watchDirectory } from "../../files/watch_directory.ts";
-import { tryOrUndefined } from "../../runtime/errors.ts";
-import { TableCatalog } from "../../store/catalog.ts";
-import { SharedEventCache } from "../../store/event_cache.ts";
-import type { EventTable, Row, TableHead } from "../../store/event_table.ts";
-import { type LoadEvent, readNewRows, type TableReader } from "../../store/log.ts";
-import type { Offset } from "../../store/position.ts";
+import type { CatalogEntry } from "../../core/bus/catalog.ts";
+import type { LogQuery } from "../../core/bus/subscription/log.ts";
+import { type TailListener, Tails } from "../../core/bus/subscription/tail.ts";
+import { UnreadableEventError } from "../../core/event/errors.ts";
+import type { BusEvent, EventHead } from "../../core/event/event.ts";
+import { encodeTopic } from "../../core/event/topic.ts";
+import { yieldToEventLoop } from "../../platform/async/event_loop.ts";
+import { sleep, Wakeup } from "../../platform/async/timers.ts";
+import type { BusError } from "../../platform/errors/bus_error.ts";
+import { watchDirectory } from "../../platform/files/watch_directory.ts";
+import { tryOrUndefined } from "../../platform/runtime/errors.ts";
+import { isLocked, retryWhileLocked } from "../../platform/sqlite/sqlite.ts";
+import { TableCatalog } from "../store/catalog.ts";
+import { SharedEventCache } from "../store/event_cache.ts";
+import type { EventTable, Row, TableHead } from "../store/event_table.ts";
+import { type LoadEvent, readNewRows, type TableReader } from "../store/log.ts";
+import type { Offset } from "../store/position.ts";
 import type { Connection } from "./connection.ts";
 import { describeError, toBusError } from "./files.ts";
 import { DATABASE_ID_FORMAT, type DatabaseTable } from "./schema.ts";

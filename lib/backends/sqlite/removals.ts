@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Sqlite } from "../../files/sqlite.ts";
+import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
 import { removeExpiredKeys } from "./batch.ts";
 import type { DatabaseTable } from "./schema.ts";
 

@@ -3,8 +3,9 @@
  *
  * @module
  */
-import { BusEvent } from "../../event/event.ts";
-import type { Sqlite } from "../../files/sqlite.ts";
+import { BusEvent } from "../../core/event/event.ts";
+import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
+import { formatEpochMs, MAX_SKEW_MS, parseEpochMs } from "../../platform/time/clock.ts";
 import {
   EventTable,
   type IdFormat,
@@ -12,9 +13,8 @@ import {
   parseMetadata,
   type Row,
   type RowContent,
-} from "../../store/event_table.ts";
-import { formatEpochMs, MAX_SKEW_MS, parseEpochMs } from "../../time/clock.ts";
-import { JOB_SCHEMA } from "../../work/job_store.ts";
+} from "../store/event_table.ts";
+import { JOB_SCHEMA } from "../store/work/job_store.ts";
 
 /** `Olli` in ASCII, in the header of the file. See https://sqlite.org/pragma.html#pragma_application_id. */
 export const APPLICATION_ID = 0x4f6c6c69;

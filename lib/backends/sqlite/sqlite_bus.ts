@@ -1,33 +1,33 @@
 /**
  * A SQLite database as a bus: events are rows, and no server needs to run. The log, the queries, retention and the
- * work groups are those of `lib/store`, which a directory uses, too.
+ * work groups are those of `lib/backends/store`, which a directory uses, too.
  *
  * @module
  */
-import { AbstractBus } from "../../bus/abstract_bus.ts";
-import type { Bus, Published, PublishOptions, SubscribeOptions, Subscription } from "../../bus/bus.ts";
-import { type Capabilities, FILE_CAPABILITIES } from "../../bus/capabilities.ts";
-import type { BusSummary, EventCatalog } from "../../bus/catalog.ts";
-import type { DelayedEvents } from "../../bus/delayed.ts";
-import { isIdentity } from "../../bus/identity.ts";
-import { normalizePublishOptions } from "../../bus/publish/options.ts";
-import { resolveRecurrence } from "../../bus/publish/recurrence.ts";
-import { LogSubscription } from "../../bus/subscription/log_subscription.ts";
-import type { BusError } from "../../errors/bus_error.ts";
-import type { BusEvent, EventHead } from "../../event/event.ts";
-import { validatePayload } from "../../event/payload.ts";
-import { checkTopic } from "../../event/topic.ts";
-import { CommitQueue, type Outcome, type Transaction } from "../../files/group_commit.ts";
-import { CorruptDatabaseError, isCorrupt } from "../../files/sqlite.ts";
-import { warn } from "../../runtime/errors.ts";
-import { TableLog } from "../../store/log.ts";
-import { type Offset, parsePosition } from "../../store/position.ts";
-import { TableHost } from "../../store/work/table_host.ts";
-import type { Timer } from "../../time/clock.ts";
-import type { GroupHost } from "../../work/group_host.ts";
-import { StoredGroups } from "../../work/groups.ts";
-import type { Jobs, WorkGroups, WorkOptions } from "../../work/work.ts";
-import { Workers } from "../../work/workers.ts";
+import { AbstractBus } from "../../core/bus/abstract_bus.ts";
+import type { Bus, Published, PublishOptions, SubscribeOptions, Subscription } from "../../core/bus/bus.ts";
+import { type Capabilities, FILE_CAPABILITIES } from "../../core/bus/capabilities.ts";
+import type { BusSummary, EventCatalog } from "../../core/bus/catalog.ts";
+import type { DelayedEvents } from "../../core/bus/delayed.ts";
+import { isIdentity } from "../../core/bus/identity.ts";
+import { normalizePublishOptions } from "../../core/bus/publish/options.ts";
+import { resolveRecurrence } from "../../core/bus/publish/recurrence.ts";
+import { LogSubscription } from "../../core/bus/subscription/log_subscription.ts";
+import type { BusEvent, EventHead } from "../../core/event/event.ts";
+import { validatePayload } from "../../core/event/payload.ts";
+import { checkTopic } from "../../core/event/topic.ts";
+import type { Jobs, WorkGroups, WorkOptions } from "../../core/work/work.ts";
+import type { BusError } from "../../platform/errors/bus_error.ts";
+import { warn } from "../../platform/runtime/errors.ts";
+import { CommitQueue, type Outcome, type Transaction } from "../../platform/sqlite/group_commit.ts";
+import { CorruptDatabaseError, isCorrupt } from "../../platform/sqlite/sqlite.ts";
+import type { Timer } from "../../platform/time/clock.ts";
+import { TableLog } from "../store/log.ts";
+import { type Offset, parsePosition } from "../store/position.ts";
+import type { GroupHost } from "../store/work/group_host.ts";
+import { StoredGroups } from "../store/work/groups.ts";
+import { TableHost } from "../store/work/table_host.ts";
+import { Workers } from "../store/work/workers.ts";
 import type { Batch } from "./batch.ts";
 import { Connection, ReplacedFilesError } from "./connection.ts";
 import { DatabaseDelayedEvents } from "./delayed_events.ts";

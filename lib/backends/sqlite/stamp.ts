@@ -9,9 +9,9 @@
  * @see https://sqlite.org/howtocorrupt.html, sections 1.4 and 2.2
  * @module
  */
-import { openRegularFile } from "../../files/regular_file.ts";
-import type { Sqlite } from "../../files/sqlite.ts";
-import { tryOrUndefined } from "../../runtime/errors.ts";
+import { openRegularFile } from "../../platform/files/regular_file.ts";
+import { tryOrUndefined } from "../../platform/runtime/errors.ts";
+import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
 import { PAGE_BYTES } from "./schema.ts";
 
 /** The page of the first table. Its only row is at the end of the page. */

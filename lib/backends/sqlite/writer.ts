@@ -6,15 +6,15 @@
  *
  * @module
  */
-import { sleep } from "../../async/timers.ts";
-import { writeAllSync } from "../../encoding/bytes.ts";
-import type { ErrorCode } from "../../errors/error_code.ts";
-import { DurableSqlite } from "../../files/durable_sqlite.ts";
-import { applyCommands, type Command, type Outcome, type Transaction } from "../../files/group_commit.ts";
-import { openRegularFile } from "../../files/regular_file.ts";
-import { isFailedSync, isOutOfSpaceError, retryWhileLocked } from "../../files/sqlite.ts";
-import { tryOrUndefined } from "../../runtime/errors.ts";
-import { JobStore } from "../../work/job_store.ts";
+import { sleep } from "../../platform/async/timers.ts";
+import { writeAllSync } from "../../platform/encoding/bytes.ts";
+import type { ErrorCode } from "../../platform/errors/error_code.ts";
+import { openRegularFile } from "../../platform/files/regular_file.ts";
+import { tryOrUndefined } from "../../platform/runtime/errors.ts";
+import { DurableSqlite } from "../../platform/sqlite/durable_sqlite.ts";
+import { applyCommands, type Command, type Outcome, type Transaction } from "../../platform/sqlite/group_commit.ts";
+import { isFailedSync, isOutOfSpaceError, retryWhileLocked } from "../../platform/sqlite/sqlite.ts";
+import { JobStore } from "../store/work/job_store.ts";
 import { Batch } from "./batch.ts";
 import { Removals } from "./removals.ts";
 import { DatabaseTable, PAGE_BYTES } from "./schema.ts";

@@ -4,9 +4,9 @@
  * @module
  */
 import { DirectoryBus } from "../../backends/directory/directory_bus.ts";
-import { type DelayedEvent, type DelayedEvents, formatDelayedJson } from "../../bus/delayed.ts";
-import { hashRecurringKey } from "../../bus/publish/recurrence.ts";
-import { sanitizeTopic } from "../../event/topic.ts";
+import { type DelayedEvent, type DelayedEvents, formatDelayedJson } from "../../core/bus/delayed.ts";
+import { hashRecurringKey } from "../../core/bus/publish/recurrence.ts";
+import { sanitizeTopic } from "../../core/event/topic.ts";
 import { UsageError } from "../errors.ts";
 import { splitAction } from "../options/action.ts";
 import { createFormatOptions, HELP_OPTION } from "../options/args.ts";

@@ -5,14 +5,14 @@
  */
 import { ninep } from "../../backends/ninep/backend.ts";
 import { NinepClient, type RemoteFile } from "../../backends/ninep/client.ts";
-import { createChunkEscaper, toPrintable } from "../../encoding/printable.ts";
-import { BusError } from "../../errors/bus_error.ts";
-import { toErrorCode } from "../../errors/error_code.ts";
-import { parseGap } from "../../ninep/protocol/bus_error.ts";
-import { NinepError } from "../../ninep/protocol/error.ts";
-import { DMDIR, type Stat } from "../../ninep/protocol/message.ts";
-import { FILE_NAMES } from "../../ninep/tree/file_names.ts";
-import { errorReason } from "../../runtime/errors.ts";
+import { createChunkEscaper, toPrintable } from "../../platform/encoding/printable.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
+import { toErrorCode } from "../../platform/errors/error_code.ts";
+import { errorReason } from "../../platform/runtime/errors.ts";
+import { parseGap } from "../../protocols/ninep/bus_error.ts";
+import { NinepError } from "../../protocols/ninep/error.ts";
+import { DMDIR, type Stat } from "../../protocols/ninep/message.ts";
+import { FILE_NAMES } from "../../servers/ninep/tree/file_names.ts";
 import { CommandError, UsageError } from "../errors.ts";
 import { readInput, readInputChunks, readInputLines } from "../input.ts";
 import { checkOperands, formatList, HELP_OPTION, parseArgs, parseChoice } from "../options/args.ts";

@@ -7,8 +7,8 @@ import { prune as pruneDirectory } from "../../backends/directory/prune/prune.ts
 import type { NatsBus } from "../../backends/nats/nats_bus.ts";
 import { findBackend, locateBus } from "../../backends/registry.ts";
 import { prune as pruneDatabase } from "../../backends/sqlite/prune.ts";
-import type { Pruned, PruneOptions } from "../../store/retention/pruning.ts";
-import { hasLimit } from "../../store/retention/rules.ts";
+import type { Pruned, PruneOptions } from "../../backends/store/retention/pruning.ts";
+import { hasLimit } from "../../backends/store/retention/rules.ts";
 import { UsageError } from "../errors.ts";
 import { type BackendFlags, checkOperands, HELP_OPTION } from "../options/args.ts";
 import { parseBusArgs, resolveAddress, resolveBus } from "../options/bus.ts";

@@ -4,9 +4,9 @@
  * @module
  */
 import { DirectoryBus } from "../../backends/directory/directory_bus.ts";
-import { RequestError } from "../../bus/request.ts";
-import { ERROR_CODES } from "../../errors/error_code.ts";
-import { checkTopic } from "../../event/topic.ts";
+import { RequestError } from "../../core/bus/request.ts";
+import { checkTopic } from "../../core/event/topic.ts";
+import { ERROR_CODES } from "../../platform/errors/error_code.ts";
 import { UsageError } from "../errors.ts";
 import { readInput } from "../input.ts";
 import { HELP_OPTION } from "../options/args.ts";

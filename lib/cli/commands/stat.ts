@@ -6,10 +6,10 @@
 import { hasIdentity, readOrCreateIdentity } from "../../backends/directory/identity.ts";
 import { listRecordedCursors, type RecordedCursor } from "../../backends/directory/recorded_cursors.ts";
 import { findBackend } from "../../backends/registry.ts";
-import { redactSecrets } from "../../bus/address.ts";
-import { formatPortableJson } from "../../encoding/json.ts";
-import { toPrintable } from "../../encoding/printable.ts";
-import { BusError } from "../../errors/bus_error.ts";
+import { redactSecrets } from "../../core/bus/address.ts";
+import { formatPortableJson } from "../../platform/encoding/json.ts";
+import { toPrintable } from "../../platform/encoding/printable.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
 import { checkOperands, createFormatOptions, HELP_OPTION, parseArgs } from "../options/args.ts";
 import { BACKEND_OPTIONS, resolveAnyBus, type ResolvedBus } from "../options/backend.ts";
 import { parseBusOperand } from "../options/bus.ts";

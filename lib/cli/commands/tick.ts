@@ -4,7 +4,7 @@
  * @module
  */
 import { DuePublisher } from "../../backends/directory/delayed/due_publisher.ts";
-import { errorMessage } from "../../runtime/errors.ts";
+import { errorMessage } from "../../platform/runtime/errors.ts";
 import { UsageError } from "../errors.ts";
 import { checkOperands, HELP_OPTION } from "../options/args.ts";
 import { parseBusArgs, parseBusOperand, resolveBus } from "../options/bus.ts";

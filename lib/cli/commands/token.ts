@@ -3,11 +3,11 @@
  *
  * @module
  */
-import { addToken, listTokens, revokeTokens } from "../../auth/token_file.ts";
-import { type TokenLine, TokensError } from "../../auth/tokens.ts";
-import { resolveParentSegments } from "../../files/paths.ts";
-import { errorReason } from "../../runtime/errors.ts";
-import { parseEpochMs } from "../../time/clock.ts";
+import { resolveParentSegments } from "../../platform/files/paths.ts";
+import { errorReason } from "../../platform/runtime/errors.ts";
+import { parseEpochMs } from "../../platform/time/clock.ts";
+import { addToken, listTokens, revokeTokens } from "../../servers/auth/token_file.ts";
+import { type TokenLine, TokensError } from "../../servers/auth/tokens.ts";
 import { CommandError, UsageError } from "../errors.ts";
 import { checkOperands, createFormatOptions, HELP_OPTION, parseArgs, parseChoice } from "../options/args.ts";
 import type { Command, OptionValues } from "../options/command.ts";

@@ -4,12 +4,12 @@
  * @module
  */
 import { DirectoryBus } from "../../backends/directory/directory_bus.ts";
-import type { Bus } from "../../bus/bus.ts";
-import type { BusError } from "../../errors/bus_error.ts";
-import { sanitizeTopic } from "../../event/topic.ts";
-import { compileFilters } from "../../filter/filter.ts";
-import { formatTime } from "../../time/clock.ts";
-import { parseEpochNs } from "../../time/parse.ts";
+import type { Bus } from "../../core/bus/bus.ts";
+import { sanitizeTopic } from "../../core/event/topic.ts";
+import { compileFilters } from "../../core/filter/filter.ts";
+import type { BusError } from "../../platform/errors/bus_error.ts";
+import { formatTime } from "../../platform/time/clock.ts";
+import { parseEpochNs } from "../../platform/time/parse.ts";
 import { UsageError } from "../errors.ts";
 import { createFormatOptions, HELP_OPTION } from "../options/args.ts";
 import type { ResolvedBus } from "../options/backend.ts";

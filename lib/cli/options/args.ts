@@ -6,7 +6,7 @@
  *
  * @module
  */
-import { resolveParentSegments } from "../../files/paths.ts";
+import { resolveParentSegments } from "../../platform/files/paths.ts";
 import { HelpRequest, UsageError } from "../errors.ts";
 import type { Choices, Command, Option, OptionTable, OptionValues } from "./command.ts";
 

@@ -5,12 +5,12 @@
  */
 import { openBus } from "../../backends/open.ts";
 import { BACKENDS, type BusFiles, type BusOptions, findBackend, locateBus } from "../../backends/registry.ts";
-import type { BackendOption } from "../../bus/backend.ts";
-import type { Bus } from "../../bus/bus.ts";
-import { CA_OPTION } from "../../bus/ca_option.ts";
-import { disableWriterThread } from "../../files/writer_thread.ts";
-import { findCaProblem } from "../../network/certificates.ts";
-import { freezeProxySettings } from "../../network/proxy.ts";
+import type { BackendOption } from "../../core/bus/backend.ts";
+import type { Bus } from "../../core/bus/bus.ts";
+import { CA_OPTION } from "../../core/bus/ca_option.ts";
+import { findCaProblem } from "../../platform/network/certificates.ts";
+import { freezeProxySettings } from "../../platform/network/proxy.ts";
+import { disableWriterThread } from "../../platform/sqlite/writer_thread.ts";
 import { CommandError, UsageError } from "../errors.ts";
 import { listRequiredPermissions, type PermissionKind } from "../sandbox/permissions.ts";
 import type { BackendFlags } from "./args.ts";

@@ -4,8 +4,8 @@
  *
  * @module
  */
-import { isPath, quoteAddress } from "../../bus/address.ts";
-import { ignoreNotFound, resolveParentSegments } from "../../files/paths.ts";
+import { isPath, quoteAddress } from "../../core/bus/address.ts";
+import { ignoreNotFound, resolveParentSegments } from "../../platform/files/paths.ts";
 import { UsageError } from "../errors.ts";
 import { type BackendFlags, findOption, parseArgs, type ParsedArgs } from "./args.ts";
 import type { ResolveBusOptions, ResolvedBus } from "./backend.ts";

@@ -5,7 +5,7 @@
  *
  * @module
  */
-import type { Backend } from "../../bus/backend.ts";
+import type { Backend } from "../../core/bus/backend.ts";
 
 /** Words to choose from, each with its meaning. */
 export type Choices = Readonly<Record<string, string>>;

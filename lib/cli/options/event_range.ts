@@ -3,8 +3,8 @@
  *
  * @module
  */
-import type { SubscribeOptions } from "../../bus/bus.ts";
-import { formatTime, systemClock } from "../../time/clock.ts";
+import type { SubscribeOptions } from "../../core/bus/bus.ts";
+import { formatTime, systemClock } from "../../platform/time/clock.ts";
 import { UsageError } from "../errors.ts";
 import { parseCount } from "./quantity.ts";
 import { parsePastTimeOption } from "./time.ts";

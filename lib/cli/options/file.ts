@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { errorReason } from "../../runtime/errors.ts";
+import { errorReason } from "../../platform/runtime/errors.ts";
 import { CommandError } from "../errors.ts";
 
 /**

@@ -6,7 +6,7 @@
  *
  * @module
  */
-import { toFilterList } from "../../filter/filter.ts";
+import { toFilterList } from "../../core/filter/filter.ts";
 import { UsageError } from "../errors.ts";
 import { checkOperands } from "./args.ts";
 import { looksLikeBus, parseBusOperand, quoteShellWord } from "./bus.ts";

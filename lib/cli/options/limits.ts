@@ -4,7 +4,7 @@
  * @module
  */
 import { findBackend } from "../../backends/registry.ts";
-import { hasLimit, listRules, type PruneLimits, type PruneRule } from "../../store/retention/rules.ts";
+import { hasLimit, listRules, type PruneLimits, type PruneRule } from "../../backends/store/retention/rules.ts";
 import { UsageError } from "../errors.ts";
 import type { OptionTable } from "./command.ts";
 import { parseFilters } from "./filters.ts";

@@ -5,9 +5,9 @@
  */
 import { isBusDirectory } from "../../backends/directory/presence.ts";
 import type { BusFiles } from "../../backends/registry.ts";
-import { BusError } from "../../errors/bus_error.ts";
-import { ignoreNotFound } from "../../files/paths.ts";
-import { errorReason, tryOrUndefined } from "../../runtime/errors.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
+import { ignoreNotFound } from "../../platform/files/paths.ts";
+import { errorReason, tryOrUndefined } from "../../platform/runtime/errors.ts";
 import { logLine } from "../output/failure.ts";
 
 /**

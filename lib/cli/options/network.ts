@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { type NinepAddress, parseNinepAddress } from "../../ninep/protocol/address.ts";
-import { errorMessage } from "../../runtime/errors.ts";
+import { errorMessage } from "../../platform/runtime/errors.ts";
+import { type NinepAddress, parseNinepAddress } from "../../protocols/ninep/address.ts";
 import { UsageError } from "../errors.ts";
 
 /** A host and a port. An IPv6 address has no brackets. */

@@ -5,14 +5,19 @@
  *
  * @module
  */
-import { AbstractBus } from "../../bus/abstract_bus.ts";
-import { redactSecrets } from "../../bus/address.ts";
-import type { Bus, Published, PublishOptions, SubscribeOptions, Subscription } from "../../bus/bus.ts";
-import type { Capabilities } from "../../bus/capabilities.ts";
-import { trySubscribe } from "../../bus/subscription/probe.ts";
-import { BusError, toUnacknowledgedError } from "../../errors/bus_error.ts";
-import { awaitResponse, isTimeout, NO_RESPONSE_REASON, RESPONSE_TIMEOUT_MS } from "../../network/response_timeout.ts";
-import { formatEpochMs } from "../../time/clock.ts";
+import { AbstractBus } from "../../core/bus/abstract_bus.ts";
+import { redactSecrets } from "../../core/bus/address.ts";
+import type { Bus, Published, PublishOptions, SubscribeOptions, Subscription } from "../../core/bus/bus.ts";
+import type { Capabilities } from "../../core/bus/capabilities.ts";
+import { trySubscribe } from "../../core/bus/subscription/probe.ts";
+import { BusError, toUnacknowledgedError } from "../../platform/errors/bus_error.ts";
+import {
+  awaitResponse,
+  isTimeout,
+  NO_RESPONSE_REASON,
+  RESPONSE_TIMEOUT_MS,
+} from "../../platform/network/response_timeout.ts";
+import { formatEpochMs } from "../../platform/time/clock.ts";
 
 /** Payload bytes that extend the deadline by one timeout, to allow for a slow network. */
 const BYTES_PER_TIMEOUT = 256 * 1024;

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { parseDuration as parseDurationText } from "../../time/duration.ts";
+import { parseDuration as parseDurationText } from "../../platform/time/duration.ts";
 import { UsageError } from "../errors.ts";
 
 /**

@@ -4,8 +4,8 @@
  * @see https://www.rfc-editor.org/rfc/rfc9557
  * @module
  */
-import { formatTime } from "../../time/clock.ts";
-import { getLocalTimeZone, parseTimeAgo } from "../../time/parse.ts";
+import { formatTime } from "../../platform/time/clock.ts";
+import { getLocalTimeZone, parseTimeAgo } from "../../platform/time/parse.ts";
 import { UsageError } from "../errors.ts";
 
 /** A date, then an optional time of day, offset and zone. `Temporal` checks their ranges. */

@@ -9,8 +9,8 @@
  * @see https://man7.org/linux/man-pages/man3/tzset.3.html
  * @module
  */
-import { tryOrUndefined } from "../../runtime/errors.ts";
-import { UNKNOWN_ZONE } from "../../time/parse.ts";
+import { tryOrUndefined } from "../../platform/runtime/errors.ts";
+import { UNKNOWN_ZONE } from "../../platform/time/parse.ts";
 
 const LOCALTIME_PATH = "/etc/localtime";
 const ZONEINFO_DIRECTORY = "/usr/share/zoneinfo";

@@ -4,11 +4,11 @@
  * @module
  */
 import { DirectoryBus } from "../../backends/directory/directory_bus.ts";
-import type { Bus } from "../../bus/bus.ts";
-import type { BusSummary, TopicCount } from "../../bus/catalog.ts";
-import type { BusError } from "../../errors/bus_error.ts";
-import { OversizedEventError } from "../../event/errors.ts";
-import type { EventHead } from "../../event/event.ts";
+import type { Bus } from "../../core/bus/bus.ts";
+import type { BusSummary, TopicCount } from "../../core/bus/catalog.ts";
+import { OversizedEventError } from "../../core/event/errors.ts";
+import type { EventHead } from "../../core/event/event.ts";
+import type { BusError } from "../../platform/errors/bus_error.ts";
 import type { ResolvedBus } from "../options/backend.ts";
 import { ProgressBar } from "./terminal.ts";
 

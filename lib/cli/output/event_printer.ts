@@ -4,11 +4,11 @@
  * @module
  */
 import { DirectoryBus } from "../../backends/directory/directory_bus.ts";
-import type { Subscription } from "../../bus/bus.ts";
-import { toPrintable, toSingleLine } from "../../encoding/printable.ts";
-import type { BusError } from "../../errors/bus_error.ts";
-import { OversizedEventError } from "../../event/errors.ts";
-import type { BusEvent, EventHead } from "../../event/event.ts";
+import type { Subscription } from "../../core/bus/bus.ts";
+import { OversizedEventError } from "../../core/event/errors.ts";
+import type { BusEvent, EventHead } from "../../core/event/event.ts";
+import { toPrintable, toSingleLine } from "../../platform/encoding/printable.ts";
+import type { BusError } from "../../platform/errors/bus_error.ts";
 import { UsageError } from "../errors.ts";
 import type { BackendFlags } from "../options/args.ts";
 import { resolveBus } from "../options/bus.ts";

@@ -3,9 +3,9 @@
  *
  * @module
  */
-import type { BusEvent } from "../../event/event.ts";
-import { escapeTerminators } from "../../event/text.ts";
-import { sanitizeTopic } from "../../event/topic.ts";
+import type { BusEvent } from "../../core/event/event.ts";
+import { escapeTerminators } from "../../core/event/text.ts";
+import { sanitizeTopic } from "../../core/event/topic.ts";
 import { UsageError } from "../errors.ts";
 import { formatList } from "../options/args.ts";
 

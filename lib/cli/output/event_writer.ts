@@ -4,10 +4,10 @@
  * @module
  */
 import { readPayloadChunks } from "../../backends/directory/event_files.ts";
-import { toPrintableBytes } from "../../encoding/printable.ts";
-import type { BusEvent, EventHead } from "../../event/event.ts";
-import { encodeEventJson } from "../../event/json.ts";
-import { formatEventText } from "../../event/text.ts";
+import type { BusEvent, EventHead } from "../../core/event/event.ts";
+import { encodeEventJson } from "../../core/event/json.ts";
+import { formatEventText } from "../../core/event/text.ts";
+import { toPrintableBytes } from "../../platform/encoding/printable.ts";
 import { UsageError } from "../errors.ts";
 import { findClosestMatch, formatList } from "../options/args.ts";
 import type { BufferedStdout } from "./stdout.ts";

@@ -3,13 +3,13 @@
  *
  * @module
  */
-import { redactSecrets } from "../../bus/address.ts";
-import { toPrintable } from "../../encoding/printable.ts";
-import { BusError } from "../../errors/bus_error.ts";
-import { ERROR_CODES, toErrorCode } from "../../errors/error_code.ts";
-import { TopicError } from "../../event/topic.ts";
-import { FilterError } from "../../filter/filter_error.ts";
-import { explainPermissionError } from "../../runtime/errors.ts";
+import { redactSecrets } from "../../core/bus/address.ts";
+import { TopicError } from "../../core/event/topic.ts";
+import { FilterError } from "../../core/filter/filter_error.ts";
+import { toPrintable } from "../../platform/encoding/printable.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
+import { ERROR_CODES, toErrorCode } from "../../platform/errors/error_code.ts";
+import { explainPermissionError } from "../../platform/runtime/errors.ts";
 import { CommandError, UsageError } from "../errors.ts";
 
 /** The directory of the program, which loads its modules on request. */

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { Backend } from "../../bus/backend.ts";
+import type { Backend } from "../../core/bus/backend.ts";
 import {
   acceptsBackend,
   type Choices,

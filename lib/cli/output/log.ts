@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { redactSecrets } from "../../bus/address.ts";
-import { encodeTerminalSafeJson } from "../../event/json.ts";
-import { formatEpochMs } from "../../time/clock.ts";
+import { redactSecrets } from "../../core/bus/address.ts";
+import { encodeTerminalSafeJson } from "../../core/event/json.ts";
+import { formatEpochMs } from "../../platform/time/clock.ts";
 import type { OptionTable } from "../options/command.ts";
 import { type LogDetails, printError, setLogWriter } from "./failure.ts";
 

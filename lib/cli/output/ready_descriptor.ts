@@ -7,8 +7,8 @@
  *
  * @module
  */
-import { errorReason } from "../../runtime/errors.ts";
-import { LIBC_PATH } from "../../runtime/libc.ts";
+import { errorReason } from "../../platform/runtime/errors.ts";
+import { LIBC_PATH } from "../../platform/runtime/libc.ts";
 import { CommandError, UsageError } from "../errors.ts";
 
 /** The command of fcntl(2) that returns the flags of a descriptor. */

@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { sleep } from "../../async/timers.ts";
-import { MAX_TIMER_MS, parseEpochMs } from "../../time/clock.ts";
+import { sleep } from "../../platform/async/timers.ts";
+import { MAX_TIMER_MS, parseEpochMs } from "../../platform/time/clock.ts";
 import { UsageError } from "../errors.ts";
 
 /** When to print each event. */

@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { sleep } from "../../async/timers.ts";
-import { concatBytes } from "../../encoding/bytes.ts";
-import { errorReason } from "../../runtime/errors.ts";
+import { sleep } from "../../platform/async/timers.ts";
+import { concatBytes } from "../../platform/encoding/bytes.ts";
+import { errorReason } from "../../platform/runtime/errors.ts";
 import { CommandError } from "../errors.ts";
 
 /** Buffer size that triggers a flush. */

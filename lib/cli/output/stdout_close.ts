@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { LIBC_PATH } from "../../runtime/libc.ts";
+import { LIBC_PATH } from "../../platform/runtime/libc.ts";
 
 const STDOUT = 1;
 

@@ -3,10 +3,10 @@
  *
  * @module
  */
-import { sleep } from "../../async/timers.ts";
-import { writeAllSync } from "../../encoding/bytes.ts";
-import { toPrintable, toSingleLine } from "../../encoding/printable.ts";
-import type { Timer } from "../../time/clock.ts";
+import { sleep } from "../../platform/async/timers.ts";
+import { writeAllSync } from "../../platform/encoding/bytes.ts";
+import { toPrintable, toSingleLine } from "../../platform/encoding/printable.ts";
+import type { Timer } from "../../platform/time/clock.ts";
 import { logLine } from "./failure.ts";
 
 /** The columns of a table by their headings. Numbers stand at the right of their column. */

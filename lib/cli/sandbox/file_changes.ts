@@ -4,10 +4,10 @@
  *
  * @module
  */
-import { chainVerifiers, type TokenVerifier } from "../../auth/access.ts";
-import { Tokens, TokensError } from "../../auth/tokens.ts";
-import { BusError } from "../../errors/bus_error.ts";
-import type { Served } from "../../server/listening.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
+import { chainVerifiers, type TokenVerifier } from "../../servers/auth/access.ts";
+import { Tokens, TokensError } from "../../servers/auth/tokens.ts";
+import type { Served } from "../../servers/shared/listening.ts";
 import { CommandError } from "../errors.ts";
 import { logLine } from "../output/failure.ts";
 import type { ServerFiles } from "./server_files.ts";
@@ -86,8 +86,8 @@ export async function readTokens(commandName: string, settings: TokenSettings): 
   if (jwks !== undefined || jwtSecret !== undefined) {
     // Load the library only if it is needed. The worker may read no modules, so write the name as a literal: Deno then
     // loads the module in advance.
-    const { JwtTokens } = await import("../../auth/jwt_tokens.ts");
-    const { parseKeySet, parseSecret } = await import("../../auth/jwt_keys.ts");
+    const { JwtTokens } = await import("../../servers/auth/jwt_tokens.ts");
+    const { parseKeySet, parseSecret } = await import("../../servers/auth/jwt_keys.ts");
     const keysText = jwks?.text;
     const options = {
       ...jwtClaims,

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { BusAccess } from "../../bus/backend.ts";
+import type { BusAccess } from "../../core/bus/backend.ts";
 
 /** A kind of permission. The types of Deno do not list the last one yet. */
 export type PermissionKind = Deno.PermissionName | "import";

@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { waitAtMost } from "../../async/timers.ts";
 import { NinepClient } from "../../backends/ninep/client.ts";
+import { waitAtMost } from "../../platform/async/timers.ts";
 
 /** How long to wait for an answer, in milliseconds. */
 const PROBE_TIMEOUT_MS = 2000;

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { errorMessage } from "../../runtime/errors.ts";
+import { errorMessage } from "../../platform/runtime/errors.ts";
 import { logLine } from "../output/failure.ts";
 import { onSignal } from "../signals.ts";
 

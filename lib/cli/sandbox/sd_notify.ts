@@ -4,8 +4,8 @@
  *
  * @module
  */
-import { waitAtMost } from "../../async/timers.ts";
-import { errorReason } from "../../runtime/errors.ts";
+import { waitAtMost } from "../../platform/async/timers.ts";
+import { errorReason } from "../../platform/runtime/errors.ts";
 import { readOptionalEnv } from "../options/environment.ts";
 import { logLine } from "../output/failure.ts";
 

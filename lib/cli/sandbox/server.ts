@@ -5,16 +5,16 @@
  * @module
  */
 import { findBackend } from "../../backends/registry.ts";
-import { redactSecrets } from "../../bus/address.ts";
-import type { BusAccess } from "../../bus/backend.ts";
-import { formatMissingStream } from "../../bus/capabilities.ts";
-import { resolveParentSegments } from "../../files/paths.ts";
-import { formatUrlHostPort, isLoopback, joinHostPort } from "../../network/address.ts";
-import { freezeProxySettings, listRequiredHosts } from "../../network/proxy.ts";
-import { serveShutDown } from "../../network/shut_down.ts";
-import { formatNinepAddress, parseNinepAddress } from "../../ninep/protocol/address.ts";
-import { SocketFile } from "../../ninep/server/socket_file.ts";
-import { raiseOpenFileLimit } from "../../runtime/libc.ts";
+import { redactSecrets } from "../../core/bus/address.ts";
+import type { BusAccess } from "../../core/bus/backend.ts";
+import { formatMissingStream } from "../../core/bus/capabilities.ts";
+import { resolveParentSegments } from "../../platform/files/paths.ts";
+import { formatUrlHostPort, isLoopback, joinHostPort } from "../../platform/network/address.ts";
+import { freezeProxySettings, listRequiredHosts } from "../../platform/network/proxy.ts";
+import { serveShutDown } from "../../platform/network/shut_down.ts";
+import { raiseOpenFileLimit } from "../../platform/runtime/libc.ts";
+import { formatNinepAddress, parseNinepAddress } from "../../protocols/ninep/address.ts";
+import { SocketFile } from "../../servers/ninep/server/socket_file.ts";
 import { UsageError } from "../errors.ts";
 import { type BackendFlags, checkOperands, HELP_OPTION } from "../options/args.ts";
 import { readCa } from "../options/backend.ts";

@@ -4,9 +4,9 @@
  *
  * @module
  */
-import type { JwtOptions } from "../../auth/jwt_tokens.ts";
-import { isLoopback } from "../../network/address.ts";
-import type { Certificate } from "../../network/listener.ts";
+import { isLoopback } from "../../platform/network/address.ts";
+import type { Certificate } from "../../platform/network/listener.ts";
+import type { JwtOptions } from "../../servers/auth/jwt_tokens.ts";
 import { UsageError } from "../errors.ts";
 import type { OptionTable } from "../options/command.ts";
 import { readOptionFile } from "../options/file.ts";

@@ -7,16 +7,16 @@
  *
  * @module
  */
-import type { Bus } from "../../bus/bus.ts";
-import { trySubscribe } from "../../bus/subscription/probe.ts";
-import { toPrintable } from "../../encoding/printable.ts";
-import { BusError } from "../../errors/bus_error.ts";
-import type { ServeHubOptions } from "../../hub/serve.ts";
-import { joinHostPort } from "../../network/address.ts";
-import { formatNinepAddress, type NinepAddress } from "../../ninep/protocol/address.ts";
-import { listen, type NinepListener } from "../../ninep/server/listen.ts";
-import type { NinepServerOptions } from "../../ninep/server/server.ts";
-import type { Served } from "../../server/listening.ts";
+import type { Bus } from "../../core/bus/bus.ts";
+import { trySubscribe } from "../../core/bus/subscription/probe.ts";
+import { toPrintable } from "../../platform/encoding/printable.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
+import { joinHostPort } from "../../platform/network/address.ts";
+import { formatNinepAddress, type NinepAddress } from "../../protocols/ninep/address.ts";
+import type { ServeHubOptions } from "../../servers/hub/serve.ts";
+import { listen, type NinepListener } from "../../servers/ninep/server/listen.ts";
+import type { NinepServerOptions } from "../../servers/ninep/server/server.ts";
+import type { Served } from "../../servers/shared/listening.ts";
 import { CommandError } from "../errors.ts";
 import type { TcpAddress } from "../options/network.ts";
 import { logLine, printError } from "../output/failure.ts";
@@ -51,7 +51,7 @@ export interface ReadyReport extends Pick<Bus, "capabilities"> {
 }
 
 /** Makes Deno preload a module that the hub imports by a computed specifier. The export keeps it in a bundle. */
-export const preloadOpenApi = (): Promise<unknown> => import("../../hub/api/document.ts");
+export const preloadOpenApi = (): Promise<unknown> => import("../../servers/hub/api/document.ts");
 
 /** The topic of the probe subscription. It works with or without events. */
 const PROBE_TOPIC = "ollie";
@@ -133,7 +133,7 @@ class Interfaces implements AsyncDisposable {
     }
     // One server has all listeners of 9P, so that they share its limits and its counts.
     if (ninep.length > 0) {
-      const { serveOnListeners } = await import("../../ninep/serve.ts");
+      const { serveOnListeners } = await import("../../servers/ninep/serve.ts");
       const trace = this.#settings.debug ? await createStderrTracer() : undefined;
       this.#started.push(serveOnListeners(this.#bus, ninep, { ...this.#buildOptions("9P"), trace }));
     }
@@ -142,10 +142,10 @@ class Interfaces implements AsyncDisposable {
 
   async #serve({ protocol, hostname, port }: Exclude<Listener, { protocol: "9P" }>) {
     const options = { ...this.#buildOptions(protocol), hostname, port };
-    if (protocol === "MQTT") return (await import("../../mqtt/serve.ts")).serveMqtt(this.#bus, options);
-    if (protocol === "ntfy") return (await import("../../ntfy/serve.ts")).serveNtfy(this.#bus, options);
+    if (protocol === "MQTT") return (await import("../../servers/mqtt/serve.ts")).serveMqtt(this.#bus, options);
+    if (protocol === "ntfy") return (await import("../../servers/ntfy/serve.ts")).serveNtfy(this.#bus, options);
     const { verbose, clients } = this.#settings;
-    const { serveHub } = await import("../../hub/serve.ts");
+    const { serveHub } = await import("../../servers/hub/serve.ts");
     const hub = await serveHub(this.#bus, { ...options, ...verbose && createVerboseCallbacks(this.#commandName) });
     if (clients !== undefined) {
       clients.onmessage = ({ data, ports: [port] }) => hub.accept(new RemoteStream(port, data));
@@ -197,7 +197,7 @@ function createVerboseCallbacks(commandName: string): ServeHubOptions {
 }
 
 async function createStderrTracer(): Promise<NinepServerOptions["trace"]> {
-  const { formatMessage } = await import("../../ninep/protocol/format.ts");
+  const { formatMessage } = await import("../../protocols/ninep/format.ts");
   return (connection, direction, message) => {
     const arrow = direction === "<-" ? `<-${connection}-` : `-${connection}->`;
     printError(`${arrow} ${toPrintable(formatMessage(message))}`);

@@ -4,8 +4,8 @@
  *
  * @module
  */
-import { closeStream, type DuplexStream } from "../../network/byte_stream.ts";
-import { errorMessage } from "../../runtime/errors.ts";
+import { closeStream, type DuplexStream } from "../../platform/network/byte_stream.ts";
+import { errorMessage } from "../../platform/runtime/errors.ts";
 
 /** A request of the worker: read up to a number of bytes, write some, or close one or both directions. */
 type StreamCall = { readonly read: number } | { readonly write: Uint8Array } | "closeWrite" | "close";

@@ -8,14 +8,14 @@
  */
 import { openBus } from "../../backends/open.ts";
 import { type BusOptions, findBackend, locateBus } from "../../backends/registry.ts";
-import type { BusAccess } from "../../bus/backend.ts";
-import { resolvePath } from "../../files/paths.ts";
-import { createDirectories } from "../../files/writer.ts";
-import { findReadableModules } from "../../files/writer_thread.ts";
-import { formatUrlHostPort } from "../../network/address.ts";
-import { readProxyVariables } from "../../network/proxy.ts";
-import { formatMissingPermission } from "../../runtime/errors.ts";
-import type { Timer } from "../../time/clock.ts";
+import type { BusAccess } from "../../core/bus/backend.ts";
+import { resolvePath } from "../../platform/files/paths.ts";
+import { createDirectories } from "../../platform/files/writer.ts";
+import { formatUrlHostPort } from "../../platform/network/address.ts";
+import { readProxyVariables } from "../../platform/network/proxy.ts";
+import { formatMissingPermission } from "../../platform/runtime/errors.ts";
+import { findReadableModules } from "../../platform/sqlite/writer_thread.ts";
+import type { Timer } from "../../platform/time/clock.ts";
 import { CommandError } from "../errors.ts";
 import type { BackendFlags } from "../options/args.ts";
 import { readBusOptions } from "../options/backend.ts";

@@ -9,10 +9,10 @@ import { retain } from "../../backends/directory/prune/retention.ts";
 import { findTunnelProxy } from "../../backends/hub/backend.ts";
 import { openBus } from "../../backends/open.ts";
 import { type BusOptions, findBackend, locateBus } from "../../backends/registry.ts";
-import type { Bus } from "../../bus/bus.ts";
-import { cacheProxyVariables, type ProxyVariables } from "../../network/proxy.ts";
-import { delegateShutDown } from "../../network/shut_down.ts";
-import type { PruneRule } from "../../store/retention/rules.ts";
+import type { PruneRule } from "../../backends/store/retention/rules.ts";
+import type { Bus } from "../../core/bus/bus.ts";
+import { cacheProxyVariables, type ProxyVariables } from "../../platform/network/proxy.ts";
+import { delegateShutDown } from "../../platform/network/shut_down.ts";
 import { logLine, reportFailure } from "../output/failure.ts";
 import { type LogFormat, setLogFormat } from "../output/log.ts";
 
@@ -109,7 +109,7 @@ async function openServedBus(
   if (path !== undefined) ensureBusDirectory(path);
   // The worker may read no modules, and modules that depend on packages are imported by computed specifiers. So write
   // the specifiers as literals here: Deno then loads the modules in advance.
-  await import("../../time/cron.ts");
+  await import("../../platform/time/cron.ts");
   if (findTunnelProxy(address) !== undefined) await import("../../backends/hub/tunnel.ts");
   if (findBackend(address).name === "nats") {
     const { NatsBus } = await import("../../backends/nats/nats_bus.ts");

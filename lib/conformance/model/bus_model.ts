@@ -5,10 +5,10 @@
  * asserts that it is allowed. No time passes: no deduplication id expires, and no delayed event becomes due.
  */
 import assert from "node:assert/strict";
-import type { Published, PublishOptions, SubscribeOptions } from "../../bus/bus.ts";
-import type { Capabilities } from "../../bus/capabilities.ts";
-import type { GapError } from "../../event/errors.ts";
-import { compileFilters } from "../../filter/filter.ts";
+import type { Published, PublishOptions, SubscribeOptions } from "../../core/bus/bus.ts";
+import type { Capabilities } from "../../core/bus/capabilities.ts";
+import type { GapError } from "../../core/event/errors.ts";
+import { compileFilters } from "../../core/filter/filter.ts";
 
 /** The arguments of `publish`. */
 export interface Draft extends PublishOptions {

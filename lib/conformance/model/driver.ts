@@ -1,11 +1,11 @@
 /** Performs the steps of one run on a bus and on the model, and compares their answers. */
 import assert from "node:assert/strict";
-import type { Bus, SubscribeOptions, Subscription } from "../../bus/bus.ts";
-import type { CursorStore } from "../../bus/position/cursor_store.ts";
-import type { StartPosition } from "../../bus/position/position.ts";
-import { BusError } from "../../errors/bus_error.ts";
-import type { GapError } from "../../event/errors.ts";
-import type { BusEvent } from "../../event/event.ts";
+import type { Bus, SubscribeOptions, Subscription } from "../../core/bus/bus.ts";
+import type { CursorStore } from "../../core/bus/position/cursor_store.ts";
+import type { StartPosition } from "../../core/bus/position/position.ts";
+import type { GapError } from "../../core/event/errors.ts";
+import type { BusEvent } from "../../core/event/event.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
 import type { Access, Store } from "../backend.ts";
 import { REJECT_ON_LOSS, take, takeJob } from "../support/reading.ts";
 import {

@@ -1,9 +1,9 @@
 /** Reading subscriptions in tests. */
 import assert from "node:assert/strict";
-import type { Subscription } from "../../bus/bus.ts";
-import type { BusEvent } from "../../event/event.ts";
-import type { Job } from "../../work/job.ts";
-import type { Jobs } from "../../work/work.ts";
+import type { Subscription } from "../../core/bus/bus.ts";
+import type { BusEvent } from "../../core/event/event.ts";
+import type { Job } from "../../core/work/job.ts";
+import type { Jobs } from "../../core/work/work.ts";
 import { within } from "./deadline.ts";
 
 /** Returns the payloads of events, as text. */

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import type { EventCatalog } from "../../../lib/bus/mod.ts";
+import type { EventCatalog } from "../../../lib/core/bus/mod.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { countListings } from "./bus_files.ts";
 

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { formatName } from "../../../lib/backends/directory/name.ts";
-import { systemClock } from "../../../lib/time/clock.ts";
+import { systemClock } from "../../../lib/platform/time/clock.ts";
 import { until, within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { nameAt } from "./bus_files.ts";

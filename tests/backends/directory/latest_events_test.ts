@@ -1,7 +1,7 @@
 /** Subscriptions that begin with the last events of their topics. */
 import assert from "node:assert/strict";
 import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
-import type { Subscription } from "../../../lib/bus/bus.ts";
+import type { Subscription } from "../../../lib/core/bus/bus.ts";
 import { within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { countListings, make, nameAt } from "./bus_files.ts";

@@ -8,7 +8,7 @@ import {
   parseNameTime,
   toSortKey,
 } from "../../../lib/backends/directory/name.ts";
-import { isNewer } from "../../../lib/event/event.ts";
+import { isNewer } from "../../../lib/core/event/event.ts";
 
 const NS = 1_777_777_777_123_456_789n;
 

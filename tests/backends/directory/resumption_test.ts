@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
 import { formatName } from "../../../lib/backends/directory/name.ts";
-import { systemClock } from "../../../lib/time/clock.ts";
+import { systemClock } from "../../../lib/platform/time/clock.ts";
 import type { SubscribeOptions } from "../../../mod.ts";
 import { within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";

@@ -1,7 +1,7 @@
 /** Subscriptions that begin with the last events of their topics, or at a time, and that end. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import type { SubscribeOptions } from "../../../lib/bus/bus.ts";
+import type { SubscribeOptions } from "../../../lib/core/bus/bus.ts";
 import { within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 

@@ -1,7 +1,7 @@
 /** The addresses at which a client reaches a hub. */
 import assert from "node:assert/strict";
 import { parseHubAddress } from "../../../lib/backends/hub/address.ts";
-import { serveHub } from "../../../lib/hub/mod.ts";
+import { serveHub } from "../../../lib/servers/hub/mod.ts";
 import { MemoryBus } from "../../../mod.ts";
 import { ollie } from "../../support/ollie.ts";
 import { takeTexts } from "../../support/reading.ts";

@@ -1,6 +1,6 @@
 /** HubBus, which uses a hub as a bus. */
-import { HubBus } from "../../../lib/hub/mod.ts";
-import { toRecord } from "../../../lib/hub/protocol/envelope.ts";
+import { toRecord } from "../../../lib/protocols/hub/envelope.ts";
+import { HubBus } from "../../../lib/servers/hub/mod.ts";
 import { BusError, FilterError, openBus, SlowConsumerError, TopicError, UnreadableEventError } from "../../../mod.ts";
 import { RestartedHub, startHub } from "../../hub/running_hub.ts";
 import { eventOf, type Peer, ScriptedHub, timeOf } from "../../hub/scripted_hub.ts";

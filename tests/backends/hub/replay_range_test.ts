@@ -1,7 +1,7 @@
 /** Which events of a hub's bus a subscription returns, and where it ends. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { HubBus, serveHub } from "../../../lib/hub/mod.ts";
+import { HubBus, serveHub } from "../../../lib/servers/hub/mod.ts";
 import { MemoryBus, type PublishOptions, type SubscribeOptions } from "../../../mod.ts";
 import { RestartedHub, startHub } from "../../hub/running_hub.ts";
 import { ScriptedHub, timeOf } from "../../hub/scripted_hub.ts";

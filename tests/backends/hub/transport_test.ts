@@ -1,6 +1,6 @@
 /** A Spoke over channels that the program has opened. */
 import assert from "node:assert/strict";
-import { BATCH_PROTOCOL, Hub } from "../../../lib/hub/mod.ts";
+import { BATCH_PROTOCOL, Hub } from "../../../lib/servers/hub/mod.ts";
 import { Spoke, type SpokeTransport } from "../../../lib/spoke/mod.ts";
 import { BusError, MemoryBus } from "../../../mod.ts";
 import { ScriptedHub } from "../../hub/scripted_hub.ts";
@@ -32,7 +32,9 @@ Deno.test("a Spoke uses a MessagePort, or an object with one, such as a SharedWo
 });
 
 Deno.test("a Spoke uses a Worker with a hub, and does not terminate it", async () => {
-  const urls = ["../../../lib/hub/mod.ts", "../../../mod.ts"].map((path) => JSON.stringify(import.meta.resolve(path)));
+  const urls = ["../../../lib/servers/hub/mod.ts", "../../../mod.ts"].map((path) =>
+    JSON.stringify(import.meta.resolve(path))
+  );
   const program = `import { Hub } from ${urls[0]};
     import { MemoryBus } from ${urls[1]};
     self.postMessage("loaded");

@@ -4,7 +4,7 @@ import { parseHubAddress } from "../../../lib/backends/hub/address.ts";
 import { HubClient } from "../../../lib/backends/hub/hub_client.ts";
 import type { ClientTiming } from "../../../lib/backends/hub/options.ts";
 import { createUrlTransport, type Transport } from "../../../lib/backends/hub/transport.ts";
-import { Hub, HubBus } from "../../../lib/hub/mod.ts";
+import { Hub, HubBus } from "../../../lib/servers/hub/mod.ts";
 import { Spoke } from "../../../lib/spoke/mod.ts";
 import { GapError, MemoryBus, openBus } from "../../../mod.ts";
 import { BareServer } from "../../hub/bare_server.ts";

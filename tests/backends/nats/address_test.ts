@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { parseNatsAddress } from "../../../lib/backends/nats/address.ts";
-import { redactSecrets } from "../../../lib/bus/address.ts";
+import { redactSecrets } from "../../../lib/core/bus/address.ts";
 import { BusError, openBus } from "../../../mod.ts";
 
 Deno.test("an address is parsed into servers, prefix and login", () => {

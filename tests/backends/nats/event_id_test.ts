@@ -6,7 +6,7 @@ import {
   parsePosition,
   toStreamId,
 } from "../../../lib/backends/nats/event_id.ts";
-import { BusError } from "../../../lib/errors/bus_error.ts";
+import { BusError } from "../../../lib/platform/errors/bus_error.ts";
 
 Deno.test("an event id holds the sequence and the stream", () => {
   const parts = { sequence: 42, streamId: toStreamId("2026-05-08T12:34:56.123456789Z") };

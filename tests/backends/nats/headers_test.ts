@@ -8,7 +8,7 @@ import {
   toMsgHdrs,
 } from "../../../lib/backends/nats/headers.ts";
 import { headers, type MsgHdrs } from "../../../lib/backends/nats/library.ts";
-import { generateIdentity } from "../../../lib/bus/identity.ts";
+import { generateIdentity } from "../../../lib/core/bus/identity.ts";
 import { RefusedEventError } from "../../../mod.ts";
 
 const TIME = "2026-05-08T12:34:56.123456789Z";

@@ -6,8 +6,8 @@ import {
   subjectToTopic,
   topicToSubject,
 } from "../../../lib/backends/nats/subject.ts";
-import { checkTopic } from "../../../lib/event/topic.ts";
-import { compileFilter, filterCovers } from "../../../lib/filter/filter.ts";
+import { checkTopic } from "../../../lib/core/event/topic.ts";
+import { compileFilter, filterCovers } from "../../../lib/core/filter/filter.ts";
 
 /** Valid topics, many of them with characters that have another meaning in a subject. */
 const topics = fc.array(

@@ -1,9 +1,9 @@
-import { FILE_NAMES } from "../../../lib/ninep/tree/file_names.ts";
+import { FILE_NAMES } from "../../../lib/servers/ninep/tree/file_names.ts";
 import assert from "node:assert/strict";
 import { NinepClient } from "../../../lib/backends/ninep/client.ts";
-import { NinepError } from "../../../lib/ninep/protocol/error.ts";
-import { FrameReader, FrameWriter } from "../../../lib/ninep/protocol/frames.ts";
-import { NOTAG } from "../../../lib/ninep/protocol/message.ts";
+import { NinepError } from "../../../lib/protocols/ninep/error.ts";
+import { FrameReader, FrameWriter } from "../../../lib/protocols/ninep/frames.ts";
+import { NOTAG } from "../../../lib/protocols/ninep/message.ts";
 import { BusError } from "../../../mod.ts";
 import { serve } from "../../ninep/transcript.ts";
 import { within } from "../../support/deadline.ts";

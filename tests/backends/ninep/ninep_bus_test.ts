@@ -1,5 +1,5 @@
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { NinepBus, serveNinep } from "../../../lib/ninep/mod.ts";
+import { NinepBus, serveNinep } from "../../../lib/servers/ninep/mod.ts";
 import {
   BusError,
   FilterError,

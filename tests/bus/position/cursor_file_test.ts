@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import type { EventRecord, PositionRecord } from "../../../lib/bus/position/cursor.ts";
-import { CursorFile } from "../../../lib/bus/position/cursor_file.ts";
+import type { EventRecord, PositionRecord } from "../../../lib/core/bus/position/cursor.ts";
+import { CursorFile } from "../../../lib/core/bus/position/cursor_file.ts";
 import { BusError } from "../../../mod.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
@@ -162,7 +162,7 @@ Deno.test({
     );
     const wait = `
     import { CursorFile } from ${
-      JSON.stringify(new URL("../../../lib/bus/position/cursor_file.ts", import.meta.url).href)
+      JSON.stringify(new URL("../../../lib/core/bus/position/cursor_file.ts", import.meta.url).href)
     };
     const cursor = await CursorFile.open(Deno.args[0]);
     cursor.record({ position: "p0", number: 0 });

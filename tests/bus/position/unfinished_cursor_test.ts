@@ -4,8 +4,8 @@
  */
 import assert from "node:assert/strict";
 import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
-import { HubBus, serveHub } from "../../../lib/hub/mod.ts";
-import { NinepBus, serveNinep } from "../../../lib/ninep/mod.ts";
+import { HubBus, serveHub } from "../../../lib/servers/hub/mod.ts";
+import { NinepBus, serveNinep } from "../../../lib/servers/ninep/mod.ts";
 import type { Bus } from "../../../mod.ts";
 import { make, nameAt } from "../../backends/directory/bus_files.ts";
 import { take } from "../../support/reading.ts";

@@ -1,8 +1,8 @@
 /** Subscriptions with a cursor, and events that a subscription cannot return. */
 import assert from "node:assert/strict";
 import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
-import { DurableSubscription } from "../../../lib/bus/subscription/durable.ts";
-import { PullSubscription } from "../../../lib/bus/subscription/subscription.ts";
+import { DurableSubscription } from "../../../lib/core/bus/subscription/durable.ts";
+import { PullSubscription } from "../../../lib/core/bus/subscription/subscription.ts";
 import {
   BusError,
   BusEvent,

@@ -1,7 +1,7 @@
 /** `ollie jobs`: the groups of a bus, their jobs, and the actions of an operator. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { MAX_OUTPUT_LENGTH } from "../../../lib/work/job.ts";
+import { MAX_OUTPUT_LENGTH } from "../../../lib/core/work/job.ts";
 import { make } from "../../backends/directory/bus_files.ts";
 import { OLLIE, ollie, Running } from "../../support/ollie.ts";
 import { takeJob } from "../../support/reading.ts";

@@ -1,6 +1,6 @@
 /** Missing permissions of Deno: ollie reports which one it lacks, and for what. */
 import assert from "node:assert/strict";
-import { explainPermissionError } from "../../../lib/runtime/errors.ts";
+import { explainPermissionError } from "../../../lib/platform/runtime/errors.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 const SOURCE = new URL("../../../", import.meta.url).pathname;

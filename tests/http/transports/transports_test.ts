@@ -1,9 +1,9 @@
 /** The bytes of HTTP on both transports: bodies in pieces, pipelined requests, and clients that leave. */
 import assert from "node:assert/strict";
-import { createSizedResponse } from "../../../lib/http/app.ts";
-import { serveOnDeno } from "../../../lib/http/transports/deno.ts";
-import type { HttpServer } from "../../../lib/http/transports/transport.ts";
-import { serveOnWs } from "../../../lib/http/transports/ws.ts";
+import { createSizedResponse } from "../../../lib/servers/http/app.ts";
+import { serveOnDeno } from "../../../lib/servers/http/transports/deno.ts";
+import type { HttpServer } from "../../../lib/servers/http/transports/transport.ts";
+import { serveOnWs } from "../../../lib/servers/http/transports/ws.ts";
 import { BytesReader, writeAll } from "../../hub/bytes_reader.ts";
 import { within } from "../../support/deadline.ts";
 

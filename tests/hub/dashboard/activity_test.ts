@@ -1,7 +1,7 @@
 /** The counts of the dashboard's chart. */
 import assert from "node:assert/strict";
-import { Activity } from "../../../lib/hub/dashboard/activity.ts";
-import { formatEpochMs } from "../../../lib/time/clock.ts";
+import { Activity } from "../../../lib/dashboard/activity.ts";
+import { formatEpochMs } from "../../../lib/platform/time/clock.ts";
 
 const NOW = Date.UTC(2020, 0, 10, 12);
 const { signal } = new AbortController();

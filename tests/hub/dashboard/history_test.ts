@@ -2,11 +2,11 @@
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { parseHubAddress } from "../../../lib/backends/hub/address.ts";
-import { type EventPage, History } from "../../../lib/hub/dashboard/events/history.ts";
-import { parseSearch } from "../../../lib/hub/dashboard/events/search.ts";
-import { type ReadStored, readStored } from "../../../lib/hub/dashboard/events/stored.ts";
-import { serveHub } from "../../../lib/hub/mod.ts";
-import { formatEpochMs } from "../../../lib/time/clock.ts";
+import { type EventPage, History } from "../../../lib/dashboard/events/history.ts";
+import { parseSearch } from "../../../lib/dashboard/events/search.ts";
+import { type ReadStored, readStored } from "../../../lib/dashboard/events/stored.ts";
+import { formatEpochMs } from "../../../lib/platform/time/clock.ts";
+import { serveHub } from "../../../lib/servers/hub/mod.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 const { signal: never } = new AbortController();

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { formatViewHash, parseViewHash } from "../../../lib/hub/dashboard/events/view_hash.ts";
+import { formatViewHash, parseViewHash } from "../../../lib/dashboard/events/view_hash.ts";
 
 Deno.test("a link keeps the search, the topic and the time", () => {
   const views = [

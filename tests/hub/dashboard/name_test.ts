@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { splitName } from "../../../lib/hub/dashboard/format.ts";
+import { splitName } from "../../../lib/dashboard/format.ts";
 
 Deno.test("splitName keeps the last segments of a long name, or its last characters", () => {
   const names = {

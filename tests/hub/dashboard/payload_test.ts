@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { formatFullPayload, formatPayloadPreview } from "../../../lib/hub/dashboard/events/payload.ts";
-import { formatEnvelope } from "../../../lib/hub/protocol/envelope.ts";
+import { formatFullPayload, formatPayloadPreview } from "../../../lib/dashboard/events/payload.ts";
+import { formatEnvelope } from "../../../lib/protocols/hub/envelope.ts";
 
 const utf8 = new TextEncoder();
 

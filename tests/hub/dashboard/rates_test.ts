@@ -1,6 +1,6 @@
 /** The rates of events and of acknowledged jobs. */
 import assert from "node:assert/strict";
-import { CompletionRates, LiveRate } from "../../../lib/hub/dashboard/rates.ts";
+import { CompletionRates, LiveRate } from "../../../lib/dashboard/rates.ts";
 
 Deno.test("LiveRate counts the live events of the last two minutes, without the present second", () => {
   const rate = new LiveRate(100);

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { EventRing } from "../../../lib/hub/dashboard/events/ring.ts";
+import { EventRing } from "../../../lib/dashboard/events/ring.ts";
 
 const event = (order: number, length = 1) => ({ order, topic: "a", time: "", line: "x".repeat(length) });
 const orders = (ring: EventRing) => ring.list().map(({ order }) => order);

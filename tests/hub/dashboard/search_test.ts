@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { FilterError } from "../../../lib/filter/mod.ts";
-import { parseSearch } from "../../../lib/hub/dashboard/events/search.ts";
-import { appendMembers, formatEnvelope } from "../../../lib/hub/protocol/envelope.ts";
+import { FilterError } from "../../../lib/core/filter/mod.ts";
+import { parseSearch } from "../../../lib/dashboard/events/search.ts";
+import { appendMembers, formatEnvelope } from "../../../lib/protocols/hub/envelope.ts";
 
 const MEMBERS = JSON.stringify({ at: "2026-12-01T08:00:00.000000000Z-at", time: "2026-12-01T08:00:00.000000000Z" });
 

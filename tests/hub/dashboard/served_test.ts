@@ -1,7 +1,7 @@
 /** The JavaScript that the hub serves to browsers. */
 import assert from "node:assert/strict";
-import served from "../../../lib/hub/dashboard/served.json" with { type: "json" };
-import { serveHub, Tokens } from "../../../lib/hub/mod.ts";
+import served from "../../../lib/dashboard/served.json" with { type: "json" };
+import { serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { MemoryBus } from "../../../mod.ts";
 import { buildServedFiles, bundle } from "../../../tools/release/browser_bundle.ts";
 

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { formatSparklinePath } from "../../../lib/hub/dashboard/topics.ts";
+import { formatSparklinePath } from "../../../lib/dashboard/topics.ts";
 
 Deno.test("a sparkline has a bar for each second with events, the latest at the right", () => {
   assert.equal(formatSparklinePath([]), "");

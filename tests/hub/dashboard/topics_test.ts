@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import { parseSearch } from "../../../lib/hub/dashboard/events/search.ts";
-import { selectTopTopics, SORT_ORDERS, Topics } from "../../../lib/hub/dashboard/topics.ts";
-import { formatEnvelope } from "../../../lib/hub/protocol/envelope.ts";
-import { formatEpochMs } from "../../../lib/time/clock.ts";
+import { parseSearch } from "../../../lib/dashboard/events/search.ts";
+import { selectTopTopics, SORT_ORDERS, Topics } from "../../../lib/dashboard/topics.ts";
+import { formatEpochMs } from "../../../lib/platform/time/clock.ts";
+import { formatEnvelope } from "../../../lib/protocols/hub/envelope.ts";
 
 const ALL = parseSearch("");
 

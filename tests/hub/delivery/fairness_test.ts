@@ -1,9 +1,9 @@
 /** One client cannot take the hub's time or memory from the others, nor end their connections. */
 import assert from "node:assert/strict";
 import { existsSync, readdirSync } from "node:fs";
-import { isTimeSliceOver } from "../../../lib/async/event_loop.ts";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { Access, Hub } from "../../../lib/hub/mod.ts";
+import { isTimeSliceOver } from "../../../lib/platform/async/event_loop.ts";
+import { Access, Hub } from "../../../lib/servers/hub/mod.ts";
 import { MemoryBus, type Subscription } from "../../../mod.ts";
 import { until, within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";

@@ -1,9 +1,13 @@
 /** The gaps that clients of a hub receive for events that were removed from its directory. */
 import assert from "node:assert/strict";
 import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
-import { PullSubscription, type ReaderOptions, REJECT_ON_LOSS } from "../../../lib/bus/subscription/subscription.ts";
-import { Hub, HubBus, serveHub, Tokens } from "../../../lib/hub/mod.ts";
-import { NinepBus, serveNinep } from "../../../lib/ninep/mod.ts";
+import {
+  PullSubscription,
+  type ReaderOptions,
+  REJECT_ON_LOSS,
+} from "../../../lib/core/bus/subscription/subscription.ts";
+import { Hub, HubBus, serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
+import { NinepBus, serveNinep } from "../../../lib/servers/ninep/mod.ts";
 import { Spoke } from "../../../lib/spoke/mod.ts";
 import {
   type BusEvent,

@@ -1,7 +1,7 @@
 /** A client that may not read every event learns nothing about the others. */
 import assert from "node:assert/strict";
 import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
-import { HubBus } from "../../../lib/hub/mod.ts";
+import { HubBus } from "../../../lib/servers/hub/mod.ts";
 import { within } from "../../support/deadline.ts";
 import { freePort } from "../../support/ports.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";

@@ -1,10 +1,10 @@
 /** When the scheduler flushes queues, and when it pauses the hub. The test controls the clock. */
 import assert from "node:assert/strict";
-import { isTimeSliceOver } from "../../../lib/async/event_loop.ts";
-import { createFrame } from "../../../lib/hub/delivery/frames.ts";
-import { Scheduler } from "../../../lib/hub/delivery/scheduler.ts";
-import { BacklogBudget, SendQueue } from "../../../lib/hub/delivery/send_queue.ts";
-import { WriteBudget } from "../../../lib/runtime/memory_budget.ts";
+import { isTimeSliceOver } from "../../../lib/platform/async/event_loop.ts";
+import { WriteBudget } from "../../../lib/platform/runtime/memory_budget.ts";
+import { createFrame } from "../../../lib/servers/hub/delivery/frames.ts";
+import { Scheduler } from "../../../lib/servers/hub/delivery/scheduler.ts";
+import { BacklogBudget, SendQueue } from "../../../lib/servers/hub/delivery/send_queue.ts";
 import { until } from "../../support/deadline.ts";
 import { ManualSocket } from "../manual_socket.ts";
 

@@ -1,8 +1,8 @@
 /** The queue of one client: which frames it passes to the socket, and when. */
 import assert from "node:assert/strict";
-import { BatchCache, createFrame, createFrameList } from "../../../lib/hub/delivery/frames.ts";
-import { BacklogBudget, SendQueue } from "../../../lib/hub/delivery/send_queue.ts";
-import { WriteBudget } from "../../../lib/runtime/memory_budget.ts";
+import { WriteBudget } from "../../../lib/platform/runtime/memory_budget.ts";
+import { BatchCache, createFrame, createFrameList } from "../../../lib/servers/hub/delivery/frames.ts";
+import { BacklogBudget, SendQueue } from "../../../lib/servers/hub/delivery/send_queue.ts";
 import { ManualSocket } from "../manual_socket.ts";
 
 function queueOf(socket: ManualSocket, batches?: BatchCache, unread = new BacklogBudget(0)): SendQueue {

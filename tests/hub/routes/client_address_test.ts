@@ -1,9 +1,9 @@
 /** The addresses of clients behind proxies: a client cannot choose its own. */
 import assert from "node:assert/strict";
-import { serveHub, Tokens } from "../../../lib/hub/mod.ts";
-import { resolveClientAddress } from "../../../lib/hub/routes/client_address.ts";
-import { AddressRange } from "../../../lib/network/address.ts";
-import type { ConnectionStatus } from "../../../lib/server/connection_status.ts";
+import { AddressRange } from "../../../lib/platform/network/address.ts";
+import { serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
+import { resolveClientAddress } from "../../../lib/servers/hub/routes/client_address.ts";
+import type { ConnectionStatus } from "../../../lib/servers/shared/connection_status.ts";
 import { MemoryBus } from "../../../mod.ts";
 import { until } from "../../support/deadline.ts";
 import { ollie } from "../../support/ollie.ts";

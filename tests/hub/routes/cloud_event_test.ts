@@ -1,9 +1,9 @@
 /** CloudEvents in HTTP, as the SDK of the specification's authors sends and reads them. */
 import { CloudEvent, HTTP, type Message } from "cloudevents";
 import assert from "node:assert/strict";
-import { serveHub } from "../../../lib/hub/mod.ts";
-import { encodeCloudEvent, parseCloudEvent } from "../../../lib/hub/routes/cloud_event.ts";
-import { createEventResponse } from "../../../lib/hub/routes/last_event.ts";
+import { serveHub } from "../../../lib/servers/hub/mod.ts";
+import { encodeCloudEvent, parseCloudEvent } from "../../../lib/servers/hub/routes/cloud_event.ts";
+import { createEventResponse } from "../../../lib/servers/hub/routes/last_event.ts";
 import { BusEvent, MemoryBus } from "../../../mod.ts";
 import { ServedDirectory } from "../served_directory.ts";
 

@@ -1,10 +1,10 @@
 /** The clients that a hub lists at `GET /connections`. */
 import assert from "node:assert/strict";
-import { ClientAccess } from "../../../lib/auth/client_access.ts";
 import { formatClientTable } from "../../../lib/cli/commands/clients.ts";
-import { ActiveResponses } from "../../../lib/http/active_responses.ts";
-import { createHubHandler, type ServedHub, serveHub, Tokens } from "../../../lib/hub/mod.ts";
-import type { ConnectionStatus } from "../../../lib/server/connection_status.ts";
+import { ClientAccess } from "../../../lib/servers/auth/client_access.ts";
+import { ActiveResponses } from "../../../lib/servers/http/active_responses.ts";
+import { createHubHandler, type ServedHub, serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
+import type { ConnectionStatus } from "../../../lib/servers/shared/connection_status.ts";
 import { Spoke } from "../../../lib/spoke/mod.ts";
 import { type BusEvent, MemoryBus } from "../../../mod.ts";
 import { until } from "../../support/deadline.ts";

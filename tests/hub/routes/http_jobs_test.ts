@@ -1,8 +1,8 @@
 /** Work groups for clients that have only HTTP: jobs with a lease, and the counters of the groups. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { createHubHandler, HubBus, serveHub, Tokens } from "../../../lib/hub/mod.ts";
-import { formatLeaseToken, parseLeaseToken } from "../../../lib/hub/protocol/lease_token.ts";
+import { formatLeaseToken, parseLeaseToken } from "../../../lib/protocols/hub/lease_token.ts";
+import { createHubHandler, HubBus, serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { type Job, type Jobs, MemoryBus } from "../../../mod.ts";
 import { until, within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";

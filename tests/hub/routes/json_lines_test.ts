@@ -1,10 +1,10 @@
 /** `GET /sub/FILTER` with JSON lines, and the parameters that select the start and the end of a stream. */
 import assert from "node:assert/strict";
-import { isTimeSliceOver } from "../../../lib/async/event_loop.ts";
 import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
-import { systemClock } from "../../../lib/bus/mod.ts";
-import { Access, serveHub, Tokens } from "../../../lib/hub/mod.ts";
-import { createIncreasingClock } from "../../../lib/time/clock.ts";
+import { systemClock } from "../../../lib/core/bus/mod.ts";
+import { isTimeSliceOver } from "../../../lib/platform/async/event_loop.ts";
+import { createIncreasingClock } from "../../../lib/platform/time/clock.ts";
+import { Access, serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { MemoryBus } from "../../../mod.ts";
 import { make, nameAt } from "../../backends/directory/bus_files.ts";
 import { until, within } from "../../support/deadline.ts";

@@ -1,10 +1,10 @@
 /** `GET /last/TOPIC`: the last event of a topic, and the next one for a client that waits. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { systemClock } from "../../../lib/bus/mod.ts";
-import type { EventHeaders } from "../../../lib/event/event.ts";
-import { serveHub, Tokens } from "../../../lib/hub/mod.ts";
-import { createEventResponse } from "../../../lib/hub/routes/last_event.ts";
+import { systemClock } from "../../../lib/core/bus/mod.ts";
+import type { EventHeaders } from "../../../lib/core/event/event.ts";
+import { serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
+import { createEventResponse } from "../../../lib/servers/hub/routes/last_event.ts";
 import { BusEvent, MemoryBus } from "../../../mod.ts";
 import { make, nameAt } from "../../backends/directory/bus_files.ts";
 import { until } from "../../support/deadline.ts";

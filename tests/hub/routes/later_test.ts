@@ -1,10 +1,10 @@
 /** Recurring events through the servers, and the path `/later` of a hub. */
 import assert from "node:assert/strict";
-import { Access } from "../../../lib/auth/access.ts";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { HubBus, serveHub } from "../../../lib/hub/mod.ts";
-import { NinepBus, serveNinep } from "../../../lib/ninep/mod.ts";
-import { type Clock, systemClock } from "../../../lib/time/clock.ts";
+import { type Clock, systemClock } from "../../../lib/platform/time/clock.ts";
+import { Access } from "../../../lib/servers/auth/access.ts";
+import { HubBus, serveHub } from "../../../lib/servers/hub/mod.ts";
+import { NinepBus, serveNinep } from "../../../lib/servers/ninep/mod.ts";
 import { type Bus, MemoryBus, RefusedEventError } from "../../../mod.ts";
 import { MOMENT } from "../../backends/directory/bus_files.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";

@@ -1,8 +1,8 @@
 /** The document at `/openapi.json`. Schemathesis checks the responses against it, in tests/integration/openapi. */
 import assert from "node:assert/strict";
-import { Hono } from "../../../lib/http/hono.ts";
-import { serveHub } from "../../../lib/hub/mod.ts";
-import { OPTION_NAMES } from "../../../lib/work/fields.ts";
+import { OPTION_NAMES } from "../../../lib/core/work/fields.ts";
+import { Hono } from "../../../lib/servers/http/hono.ts";
+import { serveHub } from "../../../lib/servers/hub/mod.ts";
 import { MemoryBus } from "../../../mod.ts";
 
 interface Operation {

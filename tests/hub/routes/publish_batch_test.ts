@@ -1,8 +1,8 @@
 /** `POST /pub` with NDJSON: many events in one request, and an answer for each. */
 import assert from "node:assert/strict";
 import { gzipSync } from "node:zlib";
-import { PAYLOAD_ENCODINGS } from "../../../lib/event/json.ts";
-import { serveHub, Tokens } from "../../../lib/hub/mod.ts";
+import { PAYLOAD_ENCODINGS } from "../../../lib/core/event/json.ts";
+import { serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { type Bus, BusError, MemoryBus } from "../../../mod.ts";
 import { ServedDirectory } from "../served_directory.ts";
 

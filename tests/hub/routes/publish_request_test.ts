@@ -1,12 +1,12 @@
 /** `POST /pub/TOPIC`: the headers of an event, and the key that identifies a repeated request. */
 import assert from "node:assert/strict";
 import { gzipSync } from "node:zlib";
-import { yieldToEventLoop } from "../../../lib/async/event_loop.ts";
-import type { PublishOptions } from "../../../lib/bus/bus.ts";
-import { MAX_PAYLOAD_BYTES } from "../../../lib/event/event.ts";
-import { readBody } from "../../../lib/http/event_message.ts";
-import { createHubHandler, serveHub, Tokens } from "../../../lib/hub/mod.ts";
-import { MemoryBudget } from "../../../lib/runtime/memory_budget.ts";
+import type { PublishOptions } from "../../../lib/core/bus/bus.ts";
+import { MAX_PAYLOAD_BYTES } from "../../../lib/core/event/event.ts";
+import { yieldToEventLoop } from "../../../lib/platform/async/event_loop.ts";
+import { MemoryBudget } from "../../../lib/platform/runtime/memory_budget.ts";
+import { readBody } from "../../../lib/servers/http/event_message.ts";
+import { createHubHandler, serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { MemoryBus } from "../../../mod.ts";
 import { until } from "../../support/deadline.ts";
 import { takeTexts } from "../../support/reading.ts";

@@ -1,6 +1,6 @@
 /** A bus that shows what a hub asks it to publish. */
-import type { Published, PublishOptions } from "../../../lib/bus/bus.ts";
-import type { Capabilities } from "../../../lib/bus/capabilities.ts";
+import type { Published, PublishOptions } from "../../../lib/core/bus/bus.ts";
+import type { Capabilities } from "../../../lib/core/bus/capabilities.ts";
 import { MemoryBus } from "../../../mod.ts";
 
 /** A bus that records the options of `publish`. */

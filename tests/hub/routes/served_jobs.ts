@@ -1,6 +1,6 @@
 /** A hub whose jobs a test takes over HTTP. */
 import assert from "node:assert/strict";
-import { serveHub, type ServeHubOptions } from "../../../lib/hub/mod.ts";
+import { serveHub, type ServeHubOptions } from "../../../lib/servers/hub/mod.ts";
 import { MemoryBus } from "../../../mod.ts";
 import { transportOption } from "../transport.ts";
 

@@ -1,7 +1,7 @@
 /** How the replays of a connection take turns, and join the live events. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { Hub, HubBus, serveHub } from "../../../lib/hub/mod.ts";
+import { Hub, HubBus, serveHub } from "../../../lib/servers/hub/mod.ts";
 import type { SubscribeOptions, Subscription } from "../../../mod.ts";
 import { until } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";

@@ -1,8 +1,8 @@
 /** Work groups on a hub: the messages between client and hub, and the worker of `HubBus`. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { type Hub, HubBus, serveHub, Tokens } from "../../../lib/hub/mod.ts";
-import { isLost } from "../../../lib/work/job.ts";
+import { isLost } from "../../../lib/core/work/job.ts";
+import { type Hub, HubBus, serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { BusError, Job, type Jobs, MemoryBus, reply, type WorkOptions } from "../../../mod.ts";
 import { until, within } from "../../support/deadline.ts";
 import { freePort } from "../../support/ports.ts";

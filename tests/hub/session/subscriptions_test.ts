@@ -1,8 +1,8 @@
 /** The subscriptions of a client on the bus, when the client leaves during a replay. */
 import assert from "node:assert/strict";
-import { yieldToEventLoop } from "../../../lib/async/event_loop.ts";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { Access, Hub } from "../../../lib/hub/mod.ts";
+import { yieldToEventLoop } from "../../../lib/platform/async/event_loop.ts";
+import { Access, Hub } from "../../../lib/servers/hub/mod.ts";
 import type { SubscribeOptions, Subscription } from "../../../mod.ts";
 import { until } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";

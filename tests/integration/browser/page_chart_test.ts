@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
 import { DirectoryBus } from "../../../lib/backends/directory/directory_bus.ts";
-import { formatEpochMs } from "../../../lib/time/clock.ts";
+import { formatEpochMs } from "../../../lib/platform/time/clock.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { connected, startBrowser, startHub, Tabs } from "./browser.ts";
 import { says, tailIs } from "./page_parts.ts";

@@ -2,7 +2,7 @@
 /** The delayed and the recurring events on the dashboard, in a real browser, against a real hub. */
 import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
-import { serveHub, Tokens } from "../../../lib/hub/mod.ts";
+import { serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { MemoryBus } from "../../../mod.ts";
 import { startBrowser, Tabs } from "./browser.ts";
 import { rowsAre, says } from "./page_parts.ts";

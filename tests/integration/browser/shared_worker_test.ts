@@ -2,7 +2,7 @@
 /** Tabs of a browser that share one connection to a hub. */
 import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
-import { BATCH_PROTOCOL, Hub } from "../../../lib/hub/mod.ts";
+import { BATCH_PROTOCOL, Hub } from "../../../lib/servers/hub/mod.ts";
 import type { SpokeEvent } from "../../../lib/spoke/mod.ts";
 import { MemoryBus } from "../../../mod.ts";
 import { bundle } from "../../../tools/release/browser_bundle.ts";

@@ -1,7 +1,7 @@
 /** The shell function `ollie_pub`, in the shells that it is for. */
 import assert from "node:assert/strict";
 import { DirectoryPublisher } from "../../../lib/backends/directory/publish/publisher.ts";
-import { encodeTopic } from "../../../lib/event/topic.ts";
+import { encodeTopic } from "../../../lib/core/event/topic.ts";
 import { within } from "../../support/deadline.ts";
 import { AS_OTHERS, ollie, OLLIE_IN_SHELL } from "../../support/ollie.ts";
 import { type TemporaryDirectory, temporaryDirectory } from "../../support/temporary.ts";

@@ -1,6 +1,6 @@
 /** Events that `curl` publishes. */
 import assert from "node:assert/strict";
-import { serveHub } from "../../../lib/hub/mod.ts";
+import { serveHub } from "../../../lib/servers/hub/mod.ts";
 import { RecordingBus } from "../../hub/routes/recording_bus.ts";
 import { Running } from "../../support/ollie.ts";
 

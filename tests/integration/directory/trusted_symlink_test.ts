@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 const PROGRAM = `
-  import { resolveTrustedSymlink } from "${import.meta.resolve("../../../lib/files/trusted_symlink.ts")}";
+  import { resolveTrustedSymlink } from "${import.meta.resolve("../../../lib/platform/files/trusted_symlink.ts")}";
   try {
     console.log(Deno.readTextFileSync(resolveTrustedSymlink(Deno.args[0])));
   } catch (error) {

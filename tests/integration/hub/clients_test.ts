@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { HubBus } from "../../../lib/hub/mod.ts";
+import { HubBus } from "../../../lib/servers/hub/mod.ts";
 import { BareServer } from "../../hub/bare_server.ts";
 import { HubProcess } from "../../hub/hub_process.ts";
 import { type Heard, RawWebSocket } from "../../hub/raw_websocket.ts";

@@ -1,7 +1,7 @@
 /** A hub reports an outage of each backend, and its end. The cases run at once, since they mostly wait for timeouts. */
 import assert from "node:assert/strict";
 import { openBus } from "../../../lib/backends/open.ts";
-import { serveHub } from "../../../lib/hub/serve.ts";
+import { serveHub } from "../../../lib/servers/hub/serve.ts";
 import { HubProcess } from "../../hub/hub_process.ts";
 import { startHub } from "../../hub/running_hub.ts";
 import { until } from "../../support/deadline.ts";

@@ -3,7 +3,7 @@
  * missed.
  */
 import assert from "node:assert/strict";
-import { type ServedHub, serveHub } from "../../../lib/hub/mod.ts";
+import { type ServedHub, serveHub } from "../../../lib/servers/hub/mod.ts";
 import type { Bus } from "../../../mod.ts";
 import { ChurnClient, ChurnPublisher } from "../../hub/churn.ts";
 import { EventStream } from "../../hub/event_stream.ts";

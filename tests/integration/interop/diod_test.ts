@@ -1,7 +1,7 @@
 /** `diodcat` and `diodls`, which speak only 9P2000.L. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { serveNinep } from "../../../lib/ninep/mod.ts";
+import { serveNinep } from "../../../lib/servers/ninep/mod.ts";
 import { until } from "../../support/deadline.ts";
 import { Running } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { NinepClient } from "../../../lib/backends/ninep/client.ts";
-import { NinepBus, serveNinep } from "../../../lib/ninep/mod.ts";
+import { NinepBus, serveNinep } from "../../../lib/servers/ninep/mod.ts";
 import { until, within } from "../../support/deadline.ts";
 import { Running, startServer } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";

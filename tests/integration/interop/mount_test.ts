@@ -5,7 +5,7 @@
  */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { serveNinep } from "../../../lib/ninep/mod.ts";
+import { serveNinep } from "../../../lib/servers/ninep/mod.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { KERNELS, runInGuest, sectionsOf } from "./guest.ts";
 

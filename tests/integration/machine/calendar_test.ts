@@ -1,6 +1,6 @@
 /** Local times and crontab lines mean what they mean to `date` and to cron. */
 import assert from "node:assert/strict";
-import { CronSchedule } from "../../../lib/time/cron.ts";
+import { CronSchedule } from "../../../lib/platform/time/cron.ts";
 import { OLLIE_IN_SHELL, shell } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 

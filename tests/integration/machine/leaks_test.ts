@@ -1,7 +1,7 @@
 /** A client learns nothing of events that it may not read, and not where the bus of its server is. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { formatPublicError } from "../../../lib/errors/public_error.ts";
+import { formatPublicError } from "../../../lib/platform/errors/public_error.ts";
 import { RawWebSocket } from "../../hub/raw_websocket.ts";
 import { OLLIE, ollie, Running, shell, succeed } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";

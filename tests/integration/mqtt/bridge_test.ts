@@ -1,6 +1,6 @@
 /** A real mosquitto, with the bridge of docs/reference/mqtt.md. */
 import assert from "node:assert/strict";
-import { Tokens } from "../../../lib/mqtt/mod.ts";
+import { Tokens } from "../../../lib/servers/mqtt/mod.ts";
 import { ROOT } from "../../../tools/release/program.ts";
 import { PacketClient } from "../../mqtt/packet_client.ts";
 import { serveDirectory } from "../../mqtt/served_directory.ts";

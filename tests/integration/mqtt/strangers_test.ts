@@ -1,6 +1,6 @@
 /** A hostile MQTT client in Python. */
 import assert from "node:assert/strict";
-import { serveMqtt } from "../../../lib/mqtt/mod.ts";
+import { serveMqtt } from "../../../lib/servers/mqtt/mod.ts";
 import { MemoryBus } from "../../../mod.ts";
 import { TestClient } from "../../mqtt/mqtt_client.ts";
 import { within } from "../../support/deadline.ts";

@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { encodeHeaders, toMsgHdrs } from "../../../lib/backends/nats/headers.ts";
 import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
-import { HubBus, serveHub } from "../../../lib/hub/mod.ts";
+import { formatTime } from "../../../lib/platform/time/clock.ts";
+import { HubBus, serveHub } from "../../../lib/servers/hub/mod.ts";
 import { SpokeState } from "../../../lib/spoke/mod.ts";
-import { formatTime } from "../../../lib/time/clock.ts";
 import { Switchboard } from "../../hub/switchboard.ts";
 import { until } from "../../support/deadline.ts";
 import { decodePayloads, take, takeTexts } from "../../support/reading.ts";

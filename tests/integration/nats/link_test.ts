@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
-import { HubBus, serveHub } from "../../../lib/hub/mod.ts";
-import { NinepBus, serveNinep } from "../../../lib/ninep/mod.ts";
+import { HubBus, serveHub } from "../../../lib/servers/hub/mod.ts";
+import { NinepBus, serveNinep } from "../../../lib/servers/ninep/mod.ts";
 import { link } from "../../../mod.ts";
 import { REJECT_ON_LOSS, take } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";

@@ -2,7 +2,7 @@
 import { headers, jetstreamManager } from "../../../lib/backends/nats/library.ts";
 import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
 import type { NatsOptions } from "../../../lib/backends/nats/options.ts";
-import { OversizedEventError } from "../../../lib/bus/mod.ts";
+import { OversizedEventError } from "../../../lib/core/bus/mod.ts";
 import { BusError, type BusEvent, FilterError, SlowConsumerError, TopicError } from "../../../mod.ts";
 import { within } from "../../support/deadline.ts";
 import { decodePayloads, REJECT_ON_LOSS, take, takeTexts } from "../../support/reading.ts";

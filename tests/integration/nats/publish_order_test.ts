@@ -1,9 +1,9 @@
 /** The order of one publisher's events in a replicated stream, while its cluster fails. */
 import assert from "node:assert/strict";
-import { sleep } from "../../../lib/async/timers.ts";
 import { jetstreamManager } from "../../../lib/backends/nats/library.ts";
 import { NatsBus } from "../../../lib/backends/nats/mod.ts";
-import { publishInOrder } from "../../../lib/bus/publish/in_order.ts";
+import { publishInOrder } from "../../../lib/core/bus/publish/in_order.ts";
+import { sleep } from "../../../lib/platform/async/timers.ts";
 import { NatsServer } from "./nats_server.ts";
 
 /** Retries a request until the cluster has a leader. */

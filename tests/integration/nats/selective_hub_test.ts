@@ -1,7 +1,7 @@
 /** Hubs on a NATS server without a stream. Each reads only the events that its connections want, and none is missed. */
 import assert from "node:assert/strict";
 import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
-import { serveHub } from "../../../lib/hub/mod.ts";
+import { serveHub } from "../../../lib/servers/hub/mod.ts";
 import { RawWebSocket } from "../../hub/raw_websocket.ts";
 import { testSelectiveHubs } from "../hub/selective_hubs.ts";
 import { NatsServer } from "./nats_server.ts";

@@ -1,7 +1,7 @@
 /** A hub on a stream reads only the first segments that its clients want, and they miss nothing. */
 import assert from "node:assert/strict";
 import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
-import { serveHub } from "../../../lib/hub/mod.ts";
+import { serveHub } from "../../../lib/servers/hub/mod.ts";
 import { EventStream } from "../../hub/event_stream.ts";
 import { RawWebSocket } from "../../hub/raw_websocket.ts";
 import { until } from "../../support/deadline.ts";

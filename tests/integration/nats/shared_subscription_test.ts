@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { parseNatsAddress } from "../../../lib/backends/nats/address.ts";
 import { SharedSubscription } from "../../../lib/backends/nats/live/shared_subscription.ts";
 import { ServerConnection } from "../../../lib/backends/nats/server_connection.ts";
-import { Backlog, QueuedSubscription } from "../../../lib/bus/subscription/queued.ts";
-import { BusError } from "../../../lib/errors/bus_error.ts";
+import { Backlog, QueuedSubscription } from "../../../lib/core/bus/subscription/queued.ts";
+import { BusError } from "../../../lib/platform/errors/bus_error.ts";
 import { NatsServer } from "./nats_server.ts";
 
 Deno.test(

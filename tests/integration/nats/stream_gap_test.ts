@@ -6,7 +6,7 @@ import { ServerConnection } from "../../../lib/backends/nats/server_connection.t
 import { StreamReplay } from "../../../lib/backends/nats/stream/replay.ts";
 import { Stream } from "../../../lib/backends/nats/stream/stream.ts";
 import { followStream } from "../../../lib/backends/nats/stream/tail.ts";
-import type { TailListener } from "../../../lib/bus/subscription/tail.ts";
+import type { TailListener } from "../../../lib/core/bus/subscription/tail.ts";
 import { GapError } from "../../../mod.ts";
 import { until, within } from "../../support/deadline.ts";
 import { NatsServer } from "./nats_server.ts";

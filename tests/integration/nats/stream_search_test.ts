@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { RetentionPolicy, type StreamConfig } from "../../../lib/backends/nats/library.ts";
 import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
-import { HubBus, serveHub } from "../../../lib/hub/mod.ts";
-import { serveNtfy } from "../../../lib/ntfy/mod.ts";
+import { HubBus, serveHub } from "../../../lib/servers/hub/mod.ts";
+import { serveNtfy } from "../../../lib/servers/ntfy/mod.ts";
 import { type Bus, openBus, RefusedEventError } from "../../../mod.ts";
 import { decodePayloads, REJECT_ON_LOSS, take, takeJob, takeTexts } from "../../support/reading.ts";
 import { NatsServer, type NatsServerOptions } from "./nats_server.ts";

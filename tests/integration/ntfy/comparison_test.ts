@@ -3,7 +3,7 @@
  * `requests.ts` has the requests, also those that Ollie answers differently on purpose.
  */
 import assert from "node:assert/strict";
-import { Tokens } from "../../../lib/ntfy/mod.ts";
+import { Tokens } from "../../../lib/servers/ntfy/mod.ts";
 import { serveDirectory } from "../../ntfy/served_directory.ts";
 import { within } from "../../support/deadline.ts";
 import { startNtfy } from "./ntfy_server.ts";

@@ -1,7 +1,7 @@
 /** Hubs on Redis. */
 import assert from "node:assert/strict";
 import { RedisBus } from "../../../lib/backends/redis/mod.ts";
-import { HubBus, serveHub, Tokens } from "../../../lib/hub/mod.ts";
+import { HubBus, serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { startHub } from "../../hub/running_hub.ts";
 import { within } from "../../support/deadline.ts";
 import { OLLIE, Running } from "../../support/ollie.ts";

@@ -1,7 +1,7 @@
 /** Hubs on the channels of a Redis server. Each reads only the events that its connections want, and none is missed. */
 import assert from "node:assert/strict";
 import { RedisBus } from "../../../lib/backends/redis/mod.ts";
-import { serveHub } from "../../../lib/hub/mod.ts";
+import { serveHub } from "../../../lib/servers/hub/mod.ts";
 import { ChurnClient, ChurnPublisher } from "../../hub/churn.ts";
 import { RawWebSocket } from "../../hub/raw_websocket.ts";
 import { until } from "../../support/deadline.ts";

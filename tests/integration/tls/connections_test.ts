@@ -1,7 +1,7 @@
 /** A server with a certificate closes the connections of clients that send nothing, or read nothing. */
 import assert from "node:assert/strict";
-import { ServerListener } from "../../../lib/network/listener.ts";
-import { TlsConnections } from "../../../lib/network/tls_connections.ts";
+import { ServerListener } from "../../../lib/platform/network/listener.ts";
+import { TlsConnections } from "../../../lib/platform/network/tls_connections.ts";
 import { until, within } from "../../support/deadline.ts";
 import { startListening } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";

@@ -1,6 +1,6 @@
 /** `serveHub` with a certificate. */
 import assert from "node:assert/strict";
-import { serveHub } from "../../../lib/hub/mod.ts";
+import { serveHub } from "../../../lib/servers/hub/mod.ts";
 import { MemoryBus } from "../../../mod.ts";
 import { awaitPortRelease } from "../../support/ports.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";

@@ -1,8 +1,8 @@
 /** Tests with real servers: jobs that kill their workers, and servers that restart while a worker has a job. */
 import assert from "node:assert/strict";
 import { NinepClient } from "../../../lib/backends/ninep/client.ts";
-import type { WorkGroups } from "../../../lib/bus/mod.ts";
-import { HubBus } from "../../../lib/hub/mod.ts";
+import type { WorkGroups } from "../../../lib/core/bus/mod.ts";
+import { HubBus } from "../../../lib/servers/hub/mod.ts";
 import type { Bus } from "../../../mod.ts";
 import { HubProcess } from "../../hub/hub_process.ts";
 import { until } from "../../support/deadline.ts";

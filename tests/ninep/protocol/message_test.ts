@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { decodeMessage, decodeStats, encodeStat } from "../../../lib/ninep/protocol/codec.ts";
-import { formatMessage } from "../../../lib/ninep/protocol/format.ts";
-import { type Dialect, FrameError, MESSAGES } from "../../../lib/ninep/protocol/message.ts";
+import { decodeMessage, decodeStats, encodeStat } from "../../../lib/protocols/ninep/codec.ts";
+import { formatMessage } from "../../../lib/protocols/ninep/format.ts";
+import { type Dialect, FrameError, MESSAGES } from "../../../lib/protocols/ninep/message.ts";
 import { anyMessage } from "../arbitrary.ts";
 import { encodeMessage } from "../encode_message.ts";
 

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { connectToServer, formatNinepAddress, parseNinepAddress } from "../../../lib/ninep/protocol/address.ts";
-import { listenAt } from "../../../lib/ninep/server/listen.ts";
+import { connectToServer, formatNinepAddress, parseNinepAddress } from "../../../lib/protocols/ninep/address.ts";
+import { listenAt } from "../../../lib/servers/ninep/server/listen.ts";
 import { BusError } from "../../../mod.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { SocketFile } from "../../../lib/ninep/server/socket_file.ts";
+import { SocketFile } from "../../../lib/servers/ninep/server/socket_file.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 Deno.test("a file that replaces a new socket does not get the socket's mode", async () => {

@@ -1,11 +1,11 @@
 /** Directories that find and list their entries slowly: which requests wait for them. */
 import assert from "node:assert/strict";
-import { NinepError } from "../../../lib/ninep/protocol/error.ts";
-import { type Message, NOFID, NOTAG } from "../../../lib/ninep/protocol/message.ts";
-import { listen } from "../../../lib/ninep/server/listen.ts";
-import { NinepServer } from "../../../lib/ninep/server/server.ts";
-import { EventTree } from "../../../lib/ninep/tree/event_tree.ts";
-import type { Directory, DynamicEntries } from "../../../lib/ninep/tree/file.ts";
+import { NinepError } from "../../../lib/protocols/ninep/error.ts";
+import { type Message, NOFID, NOTAG } from "../../../lib/protocols/ninep/message.ts";
+import { listen } from "../../../lib/servers/ninep/server/listen.ts";
+import { NinepServer } from "../../../lib/servers/ninep/server/server.ts";
+import { EventTree } from "../../../lib/servers/ninep/tree/event_tree.ts";
+import type { Directory, DynamicEntries } from "../../../lib/servers/ninep/tree/file.ts";
 import { MemoryBus } from "../../../mod.ts";
 import { within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";

@@ -1,14 +1,14 @@
 /** What open files keep for their clients: all of them together have a limit. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { DirectoryReads, ListingMutex } from "../../../lib/ninep/server/directory_reads.ts";
-import { createEventFile } from "../../../lib/ninep/tree/event_file.ts";
-import { EventTree } from "../../../lib/ninep/tree/event_tree.ts";
-import type { Directory, File, OpenFile, OpenMode } from "../../../lib/ninep/tree/file.ts";
-import { PublishResults } from "../../../lib/ninep/tree/pub.ts";
-import { RecordReads } from "../../../lib/ninep/tree/records.ts";
-import { createStat } from "../../../lib/ninep/tree/stat.ts";
-import { MemoryBudget } from "../../../lib/runtime/memory_budget.ts";
+import { MemoryBudget } from "../../../lib/platform/runtime/memory_budget.ts";
+import { DirectoryReads, ListingMutex } from "../../../lib/servers/ninep/server/directory_reads.ts";
+import { createEventFile } from "../../../lib/servers/ninep/tree/event_file.ts";
+import { EventTree } from "../../../lib/servers/ninep/tree/event_tree.ts";
+import type { Directory, File, OpenFile, OpenMode } from "../../../lib/servers/ninep/tree/file.ts";
+import { PublishResults } from "../../../lib/servers/ninep/tree/pub.ts";
+import { RecordReads } from "../../../lib/servers/ninep/tree/records.ts";
+import { createStat } from "../../../lib/servers/ninep/tree/stat.ts";
 import { MemoryBus } from "../../../mod.ts";
 import { until } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";

@@ -1,7 +1,7 @@
 /** The errors that readers of `event` get for removed events, and the gaps that a NinepBus makes of them. */
 import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
-import { NinepBus } from "../../../lib/ninep/mod.ts";
-import { ORDWR } from "../../../lib/ninep/protocol/message.ts";
+import { ORDWR } from "../../../lib/protocols/ninep/message.ts";
+import { NinepBus } from "../../../lib/servers/ninep/mod.ts";
 import { GapError, type SubscribeOptions } from "../../../mod.ts";
 import { keyOf, make, nameAt } from "../../backends/directory/bus_files.ts";
 import { within } from "../../support/deadline.ts";

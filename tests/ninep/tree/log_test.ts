@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { NinepClient } from "../../../lib/backends/ninep/client.ts";
-import { NinepBus } from "../../../lib/ninep/mod.ts";
+import { NinepBus } from "../../../lib/servers/ninep/mod.ts";
 import type { Bus } from "../../../mod.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { serve } from "../transcript.ts";

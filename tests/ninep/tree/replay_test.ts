@@ -1,6 +1,6 @@
 /** `after=ID`. A transcript cannot repeat an id from an earlier answer, so these tests are programs. */
 import assert from "node:assert/strict";
-import { ORDWR } from "../../../lib/ninep/protocol/message.ts";
+import { ORDWR } from "../../../lib/protocols/ninep/message.ts";
 import { Conversation, parseMessage, serve } from "../transcript.ts";
 
 const encoder = new TextEncoder();

@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { formatName } from "../../../lib/backends/directory/name.ts";
-import { systemClock } from "../../../lib/time/clock.ts";
+import { systemClock } from "../../../lib/platform/time/clock.ts";
 import { ollie, Running } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 

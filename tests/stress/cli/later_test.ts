@@ -1,7 +1,7 @@
 /** Delayed events, while the processes that publish them race or are killed. */
 import assert from "node:assert/strict";
 import { DirectoryDelayedEvents } from "../../../lib/backends/directory/delayed/delayed_events.ts";
-import { formatEpochMs } from "../../../lib/time/clock.ts";
+import { formatEpochMs } from "../../../lib/platform/time/clock.ts";
 import { namesIn } from "../../backends/directory/bus_files.ts";
 import { until } from "../../support/deadline.ts";
 import { OLLIE, ollie, Running } from "../../support/ollie.ts";

@@ -1,7 +1,7 @@
 /** A 9P server that is killed and restarted while events are published: no event is lost or repeated. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { listenAt } from "../../../lib/ninep/server/listen.ts";
+import { listenAt } from "../../../lib/servers/ninep/server/listen.ts";
 import { namesIn, payloadsIn } from "../../backends/directory/bus_files.ts";
 import { until, within } from "../../support/deadline.ts";
 import { OLLIE, Running, startServer } from "../../support/ollie.ts";

@@ -3,8 +3,8 @@
  * done.
  */
 import assert from "node:assert/strict";
-import { yieldToEventLoop } from "../../../lib/async/event_loop.ts";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { yieldToEventLoop } from "../../../lib/platform/async/event_loop.ts";
 import { make, nameAt } from "../../backends/directory/bus_files.ts";
 import { takeTexts } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";

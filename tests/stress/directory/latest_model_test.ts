@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
 import { parseNameTime, parseNameTopic } from "../../../lib/backends/directory/name.ts";
-import type { SubscribeOptions } from "../../../lib/bus/bus.ts";
+import type { SubscribeOptions } from "../../../lib/core/bus/bus.ts";
 import { namesIn } from "../../backends/directory/bus_files.ts";
 import { until, within } from "../../support/deadline.ts";
 import { OLLIE, Running } from "../../support/ollie.ts";

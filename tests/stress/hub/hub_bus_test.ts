@@ -7,7 +7,7 @@ import { REJECT_ON_LOSS, takeTexts } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { HubBus } from "../../../lib/hub/mod.ts";
+import { HubBus } from "../../../lib/servers/hub/mod.ts";
 
 Deno.test("a subscription returns every event once, in order, through 12 kills of the hub", async () => {
   using directory = temporaryDirectory();

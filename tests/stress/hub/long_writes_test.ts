@@ -3,8 +3,8 @@
  */
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { NodeStream } from "../../../lib/network/node_stream.ts";
-import { SendBufferBudget } from "../../../lib/runtime/memory_budget.ts";
+import { NodeStream } from "../../../lib/platform/network/node_stream.ts";
+import { SendBufferBudget } from "../../../lib/platform/runtime/memory_budget.ts";
 import { BytesReader } from "../../hub/bytes_reader.ts";
 import { until, within } from "../../support/deadline.ts";
 

@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { prune } from "../../../lib/backends/directory/mod.ts";
 import { formatName } from "../../../lib/backends/directory/name.ts";
-import { HubBus } from "../../../lib/hub/mod.ts";
+import { systemClock } from "../../../lib/platform/time/clock.ts";
+import { HubBus } from "../../../lib/servers/hub/mod.ts";
 import { Spoke } from "../../../lib/spoke/mod.ts";
-import { systemClock } from "../../../lib/time/clock.ts";
 import { EventStream } from "../../hub/event_stream.ts";
 import { RestartedHub } from "../../hub/running_hub.ts";
 import { within } from "../../support/deadline.ts";

@@ -4,16 +4,16 @@
  */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
-import { yieldToEventLoop } from "../../../lib/async/event_loop.ts";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { type ConnectionHost, MqttConnection } from "../../../lib/mqtt/connection.ts";
-import { SharedFeeds } from "../../../lib/mqtt/feed.ts";
-import { serveMqtt, Tokens } from "../../../lib/mqtt/mod.ts";
-import { PacketStream } from "../../../lib/mqtt/protocol/packet_stream.ts";
-import { Sessions } from "../../../lib/mqtt/sessions.ts";
-import { ReadBuffer } from "../../../lib/network/byte_stream.ts";
-import { MemoryBudget } from "../../../lib/runtime/memory_budget.ts";
-import { FilterQuota } from "../../../lib/server/filter_quota.ts";
+import { yieldToEventLoop } from "../../../lib/platform/async/event_loop.ts";
+import { ReadBuffer } from "../../../lib/platform/network/byte_stream.ts";
+import { MemoryBudget } from "../../../lib/platform/runtime/memory_budget.ts";
+import { type ConnectionHost, MqttConnection } from "../../../lib/servers/mqtt/connection.ts";
+import { SharedFeeds } from "../../../lib/servers/mqtt/feed.ts";
+import { serveMqtt, Tokens } from "../../../lib/servers/mqtt/mod.ts";
+import { PacketStream } from "../../../lib/servers/mqtt/packet_stream.ts";
+import { Sessions } from "../../../lib/servers/mqtt/sessions.ts";
+import { FilterQuota } from "../../../lib/servers/shared/filter_quota.ts";
 import { MemoryBus } from "../../../mod.ts";
 import { TestClient } from "../../mqtt/mqtt_client.ts";
 import { CONNECT, ending, open, read } from "../../mqtt/raw_client.ts";

@@ -1,12 +1,12 @@
 /** Limits of memory: neither a client nor a server can make the other one hold more than it should. */
 import assert from "node:assert/strict";
-import type { ByteStream } from "../../../lib/network/byte_stream.ts";
-import { NinepBus } from "../../../lib/ninep/mod.ts";
-import type { Message } from "../../../lib/ninep/protocol/message.ts";
-import { NinepServer } from "../../../lib/ninep/server/server.ts";
-import { Session } from "../../../lib/ninep/server/session.ts";
-import { EventTree } from "../../../lib/ninep/tree/event_tree.ts";
-import { MemoryBudget } from "../../../lib/runtime/memory_budget.ts";
+import type { ByteStream } from "../../../lib/platform/network/byte_stream.ts";
+import { MemoryBudget } from "../../../lib/platform/runtime/memory_budget.ts";
+import type { Message } from "../../../lib/protocols/ninep/message.ts";
+import { NinepBus } from "../../../lib/servers/ninep/mod.ts";
+import { NinepServer } from "../../../lib/servers/ninep/server/server.ts";
+import { Session } from "../../../lib/servers/ninep/server/session.ts";
+import { EventTree } from "../../../lib/servers/ninep/tree/event_tree.ts";
 import type { Published } from "../../../mod.ts";
 import { encodeMessage } from "../../ninep/encode_message.ts";
 import { event, ScriptedBus } from "../../ninep/scripted.ts";

@@ -4,11 +4,11 @@
  */
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import type { ByteStream } from "../../../lib/network/byte_stream.ts";
-import { decodeMessage } from "../../../lib/ninep/protocol/codec.ts";
-import { type Dialect, FrameError, type Message, negotiateDialect } from "../../../lib/ninep/protocol/message.ts";
-import { NinepServer } from "../../../lib/ninep/server/server.ts";
-import { EventTree } from "../../../lib/ninep/tree/event_tree.ts";
+import type { ByteStream } from "../../../lib/platform/network/byte_stream.ts";
+import { decodeMessage } from "../../../lib/protocols/ninep/codec.ts";
+import { type Dialect, FrameError, type Message, negotiateDialect } from "../../../lib/protocols/ninep/message.ts";
+import { NinepServer } from "../../../lib/servers/ninep/server/server.ts";
+import { EventTree } from "../../../lib/servers/ninep/tree/event_tree.ts";
 import { MemoryBus } from "../../../mod.ts";
 import { anyMessage, request } from "../../ninep/arbitrary.ts";
 import { encodeMessage } from "../../ninep/encode_message.ts";

@@ -2,11 +2,11 @@
  * A bus at a 9P server that stops and restarts: which errors subscribers and publishers receive, and which they do not.
  */
 import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
-import { REJECT_ON_LOSS } from "../../../lib/bus/subscription/subscription.ts";
-import { NinepBus, type ServedNinep, serveNinep } from "../../../lib/ninep/mod.ts";
-import { listenAt } from "../../../lib/ninep/server/listen.ts";
-import { NinepServer } from "../../../lib/ninep/server/server.ts";
-import { EventTree } from "../../../lib/ninep/tree/event_tree.ts";
+import { REJECT_ON_LOSS } from "../../../lib/core/bus/subscription/subscription.ts";
+import { NinepBus, type ServedNinep, serveNinep } from "../../../lib/servers/ninep/mod.ts";
+import { listenAt } from "../../../lib/servers/ninep/server/listen.ts";
+import { NinepServer } from "../../../lib/servers/ninep/server/server.ts";
+import { EventTree } from "../../../lib/servers/ninep/tree/event_tree.ts";
 import { type Bus, BusError, GapError, MemoryBus, type SubscribeOptions } from "../../../mod.ts";
 import { until, within } from "../../support/deadline.ts";
 import { decodePayloads, take, takeTexts } from "../../support/reading.ts";

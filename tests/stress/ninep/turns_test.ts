@@ -4,10 +4,10 @@
  */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { EventTree } from "../../../lib/ninep/tree/event_tree.ts";
-import type { File, OpenFile, OpenMode } from "../../../lib/ninep/tree/file.ts";
-import { SubscribedCatalog } from "../../../lib/ninep/tree/subscribed_catalog.ts";
-import { MemoryBudget } from "../../../lib/runtime/memory_budget.ts";
+import { MemoryBudget } from "../../../lib/platform/runtime/memory_budget.ts";
+import { EventTree } from "../../../lib/servers/ninep/tree/event_tree.ts";
+import type { File, OpenFile, OpenMode } from "../../../lib/servers/ninep/tree/file.ts";
+import { SubscribedCatalog } from "../../../lib/servers/ninep/tree/subscribed_catalog.ts";
 import { BusError, MemoryBus } from "../../../mod.ts";
 import { event } from "../../ninep/scripted.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";

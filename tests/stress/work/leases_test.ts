@@ -1,6 +1,6 @@
 /** A hub with as many leases of HTTP clients as it follows. */
 import assert from "node:assert/strict";
-import { createHubHandler, Tokens } from "../../../lib/hub/mod.ts";
+import { createHubHandler, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { MemoryBus } from "../../../mod.ts";
 
 Deno.test("a hub with tokens refuses a further lease when it has 65,536, until one ends", async () => {

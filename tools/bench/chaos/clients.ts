@@ -1,6 +1,6 @@
 /** The publishers and subscribers of a cluster. Each records its history, which is checked at the end. */
-import { sleep } from "../../../lib/async/timers.ts";
-import type { Published } from "../../../lib/bus/bus.ts";
+import type { Published } from "../../../lib/core/bus/bus.ts";
+import { sleep } from "../../../lib/platform/async/timers.ts";
 import type { Spoke } from "../../../lib/spoke/mod.ts";
 import { readEventStream } from "../soak/event_stream.ts";
 

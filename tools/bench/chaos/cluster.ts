@@ -1,6 +1,6 @@
 /** The cluster of docs/guides/cluster.md. Its files and commands come from that page, unchanged. */
 import assert from "node:assert/strict";
-import { sleep } from "../../../lib/async/timers.ts";
+import { sleep } from "../../../lib/platform/async/timers.ts";
 import { examplesOf } from "../../../tests/integration/docs/page.ts";
 import { until } from "../../../tests/support/deadline.ts";
 import { OLLIE_IN_SHELL, shell } from "../../../tests/support/ollie.ts";

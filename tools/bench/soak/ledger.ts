@@ -5,7 +5,7 @@
 import { DatabaseSync } from "node:sqlite";
 import { SHARED_INDEX_FILE } from "../../../lib/backends/directory/index/database.ts";
 import { parseName, sortKeyToName } from "../../../lib/backends/directory/name.ts";
-import { isLocked } from "../../../lib/files/sqlite.ts";
+import { isLocked } from "../../../lib/platform/sqlite/sqlite.ts";
 
 /** One event. */
 export interface LedgerEvent {

@@ -11,7 +11,7 @@
  * ```
  */
 import { formatName } from "../../../lib/backends/directory/name.ts";
-import { createIncreasingClock, systemClock } from "../../../lib/time/clock.ts";
+import { createIncreasingClock, systemClock } from "../../../lib/platform/time/clock.ts";
 import { openBus } from "../../../mod.ts";
 import { readLines } from "../lines.ts";
 

@@ -4,19 +4,19 @@
  *
  * @module
  */
-import { isTimeSliceOver, yieldToEventLoop } from "../../../async/event_loop.ts";
-import type { Published, PublishOptions } from "../../../bus/bus.ts";
-import { compareByDueTime, type DelayedEvent, type DelayedEvents } from "../../../bus/delayed.ts";
-import { isRecurringId } from "../../../bus/publish/recurrence.ts";
-import { BusError } from "../../../errors/bus_error.ts";
-import { toErrorCode } from "../../../errors/error_code.ts";
-import type { EventParts } from "../../../event/event.ts";
-import { ignoreNotFound } from "../../../files/paths.ts";
-import { openRegularFile } from "../../../files/regular_file.ts";
-import { syncPath } from "../../../files/writer.ts";
-import { errorMessage, errorReason } from "../../../runtime/errors.ts";
-import { type Clock, systemClock } from "../../../time/clock.ts";
-import { parseEpochNs } from "../../../time/parse.ts";
+import type { Published, PublishOptions } from "../../../core/bus/bus.ts";
+import { compareByDueTime, type DelayedEvent, type DelayedEvents } from "../../../core/bus/delayed.ts";
+import { isRecurringId } from "../../../core/bus/publish/recurrence.ts";
+import type { EventParts } from "../../../core/event/event.ts";
+import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
+import { BusError } from "../../../platform/errors/bus_error.ts";
+import { toErrorCode } from "../../../platform/errors/error_code.ts";
+import { ignoreNotFound } from "../../../platform/files/paths.ts";
+import { openRegularFile } from "../../../platform/files/regular_file.ts";
+import { syncPath } from "../../../platform/files/writer.ts";
+import { errorMessage, errorReason } from "../../../platform/runtime/errors.ts";
+import { type Clock, systemClock } from "../../../platform/time/clock.ts";
+import { parseEpochNs } from "../../../platform/time/parse.ts";
 import { EventFiles } from "../event_files.ts";
 import { checkSubdirectory, ensureSubdirectory, isNameInUse, type Subdirectory } from "../layout.ts";
 import { formatName, mayBeCopiedByLink, mayHaveHeaders, parseName, parseNameTime } from "../name.ts";

@@ -7,12 +7,19 @@
  *
  * @module
  */
-import { isTimeSliceOver, yieldToEventLoop } from "../../../async/event_loop.ts";
-import type { PublishOptions } from "../../../bus/bus.ts";
-import type { DelayedEvent } from "../../../bus/delayed.ts";
-import { encodeTopic } from "../../../event/topic.ts";
-import { ignoreNotFound } from "../../../files/paths.ts";
-import { type Clock, formatTime, MAX_SKEW_MS, parseEpochMs, systemClock, type Timer } from "../../../time/clock.ts";
+import type { PublishOptions } from "../../../core/bus/bus.ts";
+import type { DelayedEvent } from "../../../core/bus/delayed.ts";
+import { encodeTopic } from "../../../core/event/topic.ts";
+import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
+import { ignoreNotFound } from "../../../platform/files/paths.ts";
+import {
+  type Clock,
+  formatTime,
+  MAX_SKEW_MS,
+  parseEpochMs,
+  systemClock,
+  type Timer,
+} from "../../../platform/time/clock.ts";
 import { EventFiles } from "../event_files.ts";
 import { MTIME_GRANULARITY_MS } from "../layout.ts";
 import { formatName } from "../name.ts";

@@ -22,22 +22,22 @@
  *
  * @module
  */
-import { isTimeSliceOver, yieldToEventLoop } from "../../../async/event_loop.ts";
-import type { Published, PublishOptions } from "../../../bus/bus.ts";
-import type { DelayedEvent } from "../../../bus/delayed.ts";
-import { type EventLine, parseEventLine } from "../../../bus/publish/json_line.ts";
+import type { Published, PublishOptions } from "../../../core/bus/bus.ts";
+import type { DelayedEvent } from "../../../core/bus/delayed.ts";
+import { type EventLine, parseEventLine } from "../../../core/bus/publish/json_line.ts";
 import {
   deriveRecurringId,
   isRecurringId,
   loadCronSchedule,
   type Recurrence,
-} from "../../../bus/publish/recurrence.ts";
-import { BusError } from "../../../errors/bus_error.ts";
-import { toErrorCode } from "../../../errors/error_code.ts";
-import { type EventParts, MAX_PAYLOAD_BYTES } from "../../../event/event.ts";
-import { checkTopic } from "../../../event/topic.ts";
-import { ignoreNotFound } from "../../../files/paths.ts";
-import { isSharedDirectory, readRegularFile } from "../../../files/regular_file.ts";
+} from "../../../core/bus/publish/recurrence.ts";
+import { type EventParts, MAX_PAYLOAD_BYTES } from "../../../core/event/event.ts";
+import { checkTopic } from "../../../core/event/topic.ts";
+import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
+import { BusError } from "../../../platform/errors/bus_error.ts";
+import { toErrorCode } from "../../../platform/errors/error_code.ts";
+import { ignoreNotFound } from "../../../platform/files/paths.ts";
+import { isSharedDirectory, readRegularFile } from "../../../platform/files/regular_file.ts";
 import {
   copyPermissions,
   createFile,
@@ -47,9 +47,9 @@ import {
   removeQuietly,
   syncIfReadable,
   syncPath,
-} from "../../../files/writer.ts";
-import { errorReason, hasCode } from "../../../runtime/errors.ts";
-import { type Clock, formatEpochMs, formatTime, MAX_SKEW_MS, parseEpochMs } from "../../../time/clock.ts";
+} from "../../../platform/files/writer.ts";
+import { errorReason, hasCode } from "../../../platform/runtime/errors.ts";
+import { type Clock, formatEpochMs, formatTime, MAX_SKEW_MS, parseEpochMs } from "../../../platform/time/clock.ts";
 import { checkSubdirectory, ensureSubdirectory, readSmallDirectory } from "../layout.ts";
 
 const EVENT_FILE = "event.json";

@@ -3,10 +3,9 @@
  *
  * @module
  */
-import { openLockFile } from "../../../files/locked_file.ts";
-import { ignoreNotFound } from "../../../files/paths.ts";
-import { isSameInode } from "../../../files/regular_file.ts";
-import { CorruptDatabaseError, isCorrupt, isOutOfSpaceError, retryWhileLocked, Sqlite } from "../../../files/sqlite.ts";
+import { openLockFile } from "../../../platform/files/locked_file.ts";
+import { ignoreNotFound } from "../../../platform/files/paths.ts";
+import { isSameInode } from "../../../platform/files/regular_file.ts";
 import {
   createFile,
   generateTemporaryPath,
@@ -14,8 +13,15 @@ import {
   PRIVATE_FILE,
   syncParent,
   syncPath,
-} from "../../../files/writer.ts";
-import { isDiskFull } from "../../../runtime/errors.ts";
+} from "../../../platform/files/writer.ts";
+import { isDiskFull } from "../../../platform/runtime/errors.ts";
+import {
+  CorruptDatabaseError,
+  isCorrupt,
+  isOutOfSpaceError,
+  retryWhileLocked,
+  Sqlite,
+} from "../../../platform/sqlite/sqlite.ts";
 import {
   checkConnection,
   checkDatabaseFiles,

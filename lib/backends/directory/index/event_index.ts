@@ -9,12 +9,12 @@
  *
  * @module
  */
-import type { EventParts } from "../../../event/event.ts";
-import { isRetained } from "../../../event/retained.ts";
-import { ignoreNotFound } from "../../../files/paths.ts";
-import { tryOrUndefined } from "../../../runtime/errors.ts";
-import { EventTable, LOG_SCHEMA, MAX_INLINE_BYTES, type NewRow, ROWS_PER_PAGE } from "../../../store/event_table.ts";
-import { formatEpochMs, MAX_SKEW_MS } from "../../../time/clock.ts";
+import type { EventParts } from "../../../core/event/event.ts";
+import { isRetained } from "../../../core/event/retained.ts";
+import { ignoreNotFound } from "../../../platform/files/paths.ts";
+import { tryOrUndefined } from "../../../platform/runtime/errors.ts";
+import { formatEpochMs, MAX_SKEW_MS } from "../../../platform/time/clock.ts";
+import { EventTable, LOG_SCHEMA, MAX_INLINE_BYTES, type NewRow, ROWS_PER_PAGE } from "../../store/event_table.ts";
 import { EventFiles, fingerprintFile } from "../event_files.ts";
 import { checkSubdirectory } from "../layout.ts";
 import {

@@ -8,15 +8,15 @@
  *
  * @module
  */
-import { readRegularTextFile } from "../../../files/regular_file.ts";
+import { readRegularTextFile } from "../../../platform/files/regular_file.ts";
 import {
   createSyncedFile,
   generateTemporaryPath,
   inheritPermissions,
   removeQuietly,
   syncPath,
-} from "../../../files/writer.ts";
-import { isOutOfDescriptors } from "../../../runtime/errors.ts";
+} from "../../../platform/files/writer.ts";
+import { isOutOfDescriptors } from "../../../platform/runtime/errors.ts";
 import { ensureSubdirectory } from "../layout.ts";
 import { isEventName, parseNameTopic } from "../name.ts";
 

@@ -3,12 +3,12 @@
  *
  * @module
  */
-import { isTimeSliceOver, yieldToEventLoop } from "../../../async/event_loop.ts";
-import { sleep } from "../../../async/timers.ts";
-import type { EventParts } from "../../../event/event.ts";
-import { ignoreNotFound } from "../../../files/paths.ts";
-import { isLocked, isOutOfSpaceError, retryWhileLocked } from "../../../files/sqlite.ts";
-import { formatEpochMs, formatTime, systemClock } from "../../../time/clock.ts";
+import type { EventParts } from "../../../core/event/event.ts";
+import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
+import { sleep } from "../../../platform/async/timers.ts";
+import { ignoreNotFound } from "../../../platform/files/paths.ts";
+import { isLocked, isOutOfSpaceError, retryWhileLocked } from "../../../platform/sqlite/sqlite.ts";
+import { formatEpochMs, formatTime, systemClock } from "../../../platform/time/clock.ts";
 import { checkSubdirectory, MTIME_GRANULARITY_MS } from "../layout.ts";
 import { isEventName, sortKeyToName, toLowerBoundKey, toSortKey } from "../name.ts";
 import type { EventIndex, Freshness } from "./event_index.ts";

@@ -3,12 +3,12 @@
  *
  * @module
  */
-import { isOnNetworkFileSystem } from "../../../files/network_file_system.ts";
-import { ignoreNotFound } from "../../../files/paths.ts";
-import { NotRegularFileError, openRegularFile } from "../../../files/regular_file.ts";
-import { isCorrupt, isLocked, isOutOfSpaceError } from "../../../files/sqlite.ts";
-import { createPrivateDirectory, hasDenoPermission } from "../../../files/writer.ts";
-import { isOutOfDescriptors, warn } from "../../../runtime/errors.ts";
+import { isOnNetworkFileSystem } from "../../../platform/files/network_file_system.ts";
+import { ignoreNotFound } from "../../../platform/files/paths.ts";
+import { NotRegularFileError, openRegularFile } from "../../../platform/files/regular_file.ts";
+import { createPrivateDirectory, hasDenoPermission } from "../../../platform/files/writer.ts";
+import { isOutOfDescriptors, warn } from "../../../platform/runtime/errors.ts";
+import { isCorrupt, isLocked, isOutOfSpaceError } from "../../../platform/sqlite/sqlite.ts";
 import { MAX_DATABASE_PATH_BYTES, resolveDatabasePath, UntrustedFileError } from "../database_file.ts";
 import { checkSubdirectory, ensureSubdirectory } from "../layout.ts";
 import { IndexDatabase, SHARED_INDEX_FILE } from "./database.ts";

@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { isCorrupt, isLocked, isOutOfSpaceError } from "../../../files/sqlite.ts";
-import { errorReason } from "../../../runtime/errors.ts";
+import { errorReason } from "../../../platform/runtime/errors.ts";
+import { isCorrupt, isLocked, isOutOfSpaceError } from "../../../platform/sqlite/sqlite.ts";
 import { UntrustedFileError } from "../database_file.ts";
 import { reserveDiskSpace } from "./database.ts";
 import type { EventIndex } from "./event_index.ts";

@@ -7,24 +7,24 @@
  *
  * @module
  */
-import { BusError } from "../../../errors/bus_error.ts";
-import { toErrorCode } from "../../../errors/error_code.ts";
-import { openLockFile } from "../../../files/locked_file.ts";
-import { ignoreNotFound } from "../../../files/paths.ts";
-import { isSameInode } from "../../../files/regular_file.ts";
-import { isCorrupt, isLocked, isOutOfSpaceError } from "../../../files/sqlite.ts";
-import { syncPath, TEMPORARY_FILE_PREFIX } from "../../../files/writer.ts";
-import { errorMessage, errorReason, isDiskFull, warn } from "../../../runtime/errors.ts";
-import type { EventTable, Row } from "../../../store/event_table.ts";
+import { BusError } from "../../../platform/errors/bus_error.ts";
+import { toErrorCode } from "../../../platform/errors/error_code.ts";
+import { openLockFile } from "../../../platform/files/locked_file.ts";
+import { ignoreNotFound } from "../../../platform/files/paths.ts";
+import { isSameInode } from "../../../platform/files/regular_file.ts";
+import { syncPath, TEMPORARY_FILE_PREFIX } from "../../../platform/files/writer.ts";
+import { errorMessage, errorReason, isDiskFull, warn } from "../../../platform/runtime/errors.ts";
+import { isCorrupt, isLocked, isOutOfSpaceError } from "../../../platform/sqlite/sqlite.ts";
+import type { EventTable, Row } from "../../store/event_table.ts";
 import {
   type Pruned,
   type PruneOptions,
   Pruner,
   type PruneRun,
   type RunOptions,
-} from "../../../store/retention/pruning.ts";
-import { listRules, type Rule } from "../../../store/retention/rules.ts";
-import { compileUnfinished } from "../../../store/work/unfinished_events.ts";
+} from "../../store/retention/pruning.ts";
+import { listRules, type Rule } from "../../store/retention/rules.ts";
+import { compileUnfinished } from "../../store/work/unfinished_events.ts";
 import {
   INDEX_LOCK_TIMEOUT_MS,
   INDEX_LOCKED_MESSAGE,

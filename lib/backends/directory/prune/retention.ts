@@ -3,15 +3,15 @@
  *
  * @module
  */
-import { ignoreNotFound } from "../../../files/paths.ts";
-import type { PruneRun, RunOptions } from "../../../store/retention/pruning.ts";
+import { ignoreNotFound } from "../../../platform/files/paths.ts";
+import type { PruneRun, RunOptions } from "../../store/retention/pruning.ts";
 import {
   type RetainOptions,
   type Retention,
   RetentionLoop,
   type RetentionTarget,
-} from "../../../store/retention/retention.ts";
-import type { Rule } from "../../../store/retention/rules.ts";
+} from "../../store/retention/retention.ts";
+import type { Rule } from "../../store/retention/rules.ts";
 import { DirectoryFollower } from "../follower.ts";
 import { createMemoryIndex, findSharedIndexPath, tryOpenSharedIndex } from "../index/open.ts";
 import { MTIME_GRANULARITY_MS } from "../layout.ts";

@@ -4,17 +4,17 @@
  *
  * @module
  */
-import { isTimeSliceOver } from "../../../async/event_loop.ts";
-import { Semaphore } from "../../../async/semaphore.ts";
-import type { Published, PublishOptions } from "../../../bus/bus.ts";
-import { normalizePublishOptions } from "../../../bus/publish/options.ts";
-import { resolveRecurrence } from "../../../bus/publish/recurrence.ts";
-import { toPayloadBytes, validatePayload } from "../../../event/payload.ts";
-import { checkTopic } from "../../../event/topic.ts";
-import { ignoreNotFound } from "../../../files/paths.ts";
-import { openRegularFile, readRegularFile } from "../../../files/regular_file.ts";
-import { isOutOfDescriptors } from "../../../runtime/errors.ts";
-import { parseEpochNs } from "../../../time/parse.ts";
+import type { Published, PublishOptions } from "../../../core/bus/bus.ts";
+import { normalizePublishOptions } from "../../../core/bus/publish/options.ts";
+import { resolveRecurrence } from "../../../core/bus/publish/recurrence.ts";
+import { toPayloadBytes, validatePayload } from "../../../core/event/payload.ts";
+import { checkTopic } from "../../../core/event/topic.ts";
+import { isTimeSliceOver } from "../../../platform/async/event_loop.ts";
+import { Semaphore } from "../../../platform/async/semaphore.ts";
+import { ignoreNotFound } from "../../../platform/files/paths.ts";
+import { openRegularFile, readRegularFile } from "../../../platform/files/regular_file.ts";
+import { isOutOfDescriptors } from "../../../platform/runtime/errors.ts";
+import { parseEpochNs } from "../../../platform/time/parse.ts";
 import { DirectoryDelayedEvents } from "../delayed/delayed_events.ts";
 import { formatName, ORIGINS } from "../name.ts";
 import { ABANDONED_FILE_AGE_MS, findOrigin, type NewEvent } from "./event_writer.ts";

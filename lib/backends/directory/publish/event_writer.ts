@@ -12,11 +12,11 @@
  * @module
  */
 import type * as NodeFs from "node:fs";
-import { isTimeSliceOver, yieldToEventLoop } from "../../../async/event_loop.ts";
-import { Queue } from "../../../async/queue.ts";
-import type { PublishOptions } from "../../../bus/bus.ts";
-import { BusError } from "../../../errors/bus_error.ts";
-import { ignoreNotFound } from "../../../files/paths.ts";
+import type { PublishOptions } from "../../../core/bus/bus.ts";
+import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
+import { Queue } from "../../../platform/async/queue.ts";
+import { BusError } from "../../../platform/errors/bus_error.ts";
+import { ignoreNotFound } from "../../../platform/files/paths.ts";
 import {
   createFile,
   inheritPermissions,
@@ -25,8 +25,8 @@ import {
   syncIfReadable,
   syncPath,
   tryLinkFile,
-} from "../../../files/writer.ts";
-import { errorReason, isOutOfDescriptors } from "../../../runtime/errors.ts";
+} from "../../../platform/files/writer.ts";
+import { errorReason, isOutOfDescriptors } from "../../../platform/runtime/errors.ts";
 import { checkSubdirectory, ensureSubdirectory } from "../layout.ts";
 import type { Origin } from "../name.ts";
 

@@ -14,14 +14,14 @@
  *
  * @module
  */
-import { isTimeSliceOver, yieldToEventLoop } from "../../../async/event_loop.ts";
-import { DEDUPLICATION_WINDOW_SECONDS } from "../../../bus/publish/options.ts";
-import { writeAllSync } from "../../../encoding/bytes.ts";
-import { breakHardLink, openLocked, openLockFile, readLocked } from "../../../files/locked_file.ts";
-import { getParentDirectory, ignoreNotFound } from "../../../files/paths.ts";
-import { isSameInode, readRegularTextFile } from "../../../files/regular_file.ts";
-import { createFile, inheritPermissions, syncPath } from "../../../files/writer.ts";
-import { formatTime, parseEpochMs } from "../../../time/clock.ts";
+import { DEDUPLICATION_WINDOW_SECONDS } from "../../../core/bus/publish/options.ts";
+import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
+import { writeAllSync } from "../../../platform/encoding/bytes.ts";
+import { breakHardLink, openLocked, openLockFile, readLocked } from "../../../platform/files/locked_file.ts";
+import { getParentDirectory, ignoreNotFound } from "../../../platform/files/paths.ts";
+import { isSameInode, readRegularTextFile } from "../../../platform/files/regular_file.ts";
+import { createFile, inheritPermissions, syncPath } from "../../../platform/files/writer.ts";
+import { formatTime, parseEpochMs } from "../../../platform/time/clock.ts";
 import { checkSubdirectory, ensureSubdirectory } from "../layout.ts";
 import { isEventName, parseNameTime } from "../name.ts";
 

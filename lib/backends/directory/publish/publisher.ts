@@ -3,14 +3,14 @@
  *
  * @module
  */
-import type { Published, Publisher, PublishOptions } from "../../../bus/bus.ts";
-import { BusError } from "../../../errors/bus_error.ts";
-import { toErrorCode } from "../../../errors/error_code.ts";
-import type { EventParts } from "../../../event/event.ts";
-import { toPayloadBytes } from "../../../event/payload.ts";
-import { checkTopic } from "../../../event/topic.ts";
-import { errorReason } from "../../../runtime/errors.ts";
-import { type Clock, createIncreasingClock, systemClock } from "../../../time/clock.ts";
+import type { Published, Publisher, PublishOptions } from "../../../core/bus/bus.ts";
+import type { EventParts } from "../../../core/event/event.ts";
+import { toPayloadBytes } from "../../../core/event/payload.ts";
+import { checkTopic } from "../../../core/event/topic.ts";
+import { BusError } from "../../../platform/errors/bus_error.ts";
+import { toErrorCode } from "../../../platform/errors/error_code.ts";
+import { errorReason } from "../../../platform/runtime/errors.ts";
+import { type Clock, createIncreasingClock, systemClock } from "../../../platform/time/clock.ts";
 import { formatName, parseNameTime } from "../name.ts";
 import { EventWriter, findOrigin, type NewEvent } from "./event_writer.ts";
 

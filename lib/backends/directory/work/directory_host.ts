@@ -12,15 +12,15 @@
  *
  * @module
  */
-import { SingleFlight } from "../../../async/single_flight.ts";
-import type { SubscribeOptions, Subscription } from "../../../bus/bus.ts";
-import type { BusEvent, EventHead } from "../../../event/event.ts";
-import { ignoreNotFound } from "../../../files/paths.ts";
-import { isCorrupt } from "../../../files/sqlite.ts";
-import { WriterHandle } from "../../../files/writer_thread.ts";
-import { errorReason } from "../../../runtime/errors.ts";
-import { TableHost } from "../../../store/work/table_host.ts";
-import type { GroupCursor, GroupDatabase, GroupHost, GroupListener } from "../../../work/group_host.ts";
+import type { SubscribeOptions, Subscription } from "../../../core/bus/bus.ts";
+import type { BusEvent, EventHead } from "../../../core/event/event.ts";
+import { SingleFlight } from "../../../platform/async/single_flight.ts";
+import { ignoreNotFound } from "../../../platform/files/paths.ts";
+import { errorReason } from "../../../platform/runtime/errors.ts";
+import { isCorrupt } from "../../../platform/sqlite/sqlite.ts";
+import { WriterHandle } from "../../../platform/sqlite/writer_thread.ts";
+import type { GroupCursor, GroupDatabase, GroupHost, GroupListener } from "../../store/work/group_host.ts";
+import { TableHost } from "../../store/work/table_host.ts";
 import type { DirectoryFollower } from "../follower.ts";
 import type { EventIndex } from "../index/event_index.ts";
 import { checkSubdirectory, ensureSubdirectory } from "../layout.ts";

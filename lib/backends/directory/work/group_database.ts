@@ -4,16 +4,16 @@
  *
  * @module
  */
-import { writeAllSync } from "../../../encoding/bytes.ts";
-import { DurableSqlite } from "../../../files/durable_sqlite.ts";
-import { openLockFile } from "../../../files/locked_file.ts";
-import { isOnNetworkFileSystem } from "../../../files/network_file_system.ts";
-import { ignoreNotFound } from "../../../files/paths.ts";
-import { isSameInode, openRegularFile } from "../../../files/regular_file.ts";
-import { isOutOfSpaceError, retryWhileLocked, Sqlite } from "../../../files/sqlite.ts";
-import { createLockFile, inheritPermissions, writeFileAtomically } from "../../../files/writer.ts";
-import { retryUntilWritable } from "../../../work/job_client.ts";
-import { JOB_SCHEMA } from "../../../work/job_store.ts";
+import { writeAllSync } from "../../../platform/encoding/bytes.ts";
+import { openLockFile } from "../../../platform/files/locked_file.ts";
+import { isOnNetworkFileSystem } from "../../../platform/files/network_file_system.ts";
+import { ignoreNotFound } from "../../../platform/files/paths.ts";
+import { isSameInode, openRegularFile } from "../../../platform/files/regular_file.ts";
+import { createLockFile, inheritPermissions, writeFileAtomically } from "../../../platform/files/writer.ts";
+import { DurableSqlite } from "../../../platform/sqlite/durable_sqlite.ts";
+import { isOutOfSpaceError, retryWhileLocked, Sqlite } from "../../../platform/sqlite/sqlite.ts";
+import { retryUntilWritable } from "../../store/work/job_client.ts";
+import { JOB_SCHEMA } from "../../store/work/job_store.ts";
 import {
   checkConnection,
   checkDatabaseFiles,

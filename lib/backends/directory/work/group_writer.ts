@@ -4,10 +4,10 @@
  *
  * @module
  */
-import type { Outcome, Transaction } from "../../../files/group_commit.ts";
-import { ignoreNotFound } from "../../../files/paths.ts";
-import type { Writer } from "../../../files/writer_thread_server.ts";
-import { JobStore } from "../../../work/job_store.ts";
+import { ignoreNotFound } from "../../../platform/files/paths.ts";
+import type { Outcome, Transaction } from "../../../platform/sqlite/group_commit.ts";
+import type { Writer } from "../../../platform/sqlite/writer_thread_server.ts";
+import { JobStore } from "../../store/work/job_store.ts";
 import { EventFiles } from "../event_files.ts";
 import { isEventName } from "../name.ts";
 import { DirectoryGroupDatabase } from "./group_database.ts";

@@ -3,13 +3,13 @@
  *
  * @module
  */
-import { Interest, type InterestEntry } from "../../../bus/subscription/interest.ts";
-import { LiveSource } from "../../../bus/subscription/live_source.ts";
-import { estimateQueuedBytes } from "../../../bus/subscription/subscription.ts";
-import { BusError } from "../../../errors/bus_error.ts";
-import type { BusEvent } from "../../../event/event.ts";
-import { FilterTree } from "../../../filter/filter.ts";
-import { createIncreasingClock, systemClock } from "../../../time/clock.ts";
+import { Interest, type InterestEntry } from "../../../core/bus/subscription/interest.ts";
+import { LiveSource } from "../../../core/bus/subscription/live_source.ts";
+import { estimateQueuedBytes } from "../../../core/bus/subscription/subscription.ts";
+import type { BusEvent } from "../../../core/event/event.ts";
+import { FilterTree } from "../../../core/filter/filter.ts";
+import { BusError } from "../../../platform/errors/bus_error.ts";
+import { createIncreasingClock, systemClock } from "../../../platform/time/clock.ts";
 import { classifyNatsError, describeNatsError } from "../error_reason.ts";
 import type { Msg, Subscription } from "../library.ts";
 import { readLiveMessage } from "../message.ts";

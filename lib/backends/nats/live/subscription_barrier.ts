@@ -7,8 +7,8 @@
  *
  * @module
  */
-import { waitAtMost } from "../../../async/timers.ts";
-import type { Timer } from "../../../time/clock.ts";
+import { waitAtMost } from "../../../platform/async/timers.ts";
+import type { Timer } from "../../../platform/time/clock.ts";
 import type { ServerConnection } from "../server_connection.ts";
 import { createRandomName } from "../subject.ts";
 

@@ -3,9 +3,9 @@
  *
  * @module
  */
-import type { Entry, Page } from "../../../bus/subscription/page.ts";
-import { GapError } from "../../../event/errors.ts";
-import type { BusEvent } from "../../../event/event.ts";
+import type { Entry, Page } from "../../../core/bus/subscription/page.ts";
+import { GapError } from "../../../core/event/errors.ts";
+import type { BusEvent } from "../../../core/event/event.ts";
 import { createOffset, formatEventId, type Offset, parseEventId } from "../event_id.ts";
 import { toEventOffset } from "../message.ts";
 import type { Stream, StreamState } from "./stream.ts";

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { Timer } from "../../../time/clock.ts";
+import type { Timer } from "../../../platform/time/clock.ts";
 import { coversSubject, filterToSubject, topicToSubject } from "../subject.ts";
 import type { Stream } from "./stream.ts";
 

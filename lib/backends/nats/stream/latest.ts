@@ -3,9 +3,9 @@
  *
  * @module
  */
-import type { LogQuery } from "../../../bus/subscription/log.ts";
-import { BusEvent } from "../../../event/event.ts";
-import { isLiteral } from "../../../filter/filter.ts";
+import type { LogQuery } from "../../../core/bus/subscription/log.ts";
+import { BusEvent } from "../../../core/event/event.ts";
+import { isLiteral } from "../../../core/filter/filter.ts";
 import { parseEventId } from "../event_id.ts";
 import { fetchStoredEvent } from "../message.ts";
 import { topicToSubject } from "../subject.ts";

@@ -7,12 +7,12 @@
  *
  * @module
  */
-import type { Log, LogQuery, LogStart } from "../../../bus/subscription/log.ts";
-import type { Page } from "../../../bus/subscription/page.ts";
-import type { Tails } from "../../../bus/subscription/tail.ts";
-import type { GapError } from "../../../event/errors.ts";
-import type { BusEvent } from "../../../event/event.ts";
-import { formatEpochMs, parseEpochMs } from "../../../time/clock.ts";
+import type { Log, LogQuery, LogStart } from "../../../core/bus/subscription/log.ts";
+import type { Page } from "../../../core/bus/subscription/page.ts";
+import type { Tails } from "../../../core/bus/subscription/tail.ts";
+import type { GapError } from "../../../core/event/errors.ts";
+import type { BusEvent } from "../../../core/event/event.ts";
+import { formatEpochMs, parseEpochMs } from "../../../platform/time/clock.ts";
 import { createOffset, formatPosition, type Offset, parseEventId, parsePosition } from "../event_id.ts";
 import { toEventOffset } from "../message.ts";
 import type { PublishedPosition } from "../publisher.ts";

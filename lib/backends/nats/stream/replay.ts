@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { BusError } from "../../../errors/bus_error.ts";
-import { GapError } from "../../../event/errors.ts";
-import { BusEvent } from "../../../event/event.ts";
+import { GapError } from "../../../core/event/errors.ts";
+import { BusEvent } from "../../../core/event/event.ts";
+import { BusError } from "../../../platform/errors/bus_error.ts";
 import { classifyNatsError, describeNatsError } from "../error_reason.ts";
 import { parseEventId } from "../event_id.ts";
 import type { Msg } from "../library.ts";

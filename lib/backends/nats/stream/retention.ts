@@ -5,13 +5,13 @@
  * @see https://docs.nats.io/nats-concepts/jetstream/streams
  * @module
  */
-import { BusError } from "../../../errors/bus_error.ts";
-import type { BusEvent } from "../../../event/event.ts";
-import { compileFilters } from "../../../filter/filter.ts";
-import type { Pruned, PruneOptions } from "../../../store/retention/pruning.ts";
-import type { RetainOptions } from "../../../store/retention/retention.ts";
-import { listRules } from "../../../store/retention/rules.ts";
-import { parseEpochMs } from "../../../time/clock.ts";
+import type { BusEvent } from "../../../core/event/event.ts";
+import { compileFilters } from "../../../core/filter/filter.ts";
+import { BusError } from "../../../platform/errors/bus_error.ts";
+import { parseEpochMs } from "../../../platform/time/clock.ts";
+import type { Pruned, PruneOptions } from "../../store/retention/pruning.ts";
+import type { RetainOptions } from "../../store/retention/retention.ts";
+import { listRules } from "../../store/retention/rules.ts";
 import { parseEventId } from "../event_id.ts";
 import { DiscardPolicy } from "../library.ts";
 import { filterToSubject, hasExactSubject } from "../subject.ts";

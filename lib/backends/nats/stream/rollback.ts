@@ -4,8 +4,8 @@
  *
  * @module
  */
-import type { GapError } from "../../../event/errors.ts";
-import { formatTime } from "../../../time/clock.ts";
+import type { GapError } from "../../../core/event/errors.ts";
+import { formatTime } from "../../../platform/time/clock.ts";
 import { createOffset, formatEventId, type Offset, parseServerTime } from "../event_id.ts";
 import { createReplacedGap } from "./gap.ts";
 import { StreamReplay } from "./replay.ts";

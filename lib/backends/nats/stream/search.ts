@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { BusError } from "../../../errors/bus_error.ts";
+import { BusError } from "../../../platform/errors/bus_error.ts";
 import { isUnavailable } from "../cluster.ts";
 import { classifyNatsError, describeNatsError, isForbidden, isJetStreamDisabled } from "../error_reason.ts";
 import {

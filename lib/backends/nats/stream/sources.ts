@@ -4,9 +4,9 @@
  *
  * @module
  */
-import type { Selection } from "../../../bus/bus.ts";
-import type { LogQuery } from "../../../bus/subscription/log.ts";
-import { Tails } from "../../../bus/subscription/tail.ts";
+import type { Selection } from "../../../core/bus/bus.ts";
+import type { LogQuery } from "../../../core/bus/subscription/log.ts";
+import { Tails } from "../../../core/bus/subscription/tail.ts";
 import type { Offset } from "../event_id.ts";
 import { StreamInterest } from "./interest.ts";
 import type { Stream } from "./stream.ts";

@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { Semaphore } from "../../../async/semaphore.ts";
-import { sleep } from "../../../async/timers.ts";
-import { BusError } from "../../../errors/bus_error.ts";
+import { Semaphore } from "../../../platform/async/semaphore.ts";
+import { sleep } from "../../../platform/async/timers.ts";
+import { BusError } from "../../../platform/errors/bus_error.ts";
 import { checkLeader, isUnavailable, TOO_FEW_NODES } from "../cluster.ts";
 import { classifyNatsError, describeJetStreamError, isForbidden } from "../error_reason.ts";
 import {

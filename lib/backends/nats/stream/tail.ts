@@ -5,10 +5,10 @@
  * @see https://docs.nats.io/nats-concepts/jetstream/consumers
  * @module
  */
-import type { Page } from "../../../bus/subscription/page.ts";
-import type { TailListener } from "../../../bus/subscription/tail.ts";
-import { BusError } from "../../../errors/bus_error.ts";
-import type { BusEvent } from "../../../event/event.ts";
+import type { Page } from "../../../core/bus/subscription/page.ts";
+import type { TailListener } from "../../../core/bus/subscription/tail.ts";
+import type { BusEvent } from "../../../core/event/event.ts";
+import { BusError } from "../../../platform/errors/bus_error.ts";
 import { classifyNatsError, describeNatsError } from "../error_reason.ts";
 import type { Offset } from "../event_id.ts";
 import { errors, type Msg, type Subscription } from "../library.ts";

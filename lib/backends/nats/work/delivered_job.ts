@@ -6,11 +6,11 @@
  *
  * @module
  */
-import { BusError } from "../../../errors/bus_error.ts";
-import type { BusEvent } from "../../../event/event.ts";
-import { formatEpochMs } from "../../../time/clock.ts";
-import type { JobAnswer, JobOwner } from "../../../work/job.ts";
-import type { JobStatus, WorkOptions } from "../../../work/work.ts";
+import type { BusEvent } from "../../../core/event/event.ts";
+import type { JobAnswer, JobOwner } from "../../../core/work/job.ts";
+import type { JobStatus, WorkOptions } from "../../../core/work/work.ts";
+import { BusError } from "../../../platform/errors/bus_error.ts";
+import { formatEpochMs } from "../../../platform/time/clock.ts";
 import type { GroupConsumer } from "./group_consumer.ts";
 import { applyAnswer, type AttemptedJob, type JobRecord, type JobRecords } from "./job_records.ts";
 

@@ -4,11 +4,11 @@
  *
  * @module
  */
-import { sleep } from "../../../async/timers.ts";
-import { BusError } from "../../../errors/bus_error.ts";
-import { compileFilters } from "../../../filter/filter.ts";
-import { checkGroupFilters } from "../../../work/errors.ts";
-import type { WorkOptions } from "../../../work/work.ts";
+import { compileFilters } from "../../../core/filter/filter.ts";
+import { checkGroupFilters } from "../../../core/work/errors.ts";
+import type { WorkOptions } from "../../../core/work/work.ts";
+import { sleep } from "../../../platform/async/timers.ts";
+import { BusError } from "../../../platform/errors/bus_error.ts";
 import { classifyNatsError, describeNatsError } from "../error_reason.ts";
 import { AckPolicy, type ApiError, type ConsumerInfo, DeliverPolicy, errors, JetStreamApiError } from "../library.ts";
 import type { ConnectionListener } from "../server_connection.ts";

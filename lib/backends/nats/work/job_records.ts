@@ -9,11 +9,11 @@
  *
  * @module
  */
-import { SingleFlight } from "../../../async/single_flight.ts";
-import type { BusEvent } from "../../../event/event.ts";
-import type { JobAnswer } from "../../../work/job.ts";
-import { computeNextAttemptDelay, formatFiniteJson, toExpiredLeaseOutcome } from "../../../work/outcomes.ts";
-import type { OpenJobState, WorkOptions } from "../../../work/work.ts";
+import type { BusEvent } from "../../../core/event/event.ts";
+import type { JobAnswer } from "../../../core/work/job.ts";
+import { computeNextAttemptDelay, formatFiniteJson, toExpiredLeaseOutcome } from "../../../core/work/outcomes.ts";
+import type { OpenJobState, WorkOptions } from "../../../core/work/work.ts";
+import { SingleFlight } from "../../../platform/async/single_flight.ts";
 import { parseEventId } from "../event_id.ts";
 import { fetchStoredEvent } from "../message.ts";
 import { StreamReplay } from "../stream/replay.ts";

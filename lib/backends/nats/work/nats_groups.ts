@@ -4,13 +4,11 @@
  *
  * @module
  */
-import { BusError } from "../../../errors/bus_error.ts";
-import type { BusEvent } from "../../../event/event.ts";
-import { formatEpochMs } from "../../../time/clock.ts";
-import { createGroupInUseError, createMissingGroupError } from "../../../work/errors.ts";
-import { RECENT_STATES } from "../../../work/format.ts";
-import type { JobLease, LeaseAction, SettleResult } from "../../../work/job.ts";
-import { toLeaseStatus } from "../../../work/outcomes.ts";
+import type { BusEvent } from "../../../core/event/event.ts";
+import { createGroupInUseError, createMissingGroupError } from "../../../core/work/errors.ts";
+import { RECENT_STATES } from "../../../core/work/format.ts";
+import type { JobLease, LeaseAction, SettleResult } from "../../../core/work/job.ts";
+import { toLeaseStatus } from "../../../core/work/outcomes.ts";
 import {
   compareJobs,
   type GroupStatus,
@@ -20,7 +18,9 @@ import {
   OPEN_JOB_STATES,
   type WorkerStatus,
   type WorkGroups,
-} from "../../../work/work.ts";
+} from "../../../core/work/work.ts";
+import { BusError } from "../../../platform/errors/bus_error.ts";
+import { formatEpochMs } from "../../../platform/time/clock.ts";
 import { isEventId, parseEventId } from "../event_id.ts";
 import type { ConsumerInfo } from "../library.ts";
 import { fetchStoredEvent } from "../message.ts";

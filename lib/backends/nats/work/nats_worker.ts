@@ -4,15 +4,15 @@
  *
  * @module
  */
-import { sleep, waitAtMost, Wakeup } from "../../../async/timers.ts";
-import { BusError } from "../../../errors/bus_error.ts";
-import { enforcePayloadLimit } from "../../../event/payload.ts";
-import { warn } from "../../../runtime/errors.ts";
-import type { Timer } from "../../../time/clock.ts";
-import { Job } from "../../../work/job.ts";
-import { WORKER_LOST_REASON } from "../../../work/outcomes.ts";
-import { computeJobBackoffMs, type Jobs, type WorkOptions, type WorkRequest } from "../../../work/work.ts";
-import { LEAVE_TIMEOUT_MS, WorkerJobs } from "../../../work/worker_jobs.ts";
+import { enforcePayloadLimit } from "../../../core/event/payload.ts";
+import { Job } from "../../../core/work/job.ts";
+import { WORKER_LOST_REASON } from "../../../core/work/outcomes.ts";
+import { computeJobBackoffMs, type Jobs, type WorkOptions, type WorkRequest } from "../../../core/work/work.ts";
+import { LEAVE_TIMEOUT_MS, WorkerJobs } from "../../../core/work/worker_jobs.ts";
+import { sleep, waitAtMost, Wakeup } from "../../../platform/async/timers.ts";
+import { BusError } from "../../../platform/errors/bus_error.ts";
+import { warn } from "../../../platform/runtime/errors.ts";
+import type { Timer } from "../../../platform/time/clock.ts";
 import type { Msg, Subscription } from "../library.ts";
 import { readMessage } from "../message.ts";
 import type { ConnectionListener } from "../server_connection.ts";

@@ -4,8 +4,8 @@
  *
  * @module
  */
-import { formatEpochMs } from "../../../time/clock.ts";
-import type { JobStatus, WorkerStatus, WorkOptions } from "../../../work/work.ts";
+import type { JobStatus, WorkerStatus, WorkOptions } from "../../../core/work/work.ts";
+import { formatEpochMs } from "../../../platform/time/clock.ts";
 import { errors, type Subscription } from "../library.ts";
 import type { DeliveredJob } from "./delivered_job.ts";
 import type { GroupConsumer } from "./group_consumer.ts";

@@ -4,8 +4,8 @@
  * @see https://the-guild.dev/graphql/yoga-server/docs/features/subscriptions
  * @module
  */
-import { MAX_PAYLOAD_BYTES } from "../../../event/event.ts";
-import { jsonToPayload, readPayload } from "../../../event/readable_payload.ts";
+import { MAX_PAYLOAD_BYTES } from "../../../core/event/event.ts";
+import { jsonToPayload, readPayload } from "../../../core/event/readable_payload.ts";
 
 /**
  * Returns a payload as JSON: itself if it is JSON, and other text as a string.

@@ -14,8 +14,8 @@
  *
  * @module
  */
-import { topicToTypeAndId, typeAndIdToTopic } from "../../../event/type_and_id.ts";
-import { isLiteral } from "../../../filter/filter.ts";
+import { topicToTypeAndId, typeAndIdToTopic } from "../../../core/event/type_and_id.ts";
+import { isLiteral } from "../../../core/filter/filter.ts";
 
 /**
  * Returns the channel of a topic.

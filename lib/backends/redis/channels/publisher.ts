@@ -4,10 +4,10 @@
  *
  * @module
  */
-import type { Published } from "../../../bus/bus.ts";
-import { RefusedEventError } from "../../../errors/bus_error.ts";
-import { createFallbackId } from "../../../event/event.ts";
-import { createIncreasingClock, formatTime, systemClock } from "../../../time/clock.ts";
+import type { Published } from "../../../core/bus/bus.ts";
+import { createFallbackId } from "../../../core/event/event.ts";
+import { RefusedEventError } from "../../../platform/errors/bus_error.ts";
+import { createIncreasingClock, formatTime, systemClock } from "../../../platform/time/clock.ts";
 import { findAddressTemplate } from "../address.ts";
 import type { RedisServer } from "../redis_server.ts";
 import { type UnacknowledgedEvent, UnacknowledgedEvents } from "../unacknowledged_events.ts";

@@ -4,15 +4,15 @@
  *
  * @module
  */
-import { Interest, type InterestEntry } from "../../../bus/subscription/interest.ts";
-import { LiveSource } from "../../../bus/subscription/live_source.ts";
-import { tryDecodeUtf8 } from "../../../encoding/bytes.ts";
-import { BusError } from "../../../errors/bus_error.ts";
-import { UnreadableEventError } from "../../../event/errors.ts";
-import { BusEvent, createFallbackId } from "../../../event/event.ts";
-import { checkTopic, RESERVED_PREFIX, TopicError } from "../../../event/topic.ts";
-import { isLiteral } from "../../../filter/filter.ts";
-import { createIncreasingClock, formatTime, systemClock } from "../../../time/clock.ts";
+import { Interest, type InterestEntry } from "../../../core/bus/subscription/interest.ts";
+import { LiveSource } from "../../../core/bus/subscription/live_source.ts";
+import { UnreadableEventError } from "../../../core/event/errors.ts";
+import { BusEvent, createFallbackId } from "../../../core/event/event.ts";
+import { checkTopic, RESERVED_PREFIX, TopicError } from "../../../core/event/topic.ts";
+import { isLiteral } from "../../../core/filter/filter.ts";
+import { tryDecodeUtf8 } from "../../../platform/encoding/bytes.ts";
+import { BusError } from "../../../platform/errors/bus_error.ts";
+import { createIncreasingClock, formatTime, systemClock } from "../../../platform/time/clock.ts";
 import { ConnectionLostError, FORBIDDEN_REPLY, isErrorReply } from "../errors.ts";
 import type { RedisConnection, RedisServer } from "../redis_server.ts";
 import { replyToText, toUint8Array } from "../reply.ts";

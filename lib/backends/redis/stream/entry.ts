@@ -8,12 +8,12 @@
  *
  * @module
  */
-import type { PublishOptions } from "../../../bus/bus.ts";
-import { parseVia } from "../../../bus/identity.ts";
-import { BusEvent, type EventHeaders, type EventKey } from "../../../event/event.ts";
-import { isHeaders } from "../../../event/headers.ts";
-import { tryOrUndefined } from "../../../runtime/errors.ts";
-import { normalizeTime } from "../../../time/parse.ts";
+import type { PublishOptions } from "../../../core/bus/bus.ts";
+import { parseVia } from "../../../core/bus/identity.ts";
+import { BusEvent, type EventHeaders, type EventKey } from "../../../core/event/event.ts";
+import { isHeaders } from "../../../core/event/headers.ts";
+import { tryOrUndefined } from "../../../platform/runtime/errors.ts";
+import { normalizeTime } from "../../../platform/time/parse.ts";
 import { type Reply, replyToArray, replyToText, toUint8Array } from "../reply.ts";
 import { idToTime, parseIdBytes } from "./id.ts";
 

@@ -6,9 +6,9 @@
  * @see https://redis.io/docs/latest/develop/data-types/streams/#entry-ids
  * @module
  */
-import { BusError } from "../../../errors/bus_error.ts";
-import type { EventKey } from "../../../event/event.ts";
-import { formatMillisecondPrefix } from "../../../time/clock.ts";
+import type { EventKey } from "../../../core/event/event.ts";
+import { BusError } from "../../../platform/errors/bus_error.ts";
+import { formatMillisecondPrefix } from "../../../platform/time/clock.ts";
 
 const ID_PATTERN = /^(\d{1,20})-(\d{1,20})$/;
 

@@ -4,10 +4,10 @@
  *
  * @module
  */
-import type { Position } from "../../../bus/position/position.ts";
-import type { Log, LogQuery, LogStart } from "../../../bus/subscription/log.ts";
-import type { Entry, Page } from "../../../bus/subscription/page.ts";
-import type { TailListener, Tails } from "../../../bus/subscription/tail.ts";
+import type { Position } from "../../../core/bus/position/position.ts";
+import type { Log, LogQuery, LogStart } from "../../../core/bus/subscription/log.ts";
+import type { Entry, Page } from "../../../core/bus/subscription/page.ts";
+import type { TailListener, Tails } from "../../../core/bus/subscription/tail.ts";
 import type { RedisServer } from "../redis_server.ts";
 import { AFTER_LAST, BEFORE_FIRST, checkEventId, isAfterId, timeToId } from "./id.ts";
 import type { StreamKeys } from "./keys.ts";

@@ -4,11 +4,11 @@
  *
  * @module
  */
-import { Queue } from "../../../async/queue.ts";
-import type { Published } from "../../../bus/bus.ts";
-import type { QueueOptions } from "../../../bus/publish/in_order.ts";
-import { DEDUPLICATION_WINDOW_SECONDS } from "../../../bus/publish/options.ts";
-import { BusError } from "../../../errors/bus_error.ts";
+import type { Published } from "../../../core/bus/bus.ts";
+import type { QueueOptions } from "../../../core/bus/publish/in_order.ts";
+import { DEDUPLICATION_WINDOW_SECONDS } from "../../../core/bus/publish/options.ts";
+import { Queue } from "../../../platform/async/queue.ts";
+import { BusError } from "../../../platform/errors/bus_error.ts";
 import { encodeChannelMessage } from "../channels/message.ts";
 import { topicToChannel } from "../channels/name.ts";
 import type { Argument, RedisServer } from "../redis_server.ts";

@@ -4,8 +4,8 @@
  *
  * @module
  */
-import type { Entry } from "../../../bus/subscription/page.ts";
-import { GapError } from "../../../event/errors.ts";
+import type { Entry } from "../../../core/bus/subscription/page.ts";
+import { GapError } from "../../../core/event/errors.ts";
 import { type Argument, type RedisServer, reduceCountOnRetry } from "../redis_server.ts";
 import { type Reply, replyToArray, replyToText } from "../reply.ts";
 import { parseEntries, type StreamEntry } from "./entry.ts";

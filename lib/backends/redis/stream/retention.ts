@@ -7,8 +7,8 @@
  *
  * @module
  */
-import { BusError } from "../../../errors/bus_error.ts";
-import { parseDuration } from "../../../time/duration.ts";
+import { BusError } from "../../../platform/errors/bus_error.ts";
+import { parseDuration } from "../../../platform/time/duration.ts";
 import type { RedisConnection } from "../redis_server.ts";
 import type { StreamKeys } from "./keys.ts";
 

@@ -8,10 +8,10 @@
  *
  * @module
  */
-import type { LogQuery } from "../../../bus/subscription/log.ts";
-import type { Page } from "../../../bus/subscription/page.ts";
-import { RETAIN_HEADER } from "../../../event/retained.ts";
-import { isLiteral } from "../../../filter/filter.ts";
+import type { LogQuery } from "../../../core/bus/subscription/log.ts";
+import type { Page } from "../../../core/bus/subscription/page.ts";
+import { RETAIN_HEADER } from "../../../core/event/retained.ts";
+import { isLiteral } from "../../../core/filter/filter.ts";
 import { type Argument, type RedisServer, reduceCountOnRetry } from "../redis_server.ts";
 import { type Reply, replyToArray, replyToText } from "../reply.ts";
 import { parseEntries } from "./entry.ts";

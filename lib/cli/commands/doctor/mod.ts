@@ -5,10 +5,10 @@
  */
 import { openBus } from "../../../backends/open.ts";
 import { findBackend, locateBus } from "../../../backends/registry.ts";
-import { redactSecrets } from "../../../bus/address.ts";
-import { formatPortableJson } from "../../../encoding/json.ts";
-import { toPrintable } from "../../../encoding/printable.ts";
-import { errorMessage } from "../../../runtime/errors.ts";
+import { redactSecrets } from "../../../core/bus/address.ts";
+import { formatPortableJson } from "../../../platform/encoding/json.ts";
+import { toPrintable } from "../../../platform/encoding/printable.ts";
+import { errorMessage } from "../../../platform/runtime/errors.ts";
 import { UsageError } from "../../errors.ts";
 import { checkOperands, createFormatOptions, HELP_OPTION, parseArgs } from "../../options/args.ts";
 import { BACKEND_OPTIONS, checkShared, readBusOptions } from "../../options/backend.ts";

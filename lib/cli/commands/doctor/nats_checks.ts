@@ -13,8 +13,8 @@ import type { NatsOptions } from "../../../backends/nats/options.ts";
 import { ServerConnection } from "../../../backends/nats/server_connection.ts";
 import { findStreamName } from "../../../backends/nats/stream/search.ts";
 import { isStreamNotFound, requestStreamInfo } from "../../../backends/nats/stream/stream.ts";
-import { RESPONSE_TIMEOUT_MS } from "../../../network/response_timeout.ts";
-import { errorReason } from "../../../runtime/errors.ts";
+import { RESPONSE_TIMEOUT_MS } from "../../../platform/network/response_timeout.ts";
+import { errorReason } from "../../../platform/runtime/errors.ts";
 import { errorToFinding, type Finding, note, ok, problem } from "./finding.ts";
 
 /** Name suffixes of the streams that a bus may have beside its own. `nats stream edit` changes each by itself. */

@@ -5,8 +5,8 @@
  * @module
  */
 import { abbreviatePath } from "../../../backends/directory/database_file.ts";
-import { ignoreNotFound } from "../../../files/paths.ts";
-import { TEMPORARY_FILE_PREFIX } from "../../../files/writer.ts";
+import { ignoreNotFound } from "../../../platform/files/paths.ts";
+import { TEMPORARY_FILE_PREFIX } from "../../../platform/files/writer.ts";
 import { type Finding, ok, problem } from "./finding.ts";
 import type { Account } from "./system_facts.ts";
 

@@ -6,12 +6,12 @@
 import { parseHubAddress } from "../../../backends/hub/address.ts";
 import { explainRequestFailure } from "../../../backends/hub/connect_error.ts";
 import { type HubResponse, sendHubRequest } from "../../../backends/hub/http_request.ts";
-import type { Bus } from "../../../bus/bus.ts";
-import { listCapabilities } from "../../../bus/capabilities.ts";
-import { selectProxy } from "../../../network/proxy.ts";
-import { awaitResponse, isTimeout } from "../../../network/response_timeout.ts";
-import { errorMessage, tryOrUndefined } from "../../../runtime/errors.ts";
-import { VERSION } from "../../../runtime/version.ts";
+import type { Bus } from "../../../core/bus/bus.ts";
+import { listCapabilities } from "../../../core/bus/capabilities.ts";
+import { selectProxy } from "../../../platform/network/proxy.ts";
+import { awaitResponse, isTimeout } from "../../../platform/network/response_timeout.ts";
+import { errorMessage, tryOrUndefined } from "../../../platform/runtime/errors.ts";
+import { VERSION } from "../../../platform/runtime/version.ts";
 import { CLOCK_TOLERANCE_MS } from "./directory_checks.ts";
 import { errorToFinding, type Finding, note, ok, problem } from "./finding.ts";
 

@@ -4,8 +4,8 @@
  *
  * @module
  */
-import type { ServedIroh, ServeIrohOptions } from "../../../iroh/serve.ts";
-import type { DuplexStream } from "../../../network/byte_stream.ts";
+import type { DuplexStream } from "../../../platform/network/byte_stream.ts";
+import type { ServedIroh, ServeIrohOptions } from "../../../servers/iroh/serve.ts";
 import { UsageError } from "../../errors.ts";
 import type { OptionTable } from "../../options/command.ts";
 import { parseListenPort } from "../../options/network.ts";
@@ -69,8 +69,8 @@ export function parseIrohOptions(values: IrohValues, port: number): ServeIrohOpt
  * @throws {BusError} As `serveIroh` does.
  */
 export async function forwardIrohClients(worker: MessagePort, options: ServeIrohOptions): Promise<ServedIroh> {
-  const url = new URL("../../../iroh/serve.ts", import.meta.url).href;
-  const { serveIroh }: typeof import("../../../iroh/serve.ts") = await import(url);
+  const url = new URL("../../../servers/iroh/serve.ts", import.meta.url).href;
+  const { serveIroh }: typeof import("../../../servers/iroh/serve.ts") = await import(url);
   const accept = (stream: DuplexStream) => {
     const { port1, port2 } = new MessageChannel();
     exposeStream(stream, port1);

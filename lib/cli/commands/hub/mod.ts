@@ -3,16 +3,16 @@
  *
  * @module
  */
+import { RESERVED_DESCRIPTORS } from "../../../platform/network/accept.ts";
+import { AddressRange, joinHostPort } from "../../../platform/network/address.ts";
+import { explainCertificateError, isNonTlsResponse } from "../../../platform/network/certificates.ts";
+import { formatNinepAddress } from "../../../protocols/ninep/address.ts";
 import {
   chooseDefaultTransport,
   EXTRA_TCP_CONNECTIONS,
   type HubTransport,
   MAX_CONNECTIONS,
-} from "../../../hub/options.ts";
-import { RESERVED_DESCRIPTORS } from "../../../network/accept.ts";
-import { AddressRange, joinHostPort } from "../../../network/address.ts";
-import { explainCertificateError, isNonTlsResponse } from "../../../network/certificates.ts";
-import { formatNinepAddress } from "../../../ninep/protocol/address.ts";
+} from "../../../servers/hub/options.ts";
 import { CommandError, UsageError } from "../../errors.ts";
 import { type BackendFlags, HELP_OPTION, parseArgs } from "../../options/args.ts";
 import { BACKEND_OPTIONS, readCa } from "../../options/backend.ts";

@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { RECENT_STATES } from "../../../work/format.ts";
-import { type JobDetails, type JobState, listGroupNames, type WorkGroups } from "../../../work/work.ts";
+import { RECENT_STATES } from "../../../core/work/format.ts";
+import { type JobDetails, type JobState, listGroupNames, type WorkGroups } from "../../../core/work/work.ts";
 import { CommandError, UsageError } from "../../errors.ts";
 import { formatList } from "../../options/args.ts";
 import { logLine } from "../../output/failure.ts";

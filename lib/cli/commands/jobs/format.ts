@@ -3,12 +3,12 @@
  *
  * @module
  */
-import { toPrintable } from "../../../encoding/printable.ts";
-import { encodeTerminalSafeJson, formatPayloadMembers } from "../../../event/json.ts";
-import { readPayload } from "../../../event/readable_payload.ts";
-import { formatDuration } from "../../../time/duration.ts";
-import { formatAttemptResult, formatGroupLimits, lacksAttempts } from "../../../work/format.ts";
-import type { Attempt, GroupStatus, JobDetails, JobStatus } from "../../../work/work.ts";
+import { encodeTerminalSafeJson, formatPayloadMembers } from "../../../core/event/json.ts";
+import { readPayload } from "../../../core/event/readable_payload.ts";
+import { formatAttemptResult, formatGroupLimits, lacksAttempts } from "../../../core/work/format.ts";
+import type { Attempt, GroupStatus, JobDetails, JobStatus } from "../../../core/work/work.ts";
+import { toPrintable } from "../../../platform/encoding/printable.ts";
+import { formatDuration } from "../../../platform/time/duration.ts";
 import { formatAlignedTable, formatTsv } from "../../output/terminal.ts";
 
 /** Maximum characters of a payload in the text of a job. */

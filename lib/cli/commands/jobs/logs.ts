@@ -3,10 +3,10 @@
  *
  * @module
  */
-import { sleep } from "../../../async/timers.ts";
-import { toPrintable, toSingleLine } from "../../../encoding/printable.ts";
-import { formatAttemptResult, hasEnded, lacksAttempts } from "../../../work/format.ts";
-import type { Attempt } from "../../../work/work.ts";
+import { formatAttemptResult, hasEnded, lacksAttempts } from "../../../core/work/format.ts";
+import type { Attempt } from "../../../core/work/work.ts";
+import { sleep } from "../../../platform/async/timers.ts";
+import { toPrintable, toSingleLine } from "../../../platform/encoding/printable.ts";
 import { logLine } from "../../output/failure.ts";
 import { print } from "../../output/stdout.ts";
 import { type ChosenGroup, COMMAND_NAME } from "./chosen_group.ts";

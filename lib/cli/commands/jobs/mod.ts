@@ -4,11 +4,11 @@
  * @module
  */
 import { DirectoryBus } from "../../../backends/directory/directory_bus.ts";
-import type { Bus } from "../../../bus/bus.ts";
-import { BusError } from "../../../errors/bus_error.ts";
-import { encodeTerminalSafeJson } from "../../../event/json.ts";
-import { NO_WORK_GROUPS } from "../../../work/errors.ts";
-import { JOB_STATES, type JobState, type WorkGroups } from "../../../work/work.ts";
+import type { Bus } from "../../../core/bus/bus.ts";
+import { encodeTerminalSafeJson } from "../../../core/event/json.ts";
+import { NO_WORK_GROUPS } from "../../../core/work/errors.ts";
+import { JOB_STATES, type JobState, type WorkGroups } from "../../../core/work/work.ts";
+import { BusError } from "../../../platform/errors/bus_error.ts";
 import { UsageError } from "../../errors.ts";
 import { splitAction } from "../../options/action.ts";
 import { createFormatOptions, HELP_OPTION, parseArgs } from "../../options/args.ts";

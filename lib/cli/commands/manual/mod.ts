@@ -4,8 +4,8 @@
  * @module
  */
 import { BACKENDS } from "../../../backends/registry.ts";
-import type { Backend } from "../../../bus/backend.ts";
-import { VERSION } from "../../../runtime/version.ts";
+import type { Backend } from "../../../core/bus/backend.ts";
+import { VERSION } from "../../../platform/runtime/version.ts";
 import { checkOperands, HELP_OPTION, listOptionNames, parseArgs } from "../../options/args.ts";
 import {
   type Choices,

@@ -3,10 +3,10 @@
  *
  * @module
  */
-import type { PublishOptions } from "../../../bus/bus.ts";
-import { loadCronSchedule, resolveRecurrence } from "../../../bus/publish/recurrence.ts";
-import { RefusedEventError } from "../../../errors/bus_error.ts";
-import { formatEpochMs } from "../../../time/clock.ts";
+import type { PublishOptions } from "../../../core/bus/bus.ts";
+import { loadCronSchedule, resolveRecurrence } from "../../../core/bus/publish/recurrence.ts";
+import { RefusedEventError } from "../../../platform/errors/bus_error.ts";
+import { formatEpochMs } from "../../../platform/time/clock.ts";
 import { UsageError } from "../../errors.ts";
 import { parseDuration } from "../../options/quantity.ts";
 import { parseTimeOption } from "../../options/time.ts";

@@ -3,12 +3,12 @@
  *
  * @module
  */
-import type { Bus, Published, Publisher } from "../../../bus/bus.ts";
-import { publishInOrder, type SeriesEvent } from "../../../bus/publish/in_order.ts";
-import { EventLineError, parseEventLine } from "../../../bus/publish/json_line.ts";
-import { BusError } from "../../../errors/bus_error.ts";
-import { toErrorCode } from "../../../errors/error_code.ts";
-import { TopicError } from "../../../event/topic.ts";
+import type { Bus, Published, Publisher } from "../../../core/bus/bus.ts";
+import { publishInOrder, type SeriesEvent } from "../../../core/bus/publish/in_order.ts";
+import { EventLineError, parseEventLine } from "../../../core/bus/publish/json_line.ts";
+import { TopicError } from "../../../core/event/topic.ts";
+import { BusError } from "../../../platform/errors/bus_error.ts";
+import { toErrorCode } from "../../../platform/errors/error_code.ts";
 import { CommandError } from "../../errors.ts";
 import { readInputLineBatches } from "../../input.ts";
 

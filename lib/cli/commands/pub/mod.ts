@@ -5,12 +5,12 @@
  * @module
  */
 import { DirectoryPublisher } from "../../../backends/directory/publish/publisher.ts";
-import type { Published, Publisher, PublishOptions } from "../../../bus/bus.ts";
-import { writeAllSync } from "../../../encoding/bytes.ts";
-import { type EventHeaders, MAX_PAYLOAD_BYTES } from "../../../event/event.ts";
-import { RETAIN_HEADER } from "../../../event/retained.ts";
-import { checkTopic } from "../../../event/topic.ts";
-import { errorReason } from "../../../runtime/errors.ts";
+import type { Published, Publisher, PublishOptions } from "../../../core/bus/bus.ts";
+import { type EventHeaders, MAX_PAYLOAD_BYTES } from "../../../core/event/event.ts";
+import { RETAIN_HEADER } from "../../../core/event/retained.ts";
+import { checkTopic } from "../../../core/event/topic.ts";
+import { writeAllSync } from "../../../platform/encoding/bytes.ts";
+import { errorReason } from "../../../platform/runtime/errors.ts";
 import { CommandError, UsageError } from "../../errors.ts";
 import { readInput } from "../../input.ts";
 import { HELP_OPTION, JSON_OPTION } from "../../options/args.ts";
@@ -134,7 +134,7 @@ export async function run(args: readonly string[]): Promise<number> {
   const lines = values.json || values.lines ? await loadLines() : undefined;
   const escapeId = values.verbose && resolved.path === undefined && Deno.stdout.isTerminal()
     // A server chose the id, and could put control characters into it.
-    ? (await import("../../../encoding/printable.ts")).toPrintable
+    ? (await import("../../../platform/encoding/printable.ts")).toPrintable
     : (id: string) => id;
   dropPermissionsExcept(...resolved.permissions);
 

@@ -14,9 +14,9 @@
  *
  * @module
  */
-import { sleep } from "../../../async/timers.ts";
-import { retryWhileOutOfDescriptors } from "../../../files/descriptor_retry.ts";
-import { toCString } from "../../../runtime/libc.ts";
+import { sleep } from "../../../platform/async/timers.ts";
+import { retryWhileOutOfDescriptors } from "../../../platform/files/descriptor_retry.ts";
+import { toCString } from "../../../platform/runtime/libc.ts";
 import type { ChildProcess, ChildProcesses } from "./children.ts";
 import {
   Descriptor,

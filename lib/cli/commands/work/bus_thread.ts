@@ -4,18 +4,18 @@
  *
  * @module
  */
-import { sleep } from "../../../async/timers.ts";
 import { DirectoryBus } from "../../../backends/directory/directory_bus.ts";
-import type { Bus } from "../../../bus/bus.ts";
-import { deriveIdentity } from "../../../bus/identity.ts";
-import { reply } from "../../../bus/request.ts";
-import { BusError } from "../../../errors/bus_error.ts";
-import type { EventParts } from "../../../event/event.ts";
-import { TopicError } from "../../../event/topic.ts";
-import { disableWriterThread } from "../../../files/writer_thread.ts";
-import { throttleLog } from "../../../network/accept.ts";
-import { JobSession, type TakenJob } from "../../../server/job_session.ts";
-import { isAnswer, type Job, type JobAction, type JobAnswer } from "../../../work/job.ts";
+import type { Bus } from "../../../core/bus/bus.ts";
+import { deriveIdentity } from "../../../core/bus/identity.ts";
+import { reply } from "../../../core/bus/request.ts";
+import type { EventParts } from "../../../core/event/event.ts";
+import { TopicError } from "../../../core/event/topic.ts";
+import { isAnswer, type Job, type JobAction, type JobAnswer } from "../../../core/work/job.ts";
+import { sleep } from "../../../platform/async/timers.ts";
+import { BusError } from "../../../platform/errors/bus_error.ts";
+import { throttleLog } from "../../../platform/network/accept.ts";
+import { disableWriterThread } from "../../../platform/sqlite/writer_thread.ts";
+import { JobSession, type TakenJob } from "../../../servers/shared/job_session.ts";
 import { logLine } from "../../output/failure.ts";
 import { serveSandboxed } from "../../sandbox/worker.ts";
 import { beginDrain, type CountDeadJobs } from "./drain.ts";

@@ -3,9 +3,9 @@
  *
  * @module
  */
-import type { Bus } from "../../../bus/bus.ts";
-import { BusError } from "../../../errors/bus_error.ts";
-import { NO_WORK_GROUPS } from "../../../work/errors.ts";
+import type { Bus } from "../../../core/bus/bus.ts";
+import { NO_WORK_GROUPS } from "../../../core/work/errors.ts";
+import { BusError } from "../../../platform/errors/bus_error.ts";
 
 /**
  * Returns the number of jobs that have died in this run, with any worker. Returns `undefined` while a job is waiting,

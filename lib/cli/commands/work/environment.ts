@@ -4,11 +4,11 @@
  * @module
  */
 import { findBackend, locateBus } from "../../../backends/registry.ts";
-import { CA_VARIABLE } from "../../../bus/ca_option.ts";
-import type { EventHeaders } from "../../../event/event.ts";
-import { sanitizeTopic } from "../../../event/topic.ts";
-import { toCString } from "../../../runtime/libc.ts";
-import type { Job } from "../../../work/job.ts";
+import { CA_VARIABLE } from "../../../core/bus/ca_option.ts";
+import type { EventHeaders } from "../../../core/event/event.ts";
+import { sanitizeTopic } from "../../../core/event/topic.ts";
+import type { Job } from "../../../core/work/job.ts";
+import { toCString } from "../../../platform/runtime/libc.ts";
 import type { BackendFlags } from "../../options/args.ts";
 import { BUS_VARIABLE } from "../../options/bus.ts";
 import { parseTraceparent, readOptionalEnv } from "../../options/environment.ts";

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { Job, type JobAction } from "../../../work/job.ts";
+import { Job, type JobAction } from "../../../core/work/job.ts";
 import { CommandError } from "../../errors.ts";
 import type {
   HandlerResult,

@@ -4,9 +4,9 @@
  *
  * @module
  */
-import { errorMessage } from "../../../runtime/errors.ts";
-import { parseWorkOptions } from "../../../work/fields.ts";
-import { checkGroupName, DEFAULT_JOB_HISTORY, type WorkOptions } from "../../../work/work.ts";
+import { parseWorkOptions } from "../../../core/work/fields.ts";
+import { checkGroupName, DEFAULT_JOB_HISTORY, type WorkOptions } from "../../../core/work/work.ts";
+import { errorMessage } from "../../../platform/runtime/errors.ts";
 import { UsageError } from "../../errors.ts";
 import type { OptionTable, OptionValues } from "../../options/command.ts";
 import { FILTER_OPTION, parseFilters } from "../../options/filters.ts";

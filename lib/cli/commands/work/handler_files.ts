@@ -9,11 +9,11 @@
  *
  * @module
  */
-import { sleep } from "../../../async/timers.ts";
 import { isBusDirectory } from "../../../backends/directory/presence.ts";
-import { ignoreNotFound, resolvePath } from "../../../files/paths.ts";
-import { isSharedDirectory, openRegularFile } from "../../../files/regular_file.ts";
-import { errorMessage, errorReason } from "../../../runtime/errors.ts";
+import { sleep } from "../../../platform/async/timers.ts";
+import { ignoreNotFound, resolvePath } from "../../../platform/files/paths.ts";
+import { isSharedDirectory, openRegularFile } from "../../../platform/files/regular_file.ts";
+import { errorMessage, errorReason } from "../../../platform/runtime/errors.ts";
 import { CommandError, UsageError } from "../../errors.ts";
 import { checkOperands, parseArgs } from "../../options/args.ts";
 import { logLine } from "../../output/failure.ts";

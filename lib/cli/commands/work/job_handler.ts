@@ -13,15 +13,15 @@
  *
  * @module
  */
-import { sleep } from "../../../async/timers.ts";
-import { toSingleLine } from "../../../encoding/printable.ts";
-import { MAX_PAYLOAD_BYTES } from "../../../event/event.ts";
-import { sanitizeTopic } from "../../../event/topic.ts";
-import { retryWhileOutOfDescriptors } from "../../../files/descriptor_retry.ts";
-import { throttleLog } from "../../../network/accept.ts";
-import { errorReason } from "../../../runtime/errors.ts";
-import type { Job, JobOutcome } from "../../../work/job.ts";
-import { computeJobBackoffMs } from "../../../work/work.ts";
+import { MAX_PAYLOAD_BYTES } from "../../../core/event/event.ts";
+import { sanitizeTopic } from "../../../core/event/topic.ts";
+import type { Job, JobOutcome } from "../../../core/work/job.ts";
+import { computeJobBackoffMs } from "../../../core/work/work.ts";
+import { sleep } from "../../../platform/async/timers.ts";
+import { toSingleLine } from "../../../platform/encoding/printable.ts";
+import { retryWhileOutOfDescriptors } from "../../../platform/files/descriptor_retry.ts";
+import { throttleLog } from "../../../platform/network/accept.ts";
+import { errorReason } from "../../../platform/runtime/errors.ts";
 import { CommandError } from "../../errors.ts";
 import { logLine } from "../../output/failure.ts";
 import type { Attempts } from "./attempts.ts";

@@ -7,8 +7,8 @@
  * @module
  */
 import { locateBus } from "../../../backends/registry.ts";
-import { ignoreNotFound, resolvePath } from "../../../files/paths.ts";
-import type { Job } from "../../../work/job.ts";
+import type { Job } from "../../../core/work/job.ts";
+import { ignoreNotFound, resolvePath } from "../../../platform/files/paths.ts";
 import { CommandError, UsageError } from "../../errors.ts";
 import { HELP_OPTION, parseArgs } from "../../options/args.ts";
 import { BACKEND_OPTIONS, checkShared } from "../../options/backend.ts";

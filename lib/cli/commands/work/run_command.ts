@@ -3,10 +3,10 @@
  *
  * @module
  */
-import { sleep, waitAtMost } from "../../../async/timers.ts";
-import { concatBytes } from "../../../encoding/bytes.ts";
-import { MAX_PAYLOAD_BYTES } from "../../../event/event.ts";
-import { errorReason } from "../../../runtime/errors.ts";
+import { MAX_PAYLOAD_BYTES } from "../../../core/event/event.ts";
+import { sleep, waitAtMost } from "../../../platform/async/timers.ts";
+import { concatBytes } from "../../../platform/encoding/bytes.ts";
+import { errorReason } from "../../../platform/runtime/errors.ts";
 import { logLine } from "../../output/failure.ts";
 import { writeAll } from "../../output/stdout.ts";
 import type { Attempt } from "./attempts.ts";

@@ -6,8 +6,8 @@
  *
  * @module
  */
-import { formatMissingPermission } from "../../../runtime/errors.ts";
-import { LIBC_PATH, toCString } from "../../../runtime/libc.ts";
+import { formatMissingPermission } from "../../../platform/runtime/errors.ts";
+import { LIBC_PATH, toCString } from "../../../platform/runtime/libc.ts";
 import { CommandError } from "../../errors.ts";
 
 /** Whether the system has `/proc`, files in memory, and names of sockets that are not files. */

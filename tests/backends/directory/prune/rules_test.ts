@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { DirectoryBus, prune, type PrunePolicy, retain } from "../../../../lib/backends/directory/mod.ts";
 import { parseNameTime } from "../../../../lib/backends/directory/name.ts";
-import { serveHub } from "../../../../lib/hub/mod.ts";
+import { serveHub } from "../../../../lib/servers/hub/mod.ts";
 import { type Bus, openBus, type SubscribeOptions } from "../../../../mod.ts";
 import { until } from "../../../support/deadline.ts";
 import { take } from "../../../support/reading.ts";

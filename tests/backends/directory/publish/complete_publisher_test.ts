@@ -1,7 +1,7 @@
 /** Copies of events in a directory, and events that are published once. */
 import assert from "node:assert/strict";
 import { DirectoryBus, prune } from "../../../../lib/backends/directory/mod.ts";
-import { generateIdentity } from "../../../../lib/bus/identity.ts";
+import { generateIdentity } from "../../../../lib/core/bus/identity.ts";
 import { BusError, RefusedEventError } from "../../../../mod.ts";
 import { within } from "../../../support/deadline.ts";
 import { take, takeTexts } from "../../../support/reading.ts";

@@ -1,8 +1,8 @@
 /** Events that are published at the same time. */
 import assert from "node:assert/strict";
-import { yieldToEventLoop } from "../../../../lib/async/event_loop.ts";
 import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
-import { publishInOrder } from "../../../../lib/bus/publish/in_order.ts";
+import { publishInOrder } from "../../../../lib/core/bus/publish/in_order.ts";
+import { yieldToEventLoop } from "../../../../lib/platform/async/event_loop.ts";
 import { take } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { make, nameAt, namesIn, payloadsIn, readStored } from "../bus_files.ts";

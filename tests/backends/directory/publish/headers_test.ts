@@ -1,7 +1,7 @@
 /** Headers of events in a directory: the files in `headers/`. */
 import assert from "node:assert/strict";
 import { DirectoryBus, prune } from "../../../../lib/backends/directory/mod.ts";
-import { generateIdentity } from "../../../../lib/bus/identity.ts";
+import { generateIdentity } from "../../../../lib/core/bus/identity.ts";
 import { type BusEvent, RefusedEventError } from "../../../../mod.ts";
 import { take } from "../../../support/reading.ts";
 import { exists, temporaryDirectory } from "../../../support/temporary.ts";

@@ -2,7 +2,7 @@
 // port.
 // @ts-nocheck: Bun's types are not among Deno's.
 import { MemoryBus } from "../../../../lib/backends/memory/memory_bus.ts";
-import { Hub } from "../../../../lib/hub/hub.ts";
+import { Hub } from "../../../../lib/servers/hub/hub.ts";
 import port from "./port.cjs";
 
 const hub = new Hub(new MemoryBus(), { maxQueueBytes: 100_000 });

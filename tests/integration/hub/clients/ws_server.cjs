@@ -3,7 +3,7 @@ const { WebSocketServer } = require("ws");
 
 async function main() {
   const [{ Hub }, { MemoryBus }] = await Promise.all([
-    import("../../../../lib/hub/hub.ts"),
+    import("../../../../lib/servers/hub/hub.ts"),
     import("../../../../lib/backends/memory/memory_bus.ts"),
   ]);
   const hub = new Hub(new MemoryBus(), { maxQueueBytes: 100_000 });

@@ -1,0 +1,30 @@
+/**
+ * A hub over Iroh as a bus.
+ *
+ * @module
+ */
+import type { Bus } from "../../core/bus/bus.ts";
+import { HubBus } from "../hub/hub_bus.ts";
+import { irohTransport, waitForEndpointsToClose } from "./client.ts";
+import { loadIroh } from "./library.ts";
+
+/**
+ * Opens the bus of a hub. It connects when it is first used, but loads the library at once, while the program may do
+ * so.
+ *
+ * @param address of the hub
+ * @throws {BusError} If it is not an address, or the library cannot be loaded.
+ */
+export async function openIrohBus(address: string): Promise<Bus> {
+  const transport = irohTransport(address);
+  await loadIroh();
+  return new IrohBus(transport);
+}
+
+class IrohBus extends HubBus {
+  /** Deno aborts the process if the thread of a test ends during a call to the library, so this waits for those. */
+  override async close(): Promise<void> {
+    await super.close();
+    await waitForEndpointsToClose();
+  }
+}

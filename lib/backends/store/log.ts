@@ -1,0 +1,347 @@
+/**
+ * A table of events as a log: its rows, in the order of their sequence numbers. An event is loaded when the subscriber
+ * asks for it.
+ *
+ * @module
+ */
+import type { Position } from "../../core/bus/position/position.ts";
+import type { Log, LogQuery, LogStart } from "../../core/bus/subscription/log.ts";
+import type { Entry, EventReference, Page } from "../../core/bus/subscription/page.ts";
+import type { Tails } from "../../core/bus/subscription/tail.ts";
+import { GapError } from "../../core/event/errors.ts";
+import type { BusEvent } from "../../core/event/event.ts";
+import { isTimeSliceOver, yieldToEventLoop } from "../../platform/async/event_loop.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
+import { isOutOfDescriptors } from "../../platform/runtime/errors.ts";
+import { formatTime, systemClock } from "../../platform/time/clock.ts";
+import { type EventTable, type IdFormat, type Row, ROWS_PER_PAGE, type TableHead } from "./event_table.ts";
+import {
+  dropBelowFloor,
+  formatPosition,
+  locatePosition,
+  type Offset,
+  parsePosition,
+  type ReplayRange,
+} from "./position.ts";
+
+/** A text that comes after all keys. */
+const MAX_KEY = "~";
+
+/** The access to a table that the subscriptions of a bus share. */
+export interface TableReader {
+  /** Names the bus in errors. */
+  readonly name: string;
+  /** Names its table there, such as `its index`. */
+  readonly tableName: string;
+  readonly ids: IdFormat;
+  readonly tails: Tails<Offset>;
+  /** The last row that has been reported to the tails. */
+  readonly head: TableHead;
+  /** Moves {@linkcode head} past all events that are stored now, for a query that is about to end. */
+  update(query: LogQuery): Promise<void>;
+  /**
+   * Reads from the table, and retries while it is locked.
+   *
+   * @returns `undefined` if the bus does not exist yet
+   * @throws {BusError} If it cannot be read.
+   */
+  read<Result>(query: LogQuery, read: (table: EventTable) => Result | Promise<Result>): Promise<Result | undefined>;
+}
+
+/** Loads the event of a row, as {@linkcode Log.load} does. */
+export type LoadEvent = (row: Row) => BusEvent | "gone" | "none" | "later";
+
+/** Options of a {@linkcode TableLog}. */
+export interface TableLogOptions {
+  /** The shared reader, whose head is already updated for the query. */
+  readonly reader: TableReader;
+  readonly load: LoadEvent;
+  /** Whether the subscriber needs positions. Otherwise, its stored events come by date. */
+  readonly isResumable: boolean;
+  /** Returns the number of the first event since the call of `subscribe`, as far as the subscriber can know of one. */
+  findFirstLive(table: EventTable): number | undefined;
+}
+
+/** The log of a table, for one subscription. */
+export class TableLog implements Log<Offset> {
+  readonly name: string;
+  readonly tails: Tails<Offset>;
+  readonly #query: LogQuery;
+  readonly #options: TableLogOptions;
+  readonly #reader: TableReader;
+  readonly #ids: IdFormat;
+  /** The key from which on the subscriber wants no events. */
+  readonly #endKey: string;
+
+  constructor(query: LogQuery, options: TableLogOptions) {
+    this.#query = query;
+    this.#options = options;
+    this.#reader = options.reader;
+    this.#ids = options.reader.ids;
+    this.name = options.reader.name;
+    this.tails = options.reader.tails;
+    this.#endKey = query.before === undefined ? MAX_KEY : this.#ids.toKeyPrefix(query.before);
+  }
+
+  compare(a: Offset, b: Offset): number {
+    return a.seq - b.seq;
+  }
+
+  format(offset: Offset): Position | undefined {
+    return this.#options.isResumable ? formatPosition(offset) : undefined;
+  }
+
+  async head(): Promise<Offset> {
+    await this.#reader.update(this.#query);
+    return this.#reader.head;
+  }
+
+  load({ row }: RowReference): ReturnType<LoadEvent> {
+    try {
+      return this.#options.load(row);
+    } catch (error) {
+      // Retry later: clients that exhaust the file descriptors must not make other clients lose an event.
+      if (isOutOfDescriptors(error)) return "later";
+      throw error;
+    }
+  }
+
+  // Where a subscription begins.
+
+  async locate(head: Offset): Promise<LogStart<Offset>> {
+    // Yield, since thousands of subscriptions may have waited for the same update.
+    if (isTimeSliceOver()) await yieldToEventLoop();
+    const { from } = this.#query;
+    const after = typeof from === "object" && "after" in from ? from.after : undefined;
+    if (after !== undefined && !this.#ids.isId(after)) return { after: parsePosition(after, this.#ids) };
+    const before = typeof from === "object" && "last" in from ? from.before : undefined;
+    if (before !== undefined && !this.#ids.isId(before)) {
+      const { store, example } = this.#ids;
+      throw new BusError(
+        "invalid",
+        `${JSON.stringify(before)} is not the id of an event in ${store}: such an id looks like ${example}`,
+      );
+    }
+    const start = await this.#reader.read(this.#query, (table) => this.#findStart(table, this.#reader.head));
+    return { ...start ?? { after: head }, afterEventId: after };
+  }
+
+  async #findStart(table: EventTable, head: Offset): Promise<LogStart<Offset>> {
+    const { from } = this.#query;
+    const { epoch, seq: upTo } = head;
+    const startAt = (seq = upTo + 1, selection?: ReplayRange) => ({ after: { epoch, seq: seq - 1, selection } });
+    if (from === "now") {
+      return startAt(Math.min(upTo + 1, this.#options.findFirstLive(table) ?? Infinity));
+    }
+    if (from === "latest" && this.#options.isResumable) return startAt(1, { upTo, isLatest: true });
+    if (from === "latest" || from === "retained") {
+      const rows = await this.#findLatest(table, upTo, from === "latest" ? "all" : "retained");
+      return {
+        after: head,
+        snapshot: { pages: [this.#toUnpositionedPage(rows.sort((a, b) => a.key < b.key ? -1 : 1))] },
+      };
+    }
+    if (from === "start") return this.#startAtDate(table, head, undefined);
+    if ("since" in from) return this.#startAtDate(table, head, { time: this.#ids.toKeyPrefix(from.since), seq: 0 });
+    if ("after" in from) {
+      const seq = table.findSeq(from.after);
+      // The number of an event is forgotten some time after its removal. Then fall back on its date.
+      return startAt(seq === undefined ? table.findFirstSeqAfter(this.#ids.toKey(from.after)) : seq + 1);
+    }
+    if (from.last === 0) return { after: head };
+    if (from.before !== undefined || await this.#countsByArrival(table, upTo)) {
+      const end = from.before === undefined ? undefined : this.#findSeqOrNext(table, from.before);
+      const first = await this.#findNthFromEnd(table, from.last, Math.min(upTo, (end ?? Infinity) - 1), "arrival");
+      return startAt(first?.seq ?? 1, { upTo });
+    }
+    const first = await this.#findNthFromEnd(table, from.last, upTo, "date");
+    return this.#startAtDate(
+      table,
+      head,
+      first && { time: this.#ids.toKeyPrefix(this.#ids.parseTime(first.id)), seq: first.seq },
+    );
+  }
+
+  /** Whether the last events are those that arrived last, and not those with the latest dates. */
+  async #countsByArrival(table: EventTable, upTo: number): Promise<boolean> {
+    if (this.#endKey !== MAX_KEY) return false;
+    // The pages before this subscriber's first event must have exactly the events that it does not receive.
+    if (this.#options.isResumable) return true;
+    // By date, an event dated in the future would stay among the last ones for ever.
+    const newest = await this.#findNthFromEnd(table, 1, upTo, "date");
+    return newest !== undefined && newest.key > table.findFutureKey();
+  }
+
+  /** Returns the number of an event, or of the next one by date if the table has forgotten it. */
+  #findSeqOrNext(table: EventTable, id: string): number | undefined {
+    return table.findSeq(id) ?? table.findFirstSeqAfter(this.#ids.toKey(id));
+  }
+
+  /** Begins with the stored events from a date on, or with all. */
+  #startAtDate(table: EventTable, head: Offset, floor: ReplayRange["floor"]): LogStart<Offset> {
+    const selection = { upTo: head.seq, floor };
+    if (!this.#options.isResumable) return { after: head, snapshot: { pages: this.#readByDate(head, selection) } };
+    const first = floor === undefined ? 1 : table.findFirstSeqAfter(floor.time) ?? head.seq + 1;
+    return { after: { epoch: head.epoch, seq: first - 1, selection } };
+  }
+
+  /** Returns the event that is `count` from the end; `undefined` if there are fewer. */
+  async #findNthFromEnd(table: EventTable, count: number, upTo: number, order: "date" | "arrival") {
+    const { filters, signal } = this.#query;
+    const query = { filters, upTo, removedAfter: Number.MAX_SAFE_INTEGER };
+    for (
+      let before = { key: this.#endKey, seq: upTo + 1 }, found = 0, limit = Math.min(count, ROWS_PER_PAGE);
+      !signal.aborted;
+    ) {
+      const rows = order === "date"
+        ? table.readBeforeKey(before.key, { ...query, limit })
+        : table.readBeforeSeq(before.seq, { ...query, limit });
+      for (const row of rows) if (this.#matches(row) && row.key < this.#endKey && ++found === count) return row;
+      if (rows.length < limit) break;
+      [before, limit] = [rows[limit - 1], ROWS_PER_PAGE];
+      if (isTimeSliceOver()) await yieldToEventLoop();
+    }
+  }
+
+  /** Returns the newest stored event of each topic, or the newest retained one, in no order. */
+  async #findLatest(table: EventTable, upTo: number, scope: "all" | "retained"): Promise<Row[]> {
+    const latest: Row[] = [];
+    for (const rows of table.readLatest({ filters: this.#query.filters, upTo, limit: ROWS_PER_PAGE }, scope)) {
+      // An empty event clears the retained one.
+      for (const row of rows) if (this.#matches(row) && (scope === "all" || row.bytes > 0)) latest.push(row);
+      if (isTimeSliceOver()) await yieldToEventLoop();
+    }
+    return latest;
+  }
+
+  #matches({ topic }: Row): boolean {
+    return topic === undefined || this.#query.matches(topic);
+  }
+
+  // Reading.
+
+  /** Reads stored events by date, as the shell pair does. If the table is replaced, the scan after this repeats all. */
+  async *#readByDate(head: Offset, selection: ReplayRange): AsyncGenerator<Page<undefined>> {
+    const { filters } = this.#query;
+    for (let key = selection.floor?.time ?? ""; key < this.#endKey;) {
+      const page = await this.#reader.read(this.#query, (table) => {
+        const upTo = locatePosition(table, head)?.seq ?? 0;
+        const query = { filters, upTo, removedAfter: upTo, limit: ROWS_PER_PAGE, withContent: true };
+        const rows = table.readAfterKey(key, query);
+        return { rows: dropBelowFloor(table, selection, rows), lastKey: rows[ROWS_PER_PAGE - 1]?.key };
+      });
+      yield this.#toUnpositionedPage(page?.rows ?? []);
+      key = page?.lastKey ?? MAX_KEY;
+      if (isTimeSliceOver()) await yieldToEventLoop();
+    }
+  }
+
+  async *scan(after: Offset, end: Offset): AsyncGenerator<Page<Offset>> {
+    for (;;) {
+      const page = await this.#reader.read(this.#query, (table) => {
+        if (locatePosition(table, end) !== end) end = this.#reader.head;
+        const found = locatePosition(table, after);
+        if (found !== after) return this.#createLostOffsetPage(found);
+        const { seq, selection } = after;
+        if (selection?.isLatest && seq < selection.upTo) return this.#readLatest(table, after, selection.upTo);
+        return seq < end.seq ? this.#readRange(table, after, end) : undefined;
+      });
+      if (page === undefined) return;
+      yield page;
+      after = page.reached;
+      if (isTimeSliceOver()) await yieldToEventLoop();
+    }
+  }
+
+  #readRange(table: EventTable, { seq, selection }: Offset, { epoch, seq: upTo }: Offset): Page<Offset> {
+    const { filters } = this.#query;
+    const rows = table.readAfterSeq(seq, {
+      filters,
+      upTo,
+      removedAfter: selection?.upTo ?? 0,
+      limit: ROWS_PER_PAGE,
+      withContent: true,
+    });
+    const selected = dropBelowFloor(table, selection, rows);
+    return {
+      entries: selected.map((row) => this.#toEntry(row, { epoch, seq: row.seq, selection })),
+      reached: { epoch, seq: rows[ROWS_PER_PAGE - 1]?.seq ?? upTo, selection },
+    };
+  }
+
+  /** Reads the rest of the events that were the latest at a number. One that was removed since has its tombstone. */
+  async #readLatest(table: EventTable, after: Offset, upTo: number): Promise<Page<Offset>> {
+    const stored = await this.#findLatest(table, upTo, "all");
+    const newest = new Map(stored.map(({ topic, key }) => [topic, key]));
+    const removed = table.findRemovedSince(upTo).filter(({ topic, key }) => key > (newest.get(topic) ?? ""));
+    const rows = [...stored, ...removed].filter(({ seq }) => seq > after.seq).sort((a, b) => a.seq - b.seq);
+    return {
+      entries: rows.map((row) => this.#toEntry(row, { ...after, seq: row.seq })),
+      reached: { ...after, seq: upTo },
+    };
+  }
+
+  /**
+   * Returns the gap for an offset that the table does not contain.
+   *
+   * @param found the last offset before it that the table has, if it knows the epoch
+   */
+  #createLostOffsetPage(found: Offset | undefined): Page<Offset> {
+    const { epoch, seq: upTo } = this.#reader.head;
+    const { tableName } = this.#reader;
+    const offset = found ?? { epoch, seq: 0, selection: { upTo } };
+    const gap = new GapError(this.name, { after: undefined, until: { id: "", time: formatTime(systemClock()) } });
+    gap.message = found === undefined
+      ? `${this.name}: ${tableName} does not know the subscriber's position, since it is new or from a backup; ` +
+        "all stored events follow, some may be repeats, and removed ones are not reported"
+      : `${this.name}: ${tableName} has lost its last entries, by a power cut or a restore; ` +
+        "the stored ones of these events follow, and some may be repeats";
+    return { entries: [{ offset, content: gap }], reached: offset };
+  }
+
+  #toUnpositionedPage(rows: readonly Row[]): Page<undefined> {
+    return { entries: rows.map((row) => this.#toEntry(row, undefined)), reached: undefined };
+  }
+
+  #toEntry<After>(row: Row, offset: After): Entry<After> {
+    return { offset, content: new RowReference(row, this.#ids) };
+  }
+}
+
+/** Returns the next rows that any process has added, for the tails; `undefined` if there are none. */
+export function readNewRows(table: EventTable, after: TableHead): Page<Offset> | undefined {
+  const { epoch, seq } = table.head();
+  if (seq === after.seq) return undefined;
+  const rows = table.readAfterSeq(after.seq, {
+    filters: [">"],
+    upTo: seq,
+    removedAfter: 0,
+    limit: ROWS_PER_PAGE,
+    withContent: true,
+  });
+  return {
+    entries: rows.map((row) => ({ offset: { epoch, seq: row.seq }, content: new RowReference(row, table.ids) })),
+    reached: { epoch, seq: rows[ROWS_PER_PAGE - 1]?.seq ?? seq },
+  };
+}
+
+/** The event of a row. Few subscriptions need its time, which takes long to parse. */
+class RowReference implements EventReference {
+  readonly row: Row;
+  readonly id: string;
+  readonly topic: string | undefined;
+  readonly isRemoved: boolean;
+  readonly #ids: IdFormat;
+
+  constructor(row: Row, ids: IdFormat) {
+    this.row = row;
+    this.id = row.id;
+    this.topic = row.topic;
+    this.isRemoved = row.removed > 0;
+    this.#ids = ids;
+  }
+
+  get time(): string {
+    return this.#ids.parseTime(this.id);
+  }
+}

@@ -1,0 +1,282 @@
+/**
+ * Chooses the events of a table that are beyond the limits of their rules. A directory and a database remove them.
+ *
+ * @module
+ */
+import { TimeSlice } from "../../../platform/async/event_loop.ts";
+import { BusError } from "../../../platform/errors/bus_error.ts";
+import { toErrorCode } from "../../../platform/errors/error_code.ts";
+import { formatEpochMs } from "../../../platform/time/clock.ts";
+import type { EventTable, Row } from "../event_table.ts";
+import { hasLimit, PRUNE_BATCH_SIZE, type PrunePolicy, type Rule, RuleEvents } from "./rules.ts";
+
+/** Limits and options of `prune`. */
+export interface PruneOptions extends PrunePolicy {
+  /**
+   * Whether to remove events that a work group has not finished, too. Their jobs are then dead.
+   *
+   * @default {false}
+   */
+  readonly force?: boolean;
+  /**
+   * Whether to count the events that exceed the limits, and remove none.
+   *
+   * @default {false}
+   */
+  readonly dryRun?: boolean;
+  /** Stops early when aborted. The result counts what was removed before. */
+  readonly signal?: AbortSignal;
+  /** Receives the progress, after each step. */
+  readonly onProgress?: (progress: PruneProgress) => void;
+}
+
+/** Progress of a run. */
+export interface PruneProgress {
+  /** The current phase. */
+  readonly phase: "looking" | "removing";
+  /** Number of events or files that this phase has handled. */
+  readonly done: number;
+  /** Their total in this phase, if known. */
+  readonly total: number | undefined;
+}
+
+/** The events that were removed, or would be with `dryRun`. */
+export interface Pruned {
+  /** Number of events. */
+  readonly events: number;
+  /** Bytes of their payloads. */
+  readonly bytes: number;
+  /** Number of files in a directory's `tmp/` that killed writers have left. */
+  readonly orphans: number;
+  /** Number of events that are dated in the future, and stay. */
+  readonly ahead: number;
+  /** Number of events beyond the limits that stay, since a work group has not finished them. */
+  readonly unfinished: number;
+  /** Number of events beyond the limits that stay, since they are the retained ones of their topics. */
+  readonly retained: number;
+}
+
+/** Options of one run. */
+export interface RunOptions extends Omit<PruneOptions, keyof PrunePolicy> {
+  /**
+   * Whether to skip the slow steps: to find files and rows without an event, and to free all pages. `@default {false}`
+   */
+  readonly isQuick?: boolean;
+}
+
+/** The counts of one rule in a run. */
+export interface RuleRun {
+  readonly rule: Rule;
+  /** Number of its events before the run, without those dated in the future. */
+  readonly total: number;
+  /** Number of these that are left. */
+  readonly remaining: number;
+}
+
+/** The result of a run, and its cost. */
+export interface PruneRun {
+  readonly removed: Pruned;
+  /** The rules that have a limit, in their order. */
+  readonly rules: readonly RuleRun[];
+  /** Time spent scanning, in milliseconds. It excludes the removal of events and orphans. */
+  readonly scanMs: number;
+}
+
+/** The events of a rule that exceed `keep` or `maxBytes`. */
+interface Excess {
+  /** Number of the events, without those dated in the future. */
+  readonly total: number;
+  /** The key of the last one in excess among these. */
+  readonly lastKey: string;
+  /** The number up to which the events dated in the future are in excess. */
+  readonly lastSeq: number;
+}
+
+/** One run over one bus. */
+export abstract class Pruner implements PruneRun {
+  /** The counts so far. */
+  readonly removed = { events: 0, bytes: 0, orphans: 0, ahead: 0, unfinished: 0, retained: 0 };
+  readonly rules: RuleRun[] = [];
+  protected readonly options: RunOptions;
+  protected readonly timeSlice = new TimeSlice();
+  /** Time spent on orphans and on removing, in milliseconds. */
+  protected removalMs = 0;
+  /** Maximum number of events that are removed at once. */
+  protected readonly maxBatchRows: number = PRUNE_BATCH_SIZE;
+  #steps = 0;
+
+  constructor(options: RunOptions) {
+    this.options = options;
+  }
+
+  /**
+   * Removes some events unless this is a dry run, and counts them.
+   *
+   * @param total number of all events that the run will have removed after this rule, if that is known
+   */
+  protected abstract removeBatch(batch: readonly Row[], table: EventTable, total: number | undefined): Promise<void>;
+
+  /**
+   * Returns whether a work group has yet to finish an event.
+   *
+   * @param resources takes the resources that the result needs
+   */
+  protected abstract findUnfinished(table: EventTable, resources: DisposableStack): Promise<(row: Row) => boolean>;
+
+  /** Time spent scanning, in milliseconds. It excludes the removal of events and orphans. */
+  get scanMs(): number {
+    return this.timeSlice.busyMs - this.removalMs;
+  }
+
+  /** Removes the events that are beyond the limits. It holds a snapshot at times, so it needs its own connection. */
+  protected async applyRules(table: EventTable, rules: readonly Rule[]): Promise<void> {
+    for (const [index, rule] of rules.entries()) {
+      if (hasLimit(rule)) await this.#applyRule(table, rule, rules.slice(0, index));
+    }
+  }
+
+  /** @throws {BusError} For the error that has ended this run, unless the run was aborted. */
+  fail(bus: string, reason: string, cause: unknown): void {
+    if (this.options.signal?.aborted) return;
+    const { events } = this.removed;
+    const progressNote = events === 0 ? "" : `; ${events} events were removed before that`;
+    throw new BusError(toErrorCode(cause), `cannot prune ${bus}: ${reason}${progressNote}`, { cause });
+  }
+
+  /**
+   * Finds the events that exceed `keep` or `maxBytes`.
+   *
+   * If events dated in the future counted as the newest, they would push out all others. So the others count by date,
+   * without them. One dated in the future is in excess if it exceeds a limit together with those that arrived later.
+   *
+   * @param futureKey the key from which on events are dated in the future
+   */
+  async #findExcess(
+    ruleEvents: RuleEvents,
+    { keep = Infinity, maxBytes = Infinity }: Rule,
+    futureKey: string,
+  ): Promise<Excess> {
+    const findLastExcess = async (pages: Iterable<Row[]>, events: number, bytes: number) => {
+      let last: Row | undefined;
+      for (const rows of pages) {
+        for (const row of rows) {
+          if (events <= keep && bytes <= maxBytes) return last;
+          last = row;
+          events--;
+          bytes -= row.bytes;
+        }
+        await this.reportStep();
+      }
+      return last;
+    };
+    let { events, bytes } = ruleEvents;
+    for (const rows of ruleEvents.readByDate(futureKey)) {
+      events -= rows.length;
+      for (const row of rows) bytes -= row.bytes;
+      await this.reportStep();
+    }
+    const byDate = await findLastExcess(ruleEvents.readByDate(""), events, bytes);
+    const byArrival = events < ruleEvents.events
+      ? await findLastExcess(ruleEvents.readByArrival(), ruleEvents.events, ruleEvents.bytes)
+      : undefined;
+    return { total: events, lastKey: byDate?.key ?? "", lastSeq: byArrival?.seq ?? 0 };
+  }
+
+  /** Yields the events that are beyond a limit, by date, with `undefined` after each page. */
+  *#selectExpired(
+    table: EventTable,
+    ruleEvents: RuleEvents,
+    { olderThanMs }: Rule,
+    excess: Excess,
+    futureKey: string,
+  ): Generator<Row | undefined> {
+    const cutoffMs = olderThanMs === undefined ? 0 : Math.max(0, Date.now() - olderThanMs);
+    const cutoffKey = table.ids.toKeyPrefix(formatEpochMs(cutoffMs));
+    // An event is too old, whatever its date, if a later one has been stored for too long.
+    let lastOldSeq = 0;
+    present: for (const rows of ruleEvents.readByDate("")) {
+      for (const row of rows) {
+        const isExcess = row.key <= excess.lastKey;
+        if (row.key >= futureKey || (!isExcess && row.key >= cutoffKey)) break present;
+        const { ageMs, storedMs } = isExcess ? { ageMs: 0, storedMs: 0 } : readAge(table, row);
+        if (storedMs > (olderThanMs ?? Infinity)) lastOldSeq = Math.max(lastOldSeq, row.seq);
+        // A write far in the future is from a clock that was wrong. Then the date decides.
+        if (isExcess || Math.abs(ageMs) > (olderThanMs ?? Infinity)) yield row;
+      }
+      yield undefined;
+    }
+    for (const rows of ruleEvents.readByDate(futureKey)) {
+      for (const row of rows) {
+        const isExcess = row.seq <= Math.max(excess.lastSeq, lastOldSeq);
+        if (isExcess || (olderThanMs !== undefined && readAge(table, row).ageMs > olderThanMs)) yield row;
+        else this.removed.ahead++;
+      }
+      yield undefined;
+    }
+  }
+
+  /** Removes the events of one rule that are beyond its limits, except for those that have to stay. */
+  async #applyRule(table: EventTable, rule: Rule, earlierRules: readonly Rule[]): Promise<void> {
+    // The totals and the rows must agree. Otherwise the events that another prune removes meanwhile would count twice.
+    using snapshot = new DisposableStack();
+    snapshot.use(table.database.snapshot());
+    const ruleEvents = await RuleEvents.count(table, rule, earlierRules, () => this.reportStep());
+    // No skew is allowed here: a clock that is seconds ahead would push out the new events of a busy bus.
+    const futureKey = table.ids.toKeyPrefix(formatEpochMs(Date.now() + 1));
+    const excess = await this.#findExcess(ruleEvents, rule, futureKey);
+    snapshot.dispose();
+
+    const removedBefore = this.removed.events;
+    const isTotalKnown = rule.olderThanMs === undefined && rule.maxBytes === undefined &&
+      excess.total === ruleEvents.events;
+    const expectedRemovals = isTotalKnown ? removedBefore + excess.total - (rule.keep ?? 0) : undefined;
+    const batch: Row[] = [];
+    const flush = () => batch.length > 0 ? this.removeBatch(batch.splice(0), table, expectedRemovals) : undefined;
+    using resources = new DisposableStack();
+    let isUnfinished: ((row: Row) => boolean) | undefined;
+    for (const row of this.#selectExpired(table, ruleEvents, rule, excess, futureKey)) {
+      if (batch.length === this.maxBatchRows) await flush();
+      if (row === undefined) {
+        await this.reportStep();
+        continue;
+      }
+      if (row.isRetained) {
+        // An event that clears a topic can be removed only after the earlier ones.
+        if (row.bytes === 0) await flush();
+        if (table.isEffectiveRetained(row)) {
+          this.removed.retained++;
+          continue;
+        }
+      }
+      if (rule.keepLatest && table.isLatest(row)) continue;
+      isUnfinished ??= this.options.force ? () => false : await this.findUnfinished(table, resources);
+      if (isUnfinished(row)) this.removed.unfinished++;
+      else batch.push(row);
+    }
+    await flush();
+    this.rules.push({
+      rule,
+      total: excess.total,
+      remaining: Math.max(0, excess.total - (this.removed.events - removedBefore)),
+    });
+  }
+
+  /** Reports one more step, and yields if the time slice is over. */
+  protected reportStep(): Promise<void> | undefined {
+    const { signal, onProgress } = this.options;
+    signal?.throwIfAborted();
+    onProgress?.({ phase: "looking", done: ++this.#steps, total: undefined });
+    return this.yieldIfExpired();
+  }
+
+  /** Lets other work run, if the time slice is over. */
+  protected yieldIfExpired(): Promise<void> | undefined {
+    return this.timeSlice.yieldIfExpired();
+  }
+}
+
+/** Returns the milliseconds since the last write to an event, and since its arrival. A copy can have an old write. */
+function readAge(table: EventTable, { id }: Row): { readonly ageMs: number; readonly storedMs: number } {
+  const { written = -Infinity, arrived = Infinity } = table.readTimes(id);
+  return { ageMs: Date.now() - written, storedMs: Date.now() - arrived };
+}

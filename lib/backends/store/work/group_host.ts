@@ -1,0 +1,96 @@
+/**
+ * The interface between work groups and the bus that hosts them: a database, the events, and the other processes.
+ *
+ * @module
+ */
+import type { BusEvent, EventHead } from "../../../core/event/event.ts";
+import { BusError } from "../../../platform/errors/bus_error.ts";
+import { toErrorCode } from "../../../platform/errors/error_code.ts";
+import { errorReason } from "../../../platform/runtime/errors.ts";
+import type { Outcome, Transaction } from "../../../platform/sqlite/group_commit.ts";
+import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
+
+/** The database of the groups. */
+export interface GroupDatabase {
+  /** For queries. */
+  readonly sql: Sqlite;
+  /** Commits commands for a `JobStore`. It fails if the database stays locked, or the disk is full. */
+  commitJobs(transaction: Transaction): Promise<Outcome[]>;
+}
+
+/** A group's filters, and its position in the log of its bus. */
+export interface GroupCursor {
+  readonly name: string;
+  readonly filters: readonly string[];
+  /** The position after the events that have become jobs. Only the host reads it. */
+  readonly position: string;
+}
+
+/** Some events after a position. Their topics may not match, and they may have become jobs before. */
+export interface EventPage {
+  readonly events: readonly EventHead[];
+  /** The events that were removed before they became jobs. */
+  readonly removed: readonly EventHead[];
+  /** The position after both. */
+  readonly position: string;
+}
+
+/** Receives notifications for the workers of one group. */
+export interface GroupListener {
+  /** There may be new events. */
+  onEvents(): void;
+  /** The group has failed permanently. */
+  onError(error: unknown): void;
+}
+
+/** Shows other processes that this one has workers, until it is disposed or the process ends. */
+export interface ProcessLock extends Disposable {
+  readonly key: string;
+  /** Refreshes the lock. Returns `false` if it or the database has been removed. */
+  renew(): boolean;
+}
+
+/** A bus that keeps its groups in SQLite. */
+export interface GroupHost {
+  /** Names the bus in messages. */
+  readonly name: string;
+  /** Returns the reason of an error of its files, with a remedy if there is one. */
+  describeError?(error: unknown): string;
+  /** Opens the database, or returns the one that is open. Returns `undefined` if there is none. */
+  open(): Promise<GroupDatabase | undefined>;
+  /** Opens the database, which is created if it is missing. */
+  create(): Promise<GroupDatabase>;
+
+  /** Resolves when the methods below know each event that has been published. */
+  update(): Promise<void>;
+  /** Whether the host's view of the events has become stale since the last update. */
+  readonly needsUpdate?: boolean;
+  /** Returns the first position of a new group. */
+  createStartPosition(group: Omit<GroupCursor, "position">, from: "start" | "now"): string;
+  /** Returns the next events of a group; `undefined` if there are none. */
+  readNextPage(group: GroupCursor): EventPage | undefined;
+  /** Returns an event, if it is stored and comes after the position of a group. */
+  findBacklogEvent(group: GroupCursor, id: string): EventHead | undefined;
+  /** Notifies a listener of a group's new events until the signal is aborted. */
+  follow(group: GroupCursor, listener: GroupListener, signal: AbortSignal): void;
+  /**
+   * Reads the event of a job. Returns `undefined` if it has been removed.
+   *
+   * @throws {BusError} If it cannot be read.
+   */
+  read(group: string, id: string): BusEvent | undefined;
+  /** Publishes an event, once for each `deduplicationId`. */
+  publish(topic: string, payload: string, options: { readonly deduplicationId: string }): Promise<unknown>;
+
+  /** Takes a lock for the workers of this process. */
+  lockProcess(): ProcessLock;
+  /** Whether the process with a lock still exists. */
+  isAlive(key: string): boolean;
+}
+
+/** Returns the error for a caller that has used the groups of a bus. */
+export function toGroupError(host: GroupHost, error: unknown): BusError {
+  if (error instanceof BusError) return error;
+  const reason = host.describeError?.(error) ?? errorReason(error);
+  return new BusError(toErrorCode(error), `cannot use the work groups of ${host.name}: ${reason}`, { cause: error });
+}

@@ -1,0 +1,77 @@
+/**
+ * The position of a work group in a table of events. In a directory, the processes of a group may have different
+ * indexes, and an index can be removed. So the position has an offset in each table that was used lately.
+ *
+ * In a table that knows none of them, the group begins anew. It skips the events that it has made jobs of, since it
+ * remembers these for as long as they are stored.
+ *
+ * @module
+ */
+import { formatEpochMs } from "../../../platform/time/clock.ts";
+import type { EventTable } from "../event_table.ts";
+import { formatPosition, locatePosition, type Offset, parsePosition } from "../position.ts";
+
+/** Maximum number of indexes. While the shared one has stalled, each process has its own. */
+const MAX_OFFSETS = 100;
+
+/** A position, as one table sees it. Its text is the group's earliest date, or `-`, and the offsets. */
+export class GroupPosition {
+  /** The offset in this table. */
+  readonly offset: Offset;
+  readonly #table: EventTable;
+  readonly #since: string;
+  readonly #otherOffsets: readonly string[];
+
+  /**
+   * Returns the text of a new group's position.
+   *
+   * @param since the date before which the events do not belong to the group, as `toKeyPrefix` returns it
+   */
+  static formatInitial(table: EventTable, since: string | undefined): string {
+    const head = table.head();
+    return since === undefined || head.seq === 0 ? "-" : new GroupPosition(table, since).formatWithOffset(head);
+  }
+
+  constructor(table: EventTable, text: string) {
+    const [since, ...offsets] = text.split(" ");
+    const ownOffset = offsets.find((text) => {
+      const offset = parsePosition(text, table.ids);
+      // If the table has lost rows, they may be those of events before the group began.
+      return locatePosition(table, offset) === offset;
+    });
+    this.#table = table;
+    this.#since = since;
+    this.#otherOffsets = offsets.filter((offset) => offset !== ownOffset);
+    this.offset = ownOffset === undefined ? this.#createInitialOffset() : parsePosition(ownOffset, table.ids);
+  }
+
+  #createInitialOffset(): Offset {
+    const { epoch, seq: upTo } = this.#table.head();
+    return {
+      epoch,
+      seq: 0,
+      selection: { upTo, floor: this.#since === "-" ? undefined : { time: this.#since, seq: 0 } },
+    };
+  }
+
+  /** Whether an event is before the group's position. */
+  hasPassed(id: string): boolean {
+    const seq = this.#table.findSeq(id) ?? Infinity;
+    return seq <= this.offset.seq || this.excludes(id, seq);
+  }
+
+  /**
+   * Whether an event predates a group that began with `from: "now"`. A later copy has an old date, too.
+   */
+  excludes(id: string, seq: number): boolean {
+    const { floor, upTo = 0 } = this.offset.selection ?? {};
+    if (floor === undefined || seq > upTo || this.#table.ids.toKey(id) >= floor.time) return false;
+    const { written = 0 } = this.#table.readTimes(id);
+    return this.#table.ids.toKeyPrefix(formatEpochMs(written)) <= this.#since;
+  }
+
+  /** Returns the text of the position with another offset in this table. */
+  formatWithOffset(offset: Offset): string {
+    return [this.#since, formatPosition(offset), ...this.#otherOffsets.slice(0, MAX_OFFSETS - 1)].join(" ");
+  }
+}

@@ -1,0 +1,366 @@
+/**
+ * The work groups of a bus that keeps them in SQLite, for an operator: counts, jobs, and actions on them.
+ *
+ * An event that no worker has made a job of yet counts as a waiting job.
+ *
+ * @module
+ */
+import type { EventHead } from "../../../core/event/event.ts";
+import { createMissingGroupError } from "../../../core/work/errors.ts";
+import { isAnswer, type JobLease, type LeaseAction, type SettleResult } from "../../../core/work/job.ts";
+import { toLeaseStatus } from "../../../core/work/outcomes.ts";
+import {
+  type Attempt,
+  compareJobs,
+  type GroupStatus,
+  type JobDetails,
+  type JobState,
+  type JobStatus,
+  OPEN_JOB_STATES,
+  type WorkerStatus,
+  type WorkGroups,
+} from "../../../core/work/work.ts";
+import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
+import { waitAtMost } from "../../../platform/async/timers.ts";
+import { tryOrUndefined } from "../../../platform/runtime/errors.ts";
+import { formatEpochMs } from "../../../platform/time/clock.ts";
+import { type GroupHost, toGroupError } from "./group_host.ts";
+import { JobClient } from "./job_client.ts";
+import {
+  countWorkers,
+  type Group,
+  type JobRow,
+  listGroups,
+  type OperatorAction,
+  selectNewEvents,
+  type StoredState,
+  toJobStatus,
+  toPublicState,
+} from "./job_store.ts";
+
+/** Number of jobs that are read or changed at once. */
+const PAGE_SIZE = 256;
+
+/** Maximum time for cleaning up after killed processes, in milliseconds. A full disk must not stop an operator. */
+const CLEANUP_TIMEOUT_MS = 1000;
+
+/** The states in the table that may stand for each state that an operator sees. */
+const STORED_STATES: Readonly<Record<JobState, readonly StoredState[]>> = {
+  waiting: ["waiting", "blocked", "retrying"],
+  running: ["running", "cancelling"],
+  retrying: ["retrying"],
+  dead: ["dead"],
+  done: ["done"],
+  cancelled: ["cancelled"],
+};
+
+/** Selects jobs with the names of their workers. */
+const SELECT_JOBS =
+  `SELECT *, (SELECT options ->> 'worker' FROM workers WHERE number = worker) AS workerName FROM jobs`;
+
+type ListedRow = JobRow & { readonly workerName: string | null };
+
+type WorkerRow =
+  & { readonly number: number; readonly name: string; readonly address: string | null; readonly since: number }
+  & ({ readonly expires: null } | { readonly expires: number; readonly duration: number });
+
+type AttemptRow = Pick<Attempt, "number" | "worker" | "status" | "skipped"> & {
+  readonly started: number;
+  readonly ended: number | null;
+  readonly reason: string;
+  readonly text: string;
+};
+
+/** A running attempt without output. */
+const EMPTY_RUNNING_ATTEMPT = { ended: null, status: "running", reason: "", text: "", skipped: 0 } as const;
+
+/** The groups of one bus. */
+export class StoredGroups implements WorkGroups {
+  readonly #host: GroupHost;
+
+  constructor(host: GroupHost) {
+    this.#host = host;
+  }
+
+  async names(): Promise<readonly string[]> {
+    return await this.#withClient((client) => listGroups(client.sql).map(({ name }) => name)) ?? [];
+  }
+
+  async list(): Promise<readonly GroupStatus[]> {
+    return await this.#withClient(async (client) => {
+      await this.#host.update();
+      const statuses: GroupStatus[] = [];
+      for (const { name } of listGroups(client.sql)) {
+        // A bus can have thousands of groups, and an operator may delete one meanwhile.
+        if (isTimeSliceOver()) await yieldToEventLoop();
+        if (client.findGroup(name) !== undefined) statuses.push(await this.#readStatus(client, name));
+      }
+      return statuses;
+    }) ?? [];
+  }
+
+  async #readStatus(client: JobClient, name: string): Promise<GroupStatus> {
+    const { group, newest, workers, counts } = withSnapshot(client, () => countJobs(client, name));
+    const jobs = { waiting: 0, running: 0, retrying: 0, dead: 0 };
+    let { done } = group;
+    let oldest: string | undefined;
+    const count = (state: JobState, number: number, time: string) => {
+      if (state === "done") done += number;
+      if (state === "done" || state === "cancelled") return;
+      jobs[state] += number;
+      if (state !== "dead" && (oldest === undefined || time < oldest)) oldest = time;
+    };
+    for (const row of counts) count(toPublicState(row), row.jobs, row.oldest);
+    for await (const events of this.#readBacklog(client, group, newest)) {
+      for (const { time } of events) count("waiting", 1, time);
+    }
+    const { filters, order, paused, settings } = group;
+    return {
+      name,
+      filters,
+      order,
+      paused,
+      ...settings,
+      workers,
+      jobs,
+      done,
+      ...oldest === undefined ? {} : { oldest },
+    };
+  }
+
+  /** Returns the events that have not become jobs, or jobs with a number above `newest`, in pages. */
+  async *#readBacklog(client: JobClient, group: Group, newest?: number): AsyncGenerator<EventHead[]> {
+    for (let { position } = group;;) {
+      const page = this.#host.readNextPage({ ...group, position });
+      if (page !== undefined) {
+        position = page.position;
+        yield selectNewEvents(client.sql, group, page.events, newest);
+      } else if (this.#host.needsUpdate) await this.#host.update();
+      else return;
+      if (isTimeSliceOver()) await yieldToEventLoop();
+    }
+  }
+
+  workers(name: string): Promise<readonly WorkerStatus[]> {
+    return this.#withGroup(name, (client) => Promise.resolve(withSnapshot(client, () => listWorkers(client, name))));
+  }
+
+  jobs(name: string, states: readonly JobState[] = OPEN_JOB_STATES): Promise<readonly JobStatus[]> {
+    return this.#withGroup(name, async (client, group) => {
+      // Deduplicate by id: a job that changes its state during the listing may be found twice.
+      const jobs = new Map<string, JobStatus>();
+      if (states.includes("waiting")) {
+        await this.#host.update();
+        for await (const events of this.#readBacklog(client, group)) {
+          for (const event of events) jobs.set(event.id, { ...event, state: "waiting", failures: 0 });
+        }
+      }
+      for (const state of new Set(states.flatMap((state) => STORED_STATES[state]))) {
+        for await (const rows of readPages(client, name, state)) {
+          for (const row of rows) jobs.set(row.id, toListedStatus(row));
+        }
+      }
+      return [...jobs.values()].filter(({ state }) => states.includes(state)).sort(compareJobs);
+    });
+  }
+
+  job(name: string, id: string): Promise<JobDetails | undefined> {
+    return this.#withGroup(name, async (client) => {
+      if (findJob(client, name, id) === undefined) await this.#host.update();
+      const job = withSnapshot(client, () => this.#readDetails(client, name, id));
+      // An operator needs the attempts of a job most if its event is unreadable.
+      const headers = job && tryOrUndefined(() => this.#host.read(name, id))?.headers;
+      return headers ? { ...job, headers } : job;
+    });
+  }
+
+  #readDetails(client: JobClient, name: string, id: string): JobDetails | undefined {
+    const row = findJob(client, name, id);
+    if (row === undefined) {
+      const event = this.#findBacklogEvent(client, name, id);
+      return event && { ...event, state: "waiting", failures: 0, attempts: [] };
+    }
+    const attempts = client.sql.all<AttemptRow>(
+      "SELECT * FROM attempts WHERE job = ? ORDER BY number",
+      row.number,
+    );
+    if (row.workerName !== null && attempts.at(-1)?.number !== row.attempts) {
+      attempts.push({ ...EMPTY_RUNNING_ATTEMPT, number: row.attempts, worker: row.workerName, started: row.at });
+    }
+    return { ...toListedStatus(row), attempts: attempts.map(toAttempt) };
+  }
+
+  #findBacklogEvent(client: JobClient, name: string, id: string): EventHead | undefined {
+    const group = client.getGroup(name);
+    const event = this.#host.findBacklogEvent(group, id);
+    return event && selectNewEvents(client.sql, group, [event]).at(0);
+  }
+
+  async payload(name: string, id: string): Promise<Uint8Array | undefined> {
+    return await this.job(name, id) && this.#host.read(name, id)?.payload;
+  }
+
+  settle(name: string, lease: JobLease, action: LeaseAction): Promise<SettleResult> {
+    return this.#withGroup(name, async (client) => {
+      const sync = !isLeasedWithoutSync(client, name, lease.id);
+      const standing = await client.changes.run("settle", [name, lease, action], { sync });
+      if (isAnswer(action)) await awaitCleanup(client.announce());
+      return standing;
+    });
+  }
+
+  retry(name: string, ids?: readonly string[]): Promise<number> {
+    return this.#applyAction(name, ids, "retry");
+  }
+
+  drop(name: string, ids?: readonly string[]): Promise<number> {
+    return this.#applyAction(name, ids, "drop");
+  }
+
+  cancel(name: string, ids: readonly string[]): Promise<number> {
+    return this.#applyAction(name, ids, "cancel");
+  }
+
+  /** Applies an action to some jobs, or to all dead ones. Returns the number of those to which it applies. */
+  #applyAction(
+    name: string,
+    requestedIds: readonly string[] | undefined,
+    action: OperatorAction,
+  ): Promise<number> {
+    return this.#withGroup(name, async (client) => {
+      const ids = [...new Set(requestedIds ?? (await this.jobs(name, ["dead"])).map(({ id }) => id))];
+      if (requestedIds !== undefined) await this.#host.update();
+      const select = (ids: readonly string[]) => ({
+        ids,
+        backlog: action === "retry" ? [] : ids.flatMap((id) => this.#findBacklogEvent(client, name, id) ?? []),
+        isDeadOnly: requestedIds === undefined,
+      });
+      let count = 0;
+      for (let offset = 0; offset < ids.length; offset += PAGE_SIZE) {
+        count += await client.changes.run("applyAction", [name, action, select(ids.slice(offset, offset + PAGE_SIZE))]);
+      }
+      if (action === "cancel") await awaitCleanup(client.announce());
+      return count;
+    });
+  }
+
+  pause(name: string): Promise<void> {
+    return this.#withGroup(name, (client) => client.changes.run("setPaused", [name, true]));
+  }
+
+  resume(name: string): Promise<void> {
+    return this.#withGroup(name, (client) => client.changes.run("setPaused", [name, false]));
+  }
+
+  delete(name: string): Promise<void> {
+    return this.#withGroup(name, (client) => client.changes.run("deleteGroup", [name]));
+  }
+
+  async #withGroup<Result>(name: string, use: (client: JobClient, group: Group) => Promise<Result>): Promise<Result> {
+    const outcome = await this.#withClient(async (client) => ({ result: await use(client, client.getGroup(name)) }));
+    if (outcome === undefined) throw createMissingGroupError(name);
+    return outcome.result;
+  }
+
+  /** Calls a function with the job client. Returns `undefined` if the bus has never had a group. */
+  async #withClient<Result>(use: (client: JobClient) => Result | Promise<Result>): Promise<Result | undefined> {
+    try {
+      const database = await this.#host.open();
+      if (database === undefined) return undefined;
+      const client = JobClient.getOrCreate(this.#host, database);
+      await awaitCleanup(client.removeDeadWorkers());
+      return await use(client);
+    } catch (error) {
+      throw toGroupError(this.#host, error);
+    }
+  }
+}
+
+/** Waits briefly for a best-effort cleanup. If it fails, as on a read-only disk, the next worker repeats it. */
+function awaitCleanup(work: Promise<void>): Promise<void> {
+  return waitAtMost(CLEANUP_TIMEOUT_MS, work.catch(() => {}));
+}
+
+/** Runs queries that see no change of another process. Node 22 would not parse a `using` declaration. */
+function withSnapshot<Result>({ sql }: JobClient, queries: () => Result): Result {
+  const snapshot = sql.snapshot();
+  try {
+    return queries();
+  } finally {
+    snapshot[Symbol.dispose]();
+  }
+}
+
+function countJobs(client: JobClient, name: string) {
+  const { sql } = client;
+  return {
+    group: client.getGroup(name),
+    newest: sql.get<{ seq: number }>("SELECT seq FROM sqlite_sequence WHERE name = 'jobs'")?.seq ?? 0,
+    workers: countWorkers(sql, name),
+    counts: sql.all<Pick<JobRow, "state" | "failures" | "at"> & { jobs: number; oldest: string }>(
+      `SELECT state, failures, at, count(*) AS jobs, min(time) AS oldest FROM jobs
+       WHERE name = ? GROUP BY state, failures = 0 AND at <= ?`,
+      name,
+      Date.now(),
+    ),
+  };
+}
+
+function isLeasedWithoutSync({ sql }: JobClient, name: string, id: string): boolean {
+  const query = `SELECT 1 FROM jobs JOIN workers ON workers.number = worker
+    WHERE jobs.name = ? AND id = ? AND NOT options ->> 'sync'`;
+  return sql.get(query, name, id) !== undefined;
+}
+
+function listWorkers({ sql }: JobClient, name: string): WorkerStatus[] {
+  const running = sql.all<ListedRow>(`${SELECT_JOBS} WHERE name = ? AND state IN ('running', 'cancelling')`, name);
+  const jobsByWorker = Map.groupBy(running, ({ worker }) => worker);
+  const rows = sql.all<WorkerRow>(
+    `SELECT number, options ->> 'worker' AS name, options ->> 'address' AS address, since, duration, expires
+     FROM workers LEFT JOIN leases ON worker = number WHERE workers.name = ? ORDER BY number`,
+    name,
+  );
+  return rows.map((row) => {
+    const jobs = jobsByWorker.get(row.number)?.map(toListedStatus) ?? [];
+    const worker = {
+      name: row.name,
+      address: row.address ?? undefined,
+      since: formatEpochMs(row.since),
+      running: jobs.length,
+      jobs,
+    };
+    return row.expires === null ? worker : { ...worker, lease: toLeaseStatus(row.since, row.expires, row.duration) };
+  });
+}
+
+function findJob({ sql }: JobClient, name: string, id: string): ListedRow | undefined {
+  return sql.get(`${SELECT_JOBS} WHERE name = ? AND id = ?`, name, id);
+}
+
+async function* readPages(client: JobClient, name: string, state: StoredState): AsyncGenerator<ListedRow[]> {
+  const sql =
+    `${SELECT_JOBS} WHERE name = ? AND state = ? AND (at, number) > (?, ?) ORDER BY at, number LIMIT ${PAGE_SIZE}`;
+  for (let last = { at: Number.MIN_SAFE_INTEGER, number: 0 }; last !== undefined;) {
+    const rows = client.sql.all<ListedRow>(sql, name, state, last.at, last.number);
+    yield rows;
+    last = rows[PAGE_SIZE - 1];
+    if (isTimeSliceOver()) await yieldToEventLoop();
+  }
+}
+
+function toListedStatus(row: ListedRow): JobStatus {
+  return { ...toJobStatus(row), ...row.workerName === null ? {} : { worker: row.workerName } };
+}
+
+function toAttempt({ number, worker, started, ended, status, reason, text, skipped }: AttemptRow): Attempt {
+  return {
+    number,
+    worker,
+    started: formatEpochMs(started),
+    ...ended === null ? {} : { ended: formatEpochMs(ended) },
+    status,
+    ...reason === "" ? {} : { reason },
+    output: text,
+    skipped,
+  };
+}

@@ -1,0 +1,127 @@
+/**
+ * The work groups of a bus, as the event loop uses them. It queries their tables directly, and sends each change as a
+ * command to the {@linkcode JobStore} of the database's writer.
+ *
+ * @module
+ */
+import { createMissingGroupError } from "../../../core/work/errors.ts";
+import { SingleFlight } from "../../../platform/async/single_flight.ts";
+import { sleep } from "../../../platform/async/timers.ts";
+import { warn } from "../../../platform/runtime/errors.ts";
+import { CommitQueue, type Outcome, type Transaction } from "../../../platform/sqlite/group_commit.ts";
+import { isLocked, isOutOfSpaceError, type Sqlite } from "../../../platform/sqlite/sqlite.ts";
+import { MAX_SKEW_MS } from "../../../platform/time/clock.ts";
+import type { GroupDatabase, GroupHost } from "./group_host.ts";
+import { type Backlog, findGroup, type Group, type JobStore } from "./job_store.ts";
+
+/** Time between two attempts of a transaction on a full disk, in milliseconds. */
+const RETRY_DELAY_MS = 500;
+
+const clients = new WeakMap<GroupDatabase, JobClient>();
+
+/** The groups of one bus. */
+export class JobClient {
+  /** For queries. */
+  readonly sql: Sqlite;
+  readonly changes: CommitQueue<JobStore> = new CommitQueue((transaction) => this.#commit(transaction));
+  readonly #host: GroupHost;
+  readonly #database: GroupDatabase;
+  readonly #announcing = new SingleFlight();
+
+  /** Returns the client that the workers and the operators of this process share. */
+  static getOrCreate(host: GroupHost, database: GroupDatabase): JobClient {
+    const client = clients.get(database) ?? new JobClient(host, database);
+    clients.set(database, client);
+    return client;
+  }
+
+  private constructor(host: GroupHost, database: GroupDatabase) {
+    this.#host = host;
+    this.#database = database;
+    this.sql = database.sql;
+  }
+
+  #commit({ commands, sync }: Transaction): Promise<Outcome[]> {
+    // The end of a job must be stored before an event announces it.
+    sync ||= this.sql.get("SELECT 1 FROM groups WHERE definition ->> '$.settings.announce'") !== undefined;
+    return retryUntilWritable(this.#host.name, () => this.#database.commitJobs({ commands, sync }));
+  }
+
+  /** Returns a group; `undefined` if there is none. */
+  findGroup(name: string): Group | undefined {
+    return findGroup(this.sql, name);
+  }
+
+  /** @throws {BusError} If there is no such group. */
+  getGroup(name: string): Group {
+    const group = this.findGroup(name);
+    if (group === undefined) throw createMissingGroupError(name);
+    return group;
+  }
+
+  /** Reads the next events of a group, unless it has enough waiting jobs for a claim. */
+  readBacklog(name: string, demand: number): Backlog | undefined {
+    const sql = "SELECT 1 FROM jobs WHERE name = ? AND state = 'waiting' LIMIT 1 OFFSET ? - 1";
+    const group = this.sql.get(sql, name, demand) === undefined ? this.findGroup(name) : undefined;
+    return group && { after: group.position, page: this.#host.readNextPage(group) };
+  }
+
+  /** Returns the groups in which a worker might get a job now, apart from new events. */
+  listReadyGroups(): string[] {
+    const now = Date.now();
+    const rows = this.sql.all<{ name: string }>(
+      `SELECT name FROM groups WHERE NOT paused AND (clock > ? OR EXISTS (
+         SELECT 1 FROM jobs WHERE name = groups.name AND state IN ('waiting', 'retrying') AND at <= ?))`,
+      now + MAX_SKEW_MS,
+      now,
+    );
+    return rows.map(({ name }) => name);
+  }
+
+  /** Returns the numbers of the running jobs that an operator has cancelled. */
+  listCancellingJobs(): number[] {
+    const sql = "SELECT number FROM groups CROSS JOIN jobs USING (name) WHERE state = 'cancelling'";
+    return this.sql.all<{ number: number }>(sql).map(({ number }) => number);
+  }
+
+  /** Removes the workers whose processes have died, and those whose leases have expired. */
+  async removeDeadWorkers(): Promise<void> {
+    const processes = this.sql.all<{ process: string }>("SELECT DISTINCT process FROM workers WHERE process NOT NULL");
+    for (const { process } of processes) {
+      if (!this.#host.isAlive(process)) await this.changes.run("removeProcess", [process]);
+    }
+    if (this.sql.get("SELECT 1 FROM leases WHERE expires <= ?", Date.now())) await this.changes.run("expireLeases", []);
+  }
+
+  /** Publishes the ends of jobs. Several processes may do so at once, since the bus deduplicates them by id. */
+  announce(): Promise<void> {
+    return this.#announcing.runShared("", () => this.#flushOutbox());
+  }
+
+  async #flushOutbox(): Promise<void> {
+    for (;;) {
+      const events = this.sql.all<{ id: string; topic: string; payload: string }>(
+        "SELECT * FROM outbox ORDER BY rowid LIMIT 100",
+      );
+      if (events.length === 0) return;
+      for (const { id, topic, payload } of events) await this.#host.publish(topic, payload, { deduplicationId: id });
+      await this.changes.run("removeAnnouncements", [events.map(({ id }) => id)]);
+    }
+  }
+}
+
+/** Repeats a write that has timed out or found the disk full, with one warning. A lost result would repeat a job. */
+export async function retryUntilWritable<Result>(bus: string, write: () => Promise<Result>): Promise<Result> {
+  for (let attempt = 1;; attempt++) {
+    try {
+      return await write();
+    } catch (error) {
+      if (!isLocked(error) && !isOutOfSpaceError(error)) throw error;
+      const reason = isLocked(error)
+        ? "another process holds their lock; if that process is stopped, continue or kill it"
+        : "their database cannot be written; if the disk is full, make room with ollie prune";
+      if (attempt === 1) warn({ message: `the work groups of ${bus} wait: ${reason}` });
+      await sleep(RETRY_DELAY_MS);
+    }
+  }
+}

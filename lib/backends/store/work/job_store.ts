@@ -1,0 +1,781 @@
+/**
+ * The rules of jobs, as queries and changes of the tables that all processes of a bus share.
+ *
+ * The bus is the queue. When no job of a group is waiting, a worker makes jobs of the next page of events, and moves
+ * the group's position in the same transaction. So no process leads the others, and any of them may be killed at any
+ * time.
+ *
+ * ```
+ * event → (blocked →) waiting → running → done ─────────────────→ forgotten
+ *                                ↑  ├──→ dead                         ↑
+ *                                │  ├──→ cancelling → cancelled ──────┘
+ *                                └──┴──→ retrying
+ * ```
+ *
+ * @module
+ */
+import type { EventHead } from "../../../core/event/event.ts";
+import { decodeTopic, encodeTopic } from "../../../core/event/topic.ts";
+import { compileSelector, createAnnouncement } from "../../../core/work/announcements.ts";
+import {
+  checkGroupFilters,
+  checkGroupOrder,
+  createGroupInUseError,
+  createMissingGroupError,
+} from "../../../core/work/errors.ts";
+import {
+  isAnswer,
+  type JobAnswer,
+  type JobLease,
+  type JobOutcome,
+  type JobOutput,
+  joinOutput,
+  type LeaseAction,
+  NO_OUTPUT,
+  type SettleResult,
+} from "../../../core/work/job.ts";
+import {
+  computeNextAttemptDelay,
+  formatFiniteJson,
+  toExpiredLeaseOutcome,
+  WORKER_LOST_REASON,
+} from "../../../core/work/outcomes.ts";
+import {
+  type Attempt,
+  DEFAULT_JOB_HISTORY,
+  type GroupSettings,
+  type JobState,
+  type JobStatus,
+  MAX_WORKER_NAME_LENGTH,
+  type WorkOptions,
+  type WorkOrder,
+} from "../../../core/work/work.ts";
+import { BusError } from "../../../platform/errors/bus_error.ts";
+import { applyCommands, type Command, type Outcome } from "../../../platform/sqlite/group_commit.ts";
+import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
+import { formatEpochMs, MAX_SKEW_MS } from "../../../platform/time/clock.ts";
+import type { EventPage, GroupCursor, GroupHost } from "./group_host.ts";
+
+const GROUP_COLUMN = "name TEXT NOT NULL REFERENCES groups ON DELETE CASCADE";
+
+/** The tables. `name` is always that of a group, and times are milliseconds since 1970. */
+export const JOB_SCHEMA: readonly string[] = [
+  // `clock` is about the latest time at which the group has changed. `done` counts the done jobs that it has forgotten.
+  `CREATE TABLE groups (name TEXT PRIMARY KEY, definition TEXT NOT NULL, position TEXT NOT NULL,
+    paused INTEGER NOT NULL, done INTEGER NOT NULL, clock INTEGER NOT NULL) STRICT, WITHOUT ROWID`,
+  // `process` is the key of a process's lock. A worker without a process has one job, under a lease.
+  `CREATE TABLE workers (number INTEGER PRIMARY KEY AUTOINCREMENT, ${GROUP_COLUMN}, process TEXT,
+    options TEXT NOT NULL, since INTEGER NOT NULL) STRICT`,
+  `CREATE TABLE leases (worker INTEGER PRIMARY KEY REFERENCES workers ON DELETE CASCADE, secret TEXT NOT NULL,
+    duration INTEGER NOT NULL, expires INTEGER NOT NULL) STRICT`,
+  "CREATE INDEX by_expiry ON leases (expires)",
+  // `at` is when a retrying job is due, and since when another one has had its state. It is 0 before the first attempt.
+  // In a group that keeps the order, `lane` is the topic of a job that has not ended.
+  `CREATE TABLE jobs (number INTEGER PRIMARY KEY AUTOINCREMENT, ${GROUP_COLUMN}, id TEXT NOT NULL, time TEXT NOT NULL,
+    topic TEXT NOT NULL, state TEXT NOT NULL, lane TEXT, at INTEGER NOT NULL DEFAULT 0, worker INTEGER,
+    attempts INTEGER NOT NULL DEFAULT 0, failures INTEGER NOT NULL DEFAULT 0, reason TEXT NOT NULL DEFAULT '',
+    UNIQUE (name, id)) STRICT`,
+  "CREATE INDEX by_state ON jobs (name, state, at)",
+  "CREATE INDEX by_lane ON jobs (name, lane) WHERE lane NOT NULL",
+  // A running attempt has a row only once it has output.
+  `CREATE TABLE attempts (job INTEGER REFERENCES jobs ON DELETE CASCADE, number INTEGER, worker TEXT NOT NULL,
+    started INTEGER NOT NULL, ended INTEGER, status TEXT NOT NULL, reason TEXT NOT NULL,
+    text TEXT NOT NULL DEFAULT '', skipped INTEGER NOT NULL DEFAULT 0, PRIMARY KEY (job, number)) STRICT, WITHOUT ROWID`,
+  // The stored events whose jobs have left the history. A group that loses its position does not handle them again.
+  `CREATE TABLE forgotten (${GROUP_COLUMN}, id TEXT, PRIMARY KEY (name, id)) STRICT, WITHOUT ROWID`,
+  // The last attempts of a group with a rate.
+  `CREATE TABLE starts (${GROUP_COLUMN}, number INTEGER, at INTEGER NOT NULL, PRIMARY KEY (name, number)) STRICT, WITHOUT ROWID`,
+  // The ends of jobs that have yet to be published.
+  "CREATE TABLE outbox (id TEXT NOT NULL UNIQUE, topic TEXT NOT NULL, payload TEXT NOT NULL) STRICT",
+];
+
+/** Number of attempts that a job remembers. */
+const MAX_STORED_ATTEMPTS = 25;
+
+/** Number of forgotten events that one sweep step checks against the bus. */
+const SWEEP_BATCH_SIZE = 16;
+
+/** Number of expired leases that one transaction ends. */
+const EXPIRY_BATCH_SIZE = 256;
+
+/** The latest time that a client can parse: RFC 3339 has four digits for the year. */
+const MAX_TIME = Date.UTC(9999, 11, 31);
+
+/** A group. */
+export interface Group extends GroupCursor {
+  readonly order: WorkOrder;
+  readonly settings: GroupSettings;
+  readonly paused: boolean;
+  /** Number of the done jobs that it has forgotten. */
+  readonly done: number;
+  /** About the latest time at which it has changed. */
+  readonly clock: number;
+}
+
+type GroupRow = { name: string; definition: string; position: string; paused: number; done: number; clock: number };
+
+/** The options of a worker that are stored, since they still apply after its process has died. */
+export type StoredWorkerOptions = Pick<
+  WorkOptions,
+  "retries" | "backoffMs" | "graceMs" | "worker" | "sync" | "proxy" | "address"
+>;
+
+/** A worker of a group. */
+export interface GroupMember {
+  readonly number: number;
+  readonly options: StoredWorkerOptions;
+}
+
+/** A row of the table of workers. */
+type WorkerRow = { number: number; name: string; options: string };
+
+/** A state in the table. A `blocked` job waits for another one of its topic, and a `cancelling` one still runs. */
+export type StoredState = JobState | "blocked" | "cancelling";
+
+/** A row of the table of jobs. */
+export interface JobRow extends EventHead {
+  readonly number: number;
+  readonly name: string;
+  readonly state: StoredState;
+  readonly lane: string | null;
+  readonly at: number;
+  readonly worker: number | null;
+  readonly attempts: number;
+  readonly failures: number;
+  readonly reason: string;
+}
+
+/** Why a worker gets no job: the group is empty until an event arrives, or its jobs must wait. */
+export type NoJob =
+  | { readonly type: "empty" }
+  /** `until` is in milliseconds since 1970; it is `Infinity` if only another change of the group ends the wait. */
+  | { readonly type: "wait"; readonly until: number };
+
+/** The result of a worker's request for a job. */
+type TakeResult = { readonly type: "job"; readonly job: JobRow } | NoJob;
+
+/** A worker's request to join a group. */
+export interface JoinRequest {
+  /** `undefined` stands for those that the group has, and for all events if it is new. */
+  readonly filters: readonly string[] | undefined;
+  readonly order: WorkOrder | undefined;
+  /** The position of the group, if it is new. */
+  readonly position: string;
+  /** Those that are defined replace the group's. */
+  readonly settings: GroupSettings;
+  readonly options: StoredWorkerOptions;
+  /** The key of its process's lock. */
+  readonly process: string;
+}
+
+/** The next events of a group. A claim brings them along, since only the event loop has the index of a directory. */
+export interface Backlog {
+  /** The group's position when they were read. */
+  readonly after: string;
+  /** `undefined` if there were none. */
+  readonly page: EventPage | undefined;
+}
+
+/** The result of a claim. */
+export interface Claim {
+  readonly jobs: JobRow[];
+  /** The reason if there are too few. */
+  noJob?: NoJob;
+  /** The last event that was removed before it could become a job. */
+  missedId?: string;
+}
+
+/** An action of an operator on a job. */
+export type OperatorAction = "retry" | "drop" | "cancel";
+
+/** The jobs of such an action. */
+export interface JobSelection {
+  readonly ids: readonly string[];
+  /** Those of their events that have yet to become jobs. */
+  readonly backlog: readonly EventHead[];
+  /** Whether to skip a job that is not dead. Another operator may have retried it meanwhile. */
+  readonly isDeadOnly: boolean;
+}
+
+/** The bus, as a transaction sees it. */
+export interface JobStoreHost extends Pick<GroupHost, "read"> {
+  /** Whether the space reserved for the groups on a full disk is nearly used up. They then discard their history. */
+  isLowOnSpace(): boolean;
+  /** Whether an event is still stored. */
+  isStored(id: string): boolean;
+  /** Is called when a group no longer needs an event. Without an id, the group has been deleted. */
+  release?(group: string, id?: string): void;
+}
+
+/** The groups of one bus. Its other public methods are the commands of {@linkcode JobStore.apply}. */
+export class JobStore {
+  readonly #host: JobStoreHost;
+  readonly #sql: Sqlite;
+  /** The groups as the current transaction has read them. */
+  readonly #groupCache = new Map<string, Group>();
+  /** The time of the current transaction. */
+  #now = 0;
+  /** The groups whose next job is a retry, if one is due. */
+  readonly #groupsPreferringRetry = new Set<string>();
+  /** The number of jobs that have ended in each group since its history was trimmed. */
+  readonly #endedSinceTrim = new Map<string, number>();
+  /** The last row of `forgotten` that the sweep has checked. */
+  #sweepCursor = { name: "", id: "" };
+
+  constructor(sql: Sqlite, host: JobStoreHost) {
+    this.#sql = sql;
+    this.#host = host;
+  }
+
+  /** Applies the commands of one transaction, which the caller has begun. */
+  apply(commands: readonly Command[]): Outcome[] {
+    this.#groupCache.clear();
+    this.#now = Date.now();
+    return applyCommands(this, commands);
+  }
+
+  // Groups.
+
+  #findGroup(name: string): Group | undefined {
+    const cached = this.#groupCache.get(name);
+    if (cached !== undefined) return cached;
+    const group = findGroup(this.#sql, name);
+    if (group === undefined) return undefined;
+    this.#correctClockRollback(group);
+    this.#groupCache.set(name, group);
+    return group;
+  }
+
+  /** @throws {BusError} If there is no such group. */
+  #getGroup(name: string): Group {
+    const group = this.#findGroup(name);
+    if (group === undefined) throw createMissingGroupError(name);
+    return group;
+  }
+
+  /** Keeps jobs from waiting until a clock that has been set back reaches their times again. */
+  #correctClockRollback({ name, clock }: Group): void {
+    const now = this.#now;
+    const rollbackMs = clock - now;
+    if (rollbackMs > MAX_SKEW_MS) {
+      this.#sql.run("UPDATE jobs SET at = at - ? WHERE name = ? AND state = 'retrying'", rollbackMs, name);
+      // Jobs that ended in the future would push all others out of the history.
+      this.#sql.run("UPDATE jobs SET at = ? WHERE name = ? AND state != 'retrying' AND at > ?", now, name, now);
+      const workers = "SELECT number FROM workers WHERE name = ?";
+      this.#sql.run(`UPDATE leases SET expires = expires - ? WHERE worker IN (${workers})`, rollbackMs, name);
+      this.#sql.run("UPDATE starts SET at = at - ? WHERE name = ?", rollbackMs, name);
+    }
+    if (Math.abs(rollbackMs) > MAX_SKEW_MS) this.#sql.run("UPDATE groups SET clock = ? WHERE name = ?", now, name);
+  }
+
+  #setGroupColumn(name: string, column: "position" | "paused" | "definition", value: string | number): void {
+    this.#sql.run(`UPDATE groups SET ${column} = ? WHERE name = ?`, value, name);
+    this.#groupCache.delete(name);
+  }
+
+  /** Pauses or resumes a group. */
+  setPaused(name: string, paused: boolean): void {
+    this.#setGroupColumn(this.#getGroup(name).name, "paused", Number(paused));
+  }
+
+  /** Deletes a group with its jobs, unless it has workers. */
+  deleteGroup(name: string): void {
+    const workers = countWorkers(this.#sql, this.#getGroup(name).name);
+    if (workers > 0) throw createGroupInUseError(name, workers);
+    this.#sql.run("DELETE FROM groups WHERE name = ?", name);
+    this.#groupCache.delete(name);
+    this.#host.release?.(name);
+  }
+
+  // Workers.
+
+  /**
+   * Adds a worker to a group, which is created if it is missing.
+   *
+   * @throws {BusError} If the group has other filters or another order. Then nothing has changed.
+   */
+  join(name: string, request: JoinRequest): GroupMember {
+    const { filters, order, position, options, process } = request;
+    const group = this.#findGroup(name) ?? this.#createGroup(name, filters ?? [">"], order ?? "none", position);
+    checkGroupFilters(name, filters, group.filters);
+    checkGroupOrder(name, order, group.order);
+    const overrides = Object.entries(request.settings).filter(([, value]) => value !== undefined);
+    const settings = { ...group.settings, ...Object.fromEntries(overrides) };
+    this.#setGroupColumn(
+      name,
+      "definition",
+      formatFiniteJson({ filters: group.filters, order: group.order, settings }),
+    );
+    const worker = replaceNuls(options.worker?.slice(0, MAX_WORKER_NAME_LENGTH) ?? "");
+    return this.#addWorker(name, process, { ...options, worker });
+  }
+
+  #addWorker(name: string, process: string | null, options: StoredWorkerOptions): GroupMember {
+    const sql = "INSERT INTO workers VALUES (NULL, ?, ?, ?, ?) RETURNING number";
+    return { number: this.#queryNumber(sql, name, process, formatFiniteJson(options), this.#now) ?? 0, options };
+  }
+
+  #createGroup(name: string, filters: readonly string[], order: WorkOrder, position: string): Group {
+    const definition = formatFiniteJson({ filters, order, settings: {} });
+    this.#sql.run("INSERT INTO groups VALUES (?, ?, ?, 0, 0, ?)", name, definition, position, this.#now);
+    return this.#getGroup(name);
+  }
+
+  /** Removes a worker. Its jobs wait until it has had the time to stop them. */
+  leave(name: string, member: GroupMember, outcome: JobOutcome): void {
+    const sql = "SELECT * FROM jobs WHERE name = ? AND state IN ('running', 'cancelling') AND worker = ?";
+    for (const job of this.#sql.all<JobRow>(sql, name, member.number)) {
+      this.#endAttempt(job, outcome, member.options, member.options.graceMs);
+    }
+    this.#sql.run("DELETE FROM workers WHERE number = ?", member.number);
+    this.#trimHistory(name);
+  }
+
+  /** Removes the workers of a process that has died. */
+  removeProcess(process: string): void {
+    for (const row of this.#sql.all<WorkerRow>("SELECT * FROM workers WHERE process = ?", process)) {
+      const member = toMember(row);
+      this.leave(row.name, member, { type: member.options.proxy ? "release" : "abandon", reason: WORKER_LOST_REASON });
+    }
+  }
+
+  // Leases.
+
+  /** Removes some workers whose leases have expired. */
+  expireLeases(): void {
+    const sql = `SELECT * FROM leases JOIN workers ON number = worker WHERE expires <= ? LIMIT ${EXPIRY_BATCH_SIZE}`;
+    for (const row of this.#sql.all<WorkerRow & { duration: number }>(sql, this.#now)) {
+      this.leave(row.name, toMember(row), toExpiredLeaseOutcome(row.duration));
+    }
+  }
+
+  /** Moves a running job to a new worker, which belongs to no process. */
+  #lease(job: JobRow, secret: string, leaseMs: number, options: StoredWorkerOptions): void {
+    const { number } = this.#addWorker(job.name, null, options);
+    this.#sql.run(
+      "INSERT INTO leases VALUES (?, ?, ?, ?)",
+      number,
+      secret,
+      Math.ceil(leaseMs),
+      this.#computeDeadline(leaseMs),
+    );
+    this.#sql.run("UPDATE jobs SET worker = ? WHERE number = ?", number, job.number);
+  }
+
+  /** Performs an action on a job under a lease. */
+  settle(name: string, lease: JobLease, action: LeaseAction): SettleResult {
+    // Reading the group corrects the expiry first, if the clock has been set back.
+    this.#getGroup(name);
+    const job = this.#sql.get<JobRow & { options: string; duration: number }>(
+      `SELECT jobs.*, options, duration FROM jobs JOIN leases USING (worker) JOIN workers ON workers.number = worker
+       WHERE jobs.name = ? AND id = ? AND secret = ? AND expires > ?`,
+      name,
+      lease.id,
+      lease.secret,
+      this.#now,
+    );
+    if (job === undefined || decodeTopic(job.topic) !== lease.topic) return "lost";
+    const options: StoredWorkerOptions = JSON.parse(job.options);
+    if (action.type === "log") {
+      this.log(job, action, options);
+    } else if (action.type === "extend") {
+      const duration = Math.ceil(action.leaseMs ?? job.duration);
+      const sql = "UPDATE leases SET duration = ?, expires = ? WHERE worker = ?";
+      this.#sql.run(sql, duration, this.#computeDeadline(duration), job.worker);
+    } else {
+      this.#endAttempt(job, action, options);
+      this.#sql.run("DELETE FROM workers WHERE number = ?", job.worker);
+    }
+    return job.state === "cancelling" && !isAnswer(action) ? "cancelled" : "ok";
+  }
+
+  // Events become jobs.
+
+  /** Makes jobs of the next events. Returns whether there were any, or may be some that the claim has not brought. */
+  #enqueueNextPage(group: Group, backlog: Backlog | undefined, claim: Claim): boolean {
+    if (backlog?.after !== group.position) return true;
+    const { page } = backlog;
+    if (page === undefined) return false;
+    this.#addJobs(group, page.events);
+    this.#setGroupColumn(group.name, "position", page.position);
+    claim.missedId = selectNewEvents(this.#sql, group, page.removed).at(-1)?.id;
+    return true;
+  }
+
+  #addJobs(group: Group, events: readonly EventHead[]): void {
+    for (const { id, time, topic: decoded } of selectNewEvents(this.#sql, group, events)) {
+      const topic = encodeTopic(decoded);
+      const { state, lane } = this.#chooseQueueState(group, topic);
+      const sql = "INSERT INTO jobs (name, id, time, topic, state, lane) VALUES (?, ?, ?, ?, ?, ?)";
+      this.#sql.run(sql, group.name, id, time, topic, state, lane);
+    }
+  }
+
+  /** Returns the state and the lane with which a job enters the queue. */
+  #chooseQueueState({ name, order }: Group, topic: string): Pick<JobRow, "state" | "lane"> {
+    if (order === "none") return { state: "waiting", lane: null };
+    const isBusy = this.#sql.get("SELECT 1 FROM jobs WHERE name = ? AND lane = ?", name, topic) !== undefined;
+    return { state: isBusy ? "blocked" : "waiting", lane: topic };
+  }
+
+  // Attempts.
+
+  /**
+   * Begins attempts of the next jobs of a group.
+   *
+   * @param workers The number of a worker appears once for each job that it wants.
+   */
+  claim(name: string, workers: readonly number[], backlog: Backlog | undefined): Claim {
+    const claim: Claim = { jobs: [] };
+    for (const worker of workers) {
+      const next = this.#claimNextJob(name, worker, (group) => this.#enqueueNextPage(group, backlog, claim));
+      if (next.type !== "job") return { ...claim, noJob: next };
+      claim.jobs.push(next.job);
+    }
+    return claim;
+  }
+
+  #claimNextJob(name: string, worker: number, enqueue: (group: Group) => boolean): TakeResult {
+    const group = this.#getGroup(name);
+    const { limit, rate } = group.settings;
+    const countRunningSql = "SELECT count(*) AS number FROM jobs WHERE name = ? AND state IN ('running', 'cancelling')";
+    if (group.paused || (limit && (this.#queryNumber(countRunningSql, name) ?? 0) >= limit)) {
+      return { type: "wait", until: Infinity };
+    }
+    let lastStartNumber = 0;
+    if (rate) {
+      lastStartNumber = this.#queryNumber("SELECT max(number) AS number FROM starts WHERE name = ?", name) ?? 0;
+      const sql = "SELECT at AS number FROM starts WHERE name = ? AND number = ?";
+      const nextAllowedAt = (this.#queryNumber(sql, name, lastStartNumber - rate.jobs + 1) ?? -Infinity) +
+        rate.periodMs;
+      if (nextAllowedAt > this.#now) return { type: "wait", until: nextAllowedAt };
+    }
+    const next = this.#chooseNextJob(group, enqueue);
+    if (next.type !== "job") return next;
+    const { job } = next;
+    if (rate) {
+      this.#sql.run("INSERT INTO starts VALUES (?, ?, ?)", name, lastStartNumber + 1, this.#now);
+      this.#sql.run("DELETE FROM starts WHERE name = ? AND number <= ?", name, lastStartNumber + 1 - rate.jobs);
+    }
+    const attempts = job.attempts + 1;
+    const update = "UPDATE jobs SET state = 'running', at = ?, worker = ?, attempts = ? WHERE number = ?";
+    this.#sql.run(update, this.#now, worker, attempts, job.number);
+    if (attempts > MAX_STORED_ATTEMPTS) {
+      this.#sql.run("DELETE FROM attempts WHERE job = ? AND number <= ?", job.number, attempts - MAX_STORED_ATTEMPTS);
+    }
+    return { type: "job", job: { ...job, state: "running", at: this.#now, worker, attempts } };
+  }
+
+  /** Chooses the next job. New jobs and retries alternate, so that neither starves the others. */
+  #chooseNextJob(group: Group, enqueue: (group: Group) => boolean): TakeResult {
+    const findDueRetry = () => this.#findFirstJob(group, "retrying", this.#now);
+    const prefersRetry = this.#groupsPreferringRetry.delete(group.name);
+    if (!prefersRetry) this.#groupsPreferringRetry.add(group.name);
+    const job = (prefersRetry ? findDueRetry() : undefined) ?? this.#findFirstJob(group, "waiting");
+    if (job !== undefined) return { type: "job", job };
+    // On a full disk, more blocked jobs would take the space that the others need.
+    const mayEnqueue = !this.#host.isLowOnSpace() || this.#findFirstJob(group, "blocked") === undefined;
+    const hasEnqueued = mayEnqueue && enqueue(group);
+    const fallback = (hasEnqueued ? this.#findFirstJob(group, "waiting") : undefined) ?? findDueRetry();
+    if (fallback !== undefined) return { type: "job", job: fallback };
+    const until = hasEnqueued ? this.#now : this.#findFirstJob(group, "retrying")?.at;
+    return until === undefined && mayEnqueue ? { type: "empty" } : { type: "wait", until: until ?? Infinity };
+  }
+
+  #findFirstJob({ name }: Group, state: StoredState, until = MAX_TIME): JobRow | undefined {
+    const sql = "SELECT * FROM jobs WHERE name = ? AND state = ? AND at <= ? ORDER BY at, number LIMIT 1";
+    return this.#sql.get(sql, name, state, until);
+  }
+
+  /** Adds output to an attempt, as {@linkcode claim} has returned it. */
+  log(claimed: JobRow, output: JobOutput, options: StoredWorkerOptions): void {
+    if (this.#host.isLowOnSpace() || this.#readOwnedState(claimed) === undefined) return;
+    const { number, attempts } = claimed;
+    const before = this.#sql.get<JobOutput>("SELECT * FROM attempts WHERE job = ? AND number = ?", number, attempts);
+    const { text, skipped } = joinOutput(before ?? NO_OUTPUT, output);
+    const sql = "INSERT OR REPLACE INTO attempts VALUES (?, ?, ?, ?, NULL, 'running', '', ?, ?)";
+    this.#sql.run(sql, number, attempts, options.worker ?? "", claimed.at, replaceNuls(text), skipped);
+  }
+
+  /** Returns the state of a job, if the worker that has taken it still has it. */
+  #readOwnedState({ number, worker }: JobRow): StoredState | undefined {
+    return this.#sql.get<JobRow>("SELECT state FROM jobs WHERE number = ? AND worker = ?", number, worker)?.state;
+  }
+
+  /**
+   * Records the answer to a job, as {@linkcode claim} has returned it.
+   *
+   * @throws {BusError} If the job is not the worker's any more. Then nothing has changed.
+   */
+  answer(claimed: JobRow, answer: JobAnswer, options: StoredWorkerOptions): void {
+    const state = this.#readOwnedState(claimed);
+    if (state === undefined) {
+      throw new BusError(
+        "conflict",
+        `cannot answer a job of the group ${claimed.name} with "${answer.type}": the job is not this worker's any more`,
+      );
+    }
+    if (answer.type === "lease") this.#lease(claimed, answer.secret, answer.leaseMs, options);
+    else this.#endAttempt({ ...claimed, state }, answer, options, answer.type === "abandon" ? options.graceMs : 0);
+  }
+
+  /** @param graceMs time for which the attempt may still run */
+  #endAttempt(job: JobRow, outcome: JobOutcome, options: StoredWorkerOptions, graceMs = 0): void {
+    const reason = outcome.type === "done" ? "" : replaceNuls(outcome.reason ?? "");
+    if (outcome.type === "done") {
+      this.#recordAttempt(job, "done", reason, options);
+      return this.#endJob({ ...job, reason }, "done");
+    }
+    if (job.state === "cancelling") {
+      this.#recordAttempt(job, "cancelled", reason, options);
+      return this.#endJob(job, "cancelled", graceMs);
+    }
+    const hasFailed = outcome.type !== "release";
+    this.#recordAttempt(job, hasFailed ? "failed" : "released", reason, options);
+    const ended = hasFailed ? { ...job, failures: job.failures + 1, reason } : job;
+    const delayMs = computeNextAttemptDelay(outcome, ended.failures, options);
+    if (delayMs === undefined) return this.#endJob(ended, "dead", graceMs);
+    // Reading the group corrects the other due times first, if the clock has been set back.
+    this.#getGroup(job.name);
+    const at = this.#computeDeadline(Math.max(delayMs || 0, graceMs));
+    this.#updateJob({ ...ended, state: "retrying", at });
+    // An immediate retry must not starve new jobs.
+    if (at === this.#now) this.#groupsPreferringRetry.delete(job.name);
+  }
+
+  #recordAttempt(job: JobRow, status: Attempt["status"], reason: string, { worker = "" }: StoredWorkerOptions): void {
+    const sql = `INSERT INTO attempts VALUES (?, ?, ?, ?, ?, ?, ?, '', 0)
+      ON CONFLICT DO UPDATE SET ended = excluded.ended, status = excluded.status, reason = excluded.reason`;
+    const [line] = reason.split("\n", 1);
+    this.#sql.run(sql, job.number, job.attempts, worker, job.at, this.#now, status, line);
+  }
+
+  #updateJob({ number, state, lane, at, failures, reason }: JobRow): void {
+    const sql = "UPDATE jobs SET state = ?, lane = ?, at = ?, worker = NULL, failures = ?, reason = ? WHERE number = ?";
+    this.#sql.run(sql, state, lane, at, failures, reason, number);
+  }
+
+  #endJob(job: JobRow, state: "done" | "dead" | "cancelled", graceMs = 0): void {
+    const { name, id } = job;
+    const ended = { ...job, state, lane: null, at: this.#now };
+    this.#updateJob(ended);
+    this.#unblockLane(job, graceMs);
+    if (this.#getGroup(name).settings.announce) {
+      const event = createAnnouncement(name, toJobStatus(ended), () => this.#host.read(name, id));
+      if (event !== undefined) {
+        this.#sql.run("INSERT INTO outbox VALUES (?, ?, ?)", crypto.randomUUID(), event.topic, event.payload);
+      }
+    }
+    if (state === "done") this.#host.release?.(name, id);
+    const count = (this.#endedSinceTrim.get(name) ?? 0) + 1;
+    this.#endedSinceTrim.set(name, count);
+    if (count > this.#getHistoryLimit(name) / 10) this.#trimHistory(name);
+  }
+
+  /** Lets the next job of a topic begin, once one that has left its lane has had the time to stop. */
+  #unblockLane({ name, lane, state }: JobRow, graceMs = 0): void {
+    if (lane === null || state === "blocked") return;
+    const sql = "SELECT * FROM jobs WHERE name = ? AND lane = ? ORDER BY number LIMIT 1";
+    const next = this.#sql.get<JobRow>(sql, name, lane);
+    if (next === undefined) return;
+    this.#updateJob(
+      graceMs > 0 ? { ...next, state: "retrying", at: this.#computeDeadline(graceMs) } : { ...next, state: "waiting" },
+    );
+  }
+
+  #computeDeadline(delayMs: number): number {
+    return Math.min(this.#now + Math.ceil(delayMs), MAX_TIME);
+  }
+
+  // The actions of an operator.
+
+  /** Applies an action to jobs. Returns the number of those to which it applies. */
+  applyAction(name: string, action: OperatorAction, { ids, backlog, isDeadOnly }: JobSelection): number {
+    this.#addJobs(this.#getGroup(name), backlog);
+    return ids.filter((id) => {
+      const job = this.#sql.get<JobRow>("SELECT * FROM jobs WHERE name = ? AND id = ?", name, id);
+      if (job === undefined || (isDeadOnly && job.state !== "dead")) return false;
+      if (action === "retry") return this.#retry(job);
+      return action === "cancel" ? this.#cancel(job) : this.#drop(job);
+    }).length;
+  }
+
+  /** Lets workers try a job again at once. */
+  #retry(job: JobRow): boolean {
+    const isEnded = job.state === "dead" || job.state === "cancelled";
+    if (!isEnded && job.state !== "retrying") return false;
+    const queueState = isEnded
+      ? this.#chooseQueueState(this.#getGroup(job.name), job.topic)
+      : { state: "waiting" as const };
+    this.#updateJob({ ...job, ...queueState, at: 0, failures: 0, reason: "" });
+    return true;
+  }
+
+  /** Cancels a job that has not ended. */
+  #cancel(job: JobRow): boolean {
+    if (job.state === "done" || job.state === "dead" || job.state === "cancelled") return false;
+    if (job.worker === null) this.#endJob(job, "cancelled");
+    else this.#sql.run("UPDATE jobs SET state = 'cancelling' WHERE number = ?", job.number);
+    return true;
+  }
+
+  /** Forgets a job that no worker has. */
+  #drop(job: JobRow): boolean {
+    if (job.worker !== null) return false;
+    this.#purgeJobs(job.name, "SELECT number FROM jobs WHERE number = ?", job.number);
+    this.#unblockLane(job);
+    return true;
+  }
+
+  // History.
+
+  #getHistoryLimit(name: string): number {
+    return this.#host.isLowOnSpace() ? 0 : this.#findGroup(name)?.settings.history ?? DEFAULT_JOB_HISTORY;
+  }
+
+  /** Forgets the oldest finished jobs of a group. Older dead jobs stay, but without their attempts. */
+  #trimHistory(name: string): void {
+    this.#endedSinceTrim.delete(name);
+    const historyLimit = this.#getHistoryLimit(name);
+    const olderJobsSql =
+      "SELECT number FROM jobs WHERE name = ? AND state = ? ORDER BY at DESC, number DESC LIMIT ? OFFSET ?";
+    // A step takes a bounded time and disk space, also when the history has just been shortened.
+    const batchSize = this.#host.isLowOnSpace() ? SWEEP_BATCH_SIZE : 1000 + Math.ceil(historyLimit / 10);
+    for (const state of ["done", "cancelled"]) {
+      this.#purgeJobs(name, olderJobsSql, name, state, batchSize, historyLimit);
+    }
+    this.#sql.run(`DELETE FROM attempts WHERE job IN (${olderJobsSql})`, name, "dead", batchSize, historyLimit);
+  }
+
+  /** Forgets the jobs of a group whose numbers a query selects. */
+  #purgeJobs(name: string, query: string, ...values: (string | number)[]): void {
+    const numbers = this.#sql.get<{ list: string }>(
+      `SELECT json_group_array(number) AS list FROM (${query})`,
+      ...values,
+    )?.list ?? "[]";
+    if (numbers === "[]") return;
+    const jobs = "FROM jobs WHERE number IN (SELECT value FROM json_each(?))";
+    this.#sql.run(
+      `UPDATE groups SET done = done + (SELECT total(state = 'done') ${jobs}) WHERE name = ?`,
+      numbers,
+      name,
+    );
+    this.#sql.run(`INSERT OR IGNORE INTO forgotten SELECT name, id ${jobs}`, numbers);
+    const purged = this.#sql.all<{ id: string }>(`DELETE ${jobs} RETURNING id`, numbers);
+    for (const { id } of purged) this.#host.release?.(name, id);
+    this.#sweepForgotten(purged.length);
+  }
+
+  /**
+   * Sweeps the next rows of `forgotten`, and deletes those whose events the bus has removed: up to two for each new
+   * one.
+   */
+  #sweepForgotten(added: number): void {
+    const sql = `SELECT * FROM forgotten WHERE (name, id) > (?, ?) ORDER BY name, id LIMIT ${SWEEP_BATCH_SIZE}`;
+    for (let scanned = 0; scanned < 2 * added; scanned += SWEEP_BATCH_SIZE) {
+      const rows = this.#sql.all<{ name: string; id: string }>(sql, this.#sweepCursor.name, this.#sweepCursor.id);
+      this.#sweepCursor = rows[SWEEP_BATCH_SIZE - 1] ?? { name: "", id: "" };
+      const removed = rows.filter(({ id }) => !this.#host.isStored(id));
+      for (const { name, id } of removed) this.#sql.run("DELETE FROM forgotten WHERE name = ? AND id = ?", name, id);
+      if (removed.length === 0) return;
+    }
+  }
+
+  /** Removes the ends of jobs from the outbox, once they are published. */
+  removeAnnouncements(ids: readonly string[]): void {
+    for (const id of ids) this.#sql.run("DELETE FROM outbox WHERE id = ?", id);
+  }
+
+  #queryNumber(sql: string, ...values: (string | number | null)[]): number | undefined {
+    return this.#sql.get<{ number: number | null }>(sql, ...values)?.number ?? undefined;
+  }
+}
+
+/** Returns all groups of a database, by name. */
+export function listGroups(sql: Sqlite): Group[] {
+  return sql.all<GroupRow>("SELECT * FROM groups ORDER BY name").map(toGroup);
+}
+
+/** Returns a group; `undefined` if there is none. */
+export function findGroup(sql: Sqlite, name: string): Group | undefined {
+  const row = sql.get<GroupRow>("SELECT * FROM groups WHERE name = ?", name);
+  return row && toGroup(row);
+}
+
+/** Counts the workers of a group, in all processes. */
+export function countWorkers(sql: Sqlite, name: string): number {
+  return sql.get<{ count: number }>("SELECT count(*) AS count FROM workers WHERE name = ?", name)?.count ?? 0;
+}
+
+/**
+ * Returns the events that match a group and have never been its jobs.
+ *
+ * @param upTo jobs with higher numbers do not count
+ */
+export function selectNewEvents(
+  sql: Sqlite,
+  group: GroupCursor,
+  events: readonly EventHead[],
+  upTo = Number.MAX_SAFE_INTEGER,
+): EventHead[] {
+  const isSelected = compileSelector(group);
+  const selected = events.filter(({ topic }) => isSelected(topic));
+  return sql.all<{ key: number }>(
+    `SELECT key FROM json_each(?)
+       WHERE NOT EXISTS (SELECT 1 FROM jobs WHERE name = ? AND id = value AND +number <= ?)
+         AND NOT EXISTS (SELECT 1 FROM forgotten WHERE name = ? AND id = value)`,
+    JSON.stringify(selected.map(({ id }) => id)),
+    group.name,
+    upTo,
+    group.name,
+  ).map(({ key }) => selected[key]);
+}
+
+/** Returns the events of all jobs that are neither done nor cancelled. */
+export function listUnfinishedIds(sql: Sqlite): Set<string> {
+  const rows = sql.all<{ id: string }>("SELECT id FROM jobs WHERE state NOT IN ('done', 'cancelled')");
+  return new Set(rows.map(({ id }) => id));
+}
+
+/** Whether a group has had a job for an event, and needs the event no more. */
+export function hasFinished(sql: Sqlite, name: string, id: string): boolean {
+  const query = `SELECT 1 FROM jobs WHERE name = ? AND id = ? AND state IN ('done', 'cancelled')
+    UNION ALL SELECT 1 FROM forgotten WHERE name = ? AND id = ?`;
+  return sql.get(query, name, id, name, id) !== undefined;
+}
+
+function toMember({ number, options }: WorkerRow): GroupMember {
+  return { number, options: JSON.parse(options) };
+}
+
+function toGroup({ name, definition, position, paused, done, clock }: GroupRow): Group {
+  const { filters, order, settings } = JSON.parse(definition);
+  return { name, filters, order, settings, position, paused: paused > 0, done, clock };
+}
+
+/** Returns the state that an operator sees. */
+export function toPublicState({ state, failures, at }: Pick<JobRow, "state" | "failures" | "at">): JobState {
+  if (state === "cancelling") return "running";
+  return state === "blocked" || (state === "retrying" && failures === 0 && at <= Date.now()) ? "waiting" : state;
+}
+
+/** Returns a job as an operator sees it, without the name of its worker. */
+export function toJobStatus(job: JobRow): JobStatus {
+  const { id, time, topic, failures, at, reason } = job;
+  const state = toPublicState(job);
+  return {
+    id,
+    time,
+    topic: decodeTopic(topic),
+    state,
+    failures,
+    ...state === "retrying" ? { due: formatEpochMs(Math.max(at, Date.now())) } : {},
+    ...state === "retrying" || state === "waiting" ? {} : { since: formatEpochMs(at) },
+    ...reason === "" ? {} : { reason },
+  };
+}
+
+/** Replaces each NUL, at which a text from SQLite would end. */
+function replaceNuls(text: string): string {
+  return text.replaceAll("\0", "\ufffd");
+}

@@ -1,0 +1,343 @@
+/**
+ * The workers of one process on a bus that keeps its groups in SQLite.
+ *
+ * @module
+ */
+import type { BusEvent } from "../../../core/event/event.ts";
+import { Job, type JobAnswer, JobCancelledError } from "../../../core/work/job.ts";
+import type { Jobs, WorkOptions } from "../../../core/work/work.ts";
+import { LEAVE_TIMEOUT_MS, WorkerJobs } from "../../../core/work/worker_jobs.ts";
+import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
+import { sleep, waitAtMost, Wakeup } from "../../../platform/async/timers.ts";
+import { BusError } from "../../../platform/errors/bus_error.ts";
+import { formatPublicError } from "../../../platform/errors/public_error.ts";
+import { errorMessage, isOutOfDescriptors, warn } from "../../../platform/runtime/errors.ts";
+import { isLocked } from "../../../platform/sqlite/sqlite.ts";
+import { type GroupHost, type ProcessLock, toGroupError } from "./group_host.ts";
+import { JobClient } from "./job_client.ts";
+import type { GroupMember, JobRow, JoinRequest, NoJob } from "./job_store.ts";
+
+/** Time between two polls for the changes of other processes, in milliseconds. New events are reported at once. */
+const POLL_INTERVAL_MS = 100;
+
+/** Time until another attempt if an event could not be read because of too many open files, in milliseconds. */
+const READ_RETRY_DELAY_MS = 1000;
+
+/** The workers of one group in this process. */
+interface LocalGroup {
+  readonly name: string;
+  /** In the order in which they get jobs. */
+  readonly workers: Set<Worker>;
+  readonly ended: AbortController;
+  /** Notified when a worker may get a job. */
+  readonly wakeup: Wakeup;
+  /** The loop that takes their jobs. The first worker that has joined starts it. */
+  dispatching?: Promise<void>;
+}
+
+interface Worker {
+  readonly group: LocalGroup;
+  readonly jobs: WorkerJobs;
+  /** Whether its changes wait until they would survive a power cut. */
+  readonly syncs: boolean;
+  /** `undefined` until it has joined. */
+  member?: GroupMember;
+  /** Whether it has joined completely. It gets no job before. */
+  isReady: boolean;
+}
+
+/** A job that a worker has claimed. */
+interface ClaimedJob {
+  readonly worker: Worker;
+  readonly member: GroupMember;
+  readonly row: JobRow;
+}
+
+/** The resources that the first worker takes, and the last one releases. */
+interface Resources {
+  readonly client: JobClient;
+  readonly lock: ProcessLock;
+  /** Ends the polls. */
+  readonly released: AbortController;
+}
+
+/** The workers of all groups of one bus. */
+export class Workers {
+  readonly #host: GroupHost;
+  readonly #groups = new Map<string, LocalGroup>();
+  /** The jobs that the workers have, by number. */
+  readonly #runningJobs = new Map<
+    number,
+    { readonly id: string; readonly worker: Worker; readonly stop: AbortController }
+  >();
+  /** The workers that have not left completely. */
+  readonly #activeWorkers = new Set<Worker>();
+  #resources: Promise<Resources> | undefined;
+  #hasWarnedOfAnnounceFailure = false;
+
+  constructor(host: GroupHost) {
+    this.#host = host;
+  }
+
+  /**
+   * Adds a worker to a group, which is created if it is missing.
+   *
+   * @param filters the events of the group; `undefined` stands for those that it has, and for all events if it is new
+   */
+  work(name: string, filters: readonly string[] | undefined, options: WorkOptions): Jobs {
+    const group = this.#groups.get(name) ??
+      { name, workers: new Set(), ended: new AbortController(), wakeup: new Wakeup() };
+    this.#groups.set(name, group);
+    const jobs = new WorkerJobs({
+      join: () => this.#join(worker, filters, options),
+      onDemand: () => group.wakeup.notify(),
+      leave: () => this.#leave(worker),
+    }, options.signal);
+    const worker: Worker = { group, jobs, syncs: options.sync ?? true, isReady: false };
+    group.workers.add(worker);
+    this.#activeWorkers.add(worker);
+    return jobs;
+  }
+
+  /** Cancels all workers. */
+  async close(): Promise<void> {
+    await Promise.all(Array.from(this.#activeWorkers, ({ jobs }) => jobs.return()));
+  }
+
+  async #join(worker: Worker, filters: readonly string[] | undefined, options: WorkOptions): Promise<void> {
+    const { group } = worker;
+    try {
+      const { client, lock } = await (this.#resources ??= this.#acquireResources());
+      if (client.findGroup(group.name) === undefined) await this.#host.update();
+      const position = this.#host.createStartPosition(
+        { name: group.name, filters: filters ?? [">"] },
+        options.from ?? "start",
+      );
+      const request = { filters, position, process: lock.key, ...splitOptions(options) };
+      worker.member = await client.changes.run("join", [group.name, request], { sync: worker.syncs });
+      if (!group.ended.signal.aborted) group.dispatching ??= this.#followGroup(group, client);
+      await this.#host.update();
+      worker.isReady = true;
+      group.wakeup.notify();
+    } catch (error) {
+      this.#throwGroupError(error);
+    }
+  }
+
+  async #acquireResources(): Promise<Resources> {
+    const client = JobClient.getOrCreate(this.#host, await this.#host.create());
+    const lock = this.#host.lockProcess();
+    const released = new AbortController();
+    this.#poll(() => this.#pollChanges(client, lock), released.signal);
+    // Clean up in a separate loop: waiting for the write lock must not delay the cancelling of a job.
+    this.#poll(() => client.removeDeadWorkers().then(() => this.#announce(client)), released.signal);
+    return { client, lock, released };
+  }
+
+  /** Follows the events of a group, and dispatches its jobs. */
+  #followGroup(group: LocalGroup, client: JobClient): Promise<void> {
+    const failWorkers = (error: unknown) => this.#fail(group.workers, error);
+    this.#host.follow(
+      client.getGroup(group.name),
+      { onEvents: () => group.wakeup.notify(), onError: failWorkers },
+      group.ended.signal,
+    );
+    return this.#dispatchJobs(group, client);
+  }
+
+  async #leave(worker: Worker): Promise<void> {
+    const { group } = worker;
+    group.workers.delete(worker);
+    if (group.workers.size === 0) {
+      this.#groups.delete(group.name);
+      group.ended.abort();
+      group.wakeup.notify();
+    }
+    for (const [number, running] of this.#runningJobs) {
+      if (running.worker !== worker) continue;
+      this.#runningJobs.delete(number);
+      running.stop.abort();
+    }
+    try {
+      // Ignore a failure to join, which `ready` has already reported.
+      await waitAtMost(LEAVE_TIMEOUT_MS, worker.jobs.ready.catch(() => {}).then(() => this.#releaseJobs(worker)));
+    } finally {
+      this.#activeWorkers.delete(worker);
+      if (this.#activeWorkers.size === 0) await this.#releaseResources();
+    }
+  }
+
+  async #releaseJobs({ group: { name }, member, syncs }: Worker): Promise<void> {
+    const resources = await this.#resources?.catch(() => {});
+    if (member === undefined || resources === undefined) return;
+    const release = { type: "release", reason: "the worker left" } as const;
+    await resources.client.changes.run("leave", [name, member, release], { sync: syncs }).catch(this.#throwGroupError);
+    await this.#announce(resources.client);
+    this.#groups.get(name)?.wakeup.notify();
+  }
+
+  /** Releases the lock. If a worker could not release its jobs, others get them, as if its process had died. */
+  async #releaseResources(): Promise<void> {
+    const ended = this.#resources;
+    this.#resources = undefined;
+    const resources = await ended?.catch(() => {});
+    resources?.released.abort();
+    resources?.lock[Symbol.dispose]();
+  }
+
+  #fail(workers: Iterable<Worker>, error: unknown): void {
+    // Out of file descriptors: the next poll retries.
+    if (isOutOfDescriptors(error)) return;
+    for (const { jobs } of workers) jobs.fail(toGroupError(this.#host, error));
+  }
+
+  readonly #throwGroupError = (error: unknown): never => {
+    throw toGroupError(this.#host, error);
+  };
+
+  // The changes of other processes.
+
+  /** Repeats a step until the signal is aborted. */
+  async #poll(step: () => void | Promise<void>, signal: AbortSignal): Promise<void> {
+    for (;;) {
+      await sleep(POLL_INTERVAL_MS, signal);
+      if (signal.aborted) return;
+      try {
+        await step();
+      } catch (error) {
+        // In rare moments, another process holds a lock that also blocks readers.
+        if (!isLocked(error)) this.#fail(this.#activeWorkers, error);
+      }
+    }
+  }
+
+  /** Aborts the jobs that an operator has cancelled, and wakes the groups whose jobs are due. */
+  #pollChanges(client: JobClient, lock: ProcessLock): void {
+    if (!lock.renew()) {
+      throw new BusError("not-found", `cannot use the work groups of ${this.#host.name}: they were removed`);
+    }
+    for (const number of this.#runningJobs.size === 0 ? [] : client.listCancellingJobs()) {
+      const running = this.#runningJobs.get(number);
+      running?.stop.abort(new JobCancelledError(running.id));
+    }
+    for (const name of client.listReadyGroups()) this.#groups.get(name)?.wakeup.notify();
+  }
+
+  /** Publishes the ends of jobs. After a failure they stay in the database, and the jobs go on. */
+  async #announce(client: JobClient): Promise<void> {
+    try {
+      await client.announce();
+      this.#hasWarnedOfAnnounceFailure = false;
+    } catch (error) {
+      if (!this.#hasWarnedOfAnnounceFailure) {
+        warn({ message: `cannot announce the end of a job: ${errorMessage(error)}; trying again` });
+      }
+      this.#hasWarnedOfAnnounceFailure = true;
+    }
+  }
+
+  // Jobs.
+
+  /** Claims jobs for the idle workers of a group, until the last one has left. */
+  async #dispatchJobs(group: LocalGroup, client: JobClient): Promise<void> {
+    while (!group.ended.signal.aborted) {
+      let waitMs = Infinity;
+      try {
+        if (group.workers.values().some(({ isReady, jobs }) => isReady && jobs.demand > 0)) {
+          const { claimed, noJob } = await this.#claimJobs(group, client);
+          for (const job of claimed) {
+            // A thousand workers may wait, and it takes 5 ms to read 10 MiB.
+            if (isTimeSliceOver()) await yieldToEventLoop();
+            this.#deliver(job, client);
+          }
+          if (noJob?.type === "wait") waitMs = Math.min(noJob.until - Date.now(), POLL_INTERVAL_MS);
+        }
+      } catch (error) {
+        this.#fail(group.workers, error);
+        waitMs = POLL_INTERVAL_MS;
+      }
+      if (waitMs > 0) await group.wakeup.wait(waitMs);
+    }
+  }
+
+  /** Claims a job for each pending `next()`. `noJob` is the reason if there are too few. */
+  async #claimJobs(
+    { name, workers }: LocalGroup,
+    client: JobClient,
+  ): Promise<{ claimed: ClaimedJob[]; noJob?: NoJob }> {
+    const takers: Omit<ClaimedJob, "row">[] = [];
+    const sync = workers.values().some(({ syncs }) => syncs);
+    // Count the demand as late as possible, so that one transaction serves all of it.
+    const { jobs, noJob, missedId } = await client.changes.run("claim", () => {
+      for (const worker of workers) {
+        const { member, jobs, isReady } = worker;
+        if (!isReady || member === undefined) continue;
+        for (let demand = jobs.demand; demand > 0; demand--) takers.push({ worker, member });
+      }
+      return [name, takers.map(({ member }) => member.number), client.readBacklog(name, takers.length)];
+    }, { sync });
+    if (missedId !== undefined) {
+      warn({ message: `${this.#host.name}: events up to ${missedId} were removed before the group ${name} took them` });
+    }
+    return { claimed: jobs.map((row, at) => ({ ...takers[at], row })), noJob };
+  }
+
+  #deliver({ worker, member, row }: ClaimedJob, client: JobClient): void {
+    const { group, jobs, syncs: sync } = worker;
+    // A worker that leaves releases all its jobs.
+    if (!group.workers.has(worker)) return;
+    const answer = async (answer: JobAnswer) => {
+      if (!this.#activeWorkers.has(worker)) {
+        throw new BusError("conflict", `cannot change a job of ${this.#host.name}: its worker has left`);
+      }
+      // The worker may never be able to handle this job. So the other workers come first from now on.
+      if (answer.type === "release" && group.workers.delete(worker)) group.workers.add(worker);
+      const recorded = client.changes.run("answer", [row, answer, member.options], { sync });
+      // The end of a job may let another one begin.
+      group.wakeup.notify();
+      await recorded.catch(this.#throwGroupError);
+      if (this.#runningJobs.get(row.number) === running) this.#runningJobs.delete(row.number);
+    };
+    const running = { id: row.id, worker, stop: new AbortController() };
+    this.#runningJobs.set(row.number, running);
+    const event = this.#readEvent(row);
+    if ("type" in event) {
+      answer(event).catch((error) => jobs.fail(error));
+      return;
+    }
+    jobs.deliver(
+      new Job(event, {
+        group: group.name,
+        attempt: row.failures + 1,
+        signal: running.stop.signal,
+        answer,
+        extend: () => Promise.resolve(),
+        log: (output) => client.changes.run("log", [row, output, member.options], { sync }),
+      }),
+    );
+  }
+
+  /** Returns the event of a job, or the answer if it cannot be read. */
+  #readEvent({ name, id }: JobRow): BusEvent | JobAnswer {
+    try {
+      return this.#host.read(name, id) ??
+        { type: "fail", reason: `the event ${JSON.stringify(id)} was removed from the bus` };
+    } catch (error) {
+      // Remove paths and addresses from the reason, which the clients of a server can read.
+      const reason = formatPublicError(error);
+      return isOutOfDescriptors(error)
+        ? { type: "release", delayMs: READ_RETRY_DELAY_MS, reason }
+        : { type: "fail", reason };
+    }
+  }
+}
+
+/** Separates the options of a worker from those of its group. */
+function splitOptions(options: WorkOptions): Pick<JoinRequest, "order" | "settings" | "options"> {
+  const { order, rate, limit, announce, history, retries, backoffMs, graceMs, worker, sync, proxy, address } = options;
+  return {
+    order,
+    settings: { rate, limit, announce, history },
+    options: { retries, backoffMs, graceMs, worker, sync, proxy, address },
+  };
+}

@@ -1,0 +1,192 @@
+/**
+ * Implements the methods that are the same for all buses: JSON payloads, cursors, requests and disposal.
+ *
+ * @module
+ */
+import { BusError } from "../../platform/errors/bus_error.ts";
+import { normalizeTime } from "../../platform/time/parse.ts";
+import type { BusEvent } from "../event/event.ts";
+import { toFilterList } from "../filter/filter.ts";
+import { NO_WORK_GROUPS } from "../work/errors.ts";
+import { checkGroupName, checkGroupSettings, type Jobs, type WorkOptions } from "../work/work.ts";
+import type {
+  Bus,
+  Published,
+  PublishOptions,
+  RequestOptions,
+  Selection,
+  SubscribeOptions,
+  Subscription,
+} from "./bus.ts";
+import { type Capabilities, NO_CAPABILITIES } from "./capabilities.ts";
+import { request } from "./request.ts";
+import { DurableSubscription } from "./subscription/durable.ts";
+import { findPeriodConflict } from "./subscription/period.ts";
+
+/**
+ * Maximum number of filters of a work group. A group can outlive its workers, and each of its filters takes about a
+ * kilobyte. Clients of a server can create a thousand groups.
+ */
+const MAX_GROUP_FILTERS = 100;
+
+/**
+ * Base class of a bus. A subclass implements `publish`, `subscribeTo`, `identity` and `closeBackend`.
+ *
+ * @example
+ * ```ts
+ * import { MemoryBus, type SubscribeOptions } from "@ollie/ollie";
+ * import { AbstractBus } from "@ollie/ollie/backend";
+ * import assert from "node:assert/strict";
+ *
+ * // A bus whose topics lie below a prefix of another bus.
+ * class PrefixedBus extends AbstractBus {
+ *   readonly #bus = new MemoryBus();
+ *   publish(topic: string, payload: Uint8Array | string) {
+ *     return this.#bus.publish(`app.${topic}`, payload);
+ *   }
+ *   protected subscribeTo(filters: readonly string[], options: SubscribeOptions) {
+ *     return this.#bus.subscribe(filters.map((filter) => `app.${filter}`), options);
+ *   }
+ *   identity() {
+ *     return this.#bus.identity();
+ *   }
+ *   protected closeBackend() {
+ *     return this.#bus.close();
+ *   }
+ * }
+ *
+ * await using bus = new PrefixedBus();
+ * await using colors = bus.subscribe("color");
+ * await bus.publishJson("color", { red: 255 });
+ * assert.deepEqual((await colors.next()).value?.json(), { red: 255 });
+ * ```
+ */
+export abstract class AbstractBus implements Bus {
+  /** The subscriptions whose cursors are open. */
+  readonly #durableSubscriptions = new Set<DurableSubscription>();
+
+  /** None by default. A bus with optional features overrides it. */
+  get capabilities(): Capabilities {
+    return NO_CAPABILITIES;
+  }
+
+  abstract publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published>;
+
+  abstract identity(): Promise<string>;
+
+  /** Cancels the subscriptions of `subscribeTo` and the workers, and releases what the backend holds. */
+  protected abstract closeBackend(): Promise<void>;
+
+  /**
+   * Subscribes, without a cursor.
+   *
+   * @param filters one or more, which have been checked
+   * @param options those of {@linkcode Bus.subscribe}, with times in the form of `formatTime`. The backend ignores
+   * `cursor` and `ack`
+   * @param cursor where the subscriber keeps its position, if it does
+   */
+  protected abstract subscribeTo(
+    filters: readonly string[],
+    options: SubscribeOptions,
+    cursor?: SubscribeOptions["cursor"],
+  ): Subscription;
+
+  /** Resolves at once. A bus that depends on a server or on files overrides it. */
+  ping(): Promise<void> {
+    return Promise.resolve();
+  }
+
+  async publishJson(topic: string, value: unknown, options?: PublishOptions): Promise<Published> {
+    const json = JSON.stringify(value);
+    if (json === undefined) {
+      throw new TypeError(
+        `cannot publish ${JSON.stringify(topic)}: a value of type ${typeof value} has no JSON; pass null or an object`,
+      );
+    }
+    return await this.publish(topic, json, options);
+  }
+
+  subscribe(filter: string | readonly string[], options: SubscribeOptions = {}): Subscription {
+    const filters = toFilterList(filter);
+    const conflict = findPeriodConflict(options);
+    if (conflict !== undefined) throw new BusError("invalid", `cannot subscribe: ${conflict}`);
+    const normalized = normalizeTimes(options);
+    const { cursor } = normalized;
+    if (cursor === undefined) return this.subscribeTo(filters, normalized);
+    const durable = new DurableSubscription(
+      { ...normalized, cursor },
+      (from) => this.subscribeTo(filters, from, cursor),
+    );
+    this.#durableSubscriptions.add(durable);
+    durable.closed.then(() => this.#durableSubscriptions.delete(durable));
+    return durable;
+  }
+
+  /** Throws. A bus with the capability `select` overrides it. */
+  select(_options?: SubscribeOptions): Selection {
+    throw new BusError(
+      "unsupported",
+      "cannot select events: the bus cannot change the filters of a subscription; use subscribe",
+    );
+  }
+
+  request(topic: string, payload: Uint8Array | string, options: RequestOptions = {}): Promise<BusEvent> {
+    return request(this, topic, payload, options);
+  }
+
+  work(group: string, filter?: string | readonly string[], options: WorkOptions = {}): Jobs {
+    checkGroupName(group);
+    checkGroupSettings(group, options);
+    if (typeof filter === "object" && filter.length > MAX_GROUP_FILTERS) {
+      throw new BusError(
+        "invalid",
+        `cannot work on the group ${group}: ${filter.length} filters are too many, a group takes ${MAX_GROUP_FILTERS}; ` +
+          "use wildcards, or several groups",
+      );
+    }
+    return this.workOn(group, filter === undefined ? undefined : toFilterList(filter), options);
+  }
+
+  /**
+   * Adds a worker to a work group. A bus without work groups need not override it.
+   *
+   * @param group name of the group, which has been checked
+   * @param _filters filters that have been checked; `undefined` stands for those of the group
+   * @param _options of the worker
+   */
+  protected workOn(group: string, _filters: readonly string[] | undefined, _options: WorkOptions): Jobs {
+    throw new BusError("unsupported", `cannot work on the group ${group}: ${NO_WORK_GROUPS}`);
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([
+      ...Array.from(this.#durableSubscriptions, (subscription) => subscription.return()),
+      this.closeBackend(),
+    ]);
+  }
+
+  /** Closes the bus. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.close();
+  }
+}
+
+/** Converts the times in the options to the form of `formatTime`. */
+function normalizeTimes(options: SubscribeOptions): SubscribeOptions {
+  const { from, until } = options;
+  let normalized = options;
+  if (typeof from === "object" && "since" in from) {
+    normalized = { ...normalized, from: { since: normalizeTimeOrThrow(from.since) } };
+  }
+  if (typeof until === "object") normalized = { ...normalized, until: { before: normalizeTimeOrThrow(until.before) } };
+  return normalized;
+}
+
+function normalizeTimeOrThrow(text: string): string {
+  const time = normalizeTime(text);
+  if (time !== undefined) return time;
+  throw new BusError(
+    "invalid",
+    `cannot subscribe: ${JSON.stringify(text)} is not a time; write one such as 2026-12-01T08:00Z`,
+  );
+}

@@ -1,0 +1,91 @@
+/**
+ * Delayed events: those that a bus publishes later, when they are due.
+ *
+ * @module
+ */
+import { formatPortableJson } from "../../platform/encoding/json.ts";
+import { createIncreasingClock, systemClock } from "../../platform/time/clock.ts";
+import type { EventHead, EventParts } from "../event/event.ts";
+
+/** An event that waits. Its `time` is when it is due next. The published event gets another id and time. */
+export interface DelayedEvent extends EventHead {
+  /** The cron expression, if the event recurs. Its id then stays the same from one occurrence to the next. */
+  readonly cron?: string;
+  /** The time zone of the cron expression. */
+  readonly timeZone?: string;
+}
+
+/** Formats an event as `ollie later --json` and a hub do. */
+export function formatDelayedJson({ id, time, topic, cron, timeZone: tz }: DelayedEvent): string {
+  return formatPortableJson({ id, time, topic, cron, tz });
+}
+
+/** Compares events by the time when they are due, and then by id. */
+export function compareByDueTime(a: DelayedEvent, b: DelayedEvent): number {
+  return (a.time === b.time ? a.id < b.id : a.time < b.time) ? -1 : 1;
+}
+
+/** The delayed events of a bus that have not been published yet, and its recurring events. */
+export interface DelayedEvents {
+  /**
+   * Lists them in the order in which they are due.
+   *
+   * @throws {BusError} If they cannot be read.
+   */
+  list(): Promise<readonly DelayedEvent[]>;
+
+  /**
+   * Reads one of them with its payload and its headers. Its `time` is when it is due next.
+   *
+   * @param id of the delayed event, as `publish` returned it
+   * @returns `undefined` if there is none with this id
+   * @throws {BusError} If it cannot be read.
+   */
+  read(id: string): Promise<EventParts | undefined>;
+
+  /**
+   * Cancels one of them. Once that has succeeded, no further occurrence of a recurring event is published.
+   *
+   * @param id of the delayed event, as `publish` returned it
+   * @returns `false` if there is none with this id: it may have been published, or cancelled before
+   * @throws {BusError} If it cannot be removed.
+   */
+  cancel(id: string): Promise<boolean>;
+
+  /**
+   * Publishes the events that are due. Only a database has this method.
+   *
+   * @returns the ids of the published events
+   * @throws {BusError} If one of them cannot be published.
+   */
+  publishDue?(): Promise<readonly string[]>;
+}
+
+// The ids of delayed events on NATS and `mem:`. An id has the time when the event is due, and then a unique text
+// that begins with the time when the id was made. So sorted ids are in the order in which the events are due. Events
+// that are due at the same time are in the order in which programs delayed them.
+
+/** The comma replaces the point of the time, which would end a part of a NATS subject. */
+const DELAYED_ID_PATTERN = /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d),(\d{9}Z)-[0-9a-z]+$/;
+
+const clock = createIncreasingClock(systemClock);
+
+/**
+ * Returns an id that no other delayed event has.
+ *
+ * @param due when the event is due, in the form of `formatTime`
+ */
+export function generateDelayedId(due: string): string {
+  const [random] = crypto.getRandomValues(new Uint32Array(1));
+  return `${due.replace(".", ",")}-${clock().toString(36)}${random.toString(36).padStart(7, "0")}`;
+}
+
+/**
+ * Returns when a delayed event is due, in the form of `formatTime`.
+ *
+ * @returns `undefined` if the text is not the id of a delayed event
+ */
+export function parseDueTime(id: string): string | undefined {
+  const [, second, fraction] = DELAYED_ID_PATTERN.exec(id) ?? [];
+  return second === undefined ? undefined : `${second}.${fraction}`;
+}

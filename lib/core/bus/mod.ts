@@ -1,0 +1,32 @@
+/**
+ * The parts from which a backend is made. Extend {@linkcode LogBus} if the backend stores events in one order, and
+ * {@linkcode AbstractBus} otherwise. `docs/guides/backend.md` writes one, and tests it with `@ollie/ollie/conformance`.
+ *
+ * @module
+ */
+export type { Publisher, Selection } from "./bus.ts";
+export type { DelayedEvents } from "./delayed.ts";
+export { AbstractBus } from "./abstract_bus.ts";
+export { NO_CAPABILITIES } from "./capabilities.ts";
+export { checkCapabilities } from "./publish/options.ts";
+export type { BusSummary, CatalogEntry, EventCatalog, TopicCount } from "./catalog.ts";
+export type { EventHead, EventKey, EventParts } from "../event/event.ts";
+export { OversizedEventError } from "../event/errors.ts";
+export { REPLY_ERROR, REPLY_TO } from "./request.ts";
+export type { JobAction, JobAnswer, JobLease, JobOutput, JobOwner, LeaseAction, SettleResult } from "../work/job.ts";
+export type {
+  Attempt,
+  GroupSettings,
+  JobDetails,
+  JobState,
+  OpenJobState,
+  Rate,
+  WorkGroups,
+  WorkOrder,
+} from "../work/work.ts";
+export { type Clock, formatTime, systemClock } from "../../platform/time/clock.ts";
+export { checkTopic, MAX_TOPIC_BYTES, RESERVED_PREFIX } from "../event/topic.ts";
+export { LogBus } from "./log_bus.ts";
+export type { Log, LogQuery, LogStart, Snapshot } from "./subscription/log.ts";
+export type { Entry, EventReference, Page } from "./subscription/page.ts";
+export type { OffsetOrder, TailListener } from "./subscription/tail.ts";

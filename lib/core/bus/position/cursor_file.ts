@@ -1,0 +1,166 @@
+/**
+ * A cursor in a file, which `ollie sub --cursor` uses.
+ *
+ * ```
+ * ollie cursor 2
+ * 5d41402a {"position":"…","number":41}
+ * 8d777f38 {"id":"2026-05-08T12:35:01,000000001+00:00_color","time":"2026-05-08T12:35:01.000000001Z","number":43}
+ * 2a5b8d11 {"position":"…","number":43}
+ * ```
+ *
+ * The file is replaced atomically when it is opened and when it has grown. In between, each event appends a line, which
+ * costs far less. Appended lines are not synced, so a kill or a power cut can leave any bytes in their place. Each line
+ * starts with a checksum of itself and all lines before it. The cursor ends before the first wrong line, which can
+ * only repeat events.
+ *
+ * @module
+ */
+import { writeAllSync } from "../../../platform/encoding/bytes.ts";
+import { BusError } from "../../../platform/errors/bus_error.ts";
+import { toErrorCode } from "../../../platform/errors/error_code.ts";
+import { openLocked, readLocked, writeLocked } from "../../../platform/files/locked_file.ts";
+import { getParentDirectory, ignoreNotFound } from "../../../platform/files/paths.ts";
+import { resolveTrustedSymlink } from "../../../platform/files/trusted_symlink.ts";
+import {
+  copyPermissions,
+  hasDenoPermission,
+  inheritPermissions,
+  type Permissions,
+  PRIVATE_FILE,
+  STICKY_BIT,
+} from "../../../platform/files/writer.ts";
+import { errorReason } from "../../../platform/runtime/errors.ts";
+import { type Cursor, type CursorRecord, CursorState } from "./cursor.ts";
+
+const HEADER = "ollie cursor 2";
+
+/** The file is replaced when the appended lines outnumber the old ones by more than this. */
+const COMPACTION_SLACK_LINES = 1000;
+
+/** The initial value of the checksum, 32-bit FNV-1a. */
+const CHECKSUM_BASIS = 0x811c9dc5;
+
+/** The remedy for a damaged file. */
+const DAMAGED_FILE_REMEDY = "remove it to start again";
+
+/** A cursor in a file. While it is open, no other process can open it. */
+export class CursorFile implements Cursor {
+  readonly state: CursorState = new CursorState();
+  readonly #path: string;
+  #file: Deno.FsFile | undefined;
+  #checksum = CHECKSUM_BASIS;
+  /** Number of records in the file when it was last replaced, and number of lines that have been appended since. */
+  #compactedLines = 0;
+  #appendedLines = 0;
+
+  private constructor(path: string) {
+    this.#path = path;
+  }
+
+  /**
+   * Opens a cursor. The file need not exist.
+   *
+   * @param path the file
+   * @throws {BusError} If the file is damaged, in use, or cannot be read and written.
+   */
+  static async open(path: string): Promise<CursorFile> {
+    let cursor = new CursorFile(path);
+    try {
+      cursor = new CursorFile(resolveTrustedSymlink(path));
+      using file = await openLocked(cursor.#path);
+      if (file !== undefined) {
+        cursor.#load(readLocked(file));
+        cursor.#rewrite("replace");
+      }
+    } catch (error) {
+      throw cursor.#wrapError(error);
+    }
+    return cursor;
+  }
+
+  record(record: CursorRecord): void {
+    this.state.add(record);
+    try {
+      if (this.#file === undefined) this.#rewrite("create");
+      else if (this.#appendedLines > COMPACTION_SLACK_LINES + this.#compactedLines) this.#rewrite("replace");
+      else writeAllSync(this.#file, this.#formatNextLine(JSON.stringify(record)));
+      this.#appendedLines++;
+    } catch (error) {
+      // The file may have a part of the line, and the next checksum counts all of it. So the next change replaces the
+      // file.
+      this.#appendedLines = Infinity;
+      throw this.#wrapError(error);
+    }
+  }
+
+  /** Closes the file, which unlocks it. */
+  [Symbol.dispose](): void {
+    this.#file?.close();
+    this.#file = undefined;
+  }
+
+  #wrapError(error: unknown): BusError {
+    return new BusError(
+      toErrorCode(error),
+      `cannot use the cursor ${this.#path}: ${errorReason(error, getParentDirectory(this.#path))}`,
+      {
+        cause: error,
+      },
+    );
+  }
+
+  /** Restores the state from the file's text. */
+  #load(text: string): void {
+    const lines = text.split("\n");
+    // A line without its newline is incomplete.
+    lines.pop();
+    if (lines.shift() !== HEADER) {
+      throw new Error(`it is damaged: it does not begin with "${HEADER}"; ${DAMAGED_FILE_REMEDY}`);
+    }
+    for (const line of lines) {
+      const record = this.#parse(line);
+      if (record === undefined) break;
+      this.state.add(record);
+    }
+    if (this.state.committed === undefined) {
+      throw new Error(`it is damaged: it has no valid position; ${DAMAGED_FILE_REMEDY}`);
+    }
+  }
+
+  /** Parses a line; `undefined` if its checksum is wrong. */
+  #parse(line: string): CursorRecord | undefined {
+    const json = line.slice(9);
+    // A line with the right checksum was written by this class, which writes nothing but records.
+    return this.#formatNextLine(json) === `${line}\n` ? JSON.parse(json) : undefined;
+  }
+
+  /** Formats a record as the file's next line. */
+  #formatNextLine(json: string): string {
+    for (let i = 0; i < json.length; i++) {
+      this.#checksum = Math.imul(this.#checksum ^ json.charCodeAt(i), 0x01000193);
+    }
+    return `${(this.#checksum >>> 0).toString(16).padStart(8, "0")} ${json}\n`;
+  }
+
+  /** Writes a file with only the records that are still needed. */
+  #rewrite(mode: "create" | "replace"): void {
+    const records = this.state.compact();
+    this.#checksum = CHECKSUM_BASIS;
+    this.#appendedLines = 0;
+    this.#compactedLines = records.length;
+    const text = `${HEADER}\n${records.map((record) => this.#formatNextLine(JSON.stringify(record))).join("")}`;
+    const file = writeLocked(this.#path, text, choosePermissions(this.#path), mode);
+    this.#file?.close();
+    this.#file = file;
+  }
+}
+
+/** A cursor keeps its permissions. A new one is for the users who could replace it. */
+function choosePermissions(path: string): Permissions {
+  const old = ignoreNotFound(() => Deno.lstatSync(path));
+  if (old !== undefined) return copyPermissions(old);
+  const parent = getParentDirectory(path);
+  const directory = hasDenoPermission("read", parent) ? ignoreNotFound(() => Deno.statSync(parent)) : undefined;
+  if (directory === undefined || ((directory.mode ?? 0) & STICKY_BIT) !== 0) return PRIVATE_FILE;
+  return inheritPermissions(directory, "writers' file");
+}

@@ -1,0 +1,115 @@
+/**
+ * An event that is to be published, as JSON on a line: `{"topic","payload"}`, or what {@linkcode encodeEventJson} and
+ * {@linkcode encodeEventBase64Json} have written. So the events of one bus can be published on another.
+ *
+ * @module
+ */
+import { parseBase64 } from "../../../platform/encoding/base64.ts";
+import { extractRawMember, parsePlainJson } from "../../../platform/encoding/json.ts";
+import { errorMessage } from "../../../platform/runtime/errors.ts";
+import { normalizeTime, parseDue } from "../../../platform/time/parse.ts";
+import type { EventHeaders } from "../../event/event.ts";
+import { isHeaders } from "../../event/headers.ts";
+import { jsonToPayload } from "../../event/readable_payload.ts";
+import type { PublishOptions } from "../bus.ts";
+import { isVia, MAX_HOPS } from "../identity.ts";
+import { isDeduplicationId, MAX_DEDUPLICATION_CHARACTERS } from "./options.ts";
+
+/** An event that is to be published. */
+export interface EventLine
+  extends Pick<PublishOptions, "via" | "headers" | "time" | "deduplicationId" | "due" | "cron" | "timeZone"> {
+  readonly topic: string;
+  readonly payload: Uint8Array | string;
+}
+
+/** A line is not an event. The message says why. */
+export class EventLineError extends Error {
+  /** `"EventLineError"`. */
+  override name = "EventLineError";
+}
+
+const FORMAT_HINT = 'an event is {"topic": ..., "payload": ...}, or has "payload_base64" in place of "payload"';
+
+/**
+ * Parses a line. Members that it does not know, such as the `id` on another bus, are ignored.
+ *
+ * @param line JSON
+ * @returns the event; its topic has not been checked
+ * @throws {EventLineError} If the line is not JSON, or a member is missing or wrong.
+ */
+export function parseEventLine(line: string): EventLine {
+  let parsed: unknown;
+  try {
+    parsed = parsePlainJson(line);
+  } catch (error) {
+    throw new EventLineError(`this is not JSON, or too complex: ${FORMAT_HINT}`, { cause: errorMessage(error) });
+  }
+  const members = typeof parsed === "object" && parsed !== null ? parsed as Readonly<Record<string, unknown>> : {};
+  const { topic, via, headers, time, original_time = time, deduplication_id, due } = members;
+  if (typeof topic !== "string") throw new EventLineError(`the topic is missing: ${FORMAT_HINT}`);
+  if (via !== undefined && !isVia(via)) {
+    throw new EventLineError(`via takes a list of identities of buses, ${MAX_HOPS} at most`);
+  }
+  if (headers !== undefined && !isHeaders(headers)) {
+    throw new EventLineError("headers takes an object with a text for each name in lower case");
+  }
+  if (deduplication_id !== undefined && !isDeduplicationId(deduplication_id)) {
+    throw new EventLineError(`deduplication_id takes a text of 1 to ${MAX_DEDUPLICATION_CHARACTERS} characters`);
+  }
+  return {
+    topic,
+    payload: extractLinePayload(line, members, headers),
+    ...via === undefined ? {} : { via },
+    ...headers === undefined ? {} : { headers },
+    ...original_time === undefined
+      ? {}
+      : { time: parseTimeMember(original_time, original_time === time ? "time" : "original_time") },
+    ...deduplication_id === undefined ? {} : { deduplicationId: deduplication_id },
+    ...due === undefined ? {} : { due: parseDueMember(due) },
+    ...members.cron === undefined ? {} : { cron: parseStringMember(members.cron, "cron", "0 3 * * *") },
+    ...members.tz === undefined ? {} : { timeZone: parseStringMember(members.tz, "tz", "Europe/Berlin") },
+  };
+}
+
+/**
+ * Returns the payload of a line: its `payload_base64`, else its `payload_text`, else its `payload`. JSON other than a
+ * string keeps the characters that it has in the line, white space included.
+ *
+ * @param line the JSON of an object
+ * @param members the parsed line
+ * @param headers of the event, which may declare the payload's type
+ * @throws {EventLineError} If the payload is missing or malformed.
+ */
+export function extractLinePayload(
+  line: string,
+  { payload, payload_text, payload_base64 }: Readonly<Record<string, unknown>>,
+  headers: EventHeaders | undefined,
+): Uint8Array | string {
+  if (payload_base64 !== undefined) {
+    const bytes = parseBase64(payload_base64);
+    if (bytes === undefined) throw new EventLineError("payload_base64 is not base64");
+    return bytes;
+  }
+  if (payload_text !== undefined) return parseStringMember(payload_text, "payload_text", "1.10");
+  if (typeof payload === "string") return jsonToPayload(payload, headers);
+  const json = extractRawMember(line, "payload");
+  if (json === undefined) throw new EventLineError(`the payload is missing: ${FORMAT_HINT}`);
+  return json;
+}
+
+function parseTimeMember(text: unknown, name: string): string {
+  const time = typeof text === "string" ? normalizeTime(text) : undefined;
+  if (time !== undefined) return time;
+  throw new EventLineError(`${name} takes a time such as 2026-12-01T08:00:00Z, not ${JSON.stringify(text)}`);
+}
+
+function parseStringMember(value: unknown, name: string, example: string): string {
+  if (typeof value === "string") return value;
+  throw new EventLineError(`${name} takes a text such as "${example}", not ${JSON.stringify(value)}`);
+}
+
+function parseDueMember(text: unknown): string {
+  const due = typeof text === "string" ? parseDue(text) : undefined;
+  if (due !== undefined) return due;
+  throw new EventLineError(`due takes a time, or a length of time such as 10m, not ${JSON.stringify(text)}`);
+}

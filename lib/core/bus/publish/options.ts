@@ -1,0 +1,138 @@
+/**
+ * Checks the options of a published event.
+ *
+ * @module
+ */
+import { RefusedEventError } from "../../../platform/errors/bus_error.ts";
+import { formatEpochMs } from "../../../platform/time/clock.ts";
+import { normalizeTime } from "../../../platform/time/parse.ts";
+import { normalizeHeaders } from "../../event/headers.ts";
+import type { PublishOptions } from "../bus.ts";
+import type { Capabilities } from "../capabilities.ts";
+import { isVia, MAX_HOPS } from "../identity.ts";
+
+/**
+ * Checks the options, by the same rules for each backend.
+ *
+ * @param topic the event's topic, for the error
+ * @param options of the event
+ * @returns the options, with names of headers in lower case and times as in events. Without `due` if that time has
+ * passed, and without an empty `via`
+ * @throws {RefusedEventError} If an option is invalid.
+ */
+export function normalizePublishOptions(topic: string, options: PublishOptions): PublishOptions {
+  const { headers, time, due, via, deduplicationId } = options;
+  if (deduplicationId === "") refuseOption(topic, "its deduplication id is empty; name the event, or leave out the id");
+  if ((headers ?? time ?? due ?? via) === undefined) return options;
+  if (via?.length && !isVia(via)) refuseOption(topic, `"via" takes the identities of ${MAX_HOPS} buses at most`);
+  const originalTime = time === undefined ? undefined : normalizeTime(time);
+  if (time !== undefined && originalTime === undefined) {
+    refuseOption(topic, `${JSON.stringify(time)} is not a time such as 2026-05-08T12:34:56.123456789Z`);
+  }
+  return {
+    ...options,
+    via: via?.length ? via : undefined,
+    headers: normalizeHeaders(topic, headers),
+    time: originalTime,
+    due: resolveDueTime(topic, options),
+  };
+}
+
+function refuseOption(topic: string, reason: string): never {
+  throw new RefusedEventError(`cannot publish ${JSON.stringify(topic)}: ${reason}`, { code: "invalid" });
+}
+
+/**
+ * Time in which an event with a deduplication id is published once, in seconds. Two minutes are the default of
+ * JetStream, too. Senders of webhooks retry for a little more than three days.
+ */
+export const DEDUPLICATION_WINDOW_SECONDS = { minutes: 120, days: 4 * 24 * 60 * 60 } as const;
+
+/** Maximum characters of a deduplication id. A bus may keep the text for minutes, or as a header of the event. */
+export const MAX_DEDUPLICATION_CHARACTERS = 1000;
+
+/**
+ * Whether a value from another process is a valid deduplication id.
+ *
+ * @param value any value
+ */
+export function isDeduplicationId(value: unknown): value is string {
+  return typeof value === "string" && value !== "" && value.length <= MAX_DEDUPLICATION_CHARACTERS &&
+    value.isWellFormed();
+}
+
+/**
+ * Returns when an event is due.
+ *
+ * @param topic the event's topic, for the error
+ * @param options of the event
+ * @returns in the form of `formatTime`; `undefined` if the event is to be published now
+ * @throws {RefusedEventError} If `due` is not a time, or another option does not go with it.
+ */
+function resolveDueTime(topic: string, { due, time, deduplicationId }: PublishOptions): string | undefined {
+  if (due === undefined) return undefined;
+  const createError = (reason: string) =>
+    new RefusedEventError(`cannot publish ${JSON.stringify(topic)} later: ${reason}`, { code: "invalid" });
+  if (time !== undefined) {
+    throw createError('the option "time" is for copies of earlier events; leave out one of due and time');
+  }
+  if (deduplicationId !== undefined) {
+    throw createError("a deduplication id is remembered for two minutes only; leave out the id or the due time");
+  }
+  const canonical = normalizeTime(due);
+  if (canonical === undefined) {
+    throw createError(`${JSON.stringify(due)} is not a time; write one such as 2026-12-24T18:00Z`);
+  }
+  return canonical > formatEpochMs(Date.now()) ? canonical : undefined;
+}
+
+/**
+ * Refuses the options of an event that a bus cannot honour.
+ *
+ * @param topic the event's topic, for the error
+ * @param options of the event, without a `due` that has passed
+ * @param capabilities of the bus
+ * @throws {RefusedEventError} If an option needs a capability that the bus lacks. Its code is `unsupported`.
+ *
+ * @example
+ * ```ts
+ * import { checkCapabilities, NO_CAPABILITIES } from "@ollie/ollie/backend";
+ * import assert from "node:assert/strict";
+ *
+ * assert.throws(() => checkCapabilities("color", { sync: true }, NO_CAPABILITIES), { name: "RefusedEventError" });
+ * ```
+ */
+export function checkCapabilities(topic: string, options: PublishOptions, capabilities: Capabilities): void {
+  const refuse = (feature: string, remedy: string): never => {
+    throw new RefusedEventError(`cannot publish ${JSON.stringify(topic)}: the bus has no ${feature}; ${remedy}`, {
+      code: "unsupported",
+    });
+  };
+  const { headers, via, time, due, cron, timeZone, deduplicationId, deduplicationWindow, sync } = options;
+  if (!capabilities.headers) {
+    if (headers !== undefined) refuse("headers", "leave them out, or use a stream");
+    if ((via ?? time) !== undefined) refuse('place for the "via" or the "time" of a copy', "use a stream");
+  }
+  if (!capabilities.scheduling) {
+    if (due !== undefined) refuse("delayed events", "use a directory or a database, or NATS with a stream");
+    if ((cron ?? timeZone) !== undefined) {
+      refuse("recurring events", "use a directory or a database, or let cron run ollie pub");
+    }
+  }
+  if (!capabilities.deduplication && deduplicationId !== undefined && cron === undefined) {
+    refuse("deduplication", "leave out the id, or use a bus that stores events");
+  }
+  if (!capabilities.longDeduplication && deduplicationWindow === "days") {
+    refuse("deduplication window of days", "leave it out, or use a directory, a database or a stream on Redis");
+  }
+  if (!capabilities.sync && sync) {
+    refuse("control over syncs to disk", 'leave out "sync", or use a directory or a database');
+  }
+}
+
+/** Returns options with as much deduplication as a bus has, for a publisher that prefers a duplicate to an error. */
+export function limitDeduplication(options: PublishOptions, capabilities: Capabilities): PublishOptions {
+  if (capabilities.longDeduplication) return options;
+  const keepsId = capabilities.deduplication || options.cron !== undefined;
+  return { ...options, deduplicationId: keepsId ? options.deduplicationId : undefined, deduplicationWindow: undefined };
+}

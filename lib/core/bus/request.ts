@@ -1,0 +1,135 @@
+/**
+ * Request-reply over events. The request names the topic of its answer in a header. So it
+ * works on every backend, and each subscriber can answer.
+ *
+ * @module
+ */
+import { waitAtMost } from "../../platform/async/timers.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
+import { MAX_TIMER_MS } from "../../platform/time/clock.ts";
+import type { BusEvent, EventParts } from "../event/event.ts";
+import type { Bus, RequestOptions } from "./bus.ts";
+import { REJECT_ON_LOSS } from "./subscription/subscription.ts";
+
+/** Header of a request: the topic where its answer is published. It begins with `reply.`. */
+export const REPLY_TO = "reply-to";
+
+/** Begins the topics of answers. A publisher must not be able to make a worker publish under any other. */
+const REPLY_PREFIX = "reply.";
+
+/** Header of an answer that reports an error: the reason. */
+export const REPLY_ERROR = "reply-error";
+
+/** Default time to wait for an answer, in milliseconds. */
+const DEFAULT_TIMEOUT_MS = 30_000;
+
+/** Maximum characters of the reason in {@linkcode REPLY_ERROR}. */
+const MAX_REASON_LENGTH = 1000;
+
+/** A request has failed: there was no answer in time, or the answer is an error. */
+export class RequestError extends BusError {
+  /** `"RequestError"`. */
+  override name = "RequestError";
+  /** Whether there was no answer in time. */
+  readonly isTimeout: boolean;
+
+  /**
+   * Makes an error.
+   *
+   * @param message a sentence
+   * @param isTimeout whether there was no answer in time
+   */
+  constructor(message: string, isTimeout = false) {
+    super(isTimeout ? "timeout" : "failed", message);
+    this.isTimeout = isTimeout;
+  }
+}
+
+/**
+ * Publishes a request and waits for its first answer. {@linkcode Bus.request} calls it.
+ *
+ * @param bus where to publish it
+ * @param topic topic of the request
+ * @param payload the payload of the request
+ * @param options of the request
+ * @returns the answer
+ * @throws {RequestError} If no answer comes in time, or the answer is an error.
+ */
+export async function request(
+  bus: Pick<Bus, "publish" | "subscribe">,
+  topic: string,
+  payload: Uint8Array | string,
+  { timeoutMs = DEFAULT_TIMEOUT_MS, signal, headers }: RequestOptions,
+): Promise<BusEvent> {
+  signal?.throwIfAborted();
+  const replyTo = `${REPLY_PREFIX}${crypto.randomUUID().replaceAll("-", "")}`;
+  // An answer that was removed or is too long must not look like none.
+  const replies = bus.subscribe(replyTo, { signal, ...REJECT_ON_LOSS });
+  const { promise: aborted, resolve: abort } = Promise.withResolvers<void>();
+  const onAbort = () => abort();
+  signal?.addEventListener("abort", onAbort);
+  let response: BusEvent | undefined;
+  const sendAndReceive = async () => {
+    await replies.ready;
+    await bus.publish(topic, payload, { headers: { ...headers, [REPLY_TO]: replyTo } });
+    response = (await replies.next()).value;
+    if (response === undefined) {
+      throw new BusError("closed", `no answer to the request ${JSON.stringify(topic)}: the bus is closed`);
+    }
+  };
+  try {
+    // The timeout also covers publishing, which blocks while the server is unreachable.
+    await waitAtMost(Math.min(timeoutMs, MAX_TIMER_MS), Promise.race([sendAndReceive(), aborted]));
+    signal?.throwIfAborted();
+  } finally {
+    signal?.removeEventListener("abort", onAbort);
+    // Node 22 does not support `await using`.
+    await replies.return();
+  }
+  if (response === undefined) {
+    throw new RequestError(
+      `no answer to the request ${JSON.stringify(topic)} within ${timeoutMs} ms; does a worker handle this topic?`,
+      true,
+    );
+  }
+  const reason = response.headers?.[REPLY_ERROR];
+  if (reason !== undefined) throw new RequestError(`the request ${JSON.stringify(topic)} failed: ${reason}`);
+  return response;
+}
+
+/**
+ * Answers a request.
+ *
+ * @param bus where the request was published
+ * @param event the request; an event without a {@linkcode REPLY_TO} that begins with `reply.` gets no answer
+ * @param payload the answer
+ * @param error why there is none, if the request has failed
+ * @returns whether the event asked for an answer
+ * @throws {BusError} If the bus did not take the answer.
+ *
+ * @example
+ * ```ts
+ * import { MemoryBus, reply } from "@ollie/ollie";
+ * import assert from "node:assert/strict";
+ *
+ * await using bus = new MemoryBus();
+ * await using questions = bus.subscribe("double");
+ * questions.next().then(({ value }) => value && reply(bus, value, String(2 * Number(value.text()))));
+ * const answer = await bus.request("double", "21");
+ * assert.equal(answer.text(), "42");
+ * ```
+ */
+export async function reply(
+  bus: Pick<Bus, "publish">,
+  event: Pick<EventParts, "headers">,
+  payload: Uint8Array | string,
+  error?: string,
+): Promise<boolean> {
+  const topic = event.headers?.[REPLY_TO];
+  if (!topic?.startsWith(REPLY_PREFIX)) return false;
+  // A header takes no control characters, and no spaces at its ends.
+  // deno-lint-ignore no-control-regex
+  const reason = error?.replace(/[\0-\x1f\x7f]+/g, " ").slice(0, MAX_REASON_LENGTH).toWellFormed().trim();
+  await bus.publish(topic, payload, reason === undefined ? {} : { headers: { [REPLY_ERROR]: reason } });
+  return true;
+}

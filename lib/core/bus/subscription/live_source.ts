@@ -1,0 +1,228 @@
+/**
+ * The events that a server sends to a bus without a stream. Several subscriptions share them, and each has a queue of
+ * its own.
+ *
+ * @module
+ */
+import { notifyInBatches } from "../../../platform/async/event_loop.ts";
+import { formatTime, systemClock } from "../../../platform/time/clock.ts";
+import { GapError, type UnreadableEventError } from "../../event/errors.ts";
+import { type BusEvent, createFallbackId } from "../../event/event.ts";
+import { enforcePayloadLimit } from "../../event/payload.ts";
+import type { Selection, SubscribeOptions, Subscription } from "../bus.ts";
+import { type Backlog, QueuedEvent, QueuedSubscription } from "./queued.ts";
+import { SharedReaders } from "./shared_readers.ts";
+
+/** A source of live events. A backend subscribes at its server to the filters of the readers. */
+export abstract class LiveSource {
+  readonly #address: string;
+  readonly #onEnd: () => void;
+  readonly #readers = new SharedReaders<QueuedSubscription>();
+  #hasEnded = false;
+
+  /**
+   * @param address the address of the bus, for messages
+   * @param onEnd is called once when it has ended
+   */
+  constructor(address: string, onEnd: () => void) {
+    this.#address = address;
+    this.#onEnd = onEnd;
+  }
+
+  /**
+   * Adds a reader, and registers interest in its filters.
+   *
+   * @param reader receives the events
+   * @param filters of the reader
+   * @returns resolves when no event that is published from then on can be missed without a gap
+   * @throws {BusError} If the server refuses one of the filters.
+   */
+  async join(reader: QueuedSubscription, filters: readonly string[]): Promise<void> {
+    this.add(reader, filters);
+    try {
+      await Promise.all(filters.map((filter) => this.addInterest(filter)));
+    } catch (error) {
+      // The caller may never read the subscription, which would keep the events of its other filters.
+      this.leave(reader, filters);
+      throw error;
+    }
+  }
+
+  /** Adds a reader without registering interest at the server. */
+  add(reader: QueuedSubscription, filters: readonly string[]): void {
+    this.#readers.add(reader, filters);
+  }
+
+  /** Removes a reader. Without readers, the source ends. */
+  leave(reader: QueuedSubscription, filters: readonly string[]): void {
+    if (!this.#readers.delete(reader, filters) || this.#hasEnded) return;
+    if (this.#readers.isEmpty) return this.#end();
+    for (const filter of filters) this.removeInterest(filter);
+  }
+
+  /**
+   * Asks the server for the events of one more filter. Each reader receives those that match its own filters.
+   *
+   * @returns resolves when no event that is published from then on can be missed without a gap; `undefined` if that is
+   * so already
+   * @throws {BusError} If the server refuses the filter.
+   */
+  abstract addInterest(filter: string): Promise<void> | undefined;
+
+  /**
+   * Undoes one call of {@linkcode addInterest}. Events still come for some seconds, in case the filter is added again.
+   */
+  abstract removeInterest(filter: string): void;
+
+  /**
+   * Resolves if the server permits every filter that a selection may add. Otherwise, each client of a hub would fail
+   * later.
+   */
+  abstract checkAccess(): Promise<unknown>;
+
+  /** Releases what the source holds. Called once, when it ends. */
+  protected abstract release(): void;
+
+  /** Ends the source and its readers with an error. */
+  protected fail(error: unknown): void {
+    for (const reader of this.#readers) reader.fail(error);
+    this.#end();
+  }
+
+  /** Delivers an event to the readers whose filters match. */
+  protected deliver(event: BusEvent): void {
+    const queued = new QueuedEvent(enforcePayloadLimit(this.#address, event));
+    notifyInBatches(this.#readers.match(event.topic), (reader, timeSlice) => reader.deliver(queued, timeSlice));
+  }
+
+  /** Reports an event that cannot be delivered to the readers whose filters match its topic. */
+  protected reportUnreadable(topic: string, error: UnreadableEventError): void {
+    const queued = new QueuedEvent(error);
+    notifyInBatches(this.#readers.match(topic), (reader, timeSlice) => reader.deliver(queued, timeSlice));
+  }
+
+  /**
+   * Reports to all readers that events may be lost.
+   *
+   * @param cause what the server did
+   */
+  protected reportGap(cause?: string): void {
+    const gap = new QueuedEvent(createOutageGap(this.#address, cause));
+    notifyInBatches(this.#readers, (reader, timeSlice) => reader.deliver(gap, timeSlice));
+  }
+
+  #end(): void {
+    if (this.#hasEnded) return;
+    this.#hasEnded = true;
+    this.release();
+    this.#onEnd();
+  }
+}
+
+/**
+ * Returns the error for events that may have been published while a server did not send them.
+ *
+ * @param address the address of the bus
+ * @param cause what the server did
+ */
+export function createOutageGap(address: string, cause = "was away"): GapError {
+  const time = formatTime(systemClock());
+  const gap = new GapError(address, { after: undefined, until: { id: createFallbackId(time), time } });
+  gap.message = `${address} ${cause}, and events that were published meanwhile are lost: only a stream keeps them`;
+  return gap;
+}
+
+/** A subscription whose filters change. It has a source of its own, and receives all that comes from there. */
+export class LiveSelection extends QueuedSubscription implements Selection {
+  #source: LiveSource | undefined;
+
+  /** Receives the events of a source, which ends with this subscription. */
+  join(source: LiveSource): void {
+    this.#source = source;
+    source.add(this, [">"]);
+  }
+
+  /** Stops the delivery of events. */
+  leave(): void {
+    this.#source?.leave(this, [">"]);
+    this.#source = undefined;
+  }
+
+  add(filter: string): Promise<void> | undefined {
+    return this.#source?.addInterest(filter);
+  }
+
+  delete(filter: string): void {
+    this.#source?.removeInterest(filter);
+  }
+}
+
+/** How a bus without a stream reaches its server. */
+export interface LiveBackend<Connection> {
+  /** If it returns no promise, a subscription begins before the caller can publish an event. */
+  connect(purpose: "subscription" | "selection"): Connection | Promise<Connection>;
+  /** @param onEnd is called once when the source has ended */
+  openSource(connection: Connection, onEnd: () => void): LiveSource;
+}
+
+/** The subscriptions of a bus without a stream. They share one source, and each selection has its own. */
+export class LiveSubscriptions<Connection> {
+  readonly #backend: LiveBackend<Connection>;
+  readonly #backlog: Backlog;
+  readonly #subscriptions = new Set<QueuedSubscription>();
+  #sharedSource: LiveSource | undefined;
+
+  constructor(backlog: Backlog, backend: LiveBackend<Connection>) {
+    this.#backlog = backlog;
+    this.#backend = backend;
+  }
+
+  subscribe(filters: readonly string[], options: SubscribeOptions): Subscription {
+    let source: LiveSource | undefined;
+    const subscription = new QueuedSubscription(this.#backlog, options, () => {
+      this.#subscriptions.delete(subscription);
+      source?.leave(subscription, filters);
+    });
+    this.#begin(subscription, "subscription", (connection) => {
+      source = this.#sharedSource ??= this.#backend.openSource(connection, () => this.#sharedSource = undefined);
+      return source.join(subscription, filters);
+    });
+    return subscription;
+  }
+
+  readonly select = (options: SubscribeOptions = {}): Selection => {
+    const selection = new LiveSelection(this.#backlog, options, () => {
+      this.#subscriptions.delete(selection);
+      selection.leave();
+    });
+    this.#begin(selection, "selection", (connection) => {
+      const source = this.#backend.openSource(connection, () => {});
+      selection.join(source);
+      return source.checkAccess();
+    });
+    return selection;
+  };
+
+  /** Ends all of them. */
+  close(): void {
+    for (const subscription of this.#subscriptions) subscription.end();
+  }
+
+  /** Begins a subscription when the bus is connected, unless it has ended by then. */
+  async #begin(
+    subscription: QueuedSubscription,
+    purpose: "subscription" | "selection",
+    join: (connection: Connection) => Promise<unknown>,
+  ): Promise<void> {
+    this.#subscriptions.add(subscription);
+    try {
+      const connecting = this.#backend.connect(purpose);
+      const connection = connecting instanceof Promise ? await connecting : connecting;
+      if (!this.#subscriptions.has(subscription)) return;
+      await join(connection);
+      subscription.begin();
+    } catch (error) {
+      subscription.fail(error);
+    }
+  }
+}

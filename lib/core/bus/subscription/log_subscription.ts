@@ -1,0 +1,284 @@
+/**
+ * The subscription of each backend that stores events: an offset in its {@linkcode Log}. It reads the stored events a
+ * page ahead of the subscriber, then takes the live ones from the shared tail.
+ *
+ * @module
+ */
+import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
+import { Queue } from "../../../platform/async/queue.ts";
+import { INITIAL_RETRY_DELAY_MS, sleep } from "../../../platform/async/timers.ts";
+import { GapError, UnreadableEventError } from "../../event/errors.ts";
+import { BusEvent } from "../../event/event.ts";
+import { enforcePayloadLimit } from "../../event/payload.ts";
+import { compileFilters } from "../../filter/filter.ts";
+import type { SubscribeOptions } from "../bus.ts";
+import type { Position } from "../position/position.ts";
+import type { Log, LogQuery, Snapshot } from "./log.ts";
+import type { EventReference, Page } from "./page.ts";
+import { type EventOrError, PullSubscription } from "./subscription.ts";
+import type { QueuedEntry, TailReader, Tails } from "./tail.ts";
+
+/** A log with its source of live events, which all subscriptions of the bus share. */
+type TailedLog<Offset> = Log<Offset> & { readonly tails: Tails<Offset> };
+
+/** Options of a {@linkcode LogSubscription}. */
+export interface LogSubscriptionOptions<Offset> {
+  /** The filters, which have been checked. */
+  readonly filters: readonly string[];
+  readonly options: SubscribeOptions;
+  /** Opens the log. If it returns no promise, the subscription begins before the caller can publish an event. */
+  open(query: LogQuery): TailedLog<Offset> | Promise<TailedLog<Offset>>;
+  /** Is called once when the subscription ends. */
+  onEnd(query: LogQuery): void;
+}
+
+/** The entries that have been read from the log, and that the subscriber has yet to take. */
+class StoredEntries<Offset> {
+  readonly queue = new Queue<QueuedEntry<Offset | undefined>>();
+  /** The offset after the last of them. */
+  endOffset: Offset | undefined;
+
+  get first(): QueuedEntry<Offset | undefined> | undefined {
+    return this.queue.first;
+  }
+
+  /** The offset after the entries that have been taken. */
+  get offset(): Offset | undefined {
+    return this.queue.first === undefined ? this.endOffset : this.queue.first.before;
+  }
+
+  add({ entries, reached }: Page<Offset | undefined>, matches: LogQuery["matches"]): void {
+    for (const { offset, content } of entries) {
+      const topic = content instanceof GapError ? undefined : content?.topic;
+      const isMatch = content !== undefined && (topic === undefined || matches(topic));
+      if (isMatch) this.queue.push({ before: this.endOffset, content });
+      this.endOffset = offset;
+    }
+    this.endOffset = reached;
+  }
+
+  shift(): void {
+    this.queue.shift();
+  }
+}
+
+/** Consecutive removed events, which are reported as one gap. */
+interface PendingGap<Offset> {
+  readonly before: Offset | undefined;
+  readonly topics: Set<string | undefined>;
+  last: EventReference;
+}
+
+/** Reads the events of a log. */
+export class LogSubscription<Offset> extends PullSubscription {
+  readonly #query: LogQuery;
+  readonly #onEnd: (query: LogQuery) => void;
+  readonly #stop = new AbortController();
+  readonly #storedEntries = new StoredEntries<Offset>();
+  #log: Log<Offset> | undefined;
+  #tail: TailReader<Offset> | undefined;
+  /** Where the subscriber's next entry comes from. */
+  #source: StoredEntries<Offset> | TailReader<Offset> = this.#storedEntries;
+  /** The condition that blocks the read loop. It is checked whenever the subscriber asks for an event. */
+  #waitCondition: { isMet(): boolean; resolve(): void } | undefined;
+  /**
+   * Resolves when the subscriber may take entries again, after a yield to the event loop or the retry delay of a load.
+   */
+  #pause: Promise<void> | undefined;
+  #pendingGap: PendingGap<Offset> | undefined;
+  #lastEventId: string | undefined;
+  #isComplete = false;
+
+  constructor({ filters, options, open, onEnd }: LogSubscriptionOptions<Offset>) {
+    super(options);
+    const { from = "now", until } = options;
+    this.#onEnd = onEnd;
+    this.#query = {
+      filters,
+      matches: compileFilters(filters),
+      from,
+      before: typeof until === "object" ? until.before : undefined,
+      isLive: !this.isPastEndTime,
+      signal: this.#stop.signal,
+    };
+    if (options.signal?.aborted) return;
+    this.#runReadLoop(open).catch((error) => this.#stop.signal.aborted || this.fail(error));
+  }
+
+  // The read loop.
+
+  async #runReadLoop(open: LogSubscriptionOptions<Offset>["open"]): Promise<void> {
+    const { filters, isLive, signal } = this.#query;
+    const opening = open(this.#query);
+    const log = this.#log = opening instanceof Promise ? await opening : opening;
+    signal.throwIfAborted();
+    const tail = this.#tail = isLive ? log.tails.join(this, filters, log) : undefined;
+    let head = await (tail ?? log).head();
+    signal.throwIfAborted();
+    let { after, afterEventId, snapshot } = await log.locate(head);
+    signal.throwIfAborted();
+    this.#storedEntries.endOffset = snapshot === undefined ? after : snapshot.before;
+    this.#lastEventId = afterEventId;
+    this.markReady();
+    if (snapshot !== undefined) await this.#deliverPages(snapshot.pages);
+
+    if (tail !== undefined) {
+      this.#storedEntries.endOffset ??= after;
+      do {
+        const { hasDropped } = tail;
+        after = await this.#deliverPages(log.scan(after, tail.attach(), hasDropped)) ?? after;
+        after = await this.#followTail(tail, after);
+      } while (!this.isPastEndTime);
+      // The tail may lack events that were published a moment before the end.
+      tail.close();
+      head = await log.head();
+    }
+    await this.#deliverPages(log.scan(after, head, tail?.hasDropped === true));
+    this.#isComplete = true;
+    this.wake();
+  }
+
+  /** Queues pages as fast as the subscriber takes them. Returns the offset after the last one. */
+  async #deliverPages(pages: Snapshot<Offset>["pages"]): Promise<Offset | undefined> {
+    const { queue } = this.#storedEntries;
+    let reached;
+    for await (const page of pages) {
+      this.#stop.signal.throwIfAborted();
+      this.#storedEntries.add(page, this.#query.matches);
+      reached = page.reached;
+      this.wake();
+      // The next page is read while the subscriber takes the second half of this one.
+      const half = page.entries.length / 2;
+      if (queue.size > half) await this.#waitForSubscriber(() => queue.size <= half);
+    }
+    return reached;
+  }
+
+  /** Delivers live events until the subscriber falls behind, or `until` has come. Returns the offset after them. */
+  async #followTail(tail: TailReader<Offset>, after: Offset): Promise<Offset> {
+    const { queue } = this.#storedEntries;
+    if (queue.size > 0) await this.#waitForSubscriber(() => queue.size === 0);
+    tail.follow(after);
+    this.#source = tail;
+    await this.#waitForSubscriber(() => tail.first === undefined && (tail.state === "detached" || this.isPastEndTime));
+    tail.evict();
+    this.#source = this.#storedEntries;
+    return this.#storedEntries.endOffset = tail.offset;
+  }
+
+  /** Offers the queued entries, and resolves when a call of `next()` leaves a condition true. */
+  async #waitForSubscriber(isMet: () => boolean): Promise<void> {
+    this.#stop.signal.throwIfAborted();
+    await new Promise<void>((resolve) => {
+      this.#waitCondition = { isMet, resolve };
+      this.wake();
+    });
+    this.#stop.signal.throwIfAborted();
+  }
+
+  // The subscriber's side.
+
+  override get position(): Position | undefined {
+    const offset = this.#pendingGap === undefined ? this.#source.offset : this.#pendingGap.before;
+    return offset === undefined ? undefined : this.#log?.format(offset);
+  }
+
+  override get caughtUp(): boolean | undefined {
+    if (this.#tail === undefined) return false;
+    return this.#tail.isCaughtUp && this.#pause === undefined && super.caughtUp;
+  }
+
+  protected override get isDrained(): boolean {
+    return this.#isComplete && this.#pause === undefined;
+  }
+
+  protected take(): BusEvent | undefined {
+    if (this.#stop.signal.aborted) return undefined;
+    const delivery = this.#takeDelivery();
+    if (this.#waitCondition?.isMet()) {
+      this.#waitCondition.resolve();
+      this.#waitCondition = undefined;
+    }
+    if (delivery instanceof Error) throw delivery;
+    if (delivery !== undefined) this.#lastEventId = delivery.id;
+    return delivery;
+  }
+
+  #takeDelivery(): EventOrError | undefined {
+    const source = this.#source;
+    for (let entry; this.#pause === undefined && (entry = source.first) !== undefined;) {
+      const delivery = this.#load(entry);
+      if (delivery === "later") {
+        this.#pauseUntil(sleep(INITIAL_RETRY_DELAY_MS, this.#stop.signal));
+      } else if (delivery === undefined) {
+        source.shift();
+        if (isTimeSliceOver()) this.#pauseUntil(yieldToEventLoop());
+      } else if (this.#pendingGap !== undefined) {
+        // The entry stays in the queue, since the gap comes first.
+        return this.#takeGap();
+      } else {
+        source.shift();
+        return delivery;
+      }
+    }
+    const isIdle = this.#pause === undefined && (this.#isComplete || this.#tail?.state === "following");
+    return isIdle ? this.#takeGap() : undefined;
+  }
+
+  /** Returns what the subscriber gets for an entry; `undefined` to skip it. Adds a removed event to the gap. */
+  #load({ before, content }: QueuedEntry<Offset | undefined>): EventOrError | "later" | undefined {
+    if (content instanceof GapError) return content;
+    // A tombstone after the end may stand for earlier events of its topic.
+    const isTombstone = !(content instanceof BusEvent) && content.isRemoved;
+    if (!isTombstone && this.#query.before !== undefined && content.time >= this.#query.before) return undefined;
+    if (content instanceof BusEvent) return enforcePayloadLimit(this.#log?.name ?? "", content);
+    let loaded;
+    try {
+      loaded = content.isRemoved ? "gone" : this.#log?.load?.(content);
+    } catch (error) {
+      if (error instanceof UnreadableEventError) return error;
+      throw error;
+    }
+    if (loaded !== "gone") return loaded === "none" ? undefined : loaded;
+    // A subscriber without a position begins with the first event that exists.
+    if (before === undefined && this.#lastEventId === undefined) return undefined;
+    this.#pendingGap ??= { before, last: content, topics: new Set() };
+    this.#pendingGap.last = content;
+    this.#pendingGap.topics.add(content.topic);
+  }
+
+  #takeGap(): GapError | undefined {
+    if (this.#pendingGap === undefined) return undefined;
+    const { last: { id, time }, topics } = this.#pendingGap;
+    this.#pendingGap = undefined;
+    const knownTopics = [...topics].filter((topic) => topic !== undefined);
+    return new GapError(this.#log?.name ?? "", {
+      after: this.#lastEventId,
+      until: { id, time },
+      topics: knownTopics.length === topics.size ? knownTopics : undefined,
+    });
+  }
+
+  #pauseUntil(promise: Promise<void>): void {
+    this.#pause = promise.then(() => {
+      this.#pause = undefined;
+      this.wake();
+    });
+  }
+
+  /** Ends the subscription with an error at once. Its position stays before the events that it drops. */
+  override fail(error: unknown): void {
+    this.release();
+    super.fail(error);
+  }
+
+  protected release(): void {
+    if (this.#stop.signal.aborted) return;
+    this.#stop.abort();
+    this.#tail?.close();
+    this.#storedEntries.endOffset = this.#storedEntries.offset;
+    this.#storedEntries.queue.clear();
+    this.#waitCondition?.resolve();
+    this.#onEnd(this.#query);
+  }
+}

@@ -1,0 +1,90 @@
+/**
+ * Parses the options that select events, which are the same on all interfaces: `replay=latest`, `since=10m`,
+ * `until=now`.
+ *
+ * @module
+ */
+import { parseTime } from "../../../platform/time/parse.ts";
+import type { SubscribeOptions } from "../bus.ts";
+import type { StartPosition } from "../position/position.ts";
+
+/** The options that say where a subscription begins. A request has one of them at most. */
+const START_OPTIONS = ["after", "replay", "since"] as const;
+
+const TIME_HINT = "a length of time such as 10m, or a time";
+
+/** Where a subscription begins and ends. */
+type Period = Pick<SubscribeOptions, "from" | "until">;
+
+/** The options of a request, as an interface has them. */
+export interface PeriodOptions {
+  /** Returns the text of an option; `undefined` if the request lacks it. */
+  get(name: typeof START_OPTIONS[number] | "before" | "until"): string | undefined;
+  /** Returns an option's name as a client writes it. `@default NAME=` */
+  spell?(name: string): string;
+  /** Returns the interface's error. */
+  refuse(message: string): Error;
+}
+
+/**
+ * Parses where a subscription begins and ends. Each is `undefined` if the request does not say.
+ *
+ * @throws {Error} The interface's error, if an option is invalid, or two do not go together.
+ */
+export function parsePeriod(options: PeriodOptions): Period {
+  const { get, spell = (name) => `${name}=`, refuse } = options;
+  const [first, second] = START_OPTIONS.filter((name) => get(name) !== undefined);
+  if (second !== undefined) {
+    throw refuse(`${spell(first)} and ${spell(second)} both say where to begin; use one of them`);
+  }
+  const parse = <Value>(name: "replay" | "since" | "until", parser: (text: string) => Value, expected: string) => {
+    const text = get(name);
+    const value = text === undefined ? undefined : parser(text);
+    if (text === undefined || value !== undefined) return value;
+    throw refuse(`${spell(name)} takes ${expected}, not ${JSON.stringify(text.slice(0, 100))}`);
+  };
+  const after = get("after");
+  const replay = parse("replay", parseReplay, "all, latest, retained or a number of events");
+  const since = parse("since", parseTime, TIME_HINT);
+  const until = parse("until", (text) => text === "now" ? text : parseTime(text), `now, ${TIME_HINT}`);
+  const before = get("before");
+  if (before !== undefined && typeof replay !== "object") {
+    throw refuse(`${spell("before")} needs ${spell("replay")} with a number of events`);
+  }
+  const stored = before !== undefined && typeof replay === "object" ? { ...replay, before } : replay;
+  const period: Period = {
+    from: after !== undefined ? { after } : since !== undefined ? { since } : stored,
+    until: until === undefined || until === "now" ? until : { before: until },
+  };
+  const conflict = findPeriodConflict(period);
+  if (conflict !== undefined) throw refuse(conflict);
+  return period;
+}
+
+/**
+ * Returns why a start and an end do not go together; `undefined` if they do. A stream has only the present retained
+ * and latest events at hand, so an end time would omit each topic that has changed since.
+ */
+export function findPeriodConflict({ from, until }: Period): string | undefined {
+  if (typeof until !== "object" || (from !== "latest" && from !== "retained")) return undefined;
+  return `the ${from} events are those of now, and do not go with an end time; end now, or replay all events`;
+}
+
+function parseReplay(text: string): StartPosition | undefined {
+  if (text === "all") return "start";
+  if (text === "latest" || text === "retained") return text;
+  const last = /^\d+$/.test(text) ? Number(text) : NaN;
+  if (!Number.isSafeInteger(last)) return undefined;
+  return last === 0 ? "now" : { last };
+}
+
+/** Returns the option for a start position, which {@linkcode parsePeriod} reads. */
+export function formatStart(
+  from: StartPosition,
+): { after?: string; replay?: string | number; before?: string; since?: string } {
+  if (typeof from === "string") return { replay: from === "now" ? 0 : from === "start" ? "all" : from };
+  if (!("last" in from)) return from;
+  return from.before === undefined || from.last === 0
+    ? { replay: from.last }
+    : { replay: from.last, before: from.before };
+}

@@ -1,0 +1,44 @@
+/**
+ * Probes the capabilities of a bus with a subscription that is cancelled at once. A bus in another process has no other
+ * way to report that.
+ *
+ * @module
+ */
+import { BusError } from "../../../platform/errors/bus_error.ts";
+import type { Bus, SubscribeOptions, Subscription } from "../bus.ts";
+import type { Position } from "../position/position.ts";
+import { REJECT_ON_LOSS } from "./subscription.ts";
+
+/** The outcome of a probe. */
+export interface SubscriptionProbe {
+  /** The reason, if the bus has refused it or cannot be reached. */
+  readonly refusal?: BusError;
+  /** Its position. A resumable one has a position if the bus keeps events. */
+  readonly position?: Position;
+}
+
+/**
+ * Subscribes, and cancels the subscription once it is ready. Waits while the bus is unreachable.
+ *
+ * @param bus any bus
+ * @param filters need not match an event
+ * @param options to try. With `until: "now"`, the probe also reads the first event, since a refusal may come only then
+ */
+export async function trySubscribe(
+  bus: Bus,
+  filters: string | readonly string[],
+  options: SubscribeOptions = {},
+): Promise<SubscriptionProbe> {
+  // Node 22, in which this may be loaded, does not read `await using`.
+  let subscription: Subscription | undefined;
+  try {
+    subscription = bus.subscribe(filters, { ...options, ...REJECT_ON_LOSS });
+    await (options.until === "now" ? subscription.next() : subscription.ready);
+    return { position: subscription.position };
+  } catch (error) {
+    if (error instanceof BusError) return { refusal: error };
+    throw error;
+  } finally {
+    await subscription?.return();
+  }
+}

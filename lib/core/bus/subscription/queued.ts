@@ -1,0 +1,200 @@
+/**
+ * A subscription to a bus that keeps no events. Each subscriber has a queue. If it overflows, the subscription fails,
+ * so that no event is lost silently.
+ *
+ * @module
+ */
+import { Queue } from "../../../platform/async/queue.ts";
+import { SlowConsumerError } from "../../../platform/errors/bus_error.ts";
+import { type BudgetedQueue, QueueBudget, type SharedItem } from "../../../platform/runtime/memory_budget.ts";
+import { BusEvent } from "../../event/event.ts";
+import {
+  estimateQueuedBytes,
+  EVENT_OVERHEAD_BYTES,
+  type EventOrError,
+  PullSubscription,
+  type ReaderOptions,
+} from "./subscription.ts";
+
+/** Default maximum of the bytes queued for one subscriber. */
+const MAX_QUEUE_BYTES = 16 * 1024 * 1024;
+
+/** All queues together may have this many times the maximum bytes of one queue. */
+const TOTAL_BUDGET_FACTOR = 16;
+
+/** Approximate memory of a queue slot, in bytes. Thousands of queues can have the same event. */
+const QUEUE_SLOT_BYTES = 32;
+
+/**
+ * An event as it is queued. Several queues can have it.
+ *
+ * @typeParam Content an event, or the error that is reported in its place
+ */
+export class QueuedEvent<Content extends EventOrError = EventOrError> {
+  /** The event or the error. */
+  readonly content: Content;
+  /** Estimated memory: the payload and a fixed overhead. */
+  readonly bytes: number;
+  /** Number of queues that have it. The backlog counts them. */
+  queues = 0;
+
+  /** @param content the event or the error */
+  constructor(content: Content) {
+    this.content = content;
+    this.bytes = estimateQueuedBytes(content);
+  }
+}
+
+/**
+ * The live events that a bus keeps in memory until its subscribers and work groups have handled them. They share one
+ * limit, since a server can have thousands of clients that read too slowly.
+ */
+export class Backlog extends QueueBudget {
+  /** Maximum bytes queued for one subscriber. */
+  readonly maxQueueBytes: number;
+  readonly #queues = new Set<BudgetedQueue>();
+
+  /** @param maxQueueBytes maximum bytes queued for one subscriber. All events together may have 16 times as many */
+  constructor(maxQueueBytes = MAX_QUEUE_BYTES) {
+    super({ slotBytes: QUEUE_SLOT_BYTES });
+    this.maxQueueBytes = maxQueueBytes;
+  }
+
+  /** Whether so many events wait that one of the queues may soon be full. */
+  get isCongested(): boolean {
+    return this.bytes > this.maxQueueBytes / 4;
+  }
+
+  /** Adds a queue. */
+  join(queue: BudgetedQueue): void {
+    this.#queues.add(queue);
+  }
+
+  /** Removes a queue, which has no events any more. */
+  leave(queue: BudgetedQueue): void {
+    this.#queues.delete(queue);
+  }
+
+  /** Counts an event that a queue has from now on. */
+  override add(event: SharedItem): void {
+    const before = this.bytes;
+    super.add(event);
+    const max = TOTAL_BUDGET_FACTOR * this.maxQueueBytes;
+    // Defer the eviction: the bus may be delivering the event to other queues at this moment.
+    if (before <= max && this.bytes > max) queueMicrotask(() => this.shrink(this.#queues, max));
+  }
+}
+
+/**
+ * Number of queued events that a subscriber will soon read. Later ones stay longer, so their payloads are copied if
+ * they would keep a larger buffer in memory.
+ */
+const COPY_PAYLOAD_THRESHOLD = 1024;
+
+/** A subscription with a queue in memory. */
+export class QueuedSubscription extends PullSubscription implements BudgetedQueue {
+  readonly #queue = new Queue<QueuedEvent>();
+  readonly #backlog: Backlog;
+  readonly #detach: () => void;
+  #bytes = 0;
+  #lastId = "";
+  #snapshot: Iterator<BusEvent, undefined> | undefined;
+
+  /**
+   * @param backlog the queued events of the bus, with their limits
+   * @param options of all subscriptions
+   * @param detach stops the delivery of events; it may be called more than once
+   */
+  constructor(backlog: Backlog, options: ReaderOptions, detach: () => void) {
+    super(options);
+    this.#backlog = backlog;
+    this.#detach = detach;
+    backlog.join(this);
+  }
+
+  get bufferedBytes(): number {
+    return this.#bytes;
+  }
+
+  /**
+   * Records that the subscription has begun: no event can be missed from here on.
+   *
+   * @param snapshot stored events, which come before the live ones
+   */
+  begin(snapshot?: readonly BusEvent[]): void {
+    this.#snapshot = snapshot?.values();
+    this.markReady();
+  }
+
+  /**
+   * Queues an event, or the error that is reported in its place.
+   *
+   * @param event the event or the error
+   * @param timeSlice resolves when the subscription may return it; `undefined` means at once
+   */
+  deliver(event: QueuedEvent, timeSlice?: Promise<void>): void {
+    const { content, bytes } = event;
+    // An event that exceeds the limit by itself is delivered when no other is queued.
+    if (this.#queue.size > 0 && this.#bytes + bytes > this.#backlog.maxQueueBytes) {
+      return this.#overflow(
+        `its queue is full (${this.#queue.size} events, ${this.#bytes} bytes), and it has missed the events after ${this.#lastId}`,
+      );
+    }
+    if (!(content instanceof Error)) this.#lastId = content.id;
+    const queued = this.#queue.size < COPY_PAYLOAD_THRESHOLD ? event : detachPayload(event);
+    this.#bytes += bytes;
+    this.#queue.push(queued);
+    this.#backlog.add(queued);
+    this.scheduleWake(timeSlice);
+  }
+
+  evict(): void {
+    const { size } = this.#queue;
+    if (size === 0) return;
+    this.#clear();
+    this.#overflow(
+      `all subscribers together have too many queued events, and it has missed ${size} event${size === 1 ? "" : "s"}`,
+    );
+  }
+
+  #overflow(reason: string): void {
+    this.#detach();
+    this.fail(
+      new SlowConsumerError(
+        `this subscriber read too slowly: ${reason}; read faster, or use a bus that stores events`,
+      ),
+    );
+  }
+
+  /** Drops all events, once no others will come. */
+  #clear(): void {
+    for (let next; (next = this.#queue.shift()) !== undefined;) this.#backlog.delete(next);
+    this.#bytes = 0;
+    this.#backlog.leave(this);
+  }
+
+  protected take(): BusEvent | undefined {
+    const stored = this.#snapshot?.next().value;
+    if (stored !== undefined || this.isStoredOnly) return stored;
+    const next = this.#queue.shift();
+    if (next === undefined) return undefined;
+    this.#bytes -= next.bytes;
+    this.#backlog.delete(next);
+    if (next.content instanceof Error) throw next.content;
+    return next.content;
+  }
+
+  protected release(): void {
+    this.#clear();
+    this.#detach();
+  }
+}
+
+/** Copies the payload if it is a small part of a larger buffer, which it would keep in memory. */
+function detachPayload(event: QueuedEvent): QueuedEvent {
+  const { content } = event;
+  if (content instanceof Error || content.payload.buffer.byteLength <= content.payload.length + EVENT_OVERHEAD_BYTES) {
+    return event;
+  }
+  return new QueuedEvent(new BusEvent({ ...content, payload: new Uint8Array(content.payload) }));
+}

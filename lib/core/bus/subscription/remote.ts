@@ -1,0 +1,88 @@
+/**
+ * A subscription to a bus in another process. The events that the server has sent wait in memory, in order, until the
+ * subscriber asks for them. Each waits with the position after it.
+ *
+ * @module
+ */
+import { Queue } from "../../../platform/async/queue.ts";
+import type { BusEvent } from "../../event/event.ts";
+import type { Position } from "../position/position.ts";
+import { estimateQueuedBytes, type EventOrError, PullSubscription } from "./subscription.ts";
+
+interface BufferedDelivery {
+  readonly delivery: EventOrError;
+  position: Position | undefined;
+}
+
+/** A queue of the events that a server has sent. */
+export abstract class RemoteSubscription extends PullSubscription {
+  readonly #buffer = new Queue<BufferedDelivery>();
+  /** Whether the server has sent the last event. */
+  #isComplete = false;
+  #bufferedBytes = 0;
+  #position: Position | undefined;
+
+  /** Bytes of the events that wait for the subscriber. */
+  protected get bufferedBytes(): number {
+    return this.#bufferedBytes;
+  }
+
+  /** The server may have further events, which are not known here. */
+  override get caughtUp(): undefined {
+    return undefined;
+  }
+
+  override get position(): Position | undefined {
+    return this.#position;
+  }
+
+  /**
+   * Adds an event or an error that the server has sent.
+   *
+   * @param position the position after it; without one, the position before it still holds
+   */
+  protected enqueue(delivery: EventOrError, position?: Position): void {
+    this.#bufferedBytes += estimateQueuedBytes(delivery);
+    this.#buffer.push({ delivery, position });
+    this.wake();
+  }
+
+  /** Adds a position that the server has sent without an event. It holds once the events before it have been taken. */
+  protected enqueuePosition(position: Position): void {
+    if (this.#buffer.last === undefined) this.#position = position;
+    else this.#buffer.last.position = position;
+  }
+
+  /** Records that the server has sent the last event of the subscription. */
+  protected enqueueEnd(): void {
+    this.#isComplete = true;
+    this.wake();
+  }
+
+  /** Always `false`: the server reports the end explicitly. */
+  protected override get isDrained(): boolean {
+    return false;
+  }
+
+  protected take(): BusEvent | undefined {
+    const next = this.#buffer.shift();
+    if (next === undefined) {
+      if (this.#isComplete) this.end();
+      return undefined;
+    }
+    const { delivery, position } = next;
+    this.#position = position ?? this.#position;
+    this.#bufferedBytes -= estimateQueuedBytes(delivery);
+    this.onDequeued();
+    if (delivery instanceof Error) throw delivery;
+    return delivery;
+  }
+
+  /** Is called when the subscriber has taken an event, so that flow control can request more. */
+  protected abstract onDequeued(): void;
+
+  protected release(): void {
+    this.#buffer.clear();
+    this.#bufferedBytes = 0;
+  }
+}

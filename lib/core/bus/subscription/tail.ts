@@ -1,0 +1,280 @@
+/**
+ * The live end of a log. A bus follows it once, and queues each new entry for the subscriptions that want it. A
+ * subscription whose queue overflows is detached, and reads the log by itself until it has caught up. So a slow
+ * subscriber loses nothing, and delays no other.
+ *
+ * @module
+ */
+import { notifyInBatches } from "../../../platform/async/event_loop.ts";
+import { Queue } from "../../../platform/async/queue.ts";
+import type { BudgetedQueue, SharedItem } from "../../../platform/runtime/memory_budget.ts";
+import { GapError } from "../../event/errors.ts";
+import { BusEvent } from "../../event/event.ts";
+import type { Entry, Page } from "./page.ts";
+import { Backlog } from "./queued.ts";
+import { MAX_COMPARED_FILTERS, SharedReaders } from "./shared_readers.ts";
+import { estimateQueuedBytes, EVENT_OVERHEAD_BYTES } from "./subscription.ts";
+
+/** Maximum bytes queued for one subscription, unless a single event is longer. */
+const MAX_QUEUE_BYTES = 4 * 1024 * 1024;
+
+/** Maximum number of tails for different filters. Further subscriptions share one for all events. */
+const MAX_TAILS = 16;
+
+/** Receives the new entries of a log. */
+export interface TailListener<Offset> {
+  /** Sets the offset after which entries follow. Call it first, and again when the log has been replaced. */
+  start(head: Offset): void;
+  /** Adds the next entries. If the store has lost its last events, a gap may lead back to an earlier offset. */
+  append(page: Page<Offset>): void;
+}
+
+/**
+ * Follows a log until the signal is aborted, and rejects if it cannot.
+ *
+ * @param filters the events that are needed; others may follow, too
+ */
+export type FollowLog<Offset> = (
+  listener: TailListener<Offset>,
+  signal: AbortSignal,
+  filters: readonly string[],
+) => Promise<void>;
+
+/** The order of a log's offsets. */
+export interface OffsetOrder<Offset> {
+  /** Returns a negative number if `a` is before `b`, 0 if they are the same point, and a positive number otherwise. */
+  compare(a: Offset, b: Offset): number;
+}
+
+/** An entry in a queue. */
+export interface QueuedEntry<Offset> {
+  /** The offset at which a subscriber resumes if this is its next entry. */
+  readonly before: Offset;
+  readonly content: NonNullable<Entry<Offset>["content"]>;
+}
+
+interface TailEntry<Offset> extends QueuedEntry<Offset>, SharedItem {
+  readonly offset: Offset;
+}
+
+/** The subscription of a {@linkcode TailReader}. */
+export interface TailSubscriber {
+  /** There may be an entry. `timeSlice` resolves when the subscription may return it; `undefined` means at once. */
+  scheduleWake(timeSlice: Promise<void> | undefined): void;
+  fail(error: unknown): void;
+}
+
+/** The tails of one log. Each runs while it has readers. */
+export class Tails<Offset> {
+  readonly #follow: FollowLog<Offset>;
+  readonly #filtersAtServer: boolean;
+  readonly #runningTails = new Set<Tail<Offset>>();
+  readonly #backlog = new Backlog(MAX_QUEUE_BYTES);
+
+  /**
+   * @param follow follows the log
+   * @param options `filtersAtServer` if it is cheaper to follow some filters than all events
+   */
+  constructor(follow: FollowLog<Offset>, { filtersAtServer = false } = {}) {
+    this.#follow = follow;
+    this.#filtersAtServer = filtersAtServer;
+  }
+
+  /** Adds a reader to a tail that has all events for some filters. */
+  join(subscriber: TailSubscriber, filters: readonly string[], order: OffsetOrder<Offset>): TailReader<Offset> {
+    const tail = this.#runningTails.values().find(({ readers }) => readers.covers(filters)) ?? this.#start(filters);
+    return new TailReader(tail, subscriber, filters, order);
+  }
+
+  #start(filters: readonly string[]): Tail<Offset> {
+    const isFiltered = this.#filtersAtServer && !filters.includes("*") && filters.length <= MAX_COMPARED_FILTERS &&
+      this.#runningTails.size < MAX_TAILS;
+    const onStop = () => this.#runningTails.delete(tail);
+    const tail: Tail<Offset> = new Tail(this.#follow, isFiltered ? filters : [">"], this.#backlog, onStop);
+    this.#runningTails.add(tail);
+    return tail;
+  }
+}
+
+/** Follows a log for several readers. */
+class Tail<Offset> implements TailListener<Offset> {
+  readonly readers: SharedReaders<TailReader<Offset>>;
+  /** The offset up to which the readers have received all entries. It is set before `started` resolves. */
+  reached!: Offset;
+  readonly backlog: Backlog;
+  readonly started = Promise.withResolvers<void>();
+  readonly #stop = new AbortController();
+  readonly #onStop: () => void;
+
+  constructor(follow: FollowLog<Offset>, filters: readonly string[], backlog: Backlog, onStop: () => void) {
+    this.backlog = backlog;
+    this.readers = new SharedReaders(filters);
+    this.#onStop = onStop;
+    follow(this, this.#stop.signal, filters).catch((error) => {
+      for (const { subscriber } of this.readers) subscriber.fail(error);
+    });
+  }
+
+  start(head: Offset): void {
+    for (const reader of this.readers) reader.evict();
+    this.reached = head;
+    this.started.resolve();
+  }
+
+  append({ entries, reached }: Page<Offset>): void {
+    for (const { offset, content } of entries) {
+      const before = this.reached;
+      this.reached = offset;
+      if (content === undefined) continue;
+      const topic = content instanceof GapError ? undefined : content.topic;
+      const readers = topic === undefined ? new Set(this.readers) : this.readers.match(topic);
+      if (readers.size === 0) continue;
+      const entry = toTailEntry(before, offset, content);
+      notifyInBatches(readers, (reader, timeSlice) => reader.push(entry, timeSlice));
+    }
+    this.reached = reached;
+  }
+
+  leave(reader: TailReader<Offset>, filters: readonly string[]): void {
+    if (!this.readers.delete(reader, filters) || !this.readers.isEmpty) return;
+    this.#onStop();
+    this.#stop.abort();
+    this.started.resolve();
+  }
+}
+
+function toTailEntry<Offset>(
+  before: Offset,
+  offset: Offset,
+  content: QueuedEntry<Offset>["content"],
+): TailEntry<Offset> {
+  if (!(content instanceof BusEvent)) return { before, offset, content, bytes: EVENT_OVERHEAD_BYTES, queues: 0 };
+  // Copy the payload; otherwise a subscriber that keeps it also keeps the whole chunk from the server in memory.
+  const event = new BusEvent({ ...content, payload: new Uint8Array(content.payload) });
+  return { before, offset, content: event, bytes: estimateQueuedBytes(event), queues: 0 };
+}
+
+/**
+ * The queue of one subscription at a tail. It cycles through three states:
+ *
+ * 1. `detached`: it queues nothing.
+ * 2. `attached`: it queues new entries, while the subscription reads the earlier ones from the log.
+ * 3. `following`: the subscription takes its entries from here.
+ */
+export class TailReader<Offset> implements BudgetedQueue {
+  state: "detached" | "attached" | "following" = "detached";
+  /** Whether it has dropped entries since it was last attached. */
+  hasDropped = false;
+  bufferedBytes = 0;
+  readonly subscriber: TailSubscriber;
+  readonly #tail: Tail<Offset>;
+  readonly #filters: readonly string[];
+  readonly #order: OffsetOrder<Offset>;
+  readonly #queue = new Queue<TailEntry<Offset>>();
+  /** The offset of the subscription, if the tail cannot supply it: while it is detached, or ahead of the tail. */
+  #ownOffset: Offset | undefined;
+
+  constructor(tail: Tail<Offset>, subscriber: TailSubscriber, filters: readonly string[], order: OffsetOrder<Offset>) {
+    this.#tail = tail;
+    this.subscriber = subscriber;
+    this.#filters = filters;
+    this.#order = order;
+    tail.readers.add(this, filters);
+    tail.backlog.join(this);
+  }
+
+  /** The next entry. */
+  get first(): QueuedEntry<Offset> | undefined {
+    return this.#queue.first;
+  }
+
+  /** The offset after the entries that the subscription has taken, once it has begun to follow. */
+  get offset(): Offset {
+    const tailOffset = this.#queue.first?.before ?? this.#tail.reached;
+    if (this.#ownOffset === undefined) return tailOffset;
+    return this.state === "detached" || this.#isAfter(tailOffset) ? this.#ownOffset : tailOffset;
+  }
+
+  /** Whether the subscription has taken exactly the entries that the tail has; `undefined` if the tail is filtered. */
+  get isCaughtUp(): boolean | undefined {
+    const { readers, reached } = this.#tail;
+    if (!readers.hasAllEvents) return undefined;
+    return this.state === "following" && this.#queue.size === 0 && !this.#isAfter(reached);
+  }
+
+  /** Resolves with the end of the log, once no later entry can be missed. */
+  async head(): Promise<Offset> {
+    await this.#tail.started.promise;
+    return this.#tail.reached;
+  }
+
+  /** Begins to queue entries. Returns the offset after which every matching entry is queued. */
+  attach(): Offset {
+    this.state = "attached";
+    this.hasDropped = false;
+    return this.#tail.reached;
+  }
+
+  /** Supplies the entries after an offset. The subscription has read the log at least up to where it attached. */
+  follow(after: Offset): void {
+    this.#ownOffset = after;
+    if (this.state === "detached") return;
+    this.state = "following";
+    while (this.#queue.first !== undefined && this.#hasRead(this.#queue.first)) this.shift();
+    // The tail may move back to scan skipped entries again. A subscription that is level with it moves along.
+    if (this.#queue.size === 0 && !this.#isAfter(this.#tail.reached)) this.#ownOffset = undefined;
+  }
+
+  /** Queues an entry of the tail. */
+  push(entry: TailEntry<Offset>, timeSlice: Promise<void> | undefined): void {
+    if (this.state === "detached") return;
+    if (entry.content instanceof GapError) {
+      // A gap applies to a subscription that is where the tail is. Any other finds its own gap in the log.
+      if (this.state === "attached" || this.#isAfter(entry.before)) return this.#detach(this.#ownOffset, true);
+    } else if (this.#hasRead(entry)) return;
+    if (this.#queue.size > 0 && this.bufferedBytes + entry.bytes > MAX_QUEUE_BYTES) return this.evict();
+    this.#queue.push(entry);
+    this.bufferedBytes += entry.bytes;
+    this.#tail.backlog.add(entry);
+    if (this.state === "attached") return;
+    this.#ownOffset = undefined;
+    this.subscriber.scheduleWake(timeSlice);
+  }
+
+  /** Removes the first entry. */
+  shift(): void {
+    const entry = this.#queue.shift();
+    if (entry === undefined) return;
+    this.bufferedBytes -= entry.bytes;
+    this.#tail.backlog.delete(entry);
+  }
+
+  /** Drops the queued entries, and detaches. */
+  evict(): void {
+    if (this.state !== "detached") this.#detach(this.offset, this.#queue.size > 0);
+  }
+
+  /** Leaves the tail. {@linkcode offset} stays as it is. */
+  close(): void {
+    this.evict();
+    this.#tail.backlog.leave(this);
+    this.#tail.leave(this, this.#filters);
+  }
+
+  #detach(offset: Offset | undefined, hasDropped: boolean): void {
+    this.state = "detached";
+    this.hasDropped = hasDropped;
+    this.#ownOffset = offset;
+    while (this.#queue.size > 0) this.shift();
+    this.subscriber.scheduleWake(Promise.resolve());
+  }
+
+  #hasRead({ offset }: TailEntry<Offset>): boolean {
+    return this.state === "following" && this.#ownOffset !== undefined &&
+      this.#order.compare(this.#ownOffset, offset) >= 0;
+  }
+
+  #isAfter(offset: Offset): boolean {
+    return this.#ownOffset !== undefined && this.#order.compare(this.#ownOffset, offset) > 0;
+  }
+}

@@ -1,0 +1,89 @@
+/**
+ * The errors that a subscription reports in place of events.
+ *
+ * @module
+ */
+import { BusError } from "../../platform/errors/bus_error.ts";
+import { type EventHead, type EventKey, MAX_PAYLOAD_BYTES } from "./event.ts";
+
+/** A subscription cannot read one event. It continues with the next one. */
+export class UnreadableEventError extends BusError {
+  /** `"UnreadableEventError"`. */
+  override name = "UnreadableEventError";
+  /** The event, if the bus can report it. */
+  readonly event: EventHead | undefined;
+
+  /**
+   * Makes the error of one event.
+   *
+   * @param message a sentence that names the event and the reason
+   * @param options the event, if it is known, and what was thrown
+   */
+  constructor(message: string, options: ErrorOptions & { readonly event?: EventHead } = {}) {
+    super("unreadable", message, options);
+    this.event = options.event;
+  }
+}
+
+/**
+ * The payload of one event is longer than 10 MiB, the limit on every bus. `ollie sub -f raw` prints it from its file.
+ */
+export class OversizedEventError extends UnreadableEventError {
+  /** `"OversizedEventError"`. */
+  override name = "OversizedEventError";
+  /** The event. */
+  override readonly event: EventHead;
+  /** Size of its payload in bytes. */
+  readonly bytes: number;
+
+  /**
+   * Makes the error of one event.
+   *
+   * @param busName the bus, for the message
+   * @param event the event
+   * @param bytes size of its payload
+   */
+  constructor(busName: string, event: EventHead, bytes: number) {
+    super(
+      `cannot read the event ${JSON.stringify(event.id)} in ${busName}: its payload has ${bytes} bytes, and ` +
+        `${MAX_PAYLOAD_BYTES} are allowed; where the bus is a directory, ollie sub -f raw prints it`,
+      { event },
+    );
+    this.event = event;
+    this.bytes = bytes;
+  }
+}
+
+/**
+ * Events that a subscriber should have received were removed before it read them. The subscription reports the gap in
+ * their place and continues after it.
+ */
+export class GapError extends BusError {
+  /** `"GapError"`. */
+  override name = "GapError";
+  /** The id of the event before the gap, if it is known. */
+  readonly after: string | undefined;
+  /** The last removed event that is known. */
+  readonly until: EventKey;
+  /** The topics of the removed events; `undefined` if the bus does not know them. */
+  readonly topics: readonly string[] | undefined;
+
+  /**
+   * Makes the error of one gap.
+   *
+   * @param busName the bus, with which the message begins
+   * @param gap the event before the gap, the last removed one, and the topics
+   */
+  constructor(
+    busName: string,
+    { after, until, topics }: Pick<GapError, "after" | "until"> & Partial<Pick<GapError, "topics">>,
+  ) {
+    const since = after === undefined ? "" : ` after ${JSON.stringify(after)} and`;
+    // A hub does not name an event that its client may not read.
+    const last = until.id === "" ? until.time : JSON.stringify(until.id);
+    super("gap", `${busName}: events${since} up to ${last} were removed before they were read`);
+    this.after = after;
+    this.until = until;
+    this.topics = topics;
+  }
+}

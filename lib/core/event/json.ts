@@ -1,0 +1,165 @@
+/**
+ * Formats an event as one line of JSON, and its parts as members of other JSON.
+ *
+ * @module
+ */
+import { encodeBase64 } from "../../platform/encoding/base64.ts";
+import { tryDecodeUtf8 } from "../../platform/encoding/bytes.ts";
+import { fitsParserLimits, replaceLoneSurrogates } from "../../platform/encoding/json.ts";
+import type { BusEvent, EventHeaders } from "./event.ts";
+import { isJsonMediaType, jsonToPayload, readPayload } from "./readable_payload.ts";
+
+const DEL = 0x7f;
+/**
+ * DEL, C1 control characters, and those that set the direction of text. JSON allows them in strings, but terminals obey
+ * them. Also the separators of lines and paragraphs, at which Python's HTTP clients split a line.
+ */
+const UNSAFE_IN_JSON = /[\x7f-\x9f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]/g;
+/** White space that a payload loses on a line, and characters that are escaped there. */
+const CHANGED_ON_LINE = new RegExp(`^\\s|\\s$|[\\r\\n]|${UNSAFE_IN_JSON.source}`);
+const utf8 = new TextEncoder();
+
+/** The values of {@linkcode PayloadEncoding}. */
+export const PAYLOAD_ENCODINGS = ["auto", "text", "base64"] as const;
+
+/**
+ * The member that holds a payload in JSON:
+ *
+ * - `auto`: `payload`, a JSON value or a string, by the event's `content-type` or else by its bytes.
+ * - `text`: `payload_text`, always a string; `payload_base64` if the bytes are not UTF-8.
+ * - `base64`: `payload_base64`.
+ */
+export type PayloadEncoding = typeof PAYLOAD_ENCODINGS[number];
+
+/**
+ * Formats an event as `{"id","time","topic","payload"}`, and `"headers"` and `"original_time"` if it has them. A
+ * payload that is JSON stays as it is, digit for digit. Other text becomes a string, and other bytes `null`. Control
+ * characters are escaped. If `parseEventLine` could not restore each byte of the payload from that, the line also has
+ * `"payload_base64"`.
+ *
+ * @param event any event
+ * @param encoding of its payload `@default {"auto"}`
+ * @returns the line, without a newline
+ */
+export function encodeEventJson(event: BusEvent, encoding?: PayloadEncoding): Uint8Array {
+  return encodeEnvelope(event, formatPayloadMembers(event, encoding));
+}
+
+/**
+ * Formats an event for a program that needs only the bytes of the payload, not its text:
+ * `{"id","time","topic","payload_base64"}`. `"headers"` and `"original_time"` are as in {@linkcode encodeEventJson}.
+ * There is also `"via"` if a link has copied the event.
+ *
+ * @param event any event
+ * @returns the line, without a newline
+ */
+export function encodeEventBase64Json(event: BusEvent): Uint8Array {
+  const payload = formatBase64Member(event.payload);
+  return encodeEnvelope(event, event.via === undefined ? payload : `${payload},"via":${JSON.stringify(event.via)}`);
+}
+
+function encodeEnvelope({ id, time, topic, headers, originalTime }: BusEvent, members: string): Uint8Array {
+  const optionalMembers = `${formatHeadersMember(headers)}${formatOriginalTimeMember(originalTime)}`;
+  return encodeTerminalSafeJson(`${JSON.stringify({ id, time, topic }).slice(0, -1)},${members}${optionalMembers}}`);
+}
+
+/**
+ * Encodes JSON as UTF-8 and escapes the characters that control a terminal. They only occur in strings. Half of a
+ * surrogate pair becomes U+FFFD.
+ *
+ * @param text any JSON text
+ */
+export function encodeTerminalSafeJson(text: string): Uint8Array {
+  const json = replaceLoneSurrogates(text);
+  const bytes = utf8.encode(json);
+  // DEL is the only one of them in ASCII. Searching the bytes takes half of the time that the expression takes on the
+  // text.
+  if (bytes.length === json.length && !bytes.includes(DEL)) return bytes;
+  return utf8.encode(json.replace(UNSAFE_IN_JSON, toUnicodeEscape));
+}
+
+function toUnicodeEscape(character: string): string {
+  return `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`;
+}
+
+/**
+ * Formats a payload as members of a JSON object: `"payload"`, and also `"payload_base64"` if a reader could not restore
+ * each byte from the first. Strict parsers take the result: half of a surrogate pair becomes U+FFFD, and JSON beyond
+ * their limits becomes `null`.
+ *
+ * @param event its payload, and the headers that may declare its type
+ * @param encoding selects other members
+ * @param isLossless whether the reader restores each byte of JSON other than a string, given its text and its value
+ * `@default for the reader of encodeEventJson`
+ * @returns the members, without braces around them
+ */
+export function formatPayloadMembers(
+  { payload, headers }: Pick<BusEvent, "payload" | "headers">,
+  encoding: PayloadEncoding = "auto",
+  isLossless: (text: string, value: unknown) => boolean = isLosslessAsJsonLine,
+): string {
+  if (encoding !== "auto") {
+    const text = encoding === "text" ? tryDecodeUtf8(payload) : undefined;
+    return text === undefined ? formatBase64Member(payload) : `"payload_text":${JSON.stringify(text)}`;
+  }
+  const readable = readPayload(payload, headers);
+  if (readable === undefined || (readable.json !== undefined && !fitsParserLimits(readable.text))) {
+    return `"payload":null,${formatBase64Member(payload)}`;
+  }
+  const { text, json } = readable;
+  if (json === undefined) {
+    const member = `"payload":${JSON.stringify(text)}`;
+    // A reader would add quotes to malformed JSON, since it arrives as a string.
+    return isJsonMediaType(headers?.["content-type"] ?? "") ? `${member},${formatBase64Member(payload)}` : member;
+  }
+  const { value } = json;
+  const wellFormed = replaceLoneSurrogates(text);
+  const member = `"payload":${toSingleLineJson(wellFormed)}`;
+  const isRestorable = typeof value === "string" ? jsonToPayload(value, headers) === text : isLossless(text, value);
+  return wellFormed === text && isRestorable ? member : `${member},${formatBase64Member(payload)}`;
+}
+
+/** Whether `parseEventLine` returns a JSON payload unchanged. It keeps the characters that the line has. */
+function isLosslessAsJsonLine(text: string): boolean {
+  return !CHANGED_ON_LINE.test(text);
+}
+
+/**
+ * Removes the newlines of a JSON text. Parsing and writing it again could change it: 12345678901234567890 does not fit
+ * a double.
+ *
+ * @param json any JSON text
+ */
+export function toSingleLineJson(json: string): string {
+  // In JSON, a newline only occurs between tokens, where a space means the same.
+  return json.trim().replace(/[\r\n]+/g, " ");
+}
+
+/**
+ * Formats a payload as the member that holds each of its bytes.
+ *
+ * @param payload any bytes
+ */
+function formatBase64Member(payload: Uint8Array): string {
+  return `"payload_base64":"${encodeBase64(payload)}"`;
+}
+
+/**
+ * Formats headers as a member that follows others.
+ *
+ * @param headers of an event
+ * @returns a comma and the member; an empty text if there are none
+ */
+export function formatHeadersMember(headers: EventHeaders | undefined): string {
+  return headers === undefined ? "" : `,"headers":${JSON.stringify(headers)}`;
+}
+
+/**
+ * Formats the time of the original of a copy as a member that follows others.
+ *
+ * @param time of an event
+ * @returns a comma and the member; an empty text if there is none
+ */
+function formatOriginalTimeMember(time: string | undefined): string {
+  return time === undefined ? "" : `,"original_time":${JSON.stringify(time)}`;
+}

@@ -1,0 +1,72 @@
+/**
+ * Checks of payloads: their type, and their length.
+ *
+ * @module
+ */
+import { RefusedEventError } from "../../platform/errors/bus_error.ts";
+import { OversizedEventError } from "./errors.ts";
+import { type BusEvent, MAX_PAYLOAD_BYTES } from "./event.ts";
+
+const utf8 = new TextEncoder();
+
+/**
+ * Converts a payload of any length to bytes.
+ *
+ * @param topic the event's topic, for the error
+ * @param payload a string becomes UTF-8, bytes stay as they are
+ * @throws {TypeError} If it is neither a string nor a `Uint8Array`, as can happen in JavaScript.
+ * @throws {RefusedEventError} If it is a string that is not well-formed Unicode.
+ */
+export function toPayloadBytes(topic: string, payload: Uint8Array | string): Uint8Array {
+  if (typeof payload === "string") {
+    if (payload.isWellFormed()) return utf8.encode(payload);
+    throw new RefusedEventError(
+      `cannot publish ${JSON.stringify(topic)}: its payload holds half of a surrogate pair, which UTF-8 cannot ` +
+        "encode; cut text between characters, or publish it as JSON",
+      { code: "invalid" },
+    );
+  }
+  // Not `instanceof`: the bytes may come from another realm, such as a frame of a page.
+  if (ArrayBuffer.isView(payload) && payload[Symbol.toStringTag] === "Uint8Array") return payload;
+  throw new TypeError(
+    `cannot publish ${JSON.stringify(topic)}: its payload is ${describeType(payload)}; ` +
+      "pass a string or a Uint8Array, such as JSON.stringify(value)",
+  );
+}
+
+/**
+ * Converts a payload to bytes, for a bus with the length limit.
+ *
+ * @param topic the event's topic, for the error
+ * @param payload as {@linkcode toPayloadBytes} takes it
+ * @throws {TypeError} If it is neither a string nor a `Uint8Array`.
+ * @throws {RefusedEventError} If it is longer than {@linkcode MAX_PAYLOAD_BYTES}, or not well-formed Unicode.
+ */
+export function validatePayload(topic: string, payload: Uint8Array | string): Uint8Array {
+  const bytes = toPayloadBytes(topic, payload);
+  if (bytes.length <= MAX_PAYLOAD_BYTES) return bytes;
+  throw new RefusedEventError(
+    `cannot publish ${
+      JSON.stringify(topic)
+    }: its payload has ${bytes.length} bytes, and ${MAX_PAYLOAD_BYTES} are allowed; ` +
+      "publish its location instead",
+  );
+}
+
+/**
+ * Checks the length of a payload before the event is delivered. Another program may have stored a longer one.
+ *
+ * @param busName the bus, for the error
+ * @param event the event
+ * @returns the event, or the error to report in its place if its payload is longer than {@linkcode MAX_PAYLOAD_BYTES}
+ */
+export function enforcePayloadLimit(busName: string, event: BusEvent): BusEvent | OversizedEventError {
+  const { id, time, topic, payload: { length } } = event;
+  return length <= MAX_PAYLOAD_BYTES ? event : new OversizedEventError(busName, { id, time, topic }, length);
+}
+
+/** Describes a value that is not a payload, such as `an Object`. */
+function describeType(value: unknown): string {
+  const name = Object.prototype.toString.call(value).slice("[object ".length, -1);
+  return value === null || value === undefined ? String(value) : `${/^[AEIO]/.test(name) ? "an" : "a"} ${name}`;
+}

@@ -1,0 +1,68 @@
+/**
+ * Converts between a payload and its JSON value, for every interface. The event's `content-type` decides:
+ *
+ * | `content-type`               | the payload `42` is | the string `"42"` is stored as | and `"red"` as |
+ * | ---------------------------- | ------------------- | ------------------------------ | -------------- |
+ * | `application/json`, `…+json` | a number            | `"42"`                         | `"red"`        |
+ * | any other                    | a string            | `42`                           | `red`          |
+ * | none                         | a number            | `"42"`                         | `red`          |
+ *
+ * @module
+ */
+import { tryDecodeUtf8 } from "../../platform/encoding/bytes.ts";
+import { isTooComplex, JsonText, MAX_VALUE_DEPTH } from "../../platform/encoding/json.ts";
+import { tryOrUndefined } from "../../platform/runtime/errors.ts";
+import type { EventHeaders } from "./event.ts";
+
+/** A payload that is text. */
+export interface ReadablePayload {
+  /** The payload as text. */
+  readonly text: string;
+  /** The JSON value of the text, with its numbers rounded to doubles; `undefined` if it is not read as JSON. */
+  readonly json: { readonly value: unknown } | undefined;
+}
+
+/** The characters that JSON can begin with. This test takes a tenth of the time that a failed `JSON.parse` takes. */
+const JSON_START_PATTERN = /^[\s{["\-\dtfn]/;
+
+/** Whether a media type is one of JSON, such as `application/json` or `application/ld+json; charset=utf-8`. */
+export function isJsonMediaType(type: string): boolean {
+  return /^[^/;]+\/(?:[^;]+\+)?json\s*(?:;|$)/i.test(type);
+}
+
+/**
+ * Reads a payload as text, and as JSON unless its event declares another type.
+ *
+ * @param payload any bytes
+ * @param headers of its event
+ * @returns `undefined` if the payload is not UTF-8, or looks like JSON that is too complex
+ */
+export function readPayload(payload: Uint8Array, headers?: EventHeaders): ReadablePayload | undefined {
+  const text = tryDecodeUtf8(payload);
+  if (text === undefined) return undefined;
+  const type = headers?.["content-type"];
+  if (type && !isJsonMediaType(type)) return { text, json: undefined };
+  if (isTooComplex(text, MAX_VALUE_DEPTH)) return undefined;
+  return { text, json: JSON_START_PATTERN.test(text) ? tryParseJson(text) : undefined };
+}
+
+/**
+ * Converts a JSON value to a payload. A string follows the table above; any other value becomes its JSON text.
+ *
+ * @param value a JSON value, or a {@linkcode JsonText}
+ * @param headers of its event
+ */
+export function jsonToPayload(value: unknown, headers?: EventHeaders): string {
+  if (value instanceof JsonText) return value.text;
+  if (typeof value !== "string") return JSON.stringify(value);
+  const type = headers?.["content-type"];
+  if (type) return isJsonMediaType(type) ? JSON.stringify(value) : value;
+  // Half of a surrogate pair can be written in JSON, but not in UTF-8.
+  const isJson = !value.isWellFormed() ||
+    (JSON_START_PATTERN.test(value) && (isTooComplex(value, MAX_VALUE_DEPTH) || tryParseJson(value) !== undefined));
+  return isJson ? JSON.stringify(value) : value;
+}
+
+function tryParseJson(text: string): { readonly value: unknown } | undefined {
+  return tryOrUndefined(() => ({ value: JSON.parse(text) }));
+}

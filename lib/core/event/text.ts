@@ -1,0 +1,60 @@
+/**
+ * An event as text: its topic, a space and its payload.
+ *
+ * @module
+ */
+import { concatBytes } from "../../platform/encoding/bytes.ts";
+import type { BusEvent } from "./event.ts";
+import { sanitizeTopic } from "./topic.ts";
+
+const NEWLINE = 10;
+const BACKSLASH = 92;
+const utf8 = new TextEncoder();
+
+/** The byte that ends each event in a text: a newline, or a NUL character. */
+export type Terminator = "line" | "nul";
+
+/** The bytes at which a reader would split an event, each with the letter of its escape. Python splits at `\r`, too. */
+const ESCAPES: Readonly<Record<Terminator, readonly (readonly [byte: number, letter: string])[]>> = {
+  line: [[NEWLINE, "n"], [13, "r"]],
+  nul: [[0, "0"]],
+};
+
+/**
+ * Formats an event as `topic payload`. The topic is one word. A newline at the end of the payload is dropped, and
+ * {@linkcode escapeTerminators} keeps the rest together.
+ *
+ * @param event any event
+ * @param terminator what the caller writes after it
+ * @returns the text, without a terminator
+ */
+export function formatEventText({ topic, payload }: BusEvent, terminator: Terminator = "line"): Uint8Array {
+  const content = payload.at(-1) === NEWLINE ? payload.subarray(0, -1) : payload;
+  return concatBytes([utf8.encode(`${sanitizeTopic(topic)} `), escapeTerminators(content, terminator)]);
+}
+
+/**
+ * Writes line breaks as `\n` and `\r`, or NUL characters as `\0`. Otherwise, a payload could pass for a further event,
+ * of a topic that its publisher may not use. Backslashes stay, so only JSON distinguishes an escape from the same two
+ * bytes.
+ *
+ * @param bytes any bytes
+ * @param terminator what ends each event
+ * @returns the same array if it needs no escape
+ */
+export function escapeTerminators(bytes: Uint8Array, terminator: Terminator): Uint8Array {
+  return ESCAPES[terminator].reduce((text, [byte, letter]) => escapeByte(text, byte, letter.charCodeAt(0)), bytes);
+}
+
+function escapeByte(bytes: Uint8Array, byte: number, letter: number): Uint8Array {
+  if (!bytes.includes(byte)) return bytes;
+  // A payload may be 10 MiB of newlines. Loops by index take a tenth of the time of others.
+  let count = 0;
+  for (let index = 0; index < bytes.length; index++) if (bytes[index] === byte) count++;
+  const escaped = new Uint8Array(bytes.length + count);
+  for (let index = 0, size = 0; index < bytes.length; index++) {
+    if (bytes[index] === byte) escaped[size++] = BACKSLASH;
+    escaped[size++] = bytes[index] === byte ? letter : bytes[index];
+  }
+  return escaped;
+}

@@ -1,0 +1,284 @@
+/**
+ * Copies events from one bus to another, at least once.
+ *
+ * Links may form a cycle. An event carries the identities of the buses that it has been on, its `via`. Each link adds
+ * the identity of its source. A link copies no event to a bus that the event has been on. If two links bring the same
+ * event to a bus, its original id lets the bus recognize it.
+ *
+ * @module
+ */
+import { isTimeSliceOver, queueMacrotask, yieldToEventLoop } from "../../platform/async/event_loop.ts";
+import { computeBackoffMs, waitAtMost } from "../../platform/async/timers.ts";
+import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
+import type { Bus, SubscribeOptions, Subscription } from "../bus/bus.ts";
+import { MAX_HOPS } from "../bus/identity.ts";
+import { limitDeduplication } from "../bus/publish/options.ts";
+import type { DurableOptions } from "../bus/subscription/durable.ts";
+import type { BusEvent } from "../event/event.ts";
+import { sanitizeTopic } from "../event/topic.ts";
+import { Transfers } from "./transfers.ts";
+
+/** A bus, and its name in the messages of {@linkcode link}. */
+export interface LinkEnd {
+  /** The bus. */
+  readonly bus: Bus;
+  /** Its name in errors and in the log, such as its address. */
+  readonly name: string;
+  /**
+   * Whether the bus exists. A link needs the identity of its source, but asking a directory or a database for its
+   * identity creates it. With this function, a link asks only a source that exists.
+   *
+   * @default a function that returns true
+   */
+  readonly exists?: () => boolean;
+}
+
+/** Options of {@linkcode link}. */
+export interface LinkOptions {
+  /**
+   * Which events to copy: one filter or several.
+   *
+   * @default {">"}
+   */
+  readonly filter?: string | readonly string[];
+  /**
+   * Keeps the position between runs, as {@linkcode SubscribeOptions.cursor} does. A link with a new cursor begins with
+   * the stored events. A link without a cursor copies the events published from now on.
+   */
+  readonly cursor?: SubscribeOptions["cursor"];
+  /** Closes the link when aborted, also one that has not begun. */
+  readonly signal?: AbortSignal;
+  /** Receives messages for the operator, such as that a bus is unreachable. */
+  readonly log?: (message: string) => void;
+}
+
+/** A running copy from one bus to another. */
+export interface Link extends AsyncDisposable {
+  /**
+   * Resolves when the link has closed. Rejects if it fails, for example because its cursor cannot be written. The link
+   * does not fail when a bus is unreachable: it retries until the bus is back.
+   */
+  readonly finished: Promise<void>;
+  /**
+   * Stops reading, and waits up to 5 s for the events in flight.
+   *
+   * @throws what `finished` rejects with
+   */
+  close(): Promise<void>;
+}
+
+/** How long events in flight may take to arrive when a link closes, in milliseconds. */
+const DRAIN_TIMEOUT_MS = 5000;
+
+/**
+ * Copies events from one bus to another until it is closed, as `ollie link` does. Each event arrives at least once, in
+ * order. If the target is a directory or a database, it stores each event only once, with its original time. The link
+ * does not close the buses.
+ *
+ * @param from the bus to read, or that bus with a name for messages
+ * @param to the bus to publish on, likewise
+ * @param options which events to copy, and from where on
+ * @returns a promise of the link, which resolves once no event published on `from` can be missed
+ * @throws {BusError} If both are the same bus, or `from` cannot be subscribed to.
+ *
+ * @example
+ * ```ts
+ * import { link, MemoryBus } from "@ollie/ollie";
+ * import assert from "node:assert/strict";
+ *
+ * await using from = new MemoryBus();
+ * await using to = new MemoryBus();
+ * await using _link = await link(from, to, { filter: "color" });
+ *
+ * await using colors = to.subscribe("color");
+ * await from.publish("color", "red");
+ * assert.equal((await colors.next()).value?.text(), "red");
+ * ```
+ */
+export async function link(from: Bus | LinkEnd, to: Bus | LinkEnd, options: LinkOptions = {}): Promise<Link> {
+  const source = toLinkEnd(from, "the source bus");
+  const target = toLinkEnd(to, "the target bus");
+  const stop = new AbortController();
+  const signal = options.signal === undefined ? stop.signal : AbortSignal.any([stop.signal, options.signal]);
+  // A server that does not answer must not delay the end of the link.
+  if (await Promise.race([isSameBus(source, target), waitForAbort(signal)])) {
+    throw new BusError(
+      "invalid",
+      `cannot link ${source.name} to ${target.name}: they are the same bus; name another bus`,
+    );
+  }
+  const { promise: ready, resolve: onReady } = Promise.withResolvers<void>();
+  const running = copyAll(source, target, { ...options, signal, onReady });
+  await Promise.race([ready, running]);
+  // Since the race, a rejection of `running` counts as handled, and could be lost. So return a new promise. If the
+  // caller does not handle its rejection, the program ends.
+  const finished = running.then(() => {});
+  const close = async () => {
+    stop.abort();
+    await finished;
+  };
+  return { finished, close, [Symbol.asyncDispose]: close };
+}
+
+function waitForAbort(signal: AbortSignal): Promise<void> {
+  if (signal.aborted) return Promise.resolve();
+  return new Promise((resolve) => signal.addEventListener("abort", () => resolve(), { once: true }));
+}
+
+function toLinkEnd(end: Bus | LinkEnd, name: string): LinkEnd {
+  return "subscribe" in end ? { bus: end, name } : end;
+}
+
+/**
+ * Whether both are the same bus. To ask a bus for its identity would create the bus. But `link` must not create the
+ * source: that is left to its first event.
+ */
+async function isSameBus(source: LinkEnd, target: LinkEnd): Promise<boolean> {
+  if (source.exists?.() === false) {
+    await target.bus.identity();
+    // If the source still does not exist, the target is another bus.
+    if (!source.exists()) return false;
+  }
+  return await source.bus.identity() === await target.bus.identity();
+}
+
+/** Options of a link that has begun. */
+interface CopyOptions extends LinkOptions {
+  readonly signal: AbortSignal;
+  /** Called once no event can be missed. */
+  readonly onReady: () => void;
+}
+
+/** Copies events until the signal is aborted. */
+async function copyAll(source: LinkEnd, target: LinkEnd, options: CopyOptions): Promise<void> {
+  const { log = () => {} } = options;
+  const failure = new AbortController();
+  const signal = AbortSignal.any([options.signal, failure.signal]);
+  const transfers = new Transfers({
+    target: target.name,
+    publish: (event, checkOrder) => copyEvent(event, source, target, checkOrder),
+    log,
+    signal,
+    onError: (error) => {
+      transfers.close();
+      failure.abort(error);
+    },
+  });
+  try {
+    await followSource(source, transfers, { ...options, signal });
+  } finally {
+    transfers.close();
+  }
+  failure.signal.throwIfAborted();
+}
+
+/** Transfers the events of the source. Subscribes again when the source fails. */
+async function followSource(source: LinkEnd, transfers: Transfers, options: CopyOptions): Promise<void> {
+  const { filter = ">", cursor, signal, onReady, log = () => {} } = options;
+  const aborted = waitForAbort(signal);
+  let state: "new" | "there" | "away" = "new";
+  for (let failures = 0; !signal.aborted;) {
+    // A source that is closed cancels the subscription, but must keep the cursor open for the events in flight.
+    const drained = Promise.withResolvers<void>();
+    const drain = () => waitAtMost(DRAIN_TIMEOUT_MS, drained.promise);
+    const subscription = source.bus.subscribe(filter, {
+      ...cursor === undefined ? {} : { cursor, from: "start", ack: "manual", drain } satisfies DurableOptions,
+      signal,
+      onGap: ({ message }) => log(message),
+      onUnreadable: ({ message }) => log(message),
+    });
+    try {
+      await subscription.ready;
+      if (signal.aborted) return;
+      if (state === "new") {
+        onReady();
+        // Let the caller of link() continue before the first event. A yield may end within the current macrotask.
+        await new Promise<void>(queueMacrotask);
+      } else {
+        log(`${source.name} is back`);
+      }
+      state = "there";
+      failures = 0;
+      return await transferAll(subscription, transfers);
+    } catch (error) {
+      if (state === "new" || !(error instanceof BusError)) throw error;
+      const consequence = cursor === undefined
+        ? "events published until it is back are not copied"
+        : "retrying until it works";
+      if (state === "there") log(`${error.message}; ${consequence}`);
+      state = "away";
+      // Once the events in flight are acknowledged, the cursor has the position to resume from.
+      await Promise.race([aborted, transfers.drain()]);
+      await waitAtMost(computeBackoffMs(failures++), aborted);
+    } finally {
+      // The cursor is closed with the subscription, so the last events are acknowledged before.
+      await waitAtMost(DRAIN_TIMEOUT_MS, transfers.drain());
+      drained.resolve();
+      await subscription.return();
+    }
+  }
+}
+
+/** Transfers the events of a subscription until it ends. */
+async function transferAll(subscription: Subscription, transfers: Transfers): Promise<void> {
+  for (;;) {
+    await transfers.waitForCapacity();
+    const { value, done } = await subscription.next();
+    if (done) return;
+    transfers.add(value);
+    // While the link copies stored events to a directory, each `await` above continues in the same macrotask.
+    if (isTimeSliceOver()) await yieldToEventLoop();
+  }
+}
+
+/** Publishes an event on the target, unless the event has been there. */
+async function copyEvent(event: BusEvent, source: LinkEnd, target: LinkEnd, checkOrder: () => void): Promise<void> {
+  // Ask each time: another bus may have taken over an address.
+  const from = await source.bus.identity();
+  const to = await target.bus.identity();
+  const { time, originalTime = time, payload, headers, via = [] } = event;
+  // An event that has come back to the source was copied to the target the first time.
+  if (to === from || via.includes(to) || via.includes(from)) return;
+  if (via.length >= MAX_HOPS) {
+    throw new RefusedEventError(`it has been on ${via.length} buses, the maximum`);
+  }
+  const topic = sanitizeTopic(event.topic);
+  checkOrder();
+  const { capabilities } = target.bus;
+  const options = limitDeduplication({
+    via: [...via, from],
+    headers,
+    time: originalTime,
+    // A backdated copy is recognized for as long as it is stored, and an id only for minutes.
+    deduplicationId: capabilities.backdating ? undefined : deriveDeduplicationId(event, from),
+  }, capabilities);
+  // If an event fails, those behind it must not overtake its retry.
+  await (target.bus.enqueue?.(topic, payload, options) ?? target.bus.publish(topic, payload, options));
+}
+
+/**
+ * Returns the id for the next copy of an event. It is the same in each run of a link.
+ *
+ * If each of five buses is linked with all others, there are 16 paths for an event to reach a bus. With ten buses,
+ * there are a hundred thousand. By this id, the bus recognizes the second copy.
+ *
+ * @param event the event, which may be a copy itself
+ * @param source the identity of the bus that it was read from
+ */
+function deriveDeduplicationId({ topic, time, originalTime = time, payload, via }: BusEvent, source: string): string {
+  const [origin = source] = via ?? [];
+  return `${origin}/${originalTime}/${topic}/${hashPayload(payload)}`;
+}
+
+/**
+ * Returns a hash of bytes, as 16 hexadecimal digits. It distinguishes events of one time and topic. The digests of the
+ * platform are asynchronous, and a link must publish events in order.
+ */
+function hashPayload(bytes: Uint8Array): string {
+  let [a, b] = [0x811c9dc5, bytes.length];
+  for (let index = 0; index < bytes.length; index++) {
+    a = Math.imul(a ^ bytes[index], 0x01000193);
+    b = Math.imul(b ^ bytes[index], 0x85ebca6b) ^ (b >>> 13);
+  }
+  return [a, b].map((half) => (half >>> 0).toString(16).padStart(8, "0")).join("");
+}

@@ -1,0 +1,214 @@
+/**
+ * The options of a worker and the arguments of its actions, as text. The command line, WebSocket, HTTP and 9P all use
+ * these names and values. They differ only in how they write a pair: `--grace 7s`, `"grace": "7s"` or `grace=7s`.
+ *
+ * @module
+ */
+import { parseDuration } from "../../platform/time/duration.ts";
+import { type JobAction, shortenReason } from "./job.ts";
+import { MAX_WORKER_NAME_LENGTH, type Rate, type WorkOptions } from "./work.ts";
+
+/** Maximum time of a lease, in milliseconds. */
+const MAX_LEASE_MS = 24 * 3_600_000;
+
+/** Maximum characters of a wrong value that an error repeats. */
+const MAX_QUOTED_LENGTH = 100;
+
+/** The named values of one request. */
+export interface Fields {
+  /** Returns the text of a field; `undefined` if the request lacks it. */
+  get(name: string): string | undefined;
+  /** Returns the interface's error for a field. `problem` follows the name, as in `takes yes or no`. */
+  refuse(name: string, problem: string): Error;
+}
+
+/** The text form of one kind of value. */
+interface Syntax<Value> {
+  /** Describes the valid texts, for an error. */
+  readonly expected: string;
+  /** Returns `undefined` for an invalid text. */
+  parse(text: string): Value | undefined;
+  format(value: Value): string;
+}
+
+/** Returns the syntax of a whole number. */
+export function createIntegerSyntax(min: number, max = Number.MAX_SAFE_INTEGER): Syntax<number> {
+  return {
+    expected: `a whole number from ${min}${max === Number.MAX_SAFE_INTEGER ? "" : ` to ${max}`}`,
+    parse: (text) => /^\d+$/.test(text) && Number(text) >= min && Number(text) <= max ? Number(text) : undefined,
+    format: formatInteger,
+  };
+}
+
+/** Formats a number without a fraction or an exponent. `Infinity` becomes the largest number that can be parsed. */
+function formatInteger(value: number): string {
+  return String(Math.min(Math.max(0, Math.ceil(value) || 0), Number.MAX_SAFE_INTEGER));
+}
+
+function createEnumSyntax<const Word extends string>(...words: readonly Word[]): Syntax<Word> {
+  return { expected: words.join(" or "), parse: (text) => words.find((word) => word === text), format: String };
+}
+
+function allowNone<Value>({ expected, parse, format }: Syntax<Value>): Syntax<Value | null> {
+  return {
+    expected: `${expected}, or none`,
+    parse: (text) => text === "none" ? null : parse(text),
+    format: (value) => value === null ? "none" : format(value),
+  };
+}
+
+function createStringSyntax(max = Infinity): Syntax<string> {
+  const parse = (text: string) => text.length <= max ? text : undefined;
+  return { expected: `at most ${max} characters`, parse, format: String };
+}
+
+/** Returns the syntax of a time in milliseconds. As everywhere in Ollie, a number without a unit counts seconds. */
+function createDurationSyntax(expected: string, min = 0, max = Number.MAX_SAFE_INTEGER): Syntax<number> {
+  return {
+    expected,
+    parse(text) {
+      const { milliseconds = NaN } = parseDuration(text) ?? {};
+      return milliseconds >= min && milliseconds <= max ? milliseconds : undefined;
+    },
+    format: (milliseconds) => `${formatInteger(milliseconds)}ms`,
+  };
+}
+
+const DURATION = createDurationSyntax("a time such as 500ms, 10s or 2m");
+
+const BOOLEAN: Syntax<boolean> = {
+  expected: "yes or no",
+  parse: (text) => /^(yes|true)$/.test(text) ? true : /^(no|false)$/.test(text) ? false : undefined,
+  format: (value) => value ? "yes" : "no",
+};
+
+const BACKOFF: Syntax<readonly [number, number]> = {
+  expected: "the shorter time first, as in 1s..5m, or one time",
+  parse(text) {
+    const [, from, to = from] = /^([^]*?)(?:\.\.([^]*))?$/.exec(text) ?? [];
+    const [first = NaN, longest = NaN] = [from, to].map(DURATION.parse);
+    return first <= longest ? [first, longest] : undefined;
+  },
+  format: ([first, longest]) => [Math.min(first, longest), longest].map(DURATION.format).join(".."),
+};
+
+const RATE: Syntax<Rate> = {
+  expected: "a rate such as 10/s, 10/m or 5/30s",
+  parse(text) {
+    // `10/m` is `10/1m`.
+    const [, attempts = "", length, unit] = /^(\d+)\/([\d.]*)([a-z]+)$/.exec(text) ?? [];
+    const jobs = createIntegerSyntax(1).parse(attempts);
+    const periodMs = Math.round(DURATION.parse(`${length || 1}${unit}`) ?? 0);
+    return jobs !== undefined && periodMs > 0 ? { jobs, periodMs } : undefined;
+  },
+  format: ({ jobs, periodMs }) => `${formatInteger(jobs)}/${DURATION.format(periodMs)}`,
+};
+
+/** The name and the syntax of a field for each member of an object. */
+type FieldTable<Values> = { readonly [Key in keyof Values]: readonly [name: string, syntax: Syntax<Values[Key]>] };
+
+/** The options of a worker. */
+export const OPTION_FIELDS: FieldTable<Required<Omit<WorkOptions, "signal" | "address">>> = {
+  from: ["from", createEnumSyntax("start", "now")],
+  retries: ["retries", createIntegerSyntax(0)],
+  backoffMs: ["backoff", BACKOFF],
+  order: ["order", createEnumSyntax("none", "topic")],
+  worker: ["worker", createStringSyntax(MAX_WORKER_NAME_LENGTH)],
+  graceMs: ["grace", DURATION],
+  sync: ["sync", BOOLEAN],
+  proxy: ["proxy", BOOLEAN],
+  rate: ["rate", allowNone(RATE)],
+  limit: ["limit", allowNone(createIntegerSyntax(1))],
+  announce: ["announce", BOOLEAN],
+  history: ["history", createIntegerSyntax(0)],
+};
+
+/** The arguments of the actions on a job. */
+export const ACTION_FIELDS: FieldTable<
+  { delayMs: number; reason: string; text: string; skipped: number; leaseMs: number; secret: string }
+> = {
+  delayMs: ["delay", DURATION],
+  reason: ["reason", createStringSyntax()],
+  text: ["text", createStringSyntax()],
+  skipped: ["skipped", createIntegerSyntax(0)],
+  leaseMs: ["lease", createDurationSyntax("a time such as 60s, at most 24h", 1, MAX_LEASE_MS)],
+  secret: ["secret", createStringSyntax(64)],
+};
+
+/** The names of a worker's options. */
+export const OPTION_NAMES: readonly string[] = Object.values(OPTION_FIELDS).map(([name]) => name);
+
+/**
+ * Parses the options of a worker. The result has only those that the request names.
+ *
+ * @throws {Error} The interface's error, if a value is invalid.
+ */
+export function parseWorkOptions(fields: Fields): WorkOptions {
+  return parseFields(fields, OPTION_FIELDS);
+}
+
+/** Formats the options of a worker as fields. */
+export function formatWorkOptions(options: WorkOptions): Record<string, string> {
+  return formatFields(options, OPTION_FIELDS);
+}
+
+/**
+ * Parses an action on a job.
+ *
+ * @throws {Error} The interface's error, if an argument is missing or invalid.
+ */
+export function parseJobAction<Type extends JobAction["type"]>(type: Type, fields: Fields): JobAction & { type: Type };
+export function parseJobAction(type: JobAction["type"], fields: Fields): JobAction {
+  const { delayMs, reason, text, skipped = 0, leaseMs, secret } = parseFields(fields, ACTION_FIELDS);
+  const throwMissing = (name: string): never => {
+    throw fields.refuse(name, "is missing");
+  };
+  switch (type) {
+    case "log":
+      return { type, text: text ?? throwMissing("text"), skipped };
+    case "extend":
+      return { type, leaseMs };
+    case "lease":
+      return { type, leaseMs: leaseMs ?? throwMissing("lease"), secret: secret || throwMissing("secret") };
+    default:
+      return { type, delayMs, reason: shortenReason(reason) };
+  }
+}
+
+/** Formats the arguments of an action as fields. */
+export function formatJobAction({ type: _, ...values }: JobAction): Record<string, string> {
+  return formatFields(values, ACTION_FIELDS);
+}
+
+/**
+ * Parses one field. Returns `undefined` if the request lacks it.
+ *
+ * @throws {Error} The interface's error, if it is invalid.
+ */
+export function parseField<Value>(fields: Fields, name: string, syntax: Syntax<Value>): Value | undefined {
+  const text = fields.get(name);
+  if (text === undefined) return undefined;
+  const value = syntax.parse(text);
+  if (value !== undefined) return value;
+  throw fields.refuse(name, `takes ${syntax.expected}, not ${JSON.stringify(text.slice(0, MAX_QUOTED_LENGTH))}`);
+}
+
+function parseFields<Values>(fields: Fields, table: FieldTable<Values>): Partial<Values> {
+  const values: Partial<Values> = {};
+  for (const key in table) {
+    const [name, syntax] = table[key];
+    const value = parseField(fields, name, syntax);
+    if (value !== undefined) values[key] = value;
+  }
+  return values;
+}
+
+function formatFields<Values>(values: NoInfer<Partial<Values>>, table: FieldTable<Values>): Record<string, string> {
+  const fields: Record<string, string> = {};
+  for (const key in table) {
+    const [name, syntax] = table[key];
+    const value = values[key];
+    if (value !== undefined) fields[name] = syntax.format(value);
+  }
+  return fields;
+}

@@ -1,0 +1,330 @@
+/**
+ * A job: an event that one worker of a group handles, and the answers that the worker can give.
+ *
+ * @module
+ */
+import { copyString } from "../../platform/encoding/copy_string.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
+import type { Timer } from "../../platform/time/clock.ts";
+import { BusEvent, type EventParts } from "../event/event.ts";
+
+/** A worker's answer to a job, after which the worker does not have the job any more. */
+export type JobAnswer =
+  /** The worker has handled the event. */
+  | { readonly type: "done" }
+  /** The attempt has failed. Another one follows, unless this was the last that the worker allows. */
+  | { readonly type: "retry"; readonly delayMs?: number; readonly reason?: string }
+  /** No attempt can succeed. The job is dead at once. */
+  | { readonly type: "fail"; readonly reason?: string }
+  /** The worker has not tried, or could not. The attempt does not count. */
+  | { readonly type: "release"; readonly delayMs?: number; readonly reason?: string }
+  /** As `retry`, but the attempt may still run. So the job also waits for the worker's `graceMs`. */
+  | { readonly type: "abandon"; readonly reason?: string }
+  /**
+   * The attempt continues under a {@linkcode JobLease}, which the bus stores. The lease outlives this worker and its
+   * process. If it expires, the attempt is abandoned.
+   */
+  | { readonly type: "lease"; readonly secret: string; readonly leaseMs: number };
+
+/** An answer that ends the attempt. */
+export type JobOutcome = Exclude<JobAnswer, { readonly type: "lease" }>;
+
+/** The right to act on a job that belongs to no process. */
+export interface JobLease {
+  /** Id of the job's event. */
+  readonly id: string;
+  /** Topic of the job's event. */
+  readonly topic: string;
+  /** The random text that the answer `lease` has named. */
+  readonly secret: string;
+}
+
+/** Output of an attempt. */
+export interface JobOutput {
+  /** The text. */
+  readonly text: string;
+  /** Number of characters that came before the text, and were left out. */
+  readonly skipped: number;
+}
+
+/** An action on a job: an answer, a request for more time, or more output. */
+export type JobAction =
+  | JobAnswer
+  /** Restarts the acknowledgement timeout. `leaseMs` changes the length of a lease. */
+  | { readonly type: "extend"; readonly leaseMs?: number }
+  | ({ readonly type: "log" } & JobOutput);
+
+/** An action of the holder of a lease. */
+export type LeaseAction = Exclude<JobAction, { readonly type: "abandon" | "lease" }>;
+
+/**
+ * The result of an action. A `cancelled` job is still the worker's, which should stop it and then answer. A `lost` one
+ * is not, and the action has had no effect.
+ */
+export type SettleResult = "ok" | "cancelled" | "lost";
+
+/** Whether an action takes the job from its worker. */
+export function isAnswer<Action extends JobAction>(action: Action): action is Action & JobAnswer {
+  return action.type !== "extend" && action.type !== "log";
+}
+
+/** Maximum characters of output that an attempt keeps. These are the last ones. */
+export const MAX_OUTPUT_LENGTH = 65_536;
+
+/** Time for which a job collects output before it passes it to its group, in milliseconds. */
+const LOG_FLUSH_DELAY_MS = 100;
+
+/** Joins two pieces of output, and keeps a contiguous tail. */
+export function joinOutput(first: JobOutput, second: JobOutput): JobOutput {
+  const combined = second.skipped > 0 ? second.text : first.text + second.text;
+  const text = truncateStart(combined, MAX_OUTPUT_LENGTH);
+  const total = first.skipped + first.text.length + second.skipped + second.text.length;
+  return { text, skipped: total - text.length };
+}
+
+/** Returns the last characters of a text, without the half of a surrogate pair that the cut has split. */
+function truncateStart(text: string, characters: number): string {
+  return text.length <= characters ? text : text.slice(-characters).replace(/^[\udc00-\udfff]/, "");
+}
+
+/** The output of an attempt that has logged nothing. */
+export const NO_OUTPUT: JobOutput = { text: "", skipped: 0 };
+
+/** The reason with which the `signal` of a job is aborted when an operator cancels the job. */
+export class JobCancelledError extends BusError {
+  /** Name of the class. */
+  override name = "JobCancelledError";
+
+  /**
+   * Makes the reason for one job.
+   *
+   * @param id id of its event
+   */
+  constructor(id: string) {
+    super("closed", `the job ${JSON.stringify(id)} was cancelled`);
+  }
+}
+
+/** Whether a job is not its worker's any more. A cancelled job still is, until the worker answers. */
+export function isLost({ signal }: Pick<Job, "signal">): boolean {
+  return signal.aborted && !(signal.reason instanceof JobCancelledError);
+}
+
+/** Maximum characters of the reason in an answer. A longer one keeps its end, which usually has the error. */
+const MAX_REASON_LENGTH = 4000;
+
+const EMPTY_PAYLOAD = new Uint8Array();
+
+/** Options of {@linkcode Job.retry} and {@linkcode Job.release}. */
+export interface RetryOptions {
+  /**
+   * Time until a worker may have the job again, in milliseconds.
+   *
+   * @default the worker's `backoffMs` for `retry`, and 0 for `release`
+   */
+  readonly delayMs?: number;
+  /** Why the attempt ended. The operator sees the last 4000 characters. */
+  readonly reason?: string;
+}
+
+/** The backend's side of a job, which records its answers and output. */
+export interface JobOwner {
+  /** Name of the group. */
+  readonly group: string;
+  /** Number of this attempt, from 1 on. */
+  readonly attempt: number;
+  /** Aborted when the job is cancelled, or is not this worker's any more. */
+  readonly signal: AbortSignal;
+  /** Records an answer. Rejects if the group could not record it. */
+  answer(answer: JobAnswer): Promise<void>;
+  /** Keeps the job for longer, where a worker has a limited time. */
+  extend(): Promise<void>;
+  /**
+   * Records more output. Calls of this and of `answer` take effect in their order, although the caller does not wait
+   * between them. A bus that keeps no output lacks this method.
+   */
+  log?(output: JobOutput): Promise<void>;
+}
+
+/**
+ * An event that this worker handles for its group. No other worker of the group has it until this one has answered. A
+ * worker that vanishes gives its jobs back.
+ *
+ * Each job takes one answer: {@linkcode Job.ack}, {@linkcode Job.retry}, {@linkcode Job.fail} or
+ * {@linkcode Job.release}.
+ *
+ * @example
+ * ```ts
+ * import { MemoryBus } from "@ollie/ollie";
+ * import assert from "node:assert/strict";
+ *
+ * await using bus = new MemoryBus();
+ * await using jobs = bus.work("resize", "image.*");
+ * await bus.publish("image.new", "cat.png");
+ * const { value: job } = await jobs.next();
+ * assert.equal(job?.text(), "cat.png");
+ * assert.equal(job?.attempt, 1);
+ * await job?.ack();
+ * ```
+ */
+export class Job extends BusEvent {
+  readonly #owner: JobOwner;
+  #answered: { readonly type: JobAnswer["type"]; readonly recorded: Promise<void> } | undefined;
+  /** Log output not yet sent to the group. */
+  #pendingOutput = NO_OUTPUT;
+  /** Set while a log flush is scheduled or in flight. */
+  #logTimer: Timer | undefined;
+
+  /**
+   * Makes a job, as a bus of your own delivers it.
+   *
+   * @param event the event
+   * @param owner the group that it belongs to
+   */
+  constructor(event: EventParts, owner: JobOwner) {
+    super(event);
+    this.#owner = owner;
+  }
+
+  /** Name of the group. */
+  get group(): string {
+    return this.#owner.group;
+  }
+
+  /** Number of this attempt, from 1 on. Attempts that were released do not count. */
+  get attempt(): number {
+    return this.#owner.attempt;
+  }
+
+  /**
+   * Aborted when the worker should stop. If the reason is a {@linkcode JobCancelledError}, an operator has cancelled
+   * the job, and the worker answers once it has stopped. Otherwise, the job is not this worker's any more, for example
+   * because its connection has closed.
+   */
+  get signal(): AbortSignal {
+    return this.#owner.signal;
+  }
+
+  /**
+   * Records that the event has been handled. No worker of the group receives it again.
+   *
+   * @returns once the group has recorded it
+   * @throws {BusError} If the job has had another answer, or is not this worker's any more.
+   */
+  override ack(): Promise<void> {
+    return this.#answer({ type: "done" });
+  }
+
+  /**
+   * Records that this attempt has failed. The job waits, then a worker tries again. After the last attempt that the
+   * worker's options allow, it is dead instead.
+   *
+   * @throws {BusError} as {@linkcode Job.ack} does
+   */
+  retry({ delayMs, reason }: RetryOptions = {}): Promise<void> {
+    return this.#answer({ type: "retry", delayMs, reason: shortenReason(reason) });
+  }
+
+  /**
+   * Records that no attempt can succeed. The job is dead: it waits for an operator, who can retry or drop it.
+   *
+   * @param reason why, for the operator, who sees the last 4000 characters
+   * @throws {BusError} as {@linkcode Job.ack} does
+   */
+  fail(reason?: string): Promise<void> {
+    return this.#answer({ type: "fail", reason: shortenReason(reason) });
+  }
+
+  /**
+   * Gives the job back without counting the attempt, for example because the worker stops.
+   *
+   * @throws {BusError} as {@linkcode Job.ack} does
+   */
+  release({ delayMs, reason }: RetryOptions = {}): Promise<void> {
+    return this.#answer({ type: "release", delayMs, reason: shortenReason(reason) });
+  }
+
+  /**
+   * Adds text to the output of this attempt, which `ollie jobs logs` prints. The group keeps the last 65,536
+   * characters. NATS keeps none, and no group keeps text that follows the answer.
+   *
+   * @param text the text, with its own newlines
+   */
+  log(text: string): void {
+    this.#addOutput({ text, skipped: 0 });
+  }
+
+  /**
+   * Performs an action that is given as a value, as a server receives it from its client.
+   *
+   * @returns once the group has recorded it; for `log`, at once
+   * @throws {BusError} as {@linkcode Job.ack} does
+   */
+  perform(action: JobAction): Promise<void> {
+    if (action.type === "log") return Promise.resolve(this.#addOutput(action));
+    return action.type === "extend" ? this.extend() : this.#answer(action);
+  }
+
+  /** Returns this job without its payload, to keep while a client handles it. Answer only one of the two. */
+  withoutPayload(): Job {
+    const { id, time, topic } = this;
+    return new Job({ id, time, topic, payload: EMPTY_PAYLOAD }, this.#owner);
+  }
+
+  #addOutput(output: JobOutput): void {
+    if (this.#owner.log === undefined || this.#answered !== undefined) return;
+    this.#pendingOutput = joinOutput(this.#pendingOutput, output);
+    this.#logTimer ??= setTimeout(() => this.#flushAndReschedule(), LOG_FLUSH_DELAY_MS);
+  }
+
+  /** Keeps one flush in flight at most, which bounds the memory on a slow bus. */
+  async #flushAndReschedule(): Promise<void> {
+    await this.#flush();
+    this.#logTimer = undefined;
+    if (this.#pendingOutput !== NO_OUTPUT) this.#addOutput(NO_OUTPUT);
+  }
+
+  #flush(): Promise<void> | undefined {
+    const output = this.#pendingOutput;
+    this.#pendingOutput = NO_OUTPUT;
+    // A job must not fail because of its log. The answer reports the same error.
+    return output.text === "" ? undefined : this.#owner.log?.(output).catch(() => {});
+  }
+
+  /**
+   * Keeps the job for longer. NATS redelivers a job when its ack wait expires. A worker in a
+   * directory or a database keeps its jobs for as long as its process lives.
+   *
+   * @throws {BusError} If the job is not this worker's any more.
+   */
+  extend(): Promise<void> {
+    return this.#owner.extend();
+  }
+
+  /** Gives one answer. Repeating it has no effect. If the group could not record it, the worker can answer again. */
+  #answer(answer: JobAnswer): Promise<void> {
+    if (this.#answered !== undefined) {
+      if (this.#answered.type === answer.type) return this.#answered.recorded;
+      const reason = `its answer was "${this.#answered.type}"`;
+      const id = JSON.stringify(this.id);
+      return Promise.reject(new BusError("conflict", `cannot answer the job ${id} with "${answer.type}": ${reason}`));
+    }
+    clearTimeout(this.#logTimer);
+    this.#logTimer = undefined;
+    this.#flush();
+    const recorded = this.#owner.answer(answer).catch((error) => {
+      this.#answered = undefined;
+      throw error;
+    });
+    this.#answered = { type: answer.type, recorded };
+    return recorded;
+  }
+}
+
+/**
+ * Truncates a reason to its tail and copies the result. Groups store reasons for days, and a substring would keep the
+ * client's whole request in memory.
+ */
+export function shortenReason(reason: string | undefined): string | undefined {
+  return reason === undefined ? undefined : copyString(truncateStart(reason, MAX_REASON_LENGTH));
+}

@@ -1,0 +1,410 @@
+/**
+ * Work groups: workers that share the events of a bus. Each event is a job for one worker of each group.
+ *
+ * @module
+ */
+import { BusError } from "../../platform/errors/bus_error.ts";
+import type { EventHead, EventHeaders } from "../event/event.ts";
+import type { Job, JobLease, LeaseAction, SettleResult } from "./job.ts";
+
+/** Maximum characters of a worker's name that a group keeps. */
+export const MAX_WORKER_NAME_LENGTH = 1000;
+
+/** Default number of finished jobs that a group remembers with their attempts. */
+export const DEFAULT_JOB_HISTORY = 1000;
+
+/** A limit on the attempts that begin. */
+export interface Rate {
+  /** Maximum number of attempts, from 1 on, that begin within any period. */
+  readonly jobs: number;
+  /** Length of the period in milliseconds. */
+  readonly periodMs: number;
+}
+
+/**
+ * The settings of a whole group. A worker that joins changes those that it names. The others stay as they are, also
+ * while the group has no workers.
+ */
+export interface GroupSettings {
+  /** Limits the attempts of all workers together. `null` removes the limit. `@default {null}` */
+  readonly rate?: Rate | null;
+  /** Maximum number of jobs that all workers together have at once. `null` removes the limit. `@default {null}` */
+  readonly limit?: number | null;
+  /**
+   * Whether the end of each job is an event. Its topic is `ollie.job.GROUP.STATE`, where the state is `done`, `dead` or
+   * `cancelled`. Its payload is the job's {@linkcode JobStatus} with its `group`, as JSON. For an event of
+   * `direct:NAME`, it has only the state. Such an event is a job only for other groups, and only if their filter begins
+   * with `ollie.`.
+   *
+   * @default {false}
+   */
+  readonly announce?: boolean;
+  /** Number of done jobs, and of cancelled ones, that the group remembers with their attempts. `@default {1000}` */
+  readonly history?: number;
+}
+
+/** Options of a worker. */
+export interface WorkOptions extends GroupSettings {
+  /**
+   * With which events a new group begins: all that the bus keeps, or those published from now on. A group that exists
+   * resumes.
+   *
+   * @default {"start"} where the bus keeps events, and otherwise `"now"`
+   */
+  readonly from?: "start" | "now";
+  /**
+   * Number of further attempts after the first one has failed. After the last one, the job is dead.
+   *
+   * @default {5}
+   */
+  readonly retries?: number;
+  /**
+   * Time until the second attempt, and the longest time between two, in milliseconds. It doubles with each failure.
+   *
+   * @default {[1000, 300_000]}
+   */
+  readonly backoffMs?: readonly [first: number, longest: number];
+  /**
+   * `"topic"`: the events of one topic are handled in their order, one at a time. This option is the same for all
+   * workers of a group.
+   *
+   * @default {"none"}
+   */
+  readonly order?: WorkOrder;
+  /**
+   * Name of the worker, for the operator.
+   *
+   * @default the process id, where there is one
+   */
+  readonly worker?: string;
+  /**
+   * Time that the worker needs to stop its jobs, in milliseconds. If its process dies, or leaves without having
+   * answered a job, no other worker gets that job for so long.
+   *
+   * @default {0}
+   */
+  readonly graceMs?: number;
+  /**
+   * Whether the answer to a job waits until it would survive a power cut, in a directory or a database. With `false`, a
+   * cut can repeat the last jobs. `@default {true}`
+   */
+  readonly sync?: boolean;
+  /**
+   * Whether the worker only passes its jobs on to clients, as a hub does. Then no job can have killed it: if its
+   * process dies, the attempts do not count. `@default {false}`
+   */
+  readonly proxy?: boolean;
+  /** IP address of the client to which a proxy passes the jobs, for the operator. */
+  readonly address?: string;
+  /** Cancels the worker when it is aborted. */
+  readonly signal?: AbortSignal;
+}
+
+/** A request to join a group. */
+export interface WorkRequest {
+  /** Name of the group. */
+  readonly group: string;
+  /** The events of the group; `undefined` stands for those that it has. */
+  readonly filters: readonly string[] | undefined;
+  /** Options of the worker. */
+  readonly options: WorkOptions;
+}
+
+/** Whether a group keeps the events of one topic in order. */
+export type WorkOrder = "none" | "topic";
+
+/**
+ * The jobs of one worker, to be read with `for await` or by calling `next()`. Several calls of `next()` may wait at
+ * once: a worker has as many jobs at a time as it has asked for and not answered. Leaving the loop, disposing of the
+ * jobs and aborting the signal all cancel the worker. It then gives back the jobs that it has not answered.
+ */
+export interface Jobs extends AsyncIterableIterator<Job, undefined>, AsyncDisposable {
+  /**
+   * Resolves once the group exists, so that it receives each event published from then on. No job comes before. Rejects
+   * if the worker could not begin.
+   */
+  readonly ready: Promise<void>;
+  /**
+   * Returns the next job; `done` once the worker is cancelled.
+   *
+   * @throws {BusError} If the worker cannot continue.
+   */
+  next(): Promise<IteratorResult<Job, undefined>>;
+  /** Cancels the worker. Resolves once its jobs have been given back. */
+  return(): Promise<IteratorResult<Job, undefined>>;
+  /** Returns the jobs. */
+  [Symbol.asyncIterator](): Jobs;
+}
+
+/**
+ * The state of a job that is neither done nor cancelled: it waits for a worker, has one, waits for an attempt, or for
+ * an operator.
+ */
+export type OpenJobState = "waiting" | "running" | "retrying" | "dead";
+
+/** The state of a job. */
+export type JobState = OpenJobState | "done" | "cancelled";
+
+/** The states of the jobs that need a worker or an operator. */
+export const OPEN_JOB_STATES: readonly OpenJobState[] = ["waiting", "running", "retrying", "dead"];
+
+/** All states of a job. */
+export const JOB_STATES: readonly JobState[] = [...OPEN_JOB_STATES, "done", "cancelled"];
+
+/** One work group. */
+export interface GroupStatus extends GroupSettings {
+  /** Its name. */
+  readonly name: string;
+  /** The events that it handles. */
+  readonly filters: readonly string[];
+  /** Whether it keeps the events of one topic in order. */
+  readonly order: WorkOrder;
+  /** Whether an operator has paused it. */
+  readonly paused: boolean;
+  /** Number of its workers. */
+  readonly workers: number;
+  /** Number of jobs in each state. */
+  readonly jobs: Readonly<Record<OpenJobState, number>>;
+  /** Number of jobs that workers have acknowledged since the group was created. */
+  readonly done: number;
+  /** Time of the oldest event that is waiting, running or retrying: ISO 8601, UTC. */
+  readonly oldest?: string;
+}
+
+/** One worker of a group. Unless it holds a lease, the bus has just found its process or its connection alive. */
+export interface WorkerStatus {
+  /** Its name, which other workers may have, too. */
+  readonly name: string;
+  /** Its IP address, if a hub or NATS knows it. A hub shows it only to a token that may do everything. */
+  readonly address?: string;
+  /** When it joined the group, or took its lease: ISO 8601, UTC. */
+  readonly since: string;
+  /** Number of jobs that it has. */
+  readonly running: number;
+  /** These jobs. A hub leaves out those that the token may not read. */
+  readonly jobs: readonly JobStatus[];
+  /** When it last took or extended its lease, and when that expires: ISO 8601, UTC. Only HTTP workers have one. */
+  readonly lease?: { readonly renewed: string; readonly expires: string };
+}
+
+/** One job. */
+export interface JobStatus {
+  /** Id of its event. */
+  readonly id: string;
+  /** Time of its event: ISO 8601, UTC. */
+  readonly time: string;
+  /** Topic of its event. */
+  readonly topic: string;
+  /** Its state. */
+  readonly state: JobState;
+  /** Number of attempts that have failed. */
+  readonly failures: number;
+  /** Name of the worker that has it, if it is running. */
+  readonly worker?: string;
+  /** Since when it has been running, dead, done or cancelled: ISO 8601, UTC. */
+  readonly since?: string;
+  /** When the next attempt may begin, if it is retrying: ISO 8601, UTC. */
+  readonly due?: string;
+  /** Why the last attempt has failed. */
+  readonly reason?: string;
+}
+
+/** One attempt of a job. */
+export interface Attempt {
+  /** Its number among all attempts of the job, from 1 on. Unlike `Job.attempt`, this also counts released ones. */
+  readonly number: number;
+  /** Name of its worker. */
+  readonly worker: string;
+  /** When it began: ISO 8601, UTC. */
+  readonly started: string;
+  /** When it ended, unless it is running: ISO 8601, UTC. */
+  readonly ended?: string;
+  /** Its result. A `released` attempt does not count as a failure. */
+  readonly status: "running" | "done" | "failed" | "released" | "cancelled";
+  /** The first line of the reason why it has failed or was released, such as `exit status 1`. */
+  readonly reason?: string;
+  /** The last 65,536 characters that its worker has logged. */
+  readonly output: string;
+  /** Number of characters that the worker has logged before these. */
+  readonly skipped: number;
+}
+
+/** One job with its history. */
+export interface JobDetails extends JobStatus {
+  /** The headers of its event; missing if there are none, or the bus cannot read the event any more. */
+  readonly headers?: EventHeaders;
+  /** Its last 25 attempts, the oldest first. NATS keeps none. */
+  readonly attempts: readonly Attempt[];
+}
+
+/** Compares two jobs for a list with the oldest event first. */
+export function compareJobs(a: EventHead, b: EventHead): number {
+  return a.time < b.time || (a.time === b.time && a.id < b.id) ? -1 : 1;
+}
+
+/** The work groups of a bus, as an operator sees them. A method that a backend lacks rejects with a `BusError`. */
+export interface WorkGroups {
+  /** Returns the names of the groups, in order. Missing where that takes as long as {@linkcode WorkGroups.list}. */
+  names?(): Promise<readonly string[]>;
+  /** Lists the groups by name. */
+  list(): Promise<readonly GroupStatus[]>;
+  /**
+   * Lists the workers of a group, also the idle ones, in the order in which they joined.
+   *
+   * @param group its name
+   * @throws {BusError} If there is no such group.
+   */
+  workers(group: string): Promise<readonly WorkerStatus[]>;
+  /**
+   * Lists the jobs of a group, the oldest first.
+   *
+   * @param group its name
+   * @param states the states to list `@default all but done and cancelled`
+   * @throws {BusError} If there is no such group.
+   */
+  jobs(group: string, states?: readonly JobState[]): Promise<readonly JobStatus[]>;
+  /**
+   * Looks a job up.
+   *
+   * @param group its name
+   * @param id id of the event
+   * @returns `undefined` if the group has no such job, or does not remember it any more
+   * @throws {BusError} If there is no such group.
+   */
+  job(group: string, id: string): Promise<JobDetails | undefined>;
+  /**
+   * Reads the payload of a job.
+   *
+   * @param group its name
+   * @param id id of the event
+   * @returns `undefined` if the group has no such job, or the bus has removed its event
+   * @throws {BusError} If there is no such group.
+   */
+  payload(group: string, id: string): Promise<Uint8Array | undefined>;
+  /**
+   * Performs an action on a job under a lease. The result is `lost` if the lease has ended, or has never existed.
+   *
+   * @param group its name
+   * @param lease the lease, from any process
+   * @param action the action; `extend` begins the lease again
+   * @throws {BusError} If there is no such group.
+   */
+  settle(group: string, lease: JobLease, action: LeaseAction): Promise<SettleResult>;
+  /**
+   * Cancels jobs that are waiting, running or retrying. A running job's `signal` is aborted. That job is cancelled once
+   * its worker answers or vanishes, unless the worker acknowledges it.
+   *
+   * @param group its name
+   * @param ids ids of the events
+   * @returns the number of jobs
+   * @throws {BusError} If there is no such group.
+   */
+  cancel(group: string, ids: readonly string[]): Promise<number>;
+  /**
+   * Lets no attempt begin until {@linkcode WorkGroups.resume}. Running jobs go on.
+   *
+   * @param group its name
+   * @throws {BusError} If there is no such group.
+   */
+  pause(group: string): Promise<void>;
+  /**
+   * Ends a pause.
+   *
+   * @param group its name
+   * @throws {BusError} If there is no such group.
+   */
+  resume(group: string): Promise<void>;
+  /**
+   * Lets workers try jobs again at once: dead ones, cancelled ones and those that wait for their next attempt. Their
+   * count of failures begins anew.
+   *
+   * @param group its name
+   * @param ids ids of the events `@default all dead jobs`
+   * @returns the number of jobs
+   * @throws {BusError} If there is no such group.
+   */
+  retry(group: string, ids?: readonly string[]): Promise<number>;
+  /**
+   * Drops jobs that no worker has. The group forgets them, and the events stay on the bus.
+   *
+   * @param group its name
+   * @param ids ids of the events `@default all dead jobs`
+   * @returns the number of jobs
+   * @throws {BusError} If there is no such group.
+   */
+  drop(group: string, ids?: readonly string[]): Promise<number>;
+  /**
+   * Deletes a group with all its jobs. The events stay on the bus.
+   *
+   * @param group its name
+   * @throws {BusError} If there is no such group, or it has workers.
+   */
+  delete(group: string): Promise<void>;
+}
+
+/** Returns the names of a bus's groups, in order, in the fastest way that it has. */
+export async function listGroupNames(groups: WorkGroups): Promise<readonly string[]> {
+  return await groups.names?.() ?? (await groups.list()).map(({ name }) => name);
+}
+
+/** Names that every backend takes: as a file, in a URL and as a consumer of NATS. */
+export const GROUP_NAME = /^[A-Za-z0-9_-]{1,64}$/;
+
+/** Whether a text can be the name of a group. */
+export function isGroupName(text: string): boolean {
+  return GROUP_NAME.test(text);
+}
+
+/**
+ * Checks the name of a group.
+ *
+ * @param name the name
+ * @throws {BusError} If it is too long, or has other characters than letters, digits, `-` and `_`.
+ */
+export function checkGroupName(name: string): void {
+  if (isGroupName(name)) return;
+  throw new BusError(
+    "invalid",
+    `${JSON.stringify(name)} is not the name of a work group: use 1 to 64 letters, digits, "-" and "_"`,
+  );
+}
+
+/**
+ * Checks the settings of a group.
+ *
+ * @throws {BusError} If a number is out of its range.
+ */
+export function checkGroupSettings(group: string, { rate, limit, history }: GroupSettings): void {
+  const numbers = [["rate.jobs", rate?.jobs, 1], ["limit", limit, 1], ["history", history, 0]] as const;
+  const createError = (reason: string) => new BusError("invalid", `cannot work on the group ${group}: ${reason}`);
+  for (const [name, value, min] of numbers) {
+    if (value === undefined || value === null || (Number.isSafeInteger(value) && value >= min)) continue;
+    throw createError(`${name} takes a whole number from ${min} on, not ${value}`);
+  }
+  if (rate && !(rate.periodMs > 0)) throw createError(`rate.periodMs takes a number above 0, not ${rate.periodMs}`);
+}
+
+/** Default number of further attempts. */
+const DEFAULT_RETRIES = 5;
+/** Default first and longest time between two attempts, in milliseconds. */
+const DEFAULT_BACKOFF_MS = [1000, 300_000] as const;
+/**
+ * Maximum number of times that the time between two attempts doubles. Then it is longer than any that a worker can
+ * wait.
+ */
+const MAX_DOUBLINGS = 50;
+
+/**
+ * Decides what follows a failed attempt.
+ *
+ * @param failures number of failed attempts, with this one
+ * @param options of the worker
+ * @returns time until the next attempt in milliseconds; `undefined` if the job is dead
+ */
+export function computeJobBackoffMs(
+  failures: number,
+  { retries = DEFAULT_RETRIES, backoffMs: [first, longest] = DEFAULT_BACKOFF_MS }: WorkOptions,
+): number | undefined {
+  // After a thousand failures, the power would be infinite, and its product with 0 not a number.
+  return failures > retries ? undefined : Math.min(longest, first * 2 ** Math.min(failures - 1, MAX_DOUBLINGS));
+}

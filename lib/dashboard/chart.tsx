@@ -1,0 +1,175 @@
+/// <reference lib="dom" />
+/**
+ * The chart of stored and live events, and the figures beside it. The pointer shows the value of a bar, and a drag
+ * selects the time of the listed events.
+ *
+ * @module
+ */
+import { type Signal, useComputed, useSignal } from "@preact/signals";
+import { useLayoutEffect, useRef } from "preact/hooks";
+import uPlot from "uplot";
+import { parseEpochMs } from "../platform/time/clock.ts";
+import type { Bar } from "./activity.ts";
+import { navigate, view } from "./events/view.ts";
+import { formatCount, formatDuration, formatLocalTime, formatRate, pluralize } from "./format.ts";
+import { activity, canReadHistory, currentTime, liveRate, showsHistory } from "./state.ts";
+import { DescriptionList, RadioGroup } from "./widgets/controls.tsx";
+
+/** The spans that the chart can cover, in milliseconds. */
+const TIME_SPANS = [[120_000, "2 min"], [3_600_000, "1 h"], [Infinity, "All"]] as const;
+
+/** Height of the chart, in pixels. */
+const HEIGHT_PX = 96;
+
+/** The rate of live events over the last two minutes. */
+export function RateStats() {
+  const { now, mean, peak } = liveRate.summarize(Math.floor(currentTime.value.getTime() / 1000));
+  return (
+    <div class="figures">
+      <h2>Live events a second</h2>
+      <DescriptionList
+        facts={[
+          ["now", <b key="now" id="rate-now">{formatCount(now)}</b>],
+          ["mean", formatRate(mean)],
+          ["peak", formatCount(peak)],
+          ["received", <span key="received" id="received">{formatCount(liveRate.received)}</span>],
+        ]}
+      />
+    </div>
+  );
+}
+
+/** The chart, with a line that says what it covers. */
+export function Chart() {
+  const span = useSignal<number>(Infinity);
+  const bars = useComputed(() => activity.bars(currentTime.value.getTime(), span.value));
+  const pointer = useSignal<Pointer>();
+  const container = useRef<HTMLDivElement>(null);
+  const plot = useRef<uPlot | undefined>(undefined);
+  useLayoutEffect(() => {
+    if (container.current === null) return;
+    const instance = plot.current = new uPlot(
+      createPlotOptions(() => bars.value, pointer),
+      [[], [], [], []],
+      container.current,
+    );
+    new ResizeObserver(([{ contentRect }]) => instance.setSize({ width: contentRect.width, height: HEIGHT_PX }))
+      .observe(container.current);
+  }, []);
+  const data = useComputed(() => toPlotData(bars.value)).value;
+  useLayoutEffect(() => plot.current?.setData(data), [data]);
+
+  const [{ since, until }] = bars.value;
+  const total = bars.value.reduce((sum, { count }) => sum + count, 0);
+  const summary = `${pluralize(total, "event")} since ${formatLocalTime(since)}, in bars of ${
+    formatDuration(until - since)
+  }`;
+  const limit = activity.storedLimit;
+  return (
+    <div class="plot">
+      <div class="line">
+        <p id="chart-note" class="note">
+          {summary}
+          {limit !== undefined && `. Only the last ${pluralize(limit, "stored event")} and new ones are counted`}
+          {canReadHistory.value && <span class="with-mouse">. Drag to list a time</span>}
+        </p>
+        <RadioGroup legend="Range of the chart" options={TIME_SPANS} selected={span} />
+      </div>
+      <div id="chart" ref={container} role="img" aria-label={`Chart of ${summary}`} />
+      <Tooltip bars={bars.value} pointer={pointer} />
+    </div>
+  );
+}
+
+/** The bar under the pointer, and the pointer's distance from the chart's left edge in pixels. */
+type Pointer = { readonly index: number; readonly left: number } | undefined;
+
+function Tooltip({ bars, pointer }: { bars: readonly Bar[]; pointer: Signal<Pointer> }) {
+  const bar = pointer.value && bars.at(pointer.value.index);
+  if (pointer.value === undefined || bar === undefined) return null;
+  const { index, left } = pointer.value;
+  const count = pluralize(bar.count, "event");
+  // It moves from the right of the pointer to its left, and so stays within the chart.
+  return (
+    <p id="chart-value" style={{ left: `${left}px`, translate: `${-100 * index / bars.length}%` }}>
+      <b>{!bar.isPartial ? count : bar.count === 0 ? "Not counted" : `At least ${count}`}</b>{" "}
+      {formatLocalTime(bar.since)} to {formatLocalTime(bar.until)}
+    </p>
+  );
+}
+
+/** Returns the columns of the chart: the times, which bars are partial, which are listed, and the counts. */
+function toPlotData(bars: readonly Bar[]): uPlot.AlignedData {
+  const { since, until } = view.value;
+  const from = since === undefined ? -Infinity : parseEpochMs(since);
+  const to = until === undefined ? Infinity : parseEpochMs(until);
+  return [
+    bars.map((bar) => (bar.since + bar.until) / 2),
+    bars.map((bar) => bar.isPartial ? 1 : null),
+    bars.map((bar) => showsHistory.value && from < bar.until && bar.since < to ? 1 : null),
+    bars.map((bar) => bar.count || null),
+  ];
+}
+
+function createPlotOptions(bars: () => readonly Bar[], pointer: Signal<Pointer>): uPlot.Options {
+  // A canvas does not follow the style sheet, so each drawing asks for the colours.
+  const color = (name: string) => () => getComputedStyle(document.body).getPropertyValue(name);
+  const series = (scale: string, fill: string, size: number): uPlot.Series => ({
+    scale,
+    fill: color(fill),
+    stroke: color(fill),
+    // The outline keeps a single event visible beside thousands.
+    width: 1,
+    points: { show: false },
+    paths: uPlot.paths.bars?.({ size: [size, Infinity] }),
+  });
+  const axis = { stroke: color("--soft"), font: "11px system-ui, sans-serif", ticks: { show: false }, gap: 4 };
+  const compact = new Intl.NumberFormat("en", { notation: "compact" });
+  return {
+    width: 0,
+    height: HEIGHT_PX,
+    ms: 1,
+    padding: [6, 24, 0, 0],
+    legend: { show: false },
+    cursor: { y: false, points: { show: false }, drag: { setScale: false, dist: 3 } },
+    series: [{}, series("mark", "--raised", 1), series("mark", "--selected", 1), series("y", "--bar", 0.75)],
+    scales: {
+      x: { range: () => [bars()[0].since, bars()[bars().length - 1].until] },
+      // A single event does not fill the chart.
+      y: { range: (_plot, _min, max) => [0, Math.max(4, max)] },
+      mark: { range: [0, 1] },
+    },
+    axes: [
+      { ...axis, size: 18, space: 90, grid: { show: false }, values: TICK_FORMATS },
+      {
+        ...axis,
+        size: 38,
+        space: 24,
+        grid: { stroke: color("--line"), width: 1 },
+        values: (_plot, counts) => counts.map((count) => compact.format(count)),
+      },
+    ],
+    hooks: {
+      setCursor: [(plot) => {
+        const { left = -1 } = plot.cursor;
+        pointer.value = left < 0 ? undefined : { index: plot.posToIdx(left), left: left + plot.over.offsetLeft };
+      }],
+      setSelect: [(plot) => {
+        const { left, width } = plot.select;
+        plot.setSelect({ left: 0, top: 0, width: 0, height: 0 }, false);
+        if (width === 0 || !canReadHistory.value) return;
+        // Whole bars, so that the list has the events that they count.
+        const [{ since }, { until }] = [left, left + width].map((at) => bars()[plot.posToIdx(at)]);
+        navigate({ since: new Date(since).toISOString(), until: new Date(until).toISOString() });
+      }],
+    },
+  };
+}
+
+/** Formats of the time axis, by the minimum distance of its ticks in milliseconds. A new day shows its date. */
+const TICK_FORMATS = [
+  [28 * 86_400_000, "{YYYY}-{MM}"],
+  [86_400_000, "{MM}-{DD}"],
+  [60_000, "{HH}:{mm}", null, null, "{MM}-{DD} {HH}:{mm}", null, null, null, 0],
+  [0, "{HH}:{mm}:{ss}"],
+];

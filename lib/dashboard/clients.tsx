@@ -1,0 +1,89 @@
+/**
+ * The clients of the hub: how each is connected, what it receives, and how far it is behind. A button in the head of
+ * the page has their number, and opens the list.
+ *
+ * @module
+ */
+import type { Signal } from "@preact/signals";
+import type { ConnectionStatus } from "../servers/shared/connection_status.ts";
+import { type AccessInfo, fetchAccessInfo } from "./connection.ts";
+import { formatAge, formatCount, formatElapsed, pluralize } from "./format.ts";
+import { usePoll } from "./poll.ts";
+import { loadCount } from "./state.ts";
+import { Button, Panel, TruncatedName } from "./widgets/controls.tsx";
+import { Scroller } from "./widgets/scroller.tsx";
+
+/** Time between two requests for the clients, in milliseconds: while the list is open, and while it is closed. */
+const OPEN_POLL_INTERVAL_MS = 2000;
+const CLOSED_POLL_INTERVAL_MS = 5000;
+
+/** Maximum number of clients in the list. */
+const MAX_ROWS = 200;
+
+/** Delay from which on a client is slow, in milliseconds. */
+const SLOW_THRESHOLD_MS = 1000;
+
+/** Polls the number of clients and the state of the hub, more often while the list is open. */
+export function useAccessInfo(isOpen: boolean): AccessInfo | undefined {
+  return usePoll(fetchAccessInfo, () => isOpen ? OPEN_POLL_INTERVAL_MS : CLOSED_POLL_INTERVAL_MS, [
+    isOpen,
+    loadCount.value,
+  ]).value;
+}
+
+/** The button that opens and closes the list. */
+export function ClientsButton({ count, isOpen }: { count: number; isOpen: Signal<boolean> }) {
+  return (
+    <Button id="clients-button" aria-expanded={isOpen.value} onClick={() => isOpen.value = !isOpen.value}>
+      {pluralize(count, "client")}
+    </Button>
+  );
+}
+
+/** The list. Slow clients come first, and the others follow in the order in which they have connected. */
+export function Clients() {
+  const { value: clients = [] } = usePoll(listClients, () => OPEN_POLL_INTERVAL_MS);
+  const isSlow = ({ behindMs }: ConnectionStatus) => Number(behindMs >= SLOW_THRESHOLD_MS);
+  const visibleClients = clients.toSorted((a, b) => isSlow(b) - isSlow(a)).slice(0, MAX_ROWS);
+  const note = clients.length > MAX_ROWS && <span class="note">{formatCount(clients.length)}; {MAX_ROWS} shown</span>;
+  return (
+    <Panel id="clients" title="Clients" toolbar={note}>
+      <Scroller id="clients" label="List of clients">
+        <table>
+          <thead>
+            <tr>
+              <th>Name</th>
+              <th class="kind minor">Kind</th>
+              <th title="its filters and work groups">Receives</th>
+              <th class="number minor">Since</th>
+              <th class="number" title="age of the oldest event that the hub has not sent it yet">Behind</th>
+            </tr>
+          </thead>
+          <tbody id="clients">{visibleClients.map((client) => <Row key={client.id} client={client} />)}</tbody>
+        </table>
+      </Scroller>
+    </Panel>
+  );
+}
+
+function Row({ client }: { client: ConnectionStatus }) {
+  const { id, name = id, kind, filters, groups, behindMs, since } = client;
+  const subscriptions = [...filters, ...groups.map((group) => `work:${group}`)].join(" ");
+  return (
+    <tr>
+      <th scope="row">
+        <TruncatedName name={name} />
+      </th>
+      <td class="minor">{kind}</td>
+      <td class="code cut" title={subscriptions}>{subscriptions}</td>
+      <td class="number minor">{formatAge(since)}</td>
+      <td class="number">{behindMs >= SLOW_THRESHOLD_MS && formatElapsed(behindMs)}</td>
+    </tr>
+  );
+}
+
+async function listClients(): Promise<readonly ConnectionStatus[]> {
+  const response = await fetch("connections");
+  if (!response.ok) throw new Error(await response.text());
+  return await response.json();
+}

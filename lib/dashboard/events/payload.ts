@@ -1,0 +1,126 @@
+/**
+ * A payload as text: on one line for the tail, and in full. The page shows it as it is on the bus, digit for digit.
+ *
+ * @module
+ */
+import { tryDecodeUtf8 } from "../../platform/encoding/bytes.ts";
+import { JsonText, parseExactJson, parseJson } from "../../platform/encoding/json.ts";
+import { decodeEnvelopePayload, parseEnvelope } from "../../protocols/hub/envelope.ts";
+
+/** Usual maximum of characters of a payload on its line. */
+const MAX_PREVIEW_CHARACTERS = 300;
+/**
+ * Maximum characters of JSON that is shown with spaces on its line. With spaces, deeply nested JSON would grow to many
+ * times its size.
+ */
+const MAX_SPACED_JSON_CHARACTERS = 4000;
+/** Maximum characters of a payload in full. */
+const MAX_DISPLAY_CHARACTERS = 100_000;
+
+/** A payload, read from an envelope. */
+interface DecodedPayload {
+  /** The payload as text; `undefined` if it is not UTF-8. */
+  readonly text?: string;
+  /** Its bytes, where the envelope has them. */
+  readonly bytes?: Uint8Array;
+  /** Its JSON value, or a `JsonText`; `undefined` if it is not JSON. */
+  readonly value?: unknown;
+}
+
+/** A payload as the page shows it in full. */
+export interface FullPayload {
+  /** Its JSON value; `undefined` if it is not JSON. */
+  readonly value?: unknown;
+  /** The text to show, shortened if it is long. */
+  readonly displayText: string;
+  /** All of the text. */
+  readonly fullText: string;
+  readonly kind: "binary" | "text" | "JSON";
+  /** Length in bytes. */
+  readonly size: number;
+}
+
+/**
+ * Formats a payload on one line, as far as it fits.
+ *
+ * @param line the event's envelope
+ * @param maxLength maximum length
+ */
+export function formatPayloadPreview(line: string, maxLength = MAX_PREVIEW_CHARACTERS): string {
+  const { text, bytes, value } = decodeLine(line);
+  if (text === undefined) return `binary, ${bytes?.length} bytes`;
+  const isPlain = value === undefined || typeof value === "string" || text.length > MAX_SPACED_JSON_CHARACTERS;
+  return toSingleLine(
+    isPlain ? text : JSON.stringify(preserveNumbers(value), null, 1).replace(/\n\s*/g, " "),
+    maxLength,
+  );
+}
+
+/**
+ * Formats a payload in full: bytes as a dump, anything else as it is.
+ *
+ * @param line the event's envelope
+ */
+export function formatFullPayload(line: string): FullPayload {
+  const { text, bytes, value } = decodeLine(line);
+  if (text === undefined) {
+    const dump = formatHexDump(bytes ?? new Uint8Array());
+    return { displayText: truncate(dump), fullText: dump, kind: "binary", size: bytes?.length ?? 0 };
+  }
+  const size = bytes?.length ?? new TextEncoder().encode(text).length;
+  return {
+    value: preserveNumbers(value),
+    displayText: truncate(text),
+    fullText: text,
+    kind: value === undefined ? "text" : "JSON",
+    size,
+  };
+}
+
+function decodeLine(line: string): DecodedPayload {
+  const envelope = parseEnvelope(line);
+  const payload = decodeEnvelopePayload(envelope);
+  if (typeof payload === "string") {
+    // If it is the same string as in the envelope, the payload is text that is not JSON.
+    return payload === envelope.payload ? { text: payload } : { text: payload, value: envelope.payload };
+  }
+  const text = tryDecodeUtf8(payload);
+  if (text === undefined) return { text, bytes: payload };
+  try {
+    return { text, bytes: payload, value: parseExactJson(text) };
+  } catch {
+    // It is not JSON, or is nested too deeply.
+    return { text, bytes: payload };
+  }
+}
+
+/** Returns a value whose numbers `JSON.stringify` writes as they are in a payload. */
+function preserveNumbers(value: unknown): unknown {
+  return value instanceof JsonText ? parseJson(value.text) : value;
+}
+
+/** Shortens a text, and replaces its newlines and other control characters. */
+export function toSingleLine(text: string, maxLength = MAX_PREVIEW_CHARACTERS): string {
+  const start = text.length > maxLength ? `${text.slice(0, maxLength)}…` : text;
+  // deno-lint-ignore no-control-regex
+  return start.replace(/\n$/, "").replace(/\r?\n/g, "↵").replace(/[\0-\x1f\x7f-\x9f\u2028\u2029]/g, " ");
+}
+
+function truncate(text: string): string {
+  if (text.length <= MAX_DISPLAY_CHARACTERS) return text;
+  return `${text.slice(0, MAX_DISPLAY_CHARACTERS)}\n… cut here: ${
+    text.length - MAX_DISPLAY_CHARACTERS
+  } more characters`;
+}
+
+/** Formats bytes as `hexdump -C` does. */
+function formatHexDump(bytes: Uint8Array): string {
+  const lines: string[] = [];
+  for (let offset = 0; offset < bytes.length && offset < MAX_DISPLAY_CHARACTERS / 4; offset += 16) {
+    const row = [...bytes.subarray(offset, offset + 16)];
+    const hex = row.map((byte) => byte.toString(16).padStart(2, "0")).join(" ");
+    const text = row.map((byte) => byte >= 0x20 && byte < 0x7f ? String.fromCharCode(byte) : ".").join("");
+    lines.push(`${offset.toString(16).padStart(8, "0")}  ${hex.padEnd(47)}  ${text}`);
+  }
+  return lines.join("\n");
+}

@@ -1,0 +1,89 @@
+/**
+ * Reads events that the hub's bus keeps: the last ones, those from a time on, or the last one of each topic.
+ *
+ * @module
+ */
+import type { HubAddress } from "../../backends/hub/address.ts";
+import { HubClient } from "../../backends/hub/hub_client.ts";
+import { parseControlPayload } from "../../backends/hub/received_envelope.ts";
+import { createUrlTransport } from "../../backends/hub/transport.ts";
+import type { SubscribeOptions } from "../../core/bus/bus.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
+import type { PageEvent } from "./ring.ts";
+
+/** Some events of a bus. */
+export interface StoredRequest {
+  /** Filters, of which an event must match one. */
+  readonly filters: readonly string[];
+  /** Where they begin. */
+  readonly from: SubscribeOptions["from"];
+  /**
+   * The time at which they end.
+   *
+   * @default now
+   */
+  readonly before?: string;
+  /**
+   * Texts that the hub searches for: it sends only events that contain each of them.
+   *
+   * @default {[]}
+   */
+  readonly texts?: readonly string[];
+  /**
+   * Called during such a search with the time that it has reached: first that of the first event, then once a second.
+   */
+  readonly onProgress?: (time: string) => void;
+}
+
+/** Reads events, as {@linkcode readStored} does, from the page's hub. */
+export type ReadStored = (
+  request: StoredRequest,
+  onEvent: (event: PageEvent) => boolean,
+  signal: AbortSignal,
+) => Promise<boolean>;
+
+/**
+ * Reads events in the order of the bus. If the connection closes, it connects again and goes on.
+ *
+ * @param address address of the hub
+ * @param request which events
+ * @param onEvent called with each event; returns whether it wants more
+ * @param signal ends the reading
+ * @returns whether `onEvent` has had the last of them
+ * @throws {BusError} If the hub refuses: the bus keeps no events, or the user may not read them.
+ */
+export async function readStored(
+  address: HubAddress,
+  { filters, from, before, texts = [], onProgress }: StoredRequest,
+  onEvent: (event: PageEvent) => boolean,
+  signal: AbortSignal,
+): Promise<boolean> {
+  if (filters.length === 0) return true;
+  const { promise, resolve, reject } = Promise.withResolvers<boolean>();
+  const client = new HubClient({ ...createUrlTransport(address), name: "the hub" }, {
+    onEvent: (topic, { at, time = "" }, line) => {
+      if (onEvent({ id: at, topic, time, line })) return;
+      // Closes the client at once, since more events may be in flight.
+      client.close();
+      resolve(false);
+    },
+    onComplete: () => resolve(true),
+    onControl: (type, payload) => {
+      const { time } = parseControlPayload(payload);
+      if (type === "__searched" && time !== undefined) onProgress?.(time);
+    },
+    onRefused: (_filters, reason, code) => reject(new BusError(code, reason)),
+    onClose: ({ reason }, retryMs) => {
+      if (retryMs === undefined) reject(new BusError("unavailable", reason));
+    },
+  }, { from, until: before === undefined ? "now" : { before }, texts: texts.length > 0 ? texts : undefined });
+  const stop = () => resolve(false);
+  signal.addEventListener("abort", stop);
+  for (const filter of filters) client.subscribe(filter);
+  try {
+    return signal.aborted ? false : await promise;
+  } finally {
+    signal.removeEventListener("abort", stop);
+    client.close();
+  }
+}

@@ -1,0 +1,136 @@
+/**
+ * The delayed and the recurring events, in the order in which they are due. The hub sends one page at a time.
+ *
+ * @module
+ */
+import { useSignal } from "@preact/signals";
+import { useEffect, useLayoutEffect, useState } from "preact/hooks";
+import type { DelayedPageQuery, DelayedSummary } from "../../protocols/hub/delayed_page.ts";
+import { toSingleLine } from "../events/payload.ts";
+import { formatCount, formatFullTime, formatRelativeTime, formatSize } from "../format.ts";
+import { usePoll } from "../poll.ts";
+import { connection, currentTime, SEARCH_DEBOUNCE_MS } from "../state.ts";
+import { Button, NO_AUTOCORRECT, Panel, RadioGroup, TruncatedName } from "../widgets/controls.tsx";
+import { Scroller } from "../widgets/scroller.tsx";
+import { EventDialog } from "./event_dialog.tsx";
+
+/** Time between two requests for the page, in milliseconds. */
+const POLL_INTERVAL_MS = 3000;
+
+/** Number of events on a page. */
+const PAGE_SIZE = 25;
+
+/** The panel of the events, if there are any. */
+export function Scheduled() {
+  const kind = useSignal<DelayedPageQuery["kind"]>("all");
+  const [typedText, setTypedText] = useState("");
+  const [topic, setTopic] = useState("");
+  useEffect(() => {
+    // The hub lists all events for each request, so not every key may cause one.
+    const timer = setTimeout(() => setTopic(typedText.trim()), SEARCH_DEBOUNCE_MS);
+    return () => clearTimeout(timer);
+  }, [typedText]);
+  const [offset, setOffset] = useState(0);
+  const [openEvent, setOpenEvent] = useState<DelayedSummary>();
+  const { value: page, error } = usePoll(
+    () => connection.later.listPage({ kind: kind.value, topic, offset, limit: PAGE_SIZE }),
+    () => POLL_INTERVAL_MS,
+    [kind.value, topic, offset, openEvent],
+  );
+  const { delayed = 0, recurring = 0, matching = 0, events = [] } = page ?? {};
+  const lastOffset = Math.max(0, Math.ceil(matching / PAGE_SIZE) - 1) * PAGE_SIZE;
+  useLayoutEffect(() => setOffset(0), [kind.value, topic]);
+  // The last page disappears when enough events have been published.
+  useLayoutEffect(() => setOffset((offset) => Math.min(offset, lastOffset)), [lastOffset]);
+  if (delayed + recurring === 0 && openEvent === undefined) return null;
+
+  const kinds = [
+    ["all", "All"],
+    ["delayed", `Delayed ${formatCount(delayed)}`],
+    ["recurring", `Recurring ${formatCount(recurring)}`],
+  ] as const;
+  const toolbar = (
+    <>
+      <RadioGroup id="scheduled-kinds" legend="Kind of scheduled events" options={kinds} selected={kind} />
+      <input
+        type="text"
+        aria-label="Find scheduled events"
+        placeholder="Topic or filter"
+        value={typedText}
+        onInput={({ currentTarget }) => setTypedText(currentTarget.value)}
+        {...NO_AUTOCORRECT}
+      />
+      {matching > PAGE_SIZE && <Pager offset={offset} count={matching} onMove={setOffset} />}
+    </>
+  );
+  return (
+    <Panel id="scheduled" title="Scheduled" toolbar={toolbar}>
+      {error && <p class="bar bad" role="status">{error}</p>}
+      <Scroller key={offset} id="scheduled" label="Scheduled events. Arrow keys walk through them, Enter opens one.">
+        <table>
+          <thead>
+            <tr>
+              <th>Topic</th>
+              <th class="minor">Payload</th>
+              <th class="schedule">Schedule</th>
+              <th class="number due">Due</th>
+            </tr>
+          </thead>
+          <tbody id="scheduled">
+            {events.map((event) => <Row key={event.id} event={event} onOpen={() => setOpenEvent(event)} />)}
+          </tbody>
+        </table>
+        <p class="empty">{matching === 0 && "No scheduled event matches."}</p>
+      </Scroller>
+      {openEvent && <EventDialog summary={openEvent} onClose={() => setOpenEvent(undefined)} />}
+    </Panel>
+  );
+}
+
+function Pager({ offset, count, onMove }: { offset: number; count: number; onMove(offset: number): void }) {
+  const end = Math.min(offset + PAGE_SIZE, count);
+  const [hasPrevious, hasNext] = [offset > 0, end < count];
+  return (
+    <span class="tools">
+      <span id="scheduled-range" class="note">
+        {formatCount(offset + 1)}–{formatCount(end)} of {formatCount(count)}
+      </span>
+      <Button
+        aria-label="Due sooner"
+        aria-disabled={!hasPrevious}
+        onClick={() => hasPrevious && onMove(offset - PAGE_SIZE)}
+      >
+        ‹
+      </Button>
+      <Button aria-label="Due later" aria-disabled={!hasNext} onClick={() => hasNext && onMove(end)}>›</Button>
+    </span>
+  );
+}
+
+function Row({ event, onOpen }: { event: DelayedSummary; onOpen(): void }) {
+  const { topic, time, cron, tz } = event;
+  return (
+    <tr onClick={onOpen}>
+      <th scope="row">
+        <button type="button" tabindex={-1} aria-label={topic} aria-haspopup="dialog">
+          <TruncatedName name={topic} />
+        </button>
+      </th>
+      <td class="code cut minor">{formatPreview(event)}</td>
+      {cron === undefined ? <td class="note">once</td> : <td class="code cut" title={`${cron} (${tz})`}>{cron}</td>}
+      <td class="number" title={formatFullTime(time)}>
+        <Countdown time={time} />
+      </td>
+    </tr>
+  );
+}
+
+/** A component of its own, so that the clock draws only this text again. */
+function Countdown({ time }: { time: string }) {
+  return <time dateTime={time}>{formatRelativeTime(time, currentTime.value)}</time>;
+}
+
+function formatPreview({ preview, size }: DelayedSummary): string {
+  if (preview !== undefined) return toSingleLine(preview);
+  return size === undefined ? "" : `binary, ${formatSize(size)}`;
+}

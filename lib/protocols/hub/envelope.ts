@@ -1,0 +1,295 @@
+/**
+ * The envelope: the JSON text that a hub and its clients send each other.
+ *
+ * ```json
+ * { "type": "message.sent", "id": "conv-123", "payload": { "text": "hello" } }
+ * ```
+ *
+ * `lib/core/event/type_and_id.ts` converts between an event's topic and its `type` and `id`.
+ *
+ * A payload is a JSON value. {@linkcode decodeEnvelopePayload} makes bytes of it and {@linkcode formatEnvelope} reads
+ * them, so that every JSON value and every byte string passes every interface unchanged.
+ *
+ * @module
+ */
+import type { PublishOptions } from "../../core/bus/bus.ts";
+import { isVia, MAX_HOPS } from "../../core/bus/identity.ts";
+import { isDeduplicationId, MAX_DEDUPLICATION_CHARACTERS } from "../../core/bus/publish/options.ts";
+import type { BusEvent, EventHeaders } from "../../core/event/event.ts";
+import { isHeaders, MAX_HEADER_CHARACTERS } from "../../core/event/headers.ts";
+import { formatHeadersMember, formatPayloadMembers, type PayloadEncoding } from "../../core/event/json.ts";
+import { jsonToPayload } from "../../core/event/readable_payload.ts";
+import { RESERVED_PREFIX, sanitizeTopic } from "../../core/event/topic.ts";
+import { topicToTypeAndId } from "../../core/event/type_and_id.ts";
+import { parseBase64 } from "../../platform/encoding/base64.ts";
+import {
+  canRoundTripNumbers,
+  ExactJson,
+  isPortableJson,
+  JsonText,
+  minifyJson,
+  parseJson,
+  stringifyJson,
+} from "../../platform/encoding/json.ts";
+import type { ErrorCode } from "../../platform/errors/error_code.ts";
+import { errorMessage } from "../../platform/runtime/errors.ts";
+import { parseDue } from "../../platform/time/parse.ts";
+
+/** A parsed envelope. */
+export interface Envelope {
+  /** Type of the event. A type that begins with `__` is a control message. */
+  readonly type: string;
+  /** Id that the event concerns, such as that of a user; empty if there is none. */
+  readonly id: string;
+  /**
+   * Any JSON value. It is a `JsonText` if JavaScript would write its numbers in another way. In control messages, that
+   * is so only for a `__ping`, since the answer repeats its payload.
+   */
+  readonly payload: unknown;
+  /** The bytes of the payload in base64, where the JSON value does not determine them. */
+  readonly payload_base64?: string;
+  /** Identities of the buses that the event has been on, if a link copied it. */
+  readonly via?: readonly string[];
+  /** Headers of the event, by names in lower case. */
+  readonly headers?: EventHeaders;
+  /** When the event was published first, if this is a copy. */
+  readonly time?: string;
+  /** Idempotency key: the bus drops further events with the same one. */
+  readonly deduplication_id?: string;
+  /** The same, but ignored instead of refused where the bus cannot deduplicate the event. */
+  readonly retry_id?: string;
+  /** When the bus is to publish the event. */
+  readonly due?: string;
+  /** The cron expression of a recurring event. */
+  readonly cron?: string;
+  /** The time zone of that expression. */
+  readonly tz?: string;
+  /** `ref` of the event without which this one must not be published; `null` starts such a chain. */
+  readonly follows?: number | null;
+  /** Asks for an answer, which repeats the value. */
+  readonly ref?: unknown;
+  /** Whether this is a control message with just `type`, `"id": ""` and `payload`, as in the founding protocol. */
+  readonly isFounding?: true;
+}
+
+/** Maximum characters of a `ref`, as JSON. The hub keeps it until it answers. */
+const MAX_REF_CHARACTERS = 1000;
+
+/** A text is not an envelope. The message names the reason. */
+export class EnvelopeError extends Error {
+  /** `"EnvelopeError"`. */
+  override name = "EnvelopeError";
+  /** The code that the client receives. `@default {"invalid"}` */
+  readonly code: ErrorCode;
+  /** The topic or filter that is wrong, if the envelope has several. */
+  readonly topic: string | undefined;
+
+  /**
+   * @param message a sentence
+   * @param options the topic or filter that is wrong, and the cause
+   */
+  constructor(message: string, options: ErrorOptions & { readonly topic?: string; readonly code?: ErrorCode } = {}) {
+    super(message, options);
+    this.topic = options.topic;
+    this.code = options.code ?? "invalid";
+  }
+}
+
+/**
+ * Reads an envelope. If the text has no `id`, that of the envelope is empty.
+ *
+ * @param text a frame
+ * @throws {EnvelopeError} If it is not an envelope.
+ *
+ * @example
+ * ```ts
+ * import { EnvelopeError, parseEnvelope } from "./envelope.ts";
+ * import assert from "node:assert/strict";
+ *
+ * assert.deepEqual(parseEnvelope('{"type":"color","payload":"red"}'), { type: "color", id: "", payload: "red" });
+ * assert.throws(() => parseEnvelope('{"type":5}'), EnvelopeError);
+ * ```
+ */
+export function parseEnvelope(text: string): Envelope {
+  const json = parseFrameJson(text);
+  const { value: decoded } = json;
+  if (typeof decoded !== "object" || decoded === null || Array.isArray(decoded)) {
+    throw new EnvelopeError('this is not an envelope; an envelope is {"type": ..., "id": ..., "payload": ...}');
+  }
+  const members = decoded as Readonly<Record<string, unknown>>;
+  const { type, id = "", payload_base64, via, headers, at, time, deduplication_id, due, follows, ref } = members;
+  if (typeof type !== "string" || type === "") throw new EnvelopeError('an envelope needs a "type", which is a string');
+  if (typeof id !== "string") throw new EnvelopeError('"id" takes a string');
+  if (payload_base64 === undefined && !("payload" in decoded)) {
+    throw new EnvelopeError('an envelope needs a "payload", which may be null');
+  }
+  if (payload_base64 !== undefined && typeof payload_base64 !== "string") {
+    throw new EnvelopeError('"payload_base64" takes a string');
+  }
+  if (via !== undefined && !isVia(via)) {
+    throw new EnvelopeError(`"via" takes a list of identities of buses, ${MAX_HOPS} at most`);
+  }
+  if (headers !== undefined && !isHeaders(headers)) {
+    throw new EnvelopeError(
+      `"headers" takes an object with a text for each name in lower case, ${MAX_HEADER_CHARACTERS} characters at most`,
+    );
+  }
+  const dueTime = typeof due === "string" ? parseDue(due) : undefined;
+  if (due !== undefined && dueTime === undefined) {
+    throw new EnvelopeError('"due" takes a time, or a length of time such as "10m"');
+  }
+  const isInterpretedByHub = type.startsWith(RESERVED_PREFIX) && type !== "__ping";
+  const payload = isInterpretedByHub ? members.payload : json.getExactMember(members.payload, "payload");
+  // Most envelopes have no further members, and spreading them all costs a tenth of the time.
+  const envelope: { -readonly [Member in keyof Envelope]: Envelope[Member] } = { type, id, payload: payload ?? null };
+  if (payload_base64 !== undefined) envelope.payload_base64 = payload_base64;
+  if (via !== undefined) envelope.via = via;
+  if (headers !== undefined) envelope.headers = headers;
+  // An envelope with `at` is one that the hub sent. A client that publishes it again publishes a new event.
+  if (typeof time === "string" && at === undefined) envelope.time = time;
+  if (deduplication_id !== undefined) envelope.deduplication_id = requireKey("deduplication_id", deduplication_id);
+  if (members.retry_id !== undefined) envelope.retry_id = requireKey("retry_id", members.retry_id);
+  if (dueTime !== undefined) envelope.due = dueTime;
+  if (members.cron !== undefined) envelope.cron = requireString("cron", members.cron);
+  if (members.tz !== undefined) envelope.tz = requireString("tz", members.tz);
+  if (follows === null || typeof follows === "number") envelope.follows = follows;
+  else if (follows !== undefined) throw new EnvelopeError('"follows" takes a number or null');
+  if (ref !== undefined) envelope.ref = parseRef(json.getExactMember(ref, "ref"));
+  if (isInterpretedByHub && members.id === "" && Object.keys(members).length === 3) envelope.isFounding = true;
+  return envelope;
+}
+
+function parseFrameJson(text: string): ExactJson {
+  try {
+    return new ExactJson(text);
+  } catch (error) {
+    throw new EnvelopeError(`this is not JSON that can be read: ${errorMessage(error)}`);
+  }
+}
+
+function requireKey(name: string, value: unknown): string {
+  if (isDeduplicationId(value)) return value;
+  throw new EnvelopeError(`"${name}" takes a text of 1 to ${MAX_DEDUPLICATION_CHARACTERS} characters`);
+}
+
+function requireString(member: string, value: unknown): string {
+  if (typeof value === "string") return value;
+  throw new EnvelopeError(`"${member}" takes a string`);
+}
+
+function parseRef(ref: unknown): unknown {
+  if (typeof ref === "number") return ref;
+  const text = stringifyJson(ref);
+  if (text.length > MAX_REF_CHARACTERS) throw new EnvelopeError(`"ref" has more than ${MAX_REF_CHARACTERS} characters`);
+  if (!isPortableJson(text)) {
+    throw new EnvelopeError('"ref" is JSON that strict parsers refuse; use a number or a text');
+  }
+  return ref instanceof JsonText ? parseJson(text) : ref;
+}
+
+/**
+ * Whether an envelope is a control message, not an event.
+ *
+ * @param envelope any
+ */
+export function isControl({ type }: Envelope): boolean {
+  return type.startsWith(RESERVED_PREFIX);
+}
+
+/**
+ * Returns the payload of an envelope for the bus, as {@linkcode jsonToPayload} converts it.
+ *
+ * @param envelope any
+ * @throws {EnvelopeError} If its `payload_base64` is not base64.
+ */
+export function decodeEnvelopePayload({ payload, payload_base64, headers }: Envelope): Uint8Array | string {
+  if (payload_base64 === undefined) return jsonToPayload(payload, headers);
+  const bytes = parseBase64(payload_base64);
+  if (bytes === undefined) throw new EnvelopeError('"payload_base64" is not base64');
+  return bytes;
+}
+
+/**
+ * Formats the envelope of an event. Its payload is the JSON value of the bytes, else a string. Where
+ * {@linkcode decodeEnvelopePayload} would not return the same bytes, `payload_base64` has them as well. That is so for
+ * bytes that are not UTF-8, and for JSON that the hub would write in another way, such as with other white space.
+ *
+ * @param event any
+ * @param encoding of its payload `@default {"auto"}`
+ * @returns the text of a frame
+ */
+export function formatEnvelope(
+  event: Pick<BusEvent, "topic" | "payload" | "headers">,
+  encoding?: PayloadEncoding,
+): string {
+  const { topic, headers } = event;
+  const parts = JSON.stringify(topicToTypeAndId(sanitizeTopic(topic))).slice(0, -1);
+  return `${parts},${formatPayloadMembers(event, encoding, survivesRoundTrip)}${formatHeadersMember(headers)}}`;
+}
+
+/**
+ * Adds members to an envelope.
+ *
+ * @param envelope a result of {@linkcode formatEnvelope}
+ * @param members a JSON object
+ */
+export function appendMembers(envelope: string, members: string): string {
+  return members === "{}" ? envelope : `${envelope.slice(0, -1)},${members.slice(1)}`;
+}
+
+/**
+ * Adds the options of a published event to its envelope.
+ *
+ * @param envelope a result of {@linkcode formatEnvelope}
+ * @param options as {@linkcode Publisher.publish} takes them
+ */
+export function appendPublishOptions(
+  envelope: string,
+  options: Omit<PublishOptions, "sync" | "headers"> & { readonly retryId?: string },
+): string {
+  const { via, time, deduplicationId: deduplication_id, retryId: retry_id, due, cron, timeZone: tz } = options;
+  return appendMembers(envelope, JSON.stringify({ via, time, deduplication_id, retry_id, due, cron, tz }));
+}
+
+/** Returns a `retry_id` that no other event has. A page without TLS has no `crypto.randomUUID`. */
+export function generateRetryId(): string {
+  return crypto.getRandomValues(new Uint32Array(4)).join("-");
+}
+
+/** Whether {@linkcode decodeEnvelopePayload} returns a JSON payload unchanged. */
+function survivesRoundTrip(text: string, value: unknown): boolean {
+  // JavaScript may write a number of `value` in another way.
+  return jsonToPayload(value) === text || (!canRoundTripNumbers(text) && minifyJson(text) === text);
+}
+
+/** Maximum number of texts that a hub searches for at once. */
+export const MAX_SEARCH_TERMS = 10;
+/** Maximum characters of each. */
+export const MAX_SEARCH_TERM_LENGTH = 100;
+
+/**
+ * The `payload_base64` of an envelope. In the text that is searched, only the envelope's `headers` can follow it. If
+ * the payload itself has a member `payload_base64` with `headers` after it, that matches, too.
+ */
+const BASE64_MEMBER_PATTERN = /,"payload_base64":"[\w+/=]*"(?=$|,"headers":)/;
+
+/**
+ * Finds the payload in an envelope as the hub writes it, with the headers that follow it. It does not parse the
+ * envelope, since the dashboard searches thousands of them each time that the user presses a key.
+ *
+ * The hub and the dashboard share it.
+ *
+ * @param line an envelope with `at` and `time`
+ */
+export function extractSearchableText(line: string): string {
+  // Within a string, the quotes would have backslashes.
+  const start = line.indexOf(',"payload":') + ',"payload":'.length;
+  const end = line.lastIndexOf(',"at":"');
+  return line.slice(start, end < start ? -1 : end).replace(BASE64_MEMBER_PATTERN, "");
+}
+
+/** Returns the members of a JSON value; none, if it is not an object. */
+export function toRecord(value: unknown): Readonly<Record<string, unknown>> {
+  // The members of any object have names.
+  return typeof value === "object" && value !== null ? value as Readonly<Record<string, unknown>> : {};
+}

@@ -1,0 +1,58 @@
+/**
+ * The founding protocol: the part of the protocol that every server and client knows. It has envelopes with `type`,
+ * `id` and `payload` alone, and `__subscribe` and `__unsubscribe` for one `type:id`. It has no answers.
+ *
+ * All else is an extension. A server need not support any.
+ *
+ * @module
+ */
+import type { BusEvent } from "../../core/event/event.ts";
+import { toSingleLineJson } from "../../core/event/json.ts";
+import { readPayload } from "../../core/event/readable_payload.ts";
+import { sanitizeTopic } from "../../core/event/topic.ts";
+import { topicToTypeAndId } from "../../core/event/type_and_id.ts";
+
+/**
+ * The frame by which a client asks for the extensions, if the handshake has not settled that. To a server without
+ * extensions it is a subscription to a topic without events.
+ */
+export const EXTENSIONS_OFFER = '{"type":"__subscribe","id":"","payload":{"topic":"__ollie:v1"}}';
+
+/**
+ * A hub's answer to {@linkcode EXTENSIONS_OFFER}. A server without extensions cannot forward it: the client has not
+ * subscribed to it.
+ */
+export const EXTENSIONS_AGREEMENT = '{"type":"__agreed","id":"","payload":null}';
+
+/**
+ * Returns the `type:id` by which a server without extensions knows a topic.
+ *
+ * @param topic a filter without a wildcard
+ */
+export function formatTypeAndId(topic: string): string {
+  const { type, id } = topicToTypeAndId(topic);
+  return `${type}:${id}`;
+}
+
+/**
+ * Formats an envelope that has only `type`, `id` and `payload`.
+ *
+ * @param event any
+ * @returns `undefined` if no JSON value stands for the payload
+ */
+export function formatFoundingEnvelope({ topic, payload }: Pick<BusEvent, "topic" | "payload">): string | undefined {
+  const decoded = readPayload(payload);
+  if (decoded === undefined) return undefined;
+  const json = decoded.json === undefined ? JSON.stringify(decoded.text) : toSingleLineJson(decoded.text);
+  return formatJsonEnvelope(sanitizeTopic(topic), json);
+}
+
+/**
+ * Does the same for a payload that is JSON already.
+ *
+ * @param topic of the event
+ * @param json its payload, on one line
+ */
+export function formatJsonEnvelope(topic: string, json: string): string {
+  return `${JSON.stringify(topicToTypeAndId(topic)).slice(0, -1)},"payload":${json}}`;
+}

@@ -1,0 +1,76 @@
+/**
+ * Parses the payloads of `__work`, `__leave`, and the actions on a job. `docs/reference/worker-protocol.md` lists them.
+ *
+ * @module
+ */
+import {
+  createIntegerSyntax,
+  type Fields,
+  parseField,
+  parseJobAction,
+  parseWorkOptions,
+} from "../../core/work/fields.ts";
+import type { JobAction } from "../../core/work/job.ts";
+import { checkGroupName, type WorkRequest } from "../../core/work/work.ts";
+import type { SlicedTask } from "../../platform/async/event_loop.ts";
+import { EnvelopeError, toRecord } from "./envelope.ts";
+import { parseFilters } from "./subscribe_request.ts";
+
+/** The number of jobs that a client wants to have at once in one group. */
+const CAPACITY_FIELD = createIntegerSyntax(0, 1000);
+
+/**
+ * Parses the payload of a `__work`.
+ *
+ * @throws {EnvelopeError} If a member is missing or invalid.
+ * @throws {BusError} If the name of the group is invalid.
+ */
+export function* parseWork(payload: unknown): SlicedTask<{ request: WorkRequest; capacity: number }> {
+  const { topic } = toRecord(payload);
+  const fields = toFields(payload);
+  const group = parseGroup(payload);
+  const filters = topic === undefined ? undefined : yield* parseFilters(topic);
+  const request = { group, filters, options: parseWorkOptions(fields) };
+  return { request, capacity: parseField(fields, "jobs", CAPACITY_FIELD) ?? 1 };
+}
+
+/**
+ * Returns the name of the group in a payload.
+ *
+ * @throws {EnvelopeError} If there is none.
+ * @throws {BusError} If the name is invalid.
+ */
+export function parseGroup(payload: unknown): string {
+  const { group } = toRecord(payload);
+  if (typeof group !== "string") throw new EnvelopeError('its payload needs a "group", which is a string');
+  checkGroupName(group);
+  return group;
+}
+
+/**
+ * Parses the payload of an action. It has a `capacity` if the client wants to change that.
+ *
+ * @throws {EnvelopeError} If a member is missing or invalid.
+ */
+export function parseAction(
+  type: JobAction["type"],
+  payload: unknown,
+): { name: string; action: JobAction; capacity: number | undefined } {
+  const { job: name } = toRecord(payload);
+  if (typeof name !== "string") throw new EnvelopeError('its payload needs a "job", which is a string');
+  const fields = toFields(payload);
+  return { name, action: parseJobAction(type, fields), capacity: parseField(fields, "jobs", CAPACITY_FIELD) };
+}
+
+/** Reads the members of a payload as fields. A number or a boolean stands for its text. */
+function toFields(payload: unknown): Fields {
+  const refuse = (name: string, problem: string) => new EnvelopeError(`"${name}" ${problem}`);
+  return {
+    refuse,
+    get(name) {
+      const value = toRecord(payload)[name];
+      if (typeof value === "object") throw refuse(name, "takes a string, a number or a boolean");
+      return value === undefined ? undefined : String(value);
+    },
+  };
+}

@@ -1,0 +1,227 @@
+// deno-lint-ignore-file no-import-prefix -- a program that imports a checkout lacks the import map
+/**
+ * Parses and encodes packets with `mqtt-packet`, and adds the checks that a server needs for hostile clients.
+ *
+ * The library accepts texts that are not UTF-8, fields that are cut off, bytes after the last field, and any number of
+ * filters and properties. To stop it in time, {@linkcode StrictParser} overrides some of its private methods. So the
+ * version is exact.
+ *
+ * @see https://docs.oasis-open.org/mqtt/mqtt/v3.1.1/os/mqtt-v3.1.1-os.html
+ * @see https://docs.oasis-open.org/mqtt/mqtt/v5.0/os/mqtt-v5.0-os.html
+ * @module
+ */
+import { Buffer, isUtf8 } from "node:buffer";
+import process from "node:process";
+import type * as Mqtt from "npm:mqtt-packet@9.0.2";
+import { errorMessage } from "../../platform/runtime/errors.ts";
+// This module also replaces `process.env` while it loads, so it must have finished.
+import "../../platform/network/ws.ts";
+import { MqttError, Reason } from "./reason.ts";
+
+export type { Mqtt };
+
+// The dependencies of the library read two variables while they load. Deno throws if the program may not read them.
+const { env } = process;
+const emptyVariable = { value: "", writable: true, configurable: true };
+process.env = Object.create(env, { DEBUG: emptyVariable, READABLE_STREAM: emptyVariable });
+const { default: library } = await import("npm:mqtt-packet@9.0.2").finally(() => void (process.env = env));
+
+// Otherwise the library keeps a buffer for each of 65,536 numbers.
+library.writeToStream.cacheNumbers = false;
+
+/** The variant of MQTT that a client speaks. */
+export interface Dialect {
+  /** 4 for MQTT 3.1.1, and 5 for MQTT 5. */
+  readonly protocolVersion: 4 | 5;
+  /**
+   * Whether the client is another broker, which adds 128 to the version. Its subscriptions have the options No Local
+   * and Retain As Published.
+   */
+  readonly bridgeMode: boolean;
+}
+
+/** The type of a CONNECT, in the upper half of its first byte. */
+export const CONNECT = 1;
+
+/** The types that only a server sends. The library would take 0.1 s for the codes in a megabyte of SUBACK. */
+const SERVER_TYPES: Readonly<Record<number, string>> = { 2: "CONNACK", 9: "SUBACK", 11: "UNSUBACK", 13: "PINGRESP" };
+
+/** Maximum bytes of the properties of a packet. */
+const MAX_PROPERTY_BYTES = 64 * 1024;
+
+/** Maximum number of user properties of a packet. A client can send them before it has logged in. */
+const MAX_USER_PROPERTIES = 1000;
+
+/** The members of the library's parser that its types leave out. Positions count from the end of the fixed header. */
+interface ParserInternals extends Mqtt.Parser {
+  settings: Dialect;
+  packet: Mqtt.Packet;
+  _list: { readonly length: number; slice(start: number, end: number): Buffer };
+  _pos: number;
+  _resetState(): void;
+  _parseString(): string | null;
+  _parseVarByteNum(): number | false;
+  _parseByType(type: string): unknown;
+  _parseProperties(): object;
+  _newPacket(): boolean;
+  parser(settings: object): this;
+}
+
+// The library does not export the class.
+const Parser = library.parser().constructor as new () => ParserInternals;
+
+function createMalformedError(reason: string): MqttError {
+  return new MqttError(Reason.malformedPacket, reason);
+}
+
+/** Parses whole packets, and throws at the first fault. It keeps nothing of a packet, so all clients share one. */
+class StrictParser extends Parser {
+  #maxFilters = 0;
+  /** The properties of the list that is being parsed, without user properties, and the number of these. */
+  #propertyCount = 0;
+  #userPropertyCount = 0;
+
+  parseWhole(bytes: Buffer, dialect: Dialect, maxFilters: number): Mqtt.Packet {
+    const { packet } = this;
+    this.settings = dialect;
+    this.#maxFilters = maxFilters;
+    try {
+      this.parse(bytes);
+      return packet;
+    } catch (error) {
+      this._resetState();
+      this._pos = 0;
+      throw error;
+    }
+  }
+
+  override _parseString(): string {
+    const { packet, _pos: start } = this;
+    const text = super._parseString();
+    if (text === null) throw createMalformedError("a packet ends within a field");
+    if (text.includes("\0")) throw createMalformedError("a text has the character U+0000");
+    if (text.includes("\ufffd") && !isUtf8(this._list.slice(start + 2, this._pos))) {
+      throw createMalformedError("a text is not UTF-8");
+    }
+    if (getTopicFilters(packet)?.length === this.#maxFilters) {
+      throw new MqttError(
+        Reason.quotaExceeded,
+        `a packet has more than ${this.#maxFilters} filters, the maximum of a client`,
+      );
+    }
+    return text;
+  }
+
+  override _parseProperties(): object {
+    const start = this._pos;
+    const length = this._parseVarByteNum() || 0;
+    if (length > MAX_PROPERTY_BYTES) {
+      throw new MqttError(
+        Reason.packetTooLarge,
+        `a packet has ${length} bytes of properties, and may have ${MAX_PROPERTY_BYTES}`,
+      );
+    }
+    const end = this._pos + length;
+    this._pos = start;
+    this.#propertyCount = this.#userPropertyCount = 0;
+    const properties = super._parseProperties();
+    if (this._pos !== end) throw createMalformedError("a property goes on after the end of the properties");
+    if (Object.keys(properties).filter((name) => name !== "userProperties").length < this.#propertyCount) {
+      throw new MqttError(Reason.protocolError, "a packet has a property twice");
+    }
+    return properties;
+  }
+
+  /** Parses the value of a property. */
+  override _parseByType(type: string): unknown {
+    if (type !== "pair") this.#propertyCount++;
+    else this.#userPropertyCount++;
+    if (Math.max(this.#propertyCount, this.#userPropertyCount) > MAX_USER_PROPERTIES) {
+      throw new MqttError(Reason.packetTooLarge, `a packet has more than ${MAX_USER_PROPERTIES} properties`);
+    }
+    const start = this._pos;
+    const value = super._parseByType(type);
+    if (this._pos === start || value === null || (type === "var" && value === false)) {
+      throw createMalformedError("a packet ends within a field");
+    }
+    return value;
+  }
+
+  /** Ends a packet. */
+  override _newPacket(): boolean {
+    if (this.packet.cmd !== "publish" && this._pos < this._list.length) {
+      throw createMalformedError("a packet goes on after its last field");
+    }
+    return super._newPacket();
+  }
+}
+
+const parser = new StrictParser().parser({});
+
+function getTopicFilters(packet: Mqtt.Packet): readonly unknown[] | undefined {
+  if (packet.cmd === "subscribe") return packet.subscriptions;
+  return packet.cmd === "unsubscribe" ? packet.unsubscriptions : undefined;
+}
+
+/**
+ * Reads the fixed header of a packet, so that the server can refuse a large packet before it has arrived.
+ *
+ * @param bytes the start of a packet
+ * @returns the bytes of the header, and those after it; `undefined` if the header is incomplete
+ * @throws {MqttError} If the length has more than four bytes.
+ */
+export function parsePacketSize(
+  bytes: Uint8Array,
+): { readonly headerBytes: number; readonly remainingLength: number } | undefined {
+  for (let index = 1, remainingLength = 0; index < bytes.length; index++) {
+    remainingLength += (bytes[index] & 0x7f) << 7 * (index - 1);
+    if (bytes[index] < 0x80) return { headerBytes: index + 1, remainingLength };
+    if (index === 4) throw createMalformedError("a length has more than four bytes");
+  }
+  return undefined;
+}
+
+/**
+ * Parses a packet of a client.
+ *
+ * @param bytes exactly one packet. The result refers to a copy
+ * @param dialect of the connection. A CONNECT contains its own
+ * @param maxFilters maximum number of topic filters
+ * @throws {MqttError} If the packet breaks a rule or a limit.
+ */
+export function parsePacket(bytes: Uint8Array, dialect: Dialect, maxFilters: number): Mqtt.Packet {
+  const name = SERVER_TYPES[bytes[0] >> 4];
+  if (name !== undefined) throw new MqttError(Reason.protocolError, `a client may not send a ${name}`);
+  let packet;
+  try {
+    packet = parser.parseWhole(Buffer.from(new Uint8Array(bytes).buffer), dialect, maxFilters);
+  } catch (error) {
+    if (error instanceof MqttError) throw error;
+    const reason = errorMessage(error);
+    throw reason.startsWith("Invalid protocol")
+      ? createUnsupportedVersionError()
+      : createMalformedError(`a packet is malformed: ${reason}`);
+  }
+  // The library returns -1 for an identifier that is cut off.
+  if ((packet.messageId ?? 1) < 1) throw createMalformedError("a packet has no identifier");
+  if (getTopicFilters(packet)?.length === 0) throw new MqttError(Reason.protocolError, "a packet has no topic filter");
+  if (packet.cmd === "connect") {
+    if (packet.protocolId !== "MQTT" || packet.protocolVersion === 3) throw createUnsupportedVersionError();
+    if ((packet.will?.qos ?? 0) > 2) throw createMalformedError("a will has the quality of service 3");
+  }
+  return packet;
+}
+
+function createUnsupportedVersionError(): MqttError {
+  return new MqttError(Reason.unsupportedProtocolVersion, "this server speaks only MQTT 3.1.1 and 5");
+}
+
+/**
+ * Encodes a packet of the server.
+ *
+ * @param packet the packet. Version 3.1.1 has no fields for its reason code and its properties
+ * @param dialect of the connection
+ */
+export function encodePacket(packet: Mqtt.Packet, dialect: Dialect): Uint8Array {
+  return library.generate(packet, dialect);
+}

@@ -1,0 +1,175 @@
+/**
+ * Messages of MQTT as events, and events as messages. The flags and properties of a message are headers of its event.
+ *
+ * @module
+ */
+import { Buffer } from "node:buffer";
+import { REPLY_TO } from "../../core/bus/request.ts";
+import type { BusEvent, EventHeaders } from "../../core/event/event.ts";
+import { isHeaders, PUBLISHED_BY } from "../../core/event/headers.ts";
+import { RETAIN_HEADER } from "../../core/event/retained.ts";
+import { tryOrUndefined } from "../../platform/runtime/errors.ts";
+import type { Mqtt } from "./codec.ts";
+import { toBusTopic, toMqttTopicName } from "./topic.ts";
+
+/** A message of a client: a PUBLISH, or its will. */
+export type Message = Pick<Mqtt.IPublishPacket, "topic" | "payload" | "properties"> & {
+  readonly qos?: Mqtt.QoS;
+  readonly retain?: boolean;
+};
+
+/** The headers that stand for the fields of a message. MQTT clients do not receive them as user properties. */
+const Header = {
+  retain: RETAIN_HEADER,
+  /** `0` or `2`. An event without it has the quality of service 1, as have all that did not come from MQTT. */
+  qos: "mqtt-qos",
+  /** The identifier of the publishing client, percent-encoded, if that client does not want its own messages. */
+  client: "mqtt-client",
+  /** When the message expires: ISO 8601. */
+  expires: "mqtt-expires",
+  /** `utf-8`, if the publisher says that the payload is text. */
+  payloadFormat: "mqtt-payload-format",
+  /** The user properties as JSON, if headers cannot stand for all of them exactly. */
+  userProperties: "mqtt-user-properties",
+  contentType: "content-type",
+  responseTopic: REPLY_TO,
+  /** Base64. The answer to a request must repeat it. */
+  correlationData: "correlation-data",
+} as const;
+
+const FIELD_HEADERS: ReadonlySet<string> = new Set(Object.values(Header));
+
+/** Maximum value of the Message Expiry Interval, in seconds. */
+const MAX_EXPIRY_SECONDS = 2 ** 32 - 1;
+
+/**
+ * Returns the headers for the properties of a message.
+ *
+ * @param message any message
+ * @throws {MqttError} If the response topic is not a topic name.
+ */
+export function propertiesToHeaders({ properties = {} }: Message): EventHeaders {
+  const { contentType, responseTopic, correlationData, messageExpiryInterval: expiry } = properties;
+  return {
+    ...userPropertiesToHeaders(properties.userProperties ?? {}),
+    ...toOptionalHeader(Header.contentType, contentType),
+    ...toOptionalHeader(Header.responseTopic, responseTopic === undefined ? undefined : toBusTopic(responseTopic)),
+    ...toOptionalHeader(Header.correlationData, correlationData?.toString("base64")),
+    ...toOptionalHeader(Header.payloadFormat, properties.payloadFormatIndicator ? "utf-8" : undefined),
+    ...toOptionalHeader(
+      Header.expires,
+      expiry === undefined ? undefined : new Date(Date.now() + expiry * 1000).toISOString(),
+    ),
+  };
+}
+
+/**
+ * Converts user properties. A header has one value and a name in lower case, but MQTT subscribers must receive the
+ * properties unchanged.
+ */
+function userPropertiesToHeaders(properties: Mqtt.UserProperties): EventHeaders {
+  const entries = Object.entries(properties).filter(([name]) => name.toLowerCase() !== PUBLISHED_BY);
+  const headers = Object.fromEntries(
+    entries.map(([name, values]) => [name.toLowerCase(), [values].flat().join(", ")] as const)
+      .filter(([name, value]) => name !== Header.retain && !name.startsWith("mqtt-") && isHeaders({ [name]: value })),
+  );
+  const isLossless = entries.every(([name, value]) => headers[name] === value && !FIELD_HEADERS.has(name));
+  return isLossless ? headers : { ...headers, [Header.userProperties]: JSON.stringify(Object.fromEntries(entries)) };
+}
+
+/** Returns the user properties of an event: those of its MQTT publisher, and its other headers. */
+function toUserProperties(headers: EventHeaders): Mqtt.UserProperties | undefined {
+  const original = parseUserProperties(headers[Header.userProperties]).filter(([name]) =>
+    name.toLowerCase() !== PUBLISHED_BY
+  );
+  const names = new Set(original.map(([name]) => name.toLowerCase()));
+  const entries = [
+    ...original,
+    ...Object.entries(headers).filter(([name]) => !FIELD_HEADERS.has(name) && !names.has(name)),
+  ];
+  // For an empty object, the library encodes no packet at all.
+  return entries.length === 0 ? undefined : Object.fromEntries(entries);
+}
+
+/** Parses user properties. Leaves out what MQTT cannot carry, since any publisher can write the header. */
+function parseUserProperties(json = "{}"): [name: string, values: string[]][] {
+  const isText = (value: unknown): value is string => typeof value === "string" && !value.includes("\0");
+  try {
+    return Object.entries(JSON.parse(json)).flatMap(([name, value]) => {
+      const values = [value].flat().filter(isText);
+      return isText(name) && values.length > 0 ? [[name, values]] : [];
+    });
+  } catch {
+    return [];
+  }
+}
+
+/**
+ * Returns the headers for the flags of a message.
+ *
+ * @param message any message
+ * @param clientId the identifier of its publisher, if {@linkcode isPublishedBy} must recognize the event
+ */
+export function flagsToHeaders({ qos = 0, retain }: Message, clientId: string | undefined): EventHeaders {
+  return {
+    ...toOptionalHeader(Header.retain, retain ? "true" : undefined),
+    ...toOptionalHeader(Header.qos, qos === 1 ? undefined : `${qos}`),
+    ...toOptionalHeader(Header.client, clientId === undefined ? undefined : encodeURIComponent(clientId)),
+  };
+}
+
+function toOptionalHeader(name: string, value: string | undefined): EventHeaders {
+  return value === undefined ? {} : { [name]: value };
+}
+
+/** Whether a client has published an event while it had a subscription with the option No Local. */
+export function isPublishedBy({ headers }: BusEvent, clientId: string): boolean {
+  const publisher = headers?.[Header.client];
+  return publisher !== undefined && publisher === encodeURIComponent(clientId);
+}
+
+/** Returns the quality of service of an event for a subscription: that of its publisher, up to a maximum. */
+export function getDeliveryQos({ headers }: BusEvent, max: Mqtt.QoS): Mqtt.QoS {
+  const published = headers?.[Header.qos];
+  if (max === 0 || published === "0") return 0;
+  return published === "2" ? max : 1;
+}
+
+/** Returns the seconds until an event expires: 0 if it has expired, and `undefined` if it never does. */
+export function getSecondsUntilExpiry({ headers }: BusEvent): number | undefined {
+  const expires = Date.parse(headers?.[Header.expires] ?? "");
+  if (Number.isNaN(expires)) return undefined;
+  return Math.min(Math.max(Math.ceil((expires - Date.now()) / 1000), 0), MAX_EXPIRY_SECONDS);
+}
+
+/**
+ * Returns the message that an event becomes, without its flags.
+ *
+ * @param event any event
+ * @returns `undefined` if the topic of the event has no name in MQTT
+ */
+export function toMqttMessage(event: BusEvent): Message | undefined {
+  const topic = toMqttTopicName(event.topic);
+  if (topic === undefined) return undefined;
+  const { buffer, byteOffset, length } = event.payload;
+  return { topic, payload: Buffer.from(buffer, byteOffset, length), properties: toMqttProperties(event) };
+}
+
+function toMqttProperties(event: BusEvent): Message["properties"] {
+  const { headers } = event;
+  if (headers === undefined) return undefined;
+  const { [Header.responseTopic]: replyTo, [Header.correlationData]: correlation } = headers;
+  return {
+    payloadFormatIndicator: headers[Header.payloadFormat] === "utf-8" ? true : undefined,
+    messageExpiryInterval: getSecondsUntilExpiry(event),
+    contentType: headers[Header.contentType],
+    responseTopic: replyTo === undefined ? undefined : toMqttTopicName(replyTo),
+    correlationData: correlation === undefined ? undefined : decodeCorrelationData(correlation),
+    userProperties: toUserProperties(headers),
+  };
+}
+
+/** Decodes correlation data. Returns `undefined` if another program has written a header that is not base64. */
+function decodeCorrelationData(text: string): Buffer | undefined {
+  return tryOrUndefined(() => Buffer.from(Uint8Array.fromBase64(text)));
+}

@@ -1,0 +1,255 @@
+/**
+ * The permissions of a client of a hub: its name, the filters for the topics that it may publish and subscribe to, and
+ * its work groups.
+ *
+ * @module
+ */
+import { DIRECT_TOPIC, RESERVED_PREFIX } from "../../core/event/topic.ts";
+import { typeAndIdToTopic } from "../../core/event/type_and_id.ts";
+import { compileFilters, filterCovers, toFilterList } from "../../core/filter/filter.ts";
+import { findAnnouncedTopic, isAnnouncement } from "../../core/work/announcements.ts";
+
+/** Options of {@linkcode Access}. */
+export interface AccessOptions {
+  /** The name of the client. Only this client receives events of the type `direct` whose id is this name. */
+  readonly name?: string;
+  /**
+   * Filters of the topics that the client may publish.
+   *
+   * @default {[">"]}
+   */
+  readonly publish?: readonly string[];
+  /**
+   * Filters that the client may subscribe to.
+   *
+   * @default {[">"]}
+   */
+  readonly subscribe?: readonly string[];
+  /**
+   * Names of the work groups that the client may work in, list and change. `"*"` stands for every group. The client
+   * also needs the permission to subscribe to the filters of the group.
+   *
+   * @default {["*"]}
+   */
+  readonly work?: readonly string[];
+  /**
+   * Whether the client may link buses, and so report the buses that an event has been on.
+   *
+   * @default {false}
+   */
+  readonly link?: boolean;
+  /**
+   * When the permissions end, in milliseconds since 1970.
+   *
+   * @default never
+   */
+  readonly expires?: number;
+  /**
+   * Secrets of a sender of webhooks. With one, the client can only publish by `POST /pub/TOPIC`, and must sign each
+   * request with one of them.
+   *
+   * @default {[]}
+   */
+  readonly secrets?: readonly string[];
+}
+
+/** Maximum number of filters that an error names. */
+const MAX_LISTED_FILTERS = 5;
+
+/**
+ * Returns the only client that may read a topic, as {@linkcode Access.recipient} has it; `undefined` if the topic is
+ * not for a single client.
+ */
+function parseRecipient(topic: string): string | undefined {
+  return DIRECT_TOPIC.exec(topic)?.[1];
+}
+
+/**
+ * The permissions of one client.
+ *
+ * @example
+ * ```ts
+ * import { Access } from "@ollie/ollie/hub";
+ * import assert from "node:assert/strict";
+ *
+ * const alice = new Access({ name: "alice", subscribe: ["session.>"] });
+ * assert(alice.maySubscribe("session.*.state"));
+ * assert(alice.maySubscribe("direct:alice"));
+ * assert(!alice.maySubscribe("direct:bob"));
+ * ```
+ */
+export class Access {
+  /** The name of the client, if it is known. */
+  readonly name: string | undefined;
+  /** The name as it is written in a topic, such as `alice@example%2Ecom`. No other name is written so. */
+  readonly recipient: string | undefined;
+  /** Whether the client may report the buses that an event has been on. */
+  readonly mayLink: boolean;
+  /** When the permissions end, in milliseconds since 1970; `undefined` if they do not. */
+  readonly expires: number | undefined;
+  readonly #mayPublish: (topic: string) => boolean;
+  readonly #subscribeFilters: readonly string[];
+  readonly #maySubscribeTo: (topic: string) => boolean;
+  readonly #groups: readonly string[];
+  readonly #secrets: readonly string[];
+
+  /**
+   * Checks and compiles the filters.
+   *
+   * @param options the name and the filters; without any, the client may do everything, with two exceptions: it may not
+   * link buses, and it may not see which others are connected
+   * @throws {FilterError} If one of the filters is invalid.
+   */
+  constructor(options: AccessOptions) {
+    const { name, publish = [">"], subscribe = [">"], work = ["*"], link = false, expires, secrets = [] } = options;
+    this.name = name;
+    this.recipient = name === undefined ? undefined : parseRecipient(typeAndIdToTopic({ type: "direct", id: name }));
+    this.mayLink = link;
+    this.expires = expires;
+    this.#mayPublish = compileFilters(publish);
+    this.#subscribeFilters = toFilterList(subscribe);
+    this.#maySubscribeTo = compileFilters(subscribe);
+    this.#groups = work;
+    this.#secrets = secrets;
+  }
+
+  /** The secrets with which the client signs its webhooks. A getter keeps them out of JSON and logs. */
+  get secrets(): readonly string[] {
+    return this.#secrets;
+  }
+
+  /** Whether the client must sign each event. */
+  get mustSign(): boolean {
+    return this.#secrets.length > 0;
+  }
+
+  /**
+   * Whether the client may publish on a topic.
+   *
+   * @param topic of the event
+   * @param isVerified whether the event is signed with one of the {@linkcode Access.secrets}
+   */
+  mayPublish(topic: string, isVerified = false): boolean {
+    return (isVerified || !this.mustSign) && this.#mayPublish(topic);
+  }
+
+  /** Whether the client has no filter to subscribe to, no work group, and may not link buses. */
+  get mayOnlyPublish(): boolean {
+    return this.#subscribeFilters.length === 0 && this.#groups.length === 0 && !this.mayLink;
+  }
+
+  /** Whether the client may do everything, also report the buses that an event has been on. */
+  get mayDoEverything(): boolean {
+    // Only a filter for all topics matches a reserved one.
+    const coversAllTopics = [">", "*"].some((all) => this.#subscribeFilters.includes(all)) &&
+      this.#mayPublish(RESERVED_PREFIX);
+    return coversAllTopics && this.mayWork("*") && this.mayLink;
+  }
+
+  /** Whether the client may subscribe to a filter: one of the allowed filters must cover all of it. */
+  maySubscribe(filter: string): boolean {
+    const [, name = "*"] = DIRECT_TOPIC.exec(filter) ?? [];
+    if (name !== "*") return name === this.recipient;
+    return this.#subscribeFilters.some((allowed) => filterCovers(allowed, filter));
+  }
+
+  /** Names the filters that the client may subscribe to, as the end of an error about one that it may not. */
+  suggestFilters(filter: string): string {
+    // `direct:NAME` needs other rights than a filter, so a list of filters would not help.
+    if (DIRECT_TOPIC.test(filter) || this.#subscribeFilters.length === 0) return "";
+    const listed = this.#subscribeFilters.slice(0, MAX_LISTED_FILTERS).map((allowed) => JSON.stringify(allowed)).join(
+      ", ",
+    );
+    const omittedCount = this.#subscribeFilters.length - MAX_LISTED_FILTERS;
+    return `, only to ${listed}${omittedCount > 0 ? ` and ${omittedCount} more` : ""}`;
+  }
+
+  /**
+   * Whether the client may receive an event that its filter matches: `>` also matches the `direct:NAME` of other
+   * clients. The announcement of a job's end shows the job's event, so the client must be allowed to read that, too.
+   *
+   * @param topic of the event
+   * @param payload of the event. Without it, only a client that may subscribe to `>` may receive an announcement.
+   * `"lost"` asks about the report of a gap or of an unreadable event, which shows no payload
+   */
+  mayReceive(topic: string, payload?: Uint8Array | "lost"): boolean {
+    if (payload !== "lost" && isAnnouncement(topic) && !this.maySubscribe(">")) {
+      const announced = payload && findAnnouncedTopic(payload);
+      return announced !== undefined && this.mayRead(announced);
+    }
+    const name = parseRecipient(topic);
+    return name === undefined || name === this.recipient;
+  }
+
+  /** Whether the client may work in a group, list it, and change its jobs. */
+  mayWork(group: string): boolean {
+    return this.#groups.includes("*") || this.#groups.includes(group);
+  }
+
+  /** Filters that match every event that the client may read, and perhaps others. */
+  get readable(): readonly string[] {
+    return [...this.common, ...this.direct];
+  }
+
+  /** The readable filters that are not for this client alone. They may also match the `direct:NAME` of others. */
+  get common(): readonly string[] {
+    return this.#subscribeFilters;
+  }
+
+  /** The readable filters that match the events for this client alone. */
+  get direct(): readonly string[] {
+    return this.recipient === undefined ? [] : [`direct:${this.recipient}`, `direct:${this.recipient}.>`];
+  }
+
+  /** Whether the client may read an event: one of its filters matches it, and it may receive it. */
+  mayRead(topic: string, payload?: Uint8Array | "lost"): boolean {
+    return (parseRecipient(topic) !== undefined || this.#maySubscribeTo(topic)) && this.mayReceive(topic, payload);
+  }
+}
+
+/**
+ * Returns a deduplication id that no other client has. Otherwise, a client could send the deduplication id of another
+ * one. It could then suppress an event, or discover the id that this event has on the bus.
+ *
+ * @param access the permissions of the client; `undefined` if the hub does not authenticate clients
+ * @param id as the client sent it, if it did
+ */
+export function scopeDeduplicationId(access: Access | undefined, id: string | undefined): string | undefined {
+  // The space is an unambiguous separator, since an encoded recipient has none.
+  return id === undefined || access === undefined ? id : `${access.recipient ?? ""} ${id}`;
+}
+
+/**
+ * Finds the permissions of a client by its token.
+ *
+ * A file of tokens implements it, and so do the keys of an identity provider.
+ */
+export interface TokenVerifier {
+  /**
+   * Returns the permissions of a token.
+   *
+   * @param token the token of a client
+   * @param onRefused is called with the fault of the token, if the verifier can name one that the client may see
+   * @returns `undefined` if the token is unknown or has expired
+   * @throws {BusError} If the token cannot be checked now.
+   */
+  authenticate(token: string, onRefused?: (reason: string) => void): Promise<Access | undefined>;
+}
+
+/**
+ * Combines several verifiers. The first one that accepts a token decides.
+ *
+ * @param verifiers the verifiers, in order
+ * @returns a verifier with the tokens of all
+ */
+export function chainVerifiers(verifiers: readonly TokenVerifier[]): TokenVerifier {
+  return {
+    async authenticate(token, onRefused) {
+      for (const verifier of verifiers) {
+        const access = await verifier.authenticate(token, onRefused);
+        if (access !== undefined) return access;
+      }
+      return undefined;
+    },
+  };
+}

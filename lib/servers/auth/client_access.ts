@@ -1,0 +1,309 @@
+/**
+ * The permissions of the clients that send HTTP requests: finds them by token, refuses what they do not allow, and
+ * follows their changes.
+ *
+ * @module
+ */
+import { isTimeSliceOver, yieldToEventLoop } from "../../platform/async/event_loop.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
+import { isLoopback } from "../../platform/network/address.ts";
+import { HttpError } from "../../platform/network/http_error.ts";
+import { MAX_TIMER_MS, type Timer } from "../../platform/time/clock.ts";
+import {
+  readCookieToken,
+  readHeaderToken,
+  readUrlToken,
+  TOKEN_REFUSAL_PREFIX,
+} from "../../protocols/hub/credentials.ts";
+import { Access, type TokenVerifier } from "./access.ts";
+
+/**
+ * Receives the new permissions of a client, and closes the subscriptions and connections that they no longer allow.
+ *
+ * @param access the permissions; `undefined` if there are none any more
+ * @param reason why there are none
+ * @returns a promise that resolves once these are closed, if closing is asynchronous
+ */
+export type AccessListener = (access: Access | undefined, reason?: string) => Promise<void> | void;
+
+/** The token of a request, its permissions, and where they were found. */
+interface Login {
+  readonly token: string;
+  readonly access: Access;
+  readonly verifier: TokenVerifier;
+}
+
+/** A long-lived connection of a client, such as a WebSocket. */
+interface WatchedSession {
+  token: string;
+  /** The name of the client. */
+  readonly name: string | undefined;
+  readonly listener: AccessListener;
+  timer: Timer | undefined;
+}
+
+/** The controls of a watched session. */
+export interface AccessWatch {
+  /** Ends the watch, once the session has ended. */
+  stop(): void;
+  /**
+   * Returns the permissions of another token. If that has the same name, it replaces the token of the session.
+   * `undefined` for a session without a token.
+   *
+   * @throws {BusError} If the token is refused, or cannot be checked now. The session keeps its token.
+   */
+  renewToken?(token: string): Promise<Access>;
+}
+
+const BEARER_HINT = "as Authorization: Bearer TOKEN";
+const SIGNED_ONLY_REASON =
+  "the token is only for signed webhooks; send them to POST /pub/TOPIC of a hub, or use another token";
+
+/** Authenticates requests, and revalidates long-lived sessions when tokens change or expire. */
+export class ClientAccess {
+  #verifier: TokenVerifier | undefined;
+  readonly #anonymousAccess: Access | undefined;
+  readonly #logins = new WeakMap<Request, Login>();
+  readonly #sessions = new Set<WatchedSession>();
+
+  /**
+   * @param verifier knows the tokens of the clients; without it, every client may do everything
+   * @param anonymous whether clients without a token are accepted although there are tokens
+   */
+  constructor(verifier: TokenVerifier | undefined, anonymous: boolean) {
+    this.#verifier = verifier;
+    this.#anonymousAccess = anonymous ? new Access({}) : undefined;
+  }
+
+  /**
+   * Finds the permissions of the client that sent a request. Call it again when the body has arrived: that may take
+   * hours, and the permissions may have changed since. If they have not, the second call takes no time.
+   *
+   * @returns `undefined` if the server has no tokens, so the client may do everything
+   * @throws {HttpError} If the client needs a token and has none, the hub does not know it, or it is for signed
+   * webhooks.
+   * @throws {BusError} If the token cannot be checked now.
+   */
+  async authenticate(request: Request): Promise<Access | undefined> {
+    const access = await this.#resolveAccess(request, undefined, BEARER_HINT);
+    if (access?.mustSign) throw new HttpError(401, SIGNED_ONLY_REASON, { "www-authenticate": "Bearer" });
+    return access;
+  }
+
+  /**
+   * Authenticates a request that may be a webhook. Its token may be in the URL, and may need a signature.
+   *
+   * @throws {HttpError} If the client has no valid token, or a token in the URL can do more than publish.
+   * @throws {BusError} If the token cannot be checked now.
+   */
+  async authenticatePublisher(request: Request): Promise<Access | undefined> {
+    if (this.#verifier === undefined) return undefined;
+    const urlToken = readUrlToken(request);
+    const access = await this.#resolveAccess(request, urlToken, `${BEARER_HINT}, or for a webhook as ?token=TOKEN`);
+    if (urlToken === undefined || access === undefined || access.mayOnlyPublish) return access;
+    throw new HttpError(
+      403,
+      `cannot accept the token of ${
+        formatClientName(access)
+      } in the URL or by Basic authentication: it can do more than ` +
+        `publish; send it ${BEARER_HINT}, or create one for URLs with ollie token add FILE NAME --pub FILTER`,
+    );
+  }
+
+  async #resolveAccess(request: Request, urlToken: string | undefined, hint: string): Promise<Access | undefined> {
+    const verifier = this.#verifier;
+    if (verifier === undefined) return undefined;
+    const login = this.#logins.get(request);
+    if (login?.verifier === verifier && (login.access.expires ?? Infinity) > Date.now()) return login.access;
+    const explicitToken = urlToken ?? readHeaderToken(request);
+    const token = explicitToken ?? readCookieToken(request);
+    let reason = `this hub requires a token; send it ${hint}`;
+    if (token !== undefined) {
+      const result = await verifyToken(verifier, token);
+      if (typeof result !== "string") {
+        this.#logins.set(request, { token, access: result, verifier });
+        return result;
+      }
+      reason = result;
+    }
+    // A browser may send the cookie of a token that was revoked long ago.
+    if (explicitToken === undefined && this.#anonymousAccess !== undefined) return this.#anonymousAccess;
+    throw new HttpError(401, reason, { "www-authenticate": "Bearer" });
+  }
+
+  /**
+   * Watches the permissions of a client for the duration of a session.
+   *
+   * @param request one that {@linkcode authenticate} has accepted
+   * @param listener is called when the permissions change or end
+   * @returns a function to call when the session has ended
+   */
+  watchAccess(request: Request, listener: AccessListener): () => void {
+    return this.watchRenewableAccess(request, listener).stop;
+  }
+
+  /** As {@linkcode watchAccess}, for a protocol in which the client can send another token. */
+  watchRenewableAccess(request: Request, listener: AccessListener): AccessWatch {
+    const login = this.#logins.get(request);
+    if (login === undefined) return { stop() {} };
+    const { token, access, verifier } = login;
+    const session: WatchedSession = { token, name: access.name, listener, timer: undefined };
+    this.#sessions.add(session);
+    this.#scheduleExpiry(session, access);
+    // The tokens may have changed since the client sent its request.
+    if (verifier !== this.#verifier) this.#revalidate(session);
+    return { stop: () => this.#unwatch(session), renewToken: (next) => this.#renewToken(session, next) };
+  }
+
+  async #renewToken(session: WatchedSession, token: string): Promise<Access> {
+    const verifier = this.#verifier;
+    const access = await verifyToken(verifier, token);
+    if (verifier !== this.#verifier) return await this.#renewToken(session, token);
+    if (typeof access === "string") throw new BusError("forbidden", access);
+    if (access.mustSign) throw new BusError("forbidden", SIGNED_ONLY_REASON);
+    if (!this.#sessions.has(session) || access.name !== session.name) return access;
+    session.token = token;
+    this.#scheduleExpiry(session, access);
+    await session.listener(access);
+    return access;
+  }
+
+  /** Replaces the tokens. Resolves once all open sessions have been revalidated. */
+  async replaceVerifier(verifier: TokenVerifier): Promise<void> {
+    this.#verifier = verifier;
+    const checks: Promise<void>[] = [];
+    for (const session of this.#sessions) {
+      if (isTimeSliceOver()) await yieldToEventLoop();
+      // A check that waits for the keys of an identity provider must not delay the others.
+      checks.push(this.#revalidate(session));
+    }
+    await Promise.all(checks);
+  }
+
+  async #revalidate(session: WatchedSession): Promise<void> {
+    const verifier = this.#verifier;
+    const { token } = session;
+    let access: Access | undefined;
+    try {
+      access = await verifier?.authenticate(token);
+      // Thousands of checks can end at once, and a client can have thousands of filters.
+      if (isTimeSliceOver()) await yieldToEventLoop();
+    } catch {
+      // Change nothing: a token that cannot be checked now may still be valid.
+      return;
+    }
+    // If the tokens have changed meanwhile, the answer is out of date, and another check is under way.
+    if (!this.#sessions.has(session) || verifier !== this.#verifier || token !== session.token) return;
+    if (access === undefined) return this.#revoke(session, "the token is not valid any more");
+    // The name decides which `direct:NAME` the client may read, and which jobs and subscriptions belong to it.
+    if (access.name !== session.name) return this.#revoke(session, "the token has another name now");
+    if (access.mustSign) return this.#revoke(session, SIGNED_ONLY_REASON);
+    this.#scheduleExpiry(session, access);
+    await session.listener(access);
+  }
+
+  #scheduleExpiry(session: WatchedSession, access: Access): void {
+    const { expires } = access;
+    clearTimeout(session.timer);
+    if (expires === undefined) return;
+    session.timer = setTimeout(() => {
+      if (expires > Date.now()) this.#scheduleExpiry(session, access);
+      else this.#revoke(session, "the token has expired");
+    }, Math.min(expires - Date.now(), MAX_TIMER_MS));
+  }
+
+  #revoke(session: WatchedSession, reason: string): void {
+    this.#unwatch(session);
+    session.listener(undefined, reason);
+  }
+
+  #unwatch(session: WatchedSession): void {
+    clearTimeout(session.timer);
+    this.#sessions.delete(session);
+  }
+}
+
+/** Returns the permissions of a token, or the reason to refuse it. */
+async function verifyToken(verifier: TokenVerifier | undefined, token: string): Promise<Access | string> {
+  let refusal = "this hub does not know that token, or it has expired; ask its operator for one";
+  const access = await verifier?.authenticate(token, (reason) => refusal = `${TOKEN_REFUSAL_PREFIX}${reason}`);
+  return access ?? refusal;
+}
+
+/**
+ * Checks that a client may publish on a topic.
+ *
+ * @param access the permissions of the client
+ * @param topic of the event
+ * @param isVerified whether the signature of the event is right
+ * @throws {HttpError} If it may not.
+ */
+export function checkMayPublish(access: Access | undefined, topic: string, isVerified = false): void {
+  if (access?.mayPublish(topic, isVerified) === false) {
+    throw new HttpError(403, `${formatClientName(access)} may not publish ${JSON.stringify(topic)}`);
+  }
+}
+
+/**
+ * Checks that a client may subscribe to a filter.
+ *
+ * @throws {HttpError} If it may not.
+ */
+export function checkMaySubscribe(access: Access | undefined, filter: string): void {
+  if (access?.maySubscribe(filter) === false) {
+    const allowedFilters = access.suggestFilters(filter);
+    throw new HttpError(
+      403,
+      `${formatClientName(access)} may not subscribe to ${JSON.stringify(filter)}${allowedFilters}`,
+    );
+  }
+}
+
+/**
+ * Checks that a client may read the metrics. They count events of all topics.
+ *
+ * @throws {HttpError} If it may not.
+ */
+export function checkMayReadMetrics(access: Access | undefined): void {
+  if (access?.maySubscribe(">") === false) {
+    throw new HttpError(
+      403,
+      `${formatClientName(access)} may not read metrics: this needs the permission to subscribe to ">"`,
+    );
+  }
+}
+
+/** Whether a client may see the IP addresses of others. Without tokens, it must be on the hub's machine. */
+export function mayReadAddresses(access: Access | undefined, address: string | undefined): boolean {
+  return access?.mayDoEverything ?? isLoopback(address ?? "");
+}
+
+/**
+ * Checks that a client may see which others are connected. The list shows their topics and their work groups.
+ *
+ * @throws {HttpError} If it may not.
+ */
+export function checkMayListConnections(access: Access | undefined): void {
+  if (access?.mayDoEverything === false) {
+    throw new HttpError(
+      403,
+      `${formatClientName(access)} may not list connections: this needs all permissions`,
+    );
+  }
+}
+
+/**
+ * Checks that a client may use a work group.
+ *
+ * @throws {HttpError} If it may not.
+ */
+export function checkMayWork(access: Access | undefined, group: string): void {
+  if (access?.mayWork(group) === false) {
+    throw new HttpError(403, `${formatClientName(access)} may not work in the group ${JSON.stringify(group)}`);
+  }
+}
+
+/** Names a client in an error. */
+export function formatClientName({ name }: Access): string {
+  return name ?? "a client without a token";
+}

@@ -1,0 +1,107 @@
+/**
+ * Changes a file of tokens. Other processes read either the old file or the new one, also after a crash. Comments and
+ * other lines do not change.
+ *
+ * @module
+ */
+import { openLocked, readLocked, writeLocked } from "../../platform/files/locked_file.ts";
+import { resolveTrustedSymlink } from "../../platform/files/trusted_symlink.ts";
+import { PRIVATE_FILE } from "../../platform/files/writer.ts";
+import { hashToken, parseTokenLine, parseTokenLines, type TokenLine, TokensError } from "./tokens.ts";
+
+/** Random bytes in a token: 192 bits, and 32 characters. */
+const TOKEN_BYTES = 24;
+
+/** The first line of a new file. A hub refuses an empty file, since a program may have failed to write it. */
+const HEADER = "# Tokens for ollie hub --tokens. ollie token adds, lists and revokes them.\n";
+
+/**
+ * The permissions that a changed file keeps. The hub may run as another user. If it could not read the new file, it
+ * would keep accepting revoked tokens.
+ */
+const PRESERVED_MODE_BITS = 0o664;
+
+/** The permission of all users to read a file. */
+const OTHERS_READ = 0o004;
+
+/**
+ * Lists the tokens in a file.
+ *
+ * @param text the content of the file
+ * @throws {TokensError} If a line has an error.
+ */
+export function listTokens(text: string): TokenLine[] {
+  return parseTokenLines(text.split("\n")).filter((token) => token !== undefined);
+}
+
+/**
+ * Creates a token, and adds its hash to a file. A new file has mode 600.
+ *
+ * @param path the file, which is created if it is missing
+ * @param name the name of the client
+ * @param words the permissions, such as `pub=color`
+ * @returns the token, which no file contains
+ * @throws {TokensError} If the name or a permission is wrong, the file has an error, or all users could read a secret.
+ */
+export async function addToken(path: string, name: string, words: readonly string[]): Promise<string> {
+  const token = crypto.getRandomValues(new Uint8Array(TOKEN_BYTES)).toBase64({ alphabet: "base64url" });
+  const invalidWord = [name, ...words].find((word) => !/^\S+$/.test(word));
+  // The text after a space would become another permission.
+  if (invalidWord !== undefined) {
+    throw new TokensError(`${JSON.stringify(invalidWord)} is not one word; write it without spaces`);
+  }
+  const line = [`sha256:${hashToken(token)}`, name, ...words].join(" ");
+  const hasSecret = parseTokenLine(line)?.access.mustSign;
+  await rewriteTokenFile(path, (text = HEADER, mode = 0) => {
+    listTokens(text);
+    if (hasSecret && (mode & OTHERS_READ) !== 0) {
+      throw new TokensError(`cannot add a secret: all users can read the file; run chmod o-r ${path}`);
+    }
+    return `${text}${text === "" || text.endsWith("\n") ? "" : "\n"}${line}\n`;
+  });
+  return token;
+}
+
+/**
+ * Removes tokens from a file.
+ *
+ * @param path the file
+ * @param nameOrId the name of a client, all of whose tokens are removed, or the id of a token
+ * @returns the tokens that were removed
+ * @throws {TokensError} If the file has an error.
+ * @throws {Deno.errors.NotFound} If there is no file.
+ */
+export async function revokeTokens(path: string, nameOrId: string): Promise<readonly TokenLine[]> {
+  const revoked: TokenLine[] = [];
+  await rewriteTokenFile(path, (text) => {
+    if (text === undefined) throw new Deno.errors.NotFound("no such file or directory");
+    const lines = text.split("\n");
+    const tokens = parseTokenLines(lines);
+    const hasName = tokens.some((token) => token?.access.name === nameOrId);
+    return lines.filter((_, index) => {
+      const token = tokens[index];
+      if (token === undefined || (hasName ? token.access.name : token.id) !== nameOrId) return true;
+      revoked.push(token);
+      return false;
+    }).join("\n");
+  });
+  return revoked;
+}
+
+async function rewriteTokenFile(path: string, change: (text?: string, mode?: number) => string): Promise<void> {
+  const target = resolveTrustedSymlink(path);
+  using file = await openLocked(target);
+  const oldInfo = file?.statSync();
+  const oldText = file && readLocked(file);
+  const text = change(oldText, oldInfo?.mode ?? undefined);
+  if (text === oldText) return;
+  const content = text.trim() === "" ? HEADER : text;
+  if (oldInfo === undefined) return writeLocked(target, content, PRIVATE_FILE, "create").close();
+  const permissions = {
+    uid: oldInfo.uid,
+    gid: oldInfo.gid,
+    mode: (oldInfo.mode ?? 0) & PRESERVED_MODE_BITS,
+    isRequired: true,
+  };
+  writeLocked(target, content, permissions, "replace").close();
+}

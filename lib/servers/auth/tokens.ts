@@ -1,0 +1,248 @@
+/**
+ * The tokens that clients send to a hub, and their permissions.
+ *
+ * @module
+ */
+import { checkFilter, FilterError } from "../../core/filter/filter.ts";
+import { checkGroupName } from "../../core/work/work.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
+import { tryOrUndefined } from "../../platform/runtime/errors.ts";
+import { parseEpochMs } from "../../platform/time/clock.ts";
+import { normalizeTime } from "../../platform/time/parse.ts";
+import { Access, type AccessOptions, type TokenVerifier } from "./access.ts";
+import { decodeStandardKey, STANDARD_SECRET_PREFIX } from "./webhook_signature.ts";
+
+/**
+ * The tokens that a hub knows. It compares their hashes, so the time that this takes reveals nothing about them.
+ *
+ * @example
+ * ```ts
+ * import { Tokens } from "@ollie/ollie/hub";
+ * import assert from "node:assert/strict";
+ *
+ * const tokens = await Tokens.parse(`
+ * s3cret alice
+ * t0ken  bob   sub=session.>
+ * `);
+ * const bob = await tokens.authenticate("t0ken");
+ * assert.equal(bob?.maySubscribe("session.*.state"), true);
+ * assert.equal(bob?.mayPublish("session.abc123.state"), false);
+ * assert.equal(await tokens.authenticate("guess"), undefined);
+ * ```
+ */
+export class Tokens implements TokenVerifier {
+  readonly #accessByHash: ReadonlyMap<string, Access>;
+
+  private constructor(access: ReadonlyMap<string, Access>) {
+    this.#accessByHash = access;
+  }
+
+  /**
+   * Parses a file of tokens. A line is `TOKEN NAME [pub=FILTER]... [sub=FILTER]... [work=GROUP]... [link]
+   * [expires=TIME]`. Without a permission, the token allows everything. `ollie token` writes `sha256:` and a hash for
+   * TOKEN. A line with only `pub=` may have `secret=SECRET`, in percent-encoding, with which its webhooks are signed.
+   * Empty lines and lines that begin with `#` count as comments.
+   *
+   * @param text the content of the file
+   * @throws {TokensError} If a line has another form, or the text is blank, since a program may have failed to write
+   * it.
+   */
+  static async parse(text: string): Promise<Tokens> {
+    if (text.trim() === "") {
+      throw new TokensError(
+        "the file is empty; add a token with ollie token add, or write a comment, which begins with #",
+      );
+    }
+    const tokens = await Promise.try(parseTokenLines, text.split("\n"));
+    const access = tokens.flatMap((token) => token === undefined ? [] : [[token.hash, token.access] as const]);
+    return new Tokens(new Map(access));
+  }
+
+  /** Number of tokens, including those that have expired. */
+  get size(): number {
+    return this.#accessByHash.size;
+  }
+
+  /**
+   * Looks up a token.
+   *
+   * @param token the token of a client
+   * @returns its permissions; `undefined` if the token is unknown or has expired
+   */
+  authenticate(token: string): Promise<Access | undefined> {
+    const access = this.#accessByHash.get(hashToken(token));
+    return Promise.resolve((access?.expires ?? Infinity) > Date.now() ? access : undefined);
+  }
+}
+
+/** A file of tokens has an error. The message names the line and the reason. */
+export class TokensError extends Error {
+  /** `"TokensError"`. */
+  override name = "TokensError";
+}
+
+/** The form of a line, for errors. */
+const LINE_SYNTAX = "TOKEN NAME [pub=FILTER]... [sub=FILTER]... [work=GROUP]... [link] [expires=TIME]";
+
+/** The characters that both a header and a subprotocol can hold: those of an RFC 7230 token. */
+const TOKEN_PATTERN = /^[\w!#$%&'*+.^`|~-]+$/;
+
+/** A hashed token. A plain token has no colon. */
+const HASHED_TOKEN_PATTERN = /^sha256:([0-9a-f]{64})$/;
+
+/**
+ * A parsed line.
+ *
+ * TOKEN is the token itself, or `sha256:` and its SHA-256 in hexadecimal digits. A plain SHA-256 is enough for the
+ * tokens that `ollie token` makes: they have 192 random bits, which cannot be guessed. A slow hash would only protect
+ * passwords.
+ */
+export interface TokenLine {
+  /** The SHA-256 of the token, in hexadecimal digits. */
+  readonly hash: string;
+  /** The beginning of the hash, by which `ollie token revoke` finds one token of several with the same name. */
+  readonly id: string;
+  /** The name of the client, and its permissions. */
+  readonly access: Access;
+  /** The words that are permissions, such as `pub=color`. */
+  readonly permissions: readonly string[];
+}
+
+/**
+ * Parses the lines of a file.
+ *
+ * @param lines without their newlines
+ * @returns a token for each line; `undefined` stands for one that is empty or a comment
+ * @throws {TokensError} If a line has another form, or two have the same token.
+ */
+export function parseTokenLines(lines: readonly string[]): (TokenLine | undefined)[] {
+  const parsed: (TokenLine | undefined)[] = [];
+  const hashes = new Set<string>();
+  for (const [index, line] of lines.entries()) {
+    try {
+      const token = parseTokenLine(line);
+      parsed.push(token);
+      if (token === undefined) continue;
+      if (hashes.has(token.hash)) throw new TokensError("an earlier line has the same token; remove one");
+      hashes.add(token.hash);
+    } catch (error) {
+      throw error instanceof TokensError ? new TokensError(`line ${index + 1}: ${error.message}`) : error;
+    }
+  }
+  return parsed;
+}
+
+/**
+ * Parses a line.
+ *
+ * @param line the line, without its newline
+ * @returns `undefined` if the line is empty or a comment
+ * @throws {TokensError} If the line has another form. The message does not name the line.
+ */
+export function parseTokenLine(line: string): TokenLine | undefined {
+  const [token, name, ...words] = line.split(/\s+/).filter((word) => word !== "");
+  if (token === undefined || token.startsWith("#")) return undefined;
+  const [, hashed] = HASHED_TOKEN_PATTERN.exec(token) ?? [];
+  if (hashed === undefined && !TOKEN_PATTERN.test(token)) {
+    throw new TokensError("a token has only letters, digits and -._~!#$%&'*+^`|");
+  }
+  if (name === undefined || name.includes("=")) {
+    throw new TokensError(`the name after the token is missing; write ${LINE_SYNTAX}`);
+  }
+  if (/[:*>]/.test(name)) {
+    throw new TokensError(`the name ${JSON.stringify(name)} has one of :*>; use another name`);
+  }
+  const hash = hashed ?? hashToken(token);
+  return { hash, id: hash.slice(0, 8), access: parseAccess(name, words), permissions: selectPermissions(words) };
+}
+
+/** Reads the words after a name. Without a permission, the client may do everything. */
+function parseAccess(name: string, words: readonly string[]): Access {
+  const expiryWords = words.filter((word) => word.startsWith("expires="));
+  if (expiryWords.length > 1) throw new TokensError("there are two times at which the token expires; remove one");
+  const expires = expiryWords.map((word) => parseExpiry(word.slice("expires=".length))).at(0);
+  const secrets = extractValues("secret", words).map(parseSecret);
+  const permissions = selectPermissions(words);
+  const allowed = permissions.length === 0 ? { link: true } : parsePermissions(permissions);
+  const access = new Access({ name, expires, secrets, ...allowed });
+  if (access.mustSign && !access.mayOnlyPublish) {
+    throw new TokensError(
+      "a token with a secret may only publish; give it pub=FILTER (--pub), and no other permission",
+    );
+  }
+  return access;
+}
+
+function selectPermissions(words: readonly string[]): string[] {
+  return words.filter((word) => !/^(expires|secret)=/.test(word));
+}
+
+/** Decodes the secret of a webhook. No error quotes it. */
+function parseSecret(encoded: string): string {
+  const secret = tryOrUndefined(() => decodeURIComponent(encoded));
+  if (secret === undefined) throw new TokensError("the secret is not in percent-encoding; write a % as %25");
+  if (secret === "") throw new TokensError("the secret is empty; use the one that the sender signs with");
+  if (secret.startsWith(STANDARD_SECRET_PREFIX) && decodeStandardKey(secret) === undefined) {
+    throw new TokensError(
+      `the secret has no key in base64 after ${STANDARD_SECRET_PREFIX}; copy it from the sender again`,
+    );
+  }
+  return secret;
+}
+
+function parseExpiry(text: string): number {
+  const time = normalizeTime(text);
+  if (time === undefined) {
+    throw new TokensError(`${JSON.stringify(text)} is not a time; write one such as 2027-12-24T18:00Z`);
+  }
+  return parseEpochMs(time);
+}
+
+/**
+ * Reads permissions, such as `pub=color`. The client may do nothing else.
+ *
+ * @throws {TokensError} If a word is not a permission.
+ */
+export function parsePermissions(
+  words: readonly string[],
+): Pick<AccessOptions, "publish" | "subscribe" | "work" | "link"> {
+  const parseFilters = (kind: string) => extractValues(kind, words).map((filter) => validateFilter(kind, filter));
+  const unknownWord = words.find((word) => word !== "link" && !/^(pub|sub|work)=/.test(word));
+  if (unknownWord !== undefined) {
+    throw new TokensError(
+      `${JSON.stringify(unknownWord)} is not a permission; write pub=FILTER, sub=FILTER, work=GROUP or link`,
+    );
+  }
+  try {
+    const [publish, subscribe, work] = [parseFilters("pub"), parseFilters("sub"), extractValues("work", words)];
+    for (const group of work) if (group !== "*") checkGroupName(group);
+    return { publish, subscribe, work, link: words.includes("link") };
+  } catch (error) {
+    throw error instanceof FilterError || error instanceof BusError ? new TokensError(error.message) : error;
+  }
+}
+
+/** Returns the texts after `KIND=` in the words of a kind. */
+function extractValues(kind: string, words: readonly string[]): string[] {
+  return words.filter((word) => word.startsWith(`${kind}=`)).map((word) => word.slice(kind.length + 1));
+}
+
+function validateFilter(kind: string, filter: string): string {
+  if (filter.includes(",")) {
+    throw new TokensError(`${JSON.stringify(`${kind}=${filter}`)} has a comma; write ${kind}= once for each filter`);
+  }
+  checkFilter(filter);
+  return filter;
+}
+
+/**
+ * Hashes a token.
+ *
+ * @param token in the form in which a client sends it
+ * @returns its SHA-256 in hexadecimal digits
+ */
+export function hashToken(token: string): string {
+  // Not `crypto.subtle`: if a client leaves while a handler waits, `Deno.serve` never closes its WebSocket.
+  const { createHash } = globalThis.process.getBuiltinModule("node:crypto");
+  return createHash("sha256").update(token).digest("hex");
+}

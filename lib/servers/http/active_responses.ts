@@ -1,0 +1,317 @@
+/**
+ * The responses of a server that stay open: event streams, and requests that wait for an event. The server limits their
+ * number, and ends them when it closes.
+ *
+ * @module
+ */
+import type { BusEvent } from "../../core/event/event.ts";
+import { createDropLog, type DropLog } from "../../platform/network/drop_log.ts";
+import { formatEpochMs, type Timer } from "../../platform/time/clock.ts";
+import type { Access } from "../auth/access.ts";
+import type { ClientAccess } from "../auth/client_access.ts";
+import { type ConnectionKind, type ConnectionStatus, truncateFilterList } from "../shared/connection_status.ts";
+import { FILTER_QUOTA_REASON, FilterQuota, MAX_FILTERS } from "../shared/filter_quota.ts";
+import { LatencyHistogram } from "../shared/latency_histogram.ts";
+
+/** A response that stays open. */
+export interface ActiveResponse {
+  /** Age of the oldest event that the client has yet to be sent, in milliseconds. */
+  readonly behindMs?: number;
+  /**
+   * Ends the response.
+   *
+   * @param reason for the client, if there is one
+   */
+  end(reason?: string): void;
+}
+
+/** The client that a response is for. */
+export interface ResponseClient {
+  /** Its request. */
+  readonly request: Request;
+  /** Permissions of the client; `undefined` allows everything. */
+  readonly access: Access | undefined;
+  /** Its IP address, if it is known. */
+  readonly address?: string;
+  /** How the client reads events. */
+  readonly kind: Exclude<ConnectionKind, "websocket">;
+  /** Which events it reads. */
+  readonly filters: readonly string[];
+  /** The work group that it works in. */
+  readonly group?: string;
+  /** Whether the client may still have the response after its permissions have changed to these. */
+  readonly mayRead: (access: Access) => boolean;
+}
+
+/** The fields of a client that `GET /connections` reports. */
+type ClientSummary = Pick<ResponseClient, "access" | "address" | "kind" | "filters" | "group">;
+
+/** A client, with its response while one is open. */
+interface TrackedClient {
+  readonly id: string;
+  readonly since: string;
+  readonly reader: ClientSummary;
+  response: ActiveResponse | undefined;
+  /** Number of filters of the response. */
+  filters: number;
+  /** Stops watching for permission changes. */
+  unwatchAccess: () => void;
+  /** Grace timer between two polls. When it fires, the client counts as disconnected. */
+  graceTimer: Timer | undefined;
+}
+
+/** How long a client that polls counts as connected after its last request, in milliseconds. */
+const POLL_GRACE_MS = 10_000;
+
+/** Maximum number of clients that are remembered between two requests. */
+const MAX_IDLE_CLIENTS = 10_000;
+
+/** All open responses of one hub. */
+export class ActiveResponses {
+  /** Counters of the sent events, by how the clients read them. */
+  readonly counters: Readonly<Record<ResponseClient["kind"], ResponseCounters>> = {
+    stream: new ResponseCounters(),
+    poll: new ResponseCounters(),
+    worker: new ResponseCounters(),
+  };
+  readonly #clientsByResponse = new Map<ActiveResponse, TrackedClient>();
+  readonly #filterQuota = new FilterQuota(
+    MAX_FILTERS,
+    () =>
+      Array.from(
+        this.#clientsByResponse,
+        ([response, { filters }]) => ({ filters, dropFilters: () => this.#drop(response, FILTER_QUOTA_REASON) }),
+      ),
+  );
+  /** All clients, also those between two requests. */
+  readonly #clients = new Set<TrackedClient>();
+  /** Clients between two requests, by client key. */
+  readonly #idleClients = new Map<string, TrackedClient[]>();
+  readonly #access: ClientAccess;
+  readonly #checkCapacity: () => void;
+  readonly #pollGraceMs: number;
+  readonly #logDrop: DropLog;
+  #lastId = 0;
+  #closed = false;
+
+  /**
+   * @param access reports permission changes
+   * @param checkCapacity throws if there are as many connections as the hub accepts
+   * @param options `pollGraceMs` is how long a client that polls counts as connected after its last request, in
+   * milliseconds. `log` receives why a response was ended
+   */
+  constructor(
+    access: ClientAccess,
+    checkCapacity: () => void,
+    { pollGraceMs = POLL_GRACE_MS, log }: { readonly pollGraceMs?: number; readonly log?: (message: string) => void } =
+      {},
+  ) {
+    this.#logDrop = createDropLog(log);
+    this.#access = access;
+    this.#checkCapacity = checkCapacity;
+    this.#pollGraceMs = pollGraceMs;
+  }
+
+  /** Number of open responses. */
+  get size(): number {
+    return this.#clientsByResponse.size;
+  }
+
+  /** Number of clients. One that polls counts between two requests, too. */
+  get clientCount(): number {
+    return this.#clients.size;
+  }
+
+  /** The clients, as many as {@linkcode clientCount}. */
+  get clients(): readonly ConnectionStatus[] {
+    return Array.from(this.#clients, toConnectionStatus);
+  }
+
+  /** The number of clients, and what they were sent, by how they read events. */
+  get stats(): readonly (readonly [kind: ResponseClient["kind"], clients: number, sent: ResponseCounters])[] {
+    const counts = { stream: 0, poll: 0, worker: 0 };
+    for (const { reader } of this.#clients) counts[reader.kind]++;
+    return (["stream", "poll", "worker"] as const).map((kind) => [kind, counts[kind], this.counters[kind]]);
+  }
+
+  /**
+   * Opens a response, and ends it if the client loses the permission to read it. Call {@linkcode delete} once it has
+   * ended.
+   *
+   * @param reader the client
+   * @param open makes the response, if the hub accepts another one
+   */
+  add<Active extends ActiveResponse>(reader: ResponseClient, open: () => Active): Active {
+    this.#checkCapacity();
+    this.#filterQuota.add(reader.filters.length);
+    const response = open();
+    const client = this.#registerClient(summarizeClient(reader), response);
+    client.filters = reader.filters.length;
+    client.unwatchAccess = this.#access.watchAccess(
+      reader.request,
+      (changed, reason = "the permissions of the token have changed") => {
+        if (changed === undefined || !reader.mayRead(changed)) this.#drop(response, reason);
+      },
+    );
+    this.#clientsByResponse.set(response, client);
+    return response;
+  }
+
+  #drop(response: ActiveResponse, reason: string): void {
+    this.logDrop(response, reason);
+    response.end(reason);
+  }
+
+  /** Logs why the server ends an open response. */
+  logDrop(response: ActiveResponse, reason: string): void {
+    const { access, address } = this.#clientsByResponse.get(response)?.reader ?? {};
+    this.#logDrop({ name: access?.name, address }, reason);
+  }
+
+  /** Records that a response has ended. */
+  delete(response: ActiveResponse): void {
+    const client = this.#clientsByResponse.get(response);
+    if (client === undefined) return;
+    client.unwatchAccess();
+    this.#clientsByResponse.delete(response);
+    // Release the request: it takes up to 64 KB, and thousands of clients may be idle.
+    client.unwatchAccess = () => {};
+    client.response = undefined;
+    const { size } = this.#clients;
+    if (this.#closed || client.reader.kind === "stream" || size - this.#clientsByResponse.size > MAX_IDLE_CLIENTS) {
+      return void this.#clients.delete(client);
+    }
+    const key = toClientKey(client.reader);
+    const others = this.#idleClients.get(key);
+    if (others === undefined) this.#idleClients.set(key, [client]);
+    else others.push(client);
+    client.graceTimer = setTimeout(() => {
+      // All clients wait for the same time, so the first in the list is this one.
+      this.#takeIdleClient(key);
+      this.#clients.delete(client);
+    }, this.#pollGraceMs);
+  }
+
+  /** Reuses an idle client with the same key, or registers a new one. */
+  #registerClient(reader: ClientSummary, response: ActiveResponse): TrackedClient {
+    const idleClient = this.#takeIdleClient(toClientKey(reader));
+    if (idleClient !== undefined) {
+      clearTimeout(idleClient.graceTimer);
+      idleClient.response = response;
+      return idleClient;
+    }
+    const id = `http-${++this.#lastId}`;
+    const client = {
+      id,
+      since: formatEpochMs(Date.now()),
+      reader,
+      response,
+      filters: 0,
+      unwatchAccess: () => {},
+      graceTimer: undefined,
+    };
+    this.#clients.add(client);
+    return client;
+  }
+
+  /** Removes and returns the client that has been idle longest under a key. */
+  #takeIdleClient(key: string): TrackedClient | undefined {
+    const clients = this.#idleClients.get(key);
+    const first = clients?.shift();
+    if (clients?.length === 0) this.#idleClients.delete(key);
+    return first;
+  }
+
+  /**
+   * Waits for an event.
+   *
+   * @param reader the client
+   * @param timeoutMs maximum time to wait
+   * @param find returns the event. Its signal is aborted after the maximum time, when the client disconnects or loses
+   * its permission, and when the hub closes
+   */
+  async waitForEvent<Found extends BusEvent>(
+    reader: ResponseClient,
+    timeoutMs: number,
+    find: (signal: AbortSignal) => Promise<Found | undefined>,
+  ): Promise<Found | undefined> {
+    const since = formatEpochMs(Date.now());
+    const controller = new AbortController();
+    const response = this.add(reader, () => ({ end: () => controller.abort() }));
+    const timer = setTimeout(() => response.end(), timeoutMs);
+    const { signal: disconnectSignal } = reader.request;
+    disconnectSignal.addEventListener("abort", response.end);
+    if (disconnectSignal.aborted) response.end();
+    try {
+      const event = await find(controller.signal);
+      if (event !== undefined) this.counters[reader.kind].recordDelivery(1, event.payload.length, event.time, since);
+      return event;
+    } finally {
+      clearTimeout(timer);
+      disconnectSignal.removeEventListener("abort", response.end);
+      this.delete(response);
+    }
+  }
+
+  /** All open responses. */
+  get all(): Iterable<ActiveResponse> {
+    return this.#clientsByResponse.keys();
+  }
+
+  /** Ends all open responses. */
+  endAll(): void {
+    this.#closed = true;
+    for (const response of this.#clientsByResponse.keys()) response.end();
+    for (const { graceTimer } of this.#clients) clearTimeout(graceTimer);
+  }
+}
+
+/** Returns a key that two clients share if their names, their addresses and their subscriptions are equal. */
+function toClientKey({ access, address, kind, filters, group }: ClientSummary): string {
+  return JSON.stringify([access?.name, address, kind, filters, group]);
+}
+
+function summarizeClient({ access, address, kind, filters, group }: ResponseClient): ClientSummary {
+  return { access, address, kind, filters: truncateFilterList(filters), group };
+}
+
+function toConnectionStatus({ id, since, reader, response }: TrackedClient): ConnectionStatus {
+  const { access, address, kind, filters, group } = reader;
+  return {
+    id,
+    kind,
+    name: access?.name,
+    address,
+    since,
+    filters,
+    groups: group === undefined ? [] : [group],
+    behindMs: response?.behindMs ?? 0,
+    queuedBytes: 0,
+  };
+}
+
+/** Counters of the clients that read events by HTTP. */
+export class ResponseCounters {
+  /** Events sent, counted once for each client. */
+  delivered = 0;
+  /** Bytes of these events. */
+  deliveredBytes = 0;
+  /** Clients whose stream the hub ended because they did not read. */
+  slowConsumers = 0;
+  /** Delivery latency. */
+  readonly latency: LatencyHistogram = new LatencyHistogram();
+
+  /**
+   * Counts events that a client has been sent together.
+   *
+   * @param events number of events
+   * @param bytes their length
+   * @param time when the oldest was published, if that is known
+   * @param since when the client connected
+   */
+  recordDelivery(events: number, bytes: number, time: string | undefined, since: string): void {
+    this.delivered += events;
+    this.deliveredBytes += bytes;
+    if (time !== undefined) this.latency.record(time, since);
+  }
+}

@@ -1,0 +1,162 @@
+/**
+ * The base of each server's routes: a Hono app that enforces the origin policy, and turns errors into responses.
+ *
+ * @module
+ */
+import { TopicError } from "../../core/event/topic.ts";
+import { FilterError } from "../../core/filter/filter.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
+import { ERROR_CODE_HEADER, ERROR_CODES } from "../../platform/errors/error_code.ts";
+import { formatPublicError } from "../../platform/errors/public_error.ts";
+import { HttpError } from "../../platform/network/http_error.ts";
+import { errorStack } from "../../platform/runtime/errors.ts";
+import type { OriginPolicy } from "../auth/origin_policy.ts";
+import { type Context, Hono } from "./hono.ts";
+import type { Peer } from "./transports/transport.ts";
+
+/** The routes of a server. Its `fetch` is a `Handler`. */
+export type App<Socket> = Hono<{ Bindings: Peer<Socket> }>;
+
+/** A request to an {@linkcode App}. Its `env` is the client. */
+export type AppContext<Socket> = Context<{ Bindings: Peer<Socket> }>;
+
+/** Options of {@linkcode createApp}. */
+export interface AppOptions {
+  /** Decides which pages may use the server. */
+  readonly originPolicy: OriginPolicy;
+  /** The path under which the routes are, such as `/bus`. */
+  readonly prefix?: string;
+  /** Called with the reason when the policy refuses a request. A browser does not show it to its user. */
+  readonly onRefused?: (reason: string) => void;
+  /** Formats an error. `@default` as a line of text */
+  readonly format?: (error: HttpError) => Response;
+  /** Receives internal errors. */
+  readonly log: (message: string) => void;
+}
+
+/**
+ * A name or an address, and perhaps a port. It has no character that would give the URL another host or path. A name
+ * has 253 characters at most: `URL` can take 30 ms for one of 30,000.
+ */
+const HOST_PATTERN = /^(\[[\da-f:.]+\]|[^\s@/?#\\:[\]]{1,253})(:\d{0,5})?$/i;
+
+/** Makes an app without routes. */
+export function createApp<Socket>(options: AppOptions): App<Socket> {
+  const { originPolicy, onRefused, format = toTextResponse, log } = options;
+  const prefix = new URL(options.prefix ?? "", "http://localhost").pathname.replace(/\/$/, "");
+  // Hono's own `getPath` decodes some characters, and `param` would then decode them a second time.
+  const getPath = (request: Request) => parseRequestUrl(request)?.pathname.slice(prefix.length) || "/";
+  const app = new Hono<{ Bindings: Peer<Socket> }>({ getPath });
+  app.onError((error) => {
+    const failure = toHttpError(error, log);
+    const response = format(failure);
+    response.headers.set(ERROR_CODE_HEADER, failure.code);
+    return response;
+  });
+  app.use(async (context, next) => {
+    const request = context.req.raw;
+    const url = parseRequestUrl(request);
+    if (url === undefined) throw new HttpError(400, "the host of this request is malformed");
+    if (!`${url.pathname}/`.startsWith(`${prefix}/`)) {
+      throw new HttpError(404, `there is no ${url.pathname} here: each path begins with ${prefix}/`);
+    }
+    const refusal = originPolicy.findViolation(request);
+    if (refusal !== undefined) {
+      onRefused?.(refusal);
+      throw new HttpError(403, refusal);
+    }
+    await next();
+    const { status, headers } = context.res;
+    if (status === 101) return;
+    headers.set("x-content-type-options", "nosniff");
+    // Another site must not frame the responses and present them as its own.
+    headers.set("x-frame-options", "sameorigin");
+    // The response may have a `Vary` already, so add to it.
+    for (const [name, value] of Object.entries(originPolicy.corsHeaders(request))) headers.append(name, value);
+  }, async ({ req }, next) => {
+    try {
+      decodeURIComponent(req.path);
+    } catch {
+      throw new HttpError(400, "the path is not UTF-8 in percent-encoding; write a % as %25");
+    }
+    await next();
+  });
+  return app;
+}
+
+/** A method that a route can take. `GET` includes `HEAD`. */
+export type Method = "GET" | "POST" | "DELETE";
+
+/**
+ * Adds a route, which answers other methods with 405.
+ *
+ * @param app the routes so far
+ * @param path as Hono writes it, such as `/work/:group`
+ * @param handlers by their methods
+ */
+export function addRoute<Socket>(
+  app: App<Socket>,
+  path: string,
+  handlers: { readonly [_ in Method]?: (context: AppContext<Socket>) => Response | Promise<Response> },
+): void {
+  const methods = Object.keys(handlers);
+  for (const [method, handler] of Object.entries(handlers)) app.on(method, path, handler);
+  app.all(path, ({ req }) => {
+    throw new HttpError(405, `this path takes ${methods.join(" or ")}, not ${req.method}`, {
+      allow: methods.join(", ").replace("GET", "GET, HEAD"),
+    });
+  });
+}
+
+function parseRequestUrl({ url, headers }: Request): URL | undefined {
+  return HOST_PATTERN.test(headers.get("host") ?? "localhost") ? URL.parse(url) ?? undefined : undefined;
+}
+
+/** Converts an error to the one that a client may see. Logs an internal error. */
+export function toHttpError(error: Error, log: (message: string) => void): HttpError {
+  if (error instanceof HttpError) return error;
+  if (error instanceof TopicError || error instanceof FilterError) {
+    return new HttpError(ERROR_CODES[error.code].http, error.message);
+  }
+  if (error instanceof BusError) {
+    return new HttpError(ERROR_CODES[error.code].http, formatPublicError(error), {}, { cause: error });
+  }
+  log(`internal error: ${errorStack(error)}`);
+  return new HttpError(500, "internal error");
+}
+
+function toTextResponse({ status, message, headers }: HttpError): Response {
+  return createSizedResponse(`${message}\n`, {
+    status,
+    headers: { "content-type": "text/plain; charset=utf-8", ...headers },
+  });
+}
+
+/** Minimum bytes of a body that many responses share. The constructor of `Response` would copy it. */
+const MIN_SHARED_BODY_BYTES = 256 * 1024;
+
+const utf8 = new TextEncoder();
+
+/**
+ * Makes a response with a `Content-Length`, so that its body is not chunked.
+ *
+ * @param body of the response
+ * @param init its status and headers
+ */
+export function createSizedResponse(
+  body: string | Uint8Array,
+  init: { readonly status?: number; readonly headers: Readonly<Record<string, string>> },
+): Response {
+  const bytes = typeof body === "string" ? utf8.encode(body) : body;
+  const content = bytes.length < MIN_SHARED_BODY_BYTES ? new Uint8Array(bytes) : ReadableStream.from([bytes]);
+  return new Response(content, { ...init, headers: { ...init.headers, "content-length": String(bytes.length) } });
+}
+
+/** Returns a response that no cache may store. `type` is its media type. */
+export function createUncachedResponse(
+  body: string | Uint8Array,
+  type = "text/plain; charset=utf-8",
+  status = 200,
+): Response {
+  return createSizedResponse(body, { status, headers: { "content-type": type, "cache-control": "no-store" } });
+}

@@ -1,0 +1,369 @@
+/**
+ * The transport `ws`: `node:http` with the npm package `ws`, for clients that may be hostile. It closes a connection
+ * whose client is silent, never finishes a request, or does not read. `ws_socket.ts` has its WebSockets.
+ *
+ * @module
+ */
+import { Buffer } from "node:buffer";
+import { createServer, type IncomingMessage, ServerResponse } from "node:http";
+import type { Socket } from "node:net";
+import type { Duplex } from "node:stream";
+import { EVICTION_REASON, runAcceptLoop } from "../../../platform/network/accept.ts";
+import { closeStream, type DuplexStream } from "../../../platform/network/byte_stream.ts";
+import { createDropLog, type DropLog } from "../../../platform/network/drop_log.ts";
+import { ServerListener } from "../../../platform/network/listener.ts";
+import { NodeStream } from "../../../platform/network/node_stream.ts";
+import { errorStack, hasCode } from "../../../platform/runtime/errors.ts";
+import { MemoryBudget, SendBufferBudget } from "../../../platform/runtime/memory_budget.ts";
+import { createSizedResponse } from "../app.ts";
+import { type Handler, type HttpServer, type HttpServerOptions, isWebSocketUpgrade, type Peer } from "./transport.ts";
+import { CLIENT_TIMEOUT_MS, isTransferTooSlow, type WsSocket, WsUpgrader } from "./ws_socket.ts";
+
+/** How long a connection stays open for another request, and how long its client may read nothing, in milliseconds. */
+const KEEP_ALIVE_TIMEOUT_MS = 60_000;
+
+/** How long a client may read nothing of a response before a new connection can replace its own, in milliseconds. */
+const EVICTABLE_STALL_MS = 1000;
+
+/** Time between two checks of the time limits, in milliseconds. */
+const TIMEOUT_CHECK_INTERVAL_MS = 500;
+
+const MAX_HEADER_BYTES = 32 * 1024;
+
+/** Maximum number of requests of a connection that wait for earlier ones. */
+const MAX_PIPELINED_REQUESTS = 100;
+
+/** Maximum bytes of all incomplete messages together; or a few of the largest messages, if that is more. */
+const RECEIVE_BUDGET_BYTES = 256 * 1024 * 1024;
+const MIN_MESSAGES_IN_BUDGET = 8;
+
+/** Maximum bytes of the long frames and bodies that clients have yet to read. A shared buffer counts once. */
+const SEND_BUDGET_BYTES = 1024 * 1024 * 1024;
+
+/** The response to a connection that exceeds the limit. */
+const OVERLOAD_RESPONSE = Buffer.from(
+  "HTTP/1.1 503 Service Unavailable\r\nretry-after: 5\r\ncontent-length: 0\r\nconnection: close\r\n\r\n",
+);
+
+/** Options of {@linkcode WsConnections}. */
+export interface WsOptions {
+  /** Whether the clients speak TLS. */
+  readonly isSecure: boolean;
+  /** Maximum bytes of a message that the server accepts. */
+  readonly maxMessageBytes: number;
+  /** Receives messages for the operator, as sentences. */
+  readonly log: (message: string) => void;
+}
+
+/**
+ * Starts a server. At the maximum number of connections, a new one replaces the one that has kept the server waiting
+ * longest.
+ *
+ * @throws {Deno.errors.AddrInUse} If another server listens there.
+ */
+export function serveOnWs(
+  options: HttpServerOptions<WsSocket> & { readonly maxMessageBytes: number; readonly maxConnections: number },
+): HttpServer {
+  const { tls, maxConnections, handle, log } = options;
+  const listener = new ServerListener({ ...options, alpnProtocols: ["http/1.1"] });
+  const connections = new WsConnections({ ...options, isSecure: tls !== undefined });
+  const accepting = runAcceptLoop<DuplexStream>({
+    accept: () => listener.accept(),
+    maxConnections,
+    connections: () => connections.size,
+    closing: () => listener.closingCount,
+    evict: () => connections.evict(),
+    serve: (connection) => connections.serve(connection, handle),
+    refuse: tls === undefined
+      ? (connection) => connection.write(OVERLOAD_RESPONSE).catch(() => {}).finally(() => closeStream(connection))
+      : closeStream,
+    log,
+  });
+  return {
+    addr: listener.addr,
+    useCertificate: (certificate) => listener.useCertificate(certificate),
+    async shutdown() {
+      listener.close();
+      await Promise.all([connections.shutdown(), accepting]);
+    },
+  };
+}
+
+/** A connection, with the state for its timeouts. */
+class Connection extends NodeStream {
+  readonly handle: Handler<WsSocket>;
+  /** Number of requests that have not been answered. */
+  pendingRequests = 0;
+  /** Resolves when all pending responses have been sent. */
+  responsesSent: Promise<void> = Promise.resolve();
+  /** The request that is being answered. */
+  request: IncomingMessage | undefined;
+  /** When that request began, or the last one ended, and the bytes that had been received by then. */
+  phaseStartedAt = performance.now();
+  bytesReadAtPhaseStart = 0;
+  socket: WsSocket | undefined;
+  /** When a check last found that the client had read something, or had nothing to read. */
+  #lastSendProgressAt = this.phaseStartedAt;
+  #bytesSentAtLastCheck = 0;
+
+  constructor(stream: DuplexStream, sendBudget: SendBufferBudget, handle: Handler<WsSocket>) {
+    super(stream, sendBudget);
+    this.handle = handle;
+  }
+
+  /** Whether the server waits for the client: to send a request or its body, to read a response, or to close. */
+  get isWaitingForClient(): boolean {
+    return this.#hasSentAll || this.request?.complete !== true ||
+      performance.now() - this.#lastSendProgressAt > EVICTABLE_STALL_MS;
+  }
+
+  /** Whether the last response has been sent. Requests that were pipelined behind it are never answered. */
+  get #hasSentAll(): boolean {
+    return this.writableEnded && this.writableLength === 0;
+  }
+
+  startPhase(request: IncomingMessage | undefined): void {
+    this.request = request;
+    this.phaseStartedAt = performance.now();
+    this.bytesReadAtPhaseStart = this.bytesRead;
+  }
+
+  checkTimeouts(now: number): void {
+    if (this.writableLength === 0 || this.bytesSent > this.#bytesSentAtLastCheck) this.#lastSendProgressAt = now;
+    this.#bytesSentAtLastCheck = this.bytesSent;
+    if (now - this.#lastSendProgressAt > KEEP_ALIVE_TIMEOUT_MS) {
+      this.dropConnection("the client has read nothing for a minute");
+    } else if (this.socket !== undefined) this.socket.checkTimeouts(now);
+    else this.#checkRequest(now - this.phaseStartedAt);
+  }
+
+  #checkRequest(elapsedMs: number): void {
+    if (this.#hasSentAll || this.request === undefined) {
+      // An idle connection costs its client nothing when it closes, so this is not logged.
+      if (elapsedMs > (this.#hasSentAll ? CLIENT_TIMEOUT_MS : KEEP_ALIVE_TIMEOUT_MS)) this.destroy();
+    } else if (!this.request.complete && isTransferTooSlow(elapsedMs, this.bytesRead - this.bytesReadAtPhaseStart)) {
+      this.dropConnection("the client sent its request too slowly");
+    }
+  }
+}
+
+/** Speaks HTTP and WebSocket on connections that the caller has accepted. */
+export class WsConnections {
+  readonly #options: WsOptions;
+  readonly #connections = new Set<Connection>();
+  /** The connections that are not WebSockets, in the order of their last responses. */
+  readonly #httpConnections = new Set<Connection>();
+  readonly #sendBudget = new SendBufferBudget(SEND_BUDGET_BYTES);
+  readonly #upgrader: WsUpgrader;
+  readonly #logDrop: DropLog;
+  readonly #server = createServer({
+    maxHeaderSize: MAX_HEADER_BYTES,
+    headersTimeout: CLIENT_TIMEOUT_MS,
+    requestTimeout: 0,
+    keepAliveTimeout: 0,
+    connectionsCheckingInterval: TIMEOUT_CHECK_INTERVAL_MS,
+    // The HTTP client of Java offers h2c with each first request. That request is an ordinary one.
+    ...{ shouldUpgradeCallback: ({ headers }: IncomingMessage) => isWebSocketUpgrade(headers.upgrade) },
+  });
+  readonly #checkTimer = setInterval(() => {
+    const now = performance.now();
+    for (const connection of this.#connections) connection.checkTimeouts(now);
+  }, TIMEOUT_CHECK_INTERVAL_MS);
+  #closing: PromiseWithResolvers<void> | undefined;
+
+  /** @param options the limit of a message, and the log */
+  constructor(options: WsOptions) {
+    this.#options = options;
+    this.#logDrop = createDropLog(options.log);
+    const { maxMessageBytes } = options;
+    const memory = new MemoryBudget(Math.max(RECEIVE_BUDGET_BYTES, MIN_MESSAGES_IN_BUDGET * maxMessageBytes));
+    this.#upgrader = new WsUpgrader(maxMessageBytes, memory);
+    this.#server.on("request", (request, response) => this.#enqueue(request, response));
+    this.#server.on("upgrade", (request, stream, head) => {
+      // From here on, `node:http` leaves the stream alone.
+      stream.on("error", () => {});
+      stream.unshift(head);
+      this.#enqueue(request, undefined);
+    });
+    // A server that does not listen closes each connection after one response, and has no timer for `headersTimeout`.
+    Object.defineProperties(this.#server, { listening: { value: true }, httpAllowHalfOpen: { value: true } });
+    this.#server.emit("listening");
+  }
+
+  /** Number of open connections. */
+  get size(): number {
+    return this.#connections.size;
+  }
+
+  /**
+   * Serves a client.
+   *
+   * @param stream the connection, which this closes
+   * @param handle responds to its requests
+   * @returns the same connection. Its `destroy` closes it at once, and it emits `close`
+   */
+  serve(stream: DuplexStream, handle: Handler<WsSocket>): Duplex {
+    const connection = new Connection(stream, this.#sendBudget, handle);
+    this.#connections.add(connection);
+    this.#httpConnections.add(connection);
+    connection.on("close", () => this.#removeConnection(connection));
+    const logDrop = (reason: string) => this.#logDrop({ address: stream.remoteAddr?.hostname }, reason);
+    connection.on("drop", logDrop);
+    connection.on("error", (error) => {
+      // `node:http` destroys the connection of such a request without an answer.
+      if (hasCode(error, "ERR_HTTP_REQUEST_TIMEOUT")) logDrop("the client sent its request too slowly");
+    });
+    this.#server.emit("connection", connection);
+    if (this.#closing !== undefined) connection.destroy();
+    return connection;
+  }
+
+  /** Closes the connection that has kept the server waiting longest. Returns whether there was one. */
+  evict(): boolean {
+    const oldest = this.#httpConnections.values().find(({ isWaitingForClient }) => isWaitingForClient);
+    if (oldest !== undefined) this.#removeConnection(oldest.dropConnection(EVICTION_REASON));
+    return oldest !== undefined;
+  }
+
+  /** Closes each connection once its request has been answered. Resolves when all have closed, also the WebSockets. */
+  async shutdown(): Promise<void> {
+    this.#closing ??= Promise.withResolvers();
+    for (const connection of this.#httpConnections) if (connection.pendingRequests === 0) connection.destroy();
+    if (this.#connections.size > 0) await this.#closing.promise;
+    clearInterval(this.#checkTimer);
+    this.#server.close();
+  }
+
+  #removeConnection(connection: Connection): void {
+    this.#connections.delete(connection);
+    this.#httpConnections.delete(connection);
+    if (this.#connections.size === 0) this.#closing?.resolve();
+  }
+
+  /** Responds to a request once the one before has been answered, since each response may be large. */
+  #enqueue(incoming: IncomingMessage, outgoing: ServerResponse | undefined): void {
+    const connection = asConnection(incoming.socket);
+    const respond = () => connection.destroyed ? undefined : this.#respond(connection, incoming, outgoing);
+    if (++connection.pendingRequests > MAX_PIPELINED_REQUESTS) {
+      return void connection.dropConnection("the client sent too many requests at once");
+    }
+    if (connection.pendingRequests > 1) connection.suspendReads(connection.responsesSent);
+    connection.responsesSent = connection.responsesSent.then(respond);
+  }
+
+  /** Responds to a request. A request for a WebSocket has no `outgoing`. */
+  async #respond(
+    connection: Connection,
+    incoming: IncomingMessage,
+    outgoing: ServerResponse | undefined,
+  ): Promise<void> {
+    connection.startPhase(incoming);
+    const disconnected = new AbortController();
+    const abort = () => disconnected.abort();
+    // A client that sends no more may still read a response. But it may have disconnected, so abort long responses.
+    connection.on("close", abort).on("end", abort);
+    if (connection.readableEnded) abort();
+    let isUpgraded = false;
+    const peer: Peer<WsSocket> = {
+      address: connection.connection.remoteAddr?.hostname,
+      upgrade: (protocol, onSocket) => {
+        if (outgoing !== undefined) return createBadRequestResponse("it is not a WebSocket handshake");
+        isUpgraded = true;
+        this.#httpConnections.delete(connection);
+        connection.socket = this.#upgrader.accept(incoming, connection, protocol);
+        if (connection.socket !== undefined) onSocket(connection.socket);
+        return new Response(null, { status: 101 });
+      },
+    };
+    try {
+      const request = toRequest(incoming, this.#options.isSecure, disconnected.signal);
+      const response = request === undefined
+        ? createBadRequestResponse("its method or its host is malformed")
+        : await connection.handle(request, peer);
+      if (!isUpgraded) await sendResponse(response, outgoing ?? createUpgradeRefusal(incoming), disconnected.signal);
+    } catch (error) {
+      this.#options.log(`internal error: ${errorStack(error)}`);
+      connection.destroy();
+    }
+    connection.off("close", abort).off("end", abort);
+    connection.pendingRequests--;
+    connection.startPhase(undefined);
+    if (this.#httpConnections.delete(connection)) this.#httpConnections.add(connection);
+    // Drop the rest of the body. To close a connection with unread bytes resets it, and may lose the response.
+    if (!isUpgraded) incoming.resume();
+    if (this.#closing !== undefined && !isUpgraded) connection.destroy();
+  }
+}
+
+function asConnection(stream: Duplex): Connection {
+  // The server has no other streams.
+  return stream as Connection;
+}
+
+function createBadRequestResponse(reason: string): Response {
+  return createSizedResponse(`cannot read this request: ${reason}\n`, { status: 400, headers: {} });
+}
+
+/** Converts a request; `undefined` if a `Request` cannot have its method or its URL. */
+function toRequest(incoming: IncomingMessage, isSecure: boolean, signal: AbortSignal): Request | undefined {
+  const { method, url = "/", rawHeaders, headers: { host = "localhost" } } = incoming;
+  // Each character of the target is a byte.
+  const target = url.replace(/[\x80-\xff]/g, (byte) => `%${byte.charCodeAt(0).toString(16)}`).replace(/^\*$/, "/");
+  try {
+    return new Request(target.startsWith("/") ? `${isSecure ? "https" : "http"}://${host}${target}` : target, {
+      method,
+      headers: rawHeaders.flatMap((name, index): [string, string][] =>
+        index % 2 === 0 ? [[name, rawHeaders[index + 1]]] : []
+      ),
+      // A handler that cancels the body may still respond.
+      body: method === "GET" || method === "HEAD"
+        ? undefined
+        : ReadableStream.from(incoming.iterator({ destroyOnReturn: false })),
+      signal,
+    });
+  } catch {
+    return undefined;
+  }
+}
+
+/** Makes the response to a request for a WebSocket that the handler refuses. It is the last one of its connection. */
+function createUpgradeRefusal(incoming: IncomingMessage): ServerResponse {
+  const socket: Socket = incoming.socket;
+  const outgoing = new ServerResponse(incoming);
+  outgoing.shouldKeepAlive = false;
+  outgoing.assignSocket(socket);
+  return outgoing.once("finish", () => socket.end().resume());
+}
+
+/**
+ * Sends a response, and its body as it is produced. Cancels a body of unknown length when `disconnected` is aborted.
+ */
+async function sendResponse(
+  { status, headers, body }: Response,
+  outgoing: ServerResponse,
+  disconnected: AbortSignal,
+): Promise<void> {
+  const connection = outgoing.req.socket;
+  const reader = body?.getReader();
+  const cancel = () => reader?.cancel().catch(() => {});
+  let resolveWrite = () => {};
+  const stop = () => resolveWrite();
+  connection.on("close", stop);
+  try {
+    outgoing.writeHead(status, [...headers].flat());
+    if (reader !== undefined && !headers.has("content-length")) {
+      outgoing.flushHeaders();
+      if (disconnected.aborted) cancel();
+      else disconnected.addEventListener("abort", cancel);
+    }
+    for (let chunk; (chunk = (await reader?.read())?.value) !== undefined && !connection.destroyed;) {
+      await new Promise<void>((resolve) => outgoing.write(chunk, resolveWrite = () => resolve()));
+    }
+    if (!connection.destroyed) await new Promise<void>((resolve) => outgoing.end(resolveWrite = resolve));
+  } catch {
+    // The stream has failed, and the client must not take its end for the end of the body.
+    connection.destroy();
+  }
+  connection.off("close", stop);
+  await cancel();
+}

@@ -1,0 +1,226 @@
+/**
+ * The WebSockets of the transport `ws`. The npm package `ws` reads and encodes the frames, and limits the size of a
+ * message. This module adds what the package lacks: timeouts, a memory budget that the incomplete messages of all
+ * clients share, and one write for several frames.
+ *
+ * @module
+ */
+import { Buffer } from "node:buffer";
+import type { IncomingMessage } from "node:http";
+import type { NodeStream } from "../../../platform/network/node_stream.ts";
+import { type Ws, ws } from "../../../platform/network/ws.ts";
+import type { MemoryBudget, MemoryOwner } from "../../../platform/runtime/memory_budget.ts";
+import { IDLE_TIMEOUT_MS, PING_TIMEOUT_REASON } from "./transport.ts";
+
+/** Time for a client to send a short request or message, or to answer a close frame, in milliseconds. */
+export const CLIENT_TIMEOUT_MS = 10_000;
+
+/** Bytes by which a message may exceed the limit and still be read, so that the server can answer it with an error. */
+const OVERSIZE_TOLERANCE_BYTES = 1024 * 1024;
+
+/** Maximum number of fragments of a message, and of reads for one fragment. Each takes memory besides its bytes. */
+const MAX_FRAGMENTS = 16 * 1024;
+
+/** Bytes of the frame header of a client's ping or pong. */
+const CONTROL_HEADER_BYTES = 6;
+
+/** Whether a body or a message takes too long to arrive. A client may be as slow as a kilobyte a second. */
+export function isTransferTooSlow(elapsedMs: number, bytes: number): boolean {
+  return elapsedMs > CLIENT_TIMEOUT_MS + bytes;
+}
+
+/** A text to send as one frame. Pass the same object for each socket, so that it is encoded once. */
+export interface TextMessage {
+  readonly text: string;
+}
+
+/** Answers the handshakes of one server. */
+export class WsUpgrader {
+  readonly #server: Ws.WebSocketServer;
+  readonly #memory: MemoryBudget;
+  readonly #frames = new FrameCache();
+  #protocol: string | undefined;
+
+  /**
+   * @param maxMessageBytes maximum bytes of a message that the server accepts
+   * @param memory the memory budget that incomplete messages share
+   */
+  constructor(maxMessageBytes: number, memory: MemoryBudget) {
+    this.#memory = memory;
+    this.#server = new ws.WebSocketServer({
+      noServer: true,
+      clientTracking: false,
+      maxPayload: maxMessageBytes + OVERSIZE_TOLERANCE_BYTES,
+      autoPong: false,
+      handleProtocols: () => this.#protocol ?? false,
+      // The types of the package lack these.
+      ...{ closeTimeout: CLIENT_TIMEOUT_MS, maxFragments: MAX_FRAGMENTS, maxBufferedChunks: MAX_FRAGMENTS },
+    });
+  }
+
+  /**
+   * Opens a WebSocket. Returns `undefined` if the client has disconnected, or the package has refused its handshake.
+   */
+  accept(request: IncomingMessage, stream: NodeStream, protocol: string | undefined): WsSocket | undefined {
+    let socket: WsSocket | undefined;
+    this.#protocol = protocol;
+    this.#server.handleUpgrade(request, stream, Buffer.alloc(0), (opened) => {
+      socket = new WsSocket(opened, stream, this.#memory, this.#frames);
+    });
+    return socket;
+  }
+}
+
+/** The server's end of an open WebSocket. */
+export class WsSocket implements MemoryOwner {
+  /** The socket of the package. */
+  readonly socket: Ws.WebSocket;
+  /** Its connection. */
+  readonly stream: NodeStream;
+  readonly #memory: MemoryBudget;
+  readonly #frames: FrameCache;
+  /** When a check last found that the client had sent something, and how much it had sent by then. */
+  #lastActivityAt = performance.now();
+  #bytesReadAtLastCheck = 0;
+  #hasPinged = false;
+  /** Bytes of the incomplete message, without those that came in one read with the message before. */
+  #incompleteBytes = 0;
+  /** When a check first found that message. */
+  #incompleteSince: number | undefined;
+
+  constructor(socket: Ws.WebSocket, stream: NodeStream, memory: MemoryBudget, frames: FrameCache) {
+    this.socket = socket;
+    this.stream = stream;
+    this.#memory = memory;
+    this.#frames = frames;
+    stream.prependListener("data", ({ length }: Buffer) => this.#reserveMemory(length));
+    socket.on("message", () => this.#finishMessage());
+    socket.on("close", () => this.#finishMessage());
+    // The package closes the connection of a client that breaks the protocol. Until then, it would read on.
+    socket.on("error", (error) => {
+      stream.suspendReads(new Promise(() => {}));
+      const isViolation = "code" in error && String(error.code).startsWith("WS_ERR_");
+      if (isViolation) stream.emit("drop", `the client broke a rule or a limit of WebSocket: ${error.message}`);
+    });
+    socket.on("pong", (payload) => this.#discountControlFrame(payload));
+    socket.on("ping", (payload) => {
+      this.#discountControlFrame(payload);
+      socket.pong(payload);
+      // A client that sends pings must read the answers.
+      if (stream.writableNeedDrain && !stream.isReadSuspended) {
+        stream.suspendReads(new Promise((resolve) => stream.once("drain", resolve)));
+      }
+    });
+  }
+
+  get readyState(): number {
+    return this.socket.readyState;
+  }
+
+  get bufferedAmount(): number {
+    return this.stream.writableLength;
+  }
+
+  /** Adds a listener. The `data` of a message is a string or a `Uint8Array`. */
+  addEventListener(type: "message" | "close" | "error", listener: (event: { readonly data?: unknown }) => void): void {
+    if (type !== "message") this.socket.on(type, () => listener({}));
+    else this.socket.on(type, (data, isBinary) => listener({ data: isBinary ? data : data.toString() }));
+  }
+
+  send(text: string): void {
+    this.sendAll([{ text }]);
+  }
+
+  /**
+   * Sends texts in one write. Does nothing unless the socket is open.
+   *
+   * @param messages at least one; the caller must not change the list
+   */
+  sendAll(messages: readonly TextMessage[]): void {
+    // `send` of the package encodes each frame anew for each socket, and takes three times as long.
+    if (this.socket.readyState === this.socket.OPEN) this.stream.write(this.#frames.encode(messages));
+  }
+
+  /** Reads no further messages until a promise resolves. */
+  hold(until: Promise<unknown>): void {
+    this.stream.suspendReads(until);
+  }
+
+  close(code?: number, reason?: string): void {
+    this.socket.close(code, reason);
+  }
+
+  /** Closes the connection at once, since other clients need the memory of its message. */
+  drop(): void {
+    const reason = "too much is being received at once: send it again later";
+    this.socket.close(1013, reason);
+    this.stream.emit("drop", reason);
+    this.socket.terminate();
+  }
+
+  /** Pings a silent client, and closes the connection if it exceeds a time limit. `now` is of `performance.now()`. */
+  checkTimeouts(now: number): void {
+    const { bytesRead, isReadSuspended, connection: { idleMs = IDLE_TIMEOUT_MS } } = this.stream;
+    // The timeouts do not run while the server has paused reading.
+    if (bytesRead > this.#bytesReadAtLastCheck || isReadSuspended) {
+      [this.#lastActivityAt, this.#hasPinged] = [now, false];
+    }
+    this.#bytesReadAtLastCheck = bytesRead;
+    this.#incompleteSince = this.#incompleteBytes > 0 && !isReadSuspended ? this.#incompleteSince ?? now : undefined;
+    if (now - this.#lastActivityAt > idleMs) {
+      this.stream.dropConnection(PING_TIMEOUT_REASON);
+    } else if (isTransferTooSlow(now - (this.#incompleteSince ?? now), this.#incompleteBytes)) {
+      this.stream.dropConnection("the client sent its message too slowly");
+    } else if (now - this.#lastActivityAt > idleMs / 2 && !this.#hasPinged) {
+      this.#hasPinged = true;
+      this.socket.ping();
+    }
+  }
+
+  #reserveMemory(bytes: number): void {
+    this.#incompleteBytes += bytes;
+    if (!this.#memory.reserve(this, bytes)) this.drop();
+  }
+
+  /** A control frame may come between two fragments. */
+  #discountControlFrame({ length }: Buffer): void {
+    this.#incompleteBytes -= length + CONTROL_HEADER_BYTES;
+    if (this.#incompleteBytes <= 0) this.#finishMessage();
+  }
+
+  #finishMessage(): void {
+    this.#incompleteBytes = 0;
+    this.#incompleteSince = undefined;
+    this.#memory.release(this);
+  }
+}
+
+/** Encodes messages as frames. The sockets of a server share the results, so none may change them. */
+class FrameCache {
+  readonly #frames = new WeakMap<TextMessage, Buffer>();
+  /** The last list of several messages, and its frames. */
+  #lastMessages: readonly TextMessage[] = [];
+  #lastBatch = Buffer.alloc(0);
+
+  encode(messages: readonly TextMessage[]): Buffer {
+    if (messages.length === 1) return this.#encodeFrame(messages[0]);
+    const last = this.#lastMessages;
+    if (
+      last !== messages &&
+      (last.length !== messages.length || last.some((message, index) => message !== messages[index]))
+    ) {
+      this.#lastMessages = messages;
+      this.#lastBatch = Buffer.concat(messages.map((message) => this.#encodeFrame(message)));
+    }
+    return this.#lastBatch;
+  }
+
+  #encodeFrame(message: TextMessage): Buffer {
+    let frame = this.#frames.get(message);
+    if (frame === undefined) {
+      frame = Buffer.concat(ws.Sender.frame(Buffer.from(message.text), { opcode: 1, fin: true }));
+      this.#frames.set(message, frame);
+    }
+    return frame;
+  }
+}

@@ -1,0 +1,146 @@
+/**
+ * Generates the OpenAPI document from the operations. A hub loads this module and its packages for the first request
+ * of `/openapi.json`, so they cost nothing at its start.
+ *
+ * @see https://spec.openapis.org/oas/v3.1.0
+ * @module
+ */
+import { ERROR_CODES } from "../../../platform/errors/error_code.ts";
+import { VERSION } from "../../../platform/runtime/version.ts";
+import { Hono } from "../../http/hono.ts";
+import { ERROR_CODE } from "./events.ts";
+import {
+  describeRoute,
+  type DescribeRouteOptions,
+  generateSpecs,
+  loadVendor,
+  resolver,
+  toJsonSchema,
+  validator,
+} from "./hono_openapi.ts";
+import type { Body, Operation } from "./operation.ts";
+import { COUNT, describe, TEXT_CONTENT } from "./schemas.ts";
+import type * as v from "./valibot.ts";
+
+const RETRYABLE_CODES = Object.entries(ERROR_CODES).filter(([, { retryable }]) => retryable).map(([code]) => code);
+
+const INTRODUCTION = `Publish events, read them, and work on them as jobs. A request with \`Upgrade: websocket\` opens \
+the hub's WebSocket protocol, which this document does not describe.
+
+A **duration** is a number and a unit, such as \`500ms\`, \`10s\`, \`2m\`, \`1h\` or \`7d\`. A body of **NDJSON** has \
+one JSON value on each line; its schema is the array of these values.
+
+The body of an **error** is a line with the reason, and the header \`Ollie-Error-Code\` has its code. A retry can help \
+after these codes: ${RETRYABLE_CODES.join(", ")}.
+
+A hub without tokens needs no credentials.`;
+
+const TAGS: Readonly<Record<Operation["tag"], string>> = {
+  events: "Publish and read events.",
+  workers: "Take and answer jobs. A token must have `work=GROUP`, and allow reading the events.",
+  groups: "Inspect and change work groups. A token must have `work=GROUP`.",
+  hub: "Health, clients and logins.",
+  pages: "Files for browsers.",
+};
+
+const SECURITY_SCHEMES = {
+  bearer: { type: "http", scheme: "bearer", description: "A token of the hub's file, or a JSON Web Token." },
+  cookie: {
+    type: "apiKey",
+    in: "cookie",
+    name: "ollie",
+    description: "Set by `POST /login`. If the hub's URL has a port, its name is `ollie-PORT`.",
+  },
+  basic: { type: "http", scheme: "basic", description: "For webhooks: the token is the password, or else the user." },
+  query: { type: "apiKey", in: "query", name: "token", description: "For webhooks whose sender takes only a URL." },
+} as const;
+
+const ACCEPTED_SCHEMES = {
+  none: [],
+  bearer: ["bearer"],
+  client: ["bearer", "cookie"],
+  publisher: Object.keys(SECURITY_SCHEMES),
+};
+
+const COMMON_ERRORS = {
+  400: "The request is invalid.",
+  403: "The token lacks the right, or the hub refuses this origin or host.",
+  503: "The hub is overloaded or stopping, or cannot use its bus.",
+};
+
+// The library's own converter describes the text of a parameter, not its value, and refuses shared parsers.
+loadVendor("valibot", {
+  toJSONSchema: (schema) =>
+    // The library passes only schemas of this vendor, and has its own type for the same JSON Schema.
+    toJsonSchema(schema as v.GenericSchema, {
+      typeMode: "output",
+      ignoreActions: ["transform", "raw_transform", "raw_check"],
+      overrideAction: ({ valibotAction, jsonSchema }) =>
+        "metadata" in valibotAction ? Object.assign(jsonSchema, valibotAction.metadata) : undefined,
+    }) as object,
+});
+
+/** Returns the document as JSON. */
+export async function generateDocument(operations: readonly Operation[]): Promise<string> {
+  // The hub's own app lacks this middleware: it validates a request only after it has checked the token.
+  const app = new Hono();
+  for (const operation of operations) {
+    const { method, path, params, query, headers } = operation;
+    app.on(method, path, describeRoute(describeOperation(operation)));
+    if (params !== undefined) app.on(method, path, validator("param", params));
+    if (query !== undefined) app.on(method, path, validator("query", query));
+    if (headers !== undefined) app.on(method, path, validator("header", headers));
+  }
+  const document = await generateSpecs(app, {
+    excludeStaticFile: false,
+    documentation: {
+      info: { title: "Ollie hub", version: VERSION, description: INTRODUCTION },
+      // Relative to the document, since a proxy may serve the hub in a folder.
+      servers: [{ url: "." }],
+      tags: Object.entries(TAGS).map(([name, description]) => ({ name, description })),
+      components: { securitySchemes: SECURITY_SCHEMES },
+    },
+  });
+  return `${JSON.stringify(document)}\n`;
+}
+
+function describeOperation(operation: Operation): DescribeRouteOptions {
+  const { operationId, tag, summary, description, security = "client", body } = operation;
+  const errors = {
+    ...COMMON_ERRORS,
+    ...security !== "none" && { 401: "The token or the signature is missing, wrong or expired." },
+    ...operation.errors,
+  };
+  const errorResponses = mapValues(errors, (reason, status) => describeError(reason, status, operation.errorContent));
+  const responses: Operation["responses"] = { ...operation.responses, ...errorResponses };
+  return {
+    operationId,
+    tags: [tag],
+    summary,
+    description,
+    security: ACCEPTED_SCHEMES[security].map((scheme) => ({ [scheme]: [] })),
+    requestBody: body && { description: body.description, content: resolveSchemas(body.content) },
+    responses: mapValues(responses, ({ description, headers, content }) => ({
+      description,
+      headers: headers && resolveSchemas(headers),
+      content: content && resolveSchemas(content),
+    })),
+  };
+}
+
+function describeError(description: string, status: string, content: Body["content"]): Operation["responses"][number] {
+  const retry = status === "503" && { "Retry-After": describe(COUNT, "Seconds to wait, if the hub is overloaded.") };
+  return {
+    description,
+    headers: { "Ollie-Error-Code": ERROR_CODE, ...retry },
+    content: { ...TEXT_CONTENT, ...content },
+  };
+}
+
+function resolveSchemas(schemas: Body["content"] = {}) {
+  return mapValues(schemas, (schema) => schema === undefined ? {} : { schema: resolver(schema) });
+}
+
+function mapValues<From, To>(record: Readonly<Record<string, From>>, map: (value: From, key: string) => To) {
+  return Object.fromEntries(Object.entries(record).map(([key, value]) => [key, map(value, key)]));
+}

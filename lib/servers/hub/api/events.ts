@@ -1,0 +1,516 @@
+/**
+ * The operations that publish and read events, and the forms that an event has in them.
+ *
+ * @module
+ */
+import type { DelayedEvent } from "../../../core/bus/delayed.ts";
+import { isDeduplicationId, MAX_DEDUPLICATION_CHARACTERS } from "../../../core/bus/publish/options.ts";
+import { PAYLOAD_ENCODINGS } from "../../../core/event/json.ts";
+import { checkTopic } from "../../../core/event/topic.ts";
+import { ERROR_CODES } from "../../../platform/errors/error_code.ts";
+import { parseDue } from "../../../platform/time/parse.ts";
+import { DELAYED_KINDS, type DelayedPage, type DelayedSummary } from "../../../protocols/hub/delayed_page.ts";
+import { restorePlusSigns } from "../../http/event_message.ts";
+import { DEFAULT_PAGE_EVENTS, MAX_PAGE_EVENTS } from "../../shared/history.ts";
+import type { Operation } from "./operation.ts";
+import {
+  BYTES,
+  COUNT,
+  createCheckedName,
+  createEnumParameter,
+  createIntegerParameter,
+  createList,
+  createParsedParameter,
+  defineModel,
+  describe,
+  describeOptional,
+  type Members,
+  TIME,
+  WORD,
+} from "./schemas.ts";
+import * as v from "./valibot.ts";
+
+/** The media type of one CloudEvent as JSON. */
+export const CLOUD_EVENT_TYPE = "application/cloudevents+json";
+
+/** The media types of JSON on lines. */
+export const NDJSON_TYPES: readonly string[] = ["application/x-ndjson", "application/ndjson", "application/jsonl"];
+
+/** How long a client may ask the hub to wait for an event, in seconds. */
+export const MAX_WAIT_SECONDS = 300;
+
+/** The code of an error. */
+export const ERROR_CODE = v.pipe(
+  v.picklist(Object.keys(ERROR_CODES)),
+  v.metadata({ ref: "ErrorCode", description: "The kind of a failure. A message may change; a code does not." }),
+);
+
+/** The members that name an event. */
+export const EVENT_HEAD = {
+  id: describe(v.string(), "The opaque name of the event on its bus."),
+  time: describe(TIME, "When the event was published: UTC, with nanoseconds.", "2026-12-01T08:00:00.000000000Z"),
+  topic: describe(v.string(), "The topic of the event.", "order.new"),
+};
+
+/** The members of an event on a line. */
+export const EVENT_MEMBERS = {
+  ...EVENT_HEAD,
+  payload: describeOptional(
+    v.unknown(),
+    "With `payload=auto`: a JSON value or a string, by the event's `content-type`, or else by its bytes. It is " +
+      "`null` for bytes that are not text.",
+    { n: 5 },
+  ),
+  payload_text: describeOptional(v.string(), "With `payload=text`: the payload, if it is UTF-8."),
+  payload_base64: describeOptional(v.string(), "The payload in base64, unless another member has each of its bytes."),
+  headers: describeOptional(v.record(v.string(), v.string()), "The headers of the event, with names in lower case."),
+  original_time: describeOptional(TIME, "If the event is a copy, the time of its original."),
+};
+
+const POSITION = describeOptional(v.string(), "Pass the last position as `after` to resume after this line.");
+const ATTRIBUTE = v.pipe(v.string(), v.nonEmpty());
+
+/** The attributes that a CloudEvent must have. */
+export const REQUIRED_ATTRIBUTES = v.object({
+  specversion: v.literal("1.0"),
+  id: describe(ATTRIBUTE, "If the event was not published as a CloudEvent, its id on the bus.", "1"),
+  source: describe(
+    ATTRIBUTE,
+    "If the event was not published as a CloudEvent, `ollie:` and the bus's identity.",
+    "/shop",
+  ),
+  type: describe(ATTRIBUTE, "The topic, unless the path or `ollietopic` has another one.", "order.new"),
+});
+
+const CLOUD_EVENT = defineModel("CloudEvent", "A [CloudEvent](https://cloudevents.io) in structured mode.", {
+  ...REQUIRED_ATTRIBUTES.entries,
+  datacontenttype: describeOptional(v.nullable(v.string()), "The media type of the payload.", "application/json"),
+  data: describeOptional(v.unknown(), "The payload: a JSON value, or a string if its type is not JSON.", { n: 5 }),
+  data_base64: describeOptional(v.string(), "The payload in base64, in place of `data`."),
+  ollietopic: describeOptional(v.string(), "In a response: the topic, if it is not the type."),
+  ollieposition: POSITION,
+});
+
+const EVENT = defineModel("Event", "An event, as `ollie sub -f json` prints it.", {
+  ...EVENT_MEMBERS,
+  position: POSITION,
+});
+
+const STREAM_LINE = v.union([
+  EVENT,
+  CLOUD_EVENT,
+  defineModel("Gap", "Reports events that were removed before the client read them.", {
+    gap: describe(v.string(), "The reason."),
+    id: describeOptional(v.string(), "The id of the last removed event. A hub with tokens leaves it out."),
+    time: describeOptional(TIME, "The time of the last removed event."),
+    position: POSITION,
+  }),
+  defineModel("StreamError", "Reports an event that cannot be read, or why the stream ends.", {
+    error: describe(v.string(), "The reason."),
+    code: ERROR_CODE,
+    id: v.optional(EVENT_HEAD.id),
+    time: v.optional(EVENT_HEAD.time),
+    position: POSITION,
+  }),
+]);
+
+const SERVER_SENT_EVENT = defineModel("ServerSentEvent", "One message of a stream for `EventSource`.", {
+  id: describeOptional(v.string(), "The position. It comes without data at the start, and while no event comes."),
+  event: describeOptional(
+    v.string(),
+    "`__gap` in place of removed events; `__error` for an unreadable event, or if the stream cannot resume.",
+  ),
+  data: describeOptional(
+    v.string(),
+    "JSON. An event is an envelope of the WebSocket protocol, with its id as `at`, and its `time`. A gap has a " +
+      "`reason`, and an error has a `code` and a `reason`.",
+  ),
+});
+
+/** The response to a publish. */
+export const RECEIPT = defineModel("Receipt", "An event that the bus has taken.", {
+  id: describe(v.string(), "The id of the event. That of a delayed event is for `DELETE /later`."),
+  time: describe(TIME, "When the event was published, or when it is due."),
+});
+
+const TOPIC_PATH = v.object({
+  topic: describe(createCheckedName(checkTopic), "Segments with dots between them, without wildcards.", "order.new"),
+});
+
+/** The parameter `format`. */
+export const FORMAT = createEnumParameter(["sse", "ndjson", "cloudevents"]);
+
+/** The parameter `payload`. */
+export const PAYLOAD_ENCODING = v.optional(
+  describe(
+    createEnumParameter(PAYLOAD_ENCODINGS),
+    "The member that has the payload in JSON: `payload` for `auto`, else `payload_text` or `payload_base64`. The " +
+      "last two never change a payload.",
+  ),
+  "auto",
+);
+
+/** The errors of each operation that reads a body. */
+export const BODY_ERRORS = {
+  413: "The body is too large for the hub (`--max-message`) or its bus, before or after gzip is decoded.",
+  415: "The `Content-Encoding` is not `gzip`, or the hub does not read this format of CloudEvents.",
+};
+
+/** The errors of each operation that uses the bus. */
+export const BUS_ERRORS = {
+  409: "The group or stream does not exist, or the request contradicts its state.",
+  500: "A stored event cannot be read.",
+  501: "The bus lacks this feature.",
+  504: "The server of the bus has not answered in time.",
+};
+
+const KEY_EXPECTED = `1 to ${MAX_DEDUPLICATION_CHARACTERS} characters; send a text that no other event has`;
+
+/** `POST /pub/TOPIC`. */
+export const PUBLISH = {
+  operationId: "publish",
+  method: "POST",
+  path: "/pub/:topic{.*}",
+  tag: "events",
+  summary: "Publish an event",
+  description: "The event keeps the headers `Content-Type`, `Traceparent`, `Tracestate` and `CE-*`, and each " +
+    "`Ollie-Header-NAME` as `NAME`. It does not keep the content types that `curl -d` and `fetch` add by " +
+    "themselves. A webhook keeps more headers.\n\n" +
+    "In an outage, the request waits up to 30 seconds for the bus. After the error `unknown-outcome`, the event may " +
+    "be stored. So send an `Idempotency-Key` if you will retry.",
+  security: "publisher",
+  params: TOPIC_PATH,
+  // The sender of a webhook may add parameters of its own.
+  query: v.object({
+    due: describeOptional(
+      createParsedParameter({
+        expected: "a time, or a length of time such as 10m",
+        parse: (text) => parseDue(restorePlusSigns(text)),
+      }),
+      "Publishes the event later: after a duration such as `10m`, or at a time such as `2026-12-01T08:00Z`.",
+    ),
+    cron: describeOptional(v.string(), "Publishes the event at each time of a cron expression, such as `0 3 * * *`."),
+    tz: describeOptional(WORD, "The IANA time zone of `cron`, such as `Europe/Berlin`."),
+  }),
+  headers: v.object({
+    "Idempotency-Key": describeOptional(
+      v.pipe(v.string(), v.nonEmpty(KEY_EXPECTED), v.maxLength(MAX_DEDUPLICATION_CHARACTERS, KEY_EXPECTED)),
+      "A request that repeats a key within two minutes publishes nothing. This needs a bus that remembers keys.",
+      "order-5",
+    ),
+  }),
+  body: {
+    description: "The payload, to the byte and of any type; or a CloudEvent. The hub decodes `Content-Encoding: gzip`.",
+    content: {
+      "application/octet-stream": BYTES,
+      "application/json": describe(v.unknown(), "Any JSON.", { n: 5 }),
+      "text/plain": describe(v.string(), "Any text.", "red"),
+      [CLOUD_EVENT_TYPE]: CLOUD_EVENT,
+    },
+  },
+  responses: { 201: { description: "The bus has taken the event.", content: { "application/json": RECEIPT } } },
+  errors: { ...BUS_ERRORS, ...BODY_ERRORS },
+} satisfies Operation;
+
+/** Maximum number of events in a batch. It bounds the response. */
+export const MAX_BATCH_EVENTS = 10_000;
+
+/** Maximum size of a batch, as a multiple of that of an event. JSON takes up to six bytes for one of a payload. */
+export const BATCH_SIZE_FACTOR = 8;
+
+const IGNORED = describeOptional(v.unknown(), "Ignored, so that a line of a stream can be posted as it is.");
+
+/** A line of a batch. It is strict, since a misspelled `deduplication_id` would silently allow duplicates. */
+export const BATCH_LINE = v.pipe(
+  v.strictObject({
+    topic: EVENT_HEAD.topic,
+    payload: describeOptional(v.unknown(), "The payload as any JSON value.", { n: 5 }),
+    payload_text: describeOptional(v.string(), "The exact text of the payload. It overrides `payload`."),
+    payload_base64: describeOptional(v.string(), "The bytes of the payload. They override both others."),
+    headers: describeOptional(v.record(v.string(), v.string(), "an object of texts"), "The headers of the event."),
+    deduplication_id: describeOptional(
+      createParsedParameter({ expected: KEY_EXPECTED, parse: (id) => isDeduplicationId(id) ? id : undefined }),
+      "The `Idempotency-Key` of this event.",
+    ),
+    ...PUBLISH.query.entries,
+    id: IGNORED,
+    time: IGNORED,
+    original_time: IGNORED,
+    position: IGNORED,
+  }),
+  v.metadata({ ref: "BatchLine", description: "An event to publish. It needs one of the members for a payload." }),
+);
+
+const LINE_ERROR = defineModel("LineError", "Reports a line of a batch that has failed.", {
+  error: describe(v.string(), "The reason."),
+  code: ERROR_CODE,
+});
+
+/** `POST /pub`. */
+export const PUBLISH_EVENTS = {
+  ...PUBLISH,
+  operationId: "publishEvents",
+  path: "/pub",
+  summary: "Publish events that name their topics",
+  description: "A batch of NDJSON is published in order, and each line that is not blank gets a line in the " +
+    "response. A line that fails does not stop the others; the status is then the highest of their errors. An error " +
+    "in plain text means that no line was published. Lines inherit the parameters and event headers of the request, " +
+    "and its `Idempotency-Key` with their number.\n\n" +
+    "The type of a CloudEvent is its topic. In binary mode, that is the header `CE-Type`.",
+  params: undefined,
+  body: {
+    description: `Up to ${MAX_BATCH_EVENTS} lines, in ${BATCH_SIZE_FACTOR} times \`--max-message\`; or a CloudEvent.`,
+    content: { "application/x-ndjson": createList(BATCH_LINE), [CLOUD_EVENT_TYPE]: CLOUD_EVENT },
+  },
+  responses: {
+    201: {
+      description: "The bus has taken each event.",
+      content: { "application/x-ndjson": createList(RECEIPT), "application/json": RECEIPT },
+    },
+  },
+  errorContent: { "application/x-ndjson": createList(v.union([RECEIPT, LINE_ERROR])) },
+} satisfies Operation;
+
+/** `GET /sub`. */
+export const SUBSCRIBE_MANY = {
+  operationId: "subscribeMany",
+  method: "GET",
+  path: "/sub",
+  tag: "events",
+  summary: "Read the events that match several filters",
+  description: "The stream begins with the next event, unless one of `after`, `replay` and `since` says otherwise. " +
+    "It ends only with `until`, `limit` or `wait`. To miss no event, keep the last position and pass it as `after`.",
+  query: v.strictObject({
+    topic: describeOptional(createList(WORD), "Filters. The path or this parameter must have one.", ["order.*"]),
+    after: describeOptional(WORD, "Begins after this position, or after the event with this id."),
+    replay: describeOptional(
+      WORD,
+      "Begins with stored events: `all`, the `latest` of each topic, the `retained` ones, or the last N.",
+      "all",
+      "10",
+    ),
+    since: describeOptional(WORD, "Begins a duration ago, such as `10m`, or at a time, such as `2026-12-01T08:00`."),
+    until: describeOptional(
+      WORD,
+      "`now` ends after the stored events. A time, written as for `since`, ends then.",
+      "now",
+    ),
+    limit: describeOptional(
+      createIntegerParameter("a number of events, at least 1", 1),
+      "Ends after so many events.",
+      100,
+    ),
+    wait: describeOptional(
+      createIntegerParameter(`a number of seconds, at most ${MAX_WAIT_SECONDS}`, 0, MAX_WAIT_SECONDS),
+      "Ends after the events that are there. If there is none, waits so many seconds for the first. Excludes `until`.",
+    ),
+    format: describeOptional(
+      FORMAT,
+      "Server-Sent Events, events on lines, or CloudEvents on lines. Without it, `Accept` decides, or else it is `sse`.",
+      "ndjson",
+    ),
+    payload: PAYLOAD_ENCODING,
+  }),
+  headers: v.object({
+    "Last-Event-ID": describeOptional(
+      v.string(),
+      "Like `after`, and overrides the start in the URL. A stream that cannot resume there, as after a retained " +
+        "event, reports an error and begins anew.",
+    ),
+  }),
+  responses: {
+    200: {
+      description: "The events. Without `wait`, a stream of lines has an empty one every 15 seconds while it is idle.",
+      headers: { "Ollie-Position": describe(v.string(), "The first position, in percent-encoding for `after=`.") },
+      content: { "application/x-ndjson": createList(STREAM_LINE), "text/event-stream": SERVER_SENT_EVENT },
+    },
+  },
+  errors: BUS_ERRORS,
+} satisfies Operation;
+
+/** `GET /sub/FILTER`. */
+export const SUBSCRIBE = {
+  ...SUBSCRIBE_MANY,
+  operationId: "subscribe",
+  path: "/sub/:filter{.*}",
+  summary: "Read the events that match a filter",
+  params: v.object({
+    filter: describe(
+      v.string(),
+      "`*` matches one segment, `name:*` any id, and a last `>` (`%3E`) the rest.",
+      "order.*",
+    ),
+  }),
+} satisfies Operation;
+
+/** `GET /history/FILTER`. */
+export const GET_HISTORY = {
+  operationId: "getHistory",
+  method: "GET",
+  path: "/history/:filter{.*}",
+  tag: "events",
+  summary: "Read stored events backwards, a page at a time",
+  params: SUBSCRIBE.params,
+  query: v.strictObject({
+    before: describeOptional(
+      v.pipe(WORD, v.nonEmpty("the id of an event")),
+      "The id of the first event of the previous page. Without it, the page has the newest events.",
+    ),
+    limit: v.optional(
+      describe(
+        createIntegerParameter(`a number of events from 1 to ${MAX_PAGE_EVENTS}`, 1, MAX_PAGE_EVENTS),
+        "Maximum number of events. A page of large events has fewer.",
+      ),
+      DEFAULT_PAGE_EVENTS,
+    ),
+    payload: PAYLOAD_ENCODING,
+  }),
+  responses: {
+    200: {
+      description: "The page.",
+      content: {
+        "application/json": defineModel("HistoryPage", "Consecutive events.", {
+          events: describe(createList(EVENT), "The oldest comes first."),
+          has_more: describe(v.boolean(), "Whether there are older events."),
+        }),
+      },
+    },
+  },
+  errors: BUS_ERRORS,
+} satisfies Operation;
+
+/** A response that is one event. */
+export const EVENT_RESPONSE = {
+  description: "The payload, to the byte, with the headers that it was published with; or a CloudEvent.",
+  headers: {
+    "ETag": describe(v.string(), "The event's id, in percent-encoding where needed. That of a CloudEvent is weak."),
+    "Ollie-Time": EVENT_HEAD.time,
+  },
+  // No schema, since the hub does not check that a payload has its declared type.
+  content: { "*/*": undefined, [CLOUD_EVENT_TYPE]: CLOUD_EVENT },
+};
+
+/** `GET /last/TOPIC`. */
+export const GET_LAST_EVENT = {
+  operationId: "getLastEvent",
+  method: "GET",
+  path: "/last/:topic{.*}",
+  tag: "events",
+  summary: "Read the last event of a topic, or wait for the next",
+  description: "If the payload is a web page, a browser does not run its scripts. Other sites cannot embed a payload.",
+  params: TOPIC_PATH,
+  query: v.strictObject({
+    format: describeOptional(FORMAT, "`cloudevents` returns a CloudEvent, as `Accept` can. The others have no effect."),
+  }),
+  headers: v.object({
+    "If-None-Match": describeOptional(v.string(), "The `ETag` of the event that the client has."),
+    "Prefer": describeOptional(
+      v.string(),
+      `\`wait=SECONDS\` waits for an event that the client lacks, for ${MAX_WAIT_SECONDS} seconds at most.`,
+      "wait=30",
+    ),
+  }),
+  responses: { 200: EVENT_RESPONSE, 304: { description: "The client has the last event." } },
+  errors: { ...BUS_ERRORS, 404: "The bus has no event of this topic.", 410: "The event was removed meanwhile." },
+} satisfies Operation;
+
+const DELAYED_EVENT = defineModel(
+  "DelayedEvent",
+  "An event that waits. It gets another id when it is published.",
+  {
+    ...EVENT_HEAD,
+    time: describe(TIME, "When the event is due next."),
+    cron: describeOptional(v.string(), "The cron expression, if the event recurs."),
+    tz: describeOptional(v.string(), "The time zone of the cron expression."),
+  } satisfies Members<Omit<DelayedEvent, "timeZone"> & { tz?: string }>,
+);
+
+/** `GET /later`. */
+export const LIST_DELAYED = {
+  operationId: "listDelayedEvents",
+  method: "GET",
+  path: "/later",
+  tag: "events",
+  summary: "List the delayed and the recurring events",
+  responses: {
+    200: {
+      description: "The events that the client may read, in the order in which they are due.",
+      content: { "application/json": createList(DELAYED_EVENT) },
+    },
+  },
+  errors: BUS_ERRORS,
+} satisfies Operation;
+
+/** `DELETE /later`. */
+export const CANCEL_DELAYED = {
+  operationId: "cancelDelayedEvent",
+  method: "DELETE",
+  path: "/later",
+  tag: "events",
+  summary: "Cancel a delayed or a recurring event",
+  description: "The token must allow reading and publishing its topic.",
+  query: v.object({ id: describe(v.string(), "The id that publishing has returned.") }),
+  responses: { 204: { description: "The event is cancelled." } },
+  errors: { ...BUS_ERRORS, 404: "No event with this id waits." },
+} satisfies Operation;
+
+const DELAYED_SUMMARY = defineModel(
+  "DelayedSummary",
+  "An event that waits, with the start of its payload.",
+  {
+    ...DELAYED_EVENT.entries,
+    size: describeOptional(COUNT, "Length of the payload in bytes, unless the hub cannot read it."),
+    preview: describeOptional(v.string(), "The start of the payload, if that is text."),
+    cancellable: describe(v.boolean(), "Whether the client may cancel the event."),
+  } satisfies Members<DelayedSummary>,
+);
+
+/** A page of delayed events. */
+export const DELAYED_PAGE = defineModel(
+  "DelayedPage",
+  "Some of the waiting events that the client may read.",
+  {
+    delayed: describe(COUNT, "Number of events that are published once, whatever the query."),
+    recurring: describe(COUNT, "Number of recurring events, whatever the query."),
+    matching: describe(COUNT, "Number of events that match the query, on all pages."),
+    events: describe(createList(DELAYED_SUMMARY), "In the order in which they are due."),
+  } satisfies Members<DelayedPage>,
+);
+
+/** `GET /later/page`. */
+export const GET_DELAYED_PAGE = {
+  ...LIST_DELAYED,
+  operationId: "getDelayedPage",
+  path: "/later/page",
+  summary: "Browse the delayed and the recurring events",
+  query: v.strictObject({
+    kind: v.optional(describe(createEnumParameter(DELAYED_KINDS), "A `delayed` event is published once."), "all"),
+    topic: v.optional(describe(v.string(), "A filter with wildcards, or else a part of the topic.", "order.*"), ""),
+    offset: v.optional(describe(createIntegerParameter("a number of events", 0), "Skips so many matching events."), 0),
+    limit: v.optional(
+      describe(createIntegerParameter("a number of events from 1 to 100", 1, 100), "Maximum number of events."),
+      25,
+    ),
+  }),
+  responses: { 200: { description: "The page.", content: { "application/json": DELAYED_PAGE } } },
+} satisfies Operation;
+
+/** A delayed event that a client has looked up. */
+export const DELAYED_DETAILS = defineModel("DelayedDetails", "An event that waits, with its payload.", {
+  ...EVENT_HEAD,
+  time: DELAYED_EVENT.entries.time,
+  payload_base64: describe(v.string(), "The payload in base64."),
+  headers: EVENT_MEMBERS.headers,
+  via: describeOptional(createList(v.string()), "If the event is a copy, the identities of the buses it has been on."),
+});
+
+/** `GET /later/event`. */
+export const GET_DELAYED = {
+  ...LIST_DELAYED,
+  operationId: "getDelayedEvent",
+  path: "/later/event",
+  summary: "Read a delayed or a recurring event",
+  query: CANCEL_DELAYED.query,
+  responses: { 200: { description: "The event.", content: { "application/json": DELAYED_DETAILS } } },
+  errors: CANCEL_DELAYED.errors,
+} satisfies Operation;

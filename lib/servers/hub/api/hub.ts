@@ -1,0 +1,160 @@
+/**
+ * The operations about the hub itself: its health, its clients, logins, and its files.
+ *
+ * @module
+ */
+import type { ConnectionStatus } from "../../shared/connection_status.ts";
+import type { Operation } from "./operation.ts";
+import {
+  COUNT,
+  createList,
+  defineModel,
+  describe,
+  describeOptional,
+  type Members,
+  TEXT_CONTENT,
+  TIME,
+} from "./schemas.ts";
+import * as v from "./valibot.ts";
+
+const CLIENT_NAME = describeOptional(v.string(), "The name that belongs to the client's token.", "alice");
+
+/** A client in a list. */
+export const CONNECTION = defineModel(
+  "Connection",
+  "A connected client.",
+  {
+    id: describe(v.string(), "Unique within the hub, until it restarts."),
+    kind: describe(v.picklist(["websocket", "stream", "poll", "worker"]), "How the client is connected."),
+    name: CLIENT_NAME,
+    address: describeOptional(
+      v.string(),
+      "Its IP address. Only for a token that allows everything, or on the hub's machine if there are no tokens.",
+    ),
+    since: describe(TIME, "When it connected."),
+    filters: describe(createList(v.string()), "Its first hundred filters, and fewer if they are long."),
+    groups: describe(createList(v.string()), "The groups that it works in."),
+    behindMs: describe(v.number(), "Age of the oldest event that it has yet to be sent, in milliseconds."),
+    queuedBytes: describe(COUNT, "Bytes queued for it."),
+  } satisfies Members<ConnectionStatus>,
+);
+
+/** The response to `GET /access`. */
+export const ACCESS = defineModel("Access", "The permissions of a client, and the state of the hub.", {
+  name: CLIENT_NAME,
+  subscribe: describe(createList(v.string()), "The filters that the client may subscribe to.", [">"]),
+  clients: describeOptional(COUNT, "Number of connected clients, if this one may list them."),
+  outage: describeOptional(v.string(), "Why the hub is not ready."),
+  version: describe(v.string(), "The version of Ollie."),
+  time: describe(TIME, "The hub's clock."),
+});
+
+/** `GET /healthz`. */
+export const CHECK_HEALTH = {
+  operationId: "checkHealth",
+  method: "GET",
+  path: "/healthz",
+  tag: "hub",
+  summary: "Check that the process runs, for a supervisor",
+  security: "none",
+  responses: { 200: { description: "`ok`.", content: TEXT_CONTENT } },
+} satisfies Operation;
+
+/** `GET /readyz`. */
+export const CHECK_READINESS = {
+  ...CHECK_HEALTH,
+  operationId: "checkReadiness",
+  path: "/readyz",
+  summary: "Check that the hub can use its bus, for a load balancer",
+  errors: { 503: "The hub is not ready. It notices an outage within 10 seconds." },
+} satisfies Operation;
+
+/** `GET /metrics`. */
+export const GET_METRICS = {
+  operationId: "getMetrics",
+  method: "GET",
+  path: "/metrics",
+  tag: "hub",
+  summary: "Read the counters, for Prometheus",
+  description: "A token must have `sub=>`.",
+  responses: { 200: { description: "The text format 0.0.4, with help for each metric.", content: TEXT_CONTENT } },
+} satisfies Operation;
+
+/** `GET /connections`. */
+export const LIST_CONNECTIONS = {
+  operationId: "listConnections",
+  method: "GET",
+  path: "/connections",
+  tag: "hub",
+  summary: "List the connected clients",
+  description: "A token must allow everything.",
+  responses: {
+    200: {
+      description: "WebSockets, streams, and requests that wait for an event or a job.",
+      content: { "application/json": createList(CONNECTION) },
+    },
+  },
+} satisfies Operation;
+
+/** `GET /access`. */
+export const GET_ACCESS = {
+  operationId: "getAccess",
+  method: "GET",
+  path: "/access",
+  tag: "hub",
+  summary: "Check a token, and read the hub's version and time",
+  responses: { 200: { description: "The hub accepts the client.", content: { "application/json": ACCESS } } },
+} satisfies Operation;
+
+/** `POST /login`. */
+export const LOG_IN = {
+  operationId: "logIn",
+  method: "POST",
+  path: "/login",
+  tag: "hub",
+  summary: "Keep the token in a cookie, for EventSource and links",
+  security: "bearer",
+  responses: {
+    204: {
+      description: "The token is valid.",
+      headers: { "Set-Cookie": describe(v.string(), "The token, for the folder of this URL. Scripts cannot read it.") },
+    },
+  },
+} satisfies Operation;
+
+/** `DELETE /login`. */
+export const LOG_OUT = {
+  ...LOG_IN,
+  operationId: "logOut",
+  method: "DELETE",
+  summary: "Remove the cookie",
+  security: "none",
+  responses: { 204: { description: "The browser removes the cookie." } },
+} satisfies Operation;
+
+/** `GET /openapi.json`. */
+export const GET_DOCUMENT = {
+  operationId: "getOpenApiDocument",
+  method: "GET",
+  path: "/openapi.json",
+  tag: "hub",
+  summary: "Read this document",
+  security: "none",
+  responses: {
+    200: { description: "OpenAPI 3.1.", content: { "application/json": v.object({ openapi: v.string() }) } },
+  },
+} satisfies Operation;
+
+/** The `GET` of each file for browsers. */
+export const GET_FILE = {
+  "spoke.js": defineFile("/spoke.js", "getSpoke", "text/javascript", "Load the client for pages, as a module"),
+  "index.html": defineFile("/", "getDashboard", "text/html", "Open the dashboard"),
+  "icon.svg": defineFile("/page/icon.svg", "getDashboardIcon", "image/svg+xml", "Load the dashboard's icon"),
+  "page.css": defineFile("/page/page.css", "getDashboardStyle", "text/css", "Load the dashboard's style sheet"),
+  "page.js": defineFile("/page/page.js", "getDashboardScript", "text/javascript", "Load the dashboard's script"),
+};
+
+function defineFile(path: string, operationId: string, type: string, summary: string): Operation {
+  const responses = { 200: { description: "The file.", content: { [type]: v.string() } } };
+  return { operationId, method: "GET", path, tag: "pages", summary, security: "none", responses };
+}

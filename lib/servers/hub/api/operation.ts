@@ -1,0 +1,114 @@
+/**
+ * An operation of the hub's HTTP API. The same definition routes a request, validates it, and describes it in
+ * `/openapi.json`.
+ *
+ * @module
+ */
+import { HttpError } from "../../../platform/network/http_error.ts";
+import type { Method } from "../../http/app.ts";
+import * as v from "./valibot.ts";
+
+/** Maximum characters of a wrong value that an error repeats. */
+const MAX_QUOTED_LENGTH = 100;
+
+/** The parameters in one part of a request. The message of each schema completes "NAME takes". */
+type ParameterSchema = v.GenericSchema & { readonly entries: v.ObjectEntries };
+
+/** The body of a request or a response. */
+export interface Body {
+  readonly description: string;
+  /** Schemas by media type. That of NDJSON is an array of its lines. Opaque bytes have none. */
+  readonly content?: Readonly<Record<string, v.GenericSchema | undefined>>;
+}
+
+/** One method of one path. */
+export interface Operation {
+  /** Names the method of a generated client. */
+  readonly operationId: string;
+  readonly method: Method;
+  /** As Hono writes it, such as `/work/:group`. */
+  readonly path: string;
+  readonly tag: "events" | "workers" | "groups" | "hub" | "pages";
+  readonly summary: string;
+  /** Paragraphs of Markdown. */
+  readonly description?: string;
+  /** Where a token can be. A publisher's can also be in the URL. `@default {"client"}` */
+  readonly security?: "none" | "bearer" | "client" | "publisher";
+  readonly params?: ParameterSchema;
+  /** A strict object refuses unknown parameters. */
+  readonly query?: ParameterSchema;
+  readonly headers?: ParameterSchema;
+  readonly body?: Body;
+  /** The successful responses, by status. */
+  readonly responses: Readonly<Record<number, Body & { readonly headers?: Readonly<Record<string, v.GenericSchema>> }>>;
+  /** The reason for each error status, beyond those of all operations. */
+  readonly errors?: Readonly<Record<number, string>>;
+  /** The bodies that an error can have besides plain text. */
+  readonly errorContent?: Body["content"];
+}
+
+/** The validated parameters of a request. */
+export type Input<Op> = {
+  readonly [Part in keyof Op & ("params" | "query" | "headers")]: Op[Part] extends v.GenericSchema
+    ? v.InferOutput<Op[Part]>
+    : never;
+};
+
+/**
+ * Validates the parameters of a request.
+ *
+ * @param pathParameters as the router has decoded them
+ * @throws {HttpError} If a parameter is unknown, missing, repeated or invalid.
+ * @throws {BusError} If the path has an invalid topic or group.
+ */
+export function parseInput<Op extends Operation>(operation: Op, request: Request, pathParameters: unknown): Input<Op>;
+export function parseInput({ params, query, headers }: Operation, request: Request, pathParameters: unknown): unknown {
+  return {
+    params: params && v.parse(params, pathParameters),
+    query: query && parseQuery(query, request.url),
+    headers: headers && parseHeaders(headers, request.headers),
+  };
+}
+
+function parseQuery(schema: ParameterSchema, url: string): unknown {
+  const values: Record<string, string | string[]> = Object.create(null);
+  for (const [name, text] of url.includes("?") ? new URL(url).searchParams : []) {
+    const earlier = values[name];
+    if (earlier === undefined) values[name] = isRepeatable(schema, name) ? [text] : text;
+    else if (typeof earlier === "string") values[name] = [earlier, text];
+    else earlier.push(text);
+  }
+  const { issues, output } = v.safeParse(schema, values, { abortEarly: true });
+  if (issues !== undefined) throw new HttpError(400, formatQueryIssue(schema, issues[0]));
+  return output;
+}
+
+function isRepeatable({ entries }: ParameterSchema, name: string): boolean {
+  return v.is(OPTIONAL_ARRAY, entries[name]);
+}
+
+const OPTIONAL_ARRAY = v.object({ wrapped: v.object({ type: v.literal("array") }) });
+
+function formatQueryIssue(schema: ParameterSchema, { path, message }: v.GenericIssue): string {
+  const names = Object.keys(schema.entries);
+  const name = String(path?.[0].key);
+  const value = path?.at(-1)?.value;
+  if (!names.includes(name)) {
+    const remedy = names.length === 0 ? "this path has none" : `use ${names.join("=, ")}=`;
+    return `unknown parameter ${JSON.stringify(name)}; ${remedy}`;
+  }
+  if (value === undefined) return `${name}= is missing; add ?${name}=${name.toUpperCase()}`;
+  if (Array.isArray(value)) {
+    const repeatable = names.find((name) => isRepeatable(schema, name));
+    return `${name}= is there more than once; ${repeatable ? `only ${repeatable}= can be repeated` : "write it once"}`;
+  }
+  return `${name}= takes ${message}, not ${JSON.stringify(String(value).slice(0, MAX_QUOTED_LENGTH))}`;
+}
+
+function parseHeaders(schema: ParameterSchema, headers: Headers): unknown {
+  const values: Record<string, string | undefined> = {};
+  for (const name in schema.entries) values[name] = headers.get(name) ?? undefined;
+  const { issues, output } = v.safeParse(schema, values, { abortEarly: true });
+  if (issues !== undefined) throw new HttpError(400, `the ${v.getDotPath(issues[0])} takes ${issues[0].message}`);
+  return output;
+}

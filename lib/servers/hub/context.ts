@@ -1,0 +1,54 @@
+/**
+ * The parts of a hub that all its sessions share.
+ *
+ * @module
+ */
+import type { Bus } from "../../core/bus/bus.ts";
+import type { SlicedTaskRunner } from "../../platform/async/event_loop.ts";
+import type { DropLog } from "../../platform/network/drop_log.ts";
+import type { Quota, WriteBudget } from "../../platform/runtime/memory_budget.ts";
+import type { FilterQuota } from "../shared/filter_quota.ts";
+import type { LatencyHistogram } from "../shared/latency_histogram.ts";
+import type { BusMonitor } from "./bus_monitor.ts";
+import type { FrameCache } from "./delivery/frames.ts";
+import type { Scheduler } from "./delivery/scheduler.ts";
+import type { BacklogBudget } from "./delivery/send_queue.ts";
+import type { HubLimits, HubOptions } from "./options.ts";
+import type { Presence } from "./presence.ts";
+import type { HubCounters } from "./stats.ts";
+
+/** The shared state of one hub. */
+export interface HubContext {
+  /** The bus that the hub serves. */
+  readonly bus: Bus;
+  /** Pings the bus, and publishes to it with a timeout. */
+  readonly monitor: BusMonitor;
+  /** The options of the hub. */
+  readonly options: HubOptions;
+  /** Logs why the hub has closed a connection. */
+  readonly logDrop: DropLog;
+  /** Limits of each client. */
+  readonly limits: HubLimits;
+  /** The counters of the hub. */
+  readonly counters: HubCounters;
+  /** Latency from publication to delivery. */
+  readonly deliveryLatency: LatencyHistogram;
+  /** Flushes the queues. */
+  readonly scheduler: Scheduler;
+  /** Runs the long tasks of clients in time slices. */
+  readonly longTasks: SlicedTaskRunner;
+  /** The members of each topic. */
+  readonly presence: Presence;
+  /** Limits the filters of all clients. */
+  readonly filterQuota: FilterQuota;
+  /** Limits the bytes of messages that wait for the hub or the bus. */
+  readonly messageQuota: Pick<Quota<unknown>, "add">;
+  /** Makes frames that several clients receive. */
+  readonly frameCache: FrameCache;
+  /** A promise for each worker that has yet to give back its jobs. The hub waits for them when it closes. */
+  readonly leavingWorkers: Set<Promise<unknown>>;
+  /** The number of bytes that a socket may hold. */
+  readonly writeBudget: WriteBudget;
+  /** The frames that are queued for slow clients. */
+  readonly backlogBudget: BacklogBudget;
+}

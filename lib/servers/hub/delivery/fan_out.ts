@@ -1,0 +1,316 @@
+/**
+ * Reads the events that clients want from the bus, each once, and gives them to the sessions that subscribed to them.
+ *
+ * Consecutive events that have the same receivers are buffered and delivered together: when the {@linkcode Scheduler}
+ * flushes, or when a control message must come after them.
+ *
+ * @module
+ */
+import type {
+  Published,
+  Publisher,
+  PublishOptions,
+  Selection,
+  SubscribeOptions,
+  Subscription,
+} from "../../../core/bus/bus.ts";
+import type { Position } from "../../../core/bus/position/position.ts";
+import { EVENT_OVERHEAD_BYTES } from "../../../core/bus/subscription/subscription.ts";
+import type { BusEvent } from "../../../core/event/event.ts";
+import { validatePayload } from "../../../core/event/payload.ts";
+import { isTimeSliceOver, LARGE_MESSAGE_BYTES, queueMacrotask } from "../../../platform/async/event_loop.ts";
+import type { Timer } from "../../../platform/time/clock.ts";
+import type { HubContext } from "../context.ts";
+import { invokeCallback } from "../invoke_callback.ts";
+import type { ClientSession } from "../session/session.ts";
+import { DeliveryGroup } from "./frames.ts";
+import { RecentEvents } from "./recent_events.ts";
+import { SubscriptionIndex } from "./subscription_index.ts";
+
+/**
+ * Maximum bytes that were published through the hub and that it has yet to read from the bus. Each event counts as its
+ * payload and {@linkcode EVENT_OVERHEAD_BYTES}.
+ */
+const MAX_LAG_BYTES = 4 * 1024 * 1024;
+
+/**
+ * Maximum bytes of events that the bus has yet to accept, counted likewise. A short queue keeps one client from
+ * delaying the events of the others for long.
+ */
+const MAX_IN_FLIGHT_BYTES = 1024 * 1024;
+
+/**
+ * Time between two checks whether a subscription has caught up, in milliseconds. It can do so without a further event,
+ * and does not report that.
+ */
+const CATCH_UP_POLL_INTERVAL_MS = 100;
+
+/** Maximum bytes of the recent events, counted likewise. A replay that joins queues them all at once. */
+const MAX_RECENT_BYTES = 256 * 1024;
+
+/** The events of a bus, for the sessions of a hub. */
+export class FanOut {
+  /** The events that the hub has received last, by which a replay joins the live events. */
+  readonly recent: RecentEvents;
+  readonly #context: HubContext;
+  #index = new SubscriptionIndex<ClientSession>();
+  #subscription: Subscription | undefined;
+  /** The same, if the hub reads only what its clients want. */
+  #selection: Selection | undefined;
+  /** The call of `next()` that waits for the bus, if there is one. */
+  #pendingRead: Promise<unknown> | undefined;
+  /** Events that have yet to be delivered, and to whom. */
+  #pendingGroup: DeliveryGroup | undefined;
+  #receivers: readonly ClientSession[] = [];
+  /** Bytes published through the hub since it last had received every event. */
+  #lagBytes = 0;
+  /** Whether the hub is about to close, so that it need not catch up. */
+  #isClosing = false;
+  /** Bytes published through the hub that the bus has yet to accept. */
+  #inFlightBytes = 0;
+  /** Resolves when publishers should check {@linkcode backpressure} again. Made when one waits. */
+  #backpressure: PromiseWithResolvers<void> | undefined;
+  /** Exists while a call of {@linkcode catchUp} waits. */
+  #catchingUp: (PromiseWithResolvers<void> & { readonly pollTimer: Timer }) | undefined;
+
+  /** @param context state that all sessions use */
+  constructor(context: HubContext) {
+    this.#context = context;
+    this.recent = new RecentEvents(Math.min(MAX_RECENT_BYTES, context.limits.maxQueueBytes / 4));
+  }
+
+  /** Whether the hub has received every event that the bus holds: {@linkcode Subscription.caughtUp}. */
+  get caughtUp(): boolean | undefined {
+    return this.#subscription?.caughtUp;
+  }
+
+  /**
+   * Waits until the hub has received every event that the bus holds. While clients publish without a pause, that is so
+   * only for an instant now and then.
+   */
+  async catchUp(): Promise<void> {
+    if (this.caughtUp !== false) return;
+    const poll = () => this.caughtUp !== false && this.#reportCaughtUp();
+    this.#catchingUp ??= { ...Promise.withResolvers<void>(), pollTimer: setInterval(poll, CATCH_UP_POLL_INTERVAL_MS) };
+    await this.#catchingUp.promise;
+  }
+
+  /** The position after all events that the hub has received; `undefined` if the bus keeps no events. */
+  get position(): Position | undefined {
+    // A selection passes unwanted events without returning any.
+    return this.#selection?.caughtUp ? this.#selection.position : this.recent.head;
+  }
+
+  /** Whether the hub reads only some events, so that the recent ones may lack those of a new filter. */
+  get isSelective(): boolean {
+    return this.#selection !== undefined;
+  }
+
+  /**
+   * Makes a filter of a session live.
+   *
+   * @returns a promise that resolves once the session receives each new event, or a gap in its place; `undefined` if it
+   * does already
+   * @throws {BusError} If the server of the bus refuses the filter. The session still has it.
+   */
+  subscribe(filter: string, session: ClientSession): Promise<void> | undefined {
+    session.liveFilters.add(filter);
+    this.#index.add(filter, session);
+    return this.#selection?.add(filter);
+  }
+
+  /** Cancels a live filter of a session. */
+  unsubscribe(filter: string, session: ClientSession): void {
+    if (!session.liveFilters.delete(filter)) return;
+    if (this.#index.delete(filter, session)) this.#selection?.delete(filter);
+  }
+
+  // From the bus.
+
+  /**
+   * Begins to read the bus: only the events that clients want, if it can select them. Call it only while no client has
+   * a filter.
+   *
+   * @param options of the subscription
+   * @returns the subscription
+   * @throws {BusError} If it could not begin.
+   */
+  async start(options: SubscribeOptions): Promise<Subscription> {
+    const { bus } = this.#context;
+    // A closed session may cancel the filters of the last selection only later. That must not affect the new selection.
+    this.#index = new SubscriptionIndex();
+    this.#selection = bus.capabilities.select ? bus.select(options) : undefined;
+    const subscription = this.#subscription = this.#selection ?? bus.subscribe(">", { ...options, resumable: true });
+    await subscription.ready;
+    this.recent.reset(subscription.position);
+    return subscription;
+  }
+
+  /**
+   * Delivers the events of a subscription until it ends.
+   *
+   * @throws {Error} When it ends.
+   */
+  async run(subscription: Subscription): Promise<never> {
+    for (;;) {
+      const next = this.#pendingRead = subscription.next();
+      if (subscription.caughtUp) this.#reportCaughtUp();
+      const { value, done } = await next;
+      this.#pendingRead = undefined;
+      if (done) throw new Error("the bus has closed");
+      // The hub may have parsed the same large event in this time slice.
+      if (value.payload.length > LARGE_MESSAGE_BYTES && isTimeSliceOver()) {
+        await this.#context.scheduler.yieldTimeSlice();
+      }
+      this.recent.add(value, subscription.position);
+      const bytes = this.#bufferEvent(value);
+      const pause = this.#context.scheduler.throttle(bytes);
+      if (pause !== undefined) await pause;
+    }
+  }
+
+  /** Adopts a position that the subscription has reached without an event. Resolves in the next time slice. */
+  async updatePosition(): Promise<void> {
+    const read = this.#pendingRead;
+    const position = this.#subscription?.position;
+    await new Promise<void>(queueMacrotask);
+    // The position may be that of an event in flight, unless the same read still waits a time slice later.
+    const isIdle = read !== undefined && read === this.#pendingRead;
+    if (isIdle && position === this.#subscription?.position && position !== this.recent.head) {
+      this.recent.reset(position);
+    }
+  }
+
+  /** Adds an event to those that are to be delivered. Returns its length in bytes; 0 if no client wants it. */
+  #bufferEvent(event: BusEvent): number {
+    const receivers = this.#index.match(event.topic);
+    if (receivers.length === 0) return 0;
+    const encoded = invokeCallback(this.#context.options, () => this.#context.frameCache.event(event));
+    if (encoded === undefined) return 0;
+    if (this.#pendingGroup === undefined || this.#receivers !== receivers) {
+      this.distribute();
+      this.#pendingGroup = new DeliveryGroup(event.topic);
+      this.#receivers = receivers;
+    }
+    this.#pendingGroup.events.push({ encoded, position: this.recent.head });
+    this.#context.scheduler.recordBufferedEvent();
+    return encoded.plain.bytes;
+  }
+
+  /** Delivers the buffered events. */
+  distribute(): void {
+    const group = this.#pendingGroup;
+    if (group === undefined) return;
+    const receivers = this.#receivers;
+    this.#pendingGroup = undefined;
+    // Sessions that close must not stay in memory until the next event.
+    this.#receivers = [];
+    for (const session of receivers) {
+      invokeCallback(this.#context.options, () => session.deliver(group));
+    }
+  }
+
+  /**
+   * Skips events that the subscription is reporting as removed or unreadable.
+   *
+   * @param topics of these events
+   * @returns the sessions that would have received some, each with the topics that its filters match
+   */
+  skip(topics: readonly string[]): ReadonlyMap<ClientSession, readonly string[]> {
+    this.distribute();
+    // A replay that is behind reports these events itself.
+    this.recent.reset(this.#subscription?.position);
+    const receivers = new Map<ClientSession, string[]>();
+    for (const topic of topics) {
+      for (const session of this.#index.match(topic)) {
+        const matched = receivers.get(session);
+        if (matched === undefined) receivers.set(session, [topic]);
+        else matched.push(topic);
+      }
+    }
+    return receivers;
+  }
+
+  /** Cancels the subscription. */
+  async close(): Promise<void> {
+    const subscription = this.#subscription;
+    this.#subscription = undefined;
+    this.#reportCaughtUp();
+    await subscription?.return();
+  }
+
+  #reportCaughtUp(): void {
+    this.resetLag();
+    if (this.#catchingUp === undefined) return;
+    clearInterval(this.#catchingUp.pollTimer);
+    this.#catchingUp.resolve();
+    this.#catchingUp = undefined;
+  }
+
+  // To the bus.
+
+  /**
+   * A promise that publishers must await before they check again; `undefined` if they may publish. The last event may
+   * exceed the limits.
+   */
+  get backpressure(): Promise<void> | undefined {
+    // A bus in another process cannot report that the hub is behind. It has a limit of its own.
+    const isBehind = !this.#isClosing && this.#lagBytes >= MAX_LAG_BYTES && this.caughtUp === false;
+    if (!isBehind && this.#inFlightBytes < MAX_IN_FLIGHT_BYTES) return undefined;
+    this.#backpressure ??= Promise.withResolvers();
+    return this.#backpressure.promise;
+  }
+
+  /**
+   * Publishes an event, as {@linkcode Hub.publish} does. Without {@linkcode backpressure}, the bus has the event when
+   * the call returns its promise.
+   *
+   * @param submit replaces the `publish` of the bus
+   */
+  async publish(
+    topic: string,
+    payload: Uint8Array | string,
+    options?: PublishOptions,
+    submit?: Publisher["publish"],
+  ): Promise<Published> {
+    const content = validatePayload(topic, payload);
+    const bytes = content.length + EVENT_OVERHEAD_BYTES;
+    for (let backpressure; (backpressure = this.backpressure) !== undefined;) await backpressure;
+    this.#lagBytes += bytes;
+    this.#inFlightBytes += bytes;
+    try {
+      const published = await this.#context.monitor.publish(topic, content, options, submit);
+      this.#context.counters.published++;
+      return published;
+    } catch (error) {
+      this.#lagBytes = Math.max(0, this.#lagBytes - bytes);
+      throw error;
+    } finally {
+      this.#inFlightBytes -= bytes;
+      // Wake the publishers only once there is capacity for many events.
+      if (this.#inFlightBytes <= MAX_IN_FLIGHT_BYTES / 2) this.#wakePublishers();
+      // All other publishers may wait for the hub, which can catch up without a further event.
+      if (this.#inFlightBytes === 0 && this.#lagBytes >= MAX_LAG_BYTES) {
+        this.catchUp().then(() => this.resetLag());
+      }
+    }
+  }
+
+  /** Lets all publishers finish, however far the hub is behind. It may have lost its bus, and never catch up. */
+  finishPublishing(): void {
+    this.#isClosing = true;
+    this.resetLag();
+  }
+
+  /** Wakes the publishers that wait because the hub is behind. */
+  resetLag(): void {
+    if (this.#lagBytes === 0) return;
+    this.#lagBytes = 0;
+    this.#wakePublishers();
+  }
+
+  #wakePublishers(): void {
+    this.#backpressure?.resolve();
+    this.#backpressure = undefined;
+  }
+}

@@ -1,0 +1,193 @@
+/**
+ * The frames that a hub sends. It encodes each event and each batch once, however many clients receive it.
+ *
+ * @module
+ */
+import type { Position } from "../../../core/bus/position/position.ts";
+import type { BusEvent } from "../../../core/event/event.ts";
+import { formatPortableJson, stringifyJson } from "../../../platform/encoding/json.ts";
+import { appendMembers, formatEnvelope } from "../../../protocols/hub/envelope.ts";
+
+/**
+ * A text with its length.
+ *
+ * The hub makes it once, however many clients receive it.
+ */
+export interface Frame {
+  /** The text. */
+  readonly text: string;
+  /** Its length in bytes of UTF-8. */
+  readonly bytes: number;
+  /** When the event was published; `undefined` for other messages, and for copies. */
+  readonly time: string | undefined;
+  /** Number of slow clients that it is queued for. Only `BacklogBudget` changes it. */
+  queues: number;
+}
+
+/** Frames that several send queues may share. So none of them may change the list. */
+export interface FrameList {
+  /** The frames, in the order to send them. */
+  readonly list: readonly Frame[];
+  /** Their length together, in bytes. */
+  readonly bytes: number;
+}
+
+const utf8 = new TextEncoder();
+
+const ASCII = /^[\0-\x7f]*$/;
+
+/**
+ * Measures a text.
+ *
+ * @param text any string
+ * @returns its length in bytes of UTF-8
+ */
+export function measureUtf8(text: string): number {
+  return ASCII.test(text) ? text.length : utf8.encode(text).length;
+}
+
+/**
+ * Makes a frame of a text.
+ *
+ * @param text an envelope
+ * @param time when its event was published
+ */
+export function createFrame(text: string, time?: string): Frame {
+  return { text, bytes: measureUtf8(text), time, queues: 0 };
+}
+
+/**
+ * Makes the frame of a control message.
+ *
+ * @param type such as `__error`
+ * @param payload a JSON value
+ */
+export function createControlFrame(type: string, payload: unknown): Frame {
+  return createFrame(`{"type":${JSON.stringify(type)},"id":"","payload":${formatPortableJson(payload)}}`);
+}
+
+/**
+ * Makes a list of frames.
+ *
+ * @param list frames, in the order to send them
+ */
+export function createFrameList(list: readonly Frame[]): FrameList {
+  return { list, bytes: list.reduce((sum, { bytes }) => sum + bytes, 0) };
+}
+
+/**
+ * The members that a client receives besides the event itself: none; its id, time and position; or also the buses
+ * that it has been on.
+ */
+export type MetadataLevel = "none" | "position" | "via";
+
+/** An event with its frames. */
+class EncodedEvent {
+  /** The event. */
+  readonly event: BusEvent;
+  /** Its frame without details. */
+  readonly plain: Frame;
+  /** When it was published, to measure the delivery latency. `undefined` for a copy, since its link has delayed it. */
+  readonly #time: string | undefined;
+  /** The last frame with details. Clients that resume together ask for the same one. */
+  #lastMetadataFrame: { readonly members: string; readonly frame: Frame } | undefined;
+
+  /** @param event any */
+  constructor(event: BusEvent) {
+    this.event = event;
+    this.#time = event.via === undefined ? event.time : undefined;
+    this.plain = createFrame(formatEnvelope(event), this.#time);
+  }
+
+  /**
+   * Returns the frame with some details.
+   *
+   * @param metadataLevel which members to add
+   * @param position the position after the event, which depends on the subscription that has returned it
+   * @param ref `ref` of the request, if a replay has returned the event
+   */
+  frame(metadataLevel: MetadataLevel, position?: Position, ref?: unknown): Frame {
+    if (metadataLevel === "none") return this.plain;
+    const { id: index, time, via, originalTime: original_time } = this.event;
+    const members = stringifyJson({
+      at: index,
+      time,
+      position,
+      ref,
+      ...metadataLevel === "via" ? { via, original_time } : {},
+    });
+    if (this.#lastMetadataFrame?.members !== members) {
+      const text = appendMembers(this.plain.text, members);
+      // One comma replaces two braces.
+      const bytes = this.plain.bytes + measureUtf8(members) - 1;
+      this.#lastMetadataFrame = { members, frame: { text, bytes, time: this.#time, queues: 0 } };
+    }
+    return this.#lastMetadataFrame.frame;
+  }
+}
+
+/** Caches the last encoded event of a hub. */
+export class FrameCache {
+  #lastEncoded: EncodedEvent | undefined;
+
+  /** Returns an event with its frames. */
+  event(event: BusEvent): EncodedEvent {
+    if (this.#lastEncoded?.event !== event) this.#lastEncoded = new EncodedEvent(event);
+    return this.#lastEncoded;
+  }
+}
+
+/** Frames that are sent as one. */
+export type Batch = Pick<Frame, "text" | "bytes">;
+
+/**
+ * Joins frames into one for clients that accept batches. Clients of the same topics are sent the same batches, so the
+ * last one is kept.
+ */
+export class BatchCache {
+  #frames: readonly Frame[] = [];
+  #joined: Batch = { text: "", bytes: 0 };
+
+  /**
+   * Joins frames, one a line.
+   *
+   * @param frames at least one
+   */
+  join(frames: readonly Frame[]): Batch {
+    if (frames.length === 1) return frames[0];
+    const cached = this.#frames;
+    if (cached === frames) return this.#joined;
+    if (cached.length !== frames.length || cached.some((frame, index) => frame !== frames[index])) {
+      this.#frames = frames;
+      this.#joined = {
+        text: frames.map(({ text }) => text).join("\n"),
+        bytes: frames.reduce((sum, { bytes }) => sum + bytes + 1, -1),
+      };
+    }
+    return this.#joined;
+  }
+}
+
+/**
+ * Consecutive events that have the same receivers. Each receiver is given all of them at once, and the receivers share
+ * one list of frames.
+ */
+export class DeliveryGroup {
+  /** Their topic. */
+  readonly topic: string;
+  /** The events, the oldest first, each with the position after it. */
+  readonly events: { readonly encoded: EncodedEvent; readonly position: Position | undefined }[] = [];
+  readonly #frames: { [Key in MetadataLevel]?: FrameList } = {};
+
+  /** @param topic of all events */
+  constructor(topic: string) {
+    this.topic = topic;
+  }
+
+  /** Returns the frames of its events. Add no event after the first call. */
+  frames(metadataLevel: MetadataLevel): FrameList {
+    return this.#frames[metadataLevel] ??= createFrameList(
+      this.events.map(({ encoded, position }) => encoded.frame(metadataLevel, position)),
+    );
+  }
+}

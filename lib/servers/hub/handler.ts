@@ -1,0 +1,107 @@
+/**
+ * A hub as one handler of requests, for a program that has a server of its own.
+ *
+ * @module
+ */
+import type { Bus } from "../../core/bus/bus.ts";
+import { waitAtMost } from "../../platform/async/timers.ts";
+import { isLoopback } from "../../platform/network/address.ts";
+import type { TokenVerifier } from "../auth/access.ts";
+import { OriginPolicy } from "../auth/origin_policy.ts";
+import { createDenoPeer } from "../http/transports/deno.ts";
+import type { Hub } from "./hub.ts";
+import { DRAIN_TIMEOUT_MS, type HubHandlerOptions } from "./options.ts";
+import type { HubServer } from "./routes/server.ts";
+
+/** The controls of a hub that runs. */
+export interface HubControls extends AsyncDisposable {
+  /** The hub itself, for its counts and for sockets of other servers. */
+  readonly hub: Hub;
+  /**
+   * Replaces the tokens of a hub that has some. If a client uses what its token does not allow any more, the hub closes
+   * the connection with code 4401. Other clients notice nothing.
+   *
+   * @param tokens the new ones, all of them
+   * @returns a promise that resolves once those connections are closed
+   * @throws {BusError} If the hub was started without tokens.
+   */
+  changeTokens(tokens: TokenVerifier): Promise<void>;
+  /** Closes the WebSockets and event streams. If a client does not read, that takes up to 4 s. The bus stays open. */
+  close(): Promise<void>;
+}
+
+/** All routes of a hub, as a handler for `Deno.serve`. */
+export interface HubHandler extends HubControls {
+  /**
+   * Responds to a request.
+   *
+   * @param request the very request that `Deno.serve` has made. Deno cannot open a WebSocket for a copy, such as the
+   * one that Hono's `mount` makes
+   * @param info the second argument of a handler of `Deno.serve`, which Hono calls `env`. It has the client's address
+   */
+  (request: Request, info?: { readonly remoteAddr?: Deno.Addr }): Promise<Response>;
+}
+
+/**
+ * Starts a hub for a server of your own. The handler has all routes of `ollie hub`, and checks tokens and origins. It
+ * needs no permission.
+ *
+ * Without `tokens` or `anonymous`, the hub is for this machine alone: it refuses other host names than `localhost`,
+ * and clients whose address in `info` is not a loopback address.
+ *
+ * @param bus the bus to serve; it stays the caller's
+ * @param options the prefix, which clients to let in, and limits
+ * @returns a promise of the handler, which resolves once its clients can miss no event
+ * @throws {BusError} If the bus cannot be subscribed to, or one of `trustedProxies` is not an address.
+ *
+ * @example
+ * ```ts
+ * import { openBus } from "@ollie/ollie";
+ * import { createHubHandler } from "@ollie/ollie/hub";
+ * import assert from "node:assert/strict";
+ *
+ * await using bus = await openBus("mem:");
+ * await using hub = await createHubHandler(bus, { prefix: "/bus" });
+ * await using server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, (request, info) => {
+ *   return new URL(request.url).pathname.startsWith("/bus/") ? hub(request, info) : new Response("my app");
+ * });
+ *
+ * await using remote = await openBus(`ws://127.0.0.1:${server.addr.port}/bus/`);
+ * assert.equal((await remote.publish("color", "red")).id, "1");
+ * ```
+ */
+export async function createHubHandler(bus: Bus, options: HubHandlerOptions = {}): Promise<HubHandler> {
+  const { tokens, anonymous = false, allowedOrigins: allowed = [] } = options;
+  const loopback = tokens === undefined && !anonymous;
+  const server = await startServer(bus, new OriginPolicy({ loopback, addressesOnly: anonymous, allowed }), options);
+  const handle = async (request: Request, info?: { readonly remoteAddr?: Deno.Addr }) => {
+    const peer = createDenoPeer(request, info);
+    // `Deno.serve` listens at every address unless the program names one.
+    if (!loopback || isLoopback(peer.address ?? "localhost")) return await server.handle(request, peer);
+    const reason = "this hub serves only its own machine; its program can pass tokens, or anonymous: true";
+    options.onRefused?.(reason);
+    return new Response(`${reason}\n`, { status: 403 });
+  };
+  let closed: Promise<void> | undefined;
+  const close = () => closed ??= waitAtMost(DRAIN_TIMEOUT_MS, server.close());
+  const changeTokens = (tokens: TokenVerifier) => server.changeTokens(tokens);
+  return Object.assign(handle, { hub: server.hub, changeTokens, close, [Symbol.asyncDispose]: close });
+}
+
+/**
+ * Starts a hub with its routes. Resolves once its clients can miss no event.
+ *
+ * @throws {BusError} If the bus cannot be subscribed to, or one of `trustedProxies` is not an address.
+ */
+export async function startServer(bus: Bus, policy: OriginPolicy, options: HubHandlerOptions): Promise<HubServer> {
+  // A program that uses only `Hub` or `HubBus` needs no package, also in Node and Bun.
+  const { HubServer } = await import("./routes/server.ts");
+  const server = new HubServer(bus, policy, options);
+  try {
+    await server.hub.ready;
+  } catch (error) {
+    await server.close();
+    throw error;
+  }
+  return server;
+}

@@ -1,0 +1,398 @@
+/**
+ * The hub: delivers the events of a bus to the clients that subscribed to their topics, and publishes what clients
+ * send.
+ *
+ * It is independent of any server. {@linkcode Hub.addConnection} takes any socket, so the hub runs wherever there are
+ * sockets: in Deno, Node, Bun and browsers.
+ *
+ * An event takes this path:
+ *
+ * 1. `hub.ts` begins to read the bus, and again when the bus fails.
+ * 2. `fan_out.ts` reads each event once and finds the sessions that subscribed to its topic. Where the bus can select
+ *    events (NATS and Redis without a stream), it reads only those that clients want.
+ * 3. `session.ts` is one client. It drops events that the client has received or may not receive, and queues the
+ *    others.
+ * 4. `scheduler.ts` decides when the queues are flushed to the sockets, and pauses the hub for clients that are behind.
+ * 5. `replay.ts` reads the stored events that a client asks for. It joins the fan-out once it has reached one of the
+ *    hub's recent positions.
+ *
+ * `requests.ts` handles the messages of a client. `publisher.ts` publishes its events. `subscriptions.ts` adds and
+ * cancels its filters, and `replays.ts` queues its replays. `jobs.ts` gives it the jobs of the work groups that it
+ * joins.
+ *
+ * @module
+ */
+import type { Bus, Published, PublishOptions } from "../../core/bus/bus.ts";
+import type { Position } from "../../core/bus/position/position.ts";
+import type { GapError, UnreadableEventError } from "../../core/event/errors.ts";
+import { SlicedTaskRunner } from "../../platform/async/event_loop.ts";
+import { computeBackoffMs, waitAtMost } from "../../platform/async/timers.ts";
+import { createDropLog } from "../../platform/network/drop_log.ts";
+import { Quota, WriteBudget } from "../../platform/runtime/memory_budget.ts";
+import { BATCH_PROTOCOL, CLOSE_UNAUTHORIZED, PLAIN_PROTOCOL } from "../../protocols/hub/subprotocols.ts";
+import type { Access } from "../auth/access.ts";
+import type { ConnectionStatus } from "../shared/connection_status.ts";
+import { FilterQuota, MAX_FILTERS } from "../shared/filter_quota.ts";
+import { LatencyHistogram } from "../shared/latency_histogram.ts";
+import { BusMonitor } from "./bus_monitor.ts";
+import type { HubContext } from "./context.ts";
+import { FanOut } from "./delivery/fan_out.ts";
+import { BatchCache, FrameCache, measureUtf8 } from "./delivery/frames.ts";
+import { Scheduler } from "./delivery/scheduler.ts";
+import { BacklogBudget } from "./delivery/send_queue.ts";
+import { invokeCallback } from "./invoke_callback.ts";
+import type { AddConnectionOptions, HubConnection, HubOptions } from "./options.ts";
+import { Presence } from "./presence.ts";
+import { ClientRequests } from "./session/requests.ts";
+import { ClientSession } from "./session/session.ts";
+import { HubCounters, type HubStats } from "./stats.ts";
+import { type HubSocket, SocketAdapter } from "./transports/socket.ts";
+
+/** Maximum bytes of the messages of all clients that wait for the hub or the bus. */
+const MAX_INBOUND_BYTES = 256 * 1024 * 1024;
+
+/** Maximum bytes of the frames that are queued for slow clients; or a few times the longest queue, if that is more. */
+const MAX_BACKLOG_BYTES = 256 * 1024 * 1024;
+const MIN_BACKLOG_QUEUES = 4;
+
+/**
+ * A hub on a bus.
+ *
+ * @example
+ * ```ts
+ * import { MemoryBus } from "@ollie/ollie";
+ * import { Hub } from "@ollie/ollie/hub";
+ * import assert from "node:assert/strict";
+ *
+ * await using bus = new MemoryBus();
+ * const hub = new Hub(bus);
+ * await hub.ready;
+ *
+ * const { port1, port2 } = new MessageChannel();
+ * hub.addConnection(port1);
+ * const frame = new Promise<string>((resolve) => port2.onmessage = ({ data }) => resolve(data));
+ * port2.postMessage('{"type":"__subscribe","payload":{"topic":"color"}}');
+ * port2.postMessage('{"type":"color","payload":"red"}');
+ * assert.equal(await frame, '{"type":"color","id":"","payload":"red"}');
+ *
+ * await hub.close();
+ * port2.close();
+ * ```
+ */
+export class Hub {
+  /** Resolves once the hub cannot miss an event published from then on. Rejects if it cannot subscribe to the bus. */
+  readonly ready: Promise<void>;
+  readonly #options: HubOptions;
+  readonly #context: HubContext;
+  readonly #fanOut: FanOut;
+  readonly #batchCache = new BatchCache();
+  readonly #clients = new Map<HubSocket, ClientRequests>();
+  /** Clients that have disconnected before the bus has taken all their events. */
+  readonly #drainingClients = new Set<ClientRequests>();
+  #isReady = false;
+  #isClosed = false;
+  /** Resolves when the hub closes. */
+  readonly #closing = Promise.withResolvers<void>();
+  /**
+   * Resolves when the hub handles messages: once it is ready, or when it closes, since it publishes all events before
+   * that.
+   */
+  readonly #started: Promise<void>;
+  #lastId = 0;
+
+  /**
+   * Makes a hub, which subscribes to the bus at once.
+   *
+   * @param bus the bus to serve; the caller closes it
+   * @param options limits, and callbacks
+   */
+  constructor(bus: Bus, options: HubOptions = {}) {
+    this.#options = options;
+    const { maxQueueBytes = 1024 * 1024, maxMessageBytes = 1024 * 1024, maxSubscriptions = 10_000 } = options;
+    const backlogBudget = new BacklogBudget(Math.max(MAX_BACKLOG_BYTES, MIN_BACKLOG_QUEUES * maxQueueBytes));
+    const longTasks = new SlicedTaskRunner();
+    this.#context = {
+      bus,
+      monitor: new BusMonitor(bus, options),
+      options,
+      logDrop: createDropLog(options.log),
+      limits: { maxQueueBytes, maxMessageBytes, maxSubscriptions },
+      counters: new HubCounters(),
+      deliveryLatency: new LatencyHistogram(),
+      scheduler: new Scheduler({
+        distribute: () => this.#fanOut.distribute(),
+        stallTimeoutMs: options.stallTimeoutMs ?? 60_000,
+        highWaterBytes: maxQueueBytes / 2,
+        backlogBudget,
+      }),
+      longTasks,
+      presence: new Presence(longTasks),
+      filterQuota: new FilterQuota(Math.max(MAX_FILTERS, 100 * maxSubscriptions), () => this.#clients.values()),
+      messageQuota: new Quota({
+        max: MAX_INBOUND_BYTES,
+        clients: () => [...this.#clients.values(), ...this.#drainingClients],
+        measureUsage: ({ pendingBytes }) => pendingBytes,
+        drop: (client) => client.dropMessages(),
+      }),
+      frameCache: new FrameCache(),
+      leavingWorkers: new Set(),
+      writeBudget: new WriteBudget(),
+      backlogBudget,
+    };
+    this.#fanOut = new FanOut(this.#context);
+    const { promise, resolve, reject } = Promise.withResolvers<void>();
+    this.ready = promise;
+    this.#started = Promise.race([promise.catch(() => this.#closing.promise), this.#closing.promise]);
+    this.#runSubscriptionLoop(resolve, reject);
+  }
+
+  /**
+   * Adds a connection. The hub receives its messages and removes it when it has closed, if the socket has
+   * `addEventListener`. For others (Bun's, Hono's), call {@linkcode Hub.receive} and {@linkcode Hub.removeConnection}
+   * from their handlers.
+   *
+   * The caller decides which clients to accept. A browser lets a page of any site connect, also to a hub on its user's
+   * own machine. The `Origin` of the request names that site.
+   *
+   * @param socket an open one
+   * @param options of the connection
+   */
+  addConnection(socket: HubSocket, options: AddConnectionOptions = {}): HubConnection {
+    this.removeConnection(socket);
+    const { access, address, link, renewToken } = options;
+    const protocol = options.protocol ?? ("protocol" in socket ? socket.protocol : undefined);
+    const adapter = new SocketAdapter(socket);
+    const session = new ClientSession(this.#context, {
+      id: ++this.#lastId,
+      socket,
+      adapter,
+      access,
+      address,
+      batches: protocol === BATCH_PROTOCOL ? this.#batchCache : undefined,
+      hasSubprotocol: protocol === BATCH_PROTOCOL || protocol === PLAIN_PROTOCOL,
+      onClose: () => this.#removeSession(session),
+    });
+    const started = this.#isReady ? undefined : this.#started;
+    const client = new ClientRequests(session, this.#fanOut, this.#context, { link, started, renewToken });
+    this.#clients.set(socket, client);
+    this.#context.writeBudget.divideAmong(this.#clients.size);
+    adapter.listen(
+      (data) => this.receive(socket, data),
+      () => this.removeConnection(socket),
+      () => client.backpressure,
+    );
+    invokeCallback(this.#options, () => this.#options.onConnect?.(session));
+    if (this.#isClosed) session.close(1001, "the hub is ending");
+    if (this.#context.monitor.isUnsubscribed) session.close(1013, "the hub cannot reach its bus: connect again later");
+    return session;
+  }
+
+  #removeSession(session: ClientSession): void {
+    const client = this.#clients.get(session.socket);
+    this.#clients.delete(session.socket);
+    this.#context.writeBudget.divideAmong(this.#clients.size);
+    client?.close();
+    if (client !== undefined && client.pendingBytes > 0) {
+      this.#drainingClients.add(client);
+      client.waitUntilPublished().then(() => this.#drainingClients.delete(client));
+    }
+    invokeCallback(this.#options, () => this.#options.onDisconnect?.(session));
+  }
+
+  /**
+   * Handles a message of a client.
+   *
+   * @param socket one that has been added; messages of others are dropped
+   * @param data text, or its bytes
+   */
+  receive(socket: HubSocket, data: unknown): void {
+    const client = this.#clients.get(socket);
+    if (client === undefined) return;
+    const bytes = measureMessage(data);
+    this.#context.counters.receivedBytes += bytes;
+    client.receive(data, bytes);
+  }
+
+  /**
+   * Replaces the permissions of a client. If it has a subscription or works in a group that is not allowed any more,
+   * the hub closes the connection with code 4401. A client that renews its token loses only those, and stays connected.
+   *
+   * @param socket one that has been added; others are ignored
+   * @param access the new permissions; `undefined` if it may do nothing, so that its connection is
+   * closed
+   * @param reason for closing it, if it may do nothing
+   * @returns a promise that resolves once the connection is closed, if it has to be. Until then, the client's
+   * subscriptions return only events that it may still read
+   */
+  async changeAccess(
+    socket: HubSocket,
+    access: Access | undefined,
+    reason = "the token is not valid any more",
+  ): Promise<void> {
+    const client = this.#clients.get(socket);
+    if (access === undefined) client?.session.close(CLOSE_UNAUTHORIZED, reason);
+    else await client?.changeAccess(access);
+  }
+
+  /**
+   * Closes one connection as {@linkcode Hub.close} closes all.
+   *
+   * @param socket one that has been added; others are ignored
+   */
+  async disconnect(socket: HubSocket): Promise<void> {
+    const client = this.#clients.get(socket);
+    await client?.drain();
+    this.#context.scheduler.flush();
+    client?.session.close(1001, "the hub is ending");
+  }
+
+  /**
+   * Removes a connection, with its subscriptions and its queue. Does not close the socket.
+   *
+   * @param socket one that has been added; others are ignored
+   */
+  removeConnection(socket: HubSocket): void {
+    this.#clients.get(socket)?.session.close();
+  }
+
+  /**
+   * Publishes an event on the bus, from which the hub receives it. Waits while the hub has yet to deliver much of what
+   * was published before.
+   *
+   * @param topic the event's topic
+   * @param payload its content
+   * @param options as on any bus
+   * @throws {TopicError} If the topic breaks a rule.
+   * @throws {TypeError} If the payload is neither a string nor a `Uint8Array`.
+   * @throws {BusError} If the payload is longer than 10 MiB, or the bus did not take the event in time.
+   */
+  publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
+    return this.#fanOut.publish(topic, payload, options);
+  }
+
+  /** The connections, as `GET /connections` lists them. */
+  get connections(): readonly ConnectionStatus[] {
+    return Array.from(this.#clients.values(), ({ status }) => status);
+  }
+
+  /** Why the hub cannot use its bus now, as `GET /readyz` reports it; `undefined` if it can. It names no address. */
+  get outage(): string | undefined {
+    return this.#context.monitor.outage;
+  }
+
+  /** The counters of the hub. */
+  get stats(): HubStats {
+    this.#fanOut.distribute();
+    let queuedBytes = 0;
+    let maxQueuedBytes = 0;
+    let subscriptions = 0;
+    for (const { session, filters } of this.#clients.values()) {
+      queuedBytes += session.queuedBytes;
+      maxQueuedBytes = Math.max(maxQueuedBytes, session.queuedBytes);
+      subscriptions += filters;
+    }
+    const { counters, deliveryLatency } = this.#context;
+    return {
+      connections: this.#clients.size,
+      subscriptions,
+      ...counters,
+      queuedBytes,
+      maxQueuedBytes,
+      latency: deliveryLatency,
+    };
+  }
+
+  /** The position after all events that the hub has received; `undefined` if its bus keeps no events. */
+  get position(): Position | undefined {
+    return this.#fanOut.position;
+  }
+
+  /**
+   * Closes every connection with code 1001. Before that, it publishes what clients have sent, and hands the sockets as
+   * much of the queues as they may hold.
+   */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    this.#closing.resolve();
+    this.#fanOut.finishPublishing();
+    await Promise.all([...this.#clients.values(), ...this.#drainingClients].map((client) => client.drain()));
+    this.#context.scheduler.flush();
+    this.#closeAll(1001, "the hub is ending");
+    // Further clients may have left meanwhile.
+    await Promise.all(Array.from(this.#drainingClients, (client) => client.waitUntilPublished()));
+    this.#context.monitor.close();
+    this.#context.presence.close();
+    await Promise.allSettled(this.#context.leavingWorkers);
+    await this.#context.longTasks.close();
+    this.#context.scheduler.close();
+    await this.#fanOut.close();
+  }
+
+  #closeAll(code: number, reason: string): void {
+    for (const { session } of this.#clients.values()) session.close(code, reason);
+  }
+
+  // The bus.
+
+  /** Subscribes to the bus, and again each time that it fails, until the hub closes. */
+  async #runSubscriptionLoop(started: () => void, onFailure: (error: unknown) => void): Promise<void> {
+    let failures = 0;
+    while (!this.#isClosed) {
+      try {
+        const subscription = await this.#fanOut.start({
+          onGap: (gap) => this.#reportGap(gap),
+          onUnreadable: (error) => this.#reportUnreadable(error),
+        });
+        // A bus at another server knows its capabilities only after a ping, and they decide how events are published.
+        await this.#context.monitor.start();
+        this.#isReady = true;
+        this.#context.monitor.recordSuccess("subscription");
+        started();
+        failures = 0;
+        await this.#fanOut.run(subscription);
+      } catch (error) {
+        if (this.#isClosed) return;
+        onFailure(error);
+        if (!this.#isReady) return;
+        this.#reportFailure(error);
+        await waitAtMost(computeBackoffMs(failures++), this.#closing.promise);
+      }
+    }
+  }
+
+  /** Events may be missing. Closes all connections, so that clients reconnect and resume from before the failure. */
+  #reportFailure(error: unknown): void {
+    this.#context.monitor.recordFailure("subscription", error);
+    this.#fanOut.resetLag();
+    this.#closeAll(1013, "the hub may have missed events of its bus: connect again, and resume");
+  }
+
+  /** Reports removed events to the clients that would have received them, or to all if their topics are unknown. */
+  #reportGap(gap: GapError): void {
+    this.#options.log?.(gap.message);
+    const receivers = this.#fanOut.skip(gap.topics ?? []);
+    const { position } = this.#fanOut;
+    for (const { session } of this.#clients.values()) {
+      session.deliverGap(gap, gap.topics && (receivers.get(session) ?? []), position);
+    }
+  }
+
+  /**
+   * Reports an event that the hub cannot read to the clients that would have received it, or to all if its topic is
+   * unknown.
+   */
+  #reportUnreadable(error: UnreadableEventError): void {
+    this.#options.log?.(error.message);
+    const receivers = this.#fanOut.skip(error.event === undefined ? [] : [error.event.topic]);
+    const { position } = this.#fanOut;
+    const sessions = error.event === undefined
+      ? Array.from(this.#clients.values(), ({ session }) => session)
+      : receivers.keys();
+    for (const session of sessions) invokeCallback(this.#options, () => session.deliverUnreadable(error, position));
+  }
+}
+
+function measureMessage(data: unknown): number {
+  if (typeof data === "string") return measureUtf8(data);
+  return data instanceof ArrayBuffer || ArrayBuffer.isView(data) ? data.byteLength : 0;
+}

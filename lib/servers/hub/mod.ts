@@ -1,0 +1,33 @@
+/**
+ * A bus for browsers and services, over WebSocket and HTTP. {@linkcode serveHub} does what `ollie hub` does.
+ * {@linkcode createHubHandler} puts the same routes into a server of your own. A {@linkcode Hub} takes the WebSockets
+ * of any other server. {@linkcode HubBus} is the bus of a client of a hub.
+ *
+ * ```ts
+ * import { openBus } from "@ollie/ollie";
+ * import { serveHub } from "@ollie/ollie/hub";
+ *
+ * await using bus = await openBus("mem:");
+ * await using served = await serveHub(bus, { port: 0 });
+ * console.log(`open ${served.url} to see what is published`);
+ * ```
+ *
+ * @module
+ */
+export { createHubHandler, type HubControls, type HubHandler } from "./handler.ts";
+export { type ServedHub, serveHub, type ServeHubOptions } from "./serve.ts";
+export type { Certificate } from "../../platform/network/listener.ts";
+export { Tokens, TokensError } from "../auth/tokens.ts";
+export { Access, type AccessOptions, type TokenVerifier } from "../auth/access.ts";
+export { Hub } from "./hub.ts";
+export type { AddConnectionOptions, HubConnection, HubHandlerOptions, HubOptions, HubTransport } from "./options.ts";
+export type { HubStats } from "./stats.ts";
+export type { LatencyStats } from "../shared/latency_histogram.ts";
+export type { ConnectionKind, ConnectionStatus } from "../shared/connection_status.ts";
+export type { AddEventListener, HubSocket, MessagePortSocket, TextSocket } from "./transports/socket.ts";
+export { BATCH_PROTOCOL } from "../../protocols/hub/subprotocols.ts";
+export { HubBus, type HubBusOptions } from "../../backends/hub/hub_bus.ts";
+export type { ClientSocket, OtherWebSocket, Transport } from "../../backends/hub/transport.ts";
+export type { HubResponse } from "../../backends/hub/http_request.ts";
+export type { ByteStream, DuplexStream } from "../../platform/network/byte_stream.ts";
+export type { TokenProvider, TokenSource } from "../../backends/hub/token_source.ts";

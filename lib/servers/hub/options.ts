@@ -1,0 +1,157 @@
+/**
+ * The options of a {@linkcode Hub}, and its callbacks.
+ *
+ * @module
+ */
+import { isLoopback } from "../../platform/network/address.ts";
+import type { Access, TokenVerifier } from "../auth/access.ts";
+import type { HubSocket } from "./transports/socket.ts";
+
+/** Default maximum number of WebSockets and event streams. */
+export const MAX_CONNECTIONS = 10_000;
+
+/** TCP connections beyond those, for requests that are answered at once. */
+export const EXTRA_TCP_CONNECTIONS = 64;
+
+/** The name of a server of HTTP and WebSocket. */
+export type HubTransport = "deno" | "ws";
+
+/** Returns the transport of a hub whose operator names none: `ws` if untrusted clients can reach it. */
+export function chooseDefaultTransport(hostname: string, trustedProxies: readonly string[]): HubTransport {
+  return isLoopback(hostname) && trustedProxies.length === 0 ? "deno" : "ws";
+}
+
+/** How long connections may take to close, in milliseconds. */
+export const DRAIN_TIMEOUT_MS = 4000;
+
+/** A connection, as the hub reports it to its caller. */
+export interface HubConnection {
+  /** Number of the connection, unique within its hub. */
+  readonly id: number;
+  /** The socket that was added to the hub. */
+  readonly socket: HubSocket;
+  /** Name of the client, if it is known. */
+  readonly name: string | undefined;
+  /** The filters that the client has subscribed to. */
+  readonly filters: Iterable<string>;
+  /** Bytes queued for the connection. */
+  readonly queuedBytes: number;
+}
+
+/** Options of a {@linkcode Hub}. */
+export interface HubOptions {
+  /**
+   * Maximum bytes queued for a connection. The hub closes one that exceeds it, with code 1013.
+   *
+   * @default {1_048_576}
+   */
+  readonly maxQueueBytes?: number;
+  /**
+   * Maximum bytes of a message to the hub.
+   *
+   * @default {1_048_576}
+   */
+  readonly maxMessageBytes?: number;
+  /**
+   * Maximum filters that a connection may subscribe to.
+   *
+   * @default {10_000}
+   */
+  readonly maxSubscriptions?: number;
+  /**
+   * How long a socket may send nothing while events are queued for it, in milliseconds. The hub then closes the
+   * connection, with code 1013.
+   *
+   * @default {60_000}
+   */
+  readonly stallTimeoutMs?: number;
+  /**
+   * How long the bus may take to acknowledge an event, in milliseconds; the hub checks once a second. The publisher
+   * then gets an error, but the bus may still store the event.
+   *
+   * @default {30_000}
+   */
+  readonly publishTimeoutMs?: number;
+  /** Called when a connection has been added. */
+  readonly onConnect?: (connection: HubConnection) => void;
+  /** Called when a connection has closed, whichever side closed it. */
+  readonly onDisconnect?: (connection: HubConnection) => void;
+  /** Called when a client has subscribed to a filter. */
+  readonly onSubscribe?: (connection: HubConnection, filter: string) => void;
+  /** Called when the hub has closed a connection that reads too slowly, with the bytes that were queued for it. */
+  readonly onBackpressure?: (connection: HubConnection, queuedBytes: number) => void;
+  /** Receives messages for the operator, as sentences. Without it they are dropped. */
+  readonly log?: (message: string) => void;
+}
+
+/** Options of a hub with its routes. */
+export interface HubHandlerOptions extends HubOptions {
+  /**
+   * The path under which the routes are, such as `/bus`: the hub's address is then `ws://HOST/bus/`.
+   *
+   * @default none
+   */
+  readonly prefix?: string;
+  /**
+   * The tokens of the clients that may use the hub, such as {@linkcode Tokens}. Without them, every client may do
+   * everything.
+   */
+  readonly tokens?: TokenVerifier;
+  /**
+   * Whether clients without a token may use the hub, too. A hub that other machines can reach needs `tokens` or this.
+   *
+   * @default {false}
+   */
+  readonly anonymous?: boolean;
+  /** The origins of other sites whose pages may use the hub, such as `https://example.com`. */
+  readonly allowedOrigins?: readonly string[];
+  /**
+   * The addresses of proxies, such as `127.0.0.1` and `10.0.0.0/8`. The hub takes the address of a client from their
+   * `X-Forwarded-For`, and ignores this header of others.
+   */
+  readonly trustedProxies?: readonly string[];
+  /**
+   * Maximum number of WebSockets and event streams.
+   *
+   * @default {10_000}
+   */
+  readonly maxConnections?: number;
+  /**
+   * Whether to serve the dashboard at `/`.
+   *
+   * @default {true}
+   */
+  readonly dashboard?: boolean;
+  /** Called with the reason when the hub refuses a `Host`, an `Origin`, or the credentials of a publisher. */
+  readonly onRefused?: (reason: string) => void;
+}
+
+/** Options of a connection. */
+export interface AddConnectionOptions {
+  /** The permissions of the client. Without them, the client may do everything. */
+  readonly access?: Access;
+  /**
+   * Checks a token that the client sends on the open connection, and returns its permissions. If they have the
+   * client's name, the function first passes them to `Hub.changeAccess`. Otherwise the hub closes the connection. It
+   * throws a `BusError` to refuse the token. Without it, a client has to reconnect with its next token.
+   */
+  readonly renewToken?: (token: string) => Promise<Access>;
+  /** The IP address of the client, for the list of connections. */
+  readonly address?: string;
+  /**
+   * Whether the client may report the buses that an event has been on, as a link does. No link copies the event to
+   * these buses again.
+   *
+   * @default `access.mayLink`; true without `access`
+   */
+  readonly link?: boolean;
+  /**
+   * The subprotocol that the server has selected. With `ollie.batch.v1`, a frame holds several envelopes.
+   *
+   * @default the `protocol` of the socket
+   */
+  readonly protocol?: string;
+}
+
+/** Limits of each connection of a hub, in the units of {@linkcode HubOptions}. */
+export type HubLimits = Required<Pick<HubOptions, "maxQueueBytes" | "maxMessageBytes" | "maxSubscriptions">>;

@@ -1,0 +1,147 @@
+/**
+ * Presence: the clients that have entered each topic of one hub, and the reports that they receive of each other.
+ *
+ * @module
+ */
+import type { SlicedTask, SlicedTaskRunner } from "../../platform/async/event_loop.ts";
+import type { ErrorCode } from "../../platform/errors/error_code.ts";
+import type { Timer } from "../../platform/time/clock.ts";
+import { EnvelopeError } from "../../protocols/hub/envelope.ts";
+import { type PresenceMember, subtractMembers } from "../../protocols/hub/presence.ts";
+import type { Access } from "../auth/access.ts";
+import { createControlFrame, type Frame } from "./delivery/frames.ts";
+
+/**
+ * Milliseconds for which changes are coalesced. Otherwise N clients that reconnect would cost N² messages, and a client
+ * that enters and exits in a loop could fill the queues of the others.
+ */
+const REPORT_DELAY_MS = 50;
+
+/** The part of a client's session that presence uses. */
+interface PresenceSession {
+  readonly id: number;
+  readonly name: string | undefined;
+  readonly access: Access | undefined;
+  sendFrame(frame: Frame): void;
+  sendError(code: ErrorCode, reason: string, topic: string, ref: unknown, refused: boolean): void;
+}
+
+/** A topic that clients have entered. */
+interface Room {
+  readonly topic: string;
+  /** The clients, each with the kind of report that it needs next. */
+  readonly sessions: Map<PresenceSession, "members" | "changes">;
+  /** The members at the last report. */
+  members: readonly PresenceMember[];
+}
+
+/** The members of all topics. */
+export class Presence {
+  readonly #longTasks: SlicedTaskRunner;
+  readonly #rooms = new Map<string, Room>();
+  /** The topics of each client, with the `ref` of its `__enter`. */
+  readonly #topicsBySession = new WeakMap<PresenceSession, Map<string, unknown>>();
+  readonly #changedRooms = new Set<Room>();
+  #reportTimer: Timer | undefined;
+
+  /** @param longTasks runs the reports in time slices */
+  constructor(longTasks: SlicedTaskRunner) {
+    this.#longTasks = longTasks;
+  }
+
+  /** Counts the topics that a client has entered. */
+  countTopics(session: PresenceSession): number {
+    return this.#topicsBySession.get(session)?.size ?? 0;
+  }
+
+  /**
+   * Adds a client to a topic. It receives the members with the next report.
+   *
+   * @throws {EnvelopeError} If it may not subscribe to the topic.
+   */
+  enter(session: PresenceSession, topic: string, ref: unknown): void {
+    const refusal = findRefusal(session, topic);
+    if (refusal !== undefined) throw new EnvelopeError(refusal, { code: "forbidden" });
+    const room: Room = this.#rooms.get(topic) ?? { topic, sessions: new Map(), members: [] };
+    this.#rooms.set(topic, room);
+    room.sessions.set(session, "members");
+    this.#topicsBySession.set(session, (this.#topicsBySession.get(session) ?? new Map()).set(topic, ref));
+    this.#scheduleReport(topic);
+  }
+
+  /** Removes a client from a topic, if it has entered it. */
+  exit(session: PresenceSession, topic: string): void {
+    const room = this.#rooms.get(topic);
+    if (!room?.sessions.delete(session)) return;
+    this.#topicsBySession.get(session)?.delete(topic);
+    if (room.sessions.size === 0) this.#rooms.delete(topic);
+    else this.#scheduleReport(topic);
+  }
+
+  /** Removes a client from all its topics. */
+  exitAll(session: PresenceSession): void {
+    for (const topic of this.#topicsBySession.get(session)?.keys() ?? []) this.exit(session, topic);
+  }
+
+  /** Applies the new permissions and the new name of a client, before it receives another report. */
+  recheckAccess(session: PresenceSession): void {
+    for (const [topic, ref] of this.#topicsBySession.get(session) ?? []) {
+      this.#scheduleReport(topic);
+      const refusal = findRefusal(session, topic);
+      if (refusal === undefined) continue;
+      this.exit(session, topic);
+      session.sendError("forbidden", refusal, topic, ref, true);
+    }
+  }
+
+  /** Drops the pending reports, once all sessions have closed. */
+  close(): void {
+    clearTimeout(this.#reportTimer);
+  }
+
+  #scheduleReport(topic: string): void {
+    const room = this.#rooms.get(topic);
+    if (room === undefined) return;
+    this.#changedRooms.add(room);
+    this.#reportTimer ??= setTimeout(() => {
+      this.#reportTimer = undefined;
+      this.#longTasks.finish(this.#reportChangedRooms());
+    }, REPORT_DELAY_MS);
+  }
+
+  *#reportChangedRooms(): SlicedTask {
+    for (const room of [...this.#changedRooms]) {
+      if (this.#changedRooms.delete(room)) sendReports(room);
+      yield;
+    }
+  }
+}
+
+function sendReports(room: Room): void {
+  const { topic, sessions } = room;
+  const membersById = new Map(Array.from(sessions.keys(), toMember).map((member) => [member.id, member]));
+  const members = [...membersById.values()];
+  const joined = subtractMembers(members, room.members);
+  const left = subtractMembers(room.members, members);
+  room.members = members;
+  let membersFrame: Frame | undefined;
+  let changesFrame: Frame | undefined;
+  for (const [session, report] of sessions) {
+    if (report === "members") {
+      sessions.set(session, "changes");
+      session.sendFrame(membersFrame ??= createControlFrame("__presence", { topic, members }));
+    } else if (joined.length + left.length > 0) {
+      session.sendFrame(changesFrame ??= createControlFrame("__presence", { topic, joined, left }));
+    }
+  }
+}
+
+function toMember({ id, name }: PresenceSession): PresenceMember {
+  return name === undefined ? { id: `connection:${id}`, name: "" } : { id: `user:${name}`, name };
+}
+
+function findRefusal({ access }: PresenceSession, topic: string): string | undefined {
+  if (access === undefined || access.maySubscribe(topic)) return undefined;
+  const { name = "this connection" } = access;
+  return `${name} may not enter ${JSON.stringify(topic)}: this needs the permission to subscribe to it`;
+}

@@ -1,0 +1,181 @@
+/**
+ * CloudEvents 1.0 as JSON: the structured mode of their HTTP binding. On the bus, the attributes of a CloudEvent are
+ * headers of the event, with the names and values that the binary mode gives them: `ce-id`, `ce-source` and so on, and
+ * `content-type`.
+ *
+ * @see https://github.com/cloudevents/spec
+ * @module
+ */
+import type { Bus } from "../../../core/bus/bus.ts";
+import type { BusEvent, EventHeaders } from "../../../core/event/event.ts";
+import { MAX_HEADER_CHARACTERS } from "../../../core/event/headers.ts";
+import { encodeTerminalSafeJson, toSingleLineJson } from "../../../core/event/json.ts";
+import { isJsonMediaType, readPayload } from "../../../core/event/readable_payload.ts";
+import { sanitizeTopic } from "../../../core/event/topic.ts";
+import { parseBase64 } from "../../../platform/encoding/base64.ts";
+import { ExactJson, isPortableJson, stringifyJson } from "../../../platform/encoding/json.ts";
+import { decodePercentEscapes } from "../../../platform/network/address.ts";
+import { HttpError } from "../../../platform/network/http_error.ts";
+import { errorMessage, tryOrUndefined } from "../../../platform/runtime/errors.ts";
+import { detectContentType } from "../../http/event_message.ts";
+import { REQUIRED_ATTRIBUTES } from "../api/events.ts";
+import { getDotPath, safeParse } from "../api/valibot.ts";
+
+const strictUtf8 = new TextDecoder("utf-8", { fatal: true });
+
+/** The content of a CloudEvent, as an event has it. */
+export interface CloudEventParts {
+  /** Its data. */
+  readonly payload: Uint8Array | string;
+  /** Its attributes. */
+  readonly headers: EventHeaders;
+}
+
+/** The members that are not attributes with a header `ce-NAME`. */
+const DATA_MEMBERS = ["data", "data_base64", "datacontenttype"];
+
+/** A parameter that names an encoding other than UTF-8 and its subset ASCII. */
+const NON_UTF8_CHARSET = /;\s*charset\s*=\s*"?(?!utf-?8\b|us-ascii\b)/i;
+
+/**
+ * Parses a CloudEvent.
+ *
+ * @param body JSON in UTF-8
+ * @throws {HttpError} If it is not a CloudEvent 1.0.
+ */
+export function parseCloudEvent(body: Uint8Array): CloudEventParts {
+  const json = parseJsonBody(body);
+  const { value: decoded } = json;
+  if (typeof decoded !== "object" || decoded === null || Array.isArray(decoded)) {
+    throw invalidCloudEventError("it is not an object; send one event in a request");
+  }
+  const members = decoded as Readonly<Record<string, unknown>>;
+  const { data, data_base64, datacontenttype } = members;
+  const [issue] = safeParse(REQUIRED_ATTRIBUTES, members, { abortEarly: true }).issues ?? [];
+  if (issue !== undefined) {
+    const name = getDotPath(issue);
+    throw invalidCloudEventError(`"${name}" must be ${name === "specversion" ? '"1.0"' : "a text"}`);
+  }
+  const headers: Record<string, string> = {};
+  let characters = 0;
+  // Not `Object.entries`, since the list of a million members would take longer than to parse them.
+  for (const name in members) {
+    if (DATA_MEMBERS.includes(name)) continue;
+    const value = json.getExactMember(members[name], name);
+    const text = value === null ? "" : formatAttribute(name, value);
+    characters += name.length + text.length;
+    // The bus would refuse such headers, but the hub would first encode them. For a megabyte, that could take a second.
+    if (characters > MAX_HEADER_CHARACTERS) {
+      throw invalidCloudEventError(
+        `its attributes have more than ${MAX_HEADER_CHARACTERS} characters; put the rest into "data"`,
+      );
+    }
+    if (value !== null) headers[`ce-${name}`] = encodeAttribute(text);
+  }
+  const hasContentType = datacontenttype !== undefined && datacontenttype !== null;
+  const type = hasContentType ? formatAttribute("datacontenttype", datacontenttype) : undefined;
+  const payload = data_base64 === undefined
+    ? serializeData(json.getExactMember(data, "data"), type)
+    : parseBase64(data_base64);
+  if (payload === undefined) throw invalidCloudEventError('"data_base64" is not base64');
+  // Data without a type is JSON in this format, but not on the bus. So the event needs a header with the type.
+  const contentType = type ?? (data === undefined ? undefined : "application/json");
+  return { payload, headers: contentType === undefined ? headers : { ...headers, "content-type": contentType } };
+}
+
+function invalidCloudEventError(reason: string): HttpError {
+  return new HttpError(400, `this is not a CloudEvent: ${reason}`);
+}
+
+function parseJsonBody(body: Uint8Array): ExactJson {
+  const text = tryOrUndefined(() => strictUtf8.decode(body));
+  if (text === undefined) throw invalidCloudEventError("it is not UTF-8");
+  try {
+    return new ExactJson(text);
+  } catch (error) {
+    throw invalidCloudEventError(`it is not JSON: ${errorMessage(error)}`);
+  }
+}
+
+function formatAttribute(name: string, value: unknown): string {
+  if (!/^[a-z0-9]+$/.test(name)) {
+    throw invalidCloudEventError(`the name ${JSON.stringify(name)} must have only letters in lower case and digits`);
+  }
+  const text = typeof value === "string" ? value : stringifyJson(value);
+  if (!text.isWellFormed()) throw invalidCloudEventError(`${JSON.stringify(name)} holds half of a surrogate pair`);
+  if (typeof value === "string" || /^(?:true|false|-?\d+)$/.test(text)) return text;
+  throw invalidCloudEventError(`${JSON.stringify(name)} must be a text, a whole number, true or false`);
+}
+
+function serializeData(data: unknown, type = "application/json"): string {
+  if (data === undefined) return "";
+  if (isJsonMediaType(type)) return stringifyJson(data);
+  if (typeof data !== "string") {
+    throw invalidCloudEventError(`"data" must be a text, since "datacontenttype" is not JSON`);
+  }
+  if (!NON_UTF8_CHARSET.test(type)) return data;
+  throw invalidCloudEventError(`"data_base64" must hold the data, since "datacontenttype" is not UTF-8`);
+}
+
+/**
+ * Returns the source of the events of a bus that were not published as CloudEvents.
+ *
+ * @param bus the bus
+ * @throws {BusError} If the bus cannot report its identity.
+ */
+export async function getCloudEventSource(bus: Bus): Promise<string> {
+  return `ollie:${await bus.identity()}`;
+}
+
+/**
+ * Formats an event as a CloudEvent. An event that was not published as one gets its attributes from the bus.
+ * `ollietopic` is its topic, if that is not its type.
+ *
+ * @param event any event
+ * @param source of events that do not name theirs
+ * @returns JSON on one line, without a newline
+ */
+export function encodeCloudEvent({ id, time, topic, payload, headers = {} }: BusEvent, source: string): Uint8Array {
+  const type = sanitizeTopic(topic);
+  const attributes: Record<string, string> = { specversion: "1.0", id, source, type, time };
+  for (const [name, value] of Object.entries(headers)) {
+    const [, attribute] = /^ce-(?!specversion$|data)([a-z0-9]+)$/.exec(name) ?? [];
+    if (attribute !== undefined) attributes[attribute] = decodeAttribute(value);
+  }
+  if (attributes.type !== type) attributes.ollietopic = type;
+  const data = formatDataMembers(payload, headers["content-type"]);
+  return encodeTerminalSafeJson(`${JSON.stringify(attributes).slice(0, -1)}${data}}`);
+}
+
+/** Formats the data and its type as members that follow others. */
+function formatDataMembers(payload: Uint8Array, declaredType: string | undefined): string {
+  const formatTypeMember = (type: string | undefined) =>
+    type === undefined ? "" : `,"datacontenttype":${JSON.stringify(type)}`;
+  if (payload.length === 0) return formatTypeMember(declaredType);
+  const readable = readPayload(payload);
+  const type = declaredType ?? detectContentType(payload, readable);
+  if (readable !== undefined && type !== undefined) {
+    if (isJsonMediaType(type)) {
+      if (readable.json !== undefined && isPortableJson(readable.text)) {
+        return `${formatTypeMember(type)},"data":${toSingleLineJson(readable.text)}`;
+      }
+    } else if (!NON_UTF8_CHARSET.test(type)) return `${formatTypeMember(type)},"data":${JSON.stringify(readable.text)}`;
+  }
+  return `${formatTypeMember(declaredType)},"data_base64":"${payload.toBase64()}"`;
+}
+
+/** Encodes an attribute for a header: a space, `"`, `%`, and all that is not printable ASCII. */
+function encodeAttribute(text: string): string {
+  return text.replace(/[^\x21\x23\x24\x26-\x7e]/gu, encodeURIComponent);
+}
+
+/**
+ * Decodes the value of a `ce-` header.
+ *
+ * @param value in percent-encoding, and in quotes if an old client has sent it
+ * @returns the value itself if it cannot be decoded
+ */
+export function decodeAttribute(value: string): string {
+  const [, quoted] = /^"(.*)"$/s.exec(value) ?? [];
+  return decodePercentEscapes(quoted === undefined ? value : quoted.replace(/\\(.)/gs, "$1"));
+}

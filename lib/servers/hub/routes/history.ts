@@ -1,0 +1,64 @@
+/**
+ * `GET /history/FILTER`: a page of stored events, for a client that reads backwards.
+ *
+ * @module
+ */
+import { encodeEventJson } from "../../../core/event/json.ts";
+import { toFilterList } from "../../../core/filter/filter.ts";
+import { HttpError } from "../../../platform/network/http_error.ts";
+import { checkMaySubscribe } from "../../auth/client_access.ts";
+import { createUncachedResponse } from "../../http/app.ts";
+import { type HistoryPage, type HistoryQuery, readHistoryPage } from "../../shared/history.ts";
+import type { GET_HISTORY } from "../api/events.ts";
+import type { Input } from "../api/operation.ts";
+import type { RequestContext } from "./stream.ts";
+
+const utf8 = new TextDecoder();
+
+/**
+ * Responds with `{ events, has_more }`.
+ *
+ * @throws {HttpError} If the client may not subscribe to the filter.
+ * @throws {BusError} If the bus keeps no events, or `before` is not one of its ids.
+ */
+export async function serveHistory(
+  context: RequestContext,
+  { params: { filter }, query }: Input<typeof GET_HISTORY>,
+): Promise<Response> {
+  const { before, limit, payload } = query;
+  const { events, hasMore } = await readPage(filter, { before, limit }, context);
+  const objects = events.map((event) => utf8.decode(encodeEventJson(event, payload)));
+  return createUncachedResponse(`{"events":[${objects.join()}],"has_more":${hasMore}}\n`, "application/json");
+}
+
+/** Reads a page as an open response, which counts as a connection and ends with the client's permission. */
+async function readPage(
+  filter: string,
+  range: Pick<HistoryQuery, "before" | "limit">,
+  { request, bus, access, address, responses }: RequestContext,
+): Promise<HistoryPage> {
+  const filters = toFilterList(filter);
+  checkMaySubscribe(access, filter);
+  const controller = new AbortController();
+  const end = (reason = "this hub is closing") =>
+    controller.abort(new HttpError(503, `cannot read the page: ${reason}; retry later`));
+  const response = responses.add({
+    request,
+    access,
+    address,
+    kind: "poll",
+    filters,
+    mayRead: (changed) => changed.maySubscribe(filter),
+  }, () => ({ end }));
+  request.signal.addEventListener("abort", () => end("the client has left"));
+  try {
+    return await readHistoryPage(bus, {
+      ...range,
+      filters,
+      mayReceive: ({ topic, payload }) => access?.mayReceive(topic, payload) ?? true,
+      signal: controller.signal,
+    });
+  } finally {
+    responses.delete(response);
+  }
+}

@@ -1,0 +1,187 @@
+/**
+ * Jobs for workers that have only HTTP. `POST /work/GROUP` waits for a job, and further requests act on it.
+ *
+ * No connection shows that such a worker has vanished, so each job gets a lease. The bus stores the lease, and any hub
+ * of the bus accepts its token.
+ *
+ * @module
+ */
+import { encodeEventJson, encodeTerminalSafeJson, type PayloadEncoding } from "../../../core/event/json.ts";
+import { sanitizeTopic } from "../../../core/event/topic.ts";
+import { isAnswer, type Job, type JobLease, type LeaseAction } from "../../../core/work/job.ts";
+import type { WorkRequest } from "../../../core/work/work.ts";
+import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
+import { concatBytes } from "../../../platform/encoding/bytes.ts";
+import { HttpError } from "../../../platform/network/http_error.ts";
+import { errorMessage } from "../../../platform/runtime/errors.ts";
+import { formatLeaseToken, parseLeaseToken } from "../../../protocols/hub/lease_token.ts";
+import type { Access } from "../../auth/access.ts";
+import { createUncachedResponse } from "../../http/app.ts";
+import { encodeHeader } from "../../http/event_message.ts";
+import { findJoinRefusal, JobSession, mayUseLease } from "../../shared/job_session.ts";
+import type { Input } from "../api/operation.ts";
+import type { TAKE_JOB } from "../api/work.ts";
+import { getCloudEventSource } from "./cloud_event.ts";
+import { createEventResponse } from "./last_event.ts";
+import { negotiateFormat, type RequestContext } from "./stream.ts";
+
+/** Maximum number of leases that the hub watches for revoked tokens. */
+const MAX_WATCHED_LEASES = 65_536;
+
+/** A request for a path of a group, from a client that may work in that group. */
+export interface GroupRequest extends RequestContext {
+  readonly group: string;
+}
+
+/** Watches the permissions of a lease's client until the lease expires. */
+interface LeaseWatch {
+  /** Restarts the timer, optionally with a new duration. */
+  extend(leaseMs?: number): void;
+  end(): void;
+}
+
+/** The jobs of HTTP clients. */
+export class HttpJobs {
+  readonly #log: (message: string) => void;
+  /** The sessions of the requests that wait for a job. */
+  readonly #waitingSessions = new Set<JobSession>();
+  /** The leases that end early if their client loses its permissions, by secret. */
+  readonly #leaseWatches = new Map<string, LeaseWatch>();
+
+  /** @param log receives messages for the operator */
+  constructor(log: (message: string) => void) {
+    this.#log = log;
+  }
+
+  /**
+   * Waits for a job, and leases it to the client.
+   *
+   * @returns the job; a response without content if there was none in time
+   * @throws {HttpError} If the hub has too many leases.
+   * @throws {BusError} If the client may not join the group, or the group refuses the worker.
+   */
+  async take(context: GroupRequest, { query }: Input<typeof TAKE_JOB>): Promise<Response> {
+    const { request, group, address, bus, responses } = context;
+    const { filter: filters, wait, lease: leaseMs, format: _, payload: encoding, backoff, grace, ...options } = query;
+    const workRequest = { group, filters, options: { ...options, backoffMs: backoff, graceMs: grace } };
+    const format = negotiateFormat(request, query);
+    if (this.#leaseWatches.size >= MAX_WATCHED_LEASES) {
+      throw new HttpError(503, "the hub keeps too many jobs of HTTP clients; retry later", { "retry-after": "5" });
+    }
+    // It takes a millisecond to open a group.
+    if (isTimeSliceOver()) await yieldToEventLoop();
+
+    let { access } = context;
+    const session = new JobSession(bus, workRequest, {
+      name: "HTTP client",
+      address: context.address,
+      access: () => access,
+    });
+    this.#waitingSessions.add(session);
+    try {
+      await session.ready;
+      const source = format === "cloudevents" ? await getCloudEventSource(bus) : undefined;
+      // The permissions may have changed while the group was opened.
+      access = await context.getCurrentAccess();
+      session.checkAccess();
+      const mayRead = (changed: Access) => findJoinRefusal(changed, workRequest) === undefined;
+      const reader = { request, access, address, kind: "worker", filters: filters ?? [], group, mayRead } as const;
+      const secret = crypto.randomUUID();
+      const job = await responses.waitForEvent(reader, wait * 1000, async (signal) => {
+        const taken = await session.take(signal);
+        const outcome = taken && await session.settle(taken.name, { type: "lease", secret, leaseMs });
+        return outcome === "ok" ? taken?.job : undefined;
+      });
+      if (job === undefined) return new Response(null, { status: 204 });
+      const lease = { id: job.id, topic: job.topic, secret };
+      if (access !== undefined) this.#watchLease(workRequest, lease, leaseMs, context);
+      // To format a large job takes long.
+      if (isTimeSliceOver()) await yieldToEventLoop();
+      const token = formatLeaseToken(lease);
+      return format === "ndjson"
+        ? formatJobLine(job, token, encoding)
+        : addJobHeaders(createEventResponse(job, source), job, token);
+    } finally {
+      await session.close().catch((error) => this.#logFailure(group, error));
+      this.#waitingSessions.delete(session);
+    }
+  }
+
+  /**
+   * Performs an action on a leased job.
+   *
+   * @param token of the lease
+   * @throws {HttpError} If the client does not have the job or should stop it.
+   * @throws {BusError} If the group could not record the action.
+   */
+  async settle({ group, bus, getCurrentAccess }: GroupRequest, token: string, action: LeaseAction): Promise<Response> {
+    const lease = parseLeaseToken(token);
+    const access = await getCurrentAccess();
+    // A client that may not read the job's event must not discover that the job exists.
+    if (lease === undefined || (access !== undefined && !mayUseLease(access, group, lease))) throw jobNotFoundError();
+    const outcome = await bus.groups?.settle(group, lease, action) ?? "lost";
+    if (outcome === "lost") throw jobNotFoundError();
+    if (isAnswer(action)) this.#leaseWatches.get(lease.secret)?.end();
+    if (action.type === "extend") this.#leaseWatches.get(lease.secret)?.extend(action.leaseMs);
+    if (outcome === "cancelled") throw new HttpError(410, "the job was cancelled: stop it, then release it");
+    return new Response(null, { status: 204 });
+  }
+
+  /** Ends the waits for jobs. The leases stay on the bus. */
+  async close(): Promise<void> {
+    await Promise.allSettled(Array.from(this.#waitingSessions, (session) => session.close()));
+    for (const watch of this.#leaseWatches.values()) watch.end();
+  }
+
+  /** Gives a job back as soon as its client may not have it any more. */
+  #watchLease(
+    { group, options }: WorkRequest,
+    lease: JobLease,
+    leaseMs: number,
+    { bus, watchAccess }: RequestContext,
+  ): void {
+    const stop = watchAccess(async (access) => {
+      if (access !== undefined && mayUseLease(access, group, lease)) return;
+      end();
+      const release = { type: "release", delayMs: options.graceMs, reason: "the worker lost its permission" } as const;
+      await bus.groups?.settle(group, lease, release).catch((error) => this.#logFailure(group, error));
+    });
+    const end = () => {
+      clearTimeout(timer);
+      stop();
+      this.#leaseWatches.delete(lease.secret);
+    };
+    const extend = (newMs = leaseMs) => {
+      leaseMs = newMs;
+      clearTimeout(timer);
+      timer = setTimeout(end, leaseMs);
+    };
+    let timer = setTimeout(end, leaseMs);
+    this.#leaseWatches.set(lease.secret, { extend, end });
+  }
+
+  #logFailure(group: string, error: unknown): void {
+    this.#log(`cannot give back the job of an HTTP client in the group ${group}: ${errorMessage(error)}`);
+  }
+}
+
+function jobNotFoundError(): HttpError {
+  return new HttpError(404, "there is no such job: it has been answered, or its time was up and another worker has it");
+}
+
+/** Adds the lease token, attempt and topic of a job to a response. */
+function addJobHeaders(response: Response, { topic, attempt }: Job, token: string): Response {
+  response.headers.set("ollie-job", token);
+  response.headers.set("ollie-attempt", String(attempt));
+  response.headers.set("ollie-topic", encodeHeader(sanitizeTopic(topic)));
+  return response;
+}
+
+/** Formats a job as an event on a line, with its token and its attempt. */
+function formatJobLine(job: Job, token: string, encoding: PayloadEncoding): Response {
+  const members = encodeTerminalSafeJson(`,"attempt":${job.attempt},"job":"${token}"}\n`);
+  return createUncachedResponse(
+    concatBytes([encodeEventJson(job, encoding).subarray(0, -1), members]),
+    "application/x-ndjson",
+  );
+}

@@ -1,0 +1,159 @@
+/**
+ * `GET /last/TOPIC`: the last event of a topic. A client that has it already can wait for the next one.
+ *
+ * A payload may be a web page that an untrusted client has published. So no browser runs its scripts, and no page of
+ * another site can load it.
+ *
+ * @module
+ */
+import type { Bus } from "../../../core/bus/bus.ts";
+import { REJECT_ON_LOSS } from "../../../core/bus/subscription/subscription.ts";
+import { type BusEvent, type EventKey, isNewer } from "../../../core/event/event.ts";
+import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
+import { HttpError } from "../../../platform/network/http_error.ts";
+import { parseEpochMs } from "../../../platform/time/clock.ts";
+import { checkMaySubscribe } from "../../auth/client_access.ts";
+import { createSizedResponse } from "../../http/app.ts";
+import { detectContentType, toResponseHeaders } from "../../http/event_message.ts";
+import { CLOUD_EVENT_TYPE, type GET_LAST_EVENT, MAX_WAIT_SECONDS } from "../api/events.ts";
+import type { Input } from "../api/operation.ts";
+import { encodeCloudEvent, getCloudEventSource } from "./cloud_event.ts";
+import { negotiateFormat, type RequestContext } from "./stream.ts";
+
+/**
+ * The types that a payload must not have in a browser. The dashboard may load scripts from its own origin, and an event
+ * must not be one of them. The parts of a `multipart/x-mixed-replace` have headers of their own, by which Firefox sets
+ * cookies.
+ */
+const UNSAFE_TYPE = /(?:java|ecma|j|live)script|x-mixed-replace/i;
+
+/** Keeps a browser from running a payload, and other sites from loading it. */
+export const PAYLOAD_SECURITY_HEADERS = {
+  "content-security-policy": "default-src 'none'; sandbox",
+  "cross-origin-resource-policy": "same-origin",
+};
+
+/**
+ * Responds to a request for the last event of a topic.
+ *
+ * @throws {HttpError} If there is no event, it cannot be read, or the client may not read it.
+ */
+export async function serveLastEvent(
+  { request, address, bus, access: initialAccess, getCurrentAccess, responses }: RequestContext,
+  { params: { topic }, query, headers }: Input<typeof GET_LAST_EVENT>,
+): Promise<Response> {
+  checkMaySubscribe(initialAccess, topic);
+  const asCloudEvent = negotiateFormat(request, query) === "cloudevents";
+  const ifNoneMatch = headers["If-None-Match"];
+  const waitMs = parsePreferWait(headers.Prefer);
+  const stored = await findLastEvent(bus, topic);
+  // The permissions may have changed meanwhile.
+  const access = await getCurrentAccess();
+  checkMaySubscribe(access, topic);
+  const mayReceive = ({ payload }: BusEvent) => access?.mayReceive(topic, payload) ?? true;
+  const last = stored !== undefined && mayReceive(stored) ? stored : undefined;
+  const isModified = last !== undefined && !matchesEtag(last, ifNoneMatch);
+  const next = isModified || waitMs === 0 ? undefined : await responses.waitForEvent(
+    {
+      request,
+      access,
+      address,
+      kind: "poll",
+      filters: [topic],
+      mayRead: (changedAccess) => changedAccess.maySubscribe(topic),
+    },
+    waitMs,
+    (signal) =>
+      waitForNextEvent(
+        bus,
+        topic,
+        (event) => (last === undefined || isNewer(event, last)) && mayReceive(event),
+        signal,
+      ),
+  );
+  const event = next ?? last;
+  if (event === undefined) throw new HttpError(404, `there is no event of ${JSON.stringify(topic)} on this bus`);
+  if (matchesEtag(event, ifNoneMatch)) {
+    return new Response(null, { status: 304, headers: createCacheHeaders(event, asCloudEvent) });
+  }
+  const source = asCloudEvent ? await getCloudEventSource(bus) : undefined;
+  // Thousands of clients may have waited for the same large event.
+  if (isTimeSliceOver()) await yieldToEventLoop();
+  return createEventResponse(event, source);
+}
+
+/** Finds the last event that is stored. */
+async function findLastEvent(bus: Bus, topic: string): Promise<BusEvent | undefined> {
+  let last: BusEvent | undefined;
+  for await (const event of bus.subscribe(topic, { from: "latest", until: "now", ...REJECT_ON_LOSS })) {
+    if (last === undefined || isNewer(event, last)) last = event;
+  }
+  return last;
+}
+
+/** Waits for the first event that satisfies `predicate`. */
+async function waitForNextEvent(
+  bus: Bus,
+  topic: string,
+  predicate: (event: BusEvent) => boolean,
+  signal: AbortSignal,
+): Promise<BusEvent | undefined> {
+  // The subscription replays the latest event, so an event published since `findLastEvent` returned is not missed.
+  for await (const event of bus.subscribe(topic, { from: "latest", signal, ...REJECT_ON_LOSS })) {
+    if (predicate(event)) return event;
+  }
+}
+
+/**
+ * Formats an event as a response.
+ *
+ * @param event any event
+ * @param source of the CloudEvent, if the response is to be one
+ */
+export function createEventResponse(event: BusEvent, source?: string): Response {
+  const headers = { ...PAYLOAD_SECURITY_HEADERS, ...createCacheHeaders(event, source !== undefined) };
+  if (source !== undefined) {
+    return createSizedResponse(encodeCloudEvent(event, source), {
+      headers: { ...headers, "content-type": `${CLOUD_EVENT_TYPE}; charset=utf-8` },
+    });
+  }
+  const { "content-type": declaredType, ...otherHeaders } = toResponseHeaders(event.headers);
+  const type = declaredType || (detectContentType(event.payload) ?? "application/octet-stream");
+  return createSizedResponse(event.payload, {
+    headers: {
+      ...otherHeaders,
+      ...headers,
+      "content-type": UNSAFE_TYPE.test(type) ? "text/plain; charset=utf-8" : type,
+    },
+  });
+}
+
+/** Returns the cache validators for conditional requests. */
+function createCacheHeaders({ id, time }: EventKey, asCloudEvent: boolean): Record<string, string> {
+  return {
+    // A strong tag would say that the bytes are those of the payload.
+    "etag": `${asCloudEvent ? "W/" : ""}"${encodeEtag(id)}"`,
+    "last-modified": new Date(parseEpochMs(time)).toUTCString(),
+    "ollie-time": time,
+    "cache-control": "private, no-cache",
+    "vary": "accept",
+  };
+}
+
+/** Percent-encodes the characters that an ETag cannot contain. */
+function encodeEtag(id: string): string {
+  return id.toWellFormed().replace(/[^\x21\x23-\x7e]/gu, encodeURIComponent);
+}
+
+/** Whether an `If-None-Match` names the event. */
+function matchesEtag({ id }: EventKey, ifNoneMatch: string | undefined): boolean {
+  if (ifNoneMatch === undefined) return false;
+  return ifNoneMatch.trim() === "*" ||
+    Array.from(ifNoneMatch.matchAll(/"([^"]*)"/g), ([, tag]) => tag).includes(encodeEtag(id));
+}
+
+/** Reads how long the client prefers to wait, in milliseconds: RFC 7240. */
+function parsePreferWait(prefer = ""): number {
+  const [, seconds = "0"] = /(?:^|[,;\s])wait\s*=\s*"?(\d+)/i.exec(prefer) ?? [];
+  return Math.min(Number(seconds), MAX_WAIT_SECONDS) * 1000;
+}

@@ -1,0 +1,201 @@
+/**
+ * The hub's counters in the text format of Prometheus, version 0.0.4.
+ *
+ * @module
+ */
+import type { Bus } from "../../../core/bus/bus.ts";
+import type { GroupStatus } from "../../../core/work/work.ts";
+import { waitAtMost } from "../../../platform/async/timers.ts";
+import { errorMessage } from "../../../platform/runtime/errors.ts";
+import { VERSION } from "../../../platform/runtime/version.ts";
+import { parseEpochMs } from "../../../platform/time/clock.ts";
+import type { ResponseCounters } from "../../http/active_responses.ts";
+import type { ConnectionKind } from "../../shared/connection_status.ts";
+import type { LatencyStats } from "../../shared/latency_histogram.ts";
+import type { HubStats } from "../stats.ts";
+
+/** The counters of a server besides those of its hub. */
+export interface ServerStats {
+  /** Whether the hub can use its bus. */
+  readonly isReady: boolean;
+  /** Open event streams, and requests that wait for an event. */
+  readonly streams: number;
+  /** Open sockets. They include those that the hub has closed and whose peers have not. */
+  readonly sockets: number;
+  /** Clients that read events by HTTP, and what they were sent, for each kind of connection. */
+  readonly clients: readonly (readonly [kind: ConnectionKind, connections: number, sent: ResponseCounters])[];
+}
+
+/** A value of a metric. */
+interface Sample {
+  /** Its labels, as Prometheus writes them. */
+  readonly labels: string;
+  /** The number. */
+  readonly value: number;
+  /** Suffix of the metric's name: a histogram has values of several names. */
+  readonly suffix?: "_bucket" | "_sum" | "_count";
+}
+
+/** A metric: a value, or one for each of its labels. */
+export interface Metric {
+  /** Its name. */
+  readonly name: string;
+  /** Whether it only grows. A histogram counts in buckets. */
+  readonly type: "gauge" | "counter" | "histogram";
+  /** Explains it to the operator. */
+  readonly help: string;
+  /** The values. */
+  readonly values: readonly Sample[];
+}
+
+/**
+ * Formats the counters.
+ *
+ * @param hub counters of the hub
+ * @param server counters of its server
+ * @param extraMetrics further metrics
+ */
+export function formatMetrics(hub: HubStats, server: ServerStats, extraMetrics: readonly Metric[]): string {
+  const clients = [["websocket", hub.connections, hub] as const, ...server.clients];
+  const sampleByKind = (getValue: (client: typeof clients[number]) => number) =>
+    clients.map((client) => ({ labels: `{kind="${client[0]}"}`, value: getValue(client) }));
+  const toSingleSample = (value: number) => [{ labels: "", value }];
+  const metrics: readonly (readonly [name: string, type: Metric["type"], help: string, values: readonly Sample[]])[] = [
+    ["connections", "gauge", "Clients, by how they are connected.", sampleByKind(([, connections]) => connections)],
+    ["sockets", "gauge", "WebSockets that are open or closing.", toSingleSample(server.sockets)],
+    ["streams", "gauge", "Event streams, and requests that wait for an event.", toSingleSample(server.streams)],
+    ["subscriptions", "gauge", "Filters that WebSockets are subscribed to.", toSingleSample(hub.subscriptions)],
+    ["events_published_total", "counter", "Events published through this hub.", toSingleSample(hub.published)],
+    ["received_bytes_total", "counter", "Bytes received over WebSockets.", toSingleSample(hub.receivedBytes)],
+    [
+      "events_delivered_total",
+      "counter",
+      "Events sent, once for each client.",
+      sampleByKind(([, , sent]) => sent.delivered),
+    ],
+    ["delivered_bytes_total", "counter", "Bytes of events sent.", sampleByKind(([, , sent]) => sent.deliveredBytes)],
+    [
+      "slow_consumers_total",
+      "counter",
+      "Clients disconnected because they read too slowly.",
+      sampleByKind(([, , sent]) => sent.slowConsumers),
+    ],
+    [
+      "delivery_lateness_seconds",
+      "histogram",
+      "Time from the date of an event until it was sent, for the oldest of the events that were sent together.",
+      clients.flatMap(([kind, , { latency }]) => toHistogramSamples(kind, latency)),
+    ],
+    ["errors_total", "counter", "Errors reported to clients.", toSingleSample(hub.errors)],
+    ["queued_bytes", "gauge", "Bytes queued for all WebSockets.", toSingleSample(hub.queuedBytes)],
+    ["queued_bytes_max", "gauge", "Bytes queued for the WebSocket that has most.", toSingleSample(hub.maxQueuedBytes)],
+    ["ready", "gauge", "1 while the hub can use its bus, as /readyz reports.", toSingleSample(Number(server.isReady))],
+    ["build_info", "gauge", "The version of this hub.", [{ labels: `{version="${VERSION}"}`, value: 1 }]],
+  ];
+  const hubMetrics = metrics.map(([name, type, help, values]) => ({ name: `ollie_${name}`, type, help, values }));
+  return [...hubMetrics, ...extraMetrics].map(({ name, type, help, values }) => {
+    const lines = values.map(({ suffix = "", labels, value }) => `${name}${suffix}${labels} ${value}\n`);
+    return `# HELP ${name} ${help}\n# TYPE ${name} ${type}\n${lines.join("")}`;
+  }).join("");
+}
+
+/** Formats a histogram. Each of its buckets counts those before it, too. */
+function toHistogramSamples(kind: ConnectionKind, { bounds, counts, sum }: LatencyStats): Sample[] {
+  let count = 0;
+  const buckets = counts.map((bucketCount, i) => {
+    count += bucketCount;
+    return { suffix: "_bucket", labels: `{kind="${kind}",le="${bounds[i] ?? "+Inf"}"}`, value: count } as const;
+  });
+  const labels = `{kind="${kind}"}`;
+  return [...buckets, { suffix: "_sum", labels, value: sum }, { suffix: "_count", labels, value: count }];
+}
+
+/** How long a request waits for new counts, in milliseconds. After that, it gets the last ones. */
+const REFRESH_TIMEOUT_MS = 1000;
+
+/**
+ * After each count, the hub waits this many times as long as the count took. So counting takes 5 % of a processor at
+ * most.
+ */
+const MIN_REFRESH_INTERVAL_FACTOR = 20;
+
+/** Maximum number of groups: a client can create any number, and Prometheus keeps each one. */
+const MAX_GROUPS = 1000;
+
+/**
+ * The work groups for Prometheus. To count the jobs of a group can take long, so the hub does it in the background and
+ * not for each request.
+ */
+export class GroupMetrics {
+  readonly #bus: Bus;
+  readonly #log: (message: string) => void;
+  #groups: readonly GroupStatus[] = [];
+  #pendingRefresh: Promise<void> | undefined;
+  #nextRefreshAt = 0;
+  /** Whether the last attempt failed. Only the first failure is logged. */
+  #hasFailed = false;
+
+  /**
+   * @param bus the bus that has the groups
+   * @param log receives messages for the operator
+   */
+  constructor(bus: Bus, log: (message: string) => void) {
+    this.#bus = bus;
+    this.#log = log;
+  }
+
+  /**
+   * Returns the metrics.
+   *
+   * @param maySee whether the client may see a group
+   */
+  async list(maySee: (group: string) => boolean): Promise<readonly Metric[]> {
+    if (performance.now() >= this.#nextRefreshAt) this.#pendingRefresh ??= this.#refresh();
+    if (this.#pendingRefresh !== undefined) await waitAtMost(REFRESH_TIMEOUT_MS, this.#pendingRefresh);
+    const groups = this.#groups.filter(({ name }) => maySee(name)).slice(0, MAX_GROUPS);
+    if (groups.length === 0) return [];
+    const now = Date.now();
+    const createMetric = (
+      name: string,
+      type: Metric["type"],
+      help: string,
+      getValue: (group: GroupStatus) => number,
+    ) => ({
+      name: `ollie_group_${name}`,
+      type,
+      help,
+      values: groups.map((group) => ({ labels: `{group="${group.name}"}`, value: getValue(group) })),
+    });
+    return [
+      createMetric("waiting", "gauge", "Jobs that wait for a worker.", ({ jobs }) => jobs.waiting),
+      createMetric("running", "gauge", "Jobs that a worker has.", ({ jobs }) => jobs.running),
+      createMetric("retrying", "gauge", "Jobs that wait for their next attempt.", ({ jobs }) => jobs.retrying),
+      createMetric("dead", "gauge", "Jobs that wait for an operator.", ({ jobs }) => jobs.dead),
+      createMetric("done_total", "counter", "Jobs that workers have acknowledged.", ({ done }) => done),
+      createMetric("paused", "gauge", "1 while an operator has paused the group.", ({ paused }) => Number(paused)),
+      createMetric("workers", "gauge", "Workers.", ({ workers }) => workers),
+      createMetric(
+        "oldest_seconds",
+        "gauge",
+        "Age of the oldest event that is not done, without dead jobs.",
+        ({ oldest }) => {
+          return oldest === undefined ? 0 : Math.max(0, now - parseEpochMs(oldest)) / 1000;
+        },
+      ),
+    ];
+  }
+
+  async #refresh(): Promise<void> {
+    const startedAt = performance.now();
+    try {
+      this.#groups = await this.#bus.groups?.list() ?? [];
+      this.#hasFailed = false;
+    } catch (error) {
+      if (!this.#hasFailed) this.#log(`cannot count the jobs of the work groups: ${errorMessage(error)}`);
+      this.#hasFailed = true;
+    }
+    const endedAt = performance.now();
+    this.#nextRefreshAt = endedAt + MIN_REFRESH_INTERVAL_FACTOR * (endedAt - startedAt);
+    this.#pendingRefresh = undefined;
+  }
+}

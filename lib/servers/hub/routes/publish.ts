@@ -1,0 +1,147 @@
+/**
+ * Reads the event that a `POST /pub/TOPIC` publishes: its body, its headers, and its deduplication id. It checks the
+ * client's permissions, and the signature of a webhook.
+ *
+ * @module
+ */
+import type { PublishOptions } from "../../../core/bus/bus.ts";
+import type { Capabilities } from "../../../core/bus/capabilities.ts";
+import { limitDeduplication } from "../../../core/bus/publish/options.ts";
+import { loadCronSchedule, resolveRecurrence } from "../../../core/bus/publish/recurrence.ts";
+import type { EventHeaders } from "../../../core/event/event.ts";
+import { normalizeHeaders } from "../../../core/event/headers.ts";
+import { checkTopic, TopicError } from "../../../core/event/topic.ts";
+import { HttpError } from "../../../platform/network/http_error.ts";
+import { readHeaderToken, readUrlToken } from "../../../protocols/hub/credentials.ts";
+import type { Access } from "../../auth/access.ts";
+import { checkMayPublish } from "../../auth/client_access.ts";
+import { readDeliveryId, verifyWebhook, type WebhookScheme } from "../../auth/webhook_signature.ts";
+import { type BodyLimits, parseMediaType, readBody, toEventHeaders } from "../../http/event_message.ts";
+import { CLOUD_EVENT_TYPE, type PUBLISH } from "../api/events.ts";
+import type { Input } from "../api/operation.ts";
+import { type CloudEventParts, decodeAttribute, parseCloudEvent } from "./cloud_event.ts";
+import { extractWebhookHeaders, hasWebhookHeader } from "./webhook_headers.ts";
+
+/** An event that is to be published. */
+export interface PublishRequest {
+  readonly topic: string;
+  readonly payload: Uint8Array | string;
+  readonly options: PublishOptions;
+  /** The permissions of the client, which allow the event. */
+  readonly access: Access | undefined;
+}
+
+/** The parameters of a request. Without a topic in the path, the type of the CloudEvent is the topic. */
+export type PublishInput = Omit<Input<typeof PUBLISH>, "params"> & { readonly params?: { readonly topic: string } };
+
+/** Options of {@linkcode readPublishRequest}. */
+export interface ReadPublishOptions extends BodyLimits {
+  /** The capabilities of the hub's bus. */
+  readonly capabilities: Capabilities;
+  /** Returns the present permissions of the client, which may change while the body arrives. */
+  readonly getCurrentAccess: () => Promise<Access | undefined>;
+}
+
+/** Maximum characters of a delivery id. With the topic and the client's name, it must fit in a deduplication id. */
+const MAX_DELIVERY_ID_LENGTH = 256;
+
+/**
+ * Reads a request.
+ *
+ * @param request a `POST`
+ * @param parseInput validates its parameters
+ * @param options limits, and the permissions of the client
+ * @throws {HttpError} If the event cannot be published, or its body does not arrive.
+ * @throws {TopicError} If the topic in the path breaks a rule.
+ */
+export async function readPublishRequest(
+  request: Request,
+  parseInput: () => PublishInput,
+  options: ReadPublishOptions,
+): Promise<PublishRequest> {
+  const initialAccess = await options.getCurrentAccess();
+  const { params, query: { due, cron, tz }, headers: { "Idempotency-Key": idempotencyKey } } = parseInput();
+  // Refuse at once a topic that no signature would allow.
+  if (params !== undefined) checkMayPublish(initialAccess, params.topic, true);
+  const isStructured = isCloudEvent(request.headers.get("content-type") ?? "");
+  let verifiedScheme: WebhookScheme | undefined;
+  const body = await readBody(request, options, async (sent) => {
+    const access = await options.getCurrentAccess();
+    if (access?.mustSign) verifiedScheme = await verifyWebhook(request.headers, sent, access.secrets);
+  });
+  const urlToken = readUrlToken(request);
+  // Deno sorts the headers for each pass over them.
+  const fields = [...request.headers];
+  const isWebhook = urlToken !== undefined || hasWebhookHeader(fields);
+  const sent = isWebhook
+    ? extractWebhookHeaders(fields, urlToken || readHeaderToken(request), verifiedScheme !== undefined)
+    : toEventHeaders(fields);
+  const { payload, headers } = isStructured
+    ? mergeCloudEventHeaders(sent, parseCloudEvent(body))
+    : { payload: body, headers: sent };
+  const resolvedTopic = params?.topic ?? parseCloudEventTopic(headers["ce-type"]);
+  const access = await options.getCurrentAccess();
+  checkMayPublish(access, resolvedTopic, verifiedScheme !== undefined);
+  const deliveryId = isWebhook ? readDeliveryId(request.headers, verifiedScheme) : undefined;
+  const deduplication = deliveryId === undefined
+    ? { deduplicationId: idempotencyKey }
+    : toDeduplicationOptions(resolvedTopic, deliveryId, due);
+  const recurrence = resolveRecurrence(resolvedTopic, { cron, timeZone: tz, due });
+  if (recurrence !== undefined) await loadCronSchedule(resolvedTopic, recurrence);
+  if (recurrence !== undefined && (deliveryId ?? verifiedScheme) !== undefined) {
+    throw new HttpError(400, "cannot repeat a webhook: each delivery is published once; remove cron=");
+  }
+  const validHeaders = normalizeHeaders(resolvedTopic, headers);
+  const requested = { headers: validHeaders, ...deduplication, ...recurrence, due };
+  // The sender of a webhook cannot leave out its id.
+  const supported = isWebhook ? limitDeduplication(requested, options.capabilities) : requested;
+  return { topic: resolvedTopic, payload, options: supported, access };
+}
+
+/** Returns the options with which a bus publishes a webhook once, however often its sender retries. */
+function toDeduplicationOptions(topic: string, deliveryId: string, due: string | undefined): PublishOptions {
+  if (due !== undefined) {
+    throw new HttpError(400, "cannot delay a webhook with a delivery id: it would not be published once; remove due=");
+  }
+  if (deliveryId.length > MAX_DELIVERY_ID_LENGTH) {
+    throw new HttpError(400, `the delivery id has more than ${MAX_DELIVERY_ID_LENGTH} characters; send a shorter one`);
+  }
+  // A sender uses one id for all URLs that it delivers a message to.
+  return { deduplicationId: `${topic} ${deliveryId}`, deduplicationWindow: "days" };
+}
+
+/** Whether the body is a CloudEvent in structured mode. */
+function isCloudEvent(contentType: string): boolean {
+  const type = parseMediaType(contentType);
+  if (type === CLOUD_EVENT_TYPE) return true;
+  if (!type.startsWith("application/cloudevents")) return false;
+  throw new HttpError(415, `this hub does not read ${type}; send one event as ${CLOUD_EVENT_TYPE}`);
+}
+
+/**
+ * Adds the attributes of a CloudEvent to the headers that were sent with it. Only the attributes in its JSON count, so
+ * `ce-` headers are dropped.
+ */
+function mergeCloudEventHeaders(sent: EventHeaders, { payload, headers }: CloudEventParts): CloudEventParts {
+  const others = Object.entries(sent).filter(([name]) => name !== "content-type" && !name.startsWith("ce-"));
+  return { payload, headers: { ...Object.fromEntries(others), ...headers } };
+}
+
+/** Returns the topic of a CloudEvent that was sent without one. */
+function parseCloudEventTopic(type: string | undefined): string {
+  if (type === undefined) {
+    throw new HttpError(
+      400,
+      "the topic is missing; write /pub/TOPIC, or send a CloudEvent whose type is the topic, " +
+        "or a batch as application/x-ndjson",
+    );
+  }
+  const topic = decodeAttribute(type);
+  try {
+    checkTopic(topic);
+  } catch (error) {
+    if (!(error instanceof TopicError)) throw error;
+    throw new HttpError(400, `the type of this CloudEvent is not a topic; write /pub/TOPIC: ${error.message}`);
+  }
+  return topic;
+}

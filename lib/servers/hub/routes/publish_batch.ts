@@ -1,0 +1,176 @@
+/**
+ * `POST /pub` with NDJSON: publishes an event for each line, and answers with a line for each.
+ *
+ * The hub reads the whole batch before it publishes. Most HTTP clients read no response while they send, so the answers
+ * to an endless body would pile up in the hub.
+ *
+ * @module
+ */
+import type { Published } from "../../../core/bus/bus.ts";
+import { EventLineError, extractLinePayload } from "../../../core/bus/publish/json_line.ts";
+import { loadCronSchedule, resolveRecurrence } from "../../../core/bus/publish/recurrence.ts";
+import { EVENT_OVERHEAD_BYTES } from "../../../core/bus/subscription/subscription.ts";
+import { normalizeHeaders } from "../../../core/event/headers.ts";
+import { encodeTerminalSafeJson } from "../../../core/event/json.ts";
+import { toPayloadBytes } from "../../../core/event/payload.ts";
+import { checkTopic } from "../../../core/event/topic.ts";
+import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
+import { tryDecodeUtf8 } from "../../../platform/encoding/bytes.ts";
+import { parsePlainJson } from "../../../platform/encoding/json.ts";
+import { ERROR_CODE_HEADER } from "../../../platform/errors/error_code.ts";
+import { HttpError } from "../../../platform/network/http_error.ts";
+import { checkMayPublish } from "../../auth/client_access.ts";
+import { createUncachedResponse, toHttpError } from "../../http/app.ts";
+import {
+  type BodyLimits,
+  createTooLargeError,
+  parseMediaType,
+  readBody,
+  toEventHeaders,
+} from "../../http/event_message.ts";
+import { BATCH_LINE, BATCH_SIZE_FACTOR, MAX_BATCH_EVENTS, NDJSON_TYPES } from "../api/events.ts";
+import * as v from "../api/valibot.ts";
+import type { PublishInput, PublishRequest, ReadPublishOptions } from "./publish.ts";
+
+/** Number of events that go to the bus at once, and so share a commit. */
+const GROUP_EVENTS = 256;
+
+/** Options of {@linkcode publishBatch}. The limits are those of one event. */
+export interface BatchOptions extends ReadPublishOptions {
+  /** Counts bytes as waiting for the bus while `publish` runs. Rejects if too many wait. */
+  readonly withReservation: (bytes: number, publish: () => Promise<Response>) => Promise<Response>;
+  /** Publishes an event. Synchronous calls keep their order. */
+  readonly publish: (event: PublishRequest) => Promise<Published>;
+  /** Receives internal errors. */
+  readonly log: (message: string) => void;
+}
+
+/** The options that a line inherits from its request. */
+type LineDefaults = Pick<BatchLine, "headers" | "deduplication_id" | "due" | "cron" | "tz">;
+
+type BatchLine = v.InferOutput<typeof BATCH_LINE>;
+
+/** Whether a request to `/pub` is a batch. With `CE-Type`, the same body is the data of one CloudEvent. */
+export function isBatch({ headers }: Request): boolean {
+  return NDJSON_TYPES.includes(parseMediaType(headers.get("content-type"))) && !headers.has("ce-type");
+}
+
+/**
+ * Publishes the lines of a request in order. A line that fails does not stop the others.
+ *
+ * @returns `{"id","time"}` or `{"error","code"}` for each line that is not blank. The status is the highest of all
+ * lines, so a client retries a batch by the same rule as one event
+ * @throws {HttpError} If the whole batch is refused. Then no event is published.
+ */
+export async function publishBatch(
+  request: Request,
+  parseInput: () => PublishInput,
+  options: BatchOptions,
+): Promise<Response> {
+  await options.getCurrentAccess();
+  const { query, headers: { "Idempotency-Key": key } } = parseInput();
+  const headers = toEventHeaders([...request.headers].filter(([name]) => name !== "content-type"));
+  const defaults = { ...query, headers, deduplication_id: key };
+  const body = await readBatchBody(request, options);
+  const lines = splitLines(body);
+  const bytes = body.length + lines.length * EVENT_OVERHEAD_BYTES;
+  return await options.withReservation(bytes, () => publishLines(lines, defaults, options));
+}
+
+async function publishLines(
+  lines: readonly string[],
+  defaults: LineDefaults,
+  options: BatchOptions,
+): Promise<Response> {
+  const { deduplication_id: key } = defaults;
+  let worstFailure: HttpError | undefined;
+  let answers = "";
+  const toFailure = (error: Error) => toHttpError(error, options.log);
+  for (let start = 0; start < lines.length; start += GROUP_EVENTS) {
+    const group: (PublishRequest | HttpError)[] = [];
+    for (const line of lines.slice(start, start + GROUP_EVENTS)) {
+      if (isTimeSliceOver()) await yieldToEventLoop();
+      const deduplication_id = key && `${key} line ${start + group.length + 1}`;
+      group.push(await readLine(line, { ...defaults, deduplication_id }, options).catch(toFailure));
+    }
+    // No await between these calls: an event could overtake those that wait under backpressure.
+    const results = group.map((event) => event instanceof HttpError ? event : options.publish(event).catch(toFailure));
+    for (const result of await Promise.all(results)) {
+      if (result instanceof HttpError && result.status > (worstFailure?.status ?? 0)) worstFailure = result;
+      answers += formatAnswer(result);
+    }
+  }
+  const status = worstFailure?.status ?? 201;
+  const response = createUncachedResponse(encodeTerminalSafeJson(answers), "application/x-ndjson", status);
+  if (worstFailure !== undefined) response.headers.set(ERROR_CODE_HEADER, worstFailure.code);
+  return response;
+}
+
+async function readBatchBody(request: Request, limits: BodyLimits): Promise<Uint8Array> {
+  const maxBytes = BATCH_SIZE_FACTOR * limits.maxBytes;
+  try {
+    return await readBody(request, { ...limits, maxBytes });
+  } catch (error) {
+    throw error instanceof HttpError && error.status === 413 ? createBatchLimitError(`${maxBytes} bytes`) : error;
+  }
+}
+
+function createBatchLimitError(limit: string): HttpError {
+  return new HttpError(413, `cannot publish the batch: it has more than ${limit}; split it`);
+}
+
+/** Returns the lines that are not blank. */
+function splitLines(body: Uint8Array): string[] {
+  const text = tryDecodeUtf8(body);
+  if (text === undefined) {
+    throw new HttpError(400, "cannot read the batch: it is not UTF-8; put other bytes into payload_base64");
+  }
+  const lines = Array.from(text.matchAll(/\S[^\n]*/g).take(MAX_BATCH_EVENTS + 1), ([line]) => line);
+  if (lines.length > MAX_BATCH_EVENTS) throw createBatchLimitError(`${MAX_BATCH_EVENTS} events`);
+  return lines;
+}
+
+/** Parses a line, and checks its event as that of a single request. */
+async function readLine(line: string, defaults: LineDefaults, options: BatchOptions): Promise<PublishRequest> {
+  try {
+    const members = parseMembers(line);
+    const { topic, deduplication_id: deduplicationId, due, cron, tz } = { ...defaults, ...members };
+    checkTopic(topic);
+    const access = await options.getCurrentAccess();
+    checkMayPublish(access, topic);
+    const headers = normalizeHeaders(topic, { ...defaults.headers, ...members.headers });
+    const payload = toPayloadBytes(topic, extractLinePayload(line, members, headers));
+    if (payload.length > options.maxBytes) throw createTooLargeError(options.maxBytes);
+    const recurrence = resolveRecurrence(topic, { cron, timeZone: tz, due });
+    if (recurrence !== undefined) await loadCronSchedule(topic, recurrence);
+    return { topic, payload, options: { headers, deduplicationId, ...recurrence, due }, access };
+  } catch (error) {
+    if (!(error instanceof EventLineError || error instanceof SyntaxError)) throw error;
+    throw new HttpError(400, `cannot read the line: ${error.message}`);
+  }
+}
+
+function parseMembers(line: string): BatchLine {
+  const json = parsePlainJson(line);
+  const result = v.safeParse(BATCH_LINE, json, { abortEarly: true });
+  if (!result.success) throw new EventLineError(formatIssue(result.issues[0]));
+  // Valibot takes an array for a record, and drops names such as `prototype`. `normalizeHeaders` checks their values.
+  const { headers } = json as Pick<BatchLine, "headers">;
+  if (Array.isArray(headers)) throw new EventLineError("headers takes an object of texts");
+  return { ...result.output, headers };
+}
+
+function formatIssue(issue: v.GenericIssue): string {
+  const name = v.getDotPath(issue);
+  if (name === null) return 'it is not an object; write {"topic": ..., "payload": ...}';
+  if (issue.input === undefined) return `${name} is missing`;
+  if (issue.expected === "never") return `${name} is unknown; the options are headers, deduplication_id, due, cron, tz`;
+  return `${name} takes ${issue.type === "string" ? "a text" : issue.message}`;
+}
+
+function formatAnswer(result: Published | HttpError): string {
+  const answer = result instanceof HttpError
+    ? { error: result.message, code: result.code }
+    : { id: result.id, time: result.time };
+  return `${JSON.stringify(answer)}\n`;
+}

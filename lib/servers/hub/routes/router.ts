@@ -1,0 +1,84 @@
+/**
+ * Binds the operations of the API to their handlers, and serves the OpenAPI document of exactly these operations.
+ *
+ * @module
+ */
+import { formatPortableJson } from "../../../platform/encoding/json.ts";
+import { BusError } from "../../../platform/errors/bus_error.ts";
+import { addRoute, type App, type AppContext, createUncachedResponse } from "../../http/app.ts";
+import { GET_DOCUMENT } from "../api/hub.ts";
+import { type Input, type Operation, parseInput } from "../api/operation.ts";
+import type { Output } from "../api/schemas.ts";
+import type { GenericSchema } from "../api/valibot.ts";
+import type { TextSocket } from "../transports/socket.ts";
+import type { RequestContext } from "./stream.ts";
+
+/** A request to the hub. */
+export type Context = AppContext<TextSocket>;
+
+type Reply = Response | Promise<Response>;
+
+/** The routes of a hub. */
+export class Router {
+  readonly #authenticate: (context: Context) => Promise<RequestContext>;
+  readonly #handlers = new Map<Operation, (context: Context) => Reply>();
+  #document: Promise<Uint8Array> | undefined;
+
+  /** @param authenticate finds the client of a request, and rejects to refuse it */
+  constructor(authenticate: (context: Context) => Promise<RequestContext>) {
+    this.#authenticate = authenticate;
+  }
+
+  /** Adds an operation. The router checks the token first, and then the parameters. */
+  add<Op extends Operation>(operation: Op, handle: (context: RequestContext, input: Input<Op>) => Reply): void {
+    this.addUnauthenticated(operation, async (context, parse) => handle(await this.#authenticate(context), parse()));
+  }
+
+  /** Adds an operation that needs no token, or whose handler checks the token before it calls `parse`. */
+  addUnauthenticated<Op extends Operation>(
+    operation: Op,
+    handle: (context: Context, parse: () => Input<Op>) => Reply,
+  ): void {
+    this.#handlers.set(
+      operation,
+      (context) => handle(context, () => parseInput(operation, context.req.raw, context.req.param())),
+    );
+  }
+
+  /** Adds the operations and their document to an app. If two paths match a request, the earlier one gets it. */
+  mount(app: App<TextSocket>): void {
+    this.addUnauthenticated(GET_DOCUMENT, async () => {
+      this.#document ??= this.#generateDocument();
+      return createUncachedResponse(await this.#document, "application/json");
+    });
+    for (const [path, routes] of Map.groupBy(this.#handlers, ([{ path }]) => path)) {
+      addRoute(app, path, Object.fromEntries(routes.map(([{ method }, handle]) => [method, handle])));
+    }
+  }
+
+  async #generateDocument(): Promise<Uint8Array> {
+    const { generateDocument } = await loadGenerator();
+    return new TextEncoder().encode(await generateDocument([...this.#handlers.keys()]));
+  }
+}
+
+/** The specifier is computed, since a bundler fails on the optional imports of the generator's packages. */
+async function loadGenerator(): Promise<typeof import("../api/document.ts")> {
+  try {
+    return await import(new URL("../api/document.ts", import.meta.url).href);
+  } catch (cause) {
+    throw new BusError(
+      "unsupported",
+      "cannot describe the API: this program cannot load Ollie's module for that; get /openapi.json from ollie hub",
+      { cause },
+    );
+  }
+}
+
+/** Returns a response of JSON. The type argument is the schema that the document promises for it. */
+export function createJsonResponse<Schema extends GenericSchema = never>(
+  value: Output<Schema> | readonly Output<Schema>[],
+  status = 200,
+): Response {
+  return createUncachedResponse(`${formatPortableJson(value)}\n`, "application/json", status);
+}

@@ -1,0 +1,409 @@
+/**
+ * The routes of a hub: WebSockets, and the paths for `curl`, `EventSource`, Prometheus and browsers. They are
+ * independent of the transport.
+ *
+ * @module
+ */
+import type { Bus, Published } from "../../../core/bus/bus.ts";
+import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
+import { SingleFlight } from "../../../platform/async/single_flight.ts";
+import { sleep } from "../../../platform/async/timers.ts";
+import { formatPortableJson } from "../../../platform/encoding/json.ts";
+import { BusError } from "../../../platform/errors/bus_error.ts";
+import { AddressRange } from "../../../platform/network/address.ts";
+import { HttpError } from "../../../platform/network/http_error.ts";
+import { MemoryBudget } from "../../../platform/runtime/memory_budget.ts";
+import { VERSION } from "../../../platform/runtime/version.ts";
+import { formatEpochMs } from "../../../platform/time/clock.ts";
+import {
+  createLoginResponse,
+  readHeaderToken,
+  readSubprotocols,
+  TOKEN_PROTOCOL_PREFIX,
+} from "../../../protocols/hub/credentials.ts";
+import { BATCH_PROTOCOL, PLAIN_PROTOCOL } from "../../../protocols/hub/subprotocols.ts";
+import { scopeDeduplicationId, type TokenVerifier } from "../../auth/access.ts";
+import {
+  checkMayListConnections,
+  checkMayReadMetrics,
+  ClientAccess,
+  mayReadAddresses,
+} from "../../auth/client_access.ts";
+import type { OriginPolicy } from "../../auth/origin_policy.ts";
+import { setPublisherHeader } from "../../auth/publisher_header.ts";
+import { ActiveResponses } from "../../http/active_responses.ts";
+import { type App, createApp, createUncachedResponse } from "../../http/app.ts";
+import type { BodyLimits } from "../../http/event_message.ts";
+import { checkHandshake, type Handler, isWebSocketUpgrade } from "../../http/transports/transport.ts";
+import {
+  GET_HISTORY,
+  GET_LAST_EVENT,
+  PUBLISH,
+  PUBLISH_EVENTS,
+  type RECEIPT,
+  SUBSCRIBE,
+  SUBSCRIBE_MANY,
+} from "../api/events.ts";
+import {
+  type ACCESS,
+  CHECK_HEALTH,
+  CHECK_READINESS,
+  type CONNECTION,
+  GET_ACCESS,
+  GET_METRICS,
+  LIST_CONNECTIONS,
+  LOG_IN,
+  LOG_OUT,
+} from "../api/hub.ts";
+import type { Output } from "../api/schemas.ts";
+import { JOB_ACTIONS } from "../api/work.ts";
+import { Hub } from "../hub.ts";
+import { type AddConnectionOptions, type HubHandlerOptions, MAX_CONNECTIONS } from "../options.ts";
+import type { TextSocket } from "../transports/socket.ts";
+import { resolveClientAddress } from "./client_address.ts";
+import { addStaticRoutes } from "./dashboard.ts";
+import { serveHistory } from "./history.ts";
+import { serveLastEvent } from "./last_event.ts";
+import { addDelayedRoutes } from "./later.ts";
+import { formatMetrics, GroupMetrics } from "./metrics.ts";
+import { type PublishInput, type PublishRequest, type ReadPublishOptions, readPublishRequest } from "./publish.ts";
+import { isBatch, publishBatch } from "./publish_batch.ts";
+import { type Context, createJsonResponse, Router } from "./router.ts";
+import { type RequestContext, serveEventStream } from "./stream.ts";
+import { WorkRoutes } from "./work.ts";
+
+/** Time between two steps of {@linkcode HubServer.drain}, in milliseconds. */
+const DRAIN_STEP_MS = 10;
+
+/** Maximum bytes of all incomplete bodies together; or a few of the largest bodies, if that is more. */
+const MAX_PARTIAL_BODY_BYTES = 256 * 1024 * 1024;
+const MIN_PARTIAL_BODIES = 4;
+
+/** Maximum bytes of the events that wait until the bus takes them. Beyond that, the hub refuses large ones. */
+const MAX_UNPUBLISHED_BYTES = 256 * 1024 * 1024;
+const LARGE_EVENT_BYTES = 64 * 1024;
+
+/** How long a WebSocket may take to open, in milliseconds. */
+const OPEN_TIMEOUT_MS = 5000;
+
+const OPEN = 1;
+
+/** A hub with its routes. */
+export class HubServer {
+  /** The hub that gets the WebSockets. */
+  readonly hub: Hub;
+  /** Responds to a request. */
+  readonly handle: Handler<TextSocket>;
+  readonly #bus: Bus;
+  readonly #options: HubHandlerOptions;
+  readonly #proxies: readonly AddressRange[];
+  readonly #sockets = new Set<TextSocket>();
+  readonly #access: ClientAccess;
+  readonly #responses: ActiveResponses;
+  readonly #limits: BodyLimits;
+  readonly #workRoutes: WorkRoutes;
+  readonly #groupMetrics: GroupMetrics;
+  readonly #singleFlight = new SingleFlight();
+  #unpublishedBytes = 0;
+  #closed: Promise<void> | undefined;
+  #onAllClosed: (() => void) | undefined;
+
+  /** @throws {BusError} If one of `trustedProxies` is not an address. */
+  constructor(bus: Bus, originPolicy: OriginPolicy, options: HubHandlerOptions) {
+    const { tokens, anonymous = false, trustedProxies = [], maxMessageBytes = 1024 * 1024, log = () => {} } = options;
+    const app = createApp<TextSocket>({ ...options, originPolicy, log });
+    this.#proxies = trustedProxies.map(parseProxy);
+    this.#bus = bus;
+    this.#options = options;
+    this.hub = new Hub(bus, options);
+    this.#access = new ClientAccess(tokens, anonymous);
+    this.#responses = new ActiveResponses(
+      this.#access,
+      () => this.#checkConnectionLimit(),
+      { log },
+    );
+    const memory = new MemoryBudget(Math.max(MAX_PARTIAL_BODY_BYTES, MIN_PARTIAL_BODIES * maxMessageBytes));
+    this.#limits = { maxBytes: maxMessageBytes, memory };
+    this.#workRoutes = new WorkRoutes(this.#limits, log);
+    this.#groupMetrics = new GroupMetrics(bus, log);
+    this.#addRoutes(app);
+    this.handle = app.fetch;
+  }
+
+  #addRoutes(app: App<TextSocket>): void {
+    app.use(async (context, next) => {
+      if (this.#closed !== undefined) throw new HttpError(503, "this hub is closing; connect again later");
+      return isWebSocketUpgrade(context.req.header("upgrade")) ? await this.#upgrade(context) : await next();
+    });
+    app.options("*", () => new Response(null, { status: 204, headers: { allow: "GET, POST, DELETE, OPTIONS" } }));
+    const router = new Router((context) => this.#createRequestContext(context));
+    router.addUnauthenticated(
+      PUBLISH_EVENTS,
+      ({ req }, parseInput) =>
+        isBatch(req.raw) ? this.#publishBatch(req.raw, parseInput) : this.#publish(req.raw, parseInput),
+    );
+    router.addUnauthenticated(PUBLISH, ({ req }, parseInput) => this.#publish(req.raw, parseInput));
+    router.add(SUBSCRIBE_MANY, serveEventStream);
+    router.add(SUBSCRIBE, (context, input) => serveEventStream(context, input, input.params.filter));
+    router.add(GET_LAST_EVENT, serveLastEvent);
+    router.add(GET_HISTORY, serveHistory);
+    addDelayedRoutes(router);
+    this.#workRoutes.addTo(router);
+    router.addUnauthenticated(CHECK_HEALTH, () => createUncachedResponse("ok\n"));
+    router.addUnauthenticated(CHECK_READINESS, () => this.#reportReadiness());
+    router.add(GET_METRICS, (context) => this.#serveMetrics(context));
+    router.add(LIST_CONNECTIONS, (context) => this.#listConnections(context));
+    router.add(GET_ACCESS, (context) => this.#describeAccess(context));
+    router.addUnauthenticated(LOG_IN, ({ req }) => this.#login(req.raw));
+    router.addUnauthenticated(LOG_OUT, ({ req }) => createLoginResponse(req.raw, undefined));
+    addStaticRoutes(router, this.#options.dashboard ?? true);
+    router.mount(app);
+    app.all("*", ({ req }) => {
+      const hint = req.path.startsWith("/work/")
+        ? `a job is /work/GROUP/JOB, and its answers are ${JOB_ACTIONS.map(({ action }) => action).join(", ")}`
+        : "there are /, /pub/TOPIC, /sub/FILTER, /last/TOPIC, /work/GROUP and more; see /openapi.json";
+      throw new HttpError(404, `there is no ${req.path} here: ${hint}`);
+    });
+  }
+
+  /**
+   * Replaces the tokens. Ends the WebSockets and event streams of clients that may not have them any more.
+   *
+   * @throws {BusError} If the hub was started without tokens.
+   */
+  async changeTokens(tokens: TokenVerifier): Promise<void> {
+    if (this.#options.tokens === undefined) {
+      throw new BusError("unsupported", "cannot change the tokens: this hub was started without any");
+    }
+    await this.#access.replaceVerifier(tokens);
+  }
+
+  /**
+   * Closes the WebSockets and event streams one after another, so that their clients do not reconnect at the same
+   * moment.
+   *
+   * @param milliseconds how long that takes
+   */
+  async drain(milliseconds: number): Promise<void> {
+    const closeActions = [
+      ...Array.from(this.#sockets, (socket) => () => this.hub.disconnect(socket)),
+      ...Array.from(this.#responses.all, (response) => () => response.end()),
+    ];
+    const startedAt = performance.now();
+    for (let closed = 0; closed < closeActions.length;) {
+      const elapsedFraction = Math.min(1, (performance.now() - startedAt) / milliseconds);
+      const due = closeActions.slice(closed, Math.ceil(elapsedFraction * closeActions.length));
+      await Promise.all(due.map((close) => close()));
+      closed += due.length;
+      await sleep(DRAIN_STEP_MS);
+    }
+  }
+
+  /**
+   * Closes every WebSocket and event stream. Resolves once all sockets have closed, which a client that does not read
+   * may delay.
+   */
+  close(): Promise<void> {
+    return this.#closed ??= this.#closeAll();
+  }
+
+  async #closeAll(): Promise<void> {
+    this.#responses.endAll();
+    await this.#workRoutes.close();
+    await this.hub.close();
+    if (this.#sockets.size > 0) await new Promise<void>((resolve) => this.#onAllClosed = resolve);
+  }
+
+  #reportReadiness(): Response {
+    const { outage } = this.hub;
+    if (outage !== undefined) throw new HttpError(503, outage);
+    return createUncachedResponse("ok\n");
+  }
+
+  async #serveMetrics({ access }: RequestContext): Promise<Response> {
+    checkMayReadMetrics(access);
+    const groups = await this.#groupMetrics.list((group) => access?.mayWork(group) ?? true);
+    const stats = {
+      isReady: this.hub.outage === undefined,
+      streams: this.#responses.size,
+      sockets: this.#sockets.size,
+      clients: this.#responses.stats,
+    };
+    return createUncachedResponse(
+      formatMetrics(this.hub.stats, stats, groups),
+      "text/plain; version=0.0.4; charset=utf-8",
+    );
+  }
+
+  async #listConnections({ access, address }: RequestContext): Promise<Response> {
+    checkMayListConnections(access);
+    const hasAddresses = mayReadAddresses(access, address);
+    const list = await this.#singleFlight.runShared(hasAddresses ? "with addresses" : "", async () => {
+      const connections: string[] = [];
+      const clients: Output<typeof CONNECTION>[] = [...this.hub.connections, ...this.#responses.clients];
+      for (const connection of clients) {
+        if (isTimeSliceOver()) await yieldToEventLoop();
+        connections.push(formatPortableJson(hasAddresses ? connection : { ...connection, address: undefined }));
+      }
+      return new TextEncoder().encode(`[${connections.join()}]\n`);
+    });
+    return createUncachedResponse(list, "application/json");
+  }
+
+  /** Reports the client's permissions and the state of the hub, for the dashboard and `ollie doctor`. */
+  #describeAccess({ access }: RequestContext): Response {
+    const mayListConnections = access?.mayDoEverything ?? true;
+    return createJsonResponse<typeof ACCESS>({
+      name: access?.name,
+      subscribe: access?.readable ?? [">"],
+      clients: mayListConnections ? this.hub.stats.connections + this.#responses.clientCount : undefined,
+      outage: this.hub.outage,
+      version: VERSION,
+      time: formatEpochMs(Date.now()),
+    });
+  }
+
+  async #login(request: Request): Promise<Response> {
+    const token = readHeaderToken(request);
+    if (token === undefined) throw new HttpError(401, "the token is missing; send it as Authorization: Bearer TOKEN");
+    await this.#access.authenticate(request);
+    return createLoginResponse(request, token);
+  }
+
+  async #publish(request: Request, parseInput: () => PublishInput): Promise<Response> {
+    const reading = readPublishRequest(request, parseInput, this.#createReadOptions(request));
+    const event = await this.#reportRefusal(request, reading);
+    const { id, time } = await this.#withReservation(event.payload.length, () => this.#publishEvent(event));
+    return createJsonResponse<typeof RECEIPT>({ id, time }, 201);
+  }
+
+  #publishBatch(request: Request, parseInput: () => PublishInput): Promise<Response> {
+    const response = publishBatch(request, parseInput, {
+      ...this.#createReadOptions(request),
+      withReservation: (bytes, publish) => this.#withReservation(bytes, publish),
+      publish: (event) => this.#publishEvent(event),
+      log: (message) => this.#options.log?.(message),
+    });
+    return this.#reportRefusal(request, response);
+  }
+
+  #createReadOptions(request: Request): ReadPublishOptions {
+    const getCurrentAccess = () => this.#access.authenticatePublisher(request);
+    return { capabilities: this.#bus.capabilities, ...this.#limits, getCurrentAccess };
+  }
+
+  #publishEvent({ topic, payload, options, access }: PublishRequest): Promise<Published> {
+    const deduplicationId = scopeDeduplicationId(access, options.deduplicationId);
+    const headers = setPublisherHeader(options.headers, access, this.#bus);
+    return this.hub.publish(topic, payload, { ...options, headers, deduplicationId });
+  }
+
+  async #withReservation<Result>(bytes: number, publish: () => Promise<Result>): Promise<Result> {
+    if (bytes > LARGE_EVENT_BYTES && this.#unpublishedBytes + bytes > MAX_UNPUBLISHED_BYTES) {
+      throw new HttpError(503, "too many large events wait until the bus takes them; retry later", {
+        "retry-after": "5",
+      });
+    }
+    this.#unpublishedBytes += bytes;
+    try {
+      return await publish();
+    } finally {
+      this.#unpublishedBytes -= bytes;
+    }
+  }
+
+  /** Awaits the result of a publisher's request. Reports a refusal to the operator, and adapts it for the client. */
+  async #reportRefusal<Result>(request: Request, result: Promise<Result>): Promise<Result> {
+    try {
+      return await result;
+    } catch (error) {
+      if (!(error instanceof HttpError) || (error.status !== 401 && error.status !== 403)) throw error;
+      // Few senders of webhooks show the operator a response.
+      this.#options.onRefused?.(error.message);
+      // Some senders wait to be asked for their password. A browser would ask its user.
+      if (error.status === 403 || request.headers.has("origin")) throw error;
+      throw new HttpError(401, error.message, { "www-authenticate": 'Basic realm="ollie", Bearer' });
+    }
+  }
+
+  #getClientAddress({ req, env }: Context): string | undefined {
+    return resolveClientAddress(req.raw.headers, env.address, this.#proxies);
+  }
+
+  async #createRequestContext(context: Context): Promise<RequestContext> {
+    const request = context.req.raw;
+    const getCurrentAccess = () => this.#access.authenticate(request);
+    return {
+      request,
+      address: this.#getClientAddress(context),
+      bus: this.#bus,
+      access: await getCurrentAccess(),
+      getCurrentAccess,
+      watchAccess: (listener) => this.#access.watchAccess(request, listener),
+      responses: this.#responses,
+    };
+  }
+
+  async #upgrade(context: Context): Promise<Response> {
+    const request = context.req.raw;
+    checkHandshake(request);
+    const access = await this.#access.authenticate(request);
+    this.#checkConnectionLimit();
+    const offered = readSubprotocols(request);
+    const protocol = [BATCH_PROTOCOL, PLAIN_PROTOCOL].find((name) => offered.includes(name)) ??
+      offered.find((name) => !name.startsWith(TOKEN_PROTOCOL_PREFIX)) ?? offered[0];
+    // A client without a token may act as a link, unless the hub lets in anonymous clients from other machines.
+    const link = access === undefined ? !this.#options.anonymous : undefined;
+    const options = { access, address: this.#getClientAddress(context), link, protocol };
+    return context.env.upgrade(protocol, (socket) => {
+      this.#trackSocket(socket);
+      const open = () => this.#addConnection(socket, request, options);
+      if (socket.readyState === OPEN) open();
+      else socket.addEventListener?.("open", open, { once: true });
+    });
+  }
+
+  // These two are methods of their own, so that their listeners do not keep the request in memory.
+
+  #trackSocket(socket: TextSocket): void {
+    this.#sockets.add(socket);
+    // If a client has left while its token was checked, a socket of Deno gets no event at all.
+    const openTimer = socket.readyState === OPEN ? undefined : setTimeout(() => untrack(), OPEN_TIMEOUT_MS);
+    socket.addEventListener?.("open", () => clearTimeout(openTimer), { once: true });
+    const untrack = () => {
+      clearTimeout(openTimer);
+      this.#sockets.delete(socket);
+      if (this.#sockets.size === 0) this.#onAllClosed?.();
+    };
+    socket.addEventListener?.("close", untrack);
+    // If a socket of Deno fails to open, no `close` follows.
+    socket.addEventListener?.("error", untrack);
+  }
+
+  #addConnection(socket: TextSocket, request: Request, options: AddConnectionOptions): void {
+    const { stop, renewToken } = this.#access.watchRenewableAccess(
+      request,
+      (changed, reason) => this.hub.changeAccess(socket, changed, reason),
+    );
+    this.hub.addConnection(socket, { ...options, renewToken });
+    socket.addEventListener?.("close", stop);
+  }
+
+  #checkConnectionLimit(): void {
+    const { maxConnections = MAX_CONNECTIONS } = this.#options;
+    if (this.#sockets.size + this.#responses.size >= maxConnections) {
+      throw new HttpError(503, `too many connections: this hub accepts ${maxConnections}; retry later`, {
+        "retry-after": "5",
+      });
+    }
+  }
+}
+
+function parseProxy(text: string): AddressRange {
+  const range = AddressRange.parse(text);
+  if (range !== undefined) return range;
+  throw new BusError(
+    "invalid",
+    `cannot trust the proxy ${JSON.stringify(text)}: pass an IP address, or a range such as 10.0.0.0/8`,
+  );
+}

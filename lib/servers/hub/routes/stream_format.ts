@@ -1,0 +1,116 @@
+/**
+ * The formats of event streams: Server-Sent Events, and JSON objects on lines.
+ *
+ * @see https://html.spec.whatwg.org/multipage/server-sent-events.html
+ * @module
+ */
+import type { Position } from "../../../core/bus/position/position.ts";
+import type { BusEvent } from "../../../core/event/event.ts";
+import { encodeEventJson, encodeTerminalSafeJson, type PayloadEncoding } from "../../../core/event/json.ts";
+import { concatBytes } from "../../../platform/encoding/bytes.ts";
+import { formatPortableJson } from "../../../platform/encoding/json.ts";
+import { appendMembers, formatEnvelope } from "../../../protocols/hub/envelope.ts";
+import type { StreamFormat } from "../../http/event_stream.ts";
+import { toGapReport } from "../../shared/redaction.ts";
+import { encodeCloudEvent } from "./cloud_event.ts";
+
+/**
+ * Memoizes the last result of a function. Thousands of streams can send the same event one after another,
+ * and to format one of a megabyte takes 20 ms.
+ */
+function memoizeLast<Text, Options extends readonly unknown[]>(
+  format: (event: BusEvent, ...options: Options) => Text,
+): (event: BusEvent, ...options: Options) => Text {
+  let last: { readonly event: BusEvent; readonly text: Text } | undefined;
+  return (event, ...options) => {
+    if (last?.event !== event) last = { event, text: format(event, ...options) };
+    return last.text;
+  };
+}
+
+/** Ignores the source, since all events of a bus have the same. */
+const encodeCloudEventCached = memoizeLast(encodeCloudEvent);
+
+/** How long an `EventSource` waits before it reconnects, in milliseconds. */
+const RECONNECT_DELAY_MS = 1000;
+
+const utf8 = new TextEncoder();
+
+/**
+ * Server-Sent Events. The data of each is an envelope. An `EventSource` sends the id of the last one when it
+ * reconnects.
+ */
+const SERVER_SENT_EVENTS: Omit<StreamFormat, "event"> = {
+  contentType: "text/event-stream",
+  heartbeat: (position) => utf8.encode(position === undefined ? ":\n\n" : `${formatIdField(position)}\n`),
+  // An EventSource remembers an id without data, too.
+  begin: (position) => utf8.encode(`retry: ${RECONNECT_DELAY_MS}\n${formatIdField(position)}\n`),
+  gap: (gap, position, isPrivate) => encodeControlEvent("__gap", toGapReport(gap, isPrivate), position),
+  error: (code, reason, _event, position) => encodeControlEvent("__error", { code, reason }, position),
+};
+
+function encodeControlEvent(type: string, data: unknown, position?: Position): Uint8Array {
+  return utf8.encode(`${formatIdField(position)}event: ${type}\ndata: ${formatPortableJson(data)}\n\n`);
+}
+
+/** Formats an id. Without one, the client resumes after the previous id. */
+function formatIdField(id: string | undefined): string {
+  // On a bus without positions it is the id of an event, which may be any text.
+  return id === undefined || /[\r\n\0]/.test(id) ? "" : `id: ${id}\n`;
+}
+
+const NEWLINE = utf8.encode("\n");
+
+/**
+ * A JSON object on each line. One with a `gap` or an `error` is not an event, and has no `payload`. The position is its
+ * last member.
+ */
+const JSON_LINES: Omit<StreamFormat, "event"> = {
+  contentType: "application/x-ndjson",
+  heartbeat: () => NEWLINE,
+  begin: () => new Uint8Array(),
+  gap(gap, position, isPrivate) {
+    const { at, time, reason } = toGapReport(gap, isPrivate);
+    return toLine(encodeTerminalSafeJson(JSON.stringify({ id: at || undefined, time, gap: reason })), position);
+  },
+  error(code, reason, event, position) {
+    return toLine(
+      encodeTerminalSafeJson(JSON.stringify({ id: event?.id, time: event?.time, error: reason, code })),
+      position,
+    );
+  },
+};
+
+/** The formats by the encoding of their payloads. All streams share them, and so their last formatted event. */
+export const STREAM_FORMATS = {
+  auto: createFormats("auto"),
+  text: createFormats("text"),
+  base64: createFormats("base64"),
+};
+
+function createFormats(encoding: PayloadEncoding): Readonly<Record<"sse" | "ndjson", StreamFormat>> {
+  const encodeLine = memoizeLast((event) => encodeEventJson(event, encoding));
+  const encodeDataField = memoizeLast((event) => {
+    const envelope = appendMembers(formatEnvelope(event, encoding), JSON.stringify({ at: event.id, time: event.time }));
+    return encodeTerminalSafeJson(`data: ${envelope}\n\n`);
+  });
+  return {
+    sse: {
+      ...SERVER_SENT_EVENTS,
+      event: (event, position) => concatBytes([utf8.encode(formatIdField(position)), encodeDataField(event)]),
+    },
+    ndjson: { ...JSON_LINES, event: (event, position) => toLine(encodeLine(event), position) },
+  };
+}
+
+/** Returns JSON lines with each event as a CloudEvent. `source` is the attribute that names the bus. */
+export function createCloudEventFormat(source: string): StreamFormat {
+  const event: StreamFormat["event"] = (event, after) =>
+    toLine(encodeCloudEventCached(event, source), after, "ollieposition");
+  return { ...JSON_LINES, event };
+}
+
+function toLine(json: Uint8Array, position: Position | undefined, member = "position"): Uint8Array {
+  if (position === undefined) return concatBytes([json, NEWLINE]);
+  return concatBytes([json.subarray(0, -1), encodeTerminalSafeJson(`,"${member}":${JSON.stringify(position)}}\n`)]);
+}

@@ -1,0 +1,83 @@
+/**
+ * The headers that the event of a webhook keeps. Its sender cannot mark them with `Ollie-Header-`, and the operator
+ * cannot change them. So the event keeps all that are safe to store, and no header is a reason to refuse a delivery.
+ *
+ * @module
+ */
+import { REPLY_ERROR, REPLY_TO } from "../../../core/bus/request.ts";
+import type { EventHeaders } from "../../../core/event/event.ts";
+import { isHeaders, MAX_HEADER_CHARACTERS, PUBLISHED_BY } from "../../../core/event/headers.ts";
+import { decodeHeader, type HttpHeader, stripHttpPriority, toEventHeaders } from "../../http/event_message.ts";
+
+/** Matches a name that only senders of webhooks use, such as `x-github-event` or `stripe-signature`. */
+const WEBHOOK_HEADER_PATTERN = /^(?!ollie-header-|ce-).*\b(?:event|delivery|signature|webhook|svix)\b/;
+
+/** Matches the name of a credential. Bitbucket names the kind of an event in `x-event-key`. */
+const CREDENTIAL_HEADER_PATTERN =
+  /auth(?!or\b)|cookie|token|secret|passw|credential|session|jwt|oidc|assertion|(?<!event-)key\b/;
+
+/** Headers that describe the connection, the encoding of the body, or the response. */
+const TRANSPORT_HEADER_PATTERNS: readonly RegExp[] = [
+  /^(?:host|connection|keep-alive|upgrade|http2-settings|expect|te|trailer|transfer-encoding)$/,
+  /^(?:content-length|content-encoding|accept(?:-.*)?|cache-control|pragma|origin|referer|sec-.*)$/,
+  /^(?:dnt|upgrade-insecure-requests|early-data|last-event-id)$/,
+  // Proxies add these. They have the address of the client, which subscribers may not see.
+  /^(?:via|forwarded|cdn-loop|.*-ip|(?:proxy|x-forwarded|x-original|x-envoy|cf|tailscale)-.*)$/,
+  // With these, a proxy signs each request that it passes on.
+  /^(?:gap-signature|x-vercel-proxy-.*)$/,
+];
+
+/** Headers that have a meaning to Ollie, and the prefixes that NATS refuses. */
+const RESERVED_NAMES: readonly string[] = [PUBLISHED_BY, REPLY_TO, REPLY_ERROR];
+const RESERVED_PREFIX = /^(?:ollie|nats)-/;
+
+/** Maximum characters of the kept headers. The rest is for the name of the publisher. */
+const MAX_CHARACTERS = MAX_HEADER_CHARACTERS - 1024;
+
+/** Whether the headers of a request show that it is a webhook. */
+export function hasWebhookHeader(headers: readonly HttpHeader[]): boolean {
+  return headers.some(([name]) => WEBHOOK_HEADER_PATTERN.test(name) && !isTransportHeader(name));
+}
+
+/**
+ * Reads the headers of an event from those of a webhook. If they are too long together, the longest are dropped.
+ *
+ * @param headers of the request
+ * @param token of the sender. A proxy may copy the URL into a header of any name
+ * @param isVerified whether the hub has verified the signature. It is then dropped, since it would let a subscriber
+ * replay the request. Otherwise, a subscriber needs it to verify the request
+ */
+export function extractWebhookHeaders(
+  headers: readonly HttpHeader[],
+  token: string | undefined,
+  isVerified: boolean,
+): EventHeaders {
+  const decoded = Object.fromEntries(headers.map(([name, value]) => [name, decodeHeader(value)]));
+  const priority = stripHttpPriority(decoded.priority ?? "");
+  if (priority === "") delete decoded.priority;
+  else decoded.priority = priority;
+  const hasToken = (value: string) => /[?&]token=/.test(value) || (token !== undefined && value.includes(token));
+  const safe = Object.entries({ ...decoded, ...toEventHeaders(headers) })
+    .filter(([name, value]) => isHeaders({ [name]: value }) && isEventHeader(name) && !hasToken(value))
+    .filter(([name]) => !isVerified || !name.includes("signature"));
+  let characters = 0;
+  const shortestFirst = safe.toSorted((one, other) => measureHeader(one) - measureHeader(other));
+  const tooLong = new Set(shortestFirst.filter((header) => (characters += measureHeader(header)) > MAX_CHARACTERS));
+  return Object.fromEntries(safe.filter((header) => !tooLong.has(header)));
+}
+
+/** Whether a header describes the event, so that subscribers may read it. */
+function isEventHeader(name: string): boolean {
+  // The attributes of a CloudEvent have names such as `partitionkey` and `authtype`.
+  if (name.startsWith("ce-")) return true;
+  if (RESERVED_NAMES.includes(name) || RESERVED_PREFIX.test(name)) return false;
+  return !CREDENTIAL_HEADER_PATTERN.test(name) && !isTransportHeader(name);
+}
+
+function isTransportHeader(name: string): boolean {
+  return TRANSPORT_HEADER_PATTERNS.some((pattern) => pattern.test(name));
+}
+
+function measureHeader([name, value]: HttpHeader): number {
+  return name.length + value.length;
+}

@@ -1,0 +1,216 @@
+/**
+ * The handlers of the operations of work groups.
+ *
+ * @module
+ */
+import { type LeaseAction, shortenReason } from "../../../core/work/job.ts";
+import { JOB_STATES, type JobDetails, type WorkGroups } from "../../../core/work/work.ts";
+import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
+import { SingleFlight } from "../../../platform/async/single_flight.ts";
+import { formatPortableJson } from "../../../platform/encoding/json.ts";
+import { BusError } from "../../../platform/errors/bus_error.ts";
+import { HttpError } from "../../../platform/network/http_error.ts";
+import { checkMayWork, mayReadAddresses } from "../../auth/client_access.ts";
+import { createSizedResponse, createUncachedResponse } from "../../http/app.ts";
+import { type BodyLimits, readBody } from "../../http/event_message.ts";
+import type { Input } from "../api/operation.ts";
+import type { Output } from "../api/schemas.ts";
+import {
+  type CHANGED_JOBS,
+  DELETE_JOB,
+  GET_JOB,
+  GET_JOB_PAYLOAD,
+  type GROUP,
+  GROUP_CHANGES,
+  type JOB,
+  JOB_ACTIONS,
+  JOB_CHANGES,
+  type JOB_DETAILS,
+  LIST_GROUPS,
+  LIST_JOBS,
+  LIST_WORKERS,
+  MAX_IDS,
+  TAKE_JOB,
+  type WORKER,
+} from "../api/work.ts";
+import { type GroupRequest, HttpJobs } from "./jobs.ts";
+import { PAYLOAD_SECURITY_HEADERS } from "./last_event.ts";
+import { createJsonResponse, type Router } from "./router.ts";
+import type { RequestContext } from "./stream.ts";
+
+/** Answers the requests for the paths of work groups. */
+export class WorkRoutes {
+  readonly #limits: BodyLimits;
+  readonly #jobs: HttpJobs;
+  readonly #singleFlight = new SingleFlight();
+
+  /**
+   * @param limits of the bodies
+   * @param log receives messages for the operator
+   */
+  constructor(limits: BodyLimits, log: (message: string) => void) {
+    this.#limits = limits;
+    this.#jobs = new HttpJobs(log);
+  }
+
+  /** Adds the routes. */
+  addTo(router: Router): void {
+    router.add(LIST_GROUPS, (context) => this.#listGroups(context));
+    router.add(LIST_JOBS, (context, input) => this.#listJobs(authorizeGroup(context, input), input));
+    router.add(LIST_WORKERS, (context, input) => this.#listWorkers(authorizeGroup(context, input)));
+    router.add(TAKE_JOB, (context, input) => this.#jobs.take(authorizeGroup(context, input), input));
+    router.add(GET_JOB, async (context, input) => {
+      const job = await this.#findJob(authorizeGroup(context, input), input.query.id);
+      return createJsonResponse<typeof JOB_DETAILS>(job);
+    });
+    router.add(GET_JOB_PAYLOAD, (context, input) => this.#readPayload(authorizeGroup(context, input), input.query.id));
+    for (const operation of GROUP_CHANGES) {
+      router.add(operation, (context, input) => changeGroup(authorizeGroup(context, input), operation.action));
+    }
+    for (const operation of JOB_CHANGES) {
+      router.add(operation, (context, input) => this.#changeJobs(authorizeGroup(context, input), operation.action));
+    }
+    // These come last, since the token of a lease matches each name above.
+    for (const operation of [DELETE_JOB, ...JOB_ACTIONS]) {
+      router.add(operation, async (context, input) => {
+        const request = authorizeGroup(context, input);
+        const action = toLeaseAction(operation.action, input, await this.#readText(request));
+        return await this.#jobs.settle(request, input.params.job, action);
+      });
+    }
+  }
+
+  /** Ends the waits for jobs. */
+  close(): Promise<void> {
+    return this.#jobs.close();
+  }
+
+  /** Lists the groups that the client may work in. */
+  async #listGroups(context: RequestContext): Promise<Response> {
+    const groups = await this.#singleFlight.runShared("", () => requireGroups(context).list());
+    return createJsonResponse<typeof GROUP>(groups.filter(({ name }) => context.access?.mayWork(name) ?? true));
+  }
+
+  /** Lists the workers of a group, with the jobs whose events the client may read. */
+  async #listWorkers(context: GroupRequest): Promise<Response> {
+    const { group, access } = context;
+    const workers = await this.#singleFlight.runShared(`${group}/workers`, () => requireGroups(context).workers(group));
+    return createJsonResponse<typeof WORKER>(workers.map((worker) => ({
+      ...worker,
+      address: mayReadAddresses(access, context.address) ? worker.address : undefined,
+      jobs: worker.jobs.filter(({ topic }) => access?.mayRead(topic) ?? true),
+    })));
+  }
+
+  /** Lists the jobs of a group whose events the client may read. */
+  async #listJobs(context: GroupRequest, { query }: Input<typeof LIST_JOBS>): Promise<Response> {
+    const { group } = context;
+    const { state: requested = [], limit = Infinity, order } = query;
+    const states = JOB_STATES.filter((state) => requested.includes(state));
+    const jobs: readonly Output<typeof JOB>[] = await this.#singleFlight.runShared(
+      [group, ...states].join(" "),
+      () => requireGroups(context).jobs(group, requested.length === 0 ? undefined : states),
+    );
+    return await this.#singleFlight.runExclusive(async () => {
+      const formattedJobs: string[] = [];
+      for (const job of order === "newest" ? jobs.toReversed() : jobs) {
+        if (formattedJobs.length >= limit) break;
+        if (isTimeSliceOver()) await yieldToEventLoop();
+        if (context.access?.mayRead(job.topic) ?? true) formattedJobs.push(formatPortableJson(job));
+      }
+      return createUncachedResponse(`[${formattedJobs.join()}]\n`, "application/json");
+    });
+  }
+
+  /** Looks a job up. A client that may not read its event must not discover that it exists. */
+  async #findJob(context: GroupRequest, id: string): Promise<JobDetails> {
+    const { group } = context;
+    const job = await this.#singleFlight.runShared(`${group}/job/${id}`, () => requireGroups(context).job(group, id));
+    if (job !== undefined && (context.access?.mayRead(job.topic) ?? true)) return job;
+    throw new HttpError(404, `the group ${group} has no job ${JSON.stringify(id)}, or does not remember it any more`);
+  }
+
+  /** Returns the payload of a job as a download, since it may be a web page that an untrusted client has published. */
+  async #readPayload(context: GroupRequest, jobId: string): Promise<Response> {
+    const { group } = context;
+    const { id } = await this.#findJob(context, jobId);
+    const payload = await this.#singleFlight.runShared(
+      `${group}/payload/${id}`,
+      () => requireGroups(context).payload(group, id),
+    );
+    if (payload === undefined) throw new HttpError(404, `the bus has removed the event ${JSON.stringify(id)}`);
+    return createSizedResponse(payload, {
+      headers: {
+        ...PAYLOAD_SECURITY_HEADERS,
+        "content-type": "application/octet-stream",
+        "content-disposition": "attachment",
+        "cache-control": "no-store",
+      },
+    });
+  }
+
+  /** Reads the body as text. That may take hours, in which the client may have lost the permission for the group. */
+  async #readText({ request, group, getCurrentAccess }: GroupRequest): Promise<string> {
+    const text = new TextDecoder().decode(await readBody(request, this.#limits));
+    checkMayWork(await getCurrentAccess(), group);
+    return text;
+  }
+
+  async #changeJobs(context: GroupRequest, action: typeof JOB_CHANGES[number]["action"]): Promise<Response> {
+    const { group, access } = context;
+    const text = await this.#readText(context);
+    const lines = text.trim().split("\n", MAX_IDS + 1);
+    if (lines.length > MAX_IDS) {
+      throw new HttpError(
+        413,
+        `too many jobs to ${action}: a request names ${MAX_IDS}; send the others in another one`,
+      );
+    }
+    const ids = lines.map((line) => line.trim()).filter((line) => line !== "");
+    // An empty list, such as that of a search without a result, must not stand for all jobs.
+    const isAll = ids.includes("*");
+    if (ids.length === 0 || (isAll && action === "cancel")) {
+      const orAll = action === "cancel" ? "" : ", or * for all dead jobs";
+      throw new HttpError(400, `no job to ${action}: send the ids of jobs, one a line${orAll}`);
+    }
+    const groups = requireGroups(context);
+    if (!isAll && access?.mayDoEverything !== false) {
+      return createJsonResponse<typeof CHANGED_JOBS>({ jobs: await groups[action](group, ids) });
+    }
+    const requested = new Set(ids);
+    const jobs = await groups.jobs(group, isAll ? ["dead"] : JOB_STATES);
+    // A client changes only the jobs that it can see.
+    const visibleJobs = jobs.filter(({ id, topic }) =>
+      (isAll || requested.has(id)) && (access?.mayRead(topic) ?? true)
+    );
+    return createJsonResponse<typeof CHANGED_JOBS>({
+      jobs: await groups[action](group, visibleJobs.map(({ id }) => id)),
+    });
+  }
+}
+
+/** Refuses a client that may not work in the group of the path. */
+function authorizeGroup(context: RequestContext, { params: { group } }: { params: { group: string } }): GroupRequest {
+  checkMayWork(context.access, group);
+  return { ...context, group };
+}
+
+/** Combines the parameters of an action with its body, which is the output or the reason of an answer. */
+function toLeaseAction(type: LeaseAction["type"], { query }: Input<typeof DELETE_JOB>, body: string): LeaseAction {
+  if (type === "log") return { type, text: body, skipped: query.skipped ?? 0 };
+  if (type === "extend") return { type, leaseMs: query.lease };
+  return { type, delayMs: query.delay, reason: shortenReason(body.trimEnd() || undefined) };
+}
+
+async function changeGroup(context: GroupRequest, action: "pause" | "resume" | "delete"): Promise<Response> {
+  await requireGroups(context)[action](context.group);
+  return new Response(null, { status: 204 });
+}
+
+function requireGroups({ bus }: RequestContext): WorkGroups {
+  if (bus.groups !== undefined) return bus.groups;
+  throw new BusError(
+    "unsupported",
+    "the bus of this hub has no work groups; serve a directory, a database, or NATS with a stream",
+  );
+}

@@ -1,0 +1,189 @@
+/**
+ * A hub with a server of its own: its routes on one of the two transports.
+ *
+ * @module
+ */
+import type { Bus } from "../../core/bus/bus.ts";
+import { waitAtMost } from "../../platform/async/timers.ts";
+import { joinHostPort } from "../../platform/network/address.ts";
+import { closeStream, type DuplexStream } from "../../platform/network/byte_stream.ts";
+import type { Certificate } from "../../platform/network/listener.ts";
+import { serveOnDeno } from "../http/transports/deno.ts";
+import type { HttpServer } from "../http/transports/transport.ts";
+import type { WsConnections } from "../http/transports/ws.ts";
+import { changeCertificate, createOriginPolicy, startListening } from "../shared/listening.ts";
+import { type HubControls, startServer } from "./handler.ts";
+import {
+  chooseDefaultTransport,
+  DRAIN_TIMEOUT_MS,
+  EXTRA_TCP_CONNECTIONS,
+  type HubHandlerOptions,
+  type HubTransport,
+  MAX_CONNECTIONS,
+} from "./options.ts";
+
+/** Options of {@linkcode serveHub}. */
+export interface ServeHubOptions extends HubHandlerOptions {
+  /**
+   * The server below the routes. `deno` is `Deno.serve`, which speaks HTTP/2 over TLS. `ws` is `node:http` with the npm
+   * package `ws`, which withstands hostile clients: it limits the size of a message, and closes the connection of a
+   * client that is silent or does not read.
+   *
+   * @default `ws` if other machines can reach `hostname` or there are `trustedProxies`, else `deno`
+   */
+  readonly transport?: HubTransport;
+  /**
+   * Where to listen: a host name or an IP address, an IPv6 one without brackets.
+   *
+   * @default {"127.0.0.1"}, which only this machine can reach
+   */
+  readonly hostname?: string;
+  /**
+   * The port. 0 stands for any free port.
+   *
+   * @default {8080}
+   */
+  readonly port?: number;
+  /** A certificate chain and its private key, both PEM. With them, the hub speaks TLS. */
+  readonly tls?: Certificate;
+  /**
+   * Whether other hubs may listen at the same port, such as one that takes the place of this one. All must ask for
+   * that, and Deno needs `--unstable-net`. The hub then takes 3 s to close its connections, so that the other one gets
+   * the clients one after another.
+   *
+   * @default {false}
+   */
+  readonly reusePort?: boolean;
+  /**
+   * Maximum number of TCP connections of the transport `ws`, including those of requests that are answered at once.
+   *
+   * @default 64 more than `maxConnections`
+   */
+  readonly maxTcpConnections?: number;
+}
+
+/** A hub that {@linkcode serveHub} has started. */
+export interface ServedHub extends HubControls {
+  /** Where the hub listens, such as `http://127.0.0.1:8080`. For `openBus`, replace `http` by `ws`. */
+  readonly url: string;
+  /** The transport that it runs on. */
+  readonly transport: HubTransport;
+  /**
+   * Serves a client whose connection another listener has accepted, such as that of `serveIroh`. It speaks HTTP and
+   * WebSocket as any other client, always to the transport `ws`, and needs a token where the others do.
+   *
+   * @param stream the connection, which the hub closes
+   */
+  accept(stream: DuplexStream): void;
+  /**
+   * Replaces the certificate of a hub that has one. Open connections stay, but the transport `deno` closes its
+   * WebSockets with code 1001, so that their clients reconnect.
+   *
+   * @param certificate for new connections
+   * @throws {BusError} If it cannot be used, or the hub was started without one. The old one stays.
+   */
+  changeCertificate(certificate: Certificate): void;
+  /**
+   * Closes the connections. If a client does not read, that takes up to 4 s. With `reusePort`, another hub has 3 s
+   * before that to take over the clients. The bus stays open.
+   */
+  close(): Promise<void>;
+}
+
+/** The part of the time to close in which the last responses are sent, in milliseconds. */
+const FINAL_RESPONSES_MS = 500;
+
+/** Time in which another hub takes over the clients, in milliseconds. */
+const HANDOVER_MS = 3000;
+
+/**
+ * Serves a bus over WebSocket and HTTP, as `ollie hub` does, but in this process and with its permissions.
+ *
+ * @param bus the bus to serve; it stays the caller's
+ * @param options where to listen, which clients to let in, and limits
+ * @returns a promise of the hub, which resolves once clients can connect and miss no event
+ * @throws {BusError} If the hub cannot listen there, if the bus cannot be subscribed to, if one of `trustedProxies` is
+ * not an address, or if other machines could use the hub without a token and `anonymous` does not allow it.
+ *
+ * @example
+ * ```ts
+ * import { MemoryBus, openBus } from "@ollie/ollie";
+ * import { serveHub, Tokens } from "@ollie/ollie/hub";
+ * import assert from "node:assert/strict";
+ *
+ * await using bus = new MemoryBus();
+ * const tokens = await Tokens.parse("s3cret alice\n");
+ * await using served = await serveHub(bus, { port: 0, tokens });
+ *
+ * const url = new URL(served.url);
+ * await using remote = await openBus(`ws://:s3cret@${url.host}`);
+ * await using colors = remote.subscribe("color");
+ * await colors.ready;
+ * await bus.publish("color", "red");
+ * assert.equal((await colors.next()).value?.text(), "red");
+ * const refused = await fetch(`${served.url}/metrics`);
+ * assert.match(await refused.text(), /token/);
+ * assert.equal(refused.status, 401);
+ * ```
+ */
+export async function serveHub(bus: Bus, options: ServeHubOptions = {}): Promise<ServedHub> {
+  const { hostname = "127.0.0.1", port = 8080, tls, reusePort = false, trustedProxies = [], log = () => {} } = options;
+  const { transport = chooseDefaultTransport(hostname, trustedProxies) } = options;
+  const { maxConnections = MAX_CONNECTIONS, maxMessageBytes = 1024 * 1024 } = options;
+  const { maxTcpConnections = maxConnections + EXTRA_TCP_CONNECTIONS } = options;
+  const server = await startServer(bus, createOriginPolicy("a hub", { ...options, hostname, port }), options);
+  const { hub, handle } = server;
+  const listenOptions = {
+    hostname,
+    port,
+    tls,
+    reusePort,
+    handle,
+    log,
+    maxMessageBytes,
+    maxConnections: maxTcpConnections,
+  };
+  let http: HttpServer;
+  try {
+    http = startListening(listenOptions, transport === "deno" ? serveOnDeno : (await loadWs()).serveOnWs);
+  } catch (error) {
+    await server.close();
+    throw error;
+  }
+  let externalConnections: Promise<WsConnections> | undefined;
+  let closed: Promise<void> | undefined;
+  const shutdown = async () => {
+    // The transport `deno` closes its WebSockets when it stops listening. So it listens until the hub has closed them.
+    const httpShutdown = transport === "ws" ? http.shutdown() : undefined;
+    await (reusePort ? server.drain(HANDOVER_MS) : waitAtMost(DRAIN_TIMEOUT_MS - FINAL_RESPONSES_MS, server.close()));
+    await Promise.all([
+      httpShutdown ?? http.shutdown(),
+      externalConnections?.then((others) => others.shutdown()),
+      server.close(),
+    ]);
+  };
+  const close = () => closed ??= waitAtMost(DRAIN_TIMEOUT_MS + (reusePort ? HANDOVER_MS : 0), shutdown());
+  return {
+    url: `${tls === undefined ? "http" : "https"}://${joinHostPort(http.addr.hostname, http.addr.port)}`,
+    transport,
+    hub,
+    async accept(stream) {
+      if (closed !== undefined) return closeStream(stream);
+      externalConnections ??= loadWs().then(({ WsConnections }) =>
+        new WsConnections({ isSecure: false, maxMessageBytes, log })
+      );
+      const connections = await externalConnections;
+      if (connections.size < maxTcpConnections || connections.evict()) connections.serve(stream, handle);
+      else closeStream(stream);
+    },
+    changeTokens: (tokens) => server.changeTokens(tokens),
+    changeCertificate: (certificate) => changeCertificate(http, certificate),
+    close,
+    [Symbol.asyncDispose]: close,
+  };
+}
+
+/** The transport `ws` takes a tenth of a second to load. */
+function loadWs() {
+  return import("../http/transports/ws.ts");
+}

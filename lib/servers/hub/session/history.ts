@@ -1,0 +1,86 @@
+/**
+ * Answers the `__history` requests of one client. It reads one page at a time, no faster than the client reads.
+ *
+ * @module
+ */
+import type { BusEvent } from "../../../core/event/event.ts";
+import { checkFilter } from "../../../core/filter/filter.ts";
+import { toErrorCode } from "../../../platform/errors/error_code.ts";
+import { formatPublicError } from "../../../platform/errors/public_error.ts";
+import { EnvelopeError, toRecord } from "../../../protocols/hub/envelope.ts";
+import { parseBefore } from "../../../protocols/hub/subscribe_request.ts";
+import { DEFAULT_PAGE_EVENTS, type HistoryQuery, MAX_PAGE_EVENTS, readHistoryPage } from "../../shared/history.ts";
+import type { HubContext } from "../context.ts";
+import type { ClientSession } from "./session.ts";
+
+/** Maximum number of unanswered requests of a client. */
+const MAX_PENDING_REQUESTS = 1000;
+
+/** A `__history`. */
+interface HistoryRequest extends Pick<HistoryQuery, "before" | "limit"> {
+  readonly topic: string;
+}
+
+/** The requests of one client for pages. */
+export class SessionHistory {
+  readonly #session: ClientSession;
+  readonly #context: HubContext;
+  readonly #closeController = new AbortController();
+  #lastAnswer = Promise.resolve();
+  #pendingCount = 0;
+
+  constructor(session: ClientSession, context: HubContext) {
+    this.#session = session;
+    this.#context = context;
+  }
+
+  /**
+   * Queues a request.
+   *
+   * @throws {EnvelopeError} If it is invalid or forbidden, or too many are queued.
+   * @throws {FilterError} If its filter is invalid.
+   */
+  add(payload: unknown, ref: unknown): void {
+    const request = parseHistoryRequest(payload);
+    this.#session.checkMaySubscribe(request.topic);
+    if (this.#pendingCount === MAX_PENDING_REQUESTS) {
+      throw new EnvelopeError(`a connection may wait for ${MAX_PENDING_REQUESTS} pages, and no more`, {
+        code: "overloaded",
+      });
+    }
+    this.#pendingCount++;
+    this.#lastAnswer = this.#lastAnswer.then(() => this.#answer(request, ref)).finally(() => this.#pendingCount--);
+  }
+
+  /** Cancels the requests, once the session has closed. */
+  close(): void {
+    this.#closeController.abort();
+  }
+
+  async #answer({ topic, before, limit }: HistoryRequest, ref: unknown): Promise<void> {
+    const session = this.#session;
+    const { signal } = this.#closeController;
+    const mayReceive = (event: BusEvent) => session.access?.mayRead(event.topic, event.payload) ?? true;
+    if (signal.aborted) return;
+    try {
+      const page = await readHistoryPage(this.#context.bus, { filters: [topic], before, limit, mayReceive, signal });
+      await session.waitForCapacity();
+      // The permissions may have changed meanwhile.
+      session.checkMaySubscribe(topic);
+      session.deliverPage({ ...page, events: page.events.filter(mayReceive) }, ref);
+    } catch (error) {
+      const reason = error instanceof EnvelopeError ? error.message : formatPublicError(error);
+      if (!signal.aborted) session.sendError(toErrorCode(error), reason, topic, ref);
+    }
+  }
+}
+
+function parseHistoryRequest(payload: unknown): HistoryRequest {
+  const { topic, before, limit = DEFAULT_PAGE_EVENTS } = toRecord(payload);
+  if (typeof topic !== "string") throw new EnvelopeError('its payload needs a "topic", which is a filter');
+  checkFilter(topic);
+  if (typeof limit !== "number" || !Number.isInteger(limit) || limit < 1 || limit > MAX_PAGE_EVENTS) {
+    throw new EnvelopeError(`"limit" takes a number of events from 1 to ${MAX_PAGE_EVENTS}`);
+  }
+  return { topic, before: parseBefore(before), limit };
+}

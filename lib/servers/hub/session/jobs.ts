@@ -1,0 +1,237 @@
+/**
+ * Jobs over a WebSocket. The client has a {@linkcode JobSession} for each group that it works in, and the hub sends it
+ * as many jobs as it has capacity for.
+ *
+ * @module
+ */
+import { isLost, type JobAction } from "../../../core/work/job.ts";
+import {
+  endExpiredSlice,
+  isTimeSliceOver,
+  type SlicedTask,
+  yieldBeforeEncoding,
+  yieldToEventLoop,
+} from "../../../platform/async/event_loop.ts";
+import { Wakeup } from "../../../platform/async/timers.ts";
+import { BusError } from "../../../platform/errors/bus_error.ts";
+import { toErrorCode } from "../../../platform/errors/error_code.ts";
+import { formatPublicError } from "../../../platform/errors/public_error.ts";
+import { errorMessage } from "../../../platform/runtime/errors.ts";
+import { EnvelopeError } from "../../../protocols/hub/envelope.ts";
+import { parseAction, parseGroup, parseWork } from "../../../protocols/hub/work_request.ts";
+import type { Access } from "../../auth/access.ts";
+import { findJoinRefusal, JobSession } from "../../shared/job_session.ts";
+import type { HubContext } from "../context.ts";
+import type { Revocation } from "./renewal.ts";
+import type { ClientSession } from "./session.ts";
+
+/** Maximum number of groups that a client works in. */
+const MAX_GROUPS = 100;
+
+/** The client as a worker of one group. */
+interface Worker {
+  readonly jobs: JobSession;
+  /** `ref` of the `__work` that joined the group. */
+  readonly ref: unknown;
+  /** Maximum number of jobs that the client wants to have at once. */
+  capacity: number;
+  /** Wakes the loop that sends its jobs, if that waits for capacity. */
+  readonly wakeup: Wakeup;
+}
+
+/** The jobs of one client. */
+export class SessionJobs {
+  readonly #session: ClientSession;
+  readonly #context: HubContext;
+  /** By the names of their groups. */
+  readonly #workers = new Map<string, Worker>();
+
+  /**
+   * @param session of the client
+   * @param context state that all sessions use
+   */
+  constructor(session: ClientSession, context: HubContext) {
+    this.#session = session;
+    this.#context = context;
+  }
+
+  /** The names of the groups that the client works in. */
+  get groups(): string[] {
+    return [...this.#workers.keys()];
+  }
+
+  /** Finds the client's workers that new permissions do not allow. */
+  *findForbidden(access: Access): SlicedTask<Revocation[]> {
+    const revocations: Revocation[] = [];
+    for (const worker of this.#workers.values()) {
+      const refusal = findJoinRefusal(access, worker.jobs.request);
+      const revoke = (reason: string) => this.#failWorker(worker, new BusError("forbidden", reason));
+      if (refusal !== undefined) revocations.push({ refusal, revoke });
+      yield;
+    }
+    return revocations;
+  }
+
+  /**
+   * Handles a `__work`: joins a group, or changes the client's capacity in it.
+   *
+   * @throws {EnvelopeError} If the request is invalid.
+   * @throws {BusError} If the client may not join, or the bus refuses the worker.
+   */
+  *handleWork(payload: unknown, ref: unknown): SlicedTask {
+    const { request, capacity } = yield* parseWork(payload);
+    const { group, options } = request;
+    // It takes a millisecond to open a group.
+    yield* endExpiredSlice();
+    const existing = this.#workers.get(group);
+    if (existing !== undefined) {
+      if (!["{}", JSON.stringify(existing.jobs.request.options)].includes(JSON.stringify(options))) {
+        throw new EnvelopeError(`cannot change the options of a worker in the group ${group}: send __leave first`);
+      }
+      existing.capacity = capacity;
+      existing.wakeup.notify();
+      return this.#confirmWork(group, ref);
+    }
+    if (this.#workers.size === MAX_GROUPS) {
+      throw new EnvelopeError(`a connection may work in ${MAX_GROUPS} groups, and no more`);
+    }
+    const client = {
+      name: `connection ${this.#session.id}`,
+      address: this.#session.address,
+      access: () => this.#session.access,
+    };
+    const worker = { jobs: new JobSession(this.#context.bus, request, client), ref, capacity, wakeup: new Wakeup() };
+    this.#workers.set(group, worker);
+    this.#sendJobs(group, worker);
+  }
+
+  /** Sends jobs until the client leaves the group. */
+  async #sendJobs(group: string, worker: Worker): Promise<void> {
+    try {
+      await worker.jobs.ready;
+      this.#confirmWork(group, worker.ref);
+      while (this.#isActive(worker)) {
+        if (worker.jobs.size < worker.capacity) await this.#sendJob(worker);
+        else await worker.wakeup.wait();
+        // A client can give its jobs back as fast as it gets them, and the bus reads each job again.
+        if (isTimeSliceOver()) await yieldToEventLoop();
+      }
+    } catch (error) {
+      this.#failWorker(worker, error);
+    }
+  }
+
+  /** Reports an error to a worker, and gives back its jobs. */
+  #failWorker(worker: Worker, error: unknown): void {
+    if (!this.#isActive(worker)) return;
+    const { group } = worker.jobs.request;
+    this.#session.sendError(toErrorCode(error), formatPublicError(error), undefined, worker.ref);
+    this.#leave(group, "close").catch((error) => this.#logFailure(group, error));
+  }
+
+  async #sendJob(worker: Worker): Promise<void> {
+    const { jobs } = worker;
+    // Jobs wait for a slow client, as stored events do.
+    await this.#session.waitForCapacity();
+    const taken = await jobs.take();
+    if (taken === undefined) throw new BusError("closed", `the work group ${jobs.request.group} was closed`);
+    const { name, job } = taken;
+    // Live events and the jobs of other groups may have filled the queue meanwhile.
+    for (let wait; (wait = this.#session.waitForCapacity() ?? yieldBeforeEncoding(job.payload.length)) !== undefined;) {
+      await wait;
+    }
+    // The client may also have left, or lowered its capacity.
+    if (!jobs.has(name)) return;
+    if (jobs.size > worker.capacity) return void await jobs.settle(name, { type: "release" });
+    this.#session.deliverJob(name, job);
+    this.#reportAbort(worker, name, job.signal);
+  }
+
+  /** Notifies the client when to stop a job. A listener in the caller would keep the payload in memory. */
+  #reportAbort(worker: Worker, name: string, signal: AbortSignal): void {
+    const report = () => {
+      if (this.#isActive(worker)) {
+        this.#session.sendControl(isLost({ signal }) ? "__lost" : "__cancelled", { job: name });
+      }
+      worker.wakeup.notify();
+    };
+    if (signal.aborted) report();
+    else signal.addEventListener("abort", report);
+  }
+
+  /**
+   * Handles an action on a job.
+   *
+   * @throws {EnvelopeError} If the action is invalid.
+   */
+  handleAction(type: JobAction["type"], payload: unknown, ref: unknown): void {
+    const { name, action, capacity } = parseAction(type, payload);
+    const worker = [...this.#workers.values()].find(({ jobs }) => jobs.has(name));
+    // Not counted as a refusal: after a reconnect, a client may send many such answers.
+    const reportLoss = () => {
+      const reason = "this connection does not have it; it has been answered, or another worker has it";
+      this.#session.sendError(
+        "conflict",
+        `cannot answer the job ${JSON.stringify(name)}: ${reason}`,
+        undefined,
+        ref,
+        true,
+      );
+    };
+    if (worker === undefined) return reportLoss();
+    worker.capacity = capacity ?? worker.capacity;
+    worker.jobs.settle(name, action).then(
+      (outcome) => outcome === "lost" ? reportLoss() : this.#confirm("__answered", ref, { job: name }),
+      (error) => this.#session.sendError(toErrorCode(error), formatPublicError(error), undefined, ref),
+    ).finally(() => worker.wakeup.notify());
+  }
+
+  /**
+   * Handles a `__leave`. The answer follows once the jobs have been given back.
+   *
+   * @throws {EnvelopeError} If the payload names no group.
+   */
+  leave(payload: unknown, ref: unknown): void {
+    const group = parseGroup(payload);
+    this.#leave(group, "close").then(
+      () => this.#confirm("__left", ref, { group }),
+      (error) => this.#session.sendError(toErrorCode(error), formatPublicError(error), undefined, ref),
+    );
+  }
+
+  /** Leaves all groups, once the connection has closed. `abandon` counts the attempts as failed. */
+  close(closeMethod: "close" | "abandon"): void {
+    for (const group of this.#workers.keys()) {
+      this.#leave(group, closeMethod).catch((error) => this.#logFailure(group, error));
+    }
+  }
+
+  async #leave(group: string, closeMethod: "close" | "abandon"): Promise<void> {
+    const worker = this.#workers.get(group);
+    if (worker === undefined) return;
+    this.#workers.delete(group);
+    worker.wakeup.notify();
+    const { leavingWorkers } = this.#context;
+    const closing = worker.jobs[closeMethod]();
+    leavingWorkers.add(closing);
+    await closing.finally(() => leavingWorkers.delete(closing));
+  }
+
+  #isActive(worker: Worker): boolean {
+    return this.#workers.get(worker.jobs.request.group) === worker;
+  }
+
+  #logFailure(group: string, error: unknown): void {
+    this.#context.options.log?.(`cannot give back the jobs of the group ${group}: ${errorMessage(error)}`);
+  }
+
+  /** Confirms a `__work`. The client needs the limit to split the output of its jobs. */
+  #confirmWork(group: string, ref: unknown): void {
+    this.#confirm("__working", ref, { group, max_message_bytes: this.#context.limits.maxMessageBytes });
+  }
+
+  /** Confirms a request, if the client has asked for that by a `ref`. */
+  #confirm(type: string, ref: unknown, members: Readonly<Record<string, string | number>>): void {
+    if (ref !== undefined) this.#session.sendControl(type, { ref, ...members });
+  }
+}

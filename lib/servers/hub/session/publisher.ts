@@ -1,0 +1,134 @@
+/**
+ * Publishes the events of one client in the order in which it sent them.
+ *
+ * It publishes an event before the bus has answered the last one. So a bus in another process takes many events in one
+ * round trip, and returns them together. The hub then sends them together, which costs less for each socket.
+ *
+ * @module
+ */
+import type { PublishOptions } from "../../../core/bus/bus.ts";
+import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
+import { Queue } from "../../../platform/async/queue.ts";
+import { RefusedEventError } from "../../../platform/errors/bus_error.ts";
+import { toErrorCode } from "../../../platform/errors/error_code.ts";
+import { formatPublicError } from "../../../platform/errors/public_error.ts";
+import type { HubContext } from "../context.ts";
+import type { FanOut } from "../delivery/fan_out.ts";
+import { EventChain } from "./chain.ts";
+import type { ClientSession } from "./session.ts";
+
+/** Beyond so many bytes, the transport `ws` reads no further event from the client. */
+const HIGH_WATER_BYTES = 1024 * 1024;
+
+/** An event of a client. */
+export interface ClientEvent {
+  readonly topic: string;
+  readonly payload: Uint8Array | string;
+  readonly options: PublishOptions;
+  /** The reference that the answer repeats. Without it, the client gets no answer. */
+  readonly ref: unknown;
+  /** The member of the envelope that chains the event to an earlier one. */
+  readonly follows?: number | null;
+  /** The size of the event for the limits, in bytes. */
+  readonly bytes: number;
+}
+
+/** Publishes the events of one client. */
+export class ClientPublisher {
+  readonly #session: ClientSession;
+  readonly #fanOut: FanOut;
+  readonly #context: HubContext;
+  readonly #chain: EventChain;
+  readonly #queue = new Queue<ClientEvent>();
+  #bytes = 0;
+  /** Number of events that the bus has not answered. */
+  #inFlightCount = 0;
+  /** Resolves when the bus has answered all its events. It exists only while a caller waits for it. */
+  #allSettled: PromiseWithResolvers<void> | undefined;
+  #draining: Promise<void> | undefined;
+
+  /**
+   * @param session the session of the client, which receives the answers
+   * @param fanOut publishes the events
+   * @param context state that all sessions use
+   */
+  constructor(session: ClientSession, fanOut: FanOut, context: HubContext) {
+    this.#session = session;
+    this.#fanOut = fanOut;
+    this.#context = context;
+    this.#chain = new EventChain(context.bus);
+  }
+
+  /** Bytes of events that the bus has not answered. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /** Resolves when the bus has taken the client's events; `undefined` while the client may send more. */
+  get backpressure(): Promise<void> | undefined {
+    return this.#bytes > HIGH_WATER_BYTES ? this.#draining : undefined;
+  }
+
+  /** Resolves when the bus has stored or refused every event that the client has sent so far. */
+  async waitUntilSettled(): Promise<void> {
+    await this.#draining;
+    if (this.#inFlightCount > 0) await this.#waitForInFlight();
+  }
+
+  /** Drops the events that the bus has yet to accept. */
+  dropQueued(): void {
+    for (let event; (event = this.#queue.shift()) !== undefined;) this.#bytes -= event.bytes;
+  }
+
+  /** Publishes an event as soon as the bus has capacity. */
+  publish(event: ClientEvent): void {
+    this.#bytes += event.bytes;
+    this.#context.messageQuota.add(event.bytes);
+    if (this.#draining === undefined && this.#fanOut.backpressure === undefined) {
+      this.#publishNow(event);
+    } else {
+      this.#queue.push(event);
+      this.#draining ??= this.#drainQueue();
+    }
+  }
+
+  async #drainQueue(): Promise<void> {
+    while (this.#queue.size > 0) {
+      for (let backpressure; (backpressure = this.#fanOut.backpressure) !== undefined;) await backpressure;
+      const next = this.#queue.shift();
+      if (next === undefined) break;
+      this.#publishNow(next);
+      // Yield for fairness: other clients may have waited on the same backpressure.
+      await (isTimeSliceOver() ? yieldToEventLoop() : undefined);
+    }
+    this.#draining = undefined;
+  }
+
+  #waitForInFlight(): Promise<void> {
+    this.#allSettled ??= Promise.withResolvers();
+    return this.#allSettled.promise;
+  }
+
+  async #publishNow(event: ClientEvent): Promise<void> {
+    const { topic, payload, options, ref, follows, bytes } = event;
+    const submit = follows === undefined ? undefined : this.#chain.publish.bind(this.#chain, ref, follows);
+    this.#inFlightCount++;
+    try {
+      const { id, time } = await this.#fanOut.publish(topic, payload, options, submit);
+      if (ref !== undefined) this.#session.sendControl("__published", { ref, at: id, time });
+    } catch (error) {
+      // Do not count this error against the client: the bus has failed, or does not store such an event.
+      this.#session.sendError(
+        toErrorCode(error),
+        formatPublicError(error),
+        topic,
+        ref,
+        error instanceof RefusedEventError,
+      );
+    }
+    this.#bytes -= bytes;
+    if (--this.#inFlightCount > 0) return;
+    this.#allSettled?.resolve();
+    this.#allSettled = undefined;
+  }
+}

@@ -1,0 +1,74 @@
+/**
+ * Handles `__authenticate`, with which a client replaces its token on the open connection.
+ *
+ * @module
+ */
+import { BusError } from "../../../platform/errors/bus_error.ts";
+import { toErrorCode } from "../../../platform/errors/error_code.ts";
+import { formatPublicError } from "../../../platform/errors/public_error.ts";
+import { EnvelopeError, toRecord } from "../../../protocols/hub/envelope.ts";
+import { CLOSE_OTHER_NAME } from "../../../protocols/hub/subprotocols.ts";
+import type { Access } from "../../auth/access.ts";
+import type { AddConnectionOptions } from "../options.ts";
+import type { ClientSession } from "./session.ts";
+
+/** A subscription or a worker that new permissions do not allow. */
+export interface Revocation {
+  /** The missing right, such as `may not subscribe to "color"`. */
+  readonly refusal: string;
+  /** Cancels it, and reports the reason to the client. */
+  revoke(reason: string): void;
+}
+
+const OTHER_NAME_REASON = "the new token is that of another user";
+
+/** The token renewals of one client. */
+export class SessionRenewal {
+  /** Whether the client has sent an `__authenticate`. */
+  isUsed = false;
+  readonly #session: ClientSession;
+  readonly #renewToken: AddConnectionOptions["renewToken"];
+  #isVerifying = false;
+
+  constructor(session: ClientSession, renewToken: AddConnectionOptions["renewToken"]) {
+    this.#session = session;
+    this.#renewToken = renewToken;
+  }
+
+  /**
+   * Starts to verify a token. Later messages do not wait for that, since it may need an identity provider.
+   *
+   * @throws {EnvelopeError} If the request has no token.
+   * @throws {BusError} If the connection cannot renew its token now.
+   */
+  handleAuthenticate(payload: unknown, ref: unknown): void {
+    const { token, name = this.#session.name } = toRecord(payload);
+    // This check is synchronous, so the hub handles no further message of the wrong user.
+    if (name !== this.#session.name) return this.#session.close(CLOSE_OTHER_NAME, OTHER_NAME_REASON);
+    if (typeof token !== "string") throw new EnvelopeError('cannot renew the token: "token" is not a string');
+    this.isUsed = true;
+    if (this.#renewToken === undefined) {
+      throw new BusError("unsupported", "cannot renew the token of this connection; reconnect with the new one");
+    }
+    if (this.#isVerifying) {
+      throw new BusError("conflict", "cannot renew the token: the hub is checking another one; wait for its answer");
+    }
+    this.#answer(this.#renewToken(token), ref);
+  }
+
+  async #answer(verified: Promise<Access>, ref: unknown): Promise<void> {
+    this.#isVerifying = true;
+    try {
+      const { name, expires } = await verified;
+      if (name !== this.#session.name) return this.#session.close(CLOSE_OTHER_NAME, OTHER_NAME_REASON);
+      const lifetimeMs = expires === undefined ? undefined : Math.max(0, expires - Date.now());
+      this.#session.sendControl("__authenticated", { ref, name, expires_in_ms: lifetimeMs });
+    } catch (error) {
+      const code = toErrorCode(error);
+      if (code === "forbidden") this.#session.refuse(code, formatPublicError(error), undefined, ref);
+      else this.#session.sendError(code, formatPublicError(error), undefined, ref);
+    } finally {
+      this.#isVerifying = false;
+    }
+  }
+}

@@ -1,0 +1,129 @@
+/**
+ * The replays of one client. They run in sequence: the next one begins when the client has the stored events of the
+ * last.
+ *
+ * @module
+ */
+import type { SlicedTask } from "../../../platform/async/event_loop.ts";
+import type { FanOut } from "../delivery/fan_out.ts";
+import type { Replay } from "./replay.ts";
+import { SentEvents } from "./sent_events.ts";
+import type { ClientSession } from "./session.ts";
+
+/** Maximum number of replays with an end that a client has at once. Each reads the bus by itself until its end. */
+const MAX_BOUNDED_REPLAYS = 100;
+
+/** The replays of one client, running or waiting. */
+export class SessionReplays {
+  /** Number of their filters. A filter of several replays counts for each. */
+  filterCount = 0;
+  readonly #session: ClientSession;
+  readonly #fanOut: FanOut;
+  /** A client may have 10,000 replays, and cancel them filter by filter. */
+  readonly #byFilter = new Map<string, Set<Replay>>();
+  readonly #waiting = new Set<Replay>();
+  readonly #running = new Set<Replay>();
+  #isDrainingQueue = false;
+
+  /**
+   * @param session of the client
+   * @param fanOut source of live events
+   */
+  constructor(session: ClientSession, fanOut: FanOut) {
+    this.#session = session;
+    this.#fanOut = fanOut;
+  }
+
+  /** Their filters, each once. */
+  get filters(): Iterable<string> {
+    return this.#byFilter.keys();
+  }
+
+  /** Whether a filter is about to become live by a replay without a `ref`. */
+  willBeLive(filter: string): boolean {
+    return [...this.#byFilter.get(filter) ?? []].some((replay) => replay.replacesLive);
+  }
+
+  /** Adds a replay, which begins after those queued before it. */
+  *add(replay: Replay): SlicedTask {
+    for (const filter of replay.filters) {
+      this.#byFilter.set(filter, (this.#byFilter.get(filter) ?? new Set<Replay>()).add(replay));
+      this.filterCount++;
+      yield;
+    }
+    if (!this.#session.isOpen) return;
+    // A request for the events from now until some time would miss events while it waits.
+    if ((replay.request.from ?? "now") === "now") return void this.#run(replay);
+    this.#waiting.add(replay);
+    if (!this.#isDrainingQueue) this.#drainQueue();
+  }
+
+  /**
+   * Cancels a filter. A replay without filters ends.
+   *
+   * @param filter of any number of replays
+   * @param ref if it is given, cancels the filter only in the replay of that request
+   */
+  cancel(filter: string, ref?: unknown): void {
+    for (const replay of this.#byFilter.get(filter) ?? []) {
+      if (ref !== undefined && replay.request.ref !== ref) continue;
+      this.#removeFromIndex(filter, replay);
+      replay.cancel(filter);
+      if (replay.filters.size > 0) continue;
+      this.#waiting.delete(replay);
+      replay.end();
+    }
+  }
+
+  /** Cancels all replays, once the session has closed. */
+  close(): void {
+    this.#waiting.clear();
+    for (const replay of this.#running) replay.end();
+  }
+
+  async #drainQueue(): Promise<void> {
+    this.#isDrainingQueue = true;
+    for (const replay of this.#waiting) {
+      this.#waiting.delete(replay);
+      this.#run(replay);
+      await replay.confirmed;
+    }
+    this.#isDrainingQueue = false;
+  }
+
+  async #run(replay: Replay): Promise<void> {
+    const session = this.#session;
+    const { topic, ref } = replay.request;
+    if (isBounded(replay) && [...this.#running].filter(isBounded).length >= MAX_BOUNDED_REPLAYS) {
+      const reason = `a connection may have ${MAX_BOUNDED_REPLAYS} subscriptions with "until" at once, and no more`;
+      session.refuse("overloaded", reason, topic, ref);
+      return this.#remove(replay);
+    }
+    const sent = ref === undefined ? session.sentEvents ??= new SentEvents() : undefined;
+    if (sent !== undefined) sent.replayCount++;
+    this.#running.add(replay);
+    await replay.run();
+    this.#remove(replay);
+    if (sent === undefined) return;
+    // A hub that is behind has yet to receive events that the replay has sent.
+    if (isBounded(replay)) await this.#fanOut.catchUp();
+    this.#fanOut.distribute();
+    if (--sent.replayCount === 0) session.sentEvents = undefined;
+  }
+
+  #remove(replay: Replay): void {
+    replay.end();
+    this.#running.delete(replay);
+    for (const filter of replay.filters) this.#removeFromIndex(filter, replay);
+  }
+
+  #removeFromIndex(filter: string, replay: Replay): void {
+    const replays = this.#byFilter.get(filter);
+    if (replays?.delete(replay)) this.filterCount--;
+    if (replays?.size === 0) this.#byFilter.delete(filter);
+  }
+}
+
+function isBounded({ request }: Replay): boolean {
+  return request.until !== undefined;
+}

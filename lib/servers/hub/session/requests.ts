@@ -1,0 +1,457 @@
+/**
+ * Handles the messages of one client: events to publish, and control messages. Messages are handled one after another.
+ * An expensive one runs in time slices, so that it delays only this client's later messages.
+ *
+ * @module
+ */
+import { listCapabilities } from "../../../core/bus/capabilities.ts";
+import { EVENT_OVERHEAD_BYTES } from "../../../core/bus/subscription/subscription.ts";
+import { checkTopic, TopicError } from "../../../core/event/topic.ts";
+import { typeAndIdToTopic } from "../../../core/event/type_and_id.ts";
+import { FilterError } from "../../../core/filter/filter.ts";
+import {
+  finishSlicedTask,
+  isTimeSliceOver,
+  LARGE_MESSAGE_BYTES,
+  runFewSteps,
+  runTimeSlice,
+  type SlicedTask,
+  yieldForLongStep,
+  yieldToEventLoop,
+} from "../../../platform/async/event_loop.ts";
+import { Queue } from "../../../platform/async/queue.ts";
+import { BusError } from "../../../platform/errors/bus_error.ts";
+import { toErrorCode } from "../../../platform/errors/error_code.ts";
+import { formatPublicError } from "../../../platform/errors/public_error.ts";
+import { errorStack } from "../../../platform/runtime/errors.ts";
+import { normalizeTime } from "../../../platform/time/parse.ts";
+import {
+  decodeEnvelopePayload,
+  type Envelope,
+  EnvelopeError,
+  isControl,
+  parseEnvelope,
+  toRecord,
+} from "../../../protocols/hub/envelope.ts";
+import { EXTENSIONS_AGREEMENT, EXTENSIONS_OFFER } from "../../../protocols/hub/founding.ts";
+import { parsePresenceTopic } from "../../../protocols/hub/presence.ts";
+import { CLOSE_UNAUTHORIZED } from "../../../protocols/hub/subprotocols.ts";
+import { hasFoundingForm, parseSubscribe, parseTopic } from "../../../protocols/hub/subscribe_request.ts";
+import { type Access, scopeDeduplicationId } from "../../auth/access.ts";
+import { setPublisherHeader } from "../../auth/publisher_header.ts";
+import { type ConnectionStatus, truncateFilterList } from "../../shared/connection_status.ts";
+import { FILTER_QUOTA_REASON, type FilterOwner } from "../../shared/filter_quota.ts";
+import type { HubContext } from "../context.ts";
+import type { FanOut } from "../delivery/fan_out.ts";
+import { createFrame } from "../delivery/frames.ts";
+import type { AddConnectionOptions } from "../options.ts";
+import { SessionHistory } from "./history.ts";
+import { SessionJobs } from "./jobs.ts";
+import { ClientPublisher } from "./publisher.ts";
+import { SessionRenewal } from "./renewal.ts";
+import type { ClientSession } from "./session.ts";
+import { SessionSubscriptions } from "./subscriptions.ts";
+
+/** The actions on a job. The type of a message has two underscores before the name. */
+const JOB_ACTIONS = ["done", "retry", "fail", "release", "abandon", "lease", "extend", "log"] as const;
+
+/** Options of {@linkcode ClientRequests}. */
+export interface ClientRequestsOptions extends Pick<AddConnectionOptions, "renewToken"> {
+  /**
+   * Whether the client may report the buses that an event has been on, and when it was published first; `undefined` if
+   * its permissions decide.
+   */
+  readonly link: boolean | undefined;
+  /** Resolves when messages may be handled; `undefined` means at once. */
+  readonly started: Promise<void> | undefined;
+}
+
+const strictUtf8 = new TextDecoder("utf-8", { fatal: true });
+
+/** The requests of one client. */
+export class ClientRequests implements FilterOwner {
+  /** The client. */
+  readonly session: ClientSession;
+  readonly #publisher: ClientPublisher;
+  readonly #context: HubContext;
+  readonly #mayLinkOverride: boolean | undefined;
+  readonly #subscriptions: SessionSubscriptions;
+  readonly #jobs: SessionJobs;
+  readonly #renewal: SessionRenewal;
+  /** Exists once the client has asked for a page. */
+  #history: SessionHistory | undefined;
+  readonly #inboundQueue = new Queue<{ readonly data: unknown; readonly bytes: number }>();
+  /** Bytes of these messages. Each counts {@linkcode EVENT_OVERHEAD_BYTES} more than its length. */
+  #queuedBytes = 0;
+  /** Exists while a message takes long or waits for the bus. Resolves when it and all messages behind it are done. */
+  #processing: Promise<void> | undefined;
+  /** Whether the filters of a request are being added. */
+  #isSubscribing = false;
+  /** Whether the hub is about to close the connection. */
+  #isDraining = false;
+
+  /**
+   * @param session of the client
+   * @param fanOut where events are published and live events come from
+   * @param context state that all sessions use
+   * @param options whether the client is a link, and when to start
+   */
+  constructor(session: ClientSession, fanOut: FanOut, context: HubContext, options: ClientRequestsOptions) {
+    const { link, started, renewToken } = options;
+    this.session = session;
+    this.#publisher = new ClientPublisher(session, fanOut, context);
+    this.#context = context;
+    this.#mayLinkOverride = link;
+    this.#subscriptions = new SessionSubscriptions(session, fanOut, context);
+    this.#jobs = new SessionJobs(session, context);
+    this.#renewal = new SessionRenewal(session, renewToken);
+    this.#processing = started?.then(() => this.#processQueue());
+  }
+
+  /** Exists while the client should send nothing, and resolves when it may send more. */
+  get backpressure(): Promise<void> | undefined {
+    return this.#processing ?? this.#publisher.backpressure;
+  }
+
+  /**
+   * Resolves when the bus has taken or refused every event that the client has sent so far. The caller closes the
+   * connection then.
+   */
+  async waitUntilPublished(): Promise<void> {
+    this.#subscriptions.stopWaiting();
+    await this.#processing;
+    await this.#publisher.waitUntilSettled();
+  }
+
+  /**
+   * Replaces the permissions of the client. Ends the subscriptions and workers that are now forbidden.
+   */
+  async changeAccess(access: Access): Promise<void> {
+    this.session.access = access;
+    this.session.areFiltersAuthorized = false;
+    this.#context.presence.recheckAccess(this.session);
+    const task = this.#recheckAccess(access);
+    const shouldContinue = () => this.session.isOpen && this.session.access === access;
+    if (!runFewSteps(task)) await this.#context.longTasks.finish(task, shouldContinue);
+  }
+
+  *#recheckAccess(access: Access): SlicedTask {
+    const revocations = [
+      ...yield* this.#subscriptions.findForbidden(access),
+      ...yield* this.#jobs.findForbidden(access),
+    ];
+    for (const { refusal, revoke } of revocations) {
+      // The permissions may have changed again meanwhile. Then another check is under way.
+      if (this.session.access !== access) return;
+      const reason = `the permissions have changed: ${this.#clientName} ${refusal}`;
+      // Other clients may not know `__revoked`, and would wait for events that never come.
+      if (!this.#renewal.isUsed) return this.session.close(CLOSE_UNAUTHORIZED, reason);
+      revoke(reason);
+      yield;
+    }
+    // A request under way can add filters that only the old permissions allow.
+    if (this.session.access === access) this.session.areFiltersAuthorized = !this.#isSubscribing;
+  }
+
+  /**
+   * Stops accepting requests. Resolves when the bus has taken or refused every event that the client has sent before.
+   */
+  async drain(): Promise<void> {
+    this.#isDraining = true;
+    await this.waitUntilPublished();
+  }
+
+  /** Number of its filters. */
+  get filters(): number {
+    return this.#subscriptions.count;
+  }
+
+  /** Bytes of its messages that wait for the hub or the bus. */
+  get pendingBytes(): number {
+    return this.#queuedBytes + this.#publisher.bytes;
+  }
+
+  /** Closes the connection, since all clients together have too many filters. */
+  dropFilters(): void {
+    this.session.close(1013, FILTER_QUOTA_REASON);
+  }
+
+  /**
+   * Closes the connection and drops the messages that wait, since those of all clients together take too much memory.
+   */
+  dropMessages(): void {
+    this.session.close(1013, "messages are sent faster than the hub and its bus take them, and most by this client");
+    this.#clearQueue();
+    this.#publisher.dropQueued();
+  }
+
+  /** The client, as the hub reports it. */
+  get status(): ConnectionStatus {
+    const { id, name, address, since, filters, behindMs, queuedBytes } = this.session;
+    return {
+      id: `${id}`,
+      kind: "websocket",
+      name,
+      address,
+      since,
+      filters: truncateFilterList(filters),
+      groups: this.#jobs.groups,
+      behindMs,
+      queuedBytes,
+    };
+  }
+
+  /**
+   * Drops all subscriptions, and gives back all jobs, once the session has closed. If the client has closed it, the hub
+   * still publishes the events that wait.
+   */
+  close(): void {
+    if (!this.session.isClosedByClient) this.#clearQueue();
+    this.#subscriptions.close();
+    this.#history?.close();
+    this.#context.presence.exitAll(this.session);
+    // If the hub has closed the connection, or is stopping, the jobs are not at fault.
+    this.#jobs.close(this.session.isClosedByClient && !this.#isDraining ? "abandon" : "close");
+  }
+
+  #clearQueue(): void {
+    this.#inboundQueue.clear();
+    this.#queuedBytes = 0;
+  }
+
+  /**
+   * Handles a message.
+   *
+   * @param data text, or its bytes
+   * @param bytes its length
+   */
+  receive(data: unknown, bytes: number): void {
+    if (this.#isDraining) {
+      // A client that gets no answer sends its event again. One that waits for none would lose it, so stop that client.
+      if (parseTrailingRef(data) !== undefined) return;
+      this.session.closeSocket(1001, "the hub is ending");
+    }
+    // The client waits only briefly for this answer, so it must not wait for the bus.
+    if (data === EXTENSIONS_OFFER) return this.session.sendFrame(createFrame(EXTENSIONS_AGREEMENT));
+    if (this.#processing !== undefined || (bytes > LARGE_MESSAGE_BYTES && isTimeSliceOver())) {
+      this.#enqueue(data, bytes);
+      this.#processing ??= this.#processQueue();
+      return;
+    }
+    const task = this.#handle(data, bytes);
+    if (task === undefined) return;
+    const isDone = runTimeSlice(task);
+    if (!isDone || this.#subscriptions.starting !== undefined) this.#processing = this.#processQueue(task);
+  }
+
+  #enqueue(data: unknown, bytes: number): void {
+    this.#inboundQueue.push({ data, bytes });
+    this.#queuedBytes += bytes + EVENT_OVERHEAD_BYTES;
+    this.#context.messageQuota.add(bytes + EVENT_OVERHEAD_BYTES);
+  }
+
+  /** Finishes a sliced task, then handles the messages that have come meanwhile. */
+  async #processQueue(task?: SlicedTask): Promise<void> {
+    const isOpen = () => this.session.isOpen;
+    if (task !== undefined) await finishSlicedTask(task, isOpen);
+    await this.#subscriptions.starting;
+    for (let first; (first = this.#inboundQueue.first) !== undefined;) {
+      if (first.bytes > LARGE_MESSAGE_BYTES) await yieldForLongStep();
+      else if (isTimeSliceOver()) await yieldToEventLoop();
+      // The messages may have been dropped meanwhile.
+      if (this.#inboundQueue.first !== first) break;
+      this.#inboundQueue.shift();
+      this.#queuedBytes -= first.bytes + EVENT_OVERHEAD_BYTES;
+      const nextTask = this.#handle(first.data, first.bytes);
+      if (nextTask !== undefined && !runTimeSlice(nextTask)) await finishSlicedTask(nextTask, isOpen);
+      await this.#subscriptions.starting;
+    }
+    this.#processing = undefined;
+  }
+
+  /** Handles a message. Returns a sliced task for a control message. */
+  #handle(data: unknown, bytes: number): SlicedTask | undefined {
+    let envelope: Envelope | undefined;
+    try {
+      const { maxMessageBytes } = this.#context.limits;
+      if (bytes > maxMessageBytes) {
+        throw new EnvelopeError(`this message is too large: ${maxMessageBytes} bytes are allowed`, { code: "refused" });
+      }
+      envelope = parseEnvelope(decodeClientMessage(data));
+      if (isControl(envelope)) return this.session.isOpen ? this.#handleControl(envelope) : undefined;
+      this.#publish(envelope, bytes + EVENT_OVERHEAD_BYTES);
+    } catch (error) {
+      this.#refuse(error, envelope, envelope?.ref ?? parseTrailingRef(data));
+    }
+    return undefined;
+  }
+
+  #refuse(error: unknown, envelope: Envelope | undefined, ref: unknown): void {
+    if (!isRefusal(error)) {
+      // This is a bug in the hub. The other clients stay connected.
+      this.#context.options.log?.(`internal error: ${errorStack(error)}`);
+      return this.session.close(1011, "the hub has failed to handle a message");
+    }
+    const requestTopic = envelope && getRequestTopic(envelope);
+    const invalidFilter = error instanceof EnvelopeError && typeof requestTopic !== "string" ? error.topic : undefined;
+    this.session.refuse(
+      toErrorCode(error),
+      error instanceof BusError ? formatPublicError(error) : error.message,
+      invalidFilter ?? requestTopic,
+      ref,
+    );
+  }
+
+  *#handleControl(envelope: Envelope): SlicedTask {
+    const { type, payload, ref } = envelope;
+    // Distribute pending events first, so that the request affects only later events.
+    this.#context.scheduler.distribute();
+    try {
+      const action = JOB_ACTIONS.find((name) => type === `__${name}`);
+      if (action !== undefined) return this.#jobs.handleAction(action, payload, ref);
+      switch (type) {
+        case "__subscribe":
+          return yield* this.#subscribe(payload, ref, this.#isFounding(envelope));
+        case "__unsubscribe": {
+          const filters = yield* parseTopic(payload, this.#isFounding(envelope));
+          return yield* this.#subscriptions.cancel(filters, toRecord(payload).request);
+        }
+        case "__history":
+          this.#history ??= new SessionHistory(this.session, this.#context);
+          return this.#history.add(payload, ref);
+        case "__enter":
+          this.#subscriptions.reserve(1);
+          if (this.session.isOpen) this.#context.presence.enter(this.session, parsePresenceTopic(payload), ref);
+          return;
+        case "__exit":
+          return this.#context.presence.exit(this.session, parsePresenceTopic(payload));
+        case "__work":
+          return yield* this.#jobs.handleWork(payload, ref);
+        case "__leave":
+          return this.#jobs.leave(payload, ref);
+        case "__authenticate":
+          return this.#renewal.handleAuthenticate(payload, ref);
+        case "__ping":
+          return this.session.sendControl("__pong", payload);
+        case "__identify":
+          this.#identify(ref);
+          return;
+        default:
+          throw new EnvelopeError(
+            `the type ${JSON.stringify(type)} is reserved: a client sends __subscribe, __unsubscribe, __ping, ` +
+              "__authenticate, __identify, __history, __enter, __exit, __work, __leave, answers to jobs, and events",
+          );
+      }
+    } catch (error) {
+      this.#refuse(error, envelope, ref);
+    }
+  }
+
+  #isFounding(request: Envelope): boolean {
+    return !this.session.hasSubprotocol && hasFoundingForm(request);
+  }
+
+  *#subscribe(payload: unknown, ref: unknown, isFounding: boolean): SlicedTask {
+    const request = yield* parseSubscribe(payload, ref, isFounding);
+    this.#isSubscribing = true;
+    try {
+      for (const filter of request.filters) {
+        this.session.checkMaySubscribe(filter);
+        yield;
+      }
+      yield* this.#subscriptions.add(request);
+    } finally {
+      this.#isSubscribing = false;
+      // The permissions may have changed between two slices.
+      if (!this.session.areFiltersAuthorized && this.session.access !== undefined) {
+        yield* this.#recheckAccess(this.session.access);
+      }
+    }
+  }
+
+  async #identify(ref: unknown): Promise<void> {
+    const { outage } = this.#context.monitor;
+    if (outage !== undefined) return this.session.sendError("unavailable", outage, undefined, ref);
+    try {
+      const { bus } = this.#context;
+      const identity = await bus.identity();
+      this.session.sendControl("__identity", { identity, capabilities: listCapabilities(bus.capabilities), ref });
+    } catch (error) {
+      this.session.sendError(toErrorCode(error), formatPublicError(error), undefined, ref);
+    }
+  }
+
+  #publish(envelope: Envelope, bytes: number): void {
+    const topic = typeAndIdToTopic(envelope);
+    checkTopic(topic);
+    const payload = decodeEnvelopePayload(envelope);
+    const { ref, via, deduplication_id, due, cron, tz } = envelope;
+    if (this.session.access?.mayPublish(topic) === false) {
+      throw new EnvelopeError(`${this.#clientName} may not publish ${JSON.stringify(topic)}`, { code: "forbidden" });
+    }
+    if (via !== undefined && !this.#mayLink) {
+      // Not refused permanently: the link retries until the operator trusts it, and does not skip the event.
+      return this.session.sendError(
+        "forbidden",
+        `cannot publish ${JSON.stringify(topic)} with "via": ${this.#clientName} is not a link; ` +
+          "the operator of this hub can add the word link to its token",
+        topic,
+        ref,
+      );
+    }
+    const originalTime = this.#mayLink && envelope.time !== undefined ? normalizeTime(envelope.time) : undefined;
+    const { deduplication, backdating } = this.#context.bus.capabilities;
+    // A backdated copy is recognized without an id. With one, each run of an import would store it again.
+    const isBackdated = backdating && originalTime !== undefined;
+    const retryId = deduplication && !isBackdated && (due ?? cron) === undefined ? envelope.retry_id : undefined;
+    const deduplicationId = scopeDeduplicationId(this.session.access, deduplication_id ?? retryId);
+    const headers = setPublisherHeader(envelope.headers, this.session.access, this.#context.bus);
+    this.#publisher.publish({
+      topic,
+      payload,
+      options: { via, headers, time: originalTime, deduplicationId, due, cron, timeZone: tz },
+      follows: envelope.follows,
+      ref,
+      bytes,
+    });
+  }
+
+  get #mayLink(): boolean {
+    return this.#mayLinkOverride ?? this.session.access?.mayLink ?? true;
+  }
+
+  get #clientName(): string {
+    return this.session.name ?? "this connection";
+  }
+}
+
+/** Whether an error is the client's. Any other is a bug in the hub. */
+function isRefusal(error: unknown): error is Error {
+  return error instanceof EnvelopeError || error instanceof TopicError || error instanceof FilterError ||
+    error instanceof BusError;
+}
+
+/** The topic or filter of a refused message. */
+function getRequestTopic(envelope: Envelope): unknown {
+  if (!isControl(envelope)) return envelope.id === "" ? envelope.type : `${envelope.type}:${envelope.id}`;
+  return toRecord(envelope.payload).topic;
+}
+
+/**
+ * The `ref` of a message that cannot be read, if it is a number and comes last. The client waits for an answer with it.
+ * Only the end is scanned, since the message may be oversized.
+ */
+function parseTrailingRef(data: unknown): number | undefined {
+  const [, ref] = /"ref":\s*(\d{1,15})\s*\}\s*$/.exec(typeof data === "string" ? data.slice(-100) : "") ?? [];
+  return ref === undefined ? undefined : Number(ref);
+}
+
+function decodeClientMessage(data: unknown): string {
+  if (typeof data === "string") return data;
+  if (!(data instanceof ArrayBuffer || ArrayBuffer.isView(data))) throw new EnvelopeError("this is not text");
+  try {
+    return strictUtf8.decode(data);
+  } catch {
+    throw new EnvelopeError("this is not UTF-8");
+  }
+}

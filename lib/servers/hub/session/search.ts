@@ -1,0 +1,70 @@
+/**
+ * Searches the events of a replay for the texts of its request.
+ *
+ * @module
+ */
+import type { BusEvent } from "../../../core/event/event.ts";
+import {
+  isTimeSliceOver,
+  LARGE_MESSAGE_BYTES,
+  yieldForLongStep,
+  yieldToEventLoop,
+} from "../../../platform/async/event_loop.ts";
+import { extractSearchableText, MAX_SEARCH_TERM_LENGTH } from "../../../protocols/hub/envelope.ts";
+import type { FrameCache } from "../delivery/frames.ts";
+
+/** Interval of progress reports, in milliseconds. */
+const PROGRESS_INTERVAL_MS = 1000;
+
+/** Number of characters that are searched in one step. For some texts, that takes 10 ms. */
+const CHUNK_CHARACTERS = 64 * 1024;
+
+/** The search in one replay. */
+export class ReplaySearch {
+  readonly #patterns: readonly RegExp[];
+  readonly #frameCache: FrameCache;
+  readonly #onProgress: (time: string) => void;
+  /** When to report again, on the clock of `performance.now()`. */
+  #nextProgressAt = 0;
+
+  /**
+   * @param texts the texts
+   * @param frameCache the frames of the hub
+   * @param onProgress called with the time of the first event, and then once a second with that of the next one
+   */
+  constructor(texts: readonly string[], frameCache: FrameCache, onProgress: (time: string) => void) {
+    this.#patterns = texts.map((text) => new RegExp(text.replace(/[\^$.*+?()[\]{}|\\/]/g, "\\$&"), "iu"));
+    this.#frameCache = frameCache;
+    this.#onProgress = onProgress;
+  }
+
+  /**
+   * Whether an event has each text in its topic, its payload or its headers, in upper or lower case. Yields between
+   * time slices.
+   *
+   * @param event the next event of the replay, which the client may receive
+   */
+  async matches(event: BusEvent): Promise<boolean> {
+    if (performance.now() >= this.#nextProgressAt) {
+      this.#onProgress(event.time);
+      this.#nextProgressAt = performance.now() + PROGRESS_INTERVAL_MS;
+    }
+    const unmatchedPatterns = this.#patterns.filter((pattern) => !pattern.test(event.topic));
+    if (unmatchedPatterns.length === 0) return true;
+    if (event.payload.length > LARGE_MESSAGE_BYTES) await yieldForLongStep();
+    const text = extractSearchableText(this.#frameCache.event(event).frame("position").text);
+    for (const pattern of unmatchedPatterns) {
+      if (!await contains(text, pattern)) return false;
+    }
+    return true;
+  }
+}
+
+async function contains(text: string, pattern: RegExp): Promise<boolean> {
+  for (let offset = 0; offset < text.length; offset += CHUNK_CHARACTERS) {
+    if (isTimeSliceOver()) await yieldToEventLoop();
+    // A match may begin in this chunk and end in the next one.
+    if (pattern.test(text.slice(offset, offset + CHUNK_CHARACTERS + MAX_SEARCH_TERM_LENGTH))) return true;
+  }
+  return false;
+}

@@ -1,0 +1,372 @@
+/**
+ * The outbound side of one client: its event filtering, send queue and control messages.
+ *
+ * @module
+ */
+import type { Position } from "../../../core/bus/position/position.ts";
+import type { GapError, UnreadableEventError } from "../../../core/event/errors.ts";
+import type { BusEvent } from "../../../core/event/event.ts";
+import type { Job } from "../../../core/work/job.ts";
+import type { ErrorCode } from "../../../platform/errors/error_code.ts";
+import { formatPublicError } from "../../../platform/errors/public_error.ts";
+import { formatEpochMs } from "../../../platform/time/clock.ts";
+import { appendMembers, EnvelopeError } from "../../../protocols/hub/envelope.ts";
+import type { SubscribeRequest } from "../../../protocols/hub/subscribe_request.ts";
+import type { Access } from "../../auth/access.ts";
+import { getAgeMs } from "../../shared/connection_status.ts";
+import type { HistoryPage } from "../../shared/history.ts";
+import { REDACTED_UNREADABLE_REASON, toGapReport } from "../../shared/redaction.ts";
+import type { HubContext } from "../context.ts";
+import {
+  type BatchCache,
+  createControlFrame,
+  createFrame,
+  type DeliveryGroup,
+  type Frame,
+  type MetadataLevel,
+} from "../delivery/frames.ts";
+import { SendQueue } from "../delivery/send_queue.ts";
+import { invokeCallback } from "../invoke_callback.ts";
+import type { HubConnection } from "../options.ts";
+import type { HubSocket, SocketAdapter } from "../transports/socket.ts";
+import type { SentEvents } from "./sent_events.ts";
+
+/** Options of a {@linkcode ClientSession}. */
+export interface ClientSessionOptions {
+  /** Number of the connection. */
+  readonly id: number;
+  /** The socket as the caller knows it. */
+  readonly socket: HubSocket;
+  /** The same socket, to send to. */
+  readonly adapter: SocketAdapter;
+  /** The permissions of the client. Without them, the client may do everything. */
+  readonly access: Access | undefined;
+  /** The IP address of the client, if it is known. */
+  readonly address: string | undefined;
+  /** Joins frames, for a client that accepts batches. */
+  readonly batches: BatchCache | undefined;
+  /** Whether the handshake has selected one of Ollie's subprotocols. */
+  readonly hasSubprotocol: boolean;
+  /** Called when the session has closed. */
+  readonly onClose: () => void;
+}
+
+/** The hub closes a connection after so many refused requests in so many milliseconds. */
+const MAX_REFUSALS = 100;
+const REFUSAL_WINDOW_MS = 60_000;
+
+/** The close code of a hub that stops. */
+const CLOSE_GOING_AWAY = 1001;
+
+/** Maximum number of topics that a `__gap` lists. If there are more, it lists none. */
+const MAX_GAP_TOPICS = 1000;
+
+/** A client of a hub. */
+export class ClientSession implements HubConnection {
+  readonly id: number;
+  readonly socket: HubSocket;
+  /** The IP address of the client, if it is known. */
+  readonly address: string | undefined;
+  /** When the client connected: ISO 8601, UTC. */
+  readonly since: string = formatEpochMs(Date.now());
+  /** The current permissions of the client. Without them, the client may do everything. */
+  access: Access | undefined;
+  /**
+   * Whether `access` allows every filter of the client. After a change of the permissions, it takes a while to check
+   * thousands of filters.
+   */
+  areFiltersAuthorized = true;
+  /** The filters whose events the fan-out delivers. Only the fan-out changes this set. */
+  readonly liveFilters = new Set<string>();
+  /** Lists the filters that are in replays. The subscriptions of the client set it. */
+  listReplayedFilters: () => Iterable<string> = () => [];
+  /** Exists while an event can come both live and from a replay without a `ref`. */
+  sentEvents: SentEvents | undefined;
+  /** The metadata that the client receives with each event. */
+  metadataLevel: MetadataLevel = "none";
+  /** Whether the handshake has selected one of Ollie's subprotocols. */
+  readonly hasSubprotocol: boolean;
+  readonly #context: HubContext;
+  readonly #adapter: SocketAdapter;
+  readonly #queue: SendQueue;
+  readonly #onClose: () => void;
+  /** When requests were refused, in milliseconds, the oldest first. */
+  readonly #refusalTimes: number[] = [];
+  #isOpen = true;
+  /** Whether the client has closed the session, and not the hub. */
+  isClosedByClient = false;
+
+  /**
+   * @param context state that all sessions use
+   * @param options of this client
+   */
+  constructor(context: HubContext, options: ClientSessionOptions) {
+    const { id, socket, adapter, access, address, batches, hasSubprotocol, onClose } = options;
+    this.hasSubprotocol = hasSubprotocol;
+    this.id = id;
+    this.socket = socket;
+    this.access = access;
+    this.address = address;
+    this.#context = context;
+    this.#adapter = adapter;
+    this.#onClose = onClose;
+    this.#queue = new SendQueue(adapter, {
+      writeBudget: context.writeBudget,
+      backlogBudget: context.backlogBudget,
+      batches,
+      onSent: (time) => context.deliveryLatency.record(time, this.since),
+      onStall: (reason) => this.#closeSlowConsumer(reason),
+    });
+  }
+
+  get name(): string | undefined {
+    return this.access?.name;
+  }
+
+  get filters(): Iterable<string> {
+    return new Set([...this.liveFilters, ...this.listReplayedFilters()]);
+  }
+
+  get queuedBytes(): number {
+    return this.#queue.bytes;
+  }
+
+  /** Age of the oldest event that is queued, in milliseconds. */
+  get behindMs(): number {
+    return getAgeMs(this.#queue.oldestEventTime);
+  }
+
+  /** Whether the session has not closed. */
+  get isOpen(): boolean {
+    return this.#isOpen;
+  }
+
+  // Events.
+
+  /** Sends live events. */
+  deliver(group: DeliveryGroup): void {
+    if (!this.#isOpen) return;
+    // If the topic does not allow all events, their payloads may allow some.
+    if (this.sentEvents !== undefined || !this.mayReceive(group)) {
+      for (const [index, { encoded: { event } }] of group.events.entries()) {
+        if (!this.mayReceive(event) || this.sentEvents?.add(event.id, "live") === false) continue;
+        this.#send(this.#countFrame(group.frames(this.metadataLevel).list[index]));
+      }
+      return;
+    }
+    const frames = group.frames(this.metadataLevel);
+    this.#countDelivered(frames.list.length, frames.bytes);
+    if (this.#queue.bytes + frames.bytes > this.#context.limits.maxQueueBytes) {
+      for (const frame of frames.list) this.#send(frame);
+    } else {
+      this.#queue.pushAll(frames);
+      this.#context.scheduler.add(this.#queue);
+    }
+  }
+
+  /** Sends an event of a replay. The replay awaits {@linkcode waitForCapacity}, so its events need no other limit. */
+  deliverStored(event: BusEvent, position: Position | undefined, ref: unknown): void {
+    if (this.#isOpen) {
+      this.#push(this.#countFrame(this.#context.frameCache.event(event).frame(this.metadataLevel, position, ref)));
+    }
+  }
+
+  /** Reports a live event that cannot be read, in its place. */
+  deliverUnreadable(error: UnreadableEventError, position: Position | undefined): void {
+    const isForClient = error.event === undefined
+      ? this.liveFilters.size > 0
+      : this.sentEvents?.add(error.event.id, "live") ?? true;
+    if (isForClient) this.sendUnreadable(error, position);
+  }
+
+  /**
+   * Reports live events that were removed before the hub read them. A replay reports its own gaps.
+   *
+   * @param gap of the hub's own subscription
+   * @param topics those of the gap that the client's live filters match; `undefined` if they are unknown
+   * @param position the position after the gap
+   */
+  deliverGap(gap: GapError, topics: readonly string[] | undefined, position: Position | undefined): void {
+    if (this.liveFilters.size > 0) this.sendGap(gap, topics, { position });
+  }
+
+  /** Reports a subscription to the caller of the hub. */
+  reportSubscribed(filter: string): void {
+    const { options } = this.#context;
+    invokeCallback(options, () => options.onSubscribe?.(this, filter));
+  }
+
+  /**
+   * Sends a job. The caller awaits {@linkcode waitForCapacity} first.
+   *
+   * @param name with which the client answers it
+   * @param job the job
+   */
+  deliverJob(name: string, job: Job): void {
+    const { text } = this.#context.frameCache.event(job).frame("via");
+    const { group, attempt } = job;
+    const head = JSON.stringify({ group, job: name, attempt }).slice(0, -1);
+    const frame = createFrame(`{"type":"__job","id":"","payload":${head},"event":${text}}}`);
+    this.sendFrame(this.#countFrame(frame));
+  }
+
+  /** Answers a `__history`. The caller awaits {@linkcode waitForCapacity} first. */
+  deliverPage({ events, hasMore }: HistoryPage, ref: unknown): void {
+    if (!this.#isOpen) return;
+    const envelopes = events.map((event) =>
+      this.#countFrame(this.#context.frameCache.event(event).frame("position")).text
+    );
+    const payload = appendMembers(JSON.stringify({ ref, has_more: hasMore }), `{"events":[${envelopes.join()}]}`);
+    this.#push(createFrame(`{"type":"__page","id":"","payload":${payload}}`));
+  }
+
+  /**
+   * Checks that the client may subscribe to a filter.
+   *
+   * @throws {EnvelopeError} If it may not.
+   */
+  checkMaySubscribe(filter: string): void {
+    const { access, name = "this connection" } = this;
+    if (access === undefined || access.maySubscribe(filter)) return;
+    const reason = `${name} may not subscribe to ${JSON.stringify(filter)}${access.suggestFilters(filter)}`;
+    throw new EnvelopeError(reason, { code: "forbidden", topic: filter });
+  }
+
+  /** Whether the client may receive an event that one of its filters matches. */
+  mayReceive({ topic, payload }: { readonly topic: string; readonly payload?: Uint8Array | "lost" }): boolean {
+    if (this.access === undefined) return true;
+    return this.areFiltersAuthorized ? this.access.mayReceive(topic, payload) : this.access.mayRead(topic, payload);
+  }
+
+  #countFrame(frame: Frame): Frame {
+    this.#countDelivered(1, frame.bytes);
+    return frame;
+  }
+
+  #countDelivered(events: number, bytes: number): void {
+    this.#context.counters.delivered += events;
+    this.#context.counters.deliveredBytes += bytes;
+  }
+
+  // The queue.
+
+  /** Queues a frame, unless that exceeds the limit. A frame longer than the limit is queued if nothing else is. */
+  #send(frame: Frame): void {
+    if (!this.#isOpen) return;
+    if (this.#wouldOverflow(frame)) {
+      this.#queue.flush();
+      if (this.#wouldOverflow(frame)) return this.#closeSlowConsumer("events came faster than they were read");
+    }
+    this.#push(frame);
+  }
+
+  #wouldOverflow(frame: Frame): boolean {
+    return this.#queue.bytes > 0 && this.#queue.bytes + frame.bytes > this.#context.limits.maxQueueBytes;
+  }
+
+  /** Closes the connection of a client that reads too slowly. */
+  #closeSlowConsumer(reason: string): void {
+    if (!this.#isOpen) return;
+    this.#context.counters.slowConsumers++;
+    const { queuedBytes } = this;
+    this.close(1013, reason);
+    invokeCallback(this.#context.options, () => this.#context.options.onBackpressure?.(this, queuedBytes));
+  }
+
+  #push(frame: Frame): void {
+    this.#queue.push(frame);
+    this.#context.scheduler.add(this.#queue);
+  }
+
+  /** Resolves when there is capacity for stored events; `undefined` if there is. */
+  waitForCapacity(): Promise<void> | undefined {
+    if (!this.#isOpen) return undefined;
+    const capacity = this.#queue.waitForCapacity();
+    if (capacity !== undefined) this.#context.scheduler.add(this.#queue);
+    return capacity;
+  }
+
+  /**
+   * Closes the session, and drops what is queued.
+   *
+   * @param code of RFC 6455, to close the socket as well
+   * @param reason for a person
+   */
+  close(code?: number, reason = ""): void {
+    if (!this.#isOpen) return;
+    this.#isOpen = false;
+    this.isClosedByClient = code === undefined;
+    this.#queue.close();
+    this.#context.scheduler.delete(this.#queue);
+    if (code !== undefined) this.#adapter.close(code, reason);
+    if (code !== undefined && code !== CLOSE_GOING_AWAY) this.#context.logDrop(this, reason);
+    this.#onClose();
+  }
+
+  /** Closes the socket alone. The hub still handles the messages that it has received. */
+  closeSocket(code: number, reason: string): void {
+    this.#adapter.close(code, reason);
+  }
+
+  // Control messages.
+
+  /** Sends a control message, after the events that came before it. */
+  sendControl(type: string, payload: unknown): void {
+    this.sendFrame(createControlFrame(type, payload));
+  }
+
+  /** Sends an encoded frame, after the events that came before it. */
+  sendFrame(frame: Frame): void {
+    this.#context.scheduler.distribute();
+    this.#send(frame);
+  }
+
+  /** Reports an error. `refused` means that the same request would fail again. */
+  sendError(code: ErrorCode, reason: string, topic?: unknown, ref?: unknown, refused = false): void {
+    this.#context.counters.errors++;
+    this.sendControl("__error", { code, reason, topic, ref, ...refused ? { refused } : {} });
+  }
+
+  /** Refuses a request that was wrong or is not allowed. Closes the session after too many. */
+  refuse(code: ErrorCode, reason: string, topic: unknown, ref: unknown): void {
+    this.sendError(code, reason, topic, ref, true);
+    const now = performance.now();
+    this.#refusalTimes.push(now);
+    if (this.#refusalTimes.length < MAX_REFUSALS) return;
+    if (now - this.#refusalTimes[0] <= REFUSAL_WINDOW_MS) {
+      // The client needs the answers, so that it does not ask the same again.
+      this.#queue.flush();
+      this.close(1008, `${MAX_REFUSALS} errors in a minute; the last: ${reason}`);
+    }
+    this.#refusalTimes.shift();
+  }
+
+  /** Reports an event that cannot be read, in its place, if the client may receive it. */
+  sendUnreadable(error: UnreadableEventError, position: Position | undefined, ref?: unknown): void {
+    const { event } = error;
+    if (!this.#isOpen || (event !== undefined && !this.mayReceive({ topic: event.topic, payload: "lost" }))) return;
+    const reason = event === undefined && this.access !== undefined
+      ? REDACTED_UNREADABLE_REASON
+      : formatPublicError(error);
+    this.sendError(error.code, reason, undefined, ref);
+    if (position !== undefined && this.metadataLevel !== "none") this.sendControl("__position", { ref, position });
+  }
+
+  /** Reports a gap, unless the client may receive none of its topics. */
+  sendGap(gap: GapError, matched: readonly string[] | undefined, members: object): void {
+    const topics = matched?.filter((topic) => this.mayReceive({ topic, payload: "lost" }));
+    if (topics?.length === 0) return;
+    const listedTopics = topics !== undefined && topics.length <= MAX_GAP_TOPICS ? topics : undefined;
+    this.sendControl("__gap", { ...toGapReport(gap, this.access !== undefined), topics: listedTopics, ...members });
+  }
+
+  /**
+   * Answers a `__subscribe`.
+   *
+   * @param request what the answer repeats
+   * @param position that of the live events, if the request begins now
+   */
+  sendSubscribed({ topic, ref, until }: SubscribeRequest, position?: Position): void {
+    this.sendControl("__subscribed", { topic, ref, position, until: typeof until === "object" ? until.before : until });
+  }
+}

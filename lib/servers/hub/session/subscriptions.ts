@@ -1,0 +1,189 @@
+/**
+ * The subscriptions of one client. Filters that it asks for without stored events are live: the {@linkcode FanOut}
+ * delivers their events. Others begin with a {@linkcode Replay}. Once that has reached the hub's position, its
+ * filters become live, too.
+ *
+ * @module
+ */
+import { runTimeSlice, type SlicedTask } from "../../../platform/async/event_loop.ts";
+import { toErrorCode } from "../../../platform/errors/error_code.ts";
+import { formatPublicError } from "../../../platform/errors/public_error.ts";
+import { EnvelopeError } from "../../../protocols/hub/envelope.ts";
+import type { SubscribeRequest } from "../../../protocols/hub/subscribe_request.ts";
+import type { Access } from "../../auth/access.ts";
+import type { HubContext } from "../context.ts";
+import type { FanOut } from "../delivery/fan_out.ts";
+import type { Revocation } from "./renewal.ts";
+import { Replay } from "./replay.ts";
+import { SessionReplays } from "./replays.ts";
+import type { ClientSession } from "./session.ts";
+
+/** The subscriptions of one client. */
+export class SessionSubscriptions {
+  readonly #session: ClientSession;
+  readonly #fanOut: FanOut;
+  readonly #context: HubContext;
+  readonly #replays: SessionReplays;
+  #starting: Promise<void> | undefined;
+  /** Ends the wait for the bus. */
+  #cancelWait: (() => void) | undefined;
+  #isClosing = false;
+
+  /**
+   * @param session of the client
+   * @param fanOut source of live events
+   * @param context state that all sessions use
+   */
+  constructor(session: ClientSession, fanOut: FanOut, context: HubContext) {
+    this.#session = session;
+    this.#fanOut = fanOut;
+    this.#context = context;
+    this.#replays = new SessionReplays(session, fanOut);
+    session.listReplayedFilters = () => this.#replays.filters;
+  }
+
+  /**
+   * Resolves when the last request has been answered, and its filters miss no event from then on; `undefined` if that
+   * is so already.
+   */
+  get starting(): Promise<void> | undefined {
+    return this.#starting;
+  }
+
+  /** Number of filters and entered topics. A filter counts for each of its replays, and once more if it is live. */
+  get count(): number {
+    return this.#session.liveFilters.size + this.#replays.filterCount +
+      this.#context.presence.countTopics(this.#session);
+  }
+
+  /**
+   * Counts further filters against the limits. That may close the session.
+   *
+   * @throws {EnvelopeError} If the client would have too many.
+   */
+  reserve(count: number): void {
+    const { maxSubscriptions } = this.#context.limits;
+    if (this.count + count > maxSubscriptions) {
+      throw new EnvelopeError(`a connection may subscribe to ${maxSubscriptions} filters, and no more`);
+    }
+    this.#context.filterQuota.add(count);
+  }
+
+  /**
+   * Subscribes.
+   *
+   * @throws {EnvelopeError} If the client would have too many filters.
+   */
+  *add(request: SubscribeRequest): SlicedTask {
+    const session = this.#session;
+    const { liveFilters } = session;
+    const isLive = (request.from ?? "now") === "now" && request.until === undefined;
+    const addedFilters: string[] = [];
+    for (const filter of request.filters) {
+      const isSubscribed = request.until === undefined && (liveFilters.has(filter) || this.#replays.willBeLive(filter));
+      if (!isSubscribed) addedFilters.push(filter);
+      yield;
+    }
+    this.reserve(addedFilters.length);
+    if (!session.isOpen) return;
+    if (request.via) session.metadataLevel = "via";
+    if (!isLive) return yield* this.#replays.add(new Replay(request, session, this.#fanOut, this.#context));
+    const starting: Promise<void>[] = [];
+    for (const filter of addedFilters) {
+      const pendingStart = this.#fanOut.subscribe(filter, session);
+      if (pendingStart !== undefined) starting.push(pendingStart);
+      session.reportSubscribed(filter);
+      // `onSubscribe` may have closed the connection, and with it the subscriptions so far.
+      if (!session.isOpen) return;
+      yield;
+    }
+    if (request.from !== undefined && session.metadataLevel === "none") session.metadataLevel = "position";
+    if (starting.length === 0) return this.#confirmSubscription(request);
+    if (this.#isClosing) return;
+    this.#starting = this.#confirmWhenStarted(request, addedFilters, starting);
+  }
+
+  /**
+   * Answers a request when the bus has subscribed. If the server of the bus refuses one filter, the client gets none of
+   * the request.
+   */
+  async #confirmWhenStarted(
+    request: SubscribeRequest,
+    addedFilters: readonly string[],
+    starting: readonly Promise<void>[],
+  ): Promise<void> {
+    const { promise: cancelled, resolve } = Promise.withResolvers<void>();
+    this.#cancelWait = resolve;
+    try {
+      await Promise.race([Promise.all(starting), cancelled]);
+      if (!this.#isClosing) this.#confirmSubscription(request);
+    } catch (error) {
+      await this.#context.longTasks.finish(this.#cancelLive(addedFilters));
+      this.#session.refuse(toErrorCode(error), formatPublicError(error), request.topic, request.ref);
+    }
+    this.#starting = undefined;
+  }
+
+  /**
+   * No longer waits for the bus, since the connection is about to close. The server of the bus may take long to answer.
+   */
+  stopWaiting(): void {
+    this.#isClosing = true;
+    this.#cancelWait?.();
+  }
+
+  /** Answers a request for live events, if it asked for that. */
+  #confirmSubscription(request: SubscribeRequest): void {
+    if (request.from !== undefined) this.#session.sendSubscribed(request, this.#fanOut.position);
+  }
+
+  /** Finds the filters that the client has and may not subscribe to. */
+  *findForbidden(access: Access): SlicedTask<Revocation[]> {
+    const forbidden = new Set<string>();
+    // The filters of a replay can become live during this check, so they come first.
+    for (const filters of [this.#replays.filters, this.#session.liveFilters]) {
+      for (const filter of filters) {
+        if (!access.maySubscribe(filter)) forbidden.add(filter);
+        yield;
+      }
+    }
+    return Array.from(forbidden, (filter) => ({
+      refusal: `may not subscribe to ${JSON.stringify(filter)}`,
+      revoke: (reason) => {
+        this.#session.sendControl("__revoked", { code: "forbidden", reason, topic: filter });
+        this.#replays.cancel(filter);
+        this.#fanOut.unsubscribe(filter, this.#session);
+      },
+    }));
+  }
+
+  /**
+   * Unsubscribes.
+   *
+   * @param filters live or in replays
+   * @param ref if it is given, cancels the filters only in the replay of that request
+   */
+  *cancel(filters: readonly string[], ref: unknown): SlicedTask {
+    for (const filter of filters) {
+      this.#replays.cancel(filter, ref);
+      if (ref === undefined) this.#fanOut.unsubscribe(filter, this.#session);
+      yield;
+    }
+  }
+
+  /** Unsubscribes from everything, once the session has closed. */
+  close(): void {
+    this.stopWaiting();
+    this.#replays.close();
+    // A closed session ignores events, so the rest can wait.
+    const task = this.#cancelLive(this.#session.liveFilters);
+    if (!runTimeSlice(task)) this.#context.longTasks.finish(task);
+  }
+
+  *#cancelLive(filters: Iterable<string>): SlicedTask {
+    for (const filter of filters) {
+      this.#fanOut.unsubscribe(filter, this.#session);
+      yield;
+    }
+  }
+}

@@ -1,0 +1,36 @@
+/**
+ * Probes a bus for the capabilities that MQTT needs.
+ *
+ * @module
+ */
+import type { Bus } from "../../core/bus/bus.ts";
+import { trySubscribe } from "../../core/bus/subscription/probe.ts";
+
+/** Capabilities of a bus besides delivering live events. */
+export interface Capabilities {
+  /** Whether it has the last retained event of each topic. */
+  readonly hasRetained: boolean;
+  /** Whether its events are known to carry headers. A channel of Redis refuses them, also behind a hub. */
+  readonly hasHeaders: boolean;
+  /** Whether a subscription can begin at the position of an earlier one. */
+  readonly canResume: boolean;
+}
+
+/** The topic of the trial subscriptions. They work with or without events. */
+const PROBE_TOPIC = "mqtt";
+
+/**
+ * Probes a bus with trial subscriptions. Waits while the bus is unreachable.
+ *
+ * @param bus any bus
+ * @throws {BusError} If the bus cannot be subscribed to.
+ */
+export async function probeCapabilities(bus: Bus): Promise<Capabilities> {
+  const { refusal } = await trySubscribe(bus, PROBE_TOPIC);
+  if (refusal !== undefined) throw refusal;
+  const hasRetained = (await trySubscribe(bus, PROBE_TOPIC, { from: "retained", until: "now" })).refusal === undefined;
+  const canResume = (await trySubscribe(bus, PROBE_TOPIC, { resumable: true })).position !== undefined;
+  // A server that is not ready reports no capabilities. Stored events show that it has headers.
+  const isReported = await bus.ping().then(() => true, () => false);
+  return { hasRetained, canResume, hasHeaders: isReported ? bus.capabilities.headers : hasRetained || canResume };
+}

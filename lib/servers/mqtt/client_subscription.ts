@@ -1,0 +1,147 @@
+/**
+ * One subscription of a connected client. It sends the retained messages first, and then the events of its feed, as the
+ * options of the subscription say.
+ *
+ * @module
+ */
+import type { Subscription } from "../../core/bus/bus.ts";
+import type { Position, StartPosition } from "../../core/bus/position/position.ts";
+import type { BusEvent } from "../../core/event/event.ts";
+import { isRetained } from "../../core/event/retained.ts";
+import { isTimeSliceOver, yieldToEventLoop } from "../../platform/async/event_loop.ts";
+import { parseEpochMs } from "../../platform/time/clock.ts";
+import { getDeliveryQos, getSecondsUntilExpiry, isPublishedBy } from "../../protocols/mqtt/message.ts";
+import type { ConnectedClient } from "./connected_client.ts";
+import type { FeedReceiver, OfferResult } from "./feed.ts";
+import type { Outbox, Sender } from "./outbox.ts";
+import type { SessionSubscription } from "./sessions.ts";
+
+/** Assumed maximum difference between the clocks of a publisher and this server, in milliseconds. */
+const CLOCK_TOLERANCE_MS = 2000;
+
+/** A subscription of a session, on one connection. */
+export class ClientSubscription implements FeedReceiver, Sender {
+  /** The part that outlasts the connection. */
+  readonly state: SessionSubscription;
+  readonly #client: ConnectedClient;
+  readonly #outbox: Outbox;
+  /** When the client has subscribed, in milliseconds since 1970; `undefined` until the server has answered. */
+  #subscribedAt: number | undefined;
+  #hasEnded = false;
+  /** The running search for retained events. */
+  #retainedQuery: Subscription | undefined;
+  /** Retries the retained event that backpressure has blocked. */
+  #retryRetained: (() => void) | undefined;
+  /** The ids of recent events that the search has sent, by their topics. The feed may offer them again. */
+  readonly #sentRetainedIds = new Map<string, string>();
+
+  /**
+   * @param state the subscription in the session
+   * @param client the client
+   * @param outbox sends its messages
+   */
+  constructor(state: SessionSubscription, client: ConnectedClient, outbox: Outbox) {
+    this.state = state;
+    this.#client = client;
+    this.#outbox = outbox;
+  }
+
+  /**
+   * Starts delivery after the SUBACK or CONNACK. Pending retained messages come first.
+   *
+   * @param subscribedAt when the packet of the client has arrived, in milliseconds since 1970
+   */
+  start(subscribedAt: number): void {
+    this.#subscribedAt = subscribedAt;
+    this.state.feed.offer();
+  }
+
+  /**
+   * Sends the pending retained messages. Does nothing while another call sends them.
+   *
+   * @throws {BusError} If the bus cannot be read.
+   */
+  async sendRetained(): Promise<void> {
+    const { bus, filters, onMissed } = this.state.feed.options;
+    // A client may repeat its subscription many times during a search. One more search answers all of them.
+    while (this.state.needsRetained && this.#retainedQuery === undefined && !this.#hasEnded) {
+      this.state.needsRetained = false;
+      const options = { from: "retained", until: "now", onGap: onMissed, onUnreadable: onMissed } as const;
+      for await (const event of this.#retainedQuery = bus.subscribe(filters.filters, options)) {
+        if (isTimeSliceOver()) await yieldToEventLoop();
+        await this.#sendWithBackpressure(event);
+      }
+      this.#retainedQuery = undefined;
+    }
+    this.state.feed.offer();
+  }
+
+  #sendWithBackpressure(event: BusEvent): Promise<void> {
+    return new Promise((resolve) => {
+      this.#retryRetained = () => {
+        const result = this.#hasEnded ? "declined" : this.#send(event, [event.topic], "retained");
+        if (result === "busy") return;
+        const isRecent = parseEpochMs(event.time) >= (this.#subscribedAt ?? 0) - CLOCK_TOLERANCE_MS;
+        if (result === "taken" && isRecent) this.#sentRetainedIds.set(event.topic, event.id);
+        this.#retryRetained = undefined;
+        resolve();
+      };
+      this.#retryRetained();
+    });
+  }
+
+  tryDeliver(event: BusEvent, before: Position | undefined): OfferResult {
+    if (this.#subscribedAt === undefined || this.state.needsRetained || this.#retainedQuery !== undefined) {
+      return "busy";
+    }
+    const { filters } = this.state.feed.options.filters;
+    const isDuplicate = this.#sentRetainedIds.get(event.topic) === event.id;
+    const result = isDuplicate ? "taken" : this.#send(event, filters, before === undefined ? "now" : { after: before });
+    // After an older event of the topic, the client needs the retained one again. It would keep the old value.
+    if (result === "taken") this.#sentRetainedIds.delete(event.topic);
+    return result;
+  }
+
+  retry(): void {
+    if (this.#retryRetained === undefined) this.state.feed.offer();
+    else this.#retryRetained();
+  }
+
+  fail(error: unknown): void {
+    this.#client.fail(error);
+  }
+
+  /** Stops reading the bus. */
+  async end(): Promise<void> {
+    this.#hasEnded = true;
+    if (this.#retainedQuery !== undefined) this.state.needsRetained = true;
+    this.#outbox.removeSender(this);
+    this.#retryRetained?.();
+    await Promise.all([this.state.feed.leave(this), this.#retainedQuery?.return()]);
+  }
+
+  #send(event: BusEvent, filters: readonly string[], from: StartPosition): OfferResult {
+    if (!this.#shouldDeliver(event)) return "declined";
+    if (!this.#outbox.requestCapacity(this)) return "busy";
+    const { qos, retainAsPublished, subscriptionIdentifier } = this.state.options;
+    this.#outbox.send(event, {
+      qos: getDeliveryQos(event, qos),
+      retain: from === "retained" || (retainAsPublished && isRetained(event.headers)),
+      subscriptionIdentifier,
+      eventId: event.id,
+      filters,
+      from,
+      onMissed: this.state.feed.options.onMissed,
+    });
+    return "taken";
+  }
+
+  #shouldDeliver(event: BusEvent): boolean {
+    const { id, access } = this.#client;
+    const { feed, options } = this.state;
+    if (!feed.options.filters.matches(event.topic) || access?.mayReceive(event.topic, event.payload) === false) {
+      return false;
+    }
+    return getSecondsUntilExpiry(event) !== 0 && !(options.noLocal && isPublishedBy(event, id));
+  }
+}

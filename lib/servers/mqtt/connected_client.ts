@@ -1,0 +1,52 @@
+/**
+ * The state of a client whose CONNECT the server has accepted. The parts of its connection share it.
+ *
+ * @module
+ */
+import type { Bus } from "../../core/bus/bus.ts";
+import type { MemoryBudget } from "../../platform/runtime/memory_budget.ts";
+import type { Access } from "../auth/access.ts";
+import type { FilterQuota } from "../shared/filter_quota.ts";
+import type { Capabilities } from "./capabilities.ts";
+import type { SharedFeeds } from "./feed.ts";
+import type { PacketStream } from "./packet_stream.ts";
+import type { Session } from "./sessions.ts";
+
+/** The parts of the server that all clients share. */
+export interface ClientHost {
+  /** The bus that has the events. */
+  readonly bus: Bus;
+  /** The capabilities of the bus. */
+  readonly capabilities: Capabilities;
+  /** Maximum number of topic filters of a client. */
+  readonly maxSubscriptions: number;
+  /** The topic filters of all connected clients. */
+  readonly filters: FilterQuota;
+  /** The feeds of the shared subscriptions. */
+  readonly sharedFeeds: SharedFeeds;
+  /** The memory budget for messages that clients have yet to read or acknowledge. */
+  readonly unread: MemoryBudget;
+  /** Receives a client's violation, as a sentence. */
+  readonly report: (message: string) => void;
+  /**
+   * Receives a kind of error, and a sentence about events that a client has missed. MQTT cannot report them to the
+   * client.
+   */
+  readonly warn: (kind: string, message: string) => void;
+}
+
+/** A client of the MQTT server. */
+export interface ConnectedClient {
+  /** The server. */
+  readonly host: ClientHost;
+  /** The packets on its connection. */
+  readonly packets: PacketStream;
+  /** Its client identifier. */
+  readonly id: string;
+  /** Its permissions; `undefined` allows everything. They change with the tokens of the server. */
+  access: Access | undefined;
+  /** Its session. */
+  readonly session: Session;
+  /** Closes the connection because of an error. */
+  readonly fail: (error: unknown) => Promise<void>;
+}

@@ -1,0 +1,359 @@
+/**
+ * One connection of an MQTT client, from its CONNECT to its end.
+ *
+ * @module
+ */
+import { waitAtMost } from "../../platform/async/timers.ts";
+import type { ByteStream } from "../../platform/network/byte_stream.ts";
+import { formatDrop } from "../../platform/network/drop_log.ts";
+import { errorMessage } from "../../platform/runtime/errors.ts";
+import type { MemoryBudget } from "../../platform/runtime/memory_budget.ts";
+import type { Mqtt } from "../../protocols/mqtt/codec.ts";
+import { MqttError, Reason, toConnectReturnCode, toMqttError } from "../../protocols/mqtt/reason.ts";
+import { Access } from "../auth/access.ts";
+import type { AccessListener } from "../auth/client_access.ts";
+import type { FilterOwner } from "../shared/filter_quota.ts";
+import type { ClientHost, ConnectedClient } from "./connected_client.ts";
+import { Outbox } from "./outbox.ts";
+import { PacketStream, type PacketStreamOptions } from "./packet_stream.ts";
+import { authorizeTopic, ClientPublisher, createWill, RECEIVE_MAXIMUM, TOPIC_ALIAS_MAXIMUM } from "./publisher.ts";
+import type { Session, SessionOwner, Sessions, Will } from "./sessions.ts";
+import { ClientSubscriber } from "./subscriber.ts";
+
+/** The server, as its connections use it. */
+export interface ConnectionHost extends ClientHost, PacketStreamOptions {
+  /** The memory budget that the incomplete packets of clients share once these have logged in. */
+  readonly memory: MemoryBudget;
+  /** The sessions of all clients. */
+  readonly sessions: Sessions;
+  /**
+   * Finds the permissions of a client.
+   *
+   * @throws {MqttError} If the server does not know the password.
+   */
+  readonly logIn: (password: string | undefined) => Promise<Login>;
+  /** Logs why the server has closed the connection. `clientId` is known once the CONNECT has arrived. */
+  readonly logDrop: (reason: string, clientId?: string) => void;
+  /** Is called when a client has logged in. */
+  readonly onAuthenticated: () => void;
+}
+
+/** An authenticated client. */
+export interface Login {
+  /** The permissions of the client; `undefined` stands for all. */
+  readonly access: Access | undefined;
+  /**
+   * Watches for permission changes.
+   *
+   * @param listener receives changed permissions, or `undefined` and a reason when there are none any more
+   * @returns a function that removes the listener
+   */
+  readonly watchAccess: (listener: AccessListener) => () => void;
+}
+
+/** Maximum time until the CONNECT of a client has arrived, in milliseconds. */
+const CONNECT_TIMEOUT_MS = 10_000;
+
+/** The reason for closing a connection after that time. */
+export const CONNECT_TIMEOUT_REASON = "the client sent no CONNECT in time";
+
+/** Maximum time for which a write may wait until the client reads, in milliseconds. */
+const WRITE_TIMEOUT_MS = 60_000;
+
+/** Maximum time to send a client the reason why its connection closes, in milliseconds. */
+const DISCONNECT_TIMEOUT_MS = 1000;
+
+/** Maximum time for which a session outlasts its connection, in milliseconds: a day. */
+const MAX_SESSION_EXPIRY_MS = 86_400_000;
+
+/** The permissions of a client once its token is revoked, until its connection has closed. */
+const NO_ACCESS = new Access({ publish: [], subscribe: [], work: [] });
+
+/** Maximum characters of a client identifier. The server may keep many of them. */
+const MAX_ID_CHARACTERS = 256;
+
+/** The session of a client whose CONNECT the server has accepted, and the objects that handle its packets. */
+interface SessionHandlers {
+  readonly session: Session;
+  readonly publisher: ClientPublisher;
+  readonly subscriber: ClientSubscriber;
+  readonly outbox: Outbox;
+  /** Whether the CONNECT has asked for a session that outlasts the connection. */
+  readonly isDurable: boolean;
+  /** Stops watching for permission changes. */
+  readonly unwatchAccess: () => void;
+}
+
+/** The state of one client connection. */
+export class MqttConnection implements FilterOwner, SessionOwner {
+  readonly #host: ConnectionHost;
+  readonly #packets: PacketStream;
+  readonly #acceptedAt = performance.now();
+  /**
+   * When the connection began to wait for the next packet, on the clock of `performance.now()`. `Infinity` while it
+   * handles one.
+   */
+  #waitingSince = Infinity;
+  #keepAliveMs = 0;
+  /** The client identifier, once the CONNECT has arrived. */
+  #clientId: string | undefined;
+  /** The name of the session, and the session itself, once this connection has asked for it. */
+  #sessionKey = "";
+  #openingSession: ReturnType<Sessions["open"]> | undefined;
+  #handlers: SessionHandlers | undefined;
+  /** Whether the client has a CONNACK. */
+  #hasSentConnack = false;
+  /** Whether the connection is closing. */
+  #isClosing = false;
+  #will: Will | undefined;
+  readonly #closed = Promise.withResolvers<void>();
+  readonly #ended = Promise.withResolvers<void>();
+
+  /**
+   * @param stream the connection, which this object closes
+   * @param host its server
+   */
+  constructor(stream: ByteStream, host: ConnectionHost) {
+    this.#host = host;
+    this.#packets = new PacketStream(stream, host, (reason) => this.#drop(reason));
+  }
+
+  /** Serves the client until the connection closes. Never rejects. */
+  async run(): Promise<void> {
+    // A packet may still wait for the bus.
+    await Promise.race([this.#serve(), this.#closed.promise]);
+    this.close();
+    await this.#releaseSession();
+    this.#ended.resolve();
+  }
+
+  /** Closes the connection at once. */
+  close(): void {
+    this.#stop();
+    this.#packets.close();
+    this.#closed.resolve();
+  }
+
+  #drop(reason: string): void {
+    if (!this.#isClosing) this.#host.logDrop(reason, this.#clientId);
+    this.close();
+  }
+
+  /** Handles no further packet, and sends no further message. Another client of a shared subscription can have it. */
+  #stop(): void {
+    this.#isClosing = true;
+    this.#handlers?.outbox.end();
+  }
+
+  get filters(): number {
+    return this.#handlers?.session.subscriptions.size ?? 0;
+  }
+
+  dropFilters(): void {
+    this.#fail(new MqttError(Reason.quotaExceeded, "the clients of this server have too many subscriptions"));
+  }
+
+  /** Closes the connection of a server that stops. The will is not published, since the client has not failed. */
+  async shutDown(): Promise<void> {
+    this.#will = undefined;
+    await this.#fail(new MqttError(Reason.serverShuttingDown, "this server is closing; connect again later"));
+    await this.#ended.promise;
+  }
+
+  async takeOver(): Promise<void> {
+    await this.#fail(new MqttError(Reason.sessionTakenOver, "the client has another connection with this identifier"));
+    await this.#ended.promise;
+  }
+
+  /**
+   * Closes the connection if it has exceeded a time limit. The server calls it about once a second.
+   *
+   * @param now the value of `performance.now()`
+   */
+  checkTimeouts(now: number): void {
+    if (this.#clientId === undefined && now - this.#acceptedAt > CONNECT_TIMEOUT_MS) {
+      this.#drop(CONNECT_TIMEOUT_REASON);
+    } else if (now - this.#packets.writingSince > WRITE_TIMEOUT_MS) {
+      this.#drop("the client has read nothing for a minute");
+    } else if (this.#keepAliveMs > 0 && now - this.#waitingSince > 1.5 * this.#keepAliveMs) {
+      this.#fail(new MqttError(Reason.keepAliveTimeout, "the client was silent for longer than its keep alive"));
+    }
+  }
+
+  async #serve(): Promise<void> {
+    try {
+      const first = await this.#packets.readConnect();
+      if (first === undefined) return;
+      const handlers = await this.#connect(first);
+      while (handlers !== undefined && !this.#isClosing) {
+        this.#waitingSince = performance.now();
+        const packet = await this.#packets.read();
+        this.#waitingSince = Infinity;
+        // Handle no packet after `#releaseSession`, since nothing would cancel a new subscription.
+        if (packet === undefined || this.#isClosing) return;
+        await this.#handlePacket(packet, handlers);
+      }
+    } catch (error) {
+      await this.#fail(error);
+    }
+  }
+
+  /**
+   * Closes the connection because of an error. Sends the client the reason first, if its version of MQTT has a packet
+   * for that.
+   */
+  readonly #fail = async (error: unknown): Promise<void> => {
+    if (this.#isClosing) return;
+    this.#stop();
+    const refusal = toMqttError(error);
+    if (refusal === undefined || refusal.reason === Reason.serverShuttingDown) {
+      this.#host.report(formatDrop({ name: this.#clientId }, errorMessage(error)));
+    } else this.#host.logDrop(refusal.message, this.#clientId);
+    const errorPacket = refusal && this.#toErrorPacket(refusal);
+    if (errorPacket !== undefined) {
+      await waitAtMost(DISCONNECT_TIMEOUT_MS, this.#packets.send(errorPacket).catch(() => {}));
+    }
+    this.close();
+  };
+
+  /** Returns the packet that reports an error to the client, if there is one. */
+  #toErrorPacket({ reason: reasonCode, message }: MqttError): Mqtt.Packet | undefined {
+    const properties = { reasonString: message };
+    if (this.#hasSentConnack) {
+      if (this.#packets.dialect.protocolVersion !== 5) return undefined;
+      // Only a CONNACK may have that reason. A client takes such a DISCONNECT for malformed.
+      const disconnectReason = reasonCode === Reason.serverUnavailable ? Reason.unspecifiedError : reasonCode;
+      return { cmd: "disconnect", reasonCode: disconnectReason, properties };
+    }
+    // Without a CONNECT, the client may speak another protocol.
+    if (this.#clientId === undefined && reasonCode !== Reason.unsupportedProtocolVersion) return undefined;
+    return {
+      cmd: "connack",
+      sessionPresent: false,
+      reasonCode,
+      returnCode: toConnectReturnCode(reasonCode),
+      properties,
+    };
+  }
+
+  async #releaseSession(): Promise<void> {
+    if (this.#openingSession === undefined) return;
+    this.#handlers?.unwatchAccess();
+    await this.#handlers?.subscriber.end();
+    await this.#host.sessions.release(this.#sessionKey, (await this.#openingSession).session, this.#will);
+  }
+
+  /** Accepts a client. Returns `undefined` if the connection has closed meanwhile. */
+  async #connect(packet: Mqtt.IConnectPacket): Promise<SessionHandlers | undefined> {
+    const { protocolVersion, clean: isClean = true, keepalive = 0, will, properties = {} } = packet;
+    const password = packet.password?.toString();
+    this.#clientId = packet.clientId;
+    if (properties.receiveMaximum === 0 || properties.maximumPacketSize === 0) {
+      throw new MqttError(Reason.protocolError, "a CONNECT has a maximum of 0, so the client could receive nothing");
+    }
+    if (properties.authenticationMethod !== undefined) {
+      throw new MqttError(Reason.badAuthenticationMethod, "this server authenticates clients only by a password");
+    }
+    if (packet.clientId === "" && protocolVersion === 4 && !isClean) {
+      throw new MqttError(Reason.clientIdentifierNotValid, "a session that is to be kept needs a client identifier");
+    }
+    if (packet.clientId.length > MAX_ID_CHARACTERS) {
+      throw new MqttError(
+        Reason.clientIdentifierNotValid,
+        `a client identifier has ${MAX_ID_CHARACTERS} characters at most`,
+      );
+    }
+    const { access, watchAccess } = await this.#host.logIn(password);
+    if (this.#isClosing) return undefined;
+    if (will !== undefined) authorizeTopic(will, access);
+    const assignedClientIdentifier = packet.clientId === "" ? crypto.randomUUID() : undefined;
+    const id = assignedClientIdentifier ?? packet.clientId;
+    this.#packets.memory = this.#host.memory;
+    // To resume a thousand subscriptions may take seconds.
+    this.#host.onAuthenticated();
+    // Clients with other tokens cannot take over the session. The name in a token has no space.
+    this.#sessionKey = `${access?.name ?? ""} ${id}`;
+    const requestedExpirySeconds = protocolVersion === 5
+      ? properties.sessionExpiryInterval ?? 0
+      : isClean
+      ? 0
+      : Infinity;
+    const lifetimeMs = this.#clampExpiryMs(requestedExpirySeconds);
+    this.#openingSession = this.#host.sessions.open(this.#sessionKey, this, { isClean, lifetimeMs });
+    const { session, isPresent } = await this.#openingSession;
+    // The connection may have closed while it waited for another one to end.
+    if (this.#isClosing) return undefined;
+    const client: ConnectedClient = { host: this.#host, packets: this.#packets, id, access, session, fail: this.#fail };
+    const outbox = new Outbox(client, packet);
+    const subscriber = new ClientSubscriber(client, outbox);
+    const publisher = new ClientPublisher(client, properties.requestProblemInformation);
+    const unwatchAccess = watchAccess(async (changed, reason = "the permissions of the token have changed") => {
+      client.access = changed ?? NO_ACCESS;
+      if (changed !== undefined && await subscriber.isPermitted()) return;
+      this.#fail(new MqttError(Reason.notAuthorized, reason));
+    });
+    this.#handlers = { session, subscriber, publisher, outbox, unwatchAccess, isDurable: requestedExpirySeconds > 0 };
+    const startDelivery = await subscriber.resume();
+    this.#hasSentConnack = true;
+    // A closure would keep this connection in memory for as long as the will waits.
+    this.#will = createWill(packet, client, this.#host.logIn.bind(undefined, password));
+    this.#keepAliveMs = keepalive * 1000;
+    await this.#packets.send({
+      cmd: "connack",
+      sessionPresent: isPresent,
+      reasonCode: Reason.success,
+      returnCode: Reason.success,
+      properties: {
+        assignedClientIdentifier,
+        sessionExpiryInterval: lifetimeMs / 1000,
+        receiveMaximum: RECEIVE_MAXIMUM,
+        maximumPacketSize: this.#host.maxPacketBytes,
+        topicAliasMaximum: TOPIC_ALIAS_MAXIMUM,
+      },
+    });
+    outbox.resend().catch(this.#fail);
+    startDelivery();
+    return this.#handlers;
+  }
+
+  /** Returns how long the server keeps a session after its connection, in milliseconds. */
+  #clampExpiryMs(requestedExpirySeconds: number): number {
+    return Math.min(requestedExpirySeconds * 1000, MAX_SESSION_EXPIRY_MS);
+  }
+
+  /** Handles a packet. */
+  #handlePacket(packet: Mqtt.Packet, handlers: SessionHandlers): Promise<void> | void {
+    switch (packet.cmd) {
+      case "publish":
+        return handlers.publisher.receive(packet);
+      case "pubrel":
+        return handlers.publisher.release(packet.messageId ?? 0);
+      case "puback":
+      case "pubrec":
+      case "pubcomp":
+        return handlers.outbox.acknowledge(packet);
+      case "subscribe":
+        return handlers.subscriber.subscribe(packet);
+      case "unsubscribe":
+        return handlers.subscriber.unsubscribe(packet);
+      case "pingreq":
+        return this.#packets.send({ cmd: "pingresp" });
+      case "disconnect":
+        return this.#disconnect(packet, handlers);
+      default:
+        throw new MqttError(Reason.protocolError, `a client may not send a ${packet.cmd.toUpperCase()} now`);
+    }
+  }
+
+  #disconnect({ reasonCode = Reason.success, properties }: Mqtt.IDisconnectPacket, handlers: SessionHandlers): void {
+    const seconds = properties?.sessionExpiryInterval;
+    if (seconds !== undefined) {
+      if (seconds > 0 && !handlers.isDurable) {
+        throw new MqttError(Reason.protocolError, "a DISCONNECT cannot keep a session whose CONNECT has no expiry");
+      }
+      handlers.session.lifetimeMs = this.#clampExpiryMs(seconds);
+    }
+    if (reasonCode === Reason.success) this.#will = undefined;
+    this.close();
+  }
+}

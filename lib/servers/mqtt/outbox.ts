@@ -1,0 +1,197 @@
+/**
+ * Sends messages to a client, with flow control, and tracks each until the client has acknowledged it.
+ *
+ * The session keeps no payloads, only where the bus has each event. If the client reconnects, the outbox reads these
+ * events again, and sends them with their first packet identifiers. So a message of quality 2 arrives exactly once.
+ * Only on a bus that stores no events does the session keep the events themselves.
+ *
+ * @module
+ */
+import type { BusEvent } from "../../core/event/event.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
+import type { Mqtt } from "../../protocols/mqtt/codec.ts";
+import { toMqttMessage } from "../../protocols/mqtt/message.ts";
+import { Reason } from "../../protocols/mqtt/reason.ts";
+import type { ConnectedClient } from "./connected_client.ts";
+import { CachedEvent, type Delivery } from "./sessions.ts";
+
+/** Maximum number of messages that a client has yet to acknowledge. */
+const MAX_IN_FLIGHT = 100;
+
+/** Maximum number of topics for which a client gets an alias. They are the first ones of its connection. */
+const MAX_ALIASES = 16;
+
+/** Maximum identifier of a packet. */
+const MAX_PACKET_ID = 65_535;
+
+/** Code that waits until it can send a message. */
+export interface Sender {
+  /** Called once when the outbox has capacity. It can then send one message synchronously. */
+  retry(): void;
+}
+
+/** The messages from the server to one connection. */
+export class Outbox {
+  readonly #client: ConnectedClient;
+  readonly #maxInFlight: number;
+  readonly #maxAliases: number;
+  /** The aliases that the client knows, by their topic names. */
+  readonly #aliases = new Map<string, number>();
+  /** The identifiers of the messages in flight that this connection has yet to send again. */
+  readonly #idsToResend: Set<number>;
+  /** The blocked senders, in FIFO order. */
+  readonly #blockedSenders = new Set<Sender>();
+  /** Continues {@linkcode resend}. */
+  #resumeResend: (() => void) | undefined;
+  /** The write after which the outbox checks its capacity again. */
+  #awaitedDrain: Promise<void> | undefined;
+  readonly #ended = new AbortController();
+
+  /**
+   * @param client the client
+   * @param connect its first packet, which has its limits
+   */
+  constructor(client: ConnectedClient, { properties }: Mqtt.IConnectPacket) {
+    this.#client = client;
+    this.#maxInFlight = Math.min(properties?.receiveMaximum ?? Infinity, MAX_IN_FLIGHT);
+    this.#maxAliases = Math.min(properties?.topicAliasMaximum ?? 0, MAX_ALIASES);
+    this.#idsToResend = new Set(client.session.inFlight.keys());
+  }
+
+  /** Returns whether {@linkcode send} may be called now. If not, queues the sender for a retry. */
+  requestCapacity(sender: Sender): boolean {
+    if (this.#idsToResend.size === 0 && !this.#isFull()) return true;
+    this.#blockedSenders.add(sender);
+    return false;
+  }
+
+  /** Removes a sender from the retry queue. */
+  removeSender(sender: Sender): void {
+    this.#blockedSenders.delete(sender);
+  }
+
+  /** Sends an event. Drops it if its topic has no name in MQTT, or it is larger than the client accepts. */
+  send(event: BusEvent, delivery: Delivery): void {
+    const { session, host: { capabilities, unread } } = this.#client;
+    if (delivery.qos === 0) return void this.#sendPublish(event, delivery);
+    do session.lastPacketId = session.lastPacketId % MAX_PACKET_ID + 1; while (
+      session.inFlight.has(session.lastPacketId)
+    );
+    if (!this.#sendPublish(event, delivery, session.lastPacketId)) return;
+    const mustCache = session.lifetimeMs > 0 && !capabilities.canResume;
+    session.inFlight.set(
+      session.lastPacketId,
+      mustCache ? { ...delivery, cached: new CachedEvent(event, unread) } : delivery,
+    );
+  }
+
+  /**
+   * Sends again what an earlier connection has left in flight. New messages wait for that.
+   *
+   * @throws {BusError} If the bus cannot be read.
+   */
+  async resend(): Promise<void> {
+    const { session } = this.#client;
+    const { signal } = this.#ended;
+    for (const id of this.#idsToResend) {
+      const delivery = session.inFlight.get(id);
+      const event = typeof delivery === "object" ? await this.#loadPermittedEvent(delivery) : undefined;
+      while (event !== undefined && !signal.aborted && this.#isFull()) {
+        await new Promise<void>((resolve) => this.#resumeResend = resolve);
+      }
+      if (signal.aborted) return;
+      // The client may have acknowledged the message meanwhile.
+      if (!this.#idsToResend.delete(id) || delivery === undefined) continue;
+      if (delivery !== "released" && event !== undefined && this.#sendPublish(event, delivery, id, true)) continue;
+      // If the event is gone, a client that has received it with quality 2 still waits for its release.
+      if (delivery === "released" || delivery.qos === 2) await this.#sendPubrel(id);
+      else session.settle(id);
+    }
+    this.#wakeSenders();
+  }
+
+  /** Handles the answer of the client to a PUBLISH or a PUBREL. */
+  async acknowledge(packet: Mqtt.IPubackPacket | Mqtt.IPubrecPacket | Mqtt.IPubcompPacket): Promise<void> {
+    const { cmd, messageId: id = 0, reasonCode = Reason.success } = packet;
+    const isReceived = cmd === "pubrec" && reasonCode < Reason.unspecifiedError;
+    this.#idsToResend.delete(id);
+    if (isReceived) await this.#sendPubrel(id);
+    else this.#client.session.settle(id);
+    this.#wakeSenders();
+  }
+
+  /** Stops. Another connection may then use the session. */
+  end(): void {
+    this.#ended.abort();
+    this.#resumeResend?.();
+  }
+
+  /** Returns the event of a message in flight, or `undefined` if it is gone, or the client may no longer have it. */
+  async #loadPermittedEvent(delivery: Delivery): Promise<BusEvent | undefined> {
+    const event = await this.#loadEvent(delivery);
+    return event !== undefined && this.#client.access?.mayRead(event.topic, event.payload) !== false
+      ? event
+      : undefined;
+  }
+
+  async #loadEvent({ eventId, filters, from, onMissed, cached }: Delivery): Promise<BusEvent | undefined> {
+    if (cached !== undefined) {
+      if (cached.event === undefined) onMissed(new BusError("gap", `the event ${eventId} was dropped to free memory`));
+      return cached.event;
+    }
+    const { signal } = this.#ended;
+    await using events = this.#client.host.bus.subscribe(filters, {
+      from,
+      until: "now",
+      signal,
+      onGap: onMissed,
+      onUnreadable: onMissed,
+    });
+    const { value: event } = await events.next();
+    return event?.id === eventId ? event : undefined;
+  }
+
+  /** Writes a PUBLISH. Returns whether the client can receive it. */
+  #sendPublish(event: BusEvent, delivery: Delivery, messageId?: number, dup = false): boolean {
+    const { packets, fail } = this.#client;
+    const message = toMqttMessage(event);
+    if (message === undefined) return false;
+    const { qos, retain, subscriptionIdentifier } = delivery;
+    const existingAlias = this.#aliases.get(message.topic);
+    const topicAlias = existingAlias ?? (this.#aliases.size < this.#maxAliases ? this.#aliases.size + 1 : undefined);
+    const topic = existingAlias === undefined ? message.topic : "";
+    const properties = { ...message.properties, subscriptionIdentifier, topicAlias };
+    const bytes = packets.encode({ ...message, cmd: "publish", topic, qos, retain, dup, messageId, properties });
+    if (bytes === undefined) return false;
+    if (topicAlias !== undefined) this.#aliases.set(message.topic, topicAlias);
+    packets.write(bytes).catch(fail);
+    return true;
+  }
+
+  #sendPubrel(messageId: number): Promise<void> {
+    const { packets, session } = this.#client;
+    const isInFlight = session.inFlight.has(messageId);
+    if (isInFlight) session.settle(messageId, "released");
+    const reasonCode = isInFlight ? Reason.success : Reason.packetIdentifierNotFound;
+    return packets.send({ cmd: "pubrel", messageId, reasonCode });
+  }
+
+  /** Whether a message has to wait. An acknowledgement or the end of a write then calls `#wakeSenders`. */
+  #isFull(): boolean {
+    const { packets: { backpressure }, session, fail } = this.#client;
+    if (backpressure !== undefined && backpressure !== this.#awaitedDrain) {
+      (this.#awaitedDrain = backpressure).then(() => this.#wakeSenders()).catch(fail);
+    }
+    const inFlight = session.inFlight.size - this.#idsToResend.size;
+    return backpressure !== undefined || inFlight >= this.#maxInFlight || this.#ended.signal.aborted;
+  }
+
+  #wakeSenders(): void {
+    this.#resumeResend?.();
+    for (const sender of this.#blockedSenders) {
+      if (this.#idsToResend.size > 0 || this.#isFull()) return;
+      this.#blockedSenders.delete(sender);
+      sender.retry();
+    }
+  }
+}

@@ -1,0 +1,207 @@
+/**
+ * The packets on one connection. Returns each packet of the client when it is complete, and writes those of the server
+ * one after another.
+ *
+ * @module
+ */
+import { isTimeSliceOver, yieldToEventLoop } from "../../platform/async/event_loop.ts";
+import { concatBytes } from "../../platform/encoding/bytes.ts";
+import { type ByteStream, closeStream, ReadBuffer } from "../../platform/network/byte_stream.ts";
+import type { MemoryBudget, MemoryOwner } from "../../platform/runtime/memory_budget.ts";
+import {
+  CONNECT,
+  type Dialect,
+  encodePacket,
+  type Mqtt,
+  parsePacket,
+  parsePacketSize,
+} from "../../protocols/mqtt/codec.ts";
+import { MqttError, Reason } from "../../protocols/mqtt/reason.ts";
+
+/** Options of a {@linkcode PacketStream}. */
+export interface PacketStreamOptions {
+  /** Maximum bytes of a packet after its length. */
+  readonly maxPacketBytes: number;
+  /** Maximum number of topic filters in a packet. */
+  readonly maxSubscriptions: number;
+  /** The memory budget that the incomplete packets of all connections share until their clients have logged in. */
+  readonly preAuthMemory: MemoryBudget;
+  /** The memory budget for large messages that clients have yet to read. */
+  readonly unread: MemoryBudget;
+}
+
+/** Maximum bytes of incomplete or unread packets that do not count against the memory budget. */
+const MAX_UNBUDGETED_BYTES = 4096;
+
+/** Maximum bytes of a CONNECT. Each of its six long fields has 64 KB at most. */
+const MAX_CONNECT_BYTES = 6 * 64 * 1024;
+
+/** If more bytes or packets are queued, events wait. A small packet keeps a larger buffer of the library in memory. */
+const HIGH_WATER_BYTES = 64 * 1024;
+const HIGH_WATER_PACKETS = 32;
+
+/** The packets on a connection. */
+export class PacketStream {
+  /** The variant of MQTT that the client speaks, once its CONNECT says it. */
+  dialect: Dialect = { protocolVersion: 4, bridgeMode: false };
+  /** The memory budget for incomplete packets. It changes between two packets, once the client has logged in. */
+  memory: MemoryBudget;
+  readonly #stream: ByteStream;
+  readonly #input: ReadBuffer;
+  readonly #options: PacketStreamOptions;
+  readonly #memoryOwner: MemoryOwner;
+  /** Maximum bytes of a packet that the client accepts. */
+  #clientMaxPacketBytes = Infinity;
+  #queue: Uint8Array[] = [];
+  #queuedBytes = 0;
+  #writing: Promise<void> | undefined;
+  #writingSince = Infinity;
+  #isClosed = false;
+
+  /**
+   * @param stream the connection
+   * @param options limits
+   * @param drop closes the connection, for a reason
+   */
+  constructor(stream: ByteStream, options: PacketStreamOptions, drop: (reason: string) => void = () => this.close()) {
+    this.#memoryOwner = { drop: () => drop("its packets were incomplete or unread, and so were too many others") };
+    this.#stream = stream;
+    this.#input = new ReadBuffer(stream);
+    this.memory = options.preAuthMemory;
+    this.#options = options;
+  }
+
+  /** When the current write began, on the clock of `performance.now()`; `Infinity` if there is none. */
+  get writingSince(): number {
+    return this.#writingSince;
+  }
+
+  /**
+   * Reads the first packet. Refuses any other than a CONNECT by its first byte, since the client may have no rights.
+   *
+   * @returns `undefined` if the client has disconnected
+   * @throws {MqttError} If the packet is not a CONNECT, or breaks a rule or a limit.
+   */
+  async readConnect(): Promise<Mqtt.IConnectPacket | undefined> {
+    while (this.#input.size === 0) if (!await this.#input.fill()) return undefined;
+    if (this.#input.bytes[0] >> 4 !== CONNECT) {
+      throw new MqttError(Reason.protocolError, "the first packet is not a CONNECT");
+    }
+    const packet = await this.read(Math.min(this.#options.maxPacketBytes, MAX_CONNECT_BYTES));
+    if (packet?.cmd !== "connect") return undefined;
+    this.dialect = { protocolVersion: packet.protocolVersion === 5 ? 5 : 4, bridgeMode: "bridgeMode" in packet };
+    this.#clientMaxPacketBytes = packet.properties?.maximumPacketSize || Infinity;
+    return packet;
+  }
+
+  /**
+   * Reads the next packet.
+   *
+   * @param maxBytes maximum bytes of the packet after its length `@default as in the options`
+   * @returns `undefined` if the client has disconnected
+   * @throws {MqttError} If the packet breaks a rule or a limit.
+   */
+  async read(maxBytes: number = this.#options.maxPacketBytes): Promise<Mqtt.Packet | undefined> {
+    const { maxSubscriptions } = this.#options;
+    let received = 0;
+    try {
+      for (;;) {
+        const { bytes } = this.#input;
+        const size = parsePacketSize(bytes);
+        if (size !== undefined) {
+          const { headerBytes, remainingLength } = size;
+          if (remainingLength > maxBytes) {
+            throw new MqttError(
+              Reason.packetTooLarge,
+              `a packet has ${remainingLength} bytes, and this server accepts ${maxBytes}`,
+            );
+          }
+          if (bytes.length >= headerBytes + remainingLength) {
+            // Thousands of clients can complete a packet at the same time.
+            if (isTimeSliceOver()) await yieldToEventLoop();
+            this.#input.consume(headerBytes + remainingLength);
+            return parsePacket(bytes.subarray(0, headerBytes + remainingLength), this.dialect, maxSubscriptions);
+          }
+          // Count received bytes. If the announced length counted, clients could disconnect others without sending it.
+          if (bytes.length > MAX_UNBUDGETED_BYTES) this.#reserveMemory(bytes.length - received);
+          received = bytes.length;
+        }
+        if (!await this.#input.fill()) return undefined;
+      }
+    } finally {
+      this.memory.release(this.#memoryOwner);
+    }
+  }
+
+  /**
+   * Takes memory for more bytes of an incomplete packet. If there is too little, the connection with the oldest
+   * incomplete packet closes.
+   */
+  #reserveMemory(bytes: number): void {
+    if (!this.memory.reserve(this.#memoryOwner, bytes)) {
+      throw new MqttError(Reason.quotaExceeded, "this server receives too much at once; retry later");
+    }
+  }
+
+  /**
+   * Exists while many bytes are queued, and resolves when they are written. Check it again before queuing an event: a
+   * thousand subscriptions of the client may wait for the same promise, and the first event may fill the queue.
+   */
+  get backpressure(): Promise<void> | undefined {
+    // After a failed write, nothing is being written any more.
+    return this.#queuedBytes > HIGH_WATER_BYTES || this.#queue.length > HIGH_WATER_PACKETS ? this.#writing : undefined;
+  }
+
+  /** Encodes a packet. Returns `undefined` if it is larger than the client accepts. */
+  encode(packet: Mqtt.Packet): Uint8Array | undefined {
+    const bytes = encodePacket(packet, this.dialect);
+    return bytes.length > this.#clientMaxPacketBytes ? undefined : bytes;
+  }
+
+  /** Encodes and writes an answer. Leaves out its properties, such as a reason, if the client accepts too few bytes. */
+  send(packet: Mqtt.Packet): Promise<void> {
+    const stripProperties = () => "properties" in packet ? { ...packet, properties: undefined } : packet;
+    return this.write(this.encode(packet) ?? encodePacket(stripProperties(), this.dialect));
+  }
+
+  /**
+   * Writes a packet.
+   *
+   * @param packet its bytes
+   * @returns a promise that resolves once the system has accepted all queued packets. It rejects if the connection has
+   * closed.
+   */
+  write(packet: Uint8Array): Promise<void> {
+    this.#queue.push(packet);
+    this.#queuedBytes += packet.length;
+    return this.#writing ??= this.#writeAll();
+  }
+
+  async #writeAll(): Promise<void> {
+    const { unread } = this.#options;
+    try {
+      while (this.#queue.length > 0) {
+        const bytes = concatBytes(this.#queue.splice(0));
+        for (let written = 0; written < bytes.length;) {
+          this.#writingSince = performance.now();
+          // Renew the reservation: a full budget evicts the oldest one and disconnects its client.
+          unread.release(this.#memoryOwner);
+          if (bytes.length > MAX_UNBUDGETED_BYTES) unread.reserve(this.#memoryOwner, bytes.length);
+          written += await this.#stream.write(bytes.subarray(written));
+        }
+        this.#queuedBytes -= bytes.length;
+      }
+    } finally {
+      unread.release(this.#memoryOwner);
+      this.#writingSince = Infinity;
+      this.#writing = undefined;
+    }
+  }
+
+  /** Closes the connection at once. */
+  close(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    closeStream(this.#stream);
+  }
+}

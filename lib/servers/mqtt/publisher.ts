@@ -1,0 +1,196 @@
+/**
+ * Publishes the messages of a client, and acknowledges each once the bus has it. Also publishes its will.
+ *
+ * @module
+ */
+import type { Published } from "../../core/bus/bus.ts";
+import { EVENT_OVERHEAD_BYTES } from "../../core/bus/subscription/subscription.ts";
+import { checkTopic } from "../../core/event/topic.ts";
+import { errorMessage } from "../../platform/runtime/errors.ts";
+import type { Mqtt } from "../../protocols/mqtt/codec.ts";
+import { flagsToHeaders, type Message, propertiesToHeaders } from "../../protocols/mqtt/message.ts";
+import { MqttError, Reason, toMqttError } from "../../protocols/mqtt/reason.ts";
+import { checkLength, toBusTopic } from "../../protocols/mqtt/topic.ts";
+import type { Access } from "../auth/access.ts";
+import { setPublisherHeader } from "../auth/publisher_header.ts";
+import type { ClientHost, ConnectedClient } from "./connected_client.ts";
+import type { Session, Will } from "./sessions.ts";
+
+/**
+ * Maximum bytes of a client's messages that the bus has not answered. Beyond that, the server does not read from the
+ * client.
+ */
+const MAX_PUBLISHING_BYTES = 256 * 1024;
+
+/** Maximum number of messages with quality of service 2 that a client has not released. */
+export const RECEIVE_MAXIMUM = 1000;
+
+/** Maximum topic alias of a client. */
+export const TOPIC_ALIAS_MAXIMUM = 16;
+
+/**
+ * Returns the topic of a message that a client may publish.
+ *
+ * @param message as the client has sent it
+ * @param access permissions of the client; `undefined` allows everything
+ * @throws {MqttError} If it may not publish the message.
+ * @throws {TopicError} If a bus cannot have the topic.
+ */
+export function authorizeTopic({ topic: name }: Message, access: Access | undefined): string {
+  const topic = toBusTopic(name);
+  checkTopic(topic);
+  if (access?.mayPublish(topic) === false) {
+    throw new MqttError(Reason.notAuthorized, `the client may not publish ${JSON.stringify(name)}`);
+  }
+  return topic;
+}
+
+/** The parts of a client that publishing needs. They do not refer to its connection. */
+interface PublishContext {
+  readonly host: Pick<ClientHost, "bus" | "capabilities" | "report">;
+  readonly id: string;
+  readonly session: Session;
+}
+
+/**
+ * Publishes a message.
+ *
+ * @throws {MqttError} If the client may not publish it.
+ * @throws {TopicError} If a bus cannot have the topic.
+ * @throws {BusError} If the bus does not take it.
+ */
+async function publish(
+  message: Message,
+  { host, id, session }: PublishContext,
+  access: Access | undefined,
+): Promise<Published> {
+  const { bus, capabilities } = host;
+  const flags = capabilities.hasHeaders ? flagsToHeaders(message, session.hasUsedNoLocal ? id : undefined) : {};
+  const headers = setPublisherHeader({ ...propertiesToHeaders(message), ...flags }, access, bus);
+  // A copy, since the payload would keep its whole packet in memory.
+  const payload = typeof message.payload === "string" ? message.payload : new Uint8Array(message.payload);
+  return await bus.publish(authorizeTopic(message, access), payload, { headers });
+}
+
+/**
+ * Prepares the will of a client. It may wait for a day, so it does not keep the connection in memory.
+ *
+ * @param packet the CONNECT
+ * @param client the client
+ * @param getCurrentAccess returns the permissions of the client when the will is due, or throws if it has none any more
+ * @returns `undefined` if the client has no will
+ */
+export function createWill(
+  { will, length = 0 }: Mqtt.IConnectPacket,
+  { host: { bus, capabilities, report }, id, session }: PublishContext,
+  getCurrentAccess: () => Promise<{ readonly access: Access | undefined }>,
+): Will | undefined {
+  return will && {
+    delayMs: (will.properties?.willDelayInterval ?? 0) * 1000,
+    bytes: length + estimateMessageBytes(will),
+    async publish() {
+      try {
+        const { access } = await getCurrentAccess();
+        await publish(will, { host: { bus, capabilities, report }, id, session }, access);
+      } catch (error) {
+        report(`cannot publish the will of ${JSON.stringify(id)}: ${errorMessage(error)}`);
+      }
+    },
+  };
+}
+
+/** Publishes for one client. */
+export class ClientPublisher {
+  readonly #client: ConnectedClient;
+  readonly #sendsReasonStrings: boolean;
+  /** The topic names by their aliases. */
+  readonly #aliases = new Map<number, string>();
+  /** Resolves when the messages so far have been answered. */
+  #acknowledged = Promise.resolve();
+  #publishingBytes = 0;
+
+  /**
+   * @param client the client
+   * @param sendsReasonStrings whether the answer to a refused message may have a text
+   */
+  constructor(client: ConnectedClient, sendsReasonStrings = true) {
+    this.#client = client;
+    this.#sendsReasonStrings = sendsReasonStrings;
+  }
+
+  /**
+   * Publishes a message. Answers the messages in their order. Waits for the bus only if too many bytes are unanswered.
+   */
+  async receive(packet: Mqtt.IPublishPacket): Promise<void> {
+    const { session, access, fail } = this.#client;
+    const { messageId: id = 0, qos } = packet;
+    const topic = this.#resolveTopicAlias(packet);
+    // The client may have sent the message over an earlier connection, and the bus may still refuse it.
+    const earlier = qos === 2 ? session.awaitingPubrel.get(id) : undefined;
+    if (qos === 2 && earlier === undefined && session.awaitingPubrel.size >= RECEIVE_MAXIMUM) {
+      throw new MqttError(Reason.receiveMaximumExceeded, `the client has not released ${RECEIVE_MAXIMUM} messages`);
+    }
+    const publishing = earlier ?? publish({ ...packet, topic }, this.#client, access);
+    if (qos === 2) session.awaitingPubrel.set(id, publishing);
+    // `#acknowledge` handles a failure later. Until then, the unhandled rejection would end the process.
+    publishing.catch(() => {});
+    const bytes = estimateMessageBytes(packet);
+    this.#publishingBytes += bytes;
+    this.#acknowledged = this.#acknowledged.then(async () => {
+      await this.#acknowledge(id, qos, publishing).catch(fail);
+      this.#publishingBytes -= bytes;
+    });
+    if (this.#publishingBytes > MAX_PUBLISHING_BYTES) await this.#acknowledged;
+  }
+
+  /** Handles a PUBREL: the client will not send this message with quality of service 2 again. */
+  async release(messageId: number): Promise<void> {
+    const { session, packets } = this.#client;
+    const reasonCode = session.awaitingPubrel.delete(messageId) ? Reason.success : Reason.packetIdentifierNotFound;
+    await packets.send({ cmd: "pubcomp", messageId, reasonCode });
+  }
+
+  /** Returns the topic name of a message. A message with a name and an alias defines the alias. */
+  #resolveTopicAlias({ topic, properties }: Mqtt.IPublishPacket): string {
+    const alias = properties?.topicAlias;
+    if (alias === undefined) return topic;
+    if (alias === 0 || alias > TOPIC_ALIAS_MAXIMUM) {
+      throw new MqttError(
+        Reason.topicAliasInvalid,
+        `the topic alias ${alias} is not between 1 and ${TOPIC_ALIAS_MAXIMUM}`,
+      );
+    }
+    checkLength(topic, Reason.topicNameInvalid);
+    if (topic !== "") this.#aliases.set(alias, topic);
+    const name = this.#aliases.get(alias);
+    if (name === undefined) throw new MqttError(Reason.protocolError, `the topic alias ${alias} has no topic`);
+    return name;
+  }
+
+  async #acknowledge(messageId: number, qos: Mqtt.QoS, publishing: Promise<Published>): Promise<void> {
+    const { session, packets } = this.#client;
+    const cmd = qos === 1 ? "puback" : "pubrec";
+    try {
+      await publishing;
+    } catch (error) {
+      session.awaitingPubrel.delete(messageId);
+      const refusal = toMqttError(error);
+      // Throwing closes the connection. Version 3.1.1 cannot report a refusal. If the bus has failed, the client must
+      // reconnect and send the message again.
+      const canReportError = packets.dialect.protocolVersion === 5 && qos > 0;
+      if (!canReportError || refusal === undefined || refusal.reason === Reason.serverUnavailable) throw error;
+      const properties = this.#sendsReasonStrings ? { reasonString: refusal.message } : undefined;
+      return await packets.send({ cmd, messageId, reasonCode: refusal.reason, properties });
+    }
+    if (qos > 0) await packets.send({ cmd, messageId, reasonCode: Reason.success });
+  }
+}
+
+/** Returns the approximate memory of a message, in bytes. Each user property takes as much as a small event. */
+function estimateMessageBytes({ payload, properties }: Message): number {
+  const texts = Object.entries(properties?.userProperties ?? {}).flat(2);
+  return texts.reduce(
+    (sum, text) => sum + text.length + EVENT_OVERHEAD_BYTES / 2,
+    payload.length + EVENT_OVERHEAD_BYTES,
+  );
+}

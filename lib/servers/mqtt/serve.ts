@@ -1,0 +1,198 @@
+/**
+ * A bus for MQTT clients: where the server listens, which clients it lets in, and how many.
+ *
+ * @module
+ */
+import type { Bus } from "../../core/bus/bus.ts";
+import { EVICTION_REASON, runAcceptLoop, throttleLog } from "../../platform/network/accept.ts";
+import { joinHostPort } from "../../platform/network/address.ts";
+import { closeStream, type DuplexStream } from "../../platform/network/byte_stream.ts";
+import { createDropLog, type DropLog, formatDrop } from "../../platform/network/drop_log.ts";
+import { HttpError } from "../../platform/network/http_error.ts";
+import { ServerListener } from "../../platform/network/listener.ts";
+import { MemoryBudget } from "../../platform/runtime/memory_budget.ts";
+import { MqttError, Reason } from "../../protocols/mqtt/reason.ts";
+import { ClientAccess } from "../auth/client_access.ts";
+import { WsConnections } from "../http/transports/ws.ts";
+import { FilterQuota } from "../shared/filter_quota.ts";
+import {
+  changeCertificate,
+  createOriginPolicy,
+  type Served,
+  type ServeOptions,
+  startListening,
+} from "../shared/listening.ts";
+import { probeCapabilities } from "./capabilities.ts";
+import { createWebSocketApp, MqttClient, type ProtocolHosts } from "./client.ts";
+import type { Login } from "./connection.ts";
+import { SharedFeeds } from "./feed.ts";
+import { Sessions } from "./sessions.ts";
+
+/** Options of {@linkcode serveMqtt}. */
+export interface ServeMqttOptions extends ServeOptions {
+  /**
+   * Maximum number of topic filters of a client.
+   *
+   * @default {1_000}
+   */
+  readonly maxSubscriptions?: number;
+}
+
+/** A server that {@linkcode serveMqtt} has started. */
+export type ServedMqtt = Served;
+
+/**
+ * Maximum bytes of all incomplete packets together, and the number of packets of the maximum size that must fit.
+ * Clients that have not logged in share a quarter of that, so that they disconnect no others.
+ */
+const RECEIVE_BUDGET_BYTES = 256 * 1024 * 1024;
+const MIN_PACKETS_IN_BUDGET = 4;
+
+/** Maximum bytes of all large messages that clients have yet to read, and of the events that sessions hold. */
+const SEND_BUDGET_BYTES = 1024 * 1024 * 1024;
+
+/** Maximum number of sessions and subscriptions of offline clients. */
+const MAX_OFFLINE_ITEMS = 100_000;
+
+/**
+ * Maximum number of topic filters of all connected clients, and how many clients with the maximum number of them must
+ * fit. In a directory, each takes up to 15 KB.
+ */
+const MAX_FILTERS = 100_000;
+const MIN_CLIENTS_IN_FILTER_QUOTA = 100;
+
+/** Time between two checks of the time limits, in milliseconds. */
+const TIMEOUT_CHECK_INTERVAL_MS = 1000;
+
+/**
+ * Serves a bus over MQTT 3.1.1 and 5, as `ollie mqtt` does. The topic `home.kitchen` is `home/kitchen` there. After a
+ * client has subscribed, it first receives the last retained event of each topic.
+ *
+ * @param bus the bus to serve; it stays the caller's
+ * @param options where to listen, authentication, and limits
+ * @returns a promise of the server, which resolves once clients can connect
+ * @throws {BusError} If the server cannot listen there, if the bus cannot be subscribed to, or if other machines could
+ * use the server without a password and `anonymous` does not allow it.
+ *
+ * @example
+ * ```ts
+ * import { MemoryBus } from "@ollie/ollie";
+ * import { serveMqtt } from "@ollie/ollie/mqtt";
+ * import assert from "node:assert/strict";
+ *
+ * await using bus = new MemoryBus();
+ * await using served = await serveMqtt(bus, { port: 0 });
+ * assert.match(served.url, /^mqtt:\/\/127\.0\.0\.1:\d+$/);
+ * ```
+ */
+export async function serveMqtt(bus: Bus, options: ServeMqttOptions = {}): Promise<ServedMqtt> {
+  const { hostname = "127.0.0.1", port = 1883, tls, tokens, anonymous = false, log = () => {} } = options;
+  const { maxConnections = 10_000, maxMessageBytes = 1024 * 1024, maxSubscriptions = 1000 } = options;
+  const originPolicy = createOriginPolicy("MQTT", { ...options, hostname, port });
+  const capabilities = await probeCapabilities(bus);
+  const listener = startListening({ hostname, port, tls }, (options) => new ServerListener(options));
+  const listenAddress = joinHostPort(hostname, listener.addr.port);
+
+  const clients = new Set<MqttClient>();
+  /** Clients whose CONNECT has not arrived, the oldest first. */
+  const unauthenticated = new Set<MqttClient>();
+  const sessions = new Sessions(MAX_OFFLINE_ITEMS);
+  const [memory, preAuthMemory] = [RECEIVE_BUDGET_BYTES, RECEIVE_BUDGET_BYTES / 4].map((bytes) => {
+    return new MemoryBudget(Math.max(bytes, MIN_PACKETS_IN_BUDGET * maxMessageBytes));
+  });
+  const access = new ClientAccess(tokens, anonymous);
+  const host = {
+    bus,
+    capabilities,
+    sessions,
+    sharedFeeds: new SharedFeeds(),
+    memory,
+    preAuthMemory: preAuthMemory,
+    unread: new MemoryBudget(SEND_BUDGET_BYTES),
+    maxPacketBytes: maxMessageBytes,
+    maxSubscriptions,
+    filters: new FilterQuota(Math.max(MAX_FILTERS, MIN_CLIENTS_IN_FILTER_QUOTA * maxSubscriptions), () => clients),
+    logIn: (password: string | undefined) => logIn(access, password),
+    warn: throttleLog(log),
+    report: options.onReport ?? (() => {}),
+  };
+  const http = new WsConnections({ isSecure: tls !== undefined, maxMessageBytes, log });
+  const app = createWebSocketApp(originPolicy, host.report, log);
+  // `onReport` asks for every refusal, and the log has only one of a kind in a minute.
+  const dropLog: DropLog = options.onReport ? (...drop) => host.report(formatDrop(...drop)) : createDropLog(log);
+  let closed: Promise<void> | undefined;
+  const serve = async (connection: DuplexStream) => {
+    if (closed !== undefined) return closeStream(connection);
+    const address = connection.remoteAddr?.hostname;
+    const logDrop = (reason: string, name?: string) => dropLog({ name, address }, reason);
+    const hosts: ProtocolHosts = {
+      mqtt: { ...host, logDrop, onAuthenticated: () => unauthenticated.delete(client) },
+      http,
+      app,
+    };
+    const client: MqttClient = new MqttClient(connection, hosts);
+    clients.add(client);
+    unauthenticated.add(client);
+    await client.run();
+    clients.delete(client);
+    unauthenticated.delete(client);
+  };
+  const accepting = runAcceptLoop<DuplexStream>({
+    accept: () => listener.accept(),
+    maxConnections,
+    connections: () => clients.size,
+    closing: () => listener.closingCount,
+    evict() {
+      const [oldest] = unauthenticated;
+      if (oldest === undefined) return false;
+      unauthenticated.delete(oldest);
+      clients.delete(oldest);
+      oldest.drop(EVICTION_REASON);
+      return true;
+    },
+    serve,
+    refuse: closeStream,
+    log,
+  });
+  const checkTimer = setInterval(() => {
+    const now = performance.now();
+    for (const client of clients) client.checkTimeouts(now);
+    sessions.expire(Date.now());
+  }, TIMEOUT_CHECK_INTERVAL_MS);
+  const shutDown = async () => {
+    clearInterval(checkTimer);
+    listener.close();
+    await Promise.all(Array.from(clients, (client) => client.shutDown()));
+    await Promise.all([accepting, http.shutdown(), sessions.expire(Infinity)]);
+  };
+  const close = () => closed ??= shutDown();
+  return {
+    url: `${tls === undefined ? "mqtt" : "mqtts"}://${listenAddress}`,
+    changeTokens: (tokens) => access.replaceVerifier(tokens),
+    changeCertificate: (certificate) => changeCertificate(listener, certificate),
+    close,
+    [Symbol.asyncDispose]: close,
+  };
+}
+
+/** Finds the permissions of a client by its password, as a hub finds them by the token in a request. */
+async function logIn(clients: ClientAccess, password: string | undefined): Promise<Login> {
+  try {
+    // A password may have characters that no token has, and that a header cannot have.
+    const token = password?.trim() ?? "";
+    const headers = /^[!-\xff]+$/.test(token) ? { authorization: `Bearer ${token}` } : undefined;
+    const request = new Request("http://localhost/", { headers });
+    return {
+      access: await clients.authenticate(request),
+      watchAccess: (listener) => clients.watchAccess(request, listener),
+    };
+  } catch (error) {
+    if (!(error instanceof HttpError)) throw error;
+    throw new MqttError(
+      Reason.badUserNameOrPassword,
+      password === undefined
+        ? "this server requires a token as the password"
+        : "this server does not know that password",
+    );
+  }
+}

@@ -1,0 +1,234 @@
+/**
+ * The sessions of a server: its state for each client. A session can outlast its connection, so that the client
+ * resumes. The will of the client can wait for that.
+ *
+ * @module
+ */
+import type { Published } from "../../core/bus/bus.ts";
+import type { StartPosition } from "../../core/bus/position/position.ts";
+import { estimateQueuedBytes } from "../../core/bus/subscription/subscription.ts";
+import type { BusEvent } from "../../core/event/event.ts";
+import type { MemoryBudget, MemoryOwner } from "../../platform/runtime/memory_budget.ts";
+import type { Mqtt } from "../../protocols/mqtt/codec.ts";
+import type { Feed, FeedOptions } from "./feed.ts";
+
+/** The connection of a session, as {@linkcode Sessions} uses it. */
+export interface SessionOwner {
+  /** Closes the connection, since the client has opened another one. Resolves once the session is free. */
+  takeOver(): Promise<void>;
+}
+
+/** Options of a subscription, by their names in the standard. */
+export interface SubscriptionOptions {
+  /** Maximum quality of service. */
+  readonly qos: Mqtt.QoS;
+  /** Whether the client does not want its own messages. */
+  readonly noLocal: boolean;
+  /** Whether live messages keep the retain flag of their publisher. */
+  readonly retainAsPublished: boolean;
+  /** A number of the client, which each message carries. */
+  readonly subscriptionIdentifier: number | undefined;
+}
+
+/** A topic filter that a client has subscribed to. */
+export interface SessionSubscription {
+  /** Reads its events. */
+  readonly feed: Feed;
+  /** Leaves the feed for good. */
+  readonly release: () => void;
+  /** The options of the last SUBSCRIBE. */
+  options: SubscriptionOptions;
+  /** Whether the client is yet to receive the retained messages. */
+  needsRetained: boolean;
+}
+
+/** The flags of an event for one subscription, and where the bus has the event. */
+export interface Delivery {
+  readonly qos: Mqtt.QoS;
+  readonly retain: boolean;
+  readonly subscriptionIdentifier: number | undefined;
+  readonly eventId: string;
+  /** A subscription with these filters, from this position, begins with the event. */
+  readonly filters: readonly string[];
+  readonly from: StartPosition;
+  /** Receives the gap if the event has been removed. */
+  readonly onMissed: FeedOptions["onMissed"];
+  /** The event itself, if the bus cannot return it again. */
+  readonly cached?: CachedEvent;
+}
+
+/** An event that the server keeps until a client has acknowledged it, or the memory is needed. */
+export class CachedEvent implements MemoryOwner {
+  /** The event, until it is dropped. */
+  event: BusEvent | undefined;
+  readonly #memory: MemoryBudget;
+
+  /**
+   * @param event the event
+   * @param memory the memory to take its bytes from
+   */
+  constructor(event: BusEvent, memory: MemoryBudget) {
+    this.#memory = memory;
+    if (memory.reserve(this, estimateQueuedBytes(event))) this.event = event;
+  }
+
+  drop(): void {
+    this.#memory.release(this);
+    this.event = undefined;
+  }
+}
+
+/** The state of a client, which can outlast its connection. */
+export class Session {
+  /** The subscriptions by topic filter. */
+  readonly subscriptions = new Map<string, SessionSubscription>();
+  /**
+   * The received messages with quality of service 2, by their identifiers, with the answer of the bus. The client may
+   * send them again until it releases them.
+   */
+  readonly awaitingPubrel = new Map<number, Promise<Published>>();
+  /**
+   * The messages that the client has yet to acknowledge, by their identifiers, the oldest first. One of quality 2 is
+   * `"released"` from its PUBREC to its PUBCOMP.
+   */
+  readonly inFlight = new Map<number, Delivery | "released">();
+  /** The identifier of the last message to the client. */
+  lastPacketId = 0;
+  /** Whether the events of the client must name it, so that its subscriptions can leave them out. */
+  hasUsedNoLocal = false;
+  /** How long the session outlasts its connection, in milliseconds. */
+  lifetimeMs = 0;
+
+  /** Removes a subscription. */
+  unsubscribe(filter: string): void {
+    this.subscriptions.get(filter)?.release();
+    this.subscriptions.delete(filter);
+  }
+
+  /** Records that a message in flight is not sent again. With `"released"`, its identifier stays in use. */
+  settle(id: number, state?: "released"): void {
+    const delivery = this.inFlight.get(id);
+    if (typeof delivery === "object") delivery.cached?.drop();
+    if (state === undefined) this.inFlight.delete(id);
+    else this.inFlight.set(id, state);
+  }
+
+  /** Removes all subscriptions and messages in flight. */
+  end(): void {
+    for (const id of this.inFlight.keys()) this.settle(id);
+    for (const filter of this.subscriptions.keys()) this.unsubscribe(filter);
+  }
+}
+
+/** The message that the server publishes for a client whose connection has broken. */
+export interface Will {
+  /** How long the server waits for the client to return, in milliseconds. */
+  readonly delayMs: number;
+  /** Its approximate memory, in bytes. */
+  readonly bytes: number;
+  /** Publishes it. Never rejects. */
+  readonly publish: () => Promise<void>;
+}
+
+/** The session of an offline client. */
+interface OfflineSession {
+  readonly session: Session;
+  /** When the connection has closed, in milliseconds since 1970. */
+  readonly disconnectedAt: number;
+  /** The will, until it is published. */
+  will: Will | undefined;
+  /**
+   * Its share of the limit: 1, and its subscriptions, messages and kilobytes of will at that moment. The
+   * session may shrink later, when the bus refuses a message.
+   */
+  readonly size: number;
+}
+
+/** The sessions by the names of their clients. */
+export class Sessions {
+  readonly #owners = new Map<string, SessionOwner>();
+  /** The sessions of offline clients, the oldest first. */
+  readonly #offline = new Map<string, OfflineSession>();
+  #offlineSize = 0;
+  readonly #maxOfflineSize: number;
+
+  /**
+   * @param maxOfflineSize maximum number of sessions of offline clients, with their subscriptions and messages; the
+   * oldest sessions are removed first
+   */
+  constructor(maxOfflineSize: number) {
+    this.#maxOfflineSize = maxOfflineSize;
+  }
+
+  /**
+   * Opens the session of a client. Another connection with that name closes.
+   *
+   * @param name of the client
+   * @param owner the connection
+   * @param options whether to begin anew, and how long the session outlasts the connection
+   * @returns the session, and whether it was there before
+   */
+  async open(
+    name: string,
+    owner: SessionOwner,
+    { isClean, lifetimeMs }: { readonly isClean: boolean; readonly lifetimeMs: number },
+  ): Promise<{ readonly session: Session; readonly isPresent: boolean }> {
+    // Check again after each wait, since another connection may have taken the session first.
+    for (let other; (other = this.#owners.get(name)) !== undefined;) await other.takeOver();
+    this.#owners.set(name, owner);
+    await this.#expire(name, isClean ? Infinity : Date.now());
+    const offline = this.#takeOfflineSession(name);
+    const session = offline?.session ?? new Session();
+    session.lifetimeMs = lifetimeMs;
+    return { session, isPresent: offline !== undefined };
+  }
+
+  /**
+   * Records that the connection of a session has closed.
+   *
+   * @param name of the client
+   * @param session its session
+   * @param will is published after its delay, or when the session ends, unless the client has resumed the session
+   */
+  async release(name: string, session: Session, will?: Will): Promise<void> {
+    const { subscriptions, awaitingPubrel, inFlight } = session;
+    const size = 1 + subscriptions.size + awaitingPubrel.size + inFlight.size + Math.floor((will?.bytes ?? 0) / 1024);
+    this.#offline.set(name, { session, disconnectedAt: Date.now(), will, size });
+    this.#offlineSize += size;
+    // The will comes before the messages of the next connection.
+    await this.#expire(name, Date.now());
+    this.#owners.delete(name);
+    for (const oldest of this.#offline.keys()) {
+      if (this.#offlineSize <= this.#maxOfflineSize) return;
+      this.#expire(oldest, Infinity);
+    }
+  }
+
+  /**
+   * Publishes the wills that are due, and removes the sessions that have expired.
+   *
+   * @param now milliseconds since 1970; `Infinity` ends all sessions of offline clients
+   */
+  async expire(now: number): Promise<void> {
+    const wills = this.#offline.keys().map((name) => this.#expire(name, now));
+    await Promise.all(wills.filter((publishing) => publishing !== undefined));
+  }
+
+  #expire(name: string, now: number): Promise<void> | undefined {
+    const offline = this.#offline.get(name);
+    if (offline === undefined) return undefined;
+    const { session, disconnectedAt, will } = offline;
+    const offlineMs = Math.max(now - disconnectedAt, 0);
+    if (offlineMs >= session.lifetimeMs) this.#takeOfflineSession(name)?.session.end();
+    if (will === undefined || offlineMs < Math.min(will.delayMs, session.lifetimeMs)) return undefined;
+    offline.will = undefined;
+    return will.publish();
+  }
+
+  #takeOfflineSession(name: string): OfflineSession | undefined {
+    const offline = this.#offline.get(name);
+    this.#offline.delete(name);
+    this.#offlineSize -= offline?.size ?? 0;
+    return offline;
+  }
+}

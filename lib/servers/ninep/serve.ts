@@ -1,0 +1,134 @@
+/**
+ * Serves a bus as files, for mounts and 9P clients. Listens at one or more addresses and limits connections.
+ *
+ * @module
+ */
+import type { Bus } from "../../core/bus/bus.ts";
+import { runAcceptLoop } from "../../platform/network/accept.ts";
+import { formatNinepAddress, parseNinepAddress } from "../../protocols/ninep/address.ts";
+import { listenAt, type NinepListener } from "./server/listen.ts";
+import { NinepServer, type NinepServerOptions } from "./server/server.ts";
+import { EventTree } from "./tree/event_tree.ts";
+
+/** Options of {@linkcode serveNinep}. */
+export interface ServeNinepOptions {
+  /**
+   * Where to listen, at one address or several: `unix:PATH`, `tcp:HOST:PORT`, or `tcp:PORT` for this machine alone.
+   * Port 0 stands for any free port.
+   */
+  readonly listen: string | readonly string[];
+  /**
+   * Permissions of the socket of a `unix:PATH`, as `chmod` takes them.
+   *
+   * @default {0o600}, which lets in the user of this process
+   */
+  readonly mode?: number;
+  /**
+   * Maximum number of connections. A new one beyond that replaces the oldest connection that has not negotiated a
+   * version. If there is none, the server closes the new one.
+   *
+   * @default {1_000}
+   */
+  readonly maxConnections?: number;
+  /**
+   * Maximum number of fids of a connection.
+   *
+   * @default {16_384}
+   */
+  readonly maxFids?: number;
+  /** Receives messages for the operator, such as that the server refuses connections. */
+  readonly log?: (message: string) => void;
+}
+
+/** A bus that {@linkcode serveNinep} serves. */
+export interface ServedNinep extends AsyncDisposable {
+  /**
+   * Where the server listens, as `openBus` takes it, in the order of `listen`. A port 0 is replaced by the port in use.
+   */
+  readonly addresses: readonly string[];
+  /** Closes the connections and removes the sockets. The bus stays open. */
+  close(): Promise<void>;
+}
+
+/**
+ * Serves a bus over 9P2000, 9P2000.u and 9P2000.L, as `ollie serve9p` does. The files are `event`, `event.json`,
+ * `pub`, `pub.json`, `stats`, `id` and `error`, and those in `topics/`, `log/` and `work/`.
+ *
+ * 9P has no authentication here: every client that can connect can read and publish.
+ *
+ * @param bus the bus to serve; it stays the caller's
+ * @param options where to listen, and limits
+ * @returns a promise of the server, which resolves once clients can connect to all its addresses
+ * @throws {BusError} If an address is invalid, or the server cannot listen there.
+ *
+ * @example
+ * ```ts
+ * import { MemoryBus, openBus } from "@ollie/ollie";
+ * import { serveNinep } from "@ollie/ollie/ninep";
+ * import assert from "node:assert/strict";
+ *
+ * await using bus = new MemoryBus();
+ * await using served = await serveNinep(bus, { listen: "tcp:127.0.0.1:0" });
+ *
+ * // In another program, or as a mount.
+ * await using remote = await openBus(served.addresses[0]);
+ * await using colors = remote.subscribe("color");
+ * await colors.ready;
+ * await bus.publish("color", "red");
+ * assert.equal((await colors.next()).value?.text(), "red");
+ * ```
+ */
+export async function serveNinep(bus: Bus, options: ServeNinepOptions): Promise<ServedNinep> {
+  const { listen, mode = 0o600 } = options;
+  const listening: NinepListener[] = [];
+  try {
+    for (const address of typeof listen === "string" ? [listen] : listen) {
+      listening.push(await listenAt(parseNinepAddress(address), mode));
+    }
+  } catch (error) {
+    listening.forEach((listener) => listener[Symbol.dispose]());
+    throw error;
+  }
+  return serveOnListeners(bus, listening, options);
+}
+
+/**
+ * Serves a bus at listeners that the caller has made.
+ *
+ * @param bus the bus to serve; it stays the caller's
+ * @param listening where clients connect; the server disposes of them
+ * @param options limits, and a function that receives each message
+ */
+export function serveOnListeners(
+  bus: Bus,
+  listening: readonly NinepListener[],
+  options: Omit<ServeNinepOptions, "listen" | "mode"> & Pick<NinepServerOptions, "trace">,
+): ServedNinep {
+  const { maxConnections = 1000, maxFids, trace, log = () => {} } = options;
+  const tree = new EventTree(bus, { stats: () => ({ connections: server.connections, fids: server.fids }) });
+  const server: NinepServer = new NinepServer(tree.root, { maxFids, trace, log });
+  const listeners = new DisposableStack();
+  listening.forEach((listener) => listeners.use(listener));
+  const accepting = listening.map(({ accept }) =>
+    runAcceptLoop({
+      accept,
+      maxConnections,
+      connections: () => server.connections,
+      evict: () => server.evict(),
+      serve: (connection) => server.serve(connection),
+      refuse: (connection) => connection.close(),
+      log,
+    })
+  );
+  const close = async () => {
+    listeners.dispose();
+    await Promise.all(accepting);
+    await server.close();
+    tree.close();
+  };
+  return {
+    addresses: listening.map(({ address }) => formatNinepAddress(address)),
+    close,
+    [Symbol.asyncDispose]: close,
+  };
+}

@@ -1,0 +1,168 @@
+/**
+ * A server of 9P2000, 9P2000.u and 9P2000.L. It serves a tree of files over any stream of bytes, to any number of
+ * connections at once.
+ *
+ * @module
+ */
+import { EVICTION_REASON, throttleLog } from "../../../platform/network/accept.ts";
+import type { ByteStream } from "../../../platform/network/byte_stream.ts";
+import { createDropLog, type DropLog } from "../../../platform/network/drop_log.ts";
+import { MemoryBudget, Quota } from "../../../platform/runtime/memory_budget.ts";
+import type { Timer } from "../../../platform/time/clock.ts";
+import { ServerEndingError } from "../../../protocols/ninep/error.ts";
+import type { Message } from "../../../protocols/ninep/message.ts";
+import type { Directory } from "../tree/file.ts";
+import { Session } from "./session.ts";
+
+/** Options of a {@linkcode NinepServer}. */
+export interface NinepServerOptions {
+  /**
+   * Maximum bytes of a message that the server agrees to.
+   *
+   * @default {1_048_576}
+   */
+  readonly maxMessageBytes?: number;
+  /**
+   * Maximum number of fids of a connection.
+   *
+   * @default {16_384}
+   */
+  readonly maxFids?: number;
+  /** Receives each message, and the number of its connection, counted from 1. */
+  readonly trace?: (connection: number, direction: "<-" | "->", message: Message) => void;
+  /**
+   * Receives messages for the operator, such as why the server closed a connection. Each kind comes at most once a
+   * minute.
+   */
+  readonly log?: (message: string) => void;
+}
+
+/** Maximum bytes of all long messages that are partly received. */
+const MESSAGE_BUDGET_BYTES = 256 * 1024 * 1024;
+/** Maximum bytes that all open files keep for the next reads of their clients. */
+const FILE_BUDGET_BYTES = 512 * 1024 * 1024;
+/** Maximum memory of the fids, filters and unanswered requests of all clients, in kilobytes. */
+const STATE_QUOTA_KILOBYTES = 1_000_000;
+
+/** Maximum time for a client's Tversion, in milliseconds. The server then closes the connection. */
+const VERSION_TIMEOUT_MS = 10_000;
+
+/**
+ * Serves a tree of files.
+ *
+ * @example
+ * ```ts
+ * import { MemoryBus } from "../../../backends/memory/memory_bus.ts";
+ * import { NinepServer } from "./server.ts";
+ * import { EventTree } from "../tree/event_tree.ts";
+ *
+ * await using bus = new MemoryBus();
+ * const server = new NinepServer(new EventTree(bus).root);
+ * using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+ * listener.accept().then((connection) => server.serve(connection), () => {});
+ * await server.close();
+ * ```
+ */
+export class NinepServer {
+  readonly #root: Directory;
+  readonly #options: NinepServerOptions;
+  readonly #sessions = new Set<Session>();
+  /** Sessions without a version, the oldest first, and the timers that close them. */
+  readonly #versionTimers = new Map<Session, Timer>();
+  readonly #messageMemory = new MemoryBudget(MESSAGE_BUDGET_BYTES);
+  readonly #fileMemory = new MemoryBudget(FILE_BUDGET_BYTES);
+  readonly #stateQuota = new Quota<Session>({
+    max: STATE_QUOTA_KILOBYTES,
+    clients: () => this.#sessions,
+    measureUsage: ({ kilobytes }) => kilobytes,
+    drop: (session) => session.dropOverQuota(),
+  });
+  readonly #pendingWrites = { bytes: 0 };
+  readonly #log: (kind: string, message: string) => void;
+  readonly #logDrop: DropLog;
+  #lastConnectionId = 0;
+
+  /**
+   * @param root the directory to serve
+   * @param options limits, and functions that receive messages
+   */
+  constructor(root: Directory, options: NinepServerOptions = {}) {
+    this.#root = root;
+    this.#options = options;
+    this.#log = throttleLog(options.log ?? (() => {}));
+    this.#logDrop = createDropLog(options.log);
+  }
+
+  /** Number of connections. */
+  get connections(): number {
+    return this.#sessions.size;
+  }
+
+  /** Number of fids of all connections. */
+  get fids(): number {
+    let fids = 0;
+    for (const session of this.#sessions) fids += session.fids;
+    return fids;
+  }
+
+  /**
+   * Serves one connection until it closes. Nothing that a client does makes this reject.
+   *
+   * @param stream the connection, which the server closes in the end
+   */
+  async serve(stream: ByteStream): Promise<void> {
+    const { maxMessageBytes = 1024 * 1024, maxFids = 16_384, trace } = this.#options;
+    const connectionId = ++this.#lastConnectionId;
+    const session = new Session(stream, {
+      root: this.#root,
+      maxMessageBytes,
+      maxFids,
+      messageMemory: this.#messageMemory,
+      fileMemory: this.#fileMemory,
+      stateQuota: this.#stateQuota,
+      pendingWrites: this.#pendingWrites,
+      trace: trace && ((direction, message) => trace(connectionId, direction, message)),
+      onVersion: () => this.#clearVersionTimer(session),
+      onDrop: (reason) => this.#logDrop({ id: connectionId, address: stream.remoteAddr?.hostname }, reason),
+      log: (message) => {
+        // Messages of one kind differ in their numbers only.
+        const kind = message.replace(/\d+/g, "");
+        this.#log(kind, `connection ${connectionId}: ${message}`);
+      },
+    });
+    this.#sessions.add(session);
+    const timer = setTimeout(() => session.abort("the client sent no Tversion in time"), VERSION_TIMEOUT_MS);
+    this.#versionTimers.set(session, timer);
+    try {
+      await session.run();
+    } finally {
+      this.#clearVersionTimer(session);
+      this.#sessions.delete(session);
+    }
+  }
+
+  /**
+   * Closes the oldest connection whose client has not negotiated a version.
+   *
+   * @returns whether there was one
+   */
+  evict(): boolean {
+    const [oldest] = this.#versionTimers.keys();
+    if (oldest === undefined) return false;
+    this.#clearVersionTimer(oldest);
+    this.#sessions.delete(oldest);
+    oldest.abort(EVICTION_REASON);
+    return true;
+  }
+
+  #clearVersionTimer(session: Session): void {
+    clearTimeout(this.#versionTimers.get(session));
+    this.#versionTimers.delete(session);
+  }
+
+  /** Closes every connection. Unanswered requests get an error. */
+  async close(): Promise<void> {
+    const shutdownError = new ServerEndingError();
+    await Promise.all(Array.from(this.#sessions, (session) => session.close(shutdownError)));
+  }
+}

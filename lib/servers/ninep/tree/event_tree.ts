@@ -1,0 +1,233 @@
+/**
+ * The files of a bus over 9P.
+ *
+ * | file | mode | content |
+ * | --- | --- | --- |
+ * | `event` | rw | the events as text, one a read: `topic payload` |
+ * | `event.json` | rw | the same, as JSON: `{"id","time","topic","payload"}` |
+ * | `pub` | w | publishes each line: `topic payload` |
+ * | `pub.json` | rw | the same, as JSON: `{"topic","payload"}`; read it for each event's `{"id","time"}` |
+ * | `stats` | r | counters: `name value`, on a line each |
+ * | `capabilities` | r | the names of the bus's optional features, on a line |
+ * | `id` | r | the bus's identity, on a line, if the bus answers a ping |
+ * | `topics/` | r | the last payload of each topic |
+ * | `log/` | r | the stored events, by day |
+ * | `work/` | rw | a file for each work group: one job at a time |
+ * | `error` | r | the reason of the connection's last error, which a mount cannot show |
+ *
+ * @module
+ */
+import type { Bus, Published } from "../../../core/bus/bus.ts";
+import { listCapabilities } from "../../../core/bus/capabilities.ts";
+import type { Position } from "../../../core/bus/position/position.ts";
+import type { EventLine } from "../../../core/bus/publish/json_line.ts";
+import { type BusEvent, MAX_PAYLOAD_BYTES } from "../../../core/event/event.ts";
+import { encodeEventBase64Json, encodeEventJson } from "../../../core/event/json.ts";
+import { formatEventText } from "../../../core/event/text.ts";
+import { concatBytes } from "../../../platform/encoding/bytes.ts";
+import { RefusedEventError } from "../../../platform/errors/bus_error.ts";
+import { formatPublicError } from "../../../platform/errors/public_error.ts";
+import { MemoryBudget } from "../../../platform/runtime/memory_budget.ts";
+import { decodeClientText, REFUSED_PREFIX } from "../../../protocols/ninep/bus_error.ts";
+import { createStandardError, Errno, NinepError } from "../../../protocols/ninep/error.ts";
+import type { Stat } from "../../../protocols/ninep/message.ts";
+import { FixedContent } from "./content.ts";
+import type { Counters } from "./counters.ts";
+import { type EventFormat, EventStream } from "./event.ts";
+import type { Directory, File, OpenFile, OpenMode, StaticEntries } from "./file.ts";
+import { FILE_NAMES, type FileName } from "./file_names.ts";
+import { createLogDirectory } from "./log.ts";
+import { LinePublisher, parseJsonLine } from "./pub.ts";
+import { createStat } from "./stat.ts";
+import { SubscribedCatalog } from "./subscribed_catalog.ts";
+import { createTopicsDirectory, LatestEvents } from "./topics.ts";
+import { createWorkDirectory } from "./work.ts";
+
+/** Options of an {@linkcode EventTree}. */
+export interface EventTreeOptions {
+  /** Returns the first lines of `stats`, with the counts of the server. */
+  readonly stats?: () => Readonly<Record<string, number>>;
+}
+
+type FileEntry = readonly [permissions: number, open: File["open"]];
+
+/** Makes a directory with these attributes. */
+type DirectoryFactory = (stat: Stat) => Directory;
+
+/** Maximum bytes of the lines without a newline, of all clients together. */
+const PARTIAL_LINE_BUDGET_BYTES = 256 * 1024 * 1024;
+
+const SPACE = 32;
+const NEWLINE = Uint8Array.of(10);
+const utf8 = new TextEncoder();
+
+const TEXT_FORMAT: EventFormat = {
+  formatRecord: memoizeFormatter(formatEventText),
+  checkRequest({ base64, reportsPosition }) {
+    if (base64) {
+      throw new NinepError('payload=base64 is for event.json: the file "event" has raw payloads', Errno.EINVAL);
+    }
+    if (reportsPosition) {
+      throw new NinepError('tell=position is for event.json: the file "event" cannot show a position', Errno.EINVAL);
+    }
+  },
+};
+
+const toJson = memoizeFormatter(encodeEventJson);
+const toBase64Json = memoizeFormatter(encodeEventBase64Json);
+
+const JSON_FORMAT: EventFormat = {
+  formatRecord: (event, { base64 }, position) => addPosition(base64 ? toBase64Json(event) : toJson(event), position),
+  checkRequest() {},
+};
+
+/**
+ * Formats an event once for all fids that read it, which saves time and memory. This works where a bus delivers the
+ * same object to all subscribers, as `mem:` does.
+ */
+function memoizeFormatter(record: (event: BusEvent) => Uint8Array): (event: BusEvent) => Uint8Array {
+  const records = new WeakMap<BusEvent, Uint8Array>();
+  return (event) => {
+    let cached = records.get(event);
+    if (cached === undefined) records.set(event, cached = concatBytes([record(event), NEWLINE]));
+    return cached;
+  };
+}
+
+/** The last result of {@linkcode addPosition} for each line. Fids that read the same live event share it. */
+const positionedLineCache = new WeakMap<Uint8Array, { readonly position: Position; readonly line: Uint8Array }>();
+
+/** Adds a position to a line of JSON. */
+function addPosition(plain: Uint8Array, position: Position | undefined): Uint8Array {
+  if (position === undefined) return plain;
+  const last = positionedLineCache.get(plain);
+  if (last?.position === position) return last.line;
+  const line = concatBytes([plain.subarray(0, -2), utf8.encode(`,"position":${JSON.stringify(position)}}\n`)]);
+  positionedLineCache.set(plain, { position, line });
+  return line;
+}
+
+function createReadOnlyEntry(open: File["open"]): FileEntry {
+  return [0o444, (openMode) => {
+    if (openMode.write) throw createStandardError("permission");
+    return open(openMode);
+  }];
+}
+
+/** A bus as a directory of files for a {@linkcode NinepServer}. */
+export class EventTree {
+  /** The directory. */
+  readonly root: Directory & { readonly entries: StaticEntries };
+  readonly #bus: Bus;
+  /** Counts of subscriptions and events. */
+  readonly counters: Counters = { subscriptions: 0, published: 0, delivered: 0 };
+  readonly #latest: LatestEvents;
+
+  /**
+   * @param bus the bus to serve
+   * @param options more lines for `stats`
+   */
+  constructor(bus: Bus, options: EventTreeOptions = {}) {
+    this.#bus = bus;
+    const partialLineMemory = new MemoryBudget(PARTIAL_LINE_BUDGET_BYTES);
+    const stored = new SubscribedCatalog(bus);
+    const catalog = bus.catalog ?? stored;
+    this.#latest = new LatestEvents(bus, stored);
+    const publisher = this.#wrapPublisher();
+    const files: Readonly<Record<FileName, FileEntry | DirectoryFactory>> = {
+      "event": [
+        0o666,
+        (openMode) => this.#openEvents(TEXT_FORMAT, openMode, "event is there to be read: publish into pub"),
+      ],
+      "event.json": [
+        0o666,
+        (openMode) => this.#openEvents(JSON_FORMAT, openMode, "event.json is there to be read: publish into pub.json"),
+      ],
+      "pub": [0o222, (openMode) => {
+        if (openMode.read) throw createStandardError("permission");
+        return new LinePublisher(publisher, parseTextLine, openMode, this.counters, partialLineMemory);
+      }],
+      "pub.json": [0o666, (openMode) => {
+        if (!openMode.write) throw createStandardError("permission");
+        return new LinePublisher(publisher, parseJsonLine, openMode, this.counters, partialLineMemory);
+      }],
+      "stats": createReadOnlyEntry(() => new FixedContent(this.#formatStats(options.stats?.()))),
+      "id": createReadOnlyEntry(async () => {
+        await bus.ping();
+        return new FixedContent(`${await bus.identity()}\n`);
+      }),
+      "capabilities": createReadOnlyEntry(async () => {
+        // A client of another server learns its capabilities with its identity.
+        await bus.identity();
+        return new FixedContent(`${listCapabilities(bus.capabilities).join(" ")}\n`);
+      }),
+      "topics": (stat) => createTopicsDirectory(this.#latest, catalog, stat),
+      "log": (stat) => createLogDirectory(catalog, stat),
+      "work": (stat) => createWorkDirectory(bus, stat),
+      "error": createReadOnlyEntry(({ lastError }) => new FixedContent(lastError ?? "")),
+    };
+    const seconds = Math.floor(Date.now() / 1000);
+    const entries = FILE_NAMES.map((name, i): [string, File | Directory] => {
+      const file = files[name];
+      const path = BigInt(i + 1);
+      if (typeof file === "function") {
+        return [name, file(createStat({ name, permissions: 0o555, isDirectory: true, path, seconds }))];
+      }
+      const [permissions, open] = file;
+      return [name, { stat: createStat({ name, permissions, path, seconds }), open }];
+    });
+    this.root = {
+      stat: createStat({ name: "/", permissions: 0o555, isDirectory: true, path: 0n, seconds }),
+      entries: new Map(entries),
+    };
+  }
+
+  /** Cancels the subscription that the tree keeps between requests. */
+  close(): void {
+    this.#latest.invalidate();
+  }
+
+  /** Returns the bus as a publisher whose events `topics/` shows at once. */
+  #wrapPublisher(): Pick<Bus, "publish" | "enqueue"> {
+    const wrap = (publish: Bus["publish"]): Bus["publish"] => (topic, payload, options) => {
+      const bytes = typeof payload === "string" ? utf8.encode(payload).length : payload.length;
+      const refuse = (error: unknown): never => {
+        const isTooLong = error instanceof RefusedEventError && bytes > MAX_PAYLOAD_BYTES;
+        throw isTooLong
+          ? new NinepError(`${REFUSED_PREFIX}${formatPublicError(error)}`, Errno.EFBIG, { cause: error })
+          : error;
+      };
+      const record = (published: Published) => {
+        // The result may be that of an earlier event with another topic and payload, or of one that is published later.
+        const isThisEvent = (options?.deduplicationId ?? options?.due ?? options?.cron) === undefined;
+        if (isThisEvent) this.#latest.recordPublished({ ...published, topic, bytes });
+        return published;
+      };
+      try {
+        return publish(topic, payload, options).then(record, refuse);
+      } catch (error) {
+        return refuse(error);
+      }
+    };
+    const bus = this.#bus;
+    return { publish: wrap((...event) => bus.publish(...event)), enqueue: bus.enqueue && wrap(bus.enqueue.bind(bus)) };
+  }
+
+  #openEvents(format: EventFormat, openMode: OpenMode, writeOnlyMessage: string): OpenFile | Promise<OpenFile> {
+    if (!openMode.read) throw new NinepError(writeOnlyMessage, Errno.EACCES);
+    return EventStream.open({ bus: this.#bus, counters: this.counters }, format, openMode);
+  }
+
+  #formatStats(serverStats: Readonly<Record<string, number>> = {}): string {
+    const { subscriptions, published, delivered } = this.counters;
+    const stats = { ...serverStats, subscriptions, events_published: published, events_delivered: delivered };
+    return Object.entries(stats).map(([name, value]) => `${name} ${value}\n`).join("");
+  }
+}
+
+/** Parses a line of `pub`: the topic, a space and the payload. */
+function parseTextLine(line: Uint8Array): EventLine {
+  const space = line.indexOf(SPACE);
+  const end = space < 0 ? line.length : space;
+  return { topic: decodeClientText(line.subarray(0, end), "the topic"), payload: line.subarray(end + 1) };
+}

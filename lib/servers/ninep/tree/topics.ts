@@ -1,0 +1,140 @@
+/**
+ * The directory `topics`: a file for each topic, with the payload of its last event. A fid refers to the topic until
+ * it is opened, and then to the event that was the last at that time.
+ *
+ * @module
+ */
+import type { Bus, Subscription } from "../../../core/bus/bus.ts";
+import type { CatalogEntry, EventCatalog } from "../../../core/bus/catalog.ts";
+import { type BusEvent, type EventHead, isNewer } from "../../../core/event/event.ts";
+import { encodeTopic } from "../../../core/event/topic.ts";
+import type { Timer } from "../../../platform/time/clock.ts";
+import { createStandardError } from "../../../protocols/ninep/error.ts";
+import type { Stat } from "../../../protocols/ninep/message.ts";
+import { createEventFile, toEventStat } from "./event_file.ts";
+import type { Directory } from "./file.ts";
+import type { SubscribedCatalog } from "./subscribed_catalog.ts";
+
+/**
+ * Returns the directory.
+ *
+ * @param latest the last event of each topic
+ * @param catalog reads their payloads
+ * @param stat the attributes of the directory
+ */
+export function createTopicsDirectory(latest: LatestEvents, catalog: EventCatalog, stat: Stat): Directory {
+  const findLatestFile = async (name: string) => {
+    const entry = (await latest.get()).get(name);
+    if (entry === undefined) throw createStandardError("missing");
+    return createEventFile(catalog, entry);
+  };
+  return {
+    stat,
+    entries: {
+      async get(name) {
+        return {
+          stat: (await findLatestFile(name)).stat,
+          fetchLatestStat: async () => (await findLatestFile(name)).stat,
+          open: async (openMode) => await (await findLatestFile(name)).open(openMode),
+        };
+      },
+      async *list() {
+        for (const entry of (await latest.get()).values()) yield [toEventStat(entry)];
+      },
+    },
+  };
+}
+
+/**
+ * Lifetime of the cache, in milliseconds. Until then, topics whose events were all removed are still
+ * listed.
+ */
+const CACHE_TTL_MS = 60_000;
+
+/** An event, or the attributes that a directory shows of it. */
+type EventSummary = EventHead & { readonly bytes: number };
+
+/**
+ * The last event of each topic, for the directory `topics`.
+ *
+ * To find these events may take a listing of the bus, and `ls -l` asks for one file after another. So this module keeps
+ * the events for a while, and updates them.
+ */
+export class LatestEvents {
+  readonly #bus: Bus;
+  readonly #stored: SubscribedCatalog;
+  readonly #entries = new Map<string, CatalogEntry>();
+  #loading: Promise<void> | undefined;
+  #liveSubscription: Subscription | undefined;
+  #expiryTimer: Timer | undefined;
+
+  /**
+   * @param bus the bus
+   * @param stored its stored events
+   */
+  constructor(bus: Bus, stored: SubscribedCatalog) {
+    this.#bus = bus;
+    this.#stored = stored;
+  }
+
+  /**
+   * Returns the last event of each topic, by the name of its file.
+   *
+   * @throws {BusError} If the bus fails.
+   */
+  async get(): Promise<ReadonlyMap<string, CatalogEntry>> {
+    await (this.#loading ??= this.#load());
+    return this.#entries;
+  }
+
+  /** Records an event that a client has just published, which it may read at once. */
+  recordPublished(event: EventSummary): void {
+    if (this.#loading !== undefined) this.#updateEntry(event);
+  }
+
+  /** Invalidates the cache, and cancels its subscription. */
+  invalidate(): void {
+    clearTimeout(this.#expiryTimer);
+    this.#liveSubscription?.return();
+    this.#liveSubscription = this.#loading = undefined;
+  }
+
+  async #load(): Promise<void> {
+    this.#entries.clear();
+    let live: Subscription | undefined;
+    try {
+      live = this.#liveSubscription = this.#bus.subscribe(">", { onGap() {}, onUnreadable() {} });
+      await live.ready;
+      this.#follow(live);
+      for await (const event of this.#stored.replayEvents({ from: "latest", until: "now" })) this.#recordEvent(event);
+      if (live === this.#liveSubscription) this.#expiryTimer = setTimeout(() => this.invalidate(), CACHE_TTL_MS);
+    } catch (error) {
+      if (live === this.#liveSubscription) this.invalidate();
+      throw error;
+    }
+  }
+
+  async #follow(live: Subscription): Promise<void> {
+    try {
+      for await (const event of live) if (live === this.#liveSubscription) this.#recordEvent(event);
+    } catch {
+      // The next lookup reloads the cache, or reports the failure.
+    }
+    if (live === this.#liveSubscription) this.invalidate();
+  }
+
+  #recordEvent({ id, time, topic, payload }: BusEvent): void {
+    this.#updateEntry({ id, time, topic, bytes: payload.length });
+  }
+
+  #updateEntry(event: EventSummary): void {
+    const name = toFileName(event.topic);
+    const last = this.#entries.get(name);
+    if (last === undefined || isNewer(event, last)) this.#entries.set(name, { ...event, name });
+  }
+}
+
+/** Returns the name of a topic's file. Scripts can write a topic that no file can have as its name. */
+function toFileName(topic: string): string {
+  return /^\.{0,2}$/.test(topic) ? `%${topic.replaceAll(".", "2E")}` : encodeTopic(topic);
+}

@@ -1,0 +1,19 @@
+/**
+ * A bus for ntfy clients, over HTTP: {@linkcode serveNtfy} does what `ollie ntfy` does.
+ *
+ * ```ts
+ * import { openBus } from "@ollie/ollie";
+ * import { serveNtfy } from "@ollie/ollie/ntfy";
+ *
+ * await using bus = await openBus("mem:");
+ * await using served = serveNtfy(bus, { port: 0 });
+ * console.log(`curl -d done ${served.url}/backup`);
+ * ```
+ *
+ * @module
+ */
+export { type ServedNtfy, serveNtfy, type ServeNtfyOptions } from "./serve.ts";
+export { Tokens, TokensError } from "../auth/tokens.ts";
+export type { Served, ServeOptions } from "../shared/listening.ts";
+export type { Access, TokenVerifier } from "../auth/access.ts";
+export type { Certificate } from "../../platform/network/listener.ts";

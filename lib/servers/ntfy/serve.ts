@@ -1,0 +1,69 @@
+/**
+ * A bus for ntfy clients: where the server listens, and which clients it lets in.
+ *
+ * @module
+ */
+import type { Bus } from "../../core/bus/bus.ts";
+import { joinHostPort } from "../../platform/network/address.ts";
+import { serveOnWs } from "../http/transports/ws.ts";
+import {
+  changeCertificate,
+  createOriginPolicy,
+  type Served,
+  type ServeOptions,
+  startListening,
+} from "../shared/listening.ts";
+import { NtfyServer } from "./server.ts";
+
+/** Options of {@linkcode serveNtfy}. */
+export type ServeNtfyOptions = ServeOptions;
+
+/** A server that {@linkcode serveNtfy} has started. */
+export type ServedNtfy = Served;
+
+/**
+ * Serves a bus to ntfy clients, as `ollie ntfy` does: they publish and subscribe to its topics over HTTP.
+ *
+ * @param bus the bus to serve; it stays the caller's
+ * @param options where to listen, authentication, and limits
+ * @returns the server, which listens
+ * @throws {BusError} If the server cannot listen there, or if other machines could use it without a token and
+ * `anonymous` does not allow it.
+ *
+ * @example
+ * ```ts
+ * import { MemoryBus } from "@ollie/ollie";
+ * import { serveNtfy } from "@ollie/ollie/ntfy";
+ * import assert from "node:assert/strict";
+ *
+ * await using bus = new MemoryBus();
+ * await using served = serveNtfy(bus, { port: 0 });
+ * await using alerts = bus.subscribe("backup");
+ * await alerts.ready;
+ *
+ * await fetch(`${served.url}/backup`, { method: "POST", body: "done", headers: { title: "Backup" } });
+ * const { value } = await alerts.next();
+ * assert.deepEqual([value?.text(), value?.headers], ["done", { title: "Backup" }]);
+ * ```
+ */
+export function serveNtfy(bus: Bus, options: ServeNtfyOptions = {}): ServedNtfy {
+  const { hostname = "127.0.0.1", port = 2586, tls, tokens, anonymous = false, log = () => {} } = options;
+  const { maxConnections = 10_000, maxMessageBytes = 1024 * 1024, onReport = () => {} } = options;
+  const originPolicy = createOriginPolicy("ntfy", { ...options, hostname, port });
+  const server = new NtfyServer({ bus, tokens, anonymous, originPolicy, maxMessageBytes, onReport, log });
+  const { handle } = server;
+  const http = startListening({ hostname, port, tls, maxConnections, maxMessageBytes, handle, log }, serveOnWs);
+  let closed: Promise<void> | undefined;
+  const close = () => {
+    server.close();
+    return closed ??= http.shutdown();
+  };
+  const url = `${tls === undefined ? "http" : "https"}://${joinHostPort(http.addr.hostname, http.addr.port)}`;
+  return {
+    url,
+    changeTokens: (tokens) => server.changeTokens(tokens),
+    changeCertificate: (certificate) => changeCertificate(http, certificate),
+    close,
+    [Symbol.asyncDispose]: close,
+  };
+}

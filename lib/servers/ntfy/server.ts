@@ -1,0 +1,298 @@
+/**
+ * Responds to the HTTP requests of ntfy's clients: publishes their messages, and opens streams of events.
+ *
+ * @module
+ */
+import type { Bus, Published } from "../../core/bus/bus.ts";
+import { compileFilters, toFilterList } from "../../core/filter/filter.ts";
+import { Semaphore } from "../../platform/async/semaphore.ts";
+import { formatPortableJson } from "../../platform/encoding/json.ts";
+import { throttleLog } from "../../platform/network/accept.ts";
+import { HttpError } from "../../platform/network/http_error.ts";
+import { MemoryBudget } from "../../platform/runtime/memory_budget.ts";
+import type { Access, TokenVerifier } from "../auth/access.ts";
+import { checkMayPublish, checkMaySubscribe, ClientAccess } from "../auth/client_access.ts";
+import type { OriginPolicy } from "../auth/origin_policy.ts";
+import { setPublisherHeader } from "../auth/publisher_header.ts";
+import { ActiveResponses } from "../http/active_responses.ts";
+import { type App, createApp, createSizedResponse } from "../http/app.ts";
+import { readBody } from "../http/event_message.ts";
+import { openEventStream } from "../http/event_stream.ts";
+import { checkHandshake, type Handler, isWebSocketUpgrade, type Peer } from "../http/transports/transport.ts";
+import type { WsSocket } from "../http/transports/ws_socket.ts";
+import { checkNtfyTopic, getNtfyCode, NtfyError } from "./error.ts";
+import { REMOVAL_HEADER, SEQUENCE_HEADER, toNtfyMessage } from "./message.ts";
+import { Parameters } from "./parameters.ts";
+import { createRemovalEvent, isUnifiedPush, type NtfyEvent, readJsonMessage, readMessage } from "./publish.ts";
+import { checkCanReadScheduled, findReplacedIds, readScheduledEvents } from "./scheduled.ts";
+import { createStreamFormat, isStreamFormatName, readSubscription, sendLines } from "./stream.ts";
+
+/** Options of a {@linkcode NtfyServer}. */
+export interface NtfyServerOptions {
+  /** The bus that has the events. */
+  readonly bus: Bus;
+  /** The tokens of the clients; without them, every client may do everything. */
+  readonly tokens: TokenVerifier | undefined;
+  /** Whether clients without a token are let in although there are tokens. */
+  readonly anonymous: boolean;
+  /** Decides which pages may use the server. */
+  readonly originPolicy: OriginPolicy;
+  /** Maximum bytes of a message. */
+  readonly maxMessageBytes: number;
+  /** Receives a sentence when the server refuses a request. */
+  readonly onReport: (message: string) => void;
+  /** Receives messages for the operator. */
+  readonly log: (message: string) => void;
+}
+
+/** Maximum bytes of all incomplete messages together, and the number of messages of the maximum size that must fit. */
+const RECEIVE_BUDGET_BYTES = 64 * 1024 * 1024;
+const MIN_MESSAGES_IN_BUDGET = 4;
+
+/** The last parts of the paths that publish by `GET`, such as `/TOPIC/send`. */
+const PUBLISH_ACTIONS = ["publish", "send", "trigger"];
+
+/** The requests that remove a notification. */
+const REMOVAL_ROUTES = [
+  ["PUT", "/:topic/:sequence/clear", "message_clear"],
+  ["PUT", "/:topic/:sequence/read", "message_clear"],
+  ["DELETE", "/:topic/:sequence", "message_delete"],
+] as const;
+
+/** Responds to the requests of ntfy's clients. */
+export class NtfyServer {
+  /** Responds to a request. */
+  readonly handle: Handler<WsSocket>;
+  /** Reports events that a client has missed. */
+  readonly #warn: (kind: string, message: string) => void;
+  readonly #options: NtfyServerOptions;
+  readonly #responses: ActiveResponses;
+  readonly #memory: MemoryBudget;
+  readonly #access: ClientAccess;
+  /** Serializes replacements; otherwise two that replace the same scheduled message would both stay. */
+  readonly #replaceMutex = new Semaphore(1);
+
+  /** @param options the bus, and which clients may use it */
+  constructor(options: NtfyServerOptions) {
+    this.#options = options;
+    this.#access = new ClientAccess(options.tokens, options.anonymous);
+    // The HTTP server limits the connections.
+    this.#responses = new ActiveResponses(this.#access, () => {}, { log: options.log });
+    this.#memory = new MemoryBudget(
+      Math.max(RECEIVE_BUDGET_BYTES, MIN_MESSAGES_IN_BUDGET * options.maxMessageBytes),
+    );
+    this.#warn = throttleLog(options.log);
+    const app = createApp<WsSocket>({
+      ...options,
+      format(error) {
+        const { status, message, headers } = error;
+        options.onReport(`refused a request: ${message}`);
+        return createJsonResponse({ code: getNtfyCode(error), http: status, error: message }, status, headers);
+      },
+    });
+    this.#addRoutes(app);
+    this.handle = app.fetch;
+  }
+
+  /** Replaces the tokens. */
+  async changeTokens(tokens: TokenVerifier): Promise<void> {
+    await this.#access.replaceVerifier(tokens);
+  }
+
+  /** Ends all streams. */
+  close(): void {
+    this.#responses.endAll();
+  }
+
+  #addRoutes(app: App<WsSocket>): void {
+    app.options("*", () => new Response());
+    app.all("/v1/health", () => createJsonResponse({ healthy: true }));
+    app.all("/v1/:rest{.+}", ({ req }) => {
+      throw new HttpError(404, `there is no ${req.path} here: this server has no accounts, statistics or web push`);
+    });
+    app.all("/_matrix/push/*", () => {
+      throw new HttpError(404, "this server has no Matrix gateway; use another one that forwards to UnifiedPush");
+    });
+    app.on(["POST", "PUT"], "/", ({ req: { raw } }) => this.#handlePublish(raw, (body) => readJsonMessage(raw, body)));
+    app.on(["POST", "PUT"], "/:topic", ({ req }) => {
+      return this.#handlePublish(req.raw, (body) => readMessage(req.raw, req.param("topic"), body));
+    });
+    app.on(["POST", "PUT"], "/:topic/:sequence", ({ req }) => {
+      const { topic, sequence } = req.param();
+      return this.#handlePublish(req.raw, (body) => readMessage(req.raw, topic, body, { sequence_id: sequence }));
+    });
+    for (const [method, path, removal] of REMOVAL_ROUTES) {
+      app.on(method, path, ({ req }) => {
+        return this.#handlePublish(
+          req.raw,
+          () => createRemovalEvent(removal, req.param("topic"), req.param("sequence")),
+        );
+      });
+    }
+    app.get("/:topic", ({ req }) => {
+      if (new Parameters(req.raw).isEnabled("unifiedpush")) return createJsonResponse({ unifiedpush: { version: 1 } });
+      throw new HttpError(404, `this server has no web app; to subscribe, use GET ${req.path}/json`);
+    });
+    app.get("/:topic/:action", async ({ req, env }, next) => {
+      const { topic, action } = req.param();
+      const { raw: request } = req;
+      // Hono passes a `HEAD` as a `GET`, and it must publish nothing.
+      if (request.method !== "GET") return await next();
+      if (PUBLISH_ACTIONS.includes(action)) return await this.#handleGetPublish(request, topic);
+      if (action !== "auth" && !isStreamFormatName(action)) return await next();
+      const authRequest = this.#toBearerRequest(request);
+      const access = await this.#access.authenticate(authRequest);
+      const filters = toFilterList(topic.split(","));
+      for (const filter of filters) checkMaySubscribe(access, filter);
+      if (action === "auth") return createJsonResponse({ success: true });
+      if (action === "ws") checkWebSocket(request);
+      const { body, contentType } = await this.#subscribe(request, authRequest, filters, topic, action, env.address);
+      if (action === "ws") return upgrade(env, body);
+      return new Response(body, {
+        headers: { "content-type": contentType, "cache-control": "no-store", "x-accel-buffering": "no" },
+      });
+    });
+    app.all("*", ({ req }) => {
+      const paths = "POST /TOPIC, and GET /TOPIC/json, /TOPIC/sse, /TOPIC/raw and /TOPIC/ws";
+      throw new HttpError(404, `there is no ${req.method} ${req.path} here: there are ${paths}`);
+    });
+  }
+
+  /**
+   * Returns a request with the token as `Authorization: Bearer`, where {@linkcode ClientAccess} finds it. A server
+   * without tokens ignores the password, which may be for a proxy.
+   */
+  #toBearerRequest(request: Request): Request {
+    const token = this.#options.tokens === undefined ? undefined : extractPassword(request);
+    // A header cannot have such a token.
+    if (token !== undefined && !/^[\x21-\x7e]+$/.test(token)) throw new HttpError(401, "the token is not valid");
+    return token === undefined ? request : new Request(request.url, { headers: { authorization: `Bearer ${token}` } });
+  }
+
+  async #handleGetPublish(request: Request, topic: string): Promise<Response> {
+    const hasToken = this.#toBearerRequest(request) !== request;
+    if (hasToken) return await this.#handlePublish(request, (body) => readMessage(request, topic, body));
+    await this.#access.authenticate(request);
+    throw new HttpError(
+      403,
+      "cannot publish by GET without a token: any web page could make a browser send such a request; use POST",
+    );
+  }
+
+  /** Checks the token of a request, and then publishes its event. */
+  async #handlePublish(request: Request, read: (body: Uint8Array) => NtfyEvent): Promise<Response> {
+    const authRequest = this.#toBearerRequest(request);
+    await this.#access.authenticate(authRequest);
+    const limits = { maxBytes: this.#options.maxMessageBytes, memory: this.#memory };
+    const event = read(
+      await readBody(isUnifiedPush(new Parameters(request)) ? stripContentEncoding(request) : request, limits),
+    );
+    checkNtfyTopic(event.topic);
+    // The permissions may have changed while the body arrived.
+    const access = await this.#access.authenticate(authRequest);
+    checkMayPublish(access, event.topic);
+    const headers = setPublisherHeader(event.headers, access, this.#options.bus);
+    const { id, time } = await this.#publish({ ...event, headers }, access);
+    return createJsonResponse(toNtfyMessage({ ...event, headers, id, time: event.due ?? time }));
+  }
+
+  /** Publishes an event, and cancels the scheduled messages that it replaces. */
+  async #publish({ topic, payload, headers, due }: NtfyEvent, access: Access | undefined): Promise<Published> {
+    const { bus } = this.#options;
+    const publish = () => bus.publish(topic, payload, { headers, due });
+    const sequenceId = headers?.[SEQUENCE_HEADER];
+    if (sequenceId === undefined || headers?.[REMOVAL_HEADER] === "message_clear") return await publish();
+    if (due !== undefined) await checkCanReadScheduled(bus, "replace scheduled messages by their sequence id");
+    return await this.#replaceMutex.run(async () => {
+      const replaced = await findReplacedIds(bus, topic, sequenceId, access);
+      // If the bus refuses the new message, the old one must stay.
+      const published = await publish();
+      for (const id of replaced) await bus.later?.cancel(id);
+      return published;
+    });
+  }
+
+  async #subscribe(
+    request: Request,
+    authRequest: Request,
+    filters: readonly string[],
+    topics: string,
+    formatName: string,
+    address: string | undefined,
+  ): Promise<{ readonly body: ReadableStream<Uint8Array>; readonly contentType: string }> {
+    const { bus } = this.#options;
+    const { from, isPoll, hasScheduled, accepts } = await readSubscription(request, bus, filters);
+    // The permissions may have changed while the bus checked an id.
+    const access = await this.#access.authenticate(authRequest);
+    for (const filter of filters) checkMaySubscribe(access, filter);
+    const format = createStreamFormat(formatName, topics, isPoll, this.#warn);
+    const client = { request: authRequest, access, address, kind: isPoll ? "poll" : "stream" } as const;
+    const until = isPoll ? "now" : undefined;
+    const options = { bus, filters, from, until, limit: Infinity, format, accepts } as const;
+    const stream = openEventStream(this.#responses, client, options);
+    // A client may publish as soon as it has the headers.
+    await stream.ready;
+    const { contentType } = format;
+    if (!hasScheduled) return { body: stream.body, contentType };
+    const matches = compileFilters(filters);
+    const since = typeof from === "object" && "since" in from ? from.since : "";
+    const mayReceive = (topic: string) => access?.mayReceive(topic) ?? true;
+    const clients = this.#access;
+    async function* streamStoredThenScheduled(): AsyncGenerator<Uint8Array> {
+      yield* stream.body;
+      for await (const event of readScheduledEvents(bus, (topic) => matches(topic) && mayReceive(topic))) {
+        // The stream has ended, so nothing else watches for permission changes.
+        checkMaySubscribe(await clients.authenticate(authRequest), event.topic);
+        if (event.time >= since && accepts?.(event) !== false) yield format.event(event);
+      }
+    }
+    return { body: ReadableStream.from(streamStoredThenScheduled()), contentType };
+  }
+}
+
+function checkWebSocket(request: Request): void {
+  if (isWebSocketUpgrade(request.headers.get("upgrade"))) return checkHandshake(request);
+  throw new NtfyError("websocket", "this path is for WebSockets; let a proxy pass on Upgrade, or use /TOPIC/json");
+}
+
+/** Turns the connection into a WebSocket that has the messages of a stream. */
+function upgrade(peer: Peer<WsSocket>, body: ReadableStream<Uint8Array>): Response {
+  const response = peer.upgrade(undefined, (socket) => void sendLines(body, socket));
+  // The client has disconnected.
+  if (!body.locked) body.cancel();
+  return response;
+}
+
+/** Returns a request whose body {@linkcode readBody} does not decode. */
+function stripContentEncoding(request: Request): Request {
+  const headers = new Headers(request.headers);
+  headers.delete("content-encoding");
+  return new Request(request, { headers });
+}
+
+/**
+ * Reads the password of a request. A page that cannot set headers sends the `Authorization` in the URL instead: `auth=`
+ * and its base64.
+ */
+function extractPassword(request: Request): string | undefined {
+  const authParameter = new URL(request.url).searchParams.get("auth");
+  const header = authParameter ? decodeCredentials(authParameter) : request.headers.get("authorization");
+  const [, scheme, credentials] = /^(Basic|Bearer) +(\S+) *$/i.exec(header ?? "") ?? [];
+  if (credentials === undefined) return undefined;
+  return scheme.toLowerCase() === "bearer" ? credentials : decodeCredentials(credentials).replace(/^[^:]*:/, "");
+}
+
+function decodeCredentials(text: string): string {
+  try {
+    return atob(text.replaceAll("-", "+").replaceAll("_", "/"));
+  } catch {
+    throw new HttpError(401, "cannot read the credentials: they are not base64; encode them");
+  }
+}
+
+function createJsonResponse(value: unknown, status = 200, headers: Readonly<Record<string, string>> = {}): Response {
+  return createSizedResponse(`${formatPortableJson(value)}\n`, {
+    status,
+    headers: { "content-type": "application/json", ...headers },
+  });
+}

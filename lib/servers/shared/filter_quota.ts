@@ -1,0 +1,35 @@
+/**
+ * Limits the number of filters that all clients have together. Each takes about a kilobyte, so without a limit, a few
+ * hundred clients could exhaust the server's memory.
+ *
+ * @module
+ */
+import { Quota } from "../../platform/runtime/memory_budget.ts";
+
+/**
+ * Maximum number of filters of all clients together. `Hub` raises it to a hundred times the maximum of one client, if
+ * that is more.
+ */
+export const MAX_FILTERS = 1_000_000;
+
+/** The reason for the client whose connection is closed. */
+export const FILTER_QUOTA_REASON = "the clients of this hub have too many filters, and this one has the most";
+
+/** A client that has filters. */
+export interface FilterOwner {
+  /** Number of its filters. */
+  readonly filters: number;
+  /** Closes its connection, which drops them. */
+  dropFilters(): void;
+}
+
+/** The filters of one server. */
+export class FilterQuota extends Quota<FilterOwner> {
+  /**
+   * @param max maximum number of filters; there may be 1 % more
+   * @param owners returns all clients
+   */
+  constructor(max: number, owners: () => Iterable<FilterOwner>) {
+    super({ max, clients: owners, measureUsage: ({ filters }) => filters, drop: (owner) => owner.dropFilters() });
+  }
+}

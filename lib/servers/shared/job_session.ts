@@ -1,0 +1,197 @@
+/**
+ * One worker between a work group and an interface: WebSocket, HTTP, 9P, or the thread of `ollie work`. The session
+ * checks the client's access, and holds each job under a name until the client has answered it.
+ *
+ * | the session ends, because | its jobs |
+ * | --- | --- |
+ * | the client leaves, or the server stops or closes the connection | go back, and the attempts do not count |
+ * | the server is killed | the same |
+ * | the client vanishes | have failed, since a job may have killed it |
+ *
+ * A job under a lease belongs to no session. So it outlives all of these.
+ *
+ * @module
+ */
+import type { Bus } from "../../core/bus/bus.ts";
+import { isAnswer, isLost, type Job, type JobAction, type JobLease, type SettleResult } from "../../core/work/job.ts";
+import { WORKER_LOST_REASON } from "../../core/work/outcomes.ts";
+import type { Jobs, WorkRequest } from "../../core/work/work.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
+import type { Access } from "../auth/access.ts";
+import { formatClientName } from "../auth/client_access.ts";
+
+/**
+ * Time for which a job waits after a client could not read it, in milliseconds. It doubles with each such job in a row:
+ * perhaps no other worker may read them either.
+ */
+const FORBIDDEN_JOB_DELAY_MS = { first: 10, longest: 10_000 };
+
+/** The client of a server, which runs the jobs in a process of its own. */
+export interface JobClient {
+  /** Name of the worker, unless the request has one. */
+  readonly name: string;
+  /** IP address of the client, if it is known. */
+  readonly address?: string;
+  /** Returns the client's present permissions; `undefined` stands for all. */
+  access?(): Access | undefined;
+}
+
+/** A job, and its name in the session. */
+export interface TakenJob {
+  readonly name: string;
+  readonly job: Job;
+}
+
+/** The jobs of one client in one group. */
+export class JobSession {
+  readonly request: WorkRequest;
+  readonly #client: JobClient | undefined;
+  readonly #jobs: Jobs;
+  /** The unanswered jobs by name, without their payloads. A client can keep thousands for as long as it likes. */
+  readonly #activeJobs = new Map<string, Job>();
+  /** Prefix of the names. A client that reconnects must not answer a new job by the name of an old one. */
+  readonly #namePrefix = crypto.randomUUID().slice(0, 8);
+  #takenCount = 0;
+
+  /**
+   * Joins the group.
+   *
+   * @param client the client `@default this process runs the jobs`
+   * @throws {BusError} If the client may not join.
+   * @throws {BusError} If the bus refuses the worker.
+   */
+  constructor(bus: Bus, request: WorkRequest, client?: JobClient) {
+    this.request = request;
+    this.#client = client;
+    this.checkAccess();
+    const { group, filters, options } = request;
+    const worker = [client?.access?.()?.name, options.worker ?? client?.name].filter(Boolean).join(" ");
+    const proxyOptions = client && { worker, address: client.address, proxy: true };
+    this.#jobs = bus.work(group, filters, { ...options, ...proxyOptions });
+  }
+
+  /** Resolves once the group exists. Rejects if the worker could not join. */
+  get ready(): Promise<void> {
+    return this.#jobs.ready;
+  }
+
+  /** Number of jobs so far. */
+  get takenCount(): number {
+    return this.#takenCount;
+  }
+
+  /** Number of unanswered jobs. */
+  get size(): number {
+    return this.#activeJobs.size;
+  }
+
+  /** Whether the session holds a job. */
+  has(name: string): boolean {
+    return this.#activeJobs.has(name);
+  }
+
+  /** @throws {BusError} If the client's present permissions do not allow this session. */
+  checkAccess(): void {
+    const access = this.#client?.access?.();
+    const refusal = access && findJoinRefusal(access, this.request);
+    if (access && refusal) throw new BusError("forbidden", `${formatClientName(access)} ${refusal}`);
+  }
+
+  /**
+   * Waits for a job that the client may read. A filter such as `>` also matches the `direct:NAME` of another client.
+   *
+   * @returns `undefined` if the signal is aborted, or the session or its bus has closed
+   * @throws {BusError} If the worker cannot continue.
+   */
+  async take(signal?: AbortSignal): Promise<TakenJob | undefined> {
+    const { first, longest } = FORBIDDEN_JOB_DELAY_MS;
+    for (let delayMs = first; !signal?.aborted; delayMs = Math.min(2 * delayMs, longest)) {
+      const job = await this.#nextJob(signal);
+      if (job === undefined) break;
+      if (isLost(job)) continue;
+      const mayRead = this.#client?.access?.()?.mayRead(job.topic, job.payload) ?? true;
+      if (mayRead) return { name: this.#registerJob(job.withoutPayload()), job };
+      await job.release({ delayMs });
+    }
+    return undefined;
+  }
+
+  /** A call of `next()` cannot be cancelled. So a job that arrives after the abort goes back. */
+  #nextJob(signal: AbortSignal | undefined): Promise<Job | undefined> {
+    return new Promise((resolve, reject) => {
+      const abort = () => resolve(undefined);
+      signal?.addEventListener("abort", abort);
+      this.#jobs.next()
+        .then(({ value: job }) => signal?.aborted ? job?.release() : resolve(job))
+        .catch(reject)
+        .finally(() => signal?.removeEventListener("abort", abort));
+    });
+  }
+
+  #registerJob(job: Job): string {
+    const name = `${this.#namePrefix}-${++this.#takenCount}`;
+    this.#activeJobs.set(name, job);
+    job.signal.addEventListener("abort", () => isLost(job) && this.#activeJobs.delete(name));
+    return name;
+  }
+
+  /**
+   * Performs an action on a job. After an answer, the session does not hold the job any more.
+   *
+   * @throws {BusError} If the group could not record the action. The client still has the job, and can try again.
+   */
+  async settle(name: string, action: JobAction): Promise<SettleResult> {
+    const job = this.#activeJobs.get(name);
+    if (job === undefined) return "lost";
+    try {
+      await job.perform(action);
+    } catch (error) {
+      // The signal of a cancelled job cannot report a loss any more.
+      if (!job.signal.aborted) throw error;
+      this.#activeJobs.delete(name);
+      return "lost";
+    }
+    if (isAnswer(action)) this.#activeJobs.delete(name);
+    else if (job.signal.aborted) return isLost(job) ? "lost" : "cancelled";
+    return "ok";
+  }
+
+  /** Leaves the group, and gives the jobs back without counting their attempts. */
+  async close(): Promise<void> {
+    this.#activeJobs.clear();
+    await this.#jobs.return();
+  }
+
+  /** Leaves the group, because the client has vanished. Its attempts have failed, unless it is a proxy itself. */
+  async abandon(): Promise<void> {
+    const names = this.request.options.proxy ? [] : [...this.#activeJobs.keys()];
+    // A job whose answer is under way keeps that answer. The bus records all answers before the worker leaves.
+    for (const name of names) this.settle(name, { type: "abandon", reason: WORKER_LOST_REASON }).catch(() => {});
+    await this.close();
+  }
+}
+
+/**
+ * Finds out why a client may not join a group. Its filters show which events the jobs have, since a group accepts only
+ * a worker that names the group's own filters.
+ *
+ * @returns the reason, in words that can follow the client's name; `undefined` if the client may join
+ */
+export function findJoinRefusal(access: Access, { group, filters, options }: WorkRequest): string | undefined {
+  if (!access.mayWork(group)) return `may not work in the group ${JSON.stringify(group)}`;
+  const outcomes = ["done", "dead", "cancelled"];
+  if (options.announce && !outcomes.every((outcome) => access.mayPublish(`ollie.job.${group}.${outcome}`))) {
+    return `may not announce the ends of jobs: its token needs pub=ollie.job.${group}.*`;
+  }
+  if (filters === undefined && !access.maySubscribe(">")) {
+    return "may not read every event: name the filter of the group";
+  }
+  const forbidden = filters?.find((filter) => !access.maySubscribe(filter));
+  return forbidden === undefined ? undefined : `may not subscribe to ${JSON.stringify(forbidden)}`;
+}
+
+/** Whether a client may use a lease. Knowing its secret is not enough. */
+export function mayUseLease(access: Access, group: string, { topic }: JobLease): boolean {
+  // An action on a job shows no payload.
+  return access.mayWork(group) && access.mayRead(topic, "lost");
+}

@@ -1,0 +1,158 @@
+/**
+ * The steps that all programs which serve a bus share: they decide which clients to let in, start to listen, and
+ * replace a certificate. The errors say what to do.
+ *
+ * @module
+ */
+import { BusError } from "../../platform/errors/bus_error.ts";
+import { toErrorCode } from "../../platform/errors/error_code.ts";
+import { isLoopback, joinHostPort } from "../../platform/network/address.ts";
+import { explainOwnCertificateError } from "../../platform/network/certificates.ts";
+import type { Certificate, ListenOptions } from "../../platform/network/listener.ts";
+import { errorReason } from "../../platform/runtime/errors.ts";
+import type { TokenVerifier } from "../auth/access.ts";
+import { OriginPolicy } from "../auth/origin_policy.ts";
+
+/** Options of a server for MQTT or ntfy. */
+export interface ServeOptions {
+  /**
+   * Where to listen: a host name or an IP address, an IPv6 one without brackets.
+   *
+   * @default {"127.0.0.1"}, which only this machine can reach
+   */
+  readonly hostname?: string;
+  /**
+   * The port. 0 stands for any free port.
+   *
+   * @default 1883 for MQTT, 2586 for ntfy
+   */
+  readonly port?: number;
+  /** A certificate chain and its private key, both PEM. With them, the server speaks TLS. */
+  readonly tls?: Certificate;
+  /**
+   * The tokens of the clients. A client sends its token as its password; one of ntfy may also send it as an access
+   * token. Without them, every client may do everything.
+   */
+  readonly tokens?: TokenVerifier;
+  /**
+   * Whether clients without a token may use the server, too. A server that other machines can reach needs `tokens` or
+   * this.
+   *
+   * @default {false}
+   */
+  readonly anonymous?: boolean;
+  /** The origins of other sites whose pages may use the server, such as `https://example.com`. */
+  readonly allowedOrigins?: readonly string[];
+  /**
+   * Maximum number of connections. A new one beyond that replaces the one that has kept the server waiting longest,
+   * such as for its CONNECT. If there is none, the server closes the new one.
+   *
+   * @default {10_000}
+   */
+  readonly maxConnections?: number;
+  /**
+   * Maximum bytes of a message; for MQTT, of a packet.
+   *
+   * @default {1_048_576}
+   */
+  readonly maxMessageBytes?: number;
+  /** Receives messages for the operator, such as that the server refuses connections. */
+  readonly log?: (message: string) => void;
+  /** Receives a sentence when the server refuses something that a client sends. */
+  readonly onReport?: (message: string) => void;
+}
+
+/** A server that listens. */
+export interface Served extends AsyncDisposable {
+  /** Where it listens, such as `http://127.0.0.1:2586` or `mqtt://127.0.0.1:1883`. MQTT takes WebSockets there, too. */
+  readonly url: string;
+  /**
+   * Replaces the tokens, if the server has some. Closes the connections of clients whose token is gone, or that may not
+   * keep a subscription.
+   *
+   * @param tokens the new ones
+   */
+  changeTokens(tokens: TokenVerifier): Promise<void>;
+  /**
+   * Replaces the certificate of a server that has one. Open connections stay. Deno needs `--unstable-net` for that.
+   *
+   * @param certificate for new connections
+   * @throws {BusError} If it cannot be used, or the server was started without one. The old one stays.
+   */
+  changeCertificate(certificate: Certificate): void;
+  /** Closes the connections. The bus stays open. */
+  close(): Promise<void>;
+}
+
+type Address = Pick<ListenOptions, "hostname" | "port">;
+
+/**
+ * Returns the policy for the web pages that may use a server.
+ *
+ * @param protocolName name of the protocol, for the error
+ * @param options of the server
+ * @throws {BusError} If other machines could use the server without a token, and `anonymous` does not allow it.
+ */
+export function createOriginPolicy(protocolName: string, options: ServeOptions & Address): OriginPolicy {
+  const { hostname, port, tls, tokens, anonymous = false, allowedOrigins: allowed = [] } = options;
+  const ownHost = joinHostPort(hostname, port);
+  const loopback = isLoopback(hostname);
+  if (!loopback && tokens === undefined && !anonymous) {
+    throw new BusError(
+      "invalid",
+      `cannot serve ${protocolName} on ${ownHost}: other machines can reach it; pass tokens, or anonymous: true`,
+    );
+  }
+  const addressesOnly = (tokens === undefined || anonymous) && tls === undefined;
+  return new OriginPolicy({ loopback, addressesOnly, allowed, ownHost });
+}
+
+/**
+ * Starts to listen.
+ *
+ * @param options of the server, with its address
+ * @param listen starts the server
+ * @throws {BusError} If the server cannot listen there.
+ */
+export function startListening<Options extends Address, Server>(
+  options: Options,
+  listen: (options: Options) => Server,
+): Server {
+  try {
+    return listen(options);
+  } catch (error) {
+    const address = joinHostPort(options.hostname, options.port);
+    const remedy = error instanceof Deno.errors.AddrInUse ? "; stop the program there or choose another port" : "";
+    throw new BusError(
+      toErrorCode(error),
+      `cannot listen at ${address}: ${explainOwnCertificateError(error) ?? errorReason(error)}${remedy}`,
+      {
+        cause: error,
+      },
+    );
+  }
+}
+
+/**
+ * Replaces the certificate of a server. Open connections stay.
+ *
+ * @param server the server, or its listener
+ * @param certificate for new connections
+ * @throws {BusError} If the certificate cannot be used, or the server was started without one. The old one stays.
+ */
+export function changeCertificate(
+  server: { useCertificate(certificate: Certificate): void },
+  certificate: Certificate,
+): void {
+  try {
+    server.useCertificate(certificate);
+  } catch (error) {
+    throw new BusError(
+      "invalid",
+      `cannot use the new certificate: ${explainOwnCertificateError(error) ?? errorReason(error)}`,
+      {
+        cause: error,
+      },
+    );
+  }
+}
