@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { MAX_PAYLOAD_BYTES } from "../../lib/core/event/event.ts";
-import { startHub } from "../hub/running_hub.ts";
+import { startHub } from "../servers/hub/running_hub.ts";
 import { OLLIE, ollie, Running, startServer, succeed } from "../support/ollie.ts";
 import { type TemporaryDirectory, temporaryDirectory } from "../support/temporary.ts";
 

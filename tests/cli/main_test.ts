@@ -1,6 +1,6 @@
 /** The command line as a whole: help, versions, mistakes, permissions. */
 import assert from "node:assert/strict";
-import { startHub } from "../hub/running_hub.ts";
+import { startHub } from "../servers/hub/running_hub.ts";
 import { OLLIE, ollie, Running, shell, subcommandNames } from "../support/ollie.ts";
 import { exists, temporaryDirectory } from "../support/temporary.ts";
 

@@ -1,7 +1,7 @@
 /** Each server as a process, on a directory and on `mem:`, with a client of its protocol. */
 import assert from "node:assert/strict";
-import { HubProcess } from "../hub/hub_process.ts";
-import { TestClient } from "../mqtt/mqtt_client.ts";
+import { HubProcess } from "../servers/hub/hub_process.ts";
+import { TestClient } from "../servers/mqtt/mqtt_client.ts";
 import { OLLIE, ollie, Running, startListening, succeed } from "../support/ollie.ts";
 import { freePort } from "../support/ports.ts";
 import { temporaryDirectory } from "../support/temporary.ts";

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { hub, ninep } from "../../lib/conformance/backend.ts";
 import { HubBus, serveHub } from "../../lib/servers/hub/mod.ts";
 import { MemoryBus } from "../../mod.ts";
-import { Switchboard } from "../hub/switchboard.ts";
+import { Switchboard } from "../servers/hub/switchboard.ts";
 import { within } from "../support/deadline.ts";
 import { OLLIE, Running, startServer, succeed } from "../support/ollie.ts";
 import { takeTexts } from "../support/reading.ts";

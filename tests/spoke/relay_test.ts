@@ -1,7 +1,7 @@
 /** Several Spokes on one connection to a hub. */
 import assert from "node:assert/strict";
 import { Spoke, SpokeRelay, type SpokeStatusType } from "../../lib/spoke/mod.ts";
-import { eventOf, ScriptedHub, timeOf } from "../hub/scripted_hub.ts";
+import { eventOf, ScriptedHub, timeOf } from "../servers/hub/scripted_hub.ts";
 import { within } from "../support/deadline.ts";
 
 /** A relay with its clients. */

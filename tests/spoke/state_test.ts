@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { Spoke, type SpokeState } from "../../lib/spoke/mod.ts";
 import { BusError, FilterError } from "../../mod.ts";
-import { RestartedHub, startHub } from "../hub/running_hub.ts";
+import { RestartedHub, startHub } from "../servers/hub/running_hub.ts";
 import { until, within } from "../support/deadline.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 

@@ -14,9 +14,9 @@ import {
 } from "../../lib/spoke/mod.ts";
 import { MemoryBus, TopicError } from "../../mod.ts";
 import { make, nameAt } from "../backends/directory/bus_files.ts";
-import { RestartedHub } from "../hub/running_hub.ts";
-import { ScriptedHub } from "../hub/scripted_hub.ts";
-import { ServedDirectory } from "../hub/served_directory.ts";
+import { RestartedHub } from "../servers/hub/running_hub.ts";
+import { ScriptedHub } from "../servers/hub/scripted_hub.ts";
+import { ServedDirectory } from "../servers/hub/served_directory.ts";
 import { within } from "../support/deadline.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 import { announced } from "./announced.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { parseHubAddress } from "../../../lib/backends/hub/address.ts";
 import { explainConnectFailure } from "../../../lib/backends/hub/connect_error.ts";
-import { HubProcess } from "../../hub/hub_process.ts";
+import { HubProcess } from "../../servers/hub/hub_process.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 Deno.test("the reason of a failed connection depends on whether the hub accepts the token", async () => {

@@ -2,9 +2,9 @@
 import { toRecord } from "../../../lib/protocols/hub/envelope.ts";
 import { HubBus } from "../../../lib/servers/hub/mod.ts";
 import { BusError, FilterError, openBus, SlowConsumerError, TopicError, UnreadableEventError } from "../../../mod.ts";
-import { RestartedHub, startHub } from "../../hub/running_hub.ts";
-import { eventOf, type Peer, ScriptedHub, timeOf } from "../../hub/scripted_hub.ts";
-import { Switchboard } from "../../hub/switchboard.ts";
+import { RestartedHub, startHub } from "../../servers/hub/running_hub.ts";
+import { eventOf, type Peer, ScriptedHub, timeOf } from "../../servers/hub/scripted_hub.ts";
+import { Switchboard } from "../../servers/hub/switchboard.ts";
 import { within } from "../../support/deadline.ts";
 import { ollie, Running } from "../../support/ollie.ts";
 import { freePort } from "../../support/ports.ts";

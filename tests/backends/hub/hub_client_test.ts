@@ -5,7 +5,7 @@ import { HubClient } from "../../../lib/backends/hub/hub_client.ts";
 import type { HubClientOptions } from "../../../lib/backends/hub/options.ts";
 import { createUrlTransport } from "../../../lib/backends/hub/transport.ts";
 import { BusError } from "../../../mod.ts";
-import { ScriptedHub, timeOf } from "../../hub/scripted_hub.ts";
+import { ScriptedHub, timeOf } from "../../servers/hub/scripted_hub.ts";
 import { within } from "../../support/deadline.ts";
 
 /** A client whose callbacks are recorded, one line each. */

@@ -7,8 +7,8 @@ import { isLost } from "../../../lib/core/work/job.ts";
 import { IDLE_TIMEOUT_MS } from "../../../lib/servers/http/transports/transport.ts";
 import { HubBus, serveHub } from "../../../lib/servers/hub/mod.ts";
 import { MemoryBus } from "../../../mod.ts";
-import { testRemoteWork } from "../../hub/remote_work.ts";
-import { Switchboard } from "../../hub/switchboard.ts";
+import { testRemoteWork } from "../../servers/hub/remote_work.ts";
+import { Switchboard } from "../../servers/hub/switchboard.ts";
 import { until } from "../../support/deadline.ts";
 import { takeJob } from "../../support/reading.ts";
 

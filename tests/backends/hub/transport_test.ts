@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { BATCH_PROTOCOL, Hub } from "../../../lib/servers/hub/mod.ts";
 import { Spoke, type SpokeTransport } from "../../../lib/spoke/mod.ts";
 import { BusError, MemoryBus } from "../../../mod.ts";
-import { ScriptedHub } from "../../hub/scripted_hub.ts";
+import { ScriptedHub } from "../../servers/hub/scripted_hub.ts";
 import { until, within } from "../../support/deadline.ts";
 
 /** Publishes an event over a Spoke that listens for it. Returns what the listener receives. */

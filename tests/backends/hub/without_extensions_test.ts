@@ -7,7 +7,7 @@ import { createUrlTransport, type Transport } from "../../../lib/backends/hub/tr
 import { Hub, HubBus } from "../../../lib/servers/hub/mod.ts";
 import { Spoke } from "../../../lib/spoke/mod.ts";
 import { GapError, MemoryBus, openBus } from "../../../mod.ts";
-import { BareServer } from "../../hub/bare_server.ts";
+import { BareServer } from "../../servers/hub/bare_server.ts";
 import { DEADLINE_MS, until, within } from "../../support/deadline.ts";
 import { OLLIE, ollie, Running } from "../../support/ollie.ts";
 import { REJECT_ON_LOSS, take } from "../../support/reading.ts";

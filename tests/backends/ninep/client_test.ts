@@ -5,7 +5,7 @@ import { NinepError } from "../../../lib/protocols/ninep/error.ts";
 import { FrameReader, FrameWriter } from "../../../lib/protocols/ninep/frames.ts";
 import { NOTAG } from "../../../lib/protocols/ninep/message.ts";
 import { BusError } from "../../../mod.ts";
-import { serve } from "../../ninep/transcript.ts";
+import { serve } from "../../servers/ninep/transcript.ts";
 import { within } from "../../support/deadline.ts";
 
 const text = (bytes: Uint8Array) => new TextDecoder().decode(bytes);

@@ -10,8 +10,8 @@ import {
   TopicError,
   UnreadableEventError,
 } from "../../../mod.ts";
-import { event, ScriptedBus } from "../../ninep/scripted.ts";
-import { serve } from "../../ninep/transcript.ts";
+import { event, ScriptedBus } from "../../servers/ninep/scripted.ts";
+import { serve } from "../../servers/ninep/transcript.ts";
 import { until, within } from "../../support/deadline.ts";
 import { REJECT_ON_LOSS, take, takeTexts } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import type { Finding } from "../../../lib/cli/commands/doctor/finding.ts";
 import { parseSystemFacts, readSystemFacts } from "../../../lib/cli/commands/doctor/system_facts.ts";
-import { HubProcess } from "../../hub/hub_process.ts";
+import { HubProcess } from "../../servers/hub/hub_process.ts";
 import { ollie } from "../../support/ollie.ts";
 import { freePort } from "../../support/ports.ts";
 import { exists, type TemporaryDirectory, temporaryDirectory } from "../../support/temporary.ts";

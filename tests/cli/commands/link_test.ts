@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { openBus } from "../../../mod.ts";
 import { namesIn, payloadsIn } from "../../backends/directory/bus_files.ts";
-import { HubProcess } from "../../hub/hub_process.ts";
+import { HubProcess } from "../../servers/hub/hub_process.ts";
 import { until, within } from "../../support/deadline.ts";
 import { end, OLLIE, ollie, Running, startServer } from "../../support/ollie.ts";
 import { take } from "../../support/reading.ts";

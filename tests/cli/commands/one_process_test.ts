@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { exportJWK, generateKeyPair, SignJWT } from "jose";
 import { openBus } from "../../../mod.ts";
-import { RawWebSocket } from "../../hub/raw_websocket.ts";
-import { TestClient } from "../../mqtt/mqtt_client.ts";
+import { RawWebSocket } from "../../servers/hub/raw_websocket.ts";
+import { TestClient } from "../../servers/mqtt/mqtt_client.ts";
 import { within } from "../../support/deadline.ts";
 import { end, Lines, OLLIE, ollie, Running } from "../../support/ollie.ts";
 import { exists, temporaryDirectory } from "../../support/temporary.ts";

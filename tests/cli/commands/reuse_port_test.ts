@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { openBus } from "../../../mod.ts";
-import { HubProcess } from "../../hub/hub_process.ts";
+import { HubProcess } from "../../servers/hub/hub_process.ts";
 import { ollie } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { serveHub } from "../../../lib/servers/hub/mod.ts";
 import { NinepBus } from "../../../lib/servers/ninep/mod.ts";
-import { writeAll } from "../../hub/bytes_reader.ts";
-import { encodeMessage } from "../../ninep/encode_message.ts";
+import { writeAll } from "../../servers/hub/bytes_reader.ts";
+import { encodeMessage } from "../../servers/ninep/encode_message.ts";
 import { until, within } from "../../support/deadline.ts";
 import { OLLIE, ollie, Running, shell, startServer } from "../../support/ollie.ts";
 import { exists, temporaryDirectory } from "../../support/temporary.ts";

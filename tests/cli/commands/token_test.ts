@@ -1,7 +1,7 @@
 /** `ollie token` changes the file that `ollie hub --tokens` reads. */
 import assert from "node:assert/strict";
-import { HubProcess } from "../../hub/hub_process.ts";
-import { RawWebSocket } from "../../hub/raw_websocket.ts";
+import { HubProcess } from "../../servers/hub/hub_process.ts";
+import { RawWebSocket } from "../../servers/hub/raw_websocket.ts";
 import { ollie } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describePortOwner } from "../../../lib/cli/sandbox/port_owner.ts";
-import { HubProcess } from "../../hub/hub_process.ts";
+import { HubProcess } from "../../servers/hub/hub_process.ts";
 import { DEADLINE_MS } from "../../support/deadline.ts";
 import { ollie, startServer } from "../../support/ollie.ts";
 

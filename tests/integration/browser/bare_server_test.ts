@@ -1,7 +1,7 @@
 /** A `Spoke` in a browser, at a server that knows only the founding protocol. */
 import assert from "node:assert/strict";
 import { bundle } from "../../../tools/release/browser_bundle.ts";
-import { BareServer } from "../../hub/bare_server.ts";
+import { BareServer } from "../../servers/hub/bare_server.ts";
 import { startBrowser } from "./browser.ts";
 
 const PAGE = `<!doctype html><script type="module">

@@ -1,7 +1,7 @@
 /** The chat of docs/guides/chat.md, with the page and the commands that it shows. */
 import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
-import { startHub } from "../../hub/running_hub.ts";
+import { startHub } from "../../servers/hub/running_hub.ts";
 import { shell } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { examplesOf } from "../docs/page.ts";

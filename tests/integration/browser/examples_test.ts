@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { startHub } from "../../hub/running_hub.ts";
+import { startHub } from "../../servers/hub/running_hub.ts";
 import { within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { examplesIn } from "../docs/examples.ts";

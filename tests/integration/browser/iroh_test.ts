@@ -1,6 +1,6 @@
 /** A browser beside clients over Iroh. */
 import assert from "node:assert/strict";
-import { startIrohHub } from "../../iroh/iroh_hub.ts";
+import { startIrohHub } from "../../servers/iroh/iroh_hub.ts";
 import { Running, succeed } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { startBrowser, Tabs } from "./browser.ts";

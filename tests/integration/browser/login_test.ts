@@ -1,6 +1,6 @@
 /** The login of a page. */
 import assert from "node:assert/strict";
-import { hubWithTokens } from "../../hub/hub_process.ts";
+import { hubWithTokens } from "../../servers/hub/hub_process.ts";
 import { freePort } from "../../support/ports.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { startBrowser } from "./browser.ts";

@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
 import { DirectoryBus } from "../../../lib/backends/directory/directory_bus.ts";
 import { prune } from "../../../lib/backends/directory/mod.ts";
-import { RestartedHub } from "../../hub/running_hub.ts";
+import { RestartedHub } from "../../servers/hub/running_hub.ts";
 import { until } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { connected, startBrowser, startHub, Tabs } from "./browser.ts";

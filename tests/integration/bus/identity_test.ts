@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
 import { RedisBus } from "../../../lib/backends/redis/mod.ts";
-import { checkVia } from "../../bus/via.ts";
+import { checkVia } from "../../core/bus/via.ts";
 import { take } from "../../support/reading.ts";
 import { NatsServer } from "../nats/nats_server.ts";
 import { TestRedis } from "../redis/redis_server.ts";

@@ -1,6 +1,6 @@
 /** The units in docs/systemd: systemd accepts them, their exposure is low, and their command lines work. */
 import assert from "node:assert/strict";
-import { HubProcess } from "../../hub/hub_process.ts";
+import { HubProcess } from "../../servers/hub/hub_process.ts";
 import { OLLIE, ollie, Running } from "../../support/ollie.ts";
 import { freePort } from "../../support/ports.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";

@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { findLinkedFiles } from "../../../tools/release/contents.ts";
-import { type RunningHub, startHub } from "../../hub/running_hub.ts";
+import { type RunningHub, startHub } from "../../servers/hub/running_hub.ts";
 import { Running } from "../../support/ollie.ts";
 import { SyncGate } from "../../support/sync_gate.ts";
 import { type TemporaryDirectory, temporaryDirectory } from "../../support/temporary.ts";

@@ -1,6 +1,6 @@
 /** A hub with `curl`. */
 import assert from "node:assert/strict";
-import { HubProcess } from "../../hub/hub_process.ts";
+import { HubProcess } from "../../servers/hub/hub_process.ts";
 import { Running } from "../../support/ollie.ts";
 
 Deno.test("curl publishes an event and follows a stream", async () => {

@@ -1,6 +1,6 @@
 /** A worker that has only `curl`. */
 import assert from "node:assert/strict";
-import { Served } from "../../hub/routes/served_jobs.ts";
+import { Served } from "../../servers/hub/routes/served_jobs.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 Deno.test("the loop of the documentation handles each job with curl", async () => {

@@ -1,7 +1,7 @@
 /** Events that `curl` publishes. */
 import assert from "node:assert/strict";
 import { serveHub } from "../../../lib/servers/hub/mod.ts";
-import { RecordingBus } from "../../hub/routes/recording_bus.ts";
+import { RecordingBus } from "../../servers/hub/routes/recording_bus.ts";
 import { Running } from "../../support/ollie.ts";
 
 Deno.test("an event does not keep the content type that curl adds to -d", async () => {

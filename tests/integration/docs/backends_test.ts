@@ -1,6 +1,6 @@
 /** The examples of docs/guides/history.md, on every kind of bus that the page names. */
 import assert from "node:assert/strict";
-import { startHub } from "../../hub/running_hub.ts";
+import { startHub } from "../../servers/hub/running_hub.ts";
 import { shell, startServer } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { NatsServer } from "../nats/nats_server.ts";

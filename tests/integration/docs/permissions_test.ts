@@ -7,8 +7,8 @@ import {
   PERMISSION_CASES,
   type PermissionCase,
 } from "../../../tools/docs/permissions.ts";
-import { HubProcess } from "../../hub/hub_process.ts";
-import { startIrohHub } from "../../iroh/iroh_hub.ts";
+import { HubProcess } from "../../servers/hub/hub_process.ts";
+import { startIrohHub } from "../../servers/iroh/iroh_hub.ts";
 import { ollie, Running, startServer } from "../../support/ollie.ts";
 import { freePort } from "../../support/ports.ts";
 import { exists, temporaryDirectory } from "../../support/temporary.ts";

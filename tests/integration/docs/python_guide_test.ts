@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
 import { openBus } from "../../../mod.ts";
-import { RestartedHub } from "../../hub/running_hub.ts";
+import { RestartedHub } from "../../servers/hub/running_hub.ts";
 import { Running } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { PYTHON, writePythonFiles } from "./page.ts";

@@ -5,10 +5,10 @@
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { HubBus } from "../../../lib/servers/hub/mod.ts";
-import { BareServer } from "../../hub/bare_server.ts";
-import { HubProcess } from "../../hub/hub_process.ts";
-import { type Heard, RawWebSocket } from "../../hub/raw_websocket.ts";
-import { RestartedHub } from "../../hub/running_hub.ts";
+import { BareServer } from "../../servers/hub/bare_server.ts";
+import { HubProcess } from "../../servers/hub/hub_process.ts";
+import { type Heard, RawWebSocket } from "../../servers/hub/raw_websocket.ts";
+import { RestartedHub } from "../../servers/hub/running_hub.ts";
 import { Running } from "../../support/ollie.ts";
 import { takeTexts } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";

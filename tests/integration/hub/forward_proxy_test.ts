@@ -1,6 +1,6 @@
 /** The clients of a hub behind the proxy that the environment names: tinyproxy, microsocks, or none that answers. */
 import assert from "node:assert/strict";
-import { HubProcess } from "../../hub/hub_process.ts";
+import { HubProcess } from "../../servers/hub/hub_process.ts";
 import { until } from "../../support/deadline.ts";
 import { OLLIE, ollie, Running, shell } from "../../support/ollie.ts";
 import { freePort, isPortListening } from "../../support/ports.ts";

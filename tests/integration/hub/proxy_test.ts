@@ -1,7 +1,7 @@
 /// <reference lib="dom" />
 /** A hub under a path of a real nginx and of a real Caddy, with the configuration of docs/guides/proxy.md. */
 import assert from "node:assert/strict";
-import { HubProcess } from "../../hub/hub_process.ts";
+import { HubProcess } from "../../servers/hub/hub_process.ts";
 import { ollie, Running } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { connected, startBrowser, Tabs } from "../browser/browser.ts";

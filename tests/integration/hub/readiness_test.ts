@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { openBus } from "../../../lib/backends/open.ts";
 import { serveHub } from "../../../lib/servers/hub/serve.ts";
-import { HubProcess } from "../../hub/hub_process.ts";
-import { startHub } from "../../hub/running_hub.ts";
+import { HubProcess } from "../../servers/hub/hub_process.ts";
+import { startHub } from "../../servers/hub/running_hub.ts";
 import { until } from "../../support/deadline.ts";
 import { ollie, type Running, startServer } from "../../support/ollie.ts";
 import { freePort } from "../../support/ports.ts";

@@ -5,9 +5,9 @@
 import assert from "node:assert/strict";
 import { type ServedHub, serveHub } from "../../../lib/servers/hub/mod.ts";
 import type { Bus } from "../../../mod.ts";
-import { ChurnClient, ChurnPublisher } from "../../hub/churn.ts";
-import { EventStream } from "../../hub/event_stream.ts";
-import { type Heard, RawWebSocket } from "../../hub/raw_websocket.ts";
+import { ChurnClient, ChurnPublisher } from "../../servers/hub/churn.ts";
+import { EventStream } from "../../servers/hub/event_stream.ts";
+import { type Heard, RawWebSocket } from "../../servers/hub/raw_websocket.ts";
 import { until } from "../../support/deadline.ts";
 import type { ServerProcess } from "../../support/server_process.ts";
 

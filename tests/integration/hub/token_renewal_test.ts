@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { SignJWT } from "jose";
 import { HubBus } from "../../../lib/servers/hub/mod.ts";
 import { Spoke, type SpokeStatus, type TokenProvider } from "../../../lib/spoke/mod.ts";
-import { RawWebSocket } from "../../hub/raw_websocket.ts";
-import { startHub } from "../../hub/running_hub.ts";
+import { RawWebSocket } from "../../servers/hub/raw_websocket.ts";
+import { startHub } from "../../servers/hub/running_hub.ts";
 import { until, within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { HubBus } from "../../../lib/servers/hub/mod.ts";
 import { Spoke } from "../../../lib/spoke/mod.ts";
-import { RestartedHub } from "../../hub/running_hub.ts";
+import { RestartedHub } from "../../servers/hub/running_hub.ts";
 import { within } from "../../support/deadline.ts";
 import { Running } from "../../support/ollie.ts";
 import { take } from "../../support/reading.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { RefusedEventError } from "../../../mod.ts";
-import { RawWebSocket } from "../../hub/raw_websocket.ts";
+import { RawWebSocket } from "../../servers/hub/raw_websocket.ts";
 import { ollie, Running, shell, succeed } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { parsePort, startServers } from "./servers.ts";

@@ -1,6 +1,6 @@
 /** A subcommand that asks once gives up on a silent server, and a server logs why it drops a client. */
 import assert from "node:assert/strict";
-import { OPCODE, RawWebSocket } from "../../hub/raw_websocket.ts";
+import { OPCODE, RawWebSocket } from "../../servers/hub/raw_websocket.ts";
 import { ollie, shell, succeed } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { NatsServer } from "../nats/nats_server.ts";

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { Tokens } from "../../../lib/servers/mqtt/mod.ts";
 import { ROOT } from "../../../tools/release/program.ts";
-import { PacketClient } from "../../mqtt/packet_client.ts";
-import { serveDirectory } from "../../mqtt/served_directory.ts";
+import { PacketClient } from "../../servers/mqtt/packet_client.ts";
+import { serveDirectory } from "../../servers/mqtt/served_directory.ts";
 import { within } from "../../support/deadline.ts";
 import { takeTexts } from "../../support/reading.ts";
 import { startMosquitto } from "../docs/mosquitto.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { serveMqtt } from "../../../lib/servers/mqtt/mod.ts";
 import { MemoryBus } from "../../../mod.ts";
-import { TestClient } from "../../mqtt/mqtt_client.ts";
+import { TestClient } from "../../servers/mqtt/mqtt_client.ts";
 import { within } from "../../support/deadline.ts";
 
 Deno.test("clients that reset their connections at once do not keep out the others", async () => {

@@ -1,9 +1,9 @@
 /** NATS as the BUS of each subcommand that takes one, with logins, and with servers and hubs that are killed. */
 import assert from "node:assert/strict";
 import { Spoke } from "../../../lib/spoke/mod.ts";
-import { HubProcess } from "../../hub/hub_process.ts";
-import { RawWebSocket } from "../../hub/raw_websocket.ts";
-import { Switchboard } from "../../hub/switchboard.ts";
+import { HubProcess } from "../../servers/hub/hub_process.ts";
+import { RawWebSocket } from "../../servers/hub/raw_websocket.ts";
+import { Switchboard } from "../../servers/hub/switchboard.ts";
 import { within } from "../../support/deadline.ts";
 import { OLLIE, ollie, Running, shell, startServer } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";

@@ -5,7 +5,7 @@ import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
 import { formatTime } from "../../../lib/platform/time/clock.ts";
 import { HubBus, serveHub } from "../../../lib/servers/hub/mod.ts";
 import { SpokeState } from "../../../lib/spoke/mod.ts";
-import { Switchboard } from "../../hub/switchboard.ts";
+import { Switchboard } from "../../servers/hub/switchboard.ts";
 import { until } from "../../support/deadline.ts";
 import { decodePayloads, take, takeTexts } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";

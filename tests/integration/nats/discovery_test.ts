@@ -1,7 +1,7 @@
 /** A sandboxed server uses the nodes that its cluster announces. */
 import assert from "node:assert/strict";
 import { openBus } from "../../../mod.ts";
-import { startHub } from "../../hub/running_hub.ts";
+import { startHub } from "../../servers/hub/running_hub.ts";
 import { until } from "../../support/deadline.ts";
 import { freePort } from "../../support/ports.ts";
 import { takeTexts } from "../../support/reading.ts";

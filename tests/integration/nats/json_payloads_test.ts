@@ -1,6 +1,6 @@
 /** Each JSON payload crosses NATS. */
 import { NatsBus } from "../../../lib/backends/nats/mod.ts";
-import { checkJsonPayloads } from "../../hub/json_payloads.ts";
+import { checkJsonPayloads } from "../../servers/hub/json_payloads.ts";
 import { testOnNats } from "./test_on_nats.ts";
 
 for (const [name, options] of [["NATS", {}], ["a NATS stream", { stream: "app", createStream: true }]] as const) {

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
 import { serveHub } from "../../../lib/servers/hub/mod.ts";
-import { RawWebSocket } from "../../hub/raw_websocket.ts";
+import { RawWebSocket } from "../../servers/hub/raw_websocket.ts";
 import { testSelectiveHubs } from "../hub/selective_hubs.ts";
 import { NatsServer } from "./nats_server.ts";
 

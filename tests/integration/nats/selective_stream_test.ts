@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
 import { serveHub } from "../../../lib/servers/hub/mod.ts";
-import { EventStream } from "../../hub/event_stream.ts";
-import { RawWebSocket } from "../../hub/raw_websocket.ts";
+import { EventStream } from "../../servers/hub/event_stream.ts";
+import { RawWebSocket } from "../../servers/hub/raw_websocket.ts";
 import { until } from "../../support/deadline.ts";
 import { NatsServer } from "./nats_server.ts";
 

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { parseNatsAddress } from "../../../lib/backends/nats/address.ts";
 import { SubjectInterest, type SubjectInterestOptions } from "../../../lib/backends/nats/live/shared_subscription.ts";
 import { ServerConnection } from "../../../lib/backends/nats/server_connection.ts";
-import { writeAll } from "../../hub/bytes_reader.ts";
+import { writeAll } from "../../servers/hub/bytes_reader.ts";
 import { until, within } from "../../support/deadline.ts";
 import { NatsServer } from "./nats_server.ts";
 

@@ -1,7 +1,7 @@
 /** A NATS bus with failures: servers that are killed and restarted, streams that lose events, and slow readers. */
 import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
 import { BusError, type BusEvent, GapError, type Subscription } from "../../../mod.ts";
-import { Switchboard } from "../../hub/switchboard.ts";
+import { Switchboard } from "../../servers/hub/switchboard.ts";
 import { within } from "../../support/deadline.ts";
 import { REJECT_ON_LOSS, take, takeTexts } from "../../support/reading.ts";
 import { NatsServer } from "./nats_server.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
 import { type Bus, BusError, type Job, type Jobs, reply } from "../../../mod.ts";
-import { Switchboard } from "../../hub/switchboard.ts";
+import { Switchboard } from "../../servers/hub/switchboard.ts";
 import { until, within } from "../../support/deadline.ts";
 import { NatsServer } from "./nats_server.ts";
 import { testOnNats } from "./test_on_nats.ts";

@@ -1,6 +1,6 @@
 /** `ollie ntfy` with the client of ntfy, and the commands of docs/reference/ntfy.md. */
 import assert from "node:assert/strict";
-import { messagesIn, serveDirectory } from "../../ntfy/served_directory.ts";
+import { messagesIn, serveDirectory } from "../../servers/ntfy/served_directory.ts";
 import { within } from "../../support/deadline.ts";
 import { ollie, Running, shell, startListening } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";

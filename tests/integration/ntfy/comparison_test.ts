@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { Tokens } from "../../../lib/servers/ntfy/mod.ts";
-import { serveDirectory } from "../../ntfy/served_directory.ts";
+import { serveDirectory } from "../../servers/ntfy/served_directory.ts";
 import { within } from "../../support/deadline.ts";
 import { startNtfy } from "./ntfy_server.ts";
 import {

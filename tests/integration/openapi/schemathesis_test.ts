@@ -3,7 +3,7 @@
  * the document. They are the same in each run. `FUZZ_EXAMPLES=200` sends so many random ones for each operation.
  */
 import assert from "node:assert/strict";
-import { startHub } from "../../hub/running_hub.ts";
+import { startHub } from "../../servers/hub/running_hub.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 const TOKEN = "a-token-that-allows-everything";

@@ -4,7 +4,7 @@ import { extname } from "node:path";
 import { gunzipSync } from "node:zlib";
 import { buildClientPackage } from "../../../tools/release/npm_client.ts";
 import { ROOT } from "../../../tools/release/program.ts";
-import { startHub } from "../../hub/running_hub.ts";
+import { startHub } from "../../servers/hub/running_hub.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { startBrowser } from "../browser/browser.ts";
 import { examplesOf } from "../docs/page.ts";

@@ -5,7 +5,7 @@ import { Redis } from "ioredis";
 import { decodeChannelMessage } from "../../../lib/backends/redis/channels/message.ts";
 import { RedisBus } from "../../../lib/backends/redis/mod.ts";
 import { BusError, RefusedEventError } from "../../../mod.ts";
-import { writeAll } from "../../hub/bytes_reader.ts";
+import { writeAll } from "../../servers/hub/bytes_reader.ts";
 import { until, within } from "../../support/deadline.ts";
 import { take, takeTexts } from "../../support/reading.ts";
 import { TestRedis } from "./redis_server.ts";

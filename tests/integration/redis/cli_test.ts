@@ -1,6 +1,6 @@
 /** The command line on Redis: TLS, contradictory options, and servers that have dropped permissions. */
 import assert from "node:assert/strict";
-import { startHub } from "../../hub/running_hub.ts";
+import { startHub } from "../../servers/hub/running_hub.ts";
 import { ollie, shell, startServer } from "../../support/ollie.ts";
 import { freePort } from "../../support/ports.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { RedisBus } from "../../../lib/backends/redis/mod.ts";
 import { openBus } from "../../../mod.ts";
-import { startHub } from "../../hub/running_hub.ts";
+import { startHub } from "../../servers/hub/running_hub.ts";
 import { until } from "../../support/deadline.ts";
 import { ollie } from "../../support/ollie.ts";
 import { takeTexts } from "../../support/reading.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { RedisBus } from "../../../lib/backends/redis/mod.ts";
 import type { Bus, Published } from "../../../mod.ts";
-import { Switchboard } from "../../hub/switchboard.ts";
+import { Switchboard } from "../../servers/hub/switchboard.ts";
 import { until, within } from "../../support/deadline.ts";
 import { storedTexts, takeTexts } from "../../support/reading.ts";
 import { TestRedis } from "./redis_server.ts";

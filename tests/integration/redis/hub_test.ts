@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { RedisBus } from "../../../lib/backends/redis/mod.ts";
 import { HubBus, serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
-import { startHub } from "../../hub/running_hub.ts";
+import { startHub } from "../../servers/hub/running_hub.ts";
 import { within } from "../../support/deadline.ts";
 import { OLLIE, Running } from "../../support/ollie.ts";
 import { take } from "../../support/reading.ts";

@@ -1,6 +1,6 @@
 /** Each JSON payload crosses Redis. */
 import { RedisBus } from "../../../lib/backends/redis/mod.ts";
-import { checkJsonPayloads } from "../../hub/json_payloads.ts";
+import { checkJsonPayloads } from "../../servers/hub/json_payloads.ts";
 import { TestRedis } from "./redis_server.ts";
 
 for (const [name, key] of [["a Redis stream", "app"], ["Redis channels", ""]]) {

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { RedisBus } from "../../../lib/backends/redis/mod.ts";
 import { serveHub } from "../../../lib/servers/hub/mod.ts";
-import { ChurnClient, ChurnPublisher } from "../../hub/churn.ts";
-import { RawWebSocket } from "../../hub/raw_websocket.ts";
+import { ChurnClient, ChurnPublisher } from "../../servers/hub/churn.ts";
+import { RawWebSocket } from "../../servers/hub/raw_websocket.ts";
 import { until } from "../../support/deadline.ts";
 import { testSelectiveHubs } from "../hub/selective_hubs.ts";
 import { TestRedis } from "./redis_server.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { RedisBus } from "../../../lib/backends/redis/mod.ts";
 import { openBus } from "../../../mod.ts";
-import { startHub } from "../../hub/running_hub.ts";
+import { startHub } from "../../servers/hub/running_hub.ts";
 import { until, within } from "../../support/deadline.ts";
 import { freePort } from "../../support/ports.ts";
 import { REJECT_ON_LOSS, takeTexts } from "../../support/reading.ts";

@@ -1,7 +1,7 @@
 /** Tokens over TLS. */
 import assert from "node:assert/strict";
-import { HubProcess } from "../../hub/hub_process.ts";
-import { RawWebSocket } from "../../hub/raw_websocket.ts";
+import { HubProcess } from "../../servers/hub/hub_process.ts";
+import { RawWebSocket } from "../../servers/hub/raw_websocket.ts";
 import { within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { certificate } from "./certificate.ts";

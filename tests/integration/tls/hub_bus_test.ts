@@ -1,5 +1,5 @@
 /** A `HubBus` over TLS. */
-import { HubProcess } from "../../hub/hub_process.ts";
+import { HubProcess } from "../../servers/hub/hub_process.ts";
 import { ollie } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { certificate, UNKNOWN_ISSUER } from "./certificate.ts";

@@ -1,8 +1,8 @@
 /** MQTT over TLS. */
 import assert from "node:assert/strict";
 import mqtt from "mqtt-packet";
-import { CONNECT, read } from "../../mqtt/raw_client.ts";
-import { serveDirectory } from "../../mqtt/served_directory.ts";
+import { CONNECT, read } from "../../servers/mqtt/raw_client.ts";
+import { serveDirectory } from "../../servers/mqtt/served_directory.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { certificate } from "./certificate.ts";
 

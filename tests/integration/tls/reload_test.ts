@@ -1,7 +1,7 @@
 /** A hub whose certificate changes. */
 import assert from "node:assert/strict";
-import { HubProcess } from "../../hub/hub_process.ts";
-import { RawWebSocket } from "../../hub/raw_websocket.ts";
+import { HubProcess } from "../../servers/hub/hub_process.ts";
+import { RawWebSocket } from "../../servers/hub/raw_websocket.ts";
 import { until } from "../../support/deadline.ts";
 import { startListening } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";

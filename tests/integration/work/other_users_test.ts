@@ -1,10 +1,10 @@
 /** Workers of several users. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { databasePath } from "../../backends/store/work/database.ts";
 import { within } from "../../support/deadline.ts";
 import { OLLIE, Running, succeed } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { databasePath } from "../../work/database.ts";
 
 /** Runs a command as a user who may read and write all files, but owns only some. */
 const AS_GUEST = ["--bounding-set", "-fowner"];
@@ -20,7 +20,7 @@ Deno.test("a worker shares a group whose files belong to another user", async ()
   await bus.close();
   for (const { name } of Deno.readDirSync(`${path}/work`)) Deno.chownSync(`${path}/work/${name}`, 65_533, 65_533);
   await bus.publish("job.x", "1");
-  const handler = new URL("../../work/handler.ts", import.meta.url).pathname;
+  const handler = new URL("../../backends/store/work/handler.ts", import.meta.url).pathname;
   const args = ["run", "--quiet", "--no-check", "--no-prompt", "-A", handler, path, "g", directory.path, "0"];
   const child = new Deno.Command("setpriv", { args: [...AS_GUEST, Deno.execPath(), ...args], stdout: "piped" })
     .spawn();

@@ -4,7 +4,7 @@ import { NinepClient } from "../../../lib/backends/ninep/client.ts";
 import type { WorkGroups } from "../../../lib/core/bus/mod.ts";
 import { HubBus } from "../../../lib/servers/hub/mod.ts";
 import type { Bus } from "../../../mod.ts";
-import { HubProcess } from "../../hub/hub_process.ts";
+import { HubProcess } from "../../servers/hub/hub_process.ts";
 import { until } from "../../support/deadline.ts";
 import { OLLIE, Running } from "../../support/ollie.ts";
 import { freePort } from "../../support/ports.ts";

@@ -1,10 +1,10 @@
 /** `ollie hub` while it, or the server of its bus, stops under load. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { writeAll } from "../../hub/bytes_reader.ts";
-import { HubProcess } from "../../hub/hub_process.ts";
-import { RawWebSocket } from "../../hub/raw_websocket.ts";
-import { RestartedHub } from "../../hub/running_hub.ts";
+import { writeAll } from "../../servers/hub/bytes_reader.ts";
+import { HubProcess } from "../../servers/hub/hub_process.ts";
+import { RawWebSocket } from "../../servers/hub/raw_websocket.ts";
+import { RestartedHub } from "../../servers/hub/running_hub.ts";
 import { OLLIE, Running, shell, startServer, succeed } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 

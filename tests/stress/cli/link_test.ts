@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { namesIn, payloadsIn } from "../../backends/directory/bus_files.ts";
-import { HubProcess } from "../../hub/hub_process.ts";
+import { HubProcess } from "../../servers/hub/hub_process.ts";
 import { until } from "../../support/deadline.ts";
 import { end, ollie, Running, startServer } from "../../support/ollie.ts";
 import { freePort } from "../../support/ports.ts";

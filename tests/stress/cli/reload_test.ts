@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { Spoke } from "../../../lib/spoke/mod.ts";
 import { openBus } from "../../../mod.ts";
-import { EventStream } from "../../hub/event_stream.ts";
-import { HubProcess } from "../../hub/hub_process.ts";
-import { RawWebSocket } from "../../hub/raw_websocket.ts";
+import { EventStream } from "../../servers/hub/event_stream.ts";
+import { HubProcess } from "../../servers/hub/hub_process.ts";
+import { RawWebSocket } from "../../servers/hub/raw_websocket.ts";
 import { until } from "../../support/deadline.ts";
 import { Running, startListening } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";

@@ -1,9 +1,9 @@
 /** A hub answers a client while others flood it. */
 import assert from "node:assert/strict";
-import { writeAll } from "../../hub/bytes_reader.ts";
-import { HubProcess } from "../../hub/hub_process.ts";
-import { encodeFrame, envelopeFrame, OPCODE, RawWebSocket } from "../../hub/raw_websocket.ts";
-import { useTransport } from "../../hub/transport.ts";
+import { writeAll } from "../../servers/hub/bytes_reader.ts";
+import { HubProcess } from "../../servers/hub/hub_process.ts";
+import { encodeFrame, envelopeFrame, OPCODE, RawWebSocket } from "../../servers/hub/raw_websocket.ts";
+import { useTransport } from "../../servers/hub/transport.ts";
 import { until } from "../../support/deadline.ts";
 
 useTransport("ws");

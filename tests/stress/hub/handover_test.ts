@@ -4,8 +4,8 @@
  */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { HubProcess } from "../../hub/hub_process.ts";
-import { type Heard, RawWebSocket } from "../../hub/raw_websocket.ts";
+import { HubProcess } from "../../servers/hub/hub_process.ts";
+import { type Heard, RawWebSocket } from "../../servers/hub/raw_websocket.ts";
 import { OLLIE, Running } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 

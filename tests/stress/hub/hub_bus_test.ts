@@ -1,6 +1,6 @@
 /** A `HubBus` under load, and while its hub is killed. */
 import { openBus } from "../../../mod.ts";
-import { RestartedHub, startHub } from "../../hub/running_hub.ts";
+import { RestartedHub, startHub } from "../../servers/hub/running_hub.ts";
 import { until } from "../../support/deadline.ts";
 import { OLLIE, Running } from "../../support/ollie.ts";
 import { REJECT_ON_LOSS, takeTexts } from "../../support/reading.ts";

@@ -4,8 +4,8 @@
  *
  * As a program, it applies the load that the hub is designed for: 200 of each, 1 MB/s for 20 s.
  */
-import { HubProcess } from "../../hub/hub_process.ts";
-import { RawWebSocket } from "../../hub/raw_websocket.ts";
+import { HubProcess } from "../../servers/hub/hub_process.ts";
+import { RawWebSocket } from "../../servers/hub/raw_websocket.ts";
 import { until } from "../../support/deadline.ts";
 
 /** Options of a load. */

@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { NodeStream } from "../../../lib/platform/network/node_stream.ts";
 import { SendBufferBudget } from "../../../lib/platform/runtime/memory_budget.ts";
-import { BytesReader } from "../../hub/bytes_reader.ts";
+import { BytesReader } from "../../servers/hub/bytes_reader.ts";
 import { until, within } from "../../support/deadline.ts";
 
 /** Length of a write. The buffers of the system hold much less. */

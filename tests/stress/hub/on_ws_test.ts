@@ -1,20 +1,20 @@
 /** The tests of the hub's protocol once more, on the transport `ws`. `deno task test` runs them on `deno`. */
-import { useTransport } from "../../hub/transport.ts";
+import { useTransport } from "../../servers/hub/transport.ts";
 
 useTransport("ws");
 
-await import("../../auth/access_test.ts");
-await import("../../auth/login_test.ts");
+await import("../../servers/auth/access_test.ts");
+await import("../../servers/auth/login_test.ts");
 await import("../../cli/commands/reuse_port_test.ts");
-await import("../../hub/delivery/delivery_test.ts");
-await import("../../hub/routes/cloud_event_test.ts");
-await import("../../hub/routes/http_jobs_test.ts");
-await import("../../hub/routes/http_test.ts");
-await import("../../hub/routes/json_lines_test.ts");
-await import("../../hub/routes/last_event_test.ts");
-await import("../../hub/routes/publish_request_test.ts");
-await import("../../hub/session/jobs_test.ts");
-await import("../../hub/session/publisher_test.ts");
-await import("../../hub/session/stored_events_test.ts");
-await import("../../hub/via_test.ts");
-await import("../../hub/wire_test.ts");
+await import("../../servers/hub/delivery/delivery_test.ts");
+await import("../../servers/hub/routes/cloud_event_test.ts");
+await import("../../servers/hub/routes/http_jobs_test.ts");
+await import("../../servers/hub/routes/http_test.ts");
+await import("../../servers/hub/routes/json_lines_test.ts");
+await import("../../servers/hub/routes/last_event_test.ts");
+await import("../../servers/hub/routes/publish_request_test.ts");
+await import("../../servers/hub/session/jobs_test.ts");
+await import("../../servers/hub/session/publisher_test.ts");
+await import("../../servers/hub/session/stored_events_test.ts");
+await import("../../servers/hub/via_test.ts");
+await import("../../servers/hub/wire_test.ts");

@@ -4,7 +4,7 @@ import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { compileFilters } from "../../../lib/core/filter/filter.ts";
 import { Hub } from "../../../lib/servers/hub/mod.ts";
 import type { Published } from "../../../mod.ts";
-import { ManualSocket } from "../../hub/manual_socket.ts";
+import { ManualSocket } from "../../servers/hub/manual_socket.ts";
 import { until } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 

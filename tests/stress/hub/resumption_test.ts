@@ -5,8 +5,8 @@ import { formatName } from "../../../lib/backends/directory/name.ts";
 import { systemClock } from "../../../lib/platform/time/clock.ts";
 import { HubBus } from "../../../lib/servers/hub/mod.ts";
 import { Spoke } from "../../../lib/spoke/mod.ts";
-import { EventStream } from "../../hub/event_stream.ts";
-import { RestartedHub } from "../../hub/running_hub.ts";
+import { EventStream } from "../../servers/hub/event_stream.ts";
+import { RestartedHub } from "../../servers/hub/running_hub.ts";
 import { within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 

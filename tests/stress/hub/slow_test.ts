@@ -1,9 +1,9 @@
 /** Clients that read slowly or not at all. The hub closes them and frees their memory. Other clients are unaffected. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { HubProcess } from "../../hub/hub_process.ts";
-import { RawWebSocket } from "../../hub/raw_websocket.ts";
-import { useTransport } from "../../hub/transport.ts";
+import { HubProcess } from "../../servers/hub/hub_process.ts";
+import { RawWebSocket } from "../../servers/hub/raw_websocket.ts";
+import { useTransport } from "../../servers/hub/transport.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { LEFT_BYTES, underLoad } from "./load.ts";
 

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { Spoke } from "../../../lib/spoke/mod.ts";
 import { openBus } from "../../../mod.ts";
-import { RestartedHub } from "../../hub/running_hub.ts";
+import { RestartedHub } from "../../servers/hub/running_hub.ts";
 import { announced } from "../../spoke/announced.ts";
 import { until, within } from "../../support/deadline.ts";
 import { OLLIE, ollie, Running } from "../../support/ollie.ts";

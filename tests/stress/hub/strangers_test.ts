@@ -2,10 +2,10 @@
  * Clients that connect and send nothing, or never finish a request. They can neither stop a hub nor exhaust its memory.
  */
 import assert from "node:assert/strict";
-import { BytesReader, writeAll } from "../../hub/bytes_reader.ts";
-import { HubProcess } from "../../hub/hub_process.ts";
-import { encodeFrame, handshakeText, OPCODE, RawWebSocket } from "../../hub/raw_websocket.ts";
-import { useTransport } from "../../hub/transport.ts";
+import { BytesReader, writeAll } from "../../servers/hub/bytes_reader.ts";
+import { HubProcess } from "../../servers/hub/hub_process.ts";
+import { encodeFrame, handshakeText, OPCODE, RawWebSocket } from "../../servers/hub/raw_websocket.ts";
+import { useTransport } from "../../servers/hub/transport.ts";
 import { until, within } from "../../support/deadline.ts";
 import { OLLIE, Running } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";

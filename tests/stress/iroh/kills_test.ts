@@ -1,6 +1,6 @@
 /** A hub over Iroh whose peers are killed. */
 import assert from "node:assert/strict";
-import { startIrohHub } from "../../iroh/iroh_hub.ts";
+import { startIrohHub } from "../../servers/iroh/iroh_hub.ts";
 import { Running, succeed } from "../../support/ollie.ts";
 import { freePort } from "../../support/ports.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";

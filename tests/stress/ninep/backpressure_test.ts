@@ -8,9 +8,9 @@ import { NinepServer } from "../../../lib/servers/ninep/server/server.ts";
 import { Session } from "../../../lib/servers/ninep/server/session.ts";
 import { EventTree } from "../../../lib/servers/ninep/tree/event_tree.ts";
 import type { Published } from "../../../mod.ts";
-import { encodeMessage } from "../../ninep/encode_message.ts";
-import { event, ScriptedBus } from "../../ninep/scripted.ts";
-import { Conversation, parseMessage, serve } from "../../ninep/transcript.ts";
+import { encodeMessage } from "../../servers/ninep/encode_message.ts";
+import { event, ScriptedBus } from "../../servers/ninep/scripted.ts";
+import { Conversation, parseMessage, serve } from "../../servers/ninep/transcript.ts";
 import { until } from "../../support/deadline.ts";
 
 /** A client that sends requests for as long as the server reads. Its socket accepts answers only if `takes` is true. */

@@ -10,9 +10,9 @@ import { type Dialect, FrameError, type Message, negotiateDialect } from "../../
 import { NinepServer } from "../../../lib/servers/ninep/server/server.ts";
 import { EventTree } from "../../../lib/servers/ninep/tree/event_tree.ts";
 import { MemoryBus } from "../../../mod.ts";
-import { anyMessage, request } from "../../ninep/arbitrary.ts";
-import { encodeMessage } from "../../ninep/encode_message.ts";
-import { parseMessage } from "../../ninep/transcript.ts";
+import { anyMessage, request } from "../../servers/ninep/arbitrary.ts";
+import { encodeMessage } from "../../servers/ninep/encode_message.ts";
+import { parseMessage } from "../../servers/ninep/transcript.ts";
 import { within } from "../../support/deadline.ts";
 
 /** A client that sends its bytes, reads the answers, and disconnects. It is in memory, since there are many. */
@@ -119,7 +119,7 @@ Deno.test("the server survives any bytes", async () => {
 
 Deno.test("the server survives altered transcripts", async () => {
   const transcripts: Uint8Array[][] = [];
-  const directory = new URL("../../ninep/transcripts/", import.meta.url);
+  const directory = new URL("../../servers/ninep/transcripts/", import.meta.url);
   for (const { name } of Deno.readDirSync(directory)) {
     const lines = Deno.readTextFileSync(new URL(name, directory)).split("\n").filter((line) => line.startsWith("T"));
     const messages = lines.map(parseMessage);

@@ -9,7 +9,7 @@ import { EventTree } from "../../../lib/servers/ninep/tree/event_tree.ts";
 import type { File, OpenFile, OpenMode } from "../../../lib/servers/ninep/tree/file.ts";
 import { SubscribedCatalog } from "../../../lib/servers/ninep/tree/subscribed_catalog.ts";
 import { BusError, MemoryBus } from "../../../mod.ts";
-import { event } from "../../ninep/scripted.ts";
+import { event } from "../../servers/ninep/scripted.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { steppedClock, TurnCounter, turnsDuring } from "../../support/turns.ts";
 

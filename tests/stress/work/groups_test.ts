@@ -1,9 +1,9 @@
 /** Work groups in a directory, with thousands of jobs and workers that are killed. */
 import assert from "node:assert/strict";
 import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
+import { databasePath } from "../../backends/store/work/database.ts";
+import { killWorkers } from "../../backends/store/work/killed_workers.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { databasePath } from "../../work/database.ts";
-import { killWorkers } from "../../work/killed_workers.ts";
 
 Deno.test("no job is lost, and none has two workers, while workers are killed and stopped", async () => {
   using directory = temporaryDirectory();

@@ -1,0 +1,92 @@
+import assert from "node:assert/strict";
+import { DirectoryBus, prune } from "../../../../lib/backends/directory/mod.ts";
+import { temporaryDirectory } from "../../../support/temporary.ts";
+import { databasePath } from "./database.ts";
+
+Deno.test("prune keeps the events that a work group has not finished", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  for (const payload of ["done", "running", "dead", "waiting"]) await bus.publish("a", payload);
+  await bus.publish("b", "of no group");
+  {
+    await using jobs = bus.work("g", "a");
+    for (const expected of ["done", "running", "dead"]) {
+      const { value: job } = await jobs.next();
+      assert.equal(job?.text(), expected);
+      if (expected === "done") await job?.ack();
+      if (expected === "dead") await job?.fail();
+    }
+    const { events, unfinished } = await prune(directory.path, { keep: 0 });
+    assert.deepEqual([events, unfinished], [2, 3]);
+  }
+  // Without a worker, an event that is not a job yet stays, too.
+  await bus.publish("a", "later");
+  assert.deepEqual((await prune(directory.path, { keep: 0 })).unfinished, 4);
+  assert.deepEqual((await prune(directory.path, { keep: 0, force: true })).events, 4);
+  // The jobs of removed events are dead. A worker continues with the next one.
+  await bus.publish("a", "new");
+  await using other = new DirectoryBus(directory.path);
+  await using jobs = other.work("g");
+  assert.equal((await jobs.next()).value?.text(), "new");
+  const removed = (await bus.groups.jobs("g", ["dead"])).filter(({ reason }) => reason?.includes("was removed"));
+  assert.equal(removed.length, 2);
+});
+
+Deno.test("prune removes nothing if it cannot read which events a work group has finished", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  await using bus = new DirectoryBus(path);
+  {
+    await using jobs = bus.work("g");
+    await jobs.ready;
+  }
+  await bus.publish("a", "x");
+  await bus.close();
+  const database = databasePath(path);
+  Deno.renameSync(database, `${path}/moved`);
+  Deno.symlinkSync(`${path}/moved`, database);
+  await assert.rejects(prune(path, { keep: 0 }), /cannot read its work groups: \S+groups\*\.db is a link/);
+  assert.equal((await prune(path, { keep: 0, force: true })).events, 1);
+});
+
+Deno.test("prune knows the finished jobs of a group without the index that the group has used", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  {
+    await using bus = new DirectoryBus(path);
+    for (const payload of "123") await bus.publish("a", payload);
+    await using jobs = bus.work("g", "a", { history: 1 });
+    for (const _ of "123") await (await jobs.next()).value?.ack();
+    await bus.publish("a", "waiting");
+  }
+  Deno.removeSync(`${path}/index`, { recursive: true });
+  const { events, unfinished } = await prune(path, { keep: 0 });
+  assert.deepEqual([events, unfinished], [3, 1]);
+});
+
+Deno.test("a work group warns of removed events only when they match its filters", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  for (const group of ["alerts", "sensor"]) {
+    await bus.publish(`${group}.a`, "");
+    await using jobs = bus.work(group, `${group}.>`);
+    await (await jobs.next()).value?.ack();
+  }
+  const ids: string[] = [];
+  for (const topic of ["sensor.a", "alerts.a", "sensor.a"]) ids.push((await bus.publish(topic, "")).id);
+  await prune(directory.path, { filter: "sensor.>", keep: 1, force: true });
+  const { warn } = console;
+  const warnings: string[] = [];
+  console.warn = (message) => warnings.push(message);
+  try {
+    for (const [group, id] of [["alerts", ids[1]], ["sensor", ids[2]]]) {
+      await using jobs = bus.work(group, `${group}.>`);
+      assert.equal((await jobs.next()).value?.id, id);
+    }
+  } finally {
+    console.warn = warn;
+  }
+  assert.deepEqual(warnings, [
+    `${directory.path}: events up to ${ids[0]} were removed before the group sensor took them`,
+  ]);
+});

@@ -1,0 +1,46 @@
+/** The table of capabilities in the docs, and the publishers that adapt to a bus. */
+import assert from "node:assert/strict";
+import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { NatsBus } from "../../../lib/backends/nats/mod.ts";
+import { RedisBus } from "../../../lib/backends/redis/mod.ts";
+import { SqliteBus } from "../../../lib/backends/sqlite/mod.ts";
+import { listCapabilities, NO_CAPABILITIES } from "../../../lib/core/bus/capabilities.ts";
+import { HubBus, serveHub } from "../../../lib/servers/hub/mod.ts";
+import { NinepBus } from "../../../lib/servers/ninep/mod.ts";
+import { type Bus, MemoryBus } from "../../../mod.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+
+Deno.test("the table in the docs shows the capabilities of each backend", async () => {
+  using directory = temporaryDirectory();
+  const backends: Record<string, () => Bus> = {
+    "directory": () => new DirectoryBus(directory.path),
+    "database": () => new SqliteBus(`${directory.path}/bus.db`),
+    "mem:": () => new MemoryBus(),
+    "NATS stream": () => new NatsBus("nats://localhost/app", { stream: "app" }),
+    "core NATS": () => new NatsBus("nats://localhost/app"),
+    "Redis stream": () => new RedisBus("redis://localhost/app"),
+    "Redis channels": () => new RedisBus("redis://localhost/0"),
+    "hub": () => new HubBus("ws://localhost"),
+    "9P": () => new NinepBus("tcp:localhost:564"),
+  };
+  const page = await Deno.readTextFile(new URL("../../../docs/reference/buses.md", import.meta.url));
+  const [table] = page.slice(page.indexOf("| capability ")).replaceAll("`", "").split("\n\n");
+  const [head, , ...rows] = table.split("\n").map((line) => line.split("|").slice(1, -1).map((cell) => cell.trim()));
+  assert.deepEqual(head.slice(1), Object.keys(backends));
+  assert.deepEqual(rows.map(([name]) => name), Object.keys(NO_CAPABILITIES));
+  for (const [backend, open] of Object.entries(backends)) {
+    await using bus = open();
+    const documented = rows.filter((row) => row[head.indexOf(backend)] === "yes").map(([name]) => name);
+    assert.deepEqual(documented, listCapabilities(bus.capabilities), backend);
+  }
+});
+
+Deno.test("a hub without deduplication takes a webhook, but refuses an Idempotency-Key", async () => {
+  await using bus = new MemoryBus();
+  await using hub = await serveHub(bus, { port: 0, dashboard: false });
+  const post = async (headers: HeadersInit) => {
+    return await (await fetch(new URL("pub/n", hub.url), { method: "POST", body: "1", headers })).text();
+  };
+  assert.match(await post({ "webhook-id": "1", "x-github-delivery": "1" }), /^\{"id"/);
+  assert.match(await post({ "idempotency-key": "1" }), /the bus has no deduplication/);
+});

@@ -1,0 +1,52 @@
+import assert from "node:assert/strict";
+import fc from "fast-check";
+import { checkTopic } from "../../../lib/core/event/topic.ts";
+import { eventNameToTopic, topicToTypeAndId, typeAndIdToTopic } from "../../../lib/core/event/type_and_id.ts";
+import { isLiteral } from "../../../lib/core/filter/filter.ts";
+
+const PIECES = ["a", "é", ".", ":", "*", ">", "%", "2E", "%2E", "%2A", "%25", "%20", "%2e", "%61"];
+const type = fc.stringMatching(/^[ab]{1,2}(\.[ab]{1,2})?$/);
+const id = fc.oneof(
+  fc.string({ unit: fc.constantFrom(...PIECES, " ", "\n", "\u00a0", "\x85"), maxLength: 6 }),
+  fc.string({ unit: "binary", maxLength: 6 }),
+);
+
+Deno.test("a topic becomes a type, or a type and an id", () => {
+  for (
+    const [topic, type, id] of [
+      ["color", "color", ""],
+      ["message.sent:conv-123", "message.sent", "conv-123"],
+      ["a:b:c", "a", "b:c"],
+      ["a:b%2Ec", "a", "b.c"],
+      ["a:b%252Ec", "a", "b%2Ec"],
+      ["a:100%", "a", "100%"],
+      ["a:b.c", "a:b.c", ""],
+      ["a:b.c:d", "a:b.c", "d"],
+      ["a:", "a:", ""],
+      [":a", ":a", ""],
+    ]
+  ) {
+    assert.deepEqual(topicToTypeAndId(topic), { type, id });
+    assert.equal(typeAndIdToTopic({ type, id }), topic);
+  }
+  assert.throws(() => typeAndIdToTopic({ type: "a:b", id: "c" }), /the type "a:b" ends with an id already/);
+});
+
+Deno.test("property: every id has a valid topic without a wildcard, and can be read back from it", () => {
+  fc.assert(
+    fc.property(type, id, (type, id) => {
+      const topic = typeAndIdToTopic({ type, id });
+      checkTopic(topic);
+      assert(isLiteral(topic));
+      assert.deepEqual(topicToTypeAndId(topic), { type, id });
+      // A colon at the end can also mark an empty id.
+      if (!id.endsWith(":")) assert.equal(eventNameToTopic(`${type}:${id}`), topic);
+    }),
+    { numRuns: 5000 },
+  );
+});
+
+Deno.test("property: every topic can be read back from its type and id", () => {
+  const topic = fc.string({ unit: fc.constantFrom(...PIECES), maxLength: 8 }).filter(isLiteral);
+  fc.assert(fc.property(topic, (topic) => typeAndIdToTopic(topicToTypeAndId(topic)) === topic), { numRuns: 5000 });
+});

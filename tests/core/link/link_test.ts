@@ -1,0 +1,232 @@
+/** Links within one process: which events they copy to which bus. */
+import assert from "node:assert/strict";
+import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { generateIdentity, MAX_HOPS } from "../../../lib/core/bus/identity.ts";
+import { type Bus, BusError, type BusEvent, link, MemoryBus, RefusedEventError } from "../../../mod.ts";
+import { until, within } from "../../support/deadline.ts";
+import { take, takeTexts } from "../../support/reading.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+
+/** Links two buses until the end of the block. */
+async function linked(from: Bus, to: Bus): Promise<AsyncDisposable & { readonly log: readonly string[] }> {
+  const log: string[] = [];
+  const running = await link({ bus: from, name: "from" }, { bus: to, name: "to" }, {
+    log: (message) => log.push(message),
+  });
+  return { log, [Symbol.asyncDispose]: () => within(running.close(), "the end of the link") };
+}
+
+Deno.test("links copy an event to each bus of a chain once, in both directions", async () => {
+  const buses = [new MemoryBus(), new MemoryBus(), new MemoryBus()];
+  const [a, b, c] = buses;
+  const identities = await Promise.all(buses.map((bus) => bus.identity()));
+  await using links = new AsyncDisposableStack();
+  for (const [from, to] of [[a, b], [b, a], [b, c], [c, b]]) links.use(await linked(from, to));
+  const subscriptions = buses.map((bus) => bus.subscribe(">"));
+  await b.publish("n", "b");
+  await a.publish("n", "a");
+  await c.publish("n", "c");
+  const ways: Record<string, readonly (readonly number[])[]> = {
+    a: [[], [0], [0, 1]],
+    b: [[1], [], [1]],
+    c: [[2, 1], [2], []],
+  };
+  for (const [at, subscription] of subscriptions.entries()) {
+    for (const event of await take(subscription, 3)) {
+      const payload = new TextDecoder().decode(event.payload);
+      assert.deepEqual(event.via ?? [], ways[payload][at].map((bus) => identities[bus]), `${payload} on ${at}`);
+    }
+  }
+  // If a link had copied an event back, that event would have arrived before this one.
+  await a.publish("n", "last");
+  for (const subscription of subscriptions) {
+    assert.equal(new TextDecoder().decode((await take(subscription, 1))[0].payload), "last");
+  }
+});
+
+Deno.test("a link copies no event that has been on its target, and logs one that has been on 64 buses", async () => {
+  const [a, b] = [new MemoryBus(), new MemoryBus()];
+  await using running = await linked(a, b);
+  await using events = b.subscribe(">");
+  const other = generateIdentity();
+  await a.publish("n", "to b", { via: [other, await b.identity()] });
+  await a.publish("n", "back", { via: [await a.identity(), other] });
+  await a.publish("n", "far", { via: Array.from({ length: MAX_HOPS }, generateIdentity) });
+  await a.publish("n", "new", { via: [other] });
+  const [event] = await take(events, 1);
+  assert.equal(new TextDecoder().decode(event.payload), "new");
+  assert.deepEqual(event.via, [other, await a.identity()]);
+  assert.deepEqual(running.log, ['the event "3" is not copied: it has been on 64 buses, the maximum']);
+});
+
+Deno.test("a link reports an event whose topic is a filter, and copies the next one", async () => {
+  using directory = temporaryDirectory();
+  Deno.mkdirSync(`${directory.path}/events`);
+  await using a = new DirectoryBus(directory.path);
+  await using b = new MemoryBus();
+  await using running = await linked(a, b);
+  await using here = a.subscribe(">");
+  await using there = b.subscribe(">");
+  await here.ready;
+  const id = "2026-05-03T03:09:37,123456789+00:00_a.*";
+  Deno.writeTextFileSync(`${directory.path}/events/${id}`, "from a script");
+  assert.equal((await take(here, 1))[0].topic, "a.*");
+  await a.publish("n", "next");
+  assert.equal((await take(there, 1))[0].topic, "n");
+  assert.deepEqual(running.log, [
+    `the event "${id}" is not copied: the topic "a.*" is a filter, not a topic: no segment may be * or >, or end with :*`,
+  ]);
+});
+
+Deno.test("a link retries a failed source, and logs that events may be lost", async () => {
+  const [a, b] = [new MemoryBus({ maxQueueBytes: 2000 }), new MemoryBus()];
+  await using running = await linked(a, b);
+  await using events = b.subscribe(">");
+  // More events at once than the queue holds.
+  for (let i = 0; i < 20; i++) a.publish("n", `${i}`);
+  await until("the line", () => running.log.length === 2);
+  assert.match(
+    running.log[0],
+    /^this subscriber read too slowly: .*; events published until it is back are not copied$/,
+  );
+  assert.equal(running.log[1], "from is back");
+  await a.publish("n", "last");
+  const isLast = ({ payload }: BusEvent) => new TextDecoder().decode(payload) === "last";
+  while (!isLast((await take(events, 1))[0]));
+});
+
+Deno.test("a link from a bus to itself fails", async () => {
+  const bus = new MemoryBus();
+  await assert.rejects(
+    linked(bus, bus),
+    new BusError("invalid", "cannot link from to to: they are the same bus; name another bus"),
+  );
+});
+
+Deno.test("a link copies only events that match its filter", async () => {
+  await using a = new MemoryBus();
+  await using b = new MemoryBus();
+  await using events = b.subscribe(">");
+  await using _link = await link(a, b, { filter: ["color", "session.>"] });
+  for (const topic of ["color", "number", "session.abc123.state"]) await a.publish(topic, "");
+  assert.deepEqual((await take(events, 2)).map(({ topic }) => topic), ["color", "session.abc123.state"]);
+});
+
+Deno.test("a link resumes after the last event that it copied when it has a cursor", async () => {
+  using directory = temporaryDirectory();
+  await using a = new DirectoryBus(`${directory.path}/bus`);
+  await using b = new MemoryBus();
+  await using events = b.subscribe(">");
+  const cursor = `${directory.path}/cursor`;
+  for (const round of ["1", "2"]) {
+    await a.publish("n", round);
+    await using _link = await link(a, b, { cursor });
+    assert.deepEqual(await takeTexts(events, 1), [round]);
+  }
+});
+
+Deno.test("links store each event in a directory once, with its time and headers, also with a new cursor", async () => {
+  using directory = temporaryDirectory();
+  await using a = new DirectoryBus(`${directory.path}/a`);
+  await using b = new DirectoryBus(`${directory.path}/b`);
+  {
+    await using _one = await linked(a, b);
+    await using _other = await linked(a, new DirectoryBus(`${directory.path}/b`));
+    await using events = b.subscribe(">");
+    await events.ready;
+    for (let i = 0; i < 100; i++) await a.publish(`n.${i % 3}`, `${i}`, i % 2 === 0 ? {} : { headers: { i: `${i}` } });
+    await take(events, 100);
+  }
+  {
+    await using events = b.subscribe(">");
+    await events.ready;
+    await using _again = await link(a, b, { cursor: `${directory.path}/cursor` });
+    await a.publish("n", "last");
+    assert.deepEqual(await takeTexts(events, 1), ["last"]);
+  }
+  const storedOn = async (bus: Bus) => {
+    await using events = bus.subscribe(">", { from: "start", until: "now" });
+    return (await take(events, Infinity)).map(({ time, topic, payload, headers }) => ({
+      time,
+      topic,
+      payload,
+      headers,
+    }));
+  };
+  const original = await storedOn(a);
+  assert.equal(original.length, 101);
+  assert.deepEqual(await storedOn(b), original);
+});
+
+Deno.test("a link acknowledges the events in flight when its source is closed", async () => {
+  using directory = temporaryDirectory();
+  const a = new DirectoryBus(`${directory.path}/bus`);
+  await using b = new DirectoryBus(`${directory.path}/copy`);
+  await using events = b.subscribe(">");
+  await events.ready;
+  const cursor = `${directory.path}/cursor`;
+  await a.publish("n", "1");
+  const answer = Promise.withResolvers<void>();
+  const enqueue = b.enqueue.bind(b);
+  b.enqueue = (...event) => enqueue(...event).finally(() => answer.promise);
+  const running = await link(a, b, { cursor });
+  await take(events, 1);
+  // The target answers only after the source has cancelled the subscription.
+  setTimeout(answer.resolve);
+  await a.close();
+  await within(running.finished, "the end of the link");
+  await using again = new DirectoryBus(`${directory.path}/bus`);
+  await again.publish("n", "2");
+  await using rest = again.subscribe("n", { cursor });
+  assert.deepEqual(await takeTexts(rest, 1), ["2"]);
+});
+
+Deno.test("a link retries an event that the target refuses for lack of a capability", async () => {
+  await using a = new MemoryBus();
+  await using b = new MemoryBus();
+  await using copies = b.subscribe("n");
+  const publish = b.publish;
+  b.publish = () => {
+    b.publish = publish;
+    return Promise.reject(new RefusedEventError("the bus has no deduplication", { code: "unsupported" }));
+  };
+  await using running = await linked(a, b);
+  await a.publish("n", "1");
+  assert.deepEqual(await takeTexts(copies, 1), ["1"]);
+  assert.equal(running.log[0], "the bus has no deduplication; retrying until it works");
+});
+
+Deno.test("a link finishes when its signal is aborted, also before it has begun", async () => {
+  await using a = new MemoryBus();
+  await using b = new MemoryBus();
+  const stop = new AbortController();
+  const running = await link(a, b, { signal: stop.signal });
+  stop.abort();
+  await within(running.finished, "the end of the link");
+  await within((await link(a, b, { signal: stop.signal })).finished, "the end of the second link");
+});
+
+Deno.test("a link fails and copies no more when it cannot acknowledge an event", async () => {
+  using directory = temporaryDirectory();
+  await using a = new DirectoryBus(directory.path);
+  await using b = new MemoryBus();
+  let isFull = false;
+  const save = () => {
+    if (isFull) throw new Error("the disk is full");
+  };
+  const running = await link(a, b, { cursor: { load: () => undefined, save } });
+  const full = new BusError("failed", "cannot save the cursor in its store: the disk is full");
+  const failed = assert.rejects(running.finished, full);
+  isFull = true;
+  await a.publish("n", "1");
+  await using copies = b.subscribe("n");
+  await within(failed, "the failure");
+  await assert.rejects(running.close(), full);
+  await using events = a.subscribe("n");
+  await events.ready;
+  await a.publish("n", "2");
+  await take(events, 1);
+  await new Promise((resolve) => setTimeout(resolve));
+  await b.publish("n", "last");
+  assert.deepEqual(await takeTexts(copies, 2), ["1", "last"]);
+});

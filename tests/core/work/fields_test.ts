@@ -1,0 +1,38 @@
+/** Each interface reads the options of a worker in the same way. */
+import assert from "node:assert/strict";
+import { NinepClient } from "../../../lib/backends/ninep/client.ts";
+import { serveHub } from "../../../lib/servers/hub/mod.ts";
+import { serveNinep } from "../../../lib/servers/ninep/mod.ts";
+import { type Jobs, MemoryBus, type WorkOptions } from "../../../mod.ts";
+import { RawWebSocket } from "../../servers/hub/raw_websocket.ts";
+
+/** A bus that records the options of its workers. */
+class RecordingBus extends MemoryBus {
+  readonly options: WorkOptions[] = [];
+
+  protected override workOn(group: string, filters: readonly string[] | undefined, options: WorkOptions): Jobs {
+    this.options.push(options);
+    return super.workOn(group, filters, options);
+  }
+}
+
+Deno.test("an option has the same value over WebSocket, HTTP and 9P", async () => {
+  const fields = { grace: "7000", backoff: "500ms..2m", rate: "10/m", limit: "none", sync: "no", worker: "w" };
+  await using bus = new RecordingBus();
+  await using hub = await serveHub(bus, { port: 0, dashboard: false });
+  await using server = await serveNinep(bus, { listen: "tcp:127.0.0.1:0" });
+
+  using peer = await RawWebSocket.connect(Number(new URL(hub.url).port));
+  await peer.say({ type: "__work", payload: { group: "g", jobs: 0, ...fields }, ref: 1 });
+  await peer.hear();
+  await using client = await NinepClient.connect(server.addresses[0]);
+  const file = await client.open("work/g", "readwrite");
+  await file.write(new TextEncoder().encode(Object.entries(fields).map((pair) => pair.join("=")).join(" ")));
+  await bus.publish("a", "x");
+  await (await fetch(`${hub.url}/work/g?${new URLSearchParams(fields)}`, { method: "POST" })).text();
+
+  const rate = { jobs: 10, periodMs: 60_000 };
+  const options = { graceMs: 7e6, backoffMs: [500, 120_000], rate, limit: null, sync: false, worker: "w", proxy: true };
+  const atHub = { ...options, address: "127.0.0.1" };
+  assert.deepEqual(bus.options, [atHub, { ...options, address: undefined }, atHub]);
+});

@@ -1,0 +1,61 @@
+/** The counts of the dashboard's chart. */
+import assert from "node:assert/strict";
+import { Activity } from "../../lib/dashboard/activity.ts";
+import { formatEpochMs } from "../../lib/platform/time/clock.ts";
+
+const NOW = Date.UTC(2020, 0, 10, 12);
+const { signal } = new AbortController();
+
+const eventOf = (id: string, secondsAgo: number) => ({
+  id,
+  topic: "a",
+  time: formatEpochMs(NOW - secondsAgo * 1000),
+  line: "{}",
+});
+
+/** Returns the age in seconds and the count of each bar with events. */
+function counts(activity: Activity, span = Infinity): number[][] {
+  return activity.bars(NOW, span).filter(({ count }) => count > 0).map((bar) => [(NOW - bar.since) / 1000, bar.count]);
+}
+
+Deno.test("an event that is both stored and live is counted once, whichever comes first", async () => {
+  const activity = new Activity(NOW);
+  const [before, during, after, live] = [4, 3, 2, 1].map((ago) => eventOf(`${ago}`, ago));
+  activity.add(before);
+  await activity.readStored(({ from }, onEvent) => {
+    if (typeof from === "object") {
+      activity.add(during);
+      for (const event of [before, during, after]) onEvent(event);
+    }
+    return Promise.resolve(true);
+  }, signal);
+  activity.add(after);
+  activity.add(live);
+  assert.deepEqual(counts(activity), [[4, 1], [3, 1], [2, 1], [1, 1]]);
+  assert(activity.bars(NOW, Infinity).every(({ isPartial }) => !isPartial));
+});
+
+Deno.test("at most 151 bars cover all events, however old, and those of a clock that is ahead", () => {
+  for (const age of [1, 200, 4000, 5000, 86_400, 9 * 86_400, 3000 * 86_400]) {
+    const activity = new Activity(NOW);
+    for (const ago of [age, age, 0, -30]) activity.add(eventOf("", ago));
+    const bars = activity.bars(NOW, Infinity);
+    assert(bars.length <= 151, `${bars.length} bars`);
+    assert.equal(bars.reduce((sum, { count }) => sum + count, 0), 4);
+    assert.equal(bars.find(({ until }) => until > NOW - age * 1000)?.count, 2);
+  }
+});
+
+Deno.test("a short range has bars of a second, also if the bus has old events", () => {
+  const activity = new Activity(NOW);
+  for (const ago of [86_400, 5, 5, 4]) activity.add(eventOf("", ago));
+  assert.deepEqual(counts(activity, 120_000), [[5, 2], [4, 1]]);
+});
+
+Deno.test("bars are partial before the page was opened, in a gap, and without a connection", () => {
+  const activity = new Activity(NOW - 119_000);
+  activity.addGap(NOW - 50_500, NOW - 49_000);
+  activity.disconnectedSince = NOW - 1000;
+  const partial = activity.bars(NOW, Infinity).filter(({ isPartial }) => isPartial);
+  assert.deepEqual(partial.map(({ since }) => (NOW - since) / 1000), [120, 51, 50, 1, 0]);
+});

@@ -1,0 +1,93 @@
+import assert from "node:assert/strict";
+import fc from "fast-check";
+import { ExactJson, JsonText, parseExactJson, parseJson, stringifyJson } from "../../../lib/platform/encoding/json.ts";
+
+const number = fc.oneof(
+  fc.double({ noNaN: true, noDefaultInfinity: true }).map((it) => JSON.stringify(it)),
+  fc.bigInt().map(String),
+  fc.tuple(fc.integer(), fc.stringMatching(/^(\.\d{1,20})?([eE][+-]?\d{1,3})?$/)).map((parts) => parts.join("")),
+  fc.constantFrom(
+    "-0",
+    "0",
+    "-0.0",
+    "1.0",
+    "1e21",
+    "1E400",
+    "999999999999999",
+    "9999999999999999",
+    "12345678901234567890",
+  ),
+);
+const text = fc.oneof(fc.string({ unit: "binary" }), fc.constantFrom("1.0", '"', '\\"1.0', "__proto__")).map((
+  it,
+) => JSON.stringify(it));
+const { json } = fc.letrec((tie) => ({
+  json: fc.oneof(
+    { maxDepth: 4 },
+    number,
+    text,
+    fc.constantFrom("true", "false", "null"),
+    fc.array(tie("json")).map((items) => `[${items.join(",")}]`),
+    fc.uniqueArray(fc.tuple(text, tie("json")), { selector: ([name]) => name }).map((members) =>
+      `{${members.map((it) => it.join(":")).join(",")}}`
+    ),
+  ),
+}));
+
+/** Returns the numbers in JSON, as they are written. */
+function numbersOf(json: string): string[] {
+  return [...json.matchAll(/"(?:[^"\\]|\\.)*"|(-?\d[\d.eE+-]*)/g)].flatMap(([, number]) => number ?? []);
+}
+
+Deno.test("property: numbers in parsed JSON are written with the same digits", () => {
+  fc.assert(
+    fc.property(json, (json) => {
+      const value = parseJson(String(json));
+      const written = JSON.stringify(value);
+      assert.deepEqual(JSON.parse(written), JSON.parse(String(json)));
+      assert.deepEqual(numbersOf(written).sort(), numbersOf(String(json)).sort());
+    }),
+    { numRuns: 1000 },
+  );
+});
+
+Deno.test("property: exact JSON is written as it is, without white space", () => {
+  fc.assert(
+    fc.property(json, (json) => {
+      const spaced = String(json).replace(/"(?:[^"\\]|\\.)*"|[[\]{},:]/g, " $&\n");
+      const written = stringifyJson(parseExactJson(spaced));
+      assert.deepEqual(JSON.parse(written), JSON.parse(String(json)));
+      if (parseExactJson(spaced) instanceof JsonText) assert.equal(written, json);
+    }),
+    { numRuns: 1000 },
+  );
+});
+
+Deno.test("a text is searched for long numbers only once, however many of its parts are written", () => {
+  const names = Array.from({ length: 1000 }, (_, i) => `a${i}`);
+  const text = JSON.stringify(Object.fromEntries(names.map((name, i) => [name, i])));
+  const json = new ExactJson(text);
+  const { charCodeAt } = String.prototype;
+  let looks = 0;
+  String.prototype.charCodeAt = function (at) {
+    looks++;
+    return charCodeAt.call(this, at);
+  };
+  try {
+    for (const [i, name] of names.entries()) json.getExactMember(i, name);
+  } finally {
+    String.prototype.charCodeAt = charCodeAt;
+  }
+  assert(looks < 10 * text.length, `${looks} looks at ${text.length} characters`);
+});
+
+Deno.test("parsed JSON has plain numbers if JavaScript writes them with the same digits", () => {
+  assert.deepEqual(parseJson('[0, -1, 1.5, 999999999999999, 1e-7, {"a": 12}]'), [0, -1, 1.5, 999999999999999, 1e-7, {
+    a: 12,
+  }]);
+  assert.equal(
+    JSON.stringify(parseJson('{"__proto__": 1.0, "a": "1.0", "1": -0}')),
+    '{"1":-0,"__proto__":1.0,"a":"1.0"}',
+  );
+  assert.throws(() => parseJson("[1.0"), SyntaxError);
+});

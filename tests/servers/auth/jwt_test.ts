@@ -1,0 +1,264 @@
+/** A hub that accepts the tokens of an identity provider. */
+import assert from "node:assert/strict";
+import { base64url, exportJWK, generateKeyPair, type JWTPayload, SignJWT } from "jose";
+import { parseKeySet, parseSecret } from "../../../lib/servers/auth/jwt_keys.ts";
+import { type JwtOptions, JwtTokens } from "../../../lib/servers/auth/jwt_tokens.ts";
+import { until } from "../../support/deadline.ts";
+import { ollie } from "../../support/ollie.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+import { HubProcess } from "../hub/hub_process.ts";
+import { RawWebSocket } from "../hub/raw_websocket.ts";
+
+const AUDIENCE = "https://bus.example";
+const ISSUER = "https://login.example";
+
+/** An identity provider with one key. */
+class Provider {
+  readonly #keys: CryptoKeyPair;
+  readonly #kid: string;
+  /** The public key. */
+  readonly key: object;
+
+  private constructor(keys: CryptoKeyPair, kid: string, key: object) {
+    this.#keys = keys;
+    this.#kid = kid;
+    this.key = { ...key, kid, alg: "ES256" };
+  }
+
+  static async make(kid: string): Promise<Provider> {
+    const keys = await generateKeyPair("ES256", { extractable: true });
+    return new Provider(keys, kid, await exportJWK(keys.publicKey));
+  }
+
+  /** Signs a token. The default of each claim is valid. */
+  token(claims: JWTPayload = {}): Promise<string> {
+    const now = Math.floor(Date.now() / 1000);
+    const all = { sub: "ann", aud: AUDIENCE, iss: ISSUER, exp: now + 600, ollie: "sub=light.> work=resize", ...claims };
+    return new SignJWT(all).setProtectedHeader({ alg: "ES256", kid: this.#kid }).sign(this.#keys.privateKey);
+  }
+}
+
+const text = (...providers: Provider[]) => JSON.stringify({ keys: providers.map(({ key }) => key) });
+
+const connect = ({ port }: HubProcess, token: string) =>
+  RawWebSocket.connect(port, { protocols: [`ollie.token.${token}`] });
+
+Deno.test("a signed token has the permissions in its claim, until it expires", async () => {
+  using directory = temporaryDirectory();
+  const provider = await Provider.make("1");
+  const file = `${directory.path}/keys`;
+  Deno.writeTextFileSync(file, text(provider));
+  Deno.writeTextFileSync(`${directory.path}/tokens`, "plain alice\n");
+  await using hub = await HubProcess.start(
+    ...["--jwks", file, "--jwt-audience", AUDIENCE, "--jwt-issuer", ISSUER, "--tokens", `${directory.path}/tokens`],
+  );
+  using alice = await connect(hub, "plain");
+  await alice.subscribe(">");
+  const exp = Math.floor(Date.now() / 1000) + 4;
+  using ann = await connect(hub, await provider.token({ exp }));
+  await ann.subscribe("light.north", "direct:ann");
+  await ann.say({ type: "__subscribe", payload: { topic: "color" } });
+  assert.equal((await ann.hear()).payload.reason, 'ann may not subscribe to "color", only to "light.>"');
+  assert.deepEqual(await ann.ending(), { code: 4401, reason: "the token has expired" });
+  assert(Date.now() >= exp * 1000);
+
+  // Replace the key.
+  using before = await connect(hub, await provider.token());
+  const next = await Provider.make("2");
+  Deno.writeTextFileSync(file, text(next));
+  hub.running.signal("SIGHUP");
+  assert.equal((await before.ending())?.code, 4401);
+  using _after = await connect(hub, await next.token());
+  assert.deepEqual(await alice.settled(), []);
+});
+
+Deno.test("a token with a wrong claim or signature is refused, and the operator gets the reason", async () => {
+  const provider = await Provider.make("1");
+  const now = Math.floor(Date.now() / 1000);
+  const reasons: string[] = [];
+  const options = {
+    audience: AUDIENCE,
+    issuer: ISSUER,
+    claim: "ollie",
+    onRefused: (reason: string) => reasons.push(reason),
+  };
+  const tokens = new JwtTokens({ ...options, keys: await parseKeySet(text(provider)) });
+  for (
+    const [claims, reason] of [
+      [{ aud: "https://other.example" }, /aud/],
+      [{ aud: undefined }, /aud/],
+      [{ iss: "https://other.example" }, /iss/],
+      [{ exp: now - 1 }, /exp/],
+      [{ exp: undefined }, /exp/],
+      [{ nbf: now + 600 }, /nbf/],
+      [{ sub: undefined }, /sub/],
+      [{ sub: "" }, /sub/],
+      // The standard requires a text here, but a provider may send something else.
+      [Object({ sub: 7 }), /sub/],
+      [{ ollie: undefined }, /the claim "ollie" is missing or empty/],
+      [{ ollie: [] }, /the claim "ollie" is missing or empty/],
+      [{ ollie: { toString: 1 } }, /neither a string nor an array of strings/],
+      [{ ollie: [{ toString: 1 }] }, /neither a string nor an array of strings/],
+      [{ ollie: "everything" }, /"everything" is not a permission/],
+      [{ ollie: ["sub=a..b"] }, /the filter "a\.\.b"/],
+    ] as const
+  ) {
+    assert.equal(await tokens.authenticate(await provider.token(claims)), undefined, JSON.stringify(claims));
+    assert.match(reasons.pop() ?? "", reason);
+  }
+  const stranger = await Provider.make("1");
+  assert.equal(await tokens.authenticate(await stranger.token()), undefined);
+  assert.match(reasons.pop() ?? "", /signature/);
+  const [head, body] = (await provider.token()).split(".");
+  const none = btoa('{"alg":"none"}').replaceAll("=", "");
+  for (const forged of [`${none}.${body}.`, `${none}.${body}.AA`, `${head}.${body}.AA`, "guess"]) {
+    assert.equal(await tokens.authenticate(forged), undefined, forged);
+  }
+  const mail = await tokens.authenticate(await provider.token({ sub: "ann@example.com", ollie: ["pub=>"] }));
+  assert.equal(mail?.name, "ann@example.com");
+  assert(mail.mayPublish("color") && !mail.maySubscribe("color") && !mail.mayWork("resize") && !mail.mayLink);
+});
+
+Deno.test("keys at a URL are read again when a token names an unknown one", async () => {
+  let keys = "";
+  await using server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, () => new Response(keys));
+  const [first, second] = [await Provider.make("1"), await Provider.make("2")];
+  keys = text(first);
+  const url = `http://127.0.0.1:${server.addr.port}/keys`;
+  const tokens = new JwtTokens({ audience: AUDIENCE, claim: "ollie", keys: { url } });
+  assert.equal((await tokens.authenticate(await first.token()))?.name, "ann");
+  keys = text(first, second);
+  // The hub requests the keys at most twice a minute.
+  const { now } = Date;
+  try {
+    Date.now = () => now() + 60_000;
+    assert.equal((await tokens.authenticate(await second.token()))?.name, "ann");
+    Date.now = () => now() + 3_600_000;
+    keys = "back soon";
+    // The token may be valid.
+    await assert.rejects(tokens.authenticate(await second.token()), {
+      name: "BusError",
+      message: "cannot check the token now: the hub cannot read the keys; retry later",
+    });
+  } finally {
+    Date.now = now;
+  }
+
+  keys = text(second);
+  await using hub = await HubProcess.start("-v", "--jwks", url, "--jwt-audience", AUDIENCE);
+  using _ = await connect(hub, await second.token());
+  await assert.rejects(connect(hub, await second.token({ aud: "x" })), { message: /^HTTP\/1\.1 401 / });
+  await until("the reason", async () => /refused a request: .*aud/.test(await hub.running.stderr.next() ?? ""));
+});
+
+Deno.test("if a provider has no keys, a hub asks it again only after a pause, even if invented tokens keep coming", async () => {
+  let requests = 0;
+  await using server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, () => {
+    requests++;
+    return new Response("back soon", { status: 503 });
+  });
+  const keys = { url: `http://127.0.0.1:${server.addr.port}/keys` };
+  const tokens = new JwtTokens({ audience: AUDIENCE, claim: "ollie", keys });
+  const invented = await (await Provider.make("1")).token();
+  const { now } = performance;
+  try {
+    for (const time of [0, 1000]) {
+      performance.now = () => time;
+      for (let i = 0; i < 10; i++) await assert.rejects(tokens.authenticate(invented), { name: "BusError" });
+    }
+  } finally {
+    performance.now = now;
+  }
+  assert.equal(requests, 2);
+});
+
+Deno.test("an endless answer in place of keys is not read to its end", async () => {
+  let sent = 0;
+  const body = () =>
+    new ReadableStream({
+      pull(controller) {
+        sent += 65_536;
+        controller.enqueue(new Uint8Array(65_536).fill(32));
+      },
+    });
+  await using server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, () => new Response(body()));
+  const keys = { url: `http://127.0.0.1:${server.addr.port}/keys` };
+  const tokens = new JwtTokens({ audience: AUDIENCE, claim: "ollie", keys });
+  await assert.rejects(tokens.authenticate(await (await Provider.make("1")).token()), { name: "BusError" });
+  // Buffers on the way take some bytes.
+  assert(sent < 64 * 1024 * 1024, `${sent} bytes were sent`);
+});
+
+Deno.test("ollie hub reports wrong options for signed tokens", async () => {
+  using directory = temporaryDirectory();
+  const file = `${directory.path}/keys`;
+  Deno.writeTextFileSync(file, "{}");
+  for (
+    const [args, code, message] of [
+      [["--jwks", file], 2, "--jwks needs --jwt-audience"],
+      [["--jwt-audience", "a"], 2, "--jwt-audience goes with --jwks"],
+      [["--jwt-secret-file", file, "--jwt-audience", "a"], 1, "it has 2 bytes, and HS256 needs 32"],
+      [["--jwks", "http://login.example/keys", "--jwt-audience", "a"], 2, "--jwks takes a URL with https"],
+      [["--jwks", file, "--jwt-audience", "a"], 1, `--jwks ${file}: this is not a JSON Web Key Set: `],
+    ] as const
+  ) {
+    const result = await ollie(["hub", "--listen", "0", ...args]);
+    assert.equal(result.code, code, result.stderr);
+    assert(result.stderr.includes(message), result.stderr);
+  }
+});
+
+/** Signs a token with a secret. Returns its name if the hub accepts it, and otherwise the reason. */
+async function trySecret(keys: Pick<JwtOptions, "keys" | "secret">, secret: string, alg = "HS256"): Promise<string> {
+  const token = await new SignJWT({ sub: "ann", aud: AUDIENCE, ollie: "sub=a" }).setExpirationTime("1h")
+    .setProtectedHeader({ alg }).sign(new TextEncoder().encode(secret));
+  let refusal = "";
+  const tokens = new JwtTokens({ ...keys, audience: AUDIENCE, claim: "ollie" });
+  return (await tokens.authenticate(token, (reason) => refusal = reason))?.name ?? refusal;
+}
+
+const toSecretKey = (secret: string) => ({ kty: "oct", k: base64url.encode(secret) });
+
+Deno.test("a secret verifies the algorithms that it is long enough for", async () => {
+  const [short, long] = ["s".repeat(32), "l".repeat(64)];
+  for (const alg of ["HS256", "HS384", "HS512"]) {
+    assert.equal(await trySecret({ secret: parseSecret(`${long}\r\n`) }, long, alg), "ann");
+  }
+  assert.match(await trySecret({ secret: parseSecret(short) }, short, "HS384"), /no secret for HS384; pass 48 bytes/);
+  assert.match(await trySecret({ secret: parseSecret(short) }, long), /signature/);
+  const keys = await parseKeySet(JSON.stringify({ keys: [short, long].map(toSecretKey) }));
+  for (const secret of [short, long]) assert.equal(await trySecret({ keys }, secret), "ann");
+});
+
+Deno.test("neither a public key nor a key at a URL serves as a secret", async () => {
+  const provider = await Provider.make("1");
+  const known = JSON.stringify(provider.key);
+  assert.match(await trySecret({ keys: await parseKeySet(text(provider)) }, known), /no secret/);
+  const respond = () => Response.json({ keys: [toSecretKey(known)] });
+  await using server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, respond);
+  assert.match(await trySecret({ keys: { url: `http://127.0.0.1:${server.addr.port}/` } }, known), /no secret/);
+  assert.throws(() => parseSecret(known), /PEM or JSON/);
+});
+
+Deno.test("a key that cannot verify tokens is refused when it is read", async () => {
+  const { key } = await Provider.make("1");
+  const createRsaKey = (bytes: number) => ({
+    kty: "RSA",
+    e: "AQAB",
+    n: base64url.encode(new Uint8Array(bytes).fill(255)),
+  });
+  for (
+    const [bad, reason] of [
+      [toSecretKey("short"), /5 bytes, and HS256 needs 32/],
+      [{ ...toSecretKey("s".repeat(32)), alg: "RS256" }, /does not sign with RS256/],
+      [{ ...key, alg: "HS256" }, /not supported/],
+      [{ ...key, crv: "secp256k1", alg: "ES256K" }, /not supported/],
+      [{ ...key, x: undefined }, /damaged/],
+      [{ ...key, d: "AA" }, /private/],
+      [createRsaKey(128), /1024 bits/],
+    ] as const
+  ) await assert.rejects(parseKeySet(JSON.stringify({ keys: [key, bad] })), reason);
+  const edwards = await exportJWK((await generateKeyPair("EdDSA")).publicKey);
+  const keys = [createRsaKey(256), edwards, { ...createRsaKey(256), use: "enc", alg: "RSA-OAEP" }];
+  assert.equal((await parseKeySet(JSON.stringify({ keys }))).publicKeys.length, 2);
+});

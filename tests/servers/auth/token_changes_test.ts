@@ -1,0 +1,145 @@
+/** `ServedHub.changeTokens`: what clients lose when the tokens change, also while some cannot be checked. */
+import assert from "node:assert/strict";
+import { Access, serveHub, type TokenVerifier } from "../../../lib/servers/hub/mod.ts";
+import { MemoryBus } from "../../../mod.ts";
+import { RawWebSocket } from "../hub/raw_websocket.ts";
+
+/** Returns a verifier that knows these tokens, with the permissions of each. */
+function verifier(known: Record<string, Access | Promise<Access>>): TokenVerifier {
+  return { authenticate: (token) => Promise.resolve(known[token]) };
+}
+
+/** Serves a hub, and connects a client for each token, in this order. */
+async function hubWith(tokens: TokenVerifier, ...names: readonly string[]) {
+  const cleanup = new AsyncDisposableStack();
+  const bus = cleanup.use(new MemoryBus());
+  const hub = cleanup.use(await serveHub(bus, { port: 0, tokens, dashboard: false }));
+  const clients: RawWebSocket[] = [];
+  for (const token of names) {
+    const headers = { Authorization: `Bearer ${token}` };
+    clients.push(cleanup.use(await RawWebSocket.connect(Number(new URL(hub.url).port), { headers })));
+  }
+  return { bus, hub, clients, [Symbol.asyncDispose]: () => cleanup.disposeAsync() };
+}
+
+const REVOKED = { code: 4401, reason: "the token is not valid any more" };
+
+Deno.test("a token that cannot be checked yet does not keep the connection of a revoked one open", async () => {
+  const [ann, bob] = [new Access({ name: "ann" }), new Access({ name: "bob" })];
+  await using served = await hubWith(verifier({ a: ann, b: bob }), "a", "b");
+  const { hub, clients: [first, second] } = served;
+  const keys = Promise.withResolvers<Access>();
+  const changed = hub.changeTokens(verifier({ a: keys.promise }));
+  assert.deepEqual(await second.ending(), REVOKED);
+  keys.resolve(ann);
+  await changed;
+  await first.subscribe("color");
+});
+
+Deno.test("a late answer about replaced tokens restores no permission", async () => {
+  const all = new Access({ name: "ann" });
+  await using served = await hubWith(verifier({ a: all }), "a");
+  const { hub, clients: [ann] } = served;
+  const late = Promise.withResolvers<Access>();
+  const before = hub.changeTokens(verifier({ a: late.promise }));
+  await hub.changeTokens(verifier({ a: new Access({ name: "ann", subscribe: [] }) }));
+  late.resolve(all);
+  await before;
+  await ann.say({ type: "__subscribe", payload: { topic: "color" } });
+  const [answer] = await ann.settled();
+  assert.equal(answer?.payload.reason, 'ann may not subscribe to "color"');
+});
+
+Deno.test("if a token loses a filter while the hub reads the request for that filter, the client does not keep it", async () => {
+  const eve = (...subscribe: readonly string[]) => verifier({ a: new Access({ name: "eve", subscribe }) });
+  const others = Array.from({ length: 2200 }, (_, i) => `news.${i}.${"x.".repeat(200)}y`);
+  for (let turns = 0; turns < 6; turns++) {
+    await using served = await hubWith(eve("news.>", "secret.>"), "a");
+    const { bus, hub, clients: [client] } = served;
+    await client.say({ type: "__subscribe", payload: { topic: ["secret.>", ...others] } });
+    for (let turn = 0; turn < turns; turn++) await new Promise((resolve) => setTimeout(resolve));
+    await hub.changeTokens(eve("news.>"));
+    // The hub refuses the request, or closes the connection.
+    await client.settled().catch(() => {});
+    await bus.publish("secret.plan", "x");
+    assert.deepEqual(await client.settled().catch(() => []), [], `after ${turns} turns`);
+  }
+});
+
+Deno.test("of two tokens with the same permissions, one can be revoked", async () => {
+  const shared = new Access({});
+  let asked = 0;
+  const both = Promise.withResolvers<Access>();
+  // Answer for both tokens at the same moment, before either client is connected.
+  const authenticate = () => (++asked === 2 && both.resolve(shared), both.promise);
+  await using served = await hubWith({ authenticate });
+  const port = Number(new URL(served.hub.url).port);
+  const connect = (token: string) => RawWebSocket.connect(port, { headers: { Authorization: `Bearer ${token}` } });
+  const clients = await Promise.all([connect("a"), connect("b")]);
+  using first = clients[0];
+  using second = clients[1];
+  await served.hub.changeTokens(verifier({ b: shared }));
+  assert.deepEqual(await first.ending(), REVOKED);
+  await second.subscribe("color");
+});
+
+Deno.test("a client whose token gets another name loses what was for its old name", async () => {
+  await using served = await hubWith(verifier({ a: new Access({ name: "ann" }) }), "a");
+  const { bus, hub, clients: [ann] } = served;
+  await ann.say({ type: "__work", payload: { group: "mail", topic: ">" }, ref: 1 });
+  assert.equal((await ann.hear()).type, "__working");
+  await hub.changeTokens(verifier({ a: new Access({ name: "bob" }) }));
+  await bus.publish("direct:ann", "secret");
+  await assert.rejects(ann.hear(), { message: /the token has another name now$/ });
+});
+
+Deno.test("a client cannot finish a request after its token was revoked", async () => {
+  const [ann, bob] = [new Access({ name: "ann" }), new Access({ name: "bob" })];
+  let asked = Promise.withResolvers<void>();
+  const authenticate = (token: string) => (asked.resolve(), Promise.resolve({ a: ann, b: bob }[token]));
+  await using served = await hubWith({ authenticate });
+  const { bus, hub } = served;
+  await using events = bus.subscribe(">");
+  const finishes: (() => void)[] = [];
+  const begin = async (token: string, path: string) => {
+    asked = Promise.withResolvers();
+    const { readable, writable } = new TransformStream<Uint8Array, Uint8Array>();
+    const writer = writable.getWriter();
+    writer.write(new TextEncoder().encode(token));
+    finishes.push(() => writer.close());
+    const headers = { authorization: `Bearer ${token}` };
+    const response = fetch(`${hub.url}${path}`, { method: "POST", headers, body: readable });
+    await asked.promise;
+    return async () => {
+      const { status, body } = await response;
+      await body?.cancel();
+      return status;
+    };
+  };
+  const statuses = [await begin("a", "/pub/n"), await begin("a", "/work/g/drop"), await begin("b", "/pub/n")];
+  await hub.changeTokens(verifier({ b: bob }));
+  for (const finish of finishes) finish();
+  assert.deepEqual(await Promise.all(statuses.map((status) => status())), [401, 401, 201]);
+  assert.equal((await events.next()).value?.text(), "b");
+});
+
+Deno.test("if a token loses a right while the hub prepares an answer that needs it, the client does not get the answer", async () => {
+  const eve = (subscribe: string) => verifier({ a: new Access({ name: "eve", subscribe: [subscribe] }) });
+  const [asked, identity] = [Promise.withResolvers<void>(), Promise.withResolvers<string>()];
+  let calls = 0;
+  await using bus = new MemoryBus();
+  // The hub needs the identity for the source of a CloudEvent.
+  bus.identity = () => (++calls === 2 && asked.resolve(), identity.promise);
+  await using hub = await serveHub(bus, { port: 0, tokens: eve("secret"), dashboard: false });
+  const ask = async (method: string, path: string) => {
+    const headers = { authorization: "Bearer a", accept: "application/cloudevents+json" };
+    const response = await fetch(`${hub.url}${path}`, { method, headers });
+    await response.body?.cancel();
+    return response.status;
+  };
+  const statuses = [ask("GET", "/sub/secret"), ask("POST", "/work/g?filter=secret&wait=1")];
+  await asked.promise;
+  await hub.changeTokens(eve("news"));
+  identity.resolve("0".repeat(32));
+  assert.deepEqual(await Promise.all(statuses), [403, 403]);
+});

@@ -1,0 +1,74 @@
+/** The signatures of webhooks, with the examples that GitHub and Standard Webhooks publish. */
+import assert from "node:assert/strict";
+import { readDeliveryId, verifyWebhook } from "../../../lib/servers/auth/webhook_signature.ts";
+
+const GITHUB_SECRET = "It's a Secret to Everybody";
+const GITHUB_SIGNATURE = "sha256=757107ea0eb2509fc211221cce984b8a37570b6d7586c22c46f4379c8b043e17";
+
+const SECRET = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
+const SIGNATURE = "v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE=";
+const ID = "msg_p5jXN8AQM9LWM0D4loKWxJek";
+const SECONDS = 1614265330;
+const OTHER_SIGNATURE = `v1,${"A".repeat(43)}=`;
+
+const utf8 = new TextEncoder();
+
+function verifyGitHub({ signature = GITHUB_SIGNATURE, body = "Hello, World!", secrets = [GITHUB_SECRET] }) {
+  return verifyWebhook(new Headers({ "x-hub-signature-256": signature }), utf8.encode(body), secrets);
+}
+
+/** Verifies the example of Standard Webhooks with some changes, and returns its delivery id. */
+async function verifyStandard({
+  prefix = "webhook",
+  id = ID,
+  timestamp = SECONDS,
+  signature = SIGNATURE,
+  body = '{"test": 2432232314}',
+  secrets = [SECRET],
+  now = SECONDS,
+}) {
+  const headers = new Headers({
+    [`${prefix}-id`]: id,
+    [`${prefix}-timestamp`]: `${timestamp}`,
+    [`${prefix}-signature`]: signature,
+  });
+  return readDeliveryId(headers, await verifyWebhook(headers, utf8.encode(body), secrets, 1000 * now));
+}
+
+Deno.test("GitHub's example is accepted, also beside another secret", async () => {
+  await verifyGitHub({});
+  await verifyGitHub({ secrets: [SECRET, GITHUB_SECRET] });
+});
+
+Deno.test("GitHub's example is refused when a part of it is changed", async () => {
+  const signatures = ["", "sha256=", GITHUB_SIGNATURE.slice(0, -2), `${GITHUB_SIGNATURE.slice(0, -1)}8`];
+  const changes = [{ body: "Hello, World!\n" }, { secrets: ["other"] }, { secrets: [] }];
+  for (const change of [...changes, ...signatures.map((signature) => ({ signature }))]) {
+    await assert.rejects(verifyGitHub(change), { status: 401, message: /its x-hub-signature-256 is wrong; / });
+  }
+});
+
+Deno.test("the example of Standard Webhooks is accepted, also under Svix's names and among other signatures", async () => {
+  const signature = `v1a,${"A".repeat(86)}== v1,! ${OTHER_SIGNATURE} ${SIGNATURE}`;
+  for (const change of [{}, { prefix: "svix" }, { signature }, { secrets: [GITHUB_SECRET, "whsec_AAAA", SECRET] }]) {
+    assert.equal(await verifyStandard(change), ID);
+  }
+});
+
+Deno.test("the example of Standard Webhooks is refused when a part of it is changed", async () => {
+  const signatures = ["", "v1,", OTHER_SIGNATURE, SIGNATURE.replace("v1", "v2"), SIGNATURE.slice(0, 23)];
+  const changes = [{ id: "msg_2" }, { timestamp: SECONDS + 1 }, { body: "{}" }, { secrets: [GITHUB_SECRET] }];
+  for (const change of [...changes, ...signatures.map((signature) => ({ signature }))]) {
+    await assert.rejects(verifyStandard(change), { status: 401, message: /its webhook-signature is wrong; / });
+  }
+});
+
+Deno.test("a timestamp may differ from the clock by five minutes", async () => {
+  for (const sign of [1, -1]) {
+    await verifyStandard({ now: SECONDS + sign * 300 });
+    await assert.rejects(verifyStandard({ now: SECONDS + sign * 301 }), {
+      status: 401,
+      message: /its webhook-timestamp is not within 300 seconds of the hub's time; /,
+    });
+  }
+});

@@ -1,0 +1,112 @@
+/** Event streams: when events are formatted and sent, and the heartbeats between them. */
+import assert from "node:assert/strict";
+import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import type { Bus } from "../../../lib/core/bus/bus.ts";
+import { isTimeSliceOver, yieldToEventLoop } from "../../../lib/platform/async/event_loop.ts";
+import { ResponseCounters } from "../../../lib/servers/http/active_responses.ts";
+import { EventStream, type EventStreamOptions } from "../../../lib/servers/http/event_stream.ts";
+import { createCloudEventFormat, STREAM_FORMATS } from "../../../lib/servers/hub/routes/stream_format.ts";
+import { BusEvent, MemoryBus } from "../../../mod.ts";
+import { within } from "../../support/deadline.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+
+/** Replaces the timer of heartbeats by a function that the test calls. */
+function manualHeartbeats(): Disposable & { beat(): void } {
+  const original = globalThis.setInterval;
+  let beat = () => {};
+  globalThis.setInterval = Object.assign((callback: () => void) => {
+    beat = callback;
+    return original(() => {}, 1_000_000);
+  }, original);
+  return { beat: () => beat(), [Symbol.dispose]: () => void (globalThis.setInterval = original) };
+}
+
+/** Opens a stream of all events on the topic `n`. */
+function open(bus: Bus, options: Partial<EventStreamOptions> = {}): EventStream {
+  return new EventStream({
+    bus,
+    filters: ["n"],
+    from: "now",
+    until: undefined,
+    limit: Infinity,
+    waitMs: undefined,
+    format: STREAM_FORMATS.auto.sse,
+    mayReceive: () => true,
+    isPrivate: false,
+    warning: undefined,
+    counters: new ResponseCounters(),
+    onEnd: () => {},
+    ...options,
+  });
+}
+
+Deno.test("a heartbeat moves the position of a client that has received all events", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  await using all = bus.subscribe(">");
+  await all.ready;
+  using heartbeats = manualHeartbeats();
+  const stream = open(bus, { from: "start" });
+  const reader = stream.body.getReader();
+  const read = async () => new TextDecoder().decode((await within(reader.read(), "the next text")).value);
+  assert.match(await read(), /^retry: 1000\nid: \S+\n\n$/);
+  await bus.publish("n", "");
+  const [, first] = /^id: (.*)\n/.exec(await read()) ?? [];
+  await bus.publish("other", "");
+  for (let count = 0; count < 2; count++) await within(all.next(), "an event");
+  heartbeats.beat();
+  const [, second] = /^id: (.*)\n\n$/.exec(await read()) ?? [];
+  assert.notEqual(second, first);
+  await bus.publish("other", "later");
+  await using resumed = bus.subscribe(">", { from: { after: second } });
+  assert.equal((await within(resumed.next(), "an event")).value?.text(), "later");
+  stream.end();
+  await reader.cancel();
+  await yieldToEventLoop();
+});
+
+Deno.test("a stream has as many events as its limit says, also if each takes long to format", async () => {
+  await using bus = new MemoryBus();
+  const format = {
+    ...STREAM_FORMATS.auto.sse,
+    event: (event: BusEvent) => {
+      for (const end = performance.now() + 10; performance.now() < end;);
+      return event.payload;
+    },
+  };
+  const stream = open(bus, { format, limit: 2 });
+  await stream.ready;
+  for (const payload of "12") await bus.publish("n", payload);
+  assert.equal(await within(new Response(stream.body).text(), "the end"), "retry: 1000\nid: __none\n\n12");
+});
+
+Deno.test("before a stream ends, it sends the event that waits for its turn", async () => {
+  await using bus = new MemoryBus();
+  const asked = Promise.withResolvers<void>();
+  const mayReceive = () => {
+    // This takes the rest of the turn.
+    while (!isTimeSliceOver());
+    asked.resolve();
+    return true;
+  };
+  const stream = open(bus, { mayReceive });
+  await stream.ready;
+  const text = new Response(stream.body).text();
+  await bus.publish("n", "x".repeat(100_000));
+  await asked.promise;
+  stream.end();
+  assert.match(await within(text, "the end"), /x{100000}/);
+});
+
+Deno.test("an event is formatted once for all streams", () => {
+  for (const format of [STREAM_FORMATS.auto.sse, STREAM_FORMATS.auto.ndjson, createCloudEventFormat("ollie:0")]) {
+    const event = new BusEvent({ id: "1", time: "2026-12-01T08:00:00Z", topic: "n", payload: Uint8Array.of() });
+    let looks = 0;
+    Object.defineProperty(event, "payload", { get: () => Uint8Array.of(48 + ++looks % 10) });
+    format.event(event, "1");
+    const first = looks;
+    assert(first > 0);
+    format.event(event, "2");
+    assert.equal(looks, first);
+  }
+});

@@ -1,0 +1,37 @@
+/** Names that clients of a hub and of a 9P server give to events, so that the bus publishes each once. */
+import assert from "node:assert/strict";
+import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { HubBus, serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
+import { NinepBus, serveNinep } from "../../../lib/servers/ninep/mod.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+
+Deno.test("a client of a hub cannot suppress the events of another by their deduplication ids", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  const tokens = await Tokens.parse("1 alice\n2 bob");
+  await using served = await serveHub(bus, { port: 0, dashboard: false, tokens, anonymous: true });
+  const url = served.url.replace("http", "ws");
+  const ids = new Set<string>();
+  for (const token of ["1", "2", undefined]) {
+    await using client = new HubBus(url, { token });
+    for (let time = 0; time < 2; time++) ids.add((await client.publish("order", "17", { deduplicationId: "17" })).id);
+  }
+  assert.equal(ids.size, 3);
+  const headers = { authorization: "Bearer 1", "idempotency-key": "17" };
+  const byHttp = await fetch(`${served.url}/pub/order`, { method: "POST", headers, body: "17" });
+  assert(ids.has((await byHttp.json()).id));
+});
+
+Deno.test("a hub and a 9P server refuse a deduplication id of more than 1000 characters", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  await using hub = await serveHub(bus, { port: 0, dashboard: false });
+  await using ninep = await serveNinep(bus, { listen: "tcp:127.0.0.1:0" });
+  await using hubClient = new HubBus(hub.url.replace("http", "ws"));
+  await using ninepClient = new NinepBus(ninep.addresses[0]);
+  for (const client of [hubClient, ninepClient]) {
+    await client.publish("order", "17", { deduplicationId: "a".repeat(1000) });
+    const publishing = client.publish("order", "17", { deduplicationId: "a".repeat(1001) });
+    await assert.rejects(publishing, /deduplication_id"? (takes|is) a text of 1 to 1000 characters/);
+  }
+});

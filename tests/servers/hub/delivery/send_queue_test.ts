@@ -1,0 +1,139 @@
+/** The queue of one client: which frames it passes to the socket, and when. */
+import assert from "node:assert/strict";
+import { WriteBudget } from "../../../../lib/platform/runtime/memory_budget.ts";
+import { BatchCache, createFrame, createFrameList } from "../../../../lib/servers/hub/delivery/frames.ts";
+import { BacklogBudget, SendQueue } from "../../../../lib/servers/hub/delivery/send_queue.ts";
+import { ManualSocket } from "../manual_socket.ts";
+
+function queueOf(socket: ManualSocket, batches?: BatchCache, unread = new BacklogBudget(0)): SendQueue {
+  return new SendQueue(socket.adapter, {
+    writeBudget: new WriteBudget(),
+    backlogBudget: unread,
+    batches,
+    onStall: assert.fail,
+  });
+}
+
+Deno.test("a socket holds at most 64 KiB unsent", () => {
+  const socket = new ManualSocket();
+  const queue = queueOf(socket);
+  for (const letter of "abc") queue.push(createFrame(letter.repeat(30_000)));
+  assert.deepEqual([queue.bytes, queue.estimatedWrites], [90_000, 3]);
+  assert.equal(queue.flush(), false);
+  assert.deepEqual([socket.frames.length, queue.bytes, queue.estimatedWrites, queue.sentBytes], [2, 30_000, 1, 0]);
+
+  socket.release(20_000);
+  assert.equal(queue.flush(), false);
+  assert.deepEqual([socket.frames.length, queue.sentBytes], [2, 20_000]);
+
+  socket.release(10_000);
+  assert.equal(queue.flush(), true);
+  assert.deepEqual(socket.frames.map((text) => text[0]), ["a", "b", "c"]);
+  assert.deepEqual([queue.bytes, queue.sentBytes], [0, 30_000]);
+});
+
+Deno.test("a frame longer than 64 KiB goes to a socket that holds nothing", () => {
+  const socket = new ManualSocket();
+  const queue = queueOf(socket);
+  queue.push(createFrame("a"));
+  queue.push(createFrame("b".repeat(100_000)));
+  assert.equal(queue.flush(), false);
+  assert.deepEqual(socket.frames, ["a"]);
+  socket.release(1);
+  assert.equal(queue.flush(), true);
+  assert.equal(socket.frames.length, 2);
+});
+
+Deno.test("a client that accepts batches receives as many lines in a frame as the socket may hold", () => {
+  const socket = new ManualSocket();
+  const queue = queueOf(socket, new BatchCache());
+  for (const letter of "abc") queue.push(createFrame(letter.repeat(30_000)));
+  assert.equal(queue.estimatedWrites, 1);
+  assert.equal(queue.flush(), false);
+  assert.deepEqual(socket.frames, [`${"a".repeat(30_000)}\n${"b".repeat(30_000)}`]);
+  socket.release(60_001);
+  queue.push(createFrame("d"));
+  assert.equal(queue.flush(), true);
+  assert.deepEqual(socket.frames[1], `${"c".repeat(30_000)}\nd`);
+});
+
+Deno.test("a batch stays whole when the socket has already sent the bytes before it", () => {
+  const socket = new ManualSocket();
+  const queue = queueOf(socket, new BatchCache());
+  queue.push(createFrame("a".repeat(40_000)));
+  queue.flush();
+  socket.release(40_000);
+  for (const letter of "bc") queue.push(createFrame(letter.repeat(20_000)));
+  queue.flush();
+  assert.deepEqual(socket.frames.map(({ length }) => length), [40_000, 40_001]);
+});
+
+Deno.test("queues that share a list of frames do not change it", () => {
+  const [first, second] = [new ManualSocket(), new ManualSocket()];
+  const batches = new BatchCache();
+  const queues = [queueOf(first, batches), queueOf(second, batches)];
+  const shared = createFrameList([createFrame("é"), createFrame("b")]);
+  assert.equal(shared.bytes, 3);
+  for (const queue of queues) queue.pushAll(shared);
+  queues[0].push(createFrame("only the first"));
+  queues[1].pushAll(shared);
+  for (const queue of queues) queue.flush();
+  assert.deepEqual([first.frames, second.frames], [["é\nb\nonly the first"], ["é\nb\né\nb"]]);
+  assert.equal(shared.list.length, 2);
+});
+
+Deno.test("there is room for stored events when the socket holds no more than its share", async () => {
+  const socket = new ManualSocket();
+  const queue = queueOf(socket);
+  assert.equal(queue.waitForCapacity(), undefined);
+  queue.push(createFrame("a".repeat(100_000)));
+  const room = queue.waitForCapacity();
+  assert(room !== undefined);
+  // The queue is empty, but the socket holds too much.
+  assert.deepEqual([queue.flush(), queue.bytes], [false, 0]);
+  socket.release(34_464);
+  assert.equal(queue.flush(), true);
+  await room;
+  assert.equal(queue.waitForCapacity(), undefined);
+});
+
+Deno.test("a closed queue drops its frames and keeps no replay waiting", async () => {
+  const socket = new ManualSocket();
+  const queue = queueOf(socket);
+  for (let i = 0; i < 3; i++) queue.push(createFrame("a".repeat(60_000)));
+  const room = queue.waitForCapacity();
+  queue.close();
+  await room;
+  assert.deepEqual([queue.bytes, queue.flush(), socket.frames], [0, true, []]);
+});
+
+Deno.test("a frame takes its memory once while slow clients wait for it, and none for a fast client", () => {
+  const unread = new BacklogBudget(0);
+  const sockets = Array.from({ length: 3 }, () => new ManualSocket());
+  const queues = sockets.map((socket) => queueOf(socket, undefined, unread));
+  const shared = createFrameList(["a", "b", "c"].map((letter) => createFrame(letter.repeat(30_000))));
+  for (const queue of queues) queue.pushAll(shared);
+  assert.equal(unread.bytes, 0);
+  for (const queue of queues) queue.flush();
+  // The sockets have the first two frames.
+  assert.equal(unread.bytes, 30_100);
+  queues[0].push(createFrame("d".repeat(60_000)));
+  assert.equal(unread.bytes, 90_200);
+  assert.deepEqual(queues.map(({ bufferedBytes }) => Math.round(bufferedBytes)), [70_133, 10_033, 10_033]);
+  queues[0].close();
+  assert.equal(unread.bytes, 30_100);
+  for (const [i, queue] of queues.entries()) {
+    sockets[i].release(60_000);
+    assert.equal(queue.flush(), true);
+  }
+  assert.equal(unread.bytes, 0);
+});
+
+Deno.test("many sockets share 8 MiB, and each may hold 24 KiB at least", () => {
+  const writeBudget = new WriteBudget();
+  const shares = [1, 128, 256, 10_000].map((sockets) => {
+    writeBudget.divideAmong(sockets);
+    return writeBudget.bytes;
+  });
+  assert.deepEqual(shares, [65_536, 65_536, 32_768, 24_576]);
+});

@@ -1,0 +1,36 @@
+/** Each JSON payload crosses each backend that needs no other program. */
+import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { MemoryBus, openBus } from "../../../mod.ts";
+import { startServer } from "../../support/ollie.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+import { checkJsonPayloads } from "./json_payloads.ts";
+import { startHub } from "./running_hub.ts";
+
+async function checkAt(address: string): Promise<void> {
+  await using source = await openBus(address);
+  await using target = await openBus(address);
+  await checkJsonPayloads(source, target);
+}
+
+Deno.test("property: each JSON payload crosses a bus in memory unchanged", async () => {
+  await using bus = new MemoryBus();
+  await checkJsonPayloads(bus, bus);
+});
+
+Deno.test("property: each JSON payload crosses a directory unchanged", async () => {
+  using directory = temporaryDirectory();
+  await using source = new DirectoryBus(directory.path);
+  await using target = new DirectoryBus(directory.path);
+  await checkJsonPayloads(source, target);
+});
+
+Deno.test("property: each JSON payload crosses a 9P server unchanged", async () => {
+  const { running, address } = await startServer("--listen", "tcp:127.0.0.1:0", "mem:");
+  await using _server = running;
+  await checkAt(address);
+});
+
+Deno.test("property: each JSON payload crosses another hub unchanged", async () => {
+  await using hub = await startHub();
+  await checkAt(hub.url);
+});

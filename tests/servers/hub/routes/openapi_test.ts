@@ -1,0 +1,94 @@
+/** The document at `/openapi.json`. Schemathesis checks the responses against it, in tests/integration/openapi. */
+import assert from "node:assert/strict";
+import { OPTION_NAMES } from "../../../../lib/core/work/fields.ts";
+import { Hono } from "../../../../lib/servers/http/hono.ts";
+import { serveHub } from "../../../../lib/servers/hub/mod.ts";
+import { MemoryBus } from "../../../../mod.ts";
+
+interface Operation {
+  readonly operationId: string;
+  readonly parameters?: readonly { readonly name: string; readonly description?: string }[];
+  readonly security: readonly unknown[];
+}
+
+async function fetchOperations(url: string) {
+  const document: { paths: Record<string, Record<string, Operation>> } = await (await fetch(`${url}/openapi.json`))
+    .json();
+  return Object.entries(document.paths).flatMap(([path, methods]) =>
+    Object.entries(methods).map(([method, operation]) => ({ ...operation, path, method: method.toUpperCase() }))
+  );
+}
+
+/** Records the routes that any Hono app gets, in the notation of OpenAPI. Middleware and fallbacks are not routes. */
+function recordRoutes(): { readonly routes: string[] } & Disposable {
+  const routes: string[] = [];
+  const prototype = Object.getPrototypeOf(new Hono().router);
+  const { add } = prototype;
+  prototype.add = function (method: string, path: string, handler: unknown) {
+    if (method !== "ALL" && path !== "/*") routes.push(`${method} ${path.replace(/:(\w+)(\{.*?\})?/g, "{$1}")}`);
+    add.call(this, method, path, handler);
+  };
+  return { routes, [Symbol.dispose]: () => prototype.add = add };
+}
+
+for (const dashboard of [true, false]) {
+  Deno.test(`the document has exactly the routes of a hub ${dashboard ? "with" : "without"} a dashboard`, async () => {
+    using recorded = recordRoutes();
+    await using bus = new MemoryBus();
+    await using hub = await serveHub(bus, { port: 0, dashboard });
+    const routes = recorded.routes.toSorted();
+    assert.equal(routes.includes("GET /"), dashboard);
+    assert.deepEqual((await fetchOperations(hub.url)).map(({ method, path }) => `${method} ${path}`).sort(), routes);
+  });
+}
+
+Deno.test("the document describes each parameter, including all options of a worker", async () => {
+  await using bus = new MemoryBus();
+  await using hub = await serveHub(bus, { port: 0 });
+  const operations = await fetchOperations(hub.url);
+  assert.deepEqual(
+    operations.flatMap(({ parameters = [] }) => parameters).filter(({ description }) => !description),
+    [],
+  );
+  const names = operations.find(({ operationId }) => operationId === "takeJob")?.parameters?.map(({ name }) => name);
+  assert.deepEqual(OPTION_NAMES.filter((name) => !names?.includes(name)), []);
+});
+
+Deno.test("a hub asks for a token where the document says so, before it validates a request", async () => {
+  await using bus = new MemoryBus();
+  await using hub = await serveHub(bus, { port: 0, tokens: { authenticate: () => Promise.resolve(undefined) } });
+  for (const { method, path, security } of await fetchOperations(hub.url)) {
+    const response = await fetch(`${hub.url}${path}?due=never`, { method });
+    await response.body?.cancel();
+    assert.equal(response.status === 401, security.length > 0, `${method} ${path}`);
+  }
+});
+
+Deno.test("a hub names a parameter that is missing, repeated or invalid", async () => {
+  await using bus = new MemoryBus();
+  await using hub = await serveHub(bus, { port: 0 });
+  for (
+    const [method, path, message] of [
+      ["DELETE", "/later", "id= is missing; add ?id=ID"],
+      ["POST", "/pub/a?due=1m&due=2m", "due= is there more than once; write it once"],
+      ["GET", "/work?constructor=1", 'unknown parameter "constructor"; this path has none'],
+      ["GET", "/work/g?order=best", 'order= takes oldest or newest, not "best"'],
+      ["GET", "/work/g?limit=1e3", 'limit= takes a number of jobs, at least 1, not "1e3"'],
+      ["POST", "/work/g/j/retry?lease=1m", 'unknown parameter "lease"; use delay='],
+    ]
+  ) {
+    const response = await fetch(`${hub.url}${path}`, { method });
+    assert.deepEqual([response.status, await response.text()], [400, `${message}\n`]);
+  }
+});
+
+Deno.test("a job is due at a time of RFC 3339, however long its delay is", async () => {
+  await using bus = new MemoryBus();
+  await using hub = await serveHub(bus, { port: 0 });
+  await using jobs = bus.work("g", "a");
+  await jobs.ready;
+  await bus.publish("a", "");
+  await (await jobs.next()).value?.retry({ delayMs: Number.MAX_SAFE_INTEGER });
+  const [{ due }] = await (await fetch(`${hub.url}/work/g`)).json();
+  assert.equal(due, "9999-12-31T00:00:00.000000000Z");
+});

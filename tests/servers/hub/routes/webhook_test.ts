@@ -1,0 +1,352 @@
+/** Webhooks to `POST /pub/TOPIC`: tokens in URLs, signatures, the sender's headers, and repeated deliveries. */
+import assert from "node:assert/strict";
+import { createHmac } from "node:crypto";
+import { gzipSync } from "node:zlib";
+import { DirectoryBus } from "../../../../lib/backends/directory/directory_bus.ts";
+import { createHubHandler, type HubTransport, serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
+import { serveNtfy } from "../../../../lib/servers/ntfy/mod.ts";
+import { MemoryBus } from "../../../../mod.ts";
+import { storedTexts, take } from "../../../support/reading.ts";
+import { exists, temporaryDirectory } from "../../../support/temporary.ts";
+import { RawWebSocket } from "../raw_websocket.ts";
+import { RecordingBus } from "./recording_bus.ts";
+
+const SECRET = "100% s3cret";
+const STANDARD_KEY = "the key of the shop";
+const TOKENS = `
+plain+t0ken plain pub=hook.>
+other-t0ken other pub=hook.>
+github-t0ken github pub=hook.> secret=${encodeURIComponent(SECRET)}
+shop-t0ken shop pub=hook.> secret=whsec_${btoa(STANDARD_KEY)}
+all-t0ken alice
+sub-t0ken reader pub=hook.> sub=hook.>
+work-t0ken worker pub=hook.> work=g
+link-t0ken linker pub=hook.> link
+`;
+
+type Fields = Record<string, string>;
+type Body = string | Uint8Array<ArrayBuffer>;
+
+/** Serves a directory with {@linkcode TOKENS}. Its clock can be set forward. */
+async function served(transport?: HubTransport) {
+  const cleanup = new AsyncDisposableStack();
+  const { path } = cleanup.use(temporaryDirectory());
+  const clock = { aheadMs: 0 };
+  const bus = cleanup.use(new DirectoryBus(path, { clock: () => BigInt(Date.now() + clock.aheadMs) * 1_000_000n }));
+  const logged: string[] = [];
+  const log = (line: string) => void logged.push(line);
+  const tokens = await Tokens.parse(TOKENS);
+  const hub = cleanup.use(await serveHub(bus, { port: 0, transport, tokens, dashboard: false, log, onRefused: log }));
+  const post = async (target: string, headers: Fields = {}, body: Body = "1") => {
+    const response = await fetch(`${hub.url}${target}`, { method: "POST", headers, body });
+    return { status: response.status, text: await response.text(), headers: response.headers };
+  };
+  const headersOfLast = async () => {
+    await using events = bus.subscribe(">", { from: { last: 1 } });
+    const [event] = await take(events, 1);
+    return event.headers ?? {};
+  };
+  const stored = () => storedTexts(bus);
+  const close = () => cleanup.disposeAsync();
+  return { path, clock, hub, logged, post, headersOfLast, stored, [Symbol.asyncDispose]: close };
+}
+
+const basic = (login: string) => ({ authorization: `Basic ${btoa(login)}` });
+const bearer = (token: string) => ({ authorization: `Bearer ${token}` });
+
+function signedByGitHub(body: Body, delivery: string, secret = SECRET): Fields {
+  const signature = createHmac("sha256", secret).update(body).digest("hex");
+  return { "x-github-delivery": delivery, "x-hub-signature-256": `sha256=${signature}` };
+}
+
+function signedByShop(body: string, id: string, seconds = Math.floor(Date.now() / 1000)): Fields {
+  const signature = createHmac("sha256", STANDARD_KEY).update(`${id}.${seconds}.${body}`).digest("base64");
+  return { "webhook-id": id, "webhook-timestamp": `${seconds}`, "webhook-signature": `v1,${signature}` };
+}
+
+const GITHUB = "/pub/hook.a?token=github-t0ken";
+const SHOP = "/pub/hook.a?token=shop-t0ken";
+const PLAIN = "/pub/hook.a?token=plain+t0ken";
+
+Deno.test("a token that may only publish is accepted in the URL, and by Basic authentication", async () => {
+  await using hub = await served();
+  await hub.post(PLAIN, {}, "query");
+  await hub.post("/pub/hook.a?token=plain%2Bt0ken", bearer("of-the-sender"), "encoded");
+  await hub.post("/pub/hook.a", basic("anyone:plain+t0ken"), "password");
+  await hub.post("/pub/hook.a", basic("plain+t0ken:"), "user");
+  assert.equal((await hub.post("/pub/color?token=plain+t0ken")).status, 403);
+  for (const token of ["", "unknown"]) assert.equal((await hub.post(`/pub/hook.a?token=${token}`)).status, 401);
+  assert.deepEqual(await hub.stored(), ["encoded", "password", "query", "user"]);
+  assert.equal((await hub.headersOfLast())["published-by"], "plain");
+});
+
+Deno.test("a token that can do more than publish is refused in the URL, and by Basic authentication", async () => {
+  await using hub = await served();
+  for (const token of ["all-t0ken", "sub-t0ken", "work-t0ken", "link-t0ken"]) {
+    const responses = [await hub.post(`/pub/hook.a?token=${token}`), await hub.post("/pub/hook.a", basic(`:${token}`))];
+    for (const { status, text } of responses) {
+      assert.equal(status, 403);
+      assert.match(text, /it can do more than publish; .* ollie token add FILE NAME --pub FILTER/);
+    }
+  }
+  assert.deepEqual(await hub.stored(), []);
+});
+
+Deno.test("a token in the URL opens no other path", async () => {
+  await using hub = await served();
+  for (const path of ["/sub/hook.a", "/last/hook.a", "/metrics", "/access", "/work"]) {
+    const response = await fetch(`${hub.hub.url}${path}?token=all-t0ken`, { headers: basic(":all-t0ken") });
+    assert.equal(response.status, 401, await response.text());
+  }
+});
+
+Deno.test("a page is not asked for a password, and the one that it sends for a proxy is not a token", async () => {
+  await using hub = await served();
+  const page = { origin: hub.hub.url, ...basic("ann:for-the-proxy") };
+  assert.equal((await hub.post("/pub/hook.a", page)).headers.get("www-authenticate"), "Bearer");
+  const cookie = `ollie-${new URL(hub.hub.url).port}=all-t0ken`;
+  assert.equal((await hub.post("/pub/hook.a", { ...page, cookie })).status, 201);
+});
+
+for (const transport of ["deno", "ws"] as const) {
+  Deno.test(`no log, response, metric or event has a token or a secret, on ${transport}`, async () => {
+    await using hub = await served(transport);
+    const copies = { "x-request-uri": "/pub/hook.a?token=github%2Dt0ken", "x-copy": "github-t0ken" };
+    const responses = [
+      await hub.post(GITHUB, { ...signedByGitHub("1", "a"), ...copies }),
+      await hub.post(GITHUB, signedByGitHub("2", "b")),
+      await hub.post(GITHUB, { origin: "https://example.org" }),
+      await hub.post(`${GITHUB}&due=never`),
+      await hub.post("/pub/a..b?token=github-t0ken"),
+      await hub.post("/nowhere?token=github-t0ken"),
+      await hub.post("/pub/color?token=github-t0ken"),
+      await hub.post("/pub/hook.a?token=all-t0ken"),
+      await hub.post("/pub/hook.a?token=unknown-t0ken"),
+    ];
+    assert.deepEqual(responses.map(({ status }) => status), [201, 401, 403, 400, 400, 404, 403, 403, 401]);
+    const shown = [...hub.logged, ...responses.map(({ text }) => text), JSON.stringify(await hub.headersOfLast())];
+    for (const path of ["/metrics", "/connections"]) {
+      shown.push(await (await fetch(`${hub.hub.url}${path}`, { headers: bearer("all-t0ken") })).text());
+    }
+    assert.match(hub.logged[0], /^cannot accept the webhook: its x-hub-signature-256 is wrong; /);
+    assert.doesNotMatch(shown.join("\n"), /t0ken|s3cret/);
+  });
+}
+
+Deno.test("a wrong or missing signature gets 401, stores nothing, and leaves the delivery id unused", async () => {
+  await using hub = await served();
+  for (
+    const [target, headers] of [
+      [GITHUB, signedByGitHub("forged", "a", "another secret")],
+      [GITHUB, signedByGitHub("another body", "a")],
+      [GITHUB, { "x-github-delivery": "a" }],
+      [SHOP, signedByShop("another body", "a")],
+      [SHOP, signedByShop("forged", "a", 1614265330)],
+      [SHOP, { "webhook-id": "a" }],
+    ] as const
+  ) assert.equal((await hub.post(target, headers, "forged")).status, 401);
+  assert.deepEqual(await hub.stored(), []);
+  assert(!exists(`${hub.path}/deliveries`) && !exists(`${hub.path}/headers`));
+  await hub.post(GITHUB, signedByGitHub("pushed", "a"), "pushed");
+  await hub.post(SHOP, signedByShop("paid", "a"), "paid");
+  assert.deepEqual(await hub.stored(), ["paid", "pushed"]);
+});
+
+Deno.test("a signature covers the bytes that were sent", async () => {
+  await using hub = await served();
+  const [binary, compressed] = [Uint8Array.of(0xff, 0, 0xfe), new Uint8Array(gzipSync("text"))];
+  assert.equal((await hub.post(GITHUB, signedByGitHub(binary, "a"), binary)).status, 201);
+  const gzip = { "content-encoding": "gzip" };
+  assert.equal((await hub.post(GITHUB, { ...signedByGitHub("text", "b"), ...gzip }, compressed)).status, 401);
+  assert.equal((await hub.post(GITHUB, { ...signedByGitHub(compressed, "b"), ...gzip }, compressed)).status, 201);
+  assert((await hub.stored()).includes("text"));
+});
+
+Deno.test("a token with a secret cannot publish without a signature in another way", async () => {
+  await using hub = await served();
+  const login = bearer("github-t0ken");
+  const cloudEvent = JSON.stringify({ specversion: "1.0", id: "1", source: "/", type: "hook.a" });
+  const responses = [
+    await hub.post("/pub/hook.a", login),
+    await hub.post("/pub/hook.a?due=1h", basic(":github-t0ken")),
+    await hub.post("/pub/hook.a", { cookie: `ollie-${new URL(hub.hub.url).port}=github-t0ken` }),
+    await hub.post("/pub", { ...login, "ce-type": "hook.a" }),
+    await hub.post("/pub", { ...login, "content-type": "application/cloudevents+json" }, cloudEvent),
+    await hub.post("/login", login),
+  ];
+  assert.deepEqual(responses.map(({ status }) => status), responses.map(() => 401));
+  await assert.rejects(RawWebSocket.connect(Number(new URL(hub.hub.url).port), { headers: login }), /401/);
+  assert.deepEqual(await hub.stored(), []);
+
+  const tokens = await Tokens.parse(TOKENS);
+  await using bus = new RecordingBus();
+  await using ntfy = await serveNtfy(bus, { port: 0, tokens });
+  const response = await fetch(`${ntfy.url}/hook.a`, { method: "POST", headers: login, body: "1" });
+  assert.match(await response.text(), /the token is only for signed webhooks/);
+  assert.deepEqual(bus.options, []);
+  // MQTT, and a `Hub` in another server, ask this.
+  assert.equal((await tokens.authenticate("github-t0ken"))?.mayPublish("hook.a"), false);
+});
+
+Deno.test("a WebSocket is closed when its token gets a secret", async () => {
+  await using hub = await served();
+  using client = await RawWebSocket.connect(Number(new URL(hub.hub.url).port), { headers: bearer("other-t0ken") });
+  await hub.hub.changeTokens(await Tokens.parse("other-t0ken other pub=hook.> secret=s"));
+  assert.equal((await client.ending())?.code, 4401);
+});
+
+Deno.test("a request needs the signature of a secret that its token got while the body arrived", async () => {
+  await using bus = new RecordingBus();
+  await using handler = await createHubHandler(bus, { tokens: await Tokens.parse("t0ken a pub=n"), dashboard: false });
+  const body = new ReadableStream({
+    async pull(controller) {
+      await handler.changeTokens(await Tokens.parse("t0ken a pub=n secret=s"));
+      controller.close();
+    },
+  }, { highWaterMark: 0 });
+  const response = await handler(new Request("http://localhost/pub/n?token=t0ken", { method: "POST", body }));
+  assert.match(await response.text(), /it has no signature; /);
+  assert.deepEqual(bus.options, []);
+});
+
+Deno.test("the event of a delivery from GitHub has its headers, but no credential and none of a proxy", async () => {
+  await using hub = await served();
+  const described = {
+    "content-type": "application/x-www-form-urlencoded",
+    "user-agent": "GitHub-Hookshot/044aadd",
+    "x-github-event": "push",
+    "x-github-hook-id": "292430182",
+    "x-github-hook-installation-target-type": "repository",
+    "x-event-key": "repo:push",
+    "x-author": "ann",
+  };
+  const dropped = `authorization proxy-authorization cookie x-api-key x-gitlab-token x-webhook-secret x-hub-signature
+    cf-access-jwt-assertion x-forwarded-for x-real-ip forwarded via referer`.split(/\s+/).map((name) => [name, "x"]);
+  await hub.post(GITHUB, { ...described, ...Object.fromEntries(dropped), ...signedByGitHub("1", "a") });
+  assert.deepEqual(await hub.headersOfLast(), { ...described, "x-github-delivery": "a", "published-by": "github" });
+});
+
+Deno.test("an event keeps a signature that the hub has not verified", async () => {
+  await using hub = await served();
+  await hub.post(PLAIN, { "stripe-signature": "t=1492774577,v1=5257a8" });
+  assert.equal((await hub.headersOfLast())["stripe-signature"], "t=1492774577,v1=5257a8");
+});
+
+Deno.test("a webhook cannot set the headers of Ollie", async () => {
+  await using hub = await served();
+  const names = ["published-by", "reply-to", "reply-error", "ollie-via", "nats-rollup"];
+  const forged = names.flatMap((name) => [[name, "forged"], [`ollie-header-${name}`, "forged"]]);
+  await hub.post(PLAIN, Object.fromEntries(forged));
+  const headers = await hub.headersOfLast();
+  assert.equal(headers["published-by"], "plain");
+  assert.doesNotMatch(JSON.stringify(headers), /forged/);
+});
+
+Deno.test("a webhook is published without the headers that an event cannot have", async () => {
+  await using hub = await served();
+  const headers = { "x-a": "a".repeat(5000), "x-b": "b".repeat(4000), "x-c": "c\td", "x-d": "d" };
+  assert.equal((await hub.post(PLAIN, headers)).status, 201);
+  assert.deepEqual(Object.keys(await hub.headersOfLast()).filter((name) => name.startsWith("x-")), ["x-b", "x-d"]);
+});
+
+Deno.test("a hub without tokens keeps the headers of a webhook, and none of a plain request", async () => {
+  await using bus = new RecordingBus();
+  await using hub = await createHubHandler(bus, { dashboard: false });
+  const curl = { "user-agent": "curl/8.5.0", "accept": "*/*" };
+  for (const headers of [curl, { ...curl, "x-github-event": "push" }]) {
+    await hub(new Request("http://localhost/pub/n", { method: "POST", headers }));
+  }
+  assert.deepEqual(bus.options.map((options) => options?.headers), [
+    undefined,
+    { "user-agent": "curl/8.5.0", "x-github-event": "push" },
+  ]);
+});
+
+/** Headers that browsers and proxies add to any request. */
+const ADDED = {
+  "priority": "u=1, i",
+  "dnt": "1",
+  "early-data": "1",
+  "upgrade-insecure-requests": "1",
+  "sec-fetch-mode": "cors",
+  "x-forwarded-for": "192.0.2.7",
+  "gap-signature": "sha1 abc",
+  "x-vercel-proxy-signature": "Bearer abc",
+};
+
+Deno.test("the headers of browsers and proxies do not turn a request into a webhook", async () => {
+  await using hub = await served();
+  await hub.post("/pub/a", { ...ADDED, ...bearer("all-t0ken"), "ollie-header-reply-to": "b" });
+  assert.deepEqual(await hub.headersOfLast(), { "reply-to": "b", "published-by": "alice" });
+});
+
+Deno.test("the event of a webhook has the priority of its sender, and no header of a browser or a proxy", async () => {
+  await using hub = await served();
+  await hub.post(PLAIN, ADDED);
+  assert.deepEqual(Object.keys(await hub.headersOfLast()).filter((name) => name in ADDED), []);
+  await hub.post(PLAIN, { priority: "high, u=3" });
+  assert.equal((await hub.headersOfLast()).priority, "high");
+});
+
+Deno.test("a delivery is published once in four days", async () => {
+  await using hub = await served();
+  const deliver = async () => (await hub.post(GITHUB, signedByGitHub("1", "a"))).text;
+  const responses = await Promise.all([deliver(), deliver(), deliver()]);
+  hub.clock.aheadMs = 95 * 3_600_000;
+  assert.equal(new Set([...responses, await deliver()]).size, 1);
+  hub.clock.aheadMs = 97 * 3_600_000;
+  assert.notEqual(await deliver(), responses[0]);
+  assert.equal([...Deno.readDirSync(`${hub.path}/events`)].length, 2);
+});
+
+Deno.test("a delivery id suppresses no event of another sender or topic", async () => {
+  await using hub = await served();
+  await hub.post("/pub/hook.a?token=other-t0ken", { "webhook-id": "a" }, "other sender");
+  await hub.post("/pub/hook.b?token=plain+t0ken", { "webhook-id": "a" }, "other topic");
+  await hub.post(PLAIN, { "webhook-id": "a" }, "first");
+  await hub.post(PLAIN, { "webhook-id": "a" }, "again");
+  assert.deepEqual(await hub.stored(), ["first", "other sender", "other topic"]);
+});
+
+Deno.test("an added header does not replace a signed delivery id", async () => {
+  await using hub = await served();
+  const signed = signedByShop("1", "a");
+  const renamed = Object.fromEntries(Object.entries(signed).map(([name, v]) => [name.replace("webhook", "svix"), v]));
+  const added = { "webhook-id": "b", "x-github-delivery": "c", "idempotency-key": "d" };
+  for (const headers of [signed, { ...added, ...signed }, { ...added, ...renamed }]) {
+    assert.equal((await hub.post(SHOP, headers)).status, 201);
+  }
+  assert.deepEqual(await hub.stored(), ["1"]);
+});
+
+Deno.test("a delivery that cannot be published once is refused with the remedy", async () => {
+  await using hub = await served();
+  assert.match((await hub.post(`${PLAIN}&due=1h`, { "webhook-id": "a" })).text, /; remove due=\n$/);
+  assert.match((await hub.post(PLAIN, { "webhook-id": "a".repeat(257) })).text, /; send a shorter one\n$/);
+});
+
+Deno.test("a hub behind a tunnel names the options that let the tunnel's requests in", async () => {
+  await using bus = new MemoryBus();
+  await using hub = await createHubHandler(bus, { dashboard: false });
+  const response = await hub(new Request("http://a.tunnel.example/pub/n", { method: "POST" }));
+  assert.equal(response.status, 403);
+  assert.match(await response.text(), /--allow-origin https:\/\/a\.tunnel\.example, and with --tokens FILE/);
+});
+
+Deno.test("a line with a wrong secret is refused without quoting the secret", async () => {
+  for (
+    const [words, message] of [
+      ["secret=s3cret", /^line 1: a token with a secret may only publish; /],
+      ["pub=a sub=a secret=s3cret", /^line 1: a token with a secret may only publish; /],
+      ["pub=a secret=", /^line 1: the secret is empty; /],
+      ["pub=a secret=s3cret%", /^line 1: the secret is not in percent-encoding; /],
+      ["pub=a secret=whsec_", /^line 1: the secret has no key in base64 after whsec_; /],
+      ["pub=a secret=whsec_s3cret!", /^line 1: the secret has no key in base64 after whsec_; /],
+    ] as const
+  ) {
+    await assert.rejects(
+      Tokens.parse(`t a ${words}`),
+      (error: Error) => message.test(error.message) && !error.message.includes("s3cret"),
+    );
+  }
+});

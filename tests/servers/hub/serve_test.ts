@@ -1,0 +1,75 @@
+/** serveHub, with which a program runs a hub. */
+import assert from "node:assert/strict";
+import { serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
+import { BusError, MemoryBus, openBus } from "../../../mod.ts";
+import { takeTexts } from "../../support/reading.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+
+Deno.test("a served hub delivers events until it is closed, and leaves the bus open", async () => {
+  await using bus = new MemoryBus();
+  const served = await serveHub(bus, { port: 0 });
+  assert.match(served.url, /^http:\/\/127\.0\.0\.1:[1-9]\d*$/);
+  await using remote = await openBus(served.url.replace("http", "ws"));
+  await using colors = remote.subscribe("color");
+  await colors.ready;
+  await bus.publish("color", "red");
+  assert.deepEqual(await takeTexts(colors, 1), ["red"]);
+  assert.equal(served.hub.stats.delivered, 1);
+
+  await Promise.all([served.close(), served.close()]);
+  await assert.rejects(fetch(`${served.url}/healthz`), TypeError);
+  assert.equal((await bus.publish("color", "green")).id, "2");
+});
+
+Deno.test("a served hub has a dashboard unless the program disables it", async () => {
+  await using bus = new MemoryBus();
+  for (const dashboard of [true, false]) {
+    await using served = await serveHub(bus, { port: 0, dashboard });
+    const response = await fetch(served.url);
+    await response.body?.cancel();
+    assert.equal(response.status, dashboard ? 200 : 404);
+  }
+});
+
+Deno.test("a served hub accepts clients with a token, and others only if the program allows them", async () => {
+  await using bus = new MemoryBus();
+  const tokens = await Tokens.parse("s3cret alice");
+  for (const anonymous of [true, false]) {
+    await using served = await serveHub(bus, { port: 0, tokens, anonymous });
+    const publish = async (headers: Record<string, string>) => {
+      const response = await fetch(`${served.url}/pub/color`, { method: "POST", body: "red", headers });
+      await response.body?.cancel();
+      return response.status;
+    };
+    assert.equal(await publish({ authorization: "Bearer s3cret" }), 201);
+    assert.equal(await publish({}), anonymous ? 201 : 401);
+  }
+});
+
+Deno.test("serveHub rejects an address that other machines can reach if it has no tokens", async () => {
+  await using bus = new MemoryBus();
+  await assert.rejects(
+    serveHub(bus, { hostname: "0.0.0.0", port: 0 }),
+    new BusError(
+      "invalid",
+      "cannot serve a hub on 0.0.0.0:0: other machines can reach it; pass tokens, or anonymous: true",
+    ),
+  );
+});
+
+Deno.test("a second hub on a port fails, and the error names the remedy", async () => {
+  await using bus = new MemoryBus();
+  await using served = await serveHub(bus, { port: 0 });
+  const port = Number(new URL(served.url).port);
+  await assert.rejects(serveHub(bus, { port }), {
+    name: "BusError",
+    message:
+      `cannot listen at 127.0.0.1:${port}: address already in use; stop the program there or choose another port`,
+  });
+});
+
+Deno.test("serveHub rejects if it cannot subscribe to the bus", async () => {
+  using directory = temporaryDirectory();
+  await using bus = await openBus(`unix:${directory.path}/nothing`);
+  await assert.rejects(serveHub(bus, { port: 0 }), { name: "BusError", message: /^cannot connect to unix:/ });
+});

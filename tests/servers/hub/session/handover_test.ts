@@ -1,0 +1,169 @@
+/** How the replays of a connection take turns, and join the live events. */
+import assert from "node:assert/strict";
+import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { Hub, HubBus, serveHub } from "../../../../lib/servers/hub/mod.ts";
+import type { SubscribeOptions, Subscription } from "../../../../mod.ts";
+import { until } from "../../../support/deadline.ts";
+import { temporaryDirectory } from "../../../support/temporary.ts";
+import { ManualSocket } from "../manual_socket.ts";
+import { RawWebSocket } from "../raw_websocket.ts";
+import { ServedDirectory } from "../served_directory.ts";
+
+Deno.test("50 resumed clients of a hub in front of a hub share its one subscription at that hub", async () => {
+  await using stack = new AsyncDisposableStack();
+  const upstream = stack.use(await ServedDirectory.start());
+  const { id } = await upstream.bus.publish("n", "0");
+  await upstream.bus.publish("n", "1");
+  await upstream.bus.publish("other", "");
+  const bus = stack.use(new HubBus(upstream.url.replace("http", "ws")));
+  const port = Number(new URL(stack.use(await serveHub(bus, { port: 0 })).url).port);
+  const peers = [];
+  for (let i = 0; i < 50; i++) peers.push(stack.use(await RawWebSocket.connect(port)));
+  for (const [i, peer] of peers.entries()) {
+    await peer.say({ type: "__subscribe", payload: { topic: ["n", `user:${i}`], after: id } });
+  }
+  for (const peer of peers) assert.deepEqual((await peer.take(2)).map(({ type }) => type), ["__subscribed", "n"]);
+  // The other connection publishes and pings.
+  await until("two connections", async () => (await (await fetch(`${upstream.url}/connections`)).json()).length === 2);
+  await upstream.bus.publish("n", "2");
+  for (const peer of peers) assert.deepEqual([(await peer.hear()).payload, await peer.settled()], [2, []]);
+});
+
+/** A directory bus whose replays read only when the test lets them. */
+class SteppedBus extends DirectoryBus {
+  /** The filters of each replay that has begun. */
+  readonly replays: (readonly string[])[] = [];
+  #held = Promise.withResolvers<void>();
+
+  protected override subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
+    const subscription = super.subscribeTo(filters, options);
+    if (options.from === undefined) return subscription;
+    this.replays.push(filters);
+    const next = subscription.next.bind(subscription);
+    return Object.assign(subscription, { next: () => this.#held.promise.then(next) });
+  }
+
+  /** Lets the replays that wait read one event. */
+  step(): void {
+    this.#held.resolve();
+    this.#held = Promise.withResolvers();
+  }
+
+  /** Lets all replays read on. */
+  release(): void {
+    this.#held.resolve();
+  }
+}
+
+/** Starts a hub with one client, on a directory with an event `n` that has the payload 0. */
+async function startScene(stack: AsyncDisposableStack) {
+  const bus = stack.use(new SteppedBus(stack.use(temporaryDirectory()).path));
+  await bus.publish("n", "0");
+  const hub = stack.adopt(new Hub(bus), (hub) => hub.close());
+  await hub.ready;
+  const socket = new ManualSocket();
+  hub.addConnection(socket);
+  const heard = () =>
+    socket.frames.map((frame) => JSON.parse(frame)).map(({ type, payload, ref }) =>
+      type.startsWith("__") ? `${type} ${payload.ref}` : `${payload} ${ref ?? "live"}`
+    );
+  return {
+    bus,
+    heard,
+    send: (type: string, payload: object, ref?: string) => hub.receive(socket, JSON.stringify({ type, payload, ref })),
+    waitFor: (line: string) => until(line, () => heard().includes(line)),
+    async publish(topic: string, payload: string) {
+      const { position } = hub;
+      await bus.publish(topic, payload);
+      await until("the event at the hub", () => hub.position !== position);
+    },
+  };
+}
+
+Deno.test("a replay that is behind takes the rest from the hub's recent events, beside a live filter", async () => {
+  await using stack = new AsyncDisposableStack();
+  const { bus, heard, send, waitFor, publish } = await startScene(stack);
+  send("__subscribe", { topic: "n" });
+  send("__subscribe", { topic: "n", replay: "all" }, "r");
+  await waitFor("__position r");
+  for (const [topic, payload] of [["n", "1"], ["other", "2"], ["n", "3"]]) await publish(topic, payload);
+  bus.step();
+  await waitFor("__live r");
+  await publish("n", "4");
+  await waitFor("4 live");
+  assert.deepEqual(heard().slice(1), ["1 live", "3 live", "0 r", "1 r", "3 r", "__subscribed r", "__live r", "4 live"]);
+});
+
+Deno.test("a replay reads the bus when the hub's recent events do not reach back to it", async () => {
+  await using stack = new AsyncDisposableStack();
+  const { bus, heard, send, waitFor, publish } = await startScene(stack);
+  send("__subscribe", { topic: "n", replay: "all" }, "r");
+  await waitFor("__position r");
+  for (const [topic, payload] of [["n", "1"], ["other", "x".repeat(1_000_000)], ["n", "2"]]) {
+    await publish(topic, payload);
+  }
+  bus.release();
+  await waitFor("__live r");
+  assert.deepEqual(heard().slice(1), ["0 r", "1 r", "2 r", "__subscribed r", "__live r"]);
+});
+
+Deno.test("a replay begins in its turn, without the filters that were cancelled meanwhile", async () => {
+  await using stack = new AsyncDisposableStack();
+  const { bus, send, waitFor } = await startScene(stack);
+  for (const topic of [["n"], ["a", "b"], ["b"], ["b", "c"]]) send("__subscribe", { topic, replay: "all" }, `${topic}`);
+  await waitFor("__position n");
+  send("__unsubscribe", { topic: ["b", "unknown"] });
+  assert.deepEqual(bus.replays, [["n"]]);
+  bus.release();
+  await waitFor("__live b,c");
+  assert.deepEqual(bus.replays, [["n"], ["a"], ["c"]]);
+});
+
+Deno.test("a client that cancels one request keeps its other subscriptions to the same filter", async () => {
+  await using stack = new AsyncDisposableStack();
+  const { bus, heard, send, waitFor, publish } = await startScene(stack);
+  send("__subscribe", { topic: "n" });
+  for (const ref of ["first", "second"]) send("__subscribe", { topic: "n", replay: "all" }, ref);
+  await waitFor("__position first");
+  send("__unsubscribe", { topic: "n", request: "first" });
+  await publish("n", "1");
+  bus.release();
+  await waitFor("__live second");
+  assert.deepEqual(heard().filter((line) => !line.startsWith("__")), ["1 live", "0 second", "1 second"]);
+});
+
+/** A directory bus whose replays return an event at the moment when the hub reads the position after it. */
+class RacingBus extends DirectoryBus {
+  protected override subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
+    const subscription = super.subscribeTo(filters, options);
+    if (options.from === undefined) return subscription;
+    const next = subscription.next.bind(subscription);
+    let release = () => {};
+    return Object.defineProperties(subscription, {
+      next: { value: () => next().then((result) => new Promise((resolve) => release = () => resolve(result))) },
+      position: { get: () => (release(), Reflect.get(Object.getPrototypeOf(subscription), "position", subscription)) },
+    });
+  }
+}
+
+Deno.test("a replay does not join at the position of an event that it has yet to send", async () => {
+  await using stack = new AsyncDisposableStack();
+  const bus = stack.use(new RacingBus(stack.use(temporaryDirectory()).path));
+  await bus.publish("n", "0");
+  const port = Number(new URL(stack.use(await serveHub(bus, { port: 0 })).url).port);
+  const peer = stack.use(await RawWebSocket.connect(port));
+  await peer.say({ type: "__subscribe", payload: { topic: "n", replay: "all" } });
+  assert.equal((await peer.hear()).payload, 0);
+});
+
+Deno.test("an EventSource gets the retained events anew when it reconnects to a hub in front of a hub", async () => {
+  await using upstream = await ServedDirectory.start();
+  // The client stops after the first of two. The last retained event may have a position to resume from.
+  for (const topic of ["lamp.1", "lamp.2"]) await upstream.bus.publish(topic, "on", { headers: { retain: "true" } });
+  await using bus = new HubBus(upstream.url.replace("http", "ws"));
+  await using front = await serveHub(bus, { port: 0, dashboard: false });
+  const read = async (headers = {}) =>
+    await (await fetch(`${front.url}/sub/lamp.*?replay=retained&limit=1`, { headers })).text();
+  const [, id] = /^id: (.*)$/m.exec(await read()) ?? [];
+  assert.match(await read({ "last-event-id": id }), /events may have been missed[^]*"payload":"on"/);
+});

@@ -1,0 +1,206 @@
+/** The subscriptions of a client on the bus, when the client leaves during a replay. */
+import assert from "node:assert/strict";
+import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { yieldToEventLoop } from "../../../../lib/platform/async/event_loop.ts";
+import { Access, Hub } from "../../../../lib/servers/hub/mod.ts";
+import type { SubscribeOptions, Subscription } from "../../../../mod.ts";
+import { until } from "../../../support/deadline.ts";
+import { temporaryDirectory } from "../../../support/temporary.ts";
+import { ManualSocket } from "../manual_socket.ts";
+
+/** A directory bus that records which subscriptions have not been cancelled. */
+class WatchedBus extends DirectoryBus {
+  readonly open = new Set<Subscription>();
+
+  protected override subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
+    const subscription = super.subscribeTo(filters, options);
+    const cancel = subscription.return.bind(subscription);
+    this.open.add(subscription);
+    subscription.return = () => {
+      this.open.delete(subscription);
+      return cancel();
+    };
+    return subscription;
+  }
+}
+
+Deno.test("a client that leaves during a replay leaves no subscription behind", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new WatchedBus(directory.path);
+  for (let i = 0; i < 500; i++) await bus.publish("n", "x".repeat(1000));
+  const { open } = bus;
+  const hub = new Hub(bus);
+  await hub.ready;
+  assert.equal(open.size, 1);
+
+  // The socket holds all its frames.
+  let taken = 0;
+  let hears: (event: { data: unknown }) => void = () => {};
+  const socket = {
+    get bufferedAmount() {
+      return taken;
+    },
+    send: (text: string) => void (taken += text.length),
+    close() {},
+    addEventListener(type: string, listener: (event: { data: unknown }) => void) {
+      if (type === "message") hears = listener;
+    },
+  };
+  hub.addConnection(socket);
+  hears({ data: '{"type":"__subscribe","payload":{"topic":["n","m"],"replay":"all"}}' });
+  await until("the first stored events", () => taken > 0);
+  assert.equal(open.size, 2);
+  // The hub sends this event as part of the replay.
+  const { position } = hub;
+  await hub.publish("m", "");
+  await until("the event at the hub", () => hub.position !== position);
+
+  hub.removeConnection(socket);
+  assert.equal(open.size, 1);
+  assert.deepEqual([hub.stats.connections, hub.stats.subscriptions], [0, 0]);
+  await hub.close();
+  assert.equal(open.size, 0);
+  await yieldToEventLoop();
+});
+
+/** Returns the payloads of the events that a socket was handed, and the types of the answers. */
+function heardBy({ frames }: ManualSocket): unknown[] {
+  const heard = frames.map((frame) => JSON.parse(frame)).filter(({ type }) =>
+    type !== "__position" && type !== "__live"
+  );
+  return heard.map(({ type, payload }) => type === "n" ? payload : type);
+}
+
+/** A directory bus that returns events to the hub only when the test lets it. */
+class LateBus extends DirectoryBus {
+  held = Promise.resolve();
+
+  protected override subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
+    const subscription = super.subscribeTo(filters, options);
+    const next = subscription.next.bind(subscription);
+    if (filters[0] === ">") subscription.next = () => next().finally(() => this.held);
+    return subscription;
+  }
+}
+
+Deno.test("a hub that is behind does not send the events of a finished subscription again", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new LateBus(directory.path);
+  const hub = new Hub(bus);
+  await hub.ready;
+  const socket = new ManualSocket();
+  hub.addConnection(socket);
+  const ask = (payload: object) => hub.receive(socket, JSON.stringify({ type: "__subscribe", payload }));
+  ask({ topic: "n" });
+  const { promise, resolve } = Promise.withResolvers<void>();
+  bus.held = promise;
+  await bus.publish("n", "1");
+  for (const count of [3, 6]) {
+    ask({ topic: "n", replay: "all", until: "now" });
+    await until("the end of the replay", () => heardBy(socket).length === count);
+  }
+  resolve();
+  await bus.publish("n", "2");
+  await until("the live event", () => heardBy(socket).length >= 7);
+  assert.deepEqual(heardBy(socket), [1, "__subscribed", "__ended", 1, "__subscribed", "__ended", 2]);
+  await hub.close();
+  await yieldToEventLoop();
+});
+
+/** A directory bus whose subscriptions to `m` catch up only when the test lets them. */
+class BusyBus extends DirectoryBus {
+  isBusy = true;
+
+  protected override subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
+    const subscription = super.subscribeTo(filters, options);
+    return filters[0] === "m"
+      ? Object.defineProperty(subscription, "caughtUp", { get: () => !this.isBusy })
+      : subscription;
+  }
+}
+
+Deno.test("a replay that catches up late is answered, even if no event follows", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new BusyBus(directory.path);
+  const hub = new Hub(bus);
+  await hub.ready;
+  const socket = new ManualSocket();
+  hub.addConnection(socket);
+  for (const end of ["2100-01-01", undefined]) {
+    bus.isBusy = true;
+    const { length } = heardBy(socket);
+    hub.receive(socket, JSON.stringify({ type: "__subscribe", payload: { topic: "m", replay: "all", until: end } }));
+    await using other = bus.subscribe("m", { from: "start" });
+    await other.ready;
+    bus.isBusy = false;
+    await until("the answer", () => heardBy(socket).length > length);
+    assert.equal(heardBy(socket)[length], "__subscribed");
+  }
+  await hub.close();
+  await yieldToEventLoop();
+});
+
+Deno.test("replays that are behind cost the hub no work at each live event", async () => {
+  let looks = 0;
+  /** A directory bus whose replays are always behind. */
+  class SlowBus extends DirectoryBus {
+    protected override subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
+      const subscription = super.subscribeTo(filters, options);
+      if (options.from === undefined) return subscription;
+      return Object.defineProperty(subscription, "caughtUp", {
+        get: () => {
+          looks++;
+          return false;
+        },
+      });
+    }
+  }
+  using directory = temporaryDirectory();
+  await using bus = new SlowBus(directory.path, { sync: false });
+  const hub = new Hub(bus);
+  await hub.ready;
+  const began = performance.now();
+  for (let i = 0; i < 50; i++) {
+    const socket = new ManualSocket();
+    hub.addConnection(socket);
+    hub.receive(socket, '{"type":"__subscribe","payload":{"topic":"m","replay":"all"}}');
+  }
+  for (let i = 0; i < 1000; i++) {
+    const { position } = hub;
+    await hub.publish("n", "");
+    while (hub.position === position) await yieldToEventLoop();
+  }
+  // The hub looks at each of them ten times a second, and a few times more when it begins.
+  const most = 50 * (10 + (performance.now() - began) / 100);
+  assert(looks <= most, `the hub looked ${looks} times at 50 replays, and ${most} times are enough`);
+  await hub.close();
+});
+
+Deno.test("a replay does not report the lost events of a filter that was revoked", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  for (let i = 0; i < 8; i++) await bus.publish("garden", "x".repeat(500_000));
+  const removed = await bus.publish("hr.dismissed.bob", "");
+  const oversized = await bus.publish("hr.dismissed.cat", "");
+  const hub = new Hub(bus);
+  await using _closing = { [Symbol.asyncDispose]: () => hub.close() };
+  await hub.ready;
+  const socket = new ManualSocket();
+  const access = new Access({ name: "ana" });
+  hub.addConnection(socket, { access, renewToken: () => Promise.resolve(access) });
+  hub.receive(socket, '{"type":"__authenticate","payload":{"token":"t"}}');
+  hub.receive(socket, '{"type":"__subscribe","payload":{"topic":["garden","hr.>"],"replay":"all"},"ref":1}');
+  const readUntil = (text: string) =>
+    until(text, () => {
+      if (socket.frames.some((frame) => frame.includes(text))) return true;
+      socket.release(socket.bufferedAmount);
+      return false;
+    });
+  await readUntil("xxx");
+
+  await hub.changeAccess(socket, new Access({ name: "ana", subscribe: ["garden"] }));
+  Deno.removeSync(`${directory.path}/events/${removed.id}`);
+  Deno.truncateSync(`${directory.path}/events/${oversized.id}`, 11 * 1024 * 1024);
+  await readUntil("__live");
+  assert.deepEqual(socket.frames.filter((frame) => frame.includes("dismissed")), []);
+});

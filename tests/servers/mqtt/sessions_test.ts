@@ -1,0 +1,68 @@
+import assert from "node:assert/strict";
+import { Sessions } from "../../../lib/servers/mqtt/sessions.ts";
+
+const OWNER = { takeOver: () => Promise.reject(new Error("the session is free")) };
+
+/** Opens a session, and returns whether it was there. */
+async function isKept(sessions: Sessions, name: string, lifetimeMs = 60_000): Promise<boolean> {
+  const { session, isPresent } = await sessions.open(name, OWNER, { isClean: false, lifetimeMs });
+  await sessions.release(name, session);
+  return isPresent;
+}
+
+Deno.test("a session is kept as long as its client wants", async () => {
+  const sessions = new Sessions(10);
+  assert.equal(await isKept(sessions, "a"), false);
+  assert.equal(await isKept(sessions, "a", 0), true);
+  assert.equal(await isKept(sessions, "a"), false);
+  const { isPresent } = await sessions.open("a", OWNER, { isClean: true, lifetimeMs: 0 });
+  assert.equal(isPresent, false);
+});
+
+Deno.test("the oldest sessions are removed if there are too many", async () => {
+  const sessions = new Sessions(2);
+  for (const name of ["a", "b", "c"]) await isKept(sessions, name);
+  assert.equal(await isKept(sessions, "b"), true);
+  assert.equal(await isKept(sessions, "a"), false);
+  assert.equal(await isKept(sessions, "c"), false);
+});
+
+Deno.test("if a kept session shrinks, the limit counts only what is left of it", async () => {
+  const sessions = new Sessions(4);
+  for (let round = 0; round < 10; round++) {
+    const { session } = await sessions.open("a", OWNER, { isClean: true, lifetimeMs: 1000 });
+    for (let id = 1; id <= 3; id++) session.awaitingPubrel.set(id, Promise.reject(new Error("refused")));
+    for (const publishing of session.awaitingPubrel.values()) publishing.catch(() => {});
+    await sessions.release("a", session);
+    // The answers of the bus come after the client has gone.
+    session.awaitingPubrel.clear();
+  }
+  await isKept(sessions, "b");
+  assert.equal(await isKept(sessions, "b"), true);
+});
+
+for (const [delayMs, lifetimeMs] of [[60_000, 600_000], [600_000, 60_000]]) {
+  Deno.test(`a will with a delay of ${delayMs} ms in a session of ${lifetimeMs} ms is due after the shorter`, async () => {
+    const sessions = new Sessions(10);
+    let published = 0;
+    const will = { delayMs, bytes: 0, publish: () => Promise.resolve(void published++) };
+    const { session } = await sessions.open("a", OWNER, { isClean: true, lifetimeMs });
+    const before = Date.now();
+    await sessions.release("a", session, will);
+    await sessions.expire(before + 59_999);
+    assert.equal(published, 0);
+    await sessions.expire(Date.now() + 60_000);
+    assert.equal(published, 1);
+    await sessions.expire(Infinity);
+    assert.equal(published, 1);
+  });
+}
+
+Deno.test("a will that is too large to wait is published at once", async () => {
+  const sessions = new Sessions(10);
+  let published = 0;
+  const will = { delayMs: 60_000, bytes: 64_000, publish: () => Promise.resolve(void published++) };
+  const { session } = await sessions.open("a", OWNER, { isClean: true, lifetimeMs: 60_000 });
+  await sessions.release("a", session, will);
+  assert.equal(published, 1);
+});

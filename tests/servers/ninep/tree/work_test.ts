@@ -1,0 +1,42 @@
+/** What a 9P worker's actions do to its job in the group. */
+import assert from "node:assert/strict";
+import { NinepClient } from "../../../../lib/backends/ninep/client.ts";
+import { until } from "../../../support/deadline.ts";
+import { serve } from "../transcript.ts";
+
+Deno.test("a 9P worker's output and reasons reach the attempts, and it learns of a cancel", async () => {
+  await using served = serve();
+  await using client = await NinepClient.connect(`unix:${served.path}`);
+  const file = await client.open("work/g", "readwrite");
+  const write = (line: string) => file.write(new TextEncoder().encode(line));
+  await write("backoff=0");
+  const { id } = await served.bus.publish("n", "x");
+  for (const line of ["retry - 404 not found", "retry no disk\n", "retry 1ms no room", "release 0 too early"]) {
+    await file.read();
+    await write(line);
+  }
+  await file.read();
+  await write("log half done\n");
+  await served.bus.groups?.cancel("g", [id]);
+  await until("the cancel", () => write("extend").then(() => false, ({ message }) => /^cancelled job/.test(message)));
+  await write("release");
+  const { attempts = [] } = await served.bus.groups?.job("g", id) ?? {};
+  assert.deepEqual(attempts.map(({ status, reason, output }) => [status, reason ?? output]), [
+    ["failed", "404 not found"],
+    ["failed", "no disk"],
+    ["failed", "no room"],
+    ["released", "too early"],
+    ["cancelled", "half done\n"],
+  ]);
+});
+
+Deno.test("a 9P worker's answer fails when the group has taken the job back", async () => {
+  await using served = serve();
+  await using client = await NinepClient.connect(`unix:${served.path}`);
+  const file = await client.open("work/g", "readwrite");
+  await file.write(new TextEncoder().encode("n"));
+  await served.bus.publish("n", "x");
+  await file.read();
+  await served.bus.close();
+  await assert.rejects(file.write(new TextEncoder().encode("done")), /lost job: /);
+});

@@ -1,0 +1,26 @@
+/** An ntfy server in the process of a test, and the messages that clients print. */
+import assert from "node:assert/strict";
+import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { serveNtfy, type ServeNtfyOptions } from "../../../lib/servers/ntfy/mod.ts";
+import type { Bus } from "../../../mod.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+
+/** Serves a directory on a free port. */
+export function serveDirectory(
+  options: ServeNtfyOptions = {},
+): AsyncDisposable & { readonly bus: Bus; readonly url: string } {
+  const held = new AsyncDisposableStack();
+  const bus = held.use(new DirectoryBus(held.use(temporaryDirectory()).path));
+  const { url } = held.use(serveNtfy(bus, { port: 0, ...options }));
+  return { bus, url, [Symbol.asyncDispose]: () => held.disposeAsync() };
+}
+
+/** The messages on lines of JSON, without their ids and times. */
+export function messagesIn(lines: string): unknown[] {
+  return lines.trimEnd().split("\n").map((line) => {
+    const { id, time, ...message } = JSON.parse(line);
+    assert.equal(typeof id, "string");
+    assert(Number.isInteger(time) && new Date(time * 1000).getUTCFullYear() >= 2025);
+    return message;
+  });
+}

@@ -1,0 +1,45 @@
+/** The limit for the filters of all clients. */
+import assert from "node:assert/strict";
+import { ClientAccess } from "../../../lib/servers/auth/client_access.ts";
+import { ActiveResponses } from "../../../lib/servers/http/active_responses.ts";
+import { FilterQuota } from "../../../lib/servers/shared/filter_quota.ts";
+
+Deno.test("if all clients together have too many filters, those with the most lose their connections", () => {
+  const closed: string[] = [];
+  const clients = [["few", 10], ["many", 500], ["most", 700], ["some", 90]] as const;
+  const total = new FilterQuota(
+    1000,
+    () =>
+      clients.filter(([name]) => !closed.includes(name)).map(([name, filters]) => ({
+        filters,
+        dropFilters: () => closed.push(name),
+      })),
+  );
+  total.add(9);
+  assert.deepEqual(closed, [], "the hub counts all filters only after many new ones");
+  total.add(1);
+  assert.deepEqual(closed, ["most"]);
+  total.add(1000);
+  assert.deepEqual(closed, ["most"]);
+});
+
+Deno.test("if all event streams have more than a million filters, the one with the most ends", () => {
+  const answers = new ActiveResponses(new ClientAccess(undefined, false), () => {});
+  const request = new Request("http://localhost/");
+  const ended: number[] = [];
+  const open = (count: number) => {
+    const filters = Array<string>(count).fill("color");
+    const reader = { request, access: undefined, kind: "stream", filters, mayRead: () => true } as const;
+    const answer = answers.add(reader, () => ({
+      end: () => {
+        ended.push(count);
+        answers.delete(answer);
+      },
+    }));
+  };
+  open(20_000);
+  for (let i = 0; i < 98; i++) open(10_000);
+  assert.deepEqual(ended, []);
+  for (let i = 0; i < 2; i++) open(10_000);
+  assert.deepEqual(ended, [20_000]);
+});

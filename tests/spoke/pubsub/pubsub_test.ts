@@ -1,0 +1,101 @@
+/** `createPubSub` over a bus and over a Spoke. */
+import assert from "node:assert/strict";
+import { prune } from "../../../lib/backends/directory/mod.ts";
+import { HubBus, Tokens } from "../../../lib/servers/hub/mod.ts";
+import { Spoke } from "../../../lib/spoke/mod.ts";
+import { createPubSub, filter, map, pipe, Repeater } from "../../../lib/spoke/pubsub/mod.ts";
+import { MemoryBus } from "../../../mod.ts";
+import { ServedDirectory } from "../../servers/hub/served_directory.ts";
+import { until, within } from "../../support/deadline.ts";
+
+interface Events {
+  said: [room: string, payload: { n: number }];
+  value: [payload: unknown];
+  reset: [];
+}
+
+const SOURCES = {
+  "a bus": (hub: ServedDirectory, token?: string) => new HubBus(hub.url.replace("http", "ws"), { token }),
+  "a Spoke": (hub: ServedDirectory, token?: string) => new Spoke(hub.url.replace("http", "ws"), { token }),
+};
+
+async function take<Value>(values: AsyncIterator<Value>, count: number): Promise<Value[]> {
+  const taken = [];
+  while (taken.length < count) taken.push((await within(values.next(), "a payload")).value);
+  return taken;
+}
+
+for (const [name, open] of Object.entries(SOURCES)) {
+  Deno.test(`an id matches only itself in a PubSub over ${name}`, async () => {
+    await using hub = await ServedDirectory.start();
+    await using source = open(hub);
+    const pubSub = createPubSub<Events>(source);
+    const ids = ["alice@example.com", "Living Room", "a..b", "*", ""];
+    const rooms = ids.map((id) => pubSub.subscribe("said", id));
+    await Promise.all(rooms.map(({ ready }) => ready));
+    for (const base of [0, 10]) for (const [n, id] of ids.entries()) await pubSub.publish("said", id, { n: base + n });
+    for (const [n, room] of rooms.entries()) assert.deepEqual(await take(room, 2), [{ n }, { n: 10 + n }]);
+  });
+
+  Deno.test(`payloads pass unchanged between a PubSub over ${name} and one over the directory`, async () => {
+    await using hub = await ServedDirectory.start();
+    await using source = open(hub);
+    const [near, far] = [createPubSub<Events>(hub.bus), createPubSub<Events>(source)];
+    const values = ["red", "12", 12, "", "null", null, false, [], { text: "é\n" }];
+    for (const pubSub of [near, far]) for (const value of values) await pubSub.publish("value", value);
+    for (const pubSub of [near, far]) {
+      assert.deepEqual(await take(pubSub.subscribe("value", { from: "start" }), 18), [...values, ...values]);
+    }
+  });
+
+  Deno.test(`a PubSub over ${name} reports refusals, also through operators`, async () => {
+    await using hub = await ServedDirectory.start({ tokens: await Tokens.parse("secret ann sub=reset") });
+    await using source = open(hub, "secret");
+    const pubSub = createPubSub<Events>(source);
+    await assert.rejects(pubSub.publish("reset"), /may not publish/);
+    await assert.rejects(pubSub.subscribe("value").ready, /may not subscribe/);
+    await assert.rejects(pipe(pubSub.subscribe("said", "a"), map(({ n }) => n)).next(), /may not subscribe/);
+  });
+
+  Deno.test(`a PubSub over ${name} reports a gap`, async () => {
+    await using hub = await ServedDirectory.start();
+    await using source = open(hub);
+    const pubSub = createPubSub<Events>(source);
+    const { id } = await pubSub.publish("value", 1);
+    for (const value of [2, 3]) await pubSub.publish("value", value);
+    await prune(hub.path, { keep: 1 });
+    await assert.rejects(take(pubSub.subscribe("value", { from: { after: id } }), 1), /were removed/);
+    const gaps: Error[] = [];
+    const lenient = pubSub.subscribe("value", { from: { after: id }, onGap: (gap) => gaps.push(gap) });
+    assert.deepEqual([await take(lenient, 1), gaps.length], [[3], 1]);
+  });
+
+  Deno.test(`a subscription of a PubSub over ${name} is cancelled while it waits, and before it is read`, async () => {
+    await using hub = await ServedDirectory.start();
+    await using source = open(hub);
+    const pubSub = createPubSub<Events>(source);
+    const [waiting, unread] = [pubSub.subscribe("value"), pubSub.subscribe("reset")];
+    const next = waiting.next();
+    await Promise.all([waiting.ready, unread.ready]);
+    await within(Promise.all([waiting.return(), unread.return()]), "the end");
+    assert.equal((await next).done, true);
+    await until("the end of the subscriptions", async () => {
+      return /^ollie_subscriptions 0$/m.test(await (await fetch(`${hub.url}/metrics`)).text());
+    });
+  });
+}
+
+Deno.test("a PubSub returns a typed Repeater for Yoga's operators", async () => {
+  await using bus = new MemoryBus();
+  const pubSub = createPubSub<Events>(bus);
+  const said = pubSub.subscribe("said", "kitchen");
+  assert(said instanceof Repeater);
+  await said.ready;
+  for (const n of [1, 2, 3, 4]) await pubSub.publish("said", "kitchen", { n });
+  const even = pipe(said, map(({ n }) => n), filter((n) => n % 2 === 0));
+  assert.deepEqual(await take(even, 2), [2, 4]);
+  // @ts-expect-error -- the id is missing
+  pubSub.subscribe("said");
+  // @ts-expect-error -- `n` is a number
+  await pubSub.publish("said", "kitchen", { n: "1" });
+});
