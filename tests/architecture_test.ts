@@ -1,41 +1,14 @@
 /** The rules by which the folders of lib import each other. */
 import assert from "node:assert/strict";
+import { globSync } from "node:fs";
 
 const ROOT = new URL("../", import.meta.url);
 
-/** The parts of lib, from the bottom up. A part imports only those of earlier layers. */
-const LAYERS = [
-  ["runtime"],
-  ["async", "encoding", "errors", "time"],
-  ["files", "network", "filter"],
-  ["event"],
-  ["work"],
-  ["bus"],
-  ["auth", "store", "link", "hub/protocol", "ninep/protocol"],
-  [
-    "backends/directory",
-    "backends/hub",
-    "backends/memory",
-    "backends/nats",
-    "backends/ninep",
-    "backends/redis",
-    "backends/sqlite",
-  ],
-  ["server", "spoke"],
-  ["http"],
-  ["hub", "ninep", "mqtt", "ntfy"],
-  ["iroh", "pubsub", "conformance"],
-  ["backends"],
-  ["cli"],
-];
-
-function* modulesIn(path: string): Iterable<string> {
-  for (const { name, isDirectory } of Deno.readDirSync(new URL(path, ROOT))) {
-    // In the root, only lib is a part of the program.
-    if (isDirectory && (path !== "" || name === "lib")) yield* modulesIn(`${path}${name}/`);
-    else if (/\.[jt]sx?$/.test(name)) yield `${path}${name}`;
-  }
-}
+/** The layers in the picture of ARCHITECTURE.md, from the top down. Each is a line that begins with its folders. */
+const LAYERS = Array.from(
+  Deno.readTextFileSync(new URL("ARCHITECTURE.md", ROOT)).matchAll(/^(?:\w+\/ +)+/gm),
+  ([folders]) => folders.split(/\/ +/).slice(0, -1),
+);
 
 /** Reads a module without its comments. */
 function readCode(path: string): string {
@@ -52,38 +25,20 @@ function importsOf(path: string): string[] {
 }
 
 const IMPORTS: ReadonlyMap<string, readonly string[]> = new Map(
-  Array.from(modulesIn(""), (path) => [path, importsOf(path)]),
+  globSync(["*.ts", "lib/**/*.{ts,tsx}"], { cwd: ROOT.pathname }).map((path) => [path, importsOf(path)]),
 );
 
-/** Returns the part of lib that a module is in. */
-function partOf(path: string): string {
-  return /^lib\/((?:hub|ninep)\/protocol|(?:backends\/)?[^/]+)\//.exec(path)?.[1] ?? path;
+/** Returns the imports of lib that a rule forbids. The rule gets both paths as their names below lib. */
+function findViolations(isForbidden: (from: string[], to: string[]) => boolean): string[] {
+  const split = (path: string) => path.split("/").slice(1);
+  return [...IMPORTS].filter(([from]) => from.startsWith("lib/")).flatMap(([from, imports]) =>
+    imports.filter((to) => isForbidden(split(from), split(to))).map((to) => `${from} imports ${to}`)
+  );
 }
 
-function layerOf(path: string): number {
-  return LAYERS.findIndex((parts) => parts.includes(partOf(path)));
-}
-
-/** Groups the modules that import each other, directly or through others. */
-function cycles(): string[][] {
-  const reachable = (start: string) => {
-    const found = new Set<string>();
-    const waiting = [...IMPORTS.get(start) ?? []];
-    for (let path; (path = waiting.pop()) !== undefined;) {
-      if (found.has(path)) continue;
-      found.add(path);
-      waiting.push(...IMPORTS.get(path) ?? []);
-    }
-    return found;
-  };
-  const reached = new Map(Array.from(IMPORTS.keys(), (path) => [path, reachable(path)]));
-  const groups = Array.from(reached, ([path, others]) => [...others].filter((other) => reached.get(other)?.has(path)));
-  return [...new Set(groups.filter((group) => group.length > 0).map((group) => group.sort().join(" ")))]
-    .map((group) => group.split(" "));
-}
-
-Deno.test("only mod.ts and cli.ts are outside the layers", () => {
-  assert.deepEqual([...IMPORTS.keys()].filter((path) => layerOf(path) < 0).sort(), ["cli.ts", "mod.ts"]);
+Deno.test("the picture has the folders of lib, and only mod.ts and cli.ts are outside", () => {
+  assert.deepEqual(globSync("*", { cwd: `${ROOT.pathname}lib` }).sort(), LAYERS.flat().sort());
+  assert.deepEqual([...IMPORTS.keys()].filter((path) => !path.startsWith("lib/")).sort(), ["cli.ts", "mod.ts"]);
 });
 
 Deno.test("each module that is loaded late exists", () => {
@@ -92,29 +47,39 @@ Deno.test("each module that is loaded late exists", () => {
 });
 
 Deno.test("no modules import each other", () => {
-  assert.deepEqual(cycles(), []);
+  for (const [path, imports] of IMPORTS) {
+    const reached = new Set(imports);
+    for (const module of reached) IMPORTS.get(module)?.forEach((next) => reached.add(next));
+    assert(!reached.has(path), `${path} is in a cycle`);
+  }
 });
 
-Deno.test("the parts of lib import only from earlier layers", () => {
-  for (const [from, imports] of IMPORTS) {
-    if (!from.startsWith("lib/")) continue;
-    const others = imports.filter((to) => partOf(to) !== partOf(from));
-    assert.deepEqual(others.filter((to) => layerOf(to) < 0 || layerOf(to) >= layerOf(from)), [], from);
-  }
+Deno.test("a folder of lib imports only those below it", () => {
+  const findLayer = (folder: string) => LAYERS.findIndex((layer) => layer.includes(folder));
+  assert.deepEqual(findViolations(([from], [to]) => from !== to && findLayer(to) <= findLayer(from)), []);
+});
+
+Deno.test("no backend or server imports another one, but Iroh carries the hub", () => {
+  const violations = findViolations(([layer, from, module], [toLayer, to]) => {
+    if (layer !== toLayer || !["backends", "servers"].includes(layer) || module === undefined) return false;
+    return ![from, "store", "auth", "http", "shared"].includes(to) && !(from === "iroh" && to === "hub");
+  });
+  assert.deepEqual(violations, []);
 });
 
 Deno.test("one module creates the files of a bus and of a cursor", () => {
   const creates =
     /\bDeno\.(?:mkdir|create|write\w*File|copyFile|makeTemp|link|symlink|chmod|chown)|\bcreate(?:New)?: true/;
   const modules = [...IMPORTS.keys()].filter((path) =>
-    /^lib\/(?:backends\/(?:directory|sqlite)|store|bus|work|files)\//.test(path)
+    /^lib\/(?:backends\/(?:directory|sqlite|store)|core|platform\/(?:files|sqlite))\//.test(path)
   );
   const found = modules.filter((path) => creates.test(readCode(path)));
   assert.deepEqual(found, ["lib/platform/files/writer.ts"]);
 });
 
 Deno.test("a server takes the message of a bus's error only for its log", () => {
-  const isServer = /^lib\/(hub\/(session|routes|delivery)|ninep\/(tree|protocol)|mqtt|ntfy|server|http)\//;
+  const isServer =
+    /^lib\/(servers\/(hub\/(session|routes|delivery)|ninep\/tree|mqtt|ntfy|shared|http)|protocols\/(ninep|mqtt))\//;
   const takesMessage =
     /errorMessage\(error\)|instanceof (Bus|RefusedEvent|UnreadableEvent|Gap|SlowConsumer)Error\b[^:]*error\.message/;
   const isAllowed = /\b(log|report|warn)\b/;

@@ -5,23 +5,7 @@ import { VERSION } from "../lib/platform/runtime/version.ts";
 const ROOT = new URL("../", import.meta.url);
 
 /** The folders in lib/ that every module may load. None of them is a backend or an interface. */
-const SHARED = [
-  "async",
-  "auth",
-  "bus",
-  "encoding",
-  "errors",
-  "event",
-  "files",
-  "filter",
-  "http",
-  "network",
-  "runtime",
-  "server",
-  "store",
-  "time",
-  "work",
-];
+const SHARED = ["platform", "core", "protocols", "backends/store", "servers/auth", "servers/http", "servers/shared"];
 
 /** A module, as `deno info --json` reports it. */
 interface ModuleInfo {
@@ -58,9 +42,9 @@ function loadedWith(entry: string, imports: ReadonlyMap<string, readonly string[
   return loaded;
 }
 
-/** Returns the folder in lib/ that a module is in; `undefined` for those beside the folders. */
+/** Returns the folder in lib/ that a module is in; `undefined` for those beside the folders. A protocol counts as its server. */
 function folderOf(path: string): string | undefined {
-  return /^lib\/((?:backends\/)?[^/]+)\//.exec(path)?.[1];
+  return /^lib\/((?:(?:backends|servers|protocols)\/)?[^/]+)\//.exec(path)?.[1].replace("protocols/", "servers/");
 }
 
 const { exports, version }: { exports: Readonly<Record<string, string>>; version: string } = JSON.parse(
@@ -77,9 +61,9 @@ for (const [name, file] of Object.entries(exports)) {
       if (path.endsWith("/backend.ts")) return false;
       const folder = folderOf(path);
       // A spoke and Iroh speak the protocol of a hub.
-      const usesHub = ["./spoke", "./iroh"].includes(name) && (folder === "hub" || folder === "backends/hub");
+      const usesHub = ["./spoke", "./iroh"].includes(name) && folder?.endsWith("/hub");
       // The conformance suite also tests a backend through a hub and a 9P server.
-      const isTested = name === "./conformance" && /^(backends\/)?(hub|ninep)$/.test(folder ?? "");
+      const isTested = name === "./conformance" && /\/(hub|ninep)$/.test(folder ?? "");
       const isOwn = own?.includes(folder) || usesHub || isTested;
       return folder !== undefined && !SHARED.includes(folder) && !isOwn;
     });
@@ -106,7 +90,7 @@ Deno.test("the exports for directories, 9P and browsers load no package", () => 
 Deno.test("the export ./spoke loads no server", () => {
   const loaded = loadedWith("lib/spoke/mod.ts", importsOf("lib/spoke/mod.ts"));
   assert.deepEqual(
-    [...loaded].filter((path) => /^lib\/(http\/transports|hub\/(hub|serve|routes\/.*)\.ts)/.test(path)),
+    [...loaded].filter((path) => path.startsWith("lib/servers/")),
     [],
   );
 });

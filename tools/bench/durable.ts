@@ -3,7 +3,7 @@
  * to each event.
  */
 import { connectAsync } from "mqtt";
-import { TOKEN_PROTOCOL_PREFIX } from "../../lib/protocols/hub/credentials.ts";
+import { TOKEN_PROTOCOL_PREFIX } from "../../lib/protocols/credentials.ts";
 import { PLAIN_PROTOCOL } from "../../lib/protocols/hub/subprotocols.ts";
 import { Spoke } from "../../lib/spoke/mod.ts";
 import { OLLIE } from "../../tests/support/ollie.ts";

@@ -82,6 +82,7 @@ async function bundleModules(): Promise<{ files: ArchivedFile[]; dependencies: R
   const { outputFiles } = await build({
     entryPoints: Object.values(EXPORTS),
     absWorkingDir: root,
+    outbase: "lib",
     outdir: "lib",
     write: false,
     bundle: true,

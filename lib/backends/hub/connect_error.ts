@@ -8,7 +8,7 @@ import { BusError } from "../../platform/errors/bus_error.ts";
 import { classifyHttpStatus } from "../../platform/errors/error_code.ts";
 import { isTimeout, NO_RESPONSE_REASON } from "../../platform/network/response_timeout.ts";
 import { errorMessage, explainPermissionError, formatRootCause } from "../../platform/runtime/errors.ts";
-import { TOKEN_REFUSAL_PREFIX } from "../../protocols/hub/credentials.ts";
+import { TOKEN_REFUSAL_PREFIX } from "../../protocols/credentials.ts";
 import { CLOSE_UNAUTHORIZED } from "../../protocols/hub/subprotocols.ts";
 import type { HubAddress } from "./address.ts";
 import { denoNetwork } from "./deno_network.ts";

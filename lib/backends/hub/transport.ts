@@ -5,7 +5,7 @@
  * @module
  */
 import { BusError } from "../../platform/errors/bus_error.ts";
-import { TOKEN_PROTOCOL_PREFIX } from "../../protocols/hub/credentials.ts";
+import { TOKEN_PROTOCOL_PREFIX } from "../../protocols/credentials.ts";
 import { BATCH_PROTOCOL, PLAIN_PROTOCOL } from "../../protocols/hub/subprotocols.ts";
 import { type HubAddress, parseHubAddress } from "./address.ts";
 import { explainConnectFailure, explainRequestFailure } from "./connect_error.ts";

@@ -3,12 +3,11 @@
  *
  * @module
  */
-import type { GroupCursor } from "../../backends/store/work/group_host.ts";
 import { formatPortableJson } from "../../platform/encoding/json.ts";
 import type { BusEvent } from "../event/event.ts";
 import { DIRECT_TOPIC } from "../event/topic.ts";
 import { compileFilters } from "../filter/filter.ts";
-import type { JobStatus } from "./work.ts";
+import type { GroupStatus, JobStatus } from "./work.ts";
 
 const ANNOUNCEMENT_PREFIX = "ollie.job.";
 
@@ -34,7 +33,7 @@ export function findAnnouncedTopic(payload: Uint8Array): string | undefined {
  * Returns whether a group handles a topic. A group for all events would not expect the ends of other groups' jobs, so
  * its filter must ask for them.
  */
-export function compileSelector({ name, filters }: Omit<GroupCursor, "position">): (topic: string) => boolean {
+export function compileSelector({ name, filters }: Pick<GroupStatus, "name" | "filters">): (topic: string) => boolean {
   const matches = compileFilters(filters);
   return (topic) => {
     if (!isAnnouncement(topic)) return matches(topic);

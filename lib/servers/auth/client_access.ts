@@ -9,12 +9,7 @@ import { BusError } from "../../platform/errors/bus_error.ts";
 import { isLoopback } from "../../platform/network/address.ts";
 import { HttpError } from "../../platform/network/http_error.ts";
 import { MAX_TIMER_MS, type Timer } from "../../platform/time/clock.ts";
-import {
-  readCookieToken,
-  readHeaderToken,
-  readUrlToken,
-  TOKEN_REFUSAL_PREFIX,
-} from "../../protocols/hub/credentials.ts";
+import { readCookieToken, readHeaderToken, readUrlToken, TOKEN_REFUSAL_PREFIX } from "../../protocols/credentials.ts";
 import { Access, type TokenVerifier } from "./access.ts";
 
 /**

@@ -8,7 +8,7 @@ import type { Duplex } from "node:stream";
 import { Queue } from "../../platform/async/queue.ts";
 import { type ByteStream, closeStream, type DuplexStream } from "../../platform/network/byte_stream.ts";
 import { HttpError } from "../../platform/network/http_error.ts";
-import { readSubprotocols } from "../../protocols/hub/credentials.ts";
+import { readSubprotocols } from "../../protocols/credentials.ts";
 import { CONNECT } from "../../protocols/mqtt/codec.ts";
 import type { OriginPolicy } from "../auth/origin_policy.ts";
 import { type App, createApp } from "../http/app.ts";

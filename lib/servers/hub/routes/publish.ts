@@ -12,7 +12,7 @@ import type { EventHeaders } from "../../../core/event/event.ts";
 import { normalizeHeaders } from "../../../core/event/headers.ts";
 import { checkTopic, TopicError } from "../../../core/event/topic.ts";
 import { HttpError } from "../../../platform/network/http_error.ts";
-import { readHeaderToken, readUrlToken } from "../../../protocols/hub/credentials.ts";
+import { readHeaderToken, readUrlToken } from "../../../protocols/credentials.ts";
 import type { Access } from "../../auth/access.ts";
 import { checkMayPublish } from "../../auth/client_access.ts";
 import { readDeliveryId, verifyWebhook, type WebhookScheme } from "../../auth/webhook_signature.ts";

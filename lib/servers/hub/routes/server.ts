@@ -20,7 +20,7 @@ import {
   readHeaderToken,
   readSubprotocols,
   TOKEN_PROTOCOL_PREFIX,
-} from "../../../protocols/hub/credentials.ts";
+} from "../../../protocols/credentials.ts";
 import { BATCH_PROTOCOL, PLAIN_PROTOCOL } from "../../../protocols/hub/subprotocols.ts";
 import { scopeDeduplicationId, type TokenVerifier } from "../../auth/access.ts";
 import {

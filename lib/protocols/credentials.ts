@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { tryOrUndefined } from "../../platform/runtime/errors.ts";
+import { tryOrUndefined } from "../platform/runtime/errors.ts";
 
 /** Prefix of a token offered as a subprotocol. A browser cannot send headers with a WebSocket. */
 export const TOKEN_PROTOCOL_PREFIX = "ollie.token.";
