@@ -16,7 +16,7 @@ function readCode(path: string): string {
 }
 
 /** Finds the modules of the project that a module imports: at its start, for their types alone, or later. */
-function importsOf(path: string): string[] {
+function findImports(path: string): string[] {
   const url = new URL(path, ROOT);
   const names = readCode(path).matchAll(
     /(?:\bfrom |^import |\bimport\(|\bresolveModule\(|\bnew URL\()"(\.[^"]+\.[jt]sx?)"/gm,
@@ -25,7 +25,7 @@ function importsOf(path: string): string[] {
 }
 
 const IMPORTS: ReadonlyMap<string, readonly string[]> = new Map(
-  globSync(["*.ts", "lib/**/*.{ts,tsx}"], { cwd: ROOT.pathname }).map((path) => [path, importsOf(path)]),
+  globSync(["*.ts", "lib/**/*.{ts,tsx}"], { cwd: ROOT.pathname }).map((path) => [path, findImports(path)]),
 );
 
 /** Returns the imports of lib that a rule forbids. The rule gets both paths as their names below lib. */

@@ -21,17 +21,17 @@ interface ModuleInfo {
  * Returns the modules that a module imports when it starts, and the modules that those import, by their paths in the
  * project.
  */
-function importsOf(entry: string): ReadonlyMap<string, readonly string[]> {
+function findImports(entry: string): ReadonlyMap<string, readonly string[]> {
   const args = ["info", "--json", entry];
   const { stdout } = new Deno.Command(Deno.execPath(), { args, cwd: ROOT }).outputSync();
   const { modules }: { modules: ModuleInfo[] } = JSON.parse(new TextDecoder().decode(stdout));
   return new Map(modules.map(({ specifier, dependencies = [] }) => [
-    pathOf(specifier),
-    dependencies.flatMap(({ code, isDynamic }) => code === undefined || isDynamic ? [] : [pathOf(code.specifier)]),
+    toPath(specifier),
+    dependencies.flatMap(({ code, isDynamic }) => code === undefined || isDynamic ? [] : [toPath(code.specifier)]),
   ]));
 }
 
-function pathOf(specifier: string): string {
+function toPath(specifier: string): string {
   return specifier.startsWith(ROOT.href) ? specifier.slice(ROOT.href.length) : specifier;
 }
 
@@ -43,7 +43,7 @@ function loadedWith(entry: string, imports: ReadonlyMap<string, readonly string[
 }
 
 /** Returns the folder in lib/ that a module is in; `undefined` for those beside the folders. A protocol counts as its server. */
-function folderOf(path: string): string | undefined {
+function findFolder(path: string): string | undefined {
   return /^lib\/((?:(?:backends|servers|protocols)\/)?[^/]+)\//.exec(path)?.[1].replace("protocols/", "servers/");
 }
 
@@ -54,12 +54,12 @@ const { exports, version }: { exports: Readonly<Record<string, string>>; version
 for (const [name, file] of Object.entries(exports)) {
   Deno.test(`the export ${name} loads no other backend or interface`, () => {
     const entry = file.slice(2);
-    const imports = importsOf(entry);
-    const own = imports.get(entry)?.map(folderOf);
+    const imports = findImports(entry);
+    const own = imports.get(entry)?.map(findFolder);
     const foreign = [...loadedWith(entry, imports)].filter((path) => {
       // The main module loads the description of each backend, and the backend itself when a bus is opened.
       if (path.endsWith("/backend.ts")) return false;
-      const folder = folderOf(path);
+      const folder = findFolder(path);
       // A spoke and Iroh speak the protocol of a hub.
       const usesHub = ["./spoke", "./iroh"].includes(name) && folder?.endsWith("/hub");
       // The conformance suite also tests a backend through a hub and a 9P server.
@@ -74,7 +74,7 @@ for (const [name, file] of Object.entries(exports)) {
 Deno.test("the exports for directories, 9P and browsers load no package", () => {
   const withPackages = Object.entries(exports).filter(([, file]) => {
     const entry = file.slice(2);
-    return [...loadedWith(entry, importsOf(entry))].some((path) => path.startsWith("npm:"));
+    return [...loadedWith(entry, findImports(entry))].some((path) => path.startsWith("npm:"));
   });
   assert.deepEqual(withPackages.map(([name]) => name), [
     "./nats",
@@ -88,7 +88,7 @@ Deno.test("the exports for directories, 9P and browsers load no package", () => 
 });
 
 Deno.test("the export ./spoke loads no server", () => {
-  const loaded = loadedWith("lib/spoke/mod.ts", importsOf("lib/spoke/mod.ts"));
+  const loaded = loadedWith("lib/spoke/mod.ts", findImports("lib/spoke/mod.ts"));
   assert.deepEqual(
     [...loaded].filter((path) => path.startsWith("lib/servers/")),
     [],

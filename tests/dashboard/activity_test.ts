@@ -6,7 +6,7 @@ import { formatEpochMs } from "../../lib/platform/time/clock.ts";
 const NOW = Date.UTC(2020, 0, 10, 12);
 const { signal } = new AbortController();
 
-const eventOf = (id: string, secondsAgo: number) => ({
+const createEvent = (id: string, secondsAgo: number) => ({
   id,
   topic: "a",
   time: formatEpochMs(NOW - secondsAgo * 1000),
@@ -20,7 +20,7 @@ function counts(activity: Activity, span = Infinity): number[][] {
 
 Deno.test("an event that is both stored and live is counted once, whichever comes first", async () => {
   const activity = new Activity(NOW);
-  const [before, during, after, live] = [4, 3, 2, 1].map((ago) => eventOf(`${ago}`, ago));
+  const [before, during, after, live] = [4, 3, 2, 1].map((ago) => createEvent(`${ago}`, ago));
   activity.add(before);
   await activity.readStored(({ from }, onEvent) => {
     if (typeof from === "object") {
@@ -38,7 +38,7 @@ Deno.test("an event that is both stored and live is counted once, whichever come
 Deno.test("at most 151 bars cover all events, however old, and those of a clock that is ahead", () => {
   for (const age of [1, 200, 4000, 5000, 86_400, 9 * 86_400, 3000 * 86_400]) {
     const activity = new Activity(NOW);
-    for (const ago of [age, age, 0, -30]) activity.add(eventOf("", ago));
+    for (const ago of [age, age, 0, -30]) activity.add(createEvent("", ago));
     const bars = activity.bars(NOW, Infinity);
     assert(bars.length <= 151, `${bars.length} bars`);
     assert.equal(bars.reduce((sum, { count }) => sum + count, 0), 4);
@@ -48,7 +48,7 @@ Deno.test("at most 151 bars cover all events, however old, and those of a clock 
 
 Deno.test("a short range has bars of a second, also if the bus has old events", () => {
   const activity = new Activity(NOW);
-  for (const ago of [86_400, 5, 5, 4]) activity.add(eventOf("", ago));
+  for (const ago of [86_400, 5, 5, 4]) activity.add(createEvent("", ago));
   assert.deepEqual(counts(activity, 120_000), [[5, 2], [4, 1]]);
 });
 

@@ -28,7 +28,7 @@ async function hubWith(count: number) {
   const hub = stack.use(await serveHub(bus, { port: 0 }));
   const address = parseHubAddress(hub.url.replace("http", "ws"));
   const read: ReadStored = (...request) => readStored(address, ...request);
-  const historyOf = (typed: string, since: number, source = read) => {
+  const createHistory = (typed: string, since: number, source = read) => {
     const { filters, texts, matches } = parseSearch(typed);
     const isWanted = ({ topic, line }: { topic: string; line: string }) => matches(topic, line);
     return new History(
@@ -38,7 +38,7 @@ async function hubWith(count: number) {
     );
   };
   const resources = stack.move();
-  return { bus, times, read, historyOf, [Symbol.asyncDispose]: () => resources.disposeAsync() };
+  return { bus, times, read, createHistory, [Symbol.asyncDispose]: () => resources.disposeAsync() };
 }
 
 /** Returns the numbers of a page's events: the first, the last, and how many there are. */

@@ -15,13 +15,13 @@ interface Declaration {
 }
 
 /** Returns the output of `deno doc` for a module. */
-function documentationOf(module: string): string {
+function readDocumentation(module: string): string {
   const { stdout } = new Deno.Command(Deno.execPath(), { args: ["doc", "--json", module], cwd: ROOT }).outputSync();
   return new TextDecoder().decode(stdout);
 }
 
 /** Returns the exports of a module. */
-function exportsIn(documentation: string): Declaration[] {
+function parseExports(documentation: string): Declaration[] {
   const { nodes } = JSON.parse(documentation);
   const [{ symbols }]: { symbols: { name: string; declarations: Omit<Declaration, "name">[] }[] }[] = Object.values(
     nodes,
@@ -33,13 +33,13 @@ const { exports }: { exports: Readonly<Record<string, string>> } = JSON.parse(
   Deno.readTextFileSync(new URL("deno.json", ROOT)),
 );
 /** The documentation of each module that the package exports. */
-const documentation = new Map(Object.values(exports).map((file) => [file.slice(2), documentationOf(file)]));
+const documentation = new Map(Object.values(exports).map((file) => [file.slice(2), readDocumentation(file)]));
 /** The names that a link may have as its target. */
-const names = new Set(Array.from(documentation.values(), exportsIn).flat().map(({ name }) => name));
+const names = new Set(Array.from(documentation.values(), parseExports).flat().map(({ name }) => name));
 
 for (const [module, text] of documentation) {
   Deno.test(`every function and class of ${module} but the errors has an example that runs`, () => {
-    const all = exportsIn(text).filter(({ kind, name, location }) =>
+    const all = parseExports(text).filter(({ kind, name, location }) =>
       // A package documents its own exports.
       location.filename.startsWith(ROOT.href) && (kind === "function" || (kind === "class" && !name.endsWith("Error")))
     );

@@ -6,7 +6,7 @@ import { findLinkedFiles } from "../../tools/release/contents.ts";
 const ROOT = new URL("../../", import.meta.url);
 
 /** The pages that a list in Markdown names, by their paths from the root of the project, and what it says of each. */
-function entriesOf(path: string): Record<string, string> {
+function readEntries(path: string): Record<string, string> {
   const text = Deno.readTextFileSync(new URL(path, ROOT));
   return Object.fromEntries(
     Array.from(text.matchAll(/^- \[(.+)\]\((.+?)\): (.+)$/gm), ([, title, target, words]) => [
@@ -16,7 +16,7 @@ function entriesOf(path: string): Record<string, string> {
   );
 }
 
-const index = entriesOf("docs/README.md");
+const index = readEntries("docs/README.md");
 
 Deno.test("docs/README.md names every page of the documentation", () => {
   const pages = [...findLinkedFiles("README.md"), ...globSync("docs/**/*.md")].filter((path) =>
@@ -26,7 +26,7 @@ Deno.test("docs/README.md names every page of the documentation", () => {
 });
 
 Deno.test("llms.txt has the README and the entries of docs/README.md", () => {
-  const { "README.md": readme, ...others } = entriesOf("llms.txt");
+  const { "README.md": readme, ...others } = readEntries("llms.txt");
   assert(readme !== undefined);
   assert.deepEqual(others, index);
 });
@@ -37,14 +37,14 @@ Deno.test("links to a part of a page lead to a heading", () => {
     const url = new URL(page, ROOT);
     for (const [, path, part] of Deno.readTextFileSync(url).matchAll(/\]\((?![a-z]+:)([^)#]*)#([^)]+)\)/g)) {
       const target = path === "" ? url : new URL(path, url);
-      if (!headingsOf(Deno.readTextFileSync(target)).includes(part)) broken.push(`${page}: ${path}#${part}`);
+      if (!listHeadings(Deno.readTextFileSync(target)).includes(part)) broken.push(`${page}: ${path}#${part}`);
     }
   }
   assert.deepEqual(broken, []);
 });
 
 /** Returns the headings of a page, as links name them. */
-function headingsOf(text: string): string[] {
+function listHeadings(text: string): string[] {
   return Array.from(
     text.replace(/^```.*?^```/gms, "").matchAll(/^#+ (.+)$/gm),
     ([, heading]) => heading.toLowerCase().replace(/[^\w\- ]/g, "").replaceAll(" ", "-"),

@@ -1,7 +1,7 @@
 /** Several Spokes on one connection to a hub. */
 import assert from "node:assert/strict";
 import { Spoke, SpokeRelay, type SpokeStatusType } from "../../lib/spoke/mod.ts";
-import { eventOf, ScriptedHub, timeOf } from "../servers/hub/scripted_hub.ts";
+import { createEvent, getTime, ScriptedHub } from "../servers/hub/scripted_hub.ts";
 import { within } from "../support/deadline.ts";
 
 /** A relay with its clients. */
@@ -68,7 +68,7 @@ Deno.test("the relay subscribes once to a filter, and unsubscribes when no clien
   assert.deepEqual(await peer.accept("p0"), { topic: ["m"], replay: 0 });
   await within(Promise.all([one.ready, two.ready]), "readiness");
 
-  peer.send(eventOf("n", 1), eventOf("m", 2));
+  peer.send(createEvent("n", 1), createEvent("m", 2));
   await Promise.all([first.until(1), second.until(1), other.until(2)]);
   assert.deepEqual([first.heard, second.heard, other.heard], [[1], [1], [2]]);
 
@@ -88,7 +88,7 @@ Deno.test("the relay publishes for its clients, and returns the hub's answers to
     spoke.dispatchEvent(new CustomEvent("message.sent:c", { detail }));
     const { type, id, payload, ref } = await peer.next();
     assert.deepEqual({ type, id, payload }, { type: "message.sent", id: "c", payload: detail });
-    if (detail === 1.5) peer.send({ type: "__published", payload: { ref, at: "1", time: timeOf(1) } });
+    if (detail === 1.5) peer.send({ type: "__published", payload: { ref, at: "1", time: getTime(1) } });
     else peer.send({ type: "__error", payload: { ref, reason: "you may not" } });
   }
   assert.match(await refused, /you may not$/);

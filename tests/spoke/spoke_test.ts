@@ -4,7 +4,7 @@ import { createPubSub } from "@graphql-yoga/subscription";
 import { Spoke, type SpokeEvent } from "../../lib/spoke/mod.ts";
 import { BusError, FilterError, TopicError } from "../../mod.ts";
 import { startHub } from "../servers/hub/running_hub.ts";
-import { type Peer, ScriptedHub, timeOf } from "../servers/hub/scripted_hub.ts";
+import { getTime, type Peer, ScriptedHub } from "../servers/hub/scripted_hub.ts";
 import { within } from "../support/deadline.ts";
 import { Running } from "../support/ollie.ts";
 import { awaitPortRelease, freePort } from "../support/ports.ts";
@@ -97,7 +97,7 @@ Deno.test("a Spoke dispatches an event once for each matching filter", async () 
   await peer.accept("p0");
   const detail = { text: "hello", n: 12.5 };
   const headers = { "content-type": "application/json" };
-  peer.send({ type: "message.sent", id: "c", payload: detail, headers, at: "1", time: timeOf(1) });
+  peer.send({ type: "message.sent", id: "c", payload: detail, headers, at: "1", time: getTime(1) });
   await delivered(spoke, peer);
   assert.deepEqual(heard.map(([type]) => type).sort(), [
     ">",
@@ -111,7 +111,7 @@ Deno.test("a Spoke dispatches an event once for each matching filter", async () 
     assert.equal(event.type, type);
     assert.equal(event.target, spoke);
     assert.deepEqual(event.detail, detail);
-    assert.deepEqual([event.topic, event.id, event.time], ["message.sent:c", "1", timeOf(1)]);
+    assert.deepEqual([event.topic, event.id, event.time], ["message.sent:c", "1", getTime(1)]);
     assert.deepEqual(event.headers, headers);
   }
 });
@@ -127,7 +127,7 @@ Deno.test("dispatchEvent publishes the detail as JSON and dispatches nothing loc
     assert.equal(spoke.dispatchEvent(new CustomEvent("message.sent:c", { detail })), true);
     const { type, id, payload, ref } = await peer.next();
     assert.deepEqual({ type, id, payload }, { type: "message.sent", id: "c", payload: detail ?? null });
-    peer.send({ type: "__published", payload: { ref, at: "1", time: timeOf(1) } });
+    peer.send({ type: "__published", payload: { ref, at: "1", time: getTime(1) } });
   }
   spoke.dispatchEvent(new Event("plain"));
   assert.equal(await peer.publish(), null);
@@ -335,7 +335,7 @@ Deno.test("a subscriber gets a gap if the connection closes among retained event
   const peer = await hub.next();
   const events = spoke.subscribe("n", { from: "retained" });
   const { ref } = await peer.expect("__subscribe");
-  peer.send({ type: "n", payload: 1, at: "1", time: timeOf(1), ref });
+  peer.send({ type: "n", payload: 1, at: "1", time: getTime(1), ref });
   assert.equal((await within(events.next(), "the event")).value?.detail, 1);
   peer.close();
   await (await hub.next()).accept();

@@ -9,7 +9,7 @@ import { until, within } from "../support/deadline.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 
 /** Returns the topics and payloads of a state. */
-function contentOf(state: SpokeState): Record<string, unknown> {
+function readContent(state: SpokeState): Record<string, unknown> {
   return Object.fromEntries(Array.from(state, ([topic, { detail }]) => [topic, detail]));
 }
 
@@ -25,7 +25,7 @@ Deno.test("a state holds the last event of each topic that matches, and follows 
   const changes: string[] = [];
   state.addEventListener("change", ({ topic, detail }) => changes.push(`${topic} ${detail}`));
   await within(state.ready, "the state");
-  assert.deepEqual(contentOf(state), { "light.a": "green", "light.b": "red" });
+  assert.deepEqual(readContent(state), { "light.a": "green", "light.b": "red" });
   assert.deepEqual([state.size, state.has("light.b"), state.has("door")], [2, true, false]);
   const { id, time } = await bus.publish("light.c", "blue");
   await until("the change", () => changes.length === 3);
@@ -45,7 +45,7 @@ Deno.test("a state on a directory keeps the last event by date when an older one
   await bus.publish("a", "old", { time: "2020-01-01T00:00:00.000000000Z" });
   await bus.publish("b", "last");
   await until("the last change", () => state.has("b"));
-  assert.deepEqual(contentOf(state), { a: "new", b: "last" });
+  assert.deepEqual(readContent(state), { a: "new", b: "last" });
 });
 
 Deno.test("a state reports once each topic that changed while the hub was away", async () => {
@@ -91,5 +91,5 @@ Deno.test("a state has the published value when strict parsers would refuse it",
   await using spoke = new Spoke(hub.url);
   const state = spoke.state(">");
   await within(state.ready, "the state");
-  assert.deepEqual(contentOf(state), { a: { text: "\ud83d" } });
+  assert.deepEqual(readContent(state), { a: { text: "\ud83d" } });
 });

@@ -24,7 +24,7 @@ import { announced } from "./announced.ts";
 const IDS = ["alice@example.com", "Living Room", "Living%20Room", "a..b", "*", ">", "a.*", "a:b", ""];
 const tokens = await Tokens.parse("secret ann pub=chat:kitchen sub=chat:kitchen");
 
-function socketOf({ url }: { readonly url: string }): string {
+function toSocketUrl({ url }: { readonly url: string }): string {
   return url.replace("http", "ws");
 }
 
@@ -48,7 +48,7 @@ async function details(subscription: SpokeSubscription, count: number): Promise<
 
 Deno.test("an id that is an argument of its own arrives unchanged and matches only itself", async () => {
   await using hub = await ServedDirectory.start();
-  await using spoke = new Spoke(socketOf(hub));
+  await using spoke = new Spoke(toSocketUrl(hub));
   const subscriptions = IDS.map((id) => spoke.subscribe("user", id));
   for (const round of [1, 2]) for (const id of IDS) await spoke.publish(`user:${id}`, round);
   for (const [i, id] of IDS.entries()) {
@@ -61,7 +61,7 @@ Deno.test("an id that is an argument of its own arrives unchanged and matches on
 
 Deno.test("a listener's name is type:id, or a filter if it has a wildcard", async () => {
   await using hub = await ServedDirectory.start();
-  await using spoke = new Spoke(socketOf(hub));
+  await using spoke = new Spoke(toSocketUrl(hub));
   const ids = ["alice@example.com", "Living Room", "a..b", "", "*"];
   const heard: Record<string, string[]> = {};
   for (const id of ids) spoke.addEventListener(`user:${id}`, ({ type, name }) => (heard[type] ??= []).push(name.id));
@@ -80,7 +80,7 @@ Deno.test("a listener's name is type:id, or a filter if it has a wildcard", asyn
 
 Deno.test("a Spoke stays subscribed while another name or subscription has the same filter", async () => {
   await using hub = await ServedDirectory.start();
-  await using spoke = new Spoke(socketOf(hub));
+  await using spoke = new Spoke(toSocketUrl(hub));
   const listener = () => {};
   spoke.addEventListener("color:", listener);
   const [cancelled, kept] = [spoke.subscribe("color"), spoke.subscribe("color")];
@@ -95,7 +95,7 @@ Deno.test("a Spoke stays subscribed while another name or subscription has the s
 Deno.test("a typed Spoke takes only declared events, also from Yoga's createPubSub", async () => {
   type Events = { "user:followers": [user: string, payload: { count: number }]; color: [string]; reset: [] };
   await using hub = await ServedDirectory.start();
-  await using spoke = new Spoke<Events>(socketOf(hub));
+  await using spoke = new Spoke<Events>(toSocketUrl(hub));
   const counts = spoke.subscribe("user:followers", "a.b");
   const heard = new Promise<number>((resolve) => {
     spoke.addEventListener("user:followers:a.b", ({ detail }) => resolve(detail.count));
@@ -118,7 +118,7 @@ Deno.test("a typed Spoke takes only declared events, also from Yoga's createPubS
 
 Deno.test("publish resolves to the id of the event, and rejects if the event is refused", async () => {
   await using hub = await ServedDirectory.start({ tokens });
-  await using spoke = new Spoke(socketOf(hub), { token: "secret" });
+  await using spoke = new Spoke(toSocketUrl(hub), { token: "secret" });
   const kitchen = spoke.subscribe("chat", "kitchen");
   const { id } = await spoke.publish("chat:kitchen", "hello");
   const event = await next(kitchen);
@@ -130,7 +130,7 @@ Deno.test("publish resolves to the id of the event, and rejects if the event is 
 
 Deno.test("publish takes a payload and options, as on a bus", async () => {
   await using hub = await ServedDirectory.start();
-  await using spoke = new Spoke(socketOf(hub));
+  await using spoke = new Spoke(toSocketUrl(hub));
   const events = spoke.subscribe(">");
   const options = { headers: { unit: "rgb" }, deduplicationId: "1" };
   const { id } = await spoke.publish("c", "red", options);
@@ -162,7 +162,7 @@ Deno.test("a subscription has stored events, then live ones, each once, also acr
 
 Deno.test("a slow subscriber of stored events receives all, and one of live events gets an error", async () => {
   await using hub = await ServedDirectory.start();
-  await using spoke = new Spoke(socketOf(hub));
+  await using spoke = new Spoke(toSocketUrl(hub));
   const slow = [spoke.subscribe("n", { from: "start" }), spoke.subscribe("n")];
   const fast = spoke.subscribe("n");
   await spoke.ready;
@@ -178,7 +178,7 @@ Deno.test("a slow subscriber of stored events receives all, and one of live even
 for (const from of ["now", "start"] as const) {
   Deno.test(`a subscription from ${from} rejects if the hub refuses it`, async () => {
     await using hub = await ServedDirectory.start({ tokens });
-    await using spoke = new Spoke(socketOf(hub), { token: "secret" });
+    await using spoke = new Spoke(toSocketUrl(hub), { token: "secret" });
     const garden = spoke.subscribe("chat", "garden", { from });
     await assert.rejects(garden.ready, /may not subscribe to "chat:garden"/);
     await assert.rejects(garden.next(), /may not subscribe to "chat:garden"/);
@@ -189,7 +189,7 @@ for (const from of ["now", "start"] as const) {
     await using bus = new MemoryBus();
     await using stored = await ServedDirectory.start();
     await using hub = await serveHub(from === "now" ? bus : stored.bus, { port: 0, tokens });
-    await using spoke = new Spoke(socketOf(hub), { token: "secret" });
+    await using spoke = new Spoke(toSocketUrl(hub), { token: "secret" });
     const kitchen = spoke.subscribe("chat", "kitchen", { from });
     await kitchen.ready;
     await hub.changeTokens(await Tokens.parse("other bob"));
@@ -198,7 +198,7 @@ for (const from of ["now", "start"] as const) {
 
   Deno.test(`a subscription from ${from} ends when its signal is aborted, or the Spoke is closed`, async () => {
     await using hub = await ServedDirectory.start();
-    const spoke = new Spoke(socketOf(hub));
+    const spoke = new Spoke(toSocketUrl(hub));
     const stop = new AbortController();
     const [aborted, closed] = [stop.signal, undefined].map((signal) => spoke.subscribe("n", { from, signal }).next());
     stop.abort();
@@ -230,7 +230,7 @@ Deno.test("a Spoke has one socket, however many subscriptions and states begin w
   let sockets = 0;
   await using hub = await ServedDirectory.start();
   for (const n of [1, 2, 3]) await hub.bus.publishJson("n", n);
-  const transport = createUrlTransport({ url: socketOf(hub), token: undefined });
+  const transport = createUrlTransport({ url: toSocketUrl(hub), token: undefined });
   await using spoke = new Spoke({ ...transport, connect: () => (sockets++, transport.connect()) });
   await catchUp(spoke);
   const live = spoke.subscribe("n");
@@ -251,7 +251,7 @@ Deno.test("a Spoke has one socket, however many subscriptions and states begin w
 Deno.test("a Spoke receives the stored events of a hub over a port, and a relay refuses them", async () => {
   await using served = await ServedDirectory.start();
   await served.bus.publishJson("n", 1);
-  const [hub, relay] = [new Hub(served.bus), new SpokeRelay(socketOf(served))];
+  const [hub, relay] = [new Hub(served.bus), new SpokeRelay(toSocketUrl(served))];
   const [direct, relayed] = [hub, relay].map((server) => {
     const { port1, port2 } = new MessageChannel();
     server.addConnection(port1);
@@ -274,7 +274,7 @@ Deno.test("only the subscription that replays an unreadable or a removed event g
   Deno.truncateSync(`${directory.path}/events/${names[2]}`, 11 * 1024 * 1024);
   await using bus = new DirectoryBus(directory.path);
   await using hub = await serveHub(bus, { port: 0 });
-  await using spoke = new Spoke(socketOf(hub));
+  await using spoke = new Spoke(toSocketUrl(hub));
   const gaps: BusError[] = [];
   const live = spoke.subscribe("n");
   const stored = spoke.subscribe("n", { from: { after: names[0] }, onGap: (gap) => gaps.push(gap) });
@@ -285,7 +285,7 @@ Deno.test("only the subscription that replays an unreadable or a removed event g
 
 Deno.test("a wrong token rejects ready, publish, subscriptions and states", async () => {
   await using hub = await ServedDirectory.start({ tokens });
-  await using spoke = new Spoke(socketOf(hub), { token: "wrong" });
+  await using spoke = new Spoke(toSocketUrl(hub), { token: "wrong" });
   await using state = spoke.state("chat:kitchen");
   const waiting = [spoke.ready, spoke.publish("n"), spoke.subscribe("n").next(), state.ready];
   waiting.push(spoke.subscribe("n", { from: "start" }).next());
@@ -301,7 +301,7 @@ Deno.test("a missing token rejects ready where the WebSocket hides the status", 
   const connect = () => {
     throw new Error("the connection failed");
   };
-  await using spoke = new Spoke({ ...createUrlTransport({ url: socketOf(hub), token: undefined }), connect });
+  await using spoke = new Spoke({ ...createUrlTransport({ url: toSocketUrl(hub), token: undefined }), connect });
   await assert.rejects(within(spoke.ready, "the error"), /the hub requires a token, and none was given/);
 });
 

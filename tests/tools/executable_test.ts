@@ -10,7 +10,7 @@ Deno.test("ollie from its source has the permissions of the executable", () => {
 });
 
 /** Returns the code that a module of the bundle loads before it starts. */
-function codeOf(entry: string): string {
+function readCode(entry: string): string {
   const names = new Set([entry]);
   let all = "";
   for (const name of names) {
@@ -22,7 +22,7 @@ function codeOf(entry: string): string {
 }
 
 Deno.test("ollie pub and ollie sub load no package from the bundle", () => {
-  const hasPackage = (entry: string) => codeOf(entry).includes("// npm:");
+  const hasPackage = (entry: string) => readCode(entry).includes("// npm:");
   assert.deepEqual(["cli.js", "lib-cli-commands-sub.js"].map(hasPackage), [false, false]);
   assert.deepEqual(["lib-backends-nats-nats_bus.js", "lib-backends-redis-redis_bus.js"].map(hasPackage), [true, true]);
 });

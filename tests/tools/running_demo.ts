@@ -40,8 +40,8 @@ export async function startDemo(command: readonly string[] = DEMO): Promise<Demo
     directory,
     url,
     commands: said.slice(2, -1).filter((line) => line !== "" && !line.startsWith("#")),
-    pids: () => processesIn(directory),
-    gone: () => until(`the end of ${directory}`, () => !exists(directory) && processesIn(directory).length === 0),
+    pids: () => listProcesses(directory),
+    gone: () => until(`the end of ${directory}`, () => !exists(directory) && listProcesses(directory).length === 0),
     async [Symbol.asyncDispose]() {
       await running[Symbol.asyncDispose]();
       await demo.gone();
@@ -51,7 +51,7 @@ export async function startDemo(command: readonly string[] = DEMO): Promise<Demo
 }
 
 /** Returns the processes whose command lines name a directory. */
-function processesIn(directory: string): number[] {
+function listProcesses(directory: string): number[] {
   const pids = [...Deno.readDirSync("/proc")].map(({ name }) => Number(name)).filter((pid) => pid > 0);
   return pids.filter((pid) => {
     try {

@@ -38,7 +38,7 @@ export interface Steps {
 export type Step = { [Kind in keyof Steps]: readonly [Kind, Steps[Kind]] }[keyof Steps];
 
 /** Generates one of the values once in `period` times, and otherwise `undefined`. */
-function pickOnceIn<const Value>(period: number, ...values: Value[]): fc.Arbitrary<Value | undefined> {
+function pickRarely<const Value>(period: number, ...values: Value[]): fc.Arbitrary<Value | undefined> {
   return fc.oneof({ weight: period - 1, arbitrary: fc.constant(undefined) }, fc.constantFrom(...values));
 }
 
@@ -47,15 +47,15 @@ function generateDraft(rarity: number): fc.Arbitrary<Draft> {
   return fc.record({
     topic: fc.constantFrom(...TOPICS),
     payload: fc.constantFrom("1", "", "é\n"),
-    headers: pickOnceIn<Draft["headers"]>(2, { retain: "true" }, { retain: "true", a: "b" }, { a: "c" }, {}),
-    time: pickOnceIn(2, ...PAST_TIMES),
-    via: pickOnceIn(6, ["0".repeat(32)], ["1".repeat(32), "2".repeat(32)], [], ["nowhere"]),
-    deduplicationId: pickOnceIn(3, "i", "j", "k", "é /", ""),
-    deduplicationWindow: pickOnceIn(rarity, "minutes", "days"),
-    sync: pickOnceIn(rarity, false, true),
-    due: pickOnceIn(rarity, PAST_TIMES[0], "2100-01-01T00:00:00Z"),
-    cron: pickOnceIn(rarity, "0 3 29 2 *"),
-    timeZone: pickOnceIn(2 * rarity, "Antarctica/Troll"),
+    headers: pickRarely<Draft["headers"]>(2, { retain: "true" }, { retain: "true", a: "b" }, { a: "c" }, {}),
+    time: pickRarely(2, ...PAST_TIMES),
+    via: pickRarely(6, ["0".repeat(32)], ["1".repeat(32), "2".repeat(32)], [], ["nowhere"]),
+    deduplicationId: pickRarely(3, "i", "j", "k", "é /", ""),
+    deduplicationWindow: pickRarely(rarity, "minutes", "days"),
+    sync: pickRarely(rarity, false, true),
+    due: pickRarely(rarity, PAST_TIMES[0], "2100-01-01T00:00:00Z"),
+    cron: pickRarely(rarity, "0 3 29 2 *"),
+    timeZone: pickRarely(2 * rarity, "Antarctica/Troll"),
   }).map((draft) => {
     // A publisher must use an id with one window only.
     const suffix = draft.deduplicationWindow === "days" ? " for days" : "";

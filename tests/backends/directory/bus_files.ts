@@ -14,7 +14,7 @@ export function nameAt(milliseconds: number, topic = "n"): string {
 }
 
 /** Returns the id and the time of an event of {@linkcode nameAt}. */
-export function keyOf(name: string): { id: string; time: string } {
+export function toEventKey(name: string): { id: string; time: string } {
   return { id: name, time: name.replace(",", ".").replace(/\+00:00_.*/s, "Z") };
 }
 
@@ -30,18 +30,18 @@ export function make(bus: string, names: readonly string[], payload?: string): v
 }
 
 /** Returns the names of the events, in order. A missing bus has none. */
-export function namesIn(bus: string): string[] {
+export function listNames(bus: string): string[] {
   return exists(`${bus}/events`) ? Array.from(Deno.readDirSync(`${bus}/events`), ({ name }) => name).sort() : [];
 }
 
 /** Returns the payloads of the events, in the order of their names. */
-export function payloadsIn(bus: string): string[] {
-  return namesIn(bus).map((name) => Deno.readTextFileSync(`${bus}/events/${name}`));
+export function readPayloads(bus: string): string[] {
+  return listNames(bus).map((name) => Deno.readTextFileSync(`${bus}/events/${name}`));
 }
 
 /** Returns the topics and payloads of the events, in the order of their names. */
-export function eventsIn(bus: string): { topic: string; payload: string }[] {
-  return namesIn(bus).map((name) => ({
+export function readEvents(bus: string): { topic: string; payload: string }[] {
+  return listNames(bus).map((name) => ({
     topic: name.slice(name.indexOf("_") + 1),
     payload: Deno.readTextFileSync(`${bus}/events/${name}`),
   }));

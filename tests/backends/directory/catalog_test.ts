@@ -7,7 +7,7 @@ import { countListings } from "./bus_files.ts";
 const DAY = "2026-01-02";
 const NAME = `${DAY}T03:04:05,000000001+00:00_color`;
 
-async function namesOf(catalog: EventCatalog, day: string): Promise<string[]> {
+async function listNames(catalog: EventCatalog, day: string): Promise<string[]> {
   const names = [];
   for await (const entries of catalog.listEvents(day)) names.push(...entries.map(({ name }) => name));
   return names.sort();
@@ -17,7 +17,7 @@ Deno.test("the catalog of a directory that is missing is empty", async () => {
   using directory = temporaryDirectory();
   const { catalog } = new DirectoryBus(`${directory.path}/none`);
   assert.deepEqual(await catalog.days(), []);
-  assert.deepEqual(await namesOf(catalog, DAY), []);
+  assert.deepEqual(await listNames(catalog, DAY), []);
   assert.equal(await catalog.find(NAME), undefined);
 });
 
@@ -30,7 +30,7 @@ Deno.test("a catalog has the plain files whose names are those of events", async
   Deno.writeTextFileSync(`${directory.path}/secret`, "secret");
   Deno.symlinkSync("../secret", `${events}/${NAME}_link`);
   const { catalog } = new DirectoryBus(directory.path);
-  assert.deepEqual(await namesOf(catalog, DAY), [NAME]);
+  assert.deepEqual(await listNames(catalog, DAY), [NAME]);
   const { bytes, topic } = await catalog.find(NAME) ?? {};
   assert.deepEqual({ bytes, topic }, { bytes: 3, topic: "color" });
   for (const name of [`${NAME}_link`, `${NAME}_directory`, `${NAME}/../../../secret`, `${NAME}${"x".repeat(300)}`]) {
@@ -50,7 +50,7 @@ Deno.test("a catalog that is asked for several days at once lists each of them w
   for (const name of names.flat()) Deno.writeTextFileSync(`${events}/${name}`, "");
   // Make the last change of the directory look old, so that one listing serves all days.
   Deno.utimeSync(events, 1e9, 1e9);
-  assert.deepEqual(await Promise.all(days.map((day) => namesOf(bus.catalog, day))), names);
+  assert.deepEqual(await Promise.all(days.map((day) => listNames(bus.catalog, day))), names);
 });
 
 Deno.test("callers that ask a catalog at once share a listing, which has all events before their request", async () => {

@@ -7,12 +7,12 @@ import { blockListings } from "./scripted_watch.ts";
 import assert from "node:assert/strict";
 
 /** Returns the names of the files in a directory, in order. */
-function filesIn(path: string): string[] {
+function listFiles(path: string): string[] {
   return Array.from(Deno.readDirSync(path), ({ name }) => name).sort();
 }
 
 /** Publishes under any name, as a script does. */
-function moveIn(bus: string, name: string, payload = name): void {
+function moveEvent(bus: string, name: string, payload = name): void {
   Deno.mkdirSync(`${bus}/events`, { recursive: true });
   Deno.writeTextFileSync(`${bus}/moving`, payload);
   Deno.renameSync(`${bus}/moving`, `${bus}/events/${name}`);
@@ -29,12 +29,12 @@ Deno.test("an event is a file named by its time and topic, with the payload as i
   });
   await bus.publish("color", "réd");
   await bus.publish("empty", "");
-  assert.deepEqual(filesIn(`${path}/events`), [
+  assert.deepEqual(listFiles(`${path}/events`), [
     "2026-05-03T03:09:37,123456789+00:00_a%2Fb",
     "2026-05-03T03:09:37,123456790+00:00_color",
     "2026-05-03T03:09:37,123456791+00:00_empty",
   ]);
-  assert.deepEqual(filesIn(`${path}/tmp`), []);
+  assert.deepEqual(listFiles(`${path}/tmp`), []);
 
   const events = await take(bus.subscribe(">", { ...REJECT_ON_LOSS, from: "start" }), 3);
   assert.deepEqual(events.map(({ topic }) => topic), ["a/b", "color", "empty"]);
@@ -83,9 +83,9 @@ Deno.test("a late event is delivered when it arrives", async () => {
   const events = bus.subscribe(">", { ...REJECT_ON_LOSS, from: "start" });
   await bus.publish("n", "new");
   assert.deepEqual(await takeTexts(events, 1), ["new"]);
-  moveIn(directory.path, "2001-01-01T00:00:00,000000000+00:00_n", "old");
+  moveEvent(directory.path, "2001-01-01T00:00:00,000000000+00:00_n", "old");
   assert.deepEqual(await takeTexts(events, 1), ["old"]);
-  moveIn(directory.path, "2001-01-01T00:00:00,000000001+00:00_n", "old, too");
+  moveEvent(directory.path, "2001-01-01T00:00:00,000000001+00:00_n", "old, too");
   await bus.publish("n", "newer");
   assert.deepEqual((await takeTexts(events, 2)).sort(), ["newer", "old, too"]);
 });
@@ -102,15 +102,13 @@ Deno.test("two publishers whose clocks return the same nanosecond lose nothing",
   await using events = a.subscribe(">", { ...REJECT_ON_LOSS, from: "start" });
   const texts = await takeTexts(events, 200);
   assert.equal(new Set(texts).size, 200);
-  assert.equal(filesIn(`${directory.path}/events`).at(-1), "2026-05-03T03:09:37,123456988+00:00_n");
+  assert.equal(listFiles(`${directory.path}/events`).at(-1), "2026-05-03T03:09:37,123456988+00:00_n");
 });
 
 Deno.test("two processes whose clocks return the same nanosecond lose nothing", async () => {
   using directory = temporaryDirectory();
   const program = `
-    import { DirectoryBus } from ${
-    JSON.stringify(new URL("../../../lib/backends/directory/mod.ts", import.meta.url).href)
-  };
+    import { DirectoryBus } from "${import.meta.resolve("../../../lib/backends/directory/mod.ts")}";
     const [path, name] = Deno.args;
     const bus = new DirectoryBus(path, { clock: () => 1_777_777_777_123_456_789n });
     for (let i = 0; i < 1000; i++) await bus.publish("n", name + i);`;
@@ -137,31 +135,31 @@ Deno.test("a publisher takes another name if a writer holds the first one", asyn
   assert.equal(Deno.readTextFileSync(held), "half wri");
   Deno.removeSync(held);
   // The writer has published its event by now, which must not be overwritten.
-  moveIn(directory.path, "2026-05-03T03:09:37,123456791+00:00_n", "theirs");
+  moveEvent(directory.path, "2026-05-03T03:09:37,123456791+00:00_n", "theirs");
   assert.equal((await bus.publish("n", "mine, too")).id, "2026-05-03T03:09:37,123456792+00:00_n");
   assert.deepEqual(await takeTexts(bus.subscribe("n", { ...REJECT_ON_LOSS, from: "start" }), 3), [
     "mine",
     "theirs",
     "mine, too",
   ]);
-  assert.deepEqual(filesIn(`${directory.path}/tmp`), []);
+  assert.deepEqual(listFiles(`${directory.path}/tmp`), []);
 });
 
 Deno.test("a subscription ignores files that are not events", async () => {
   using directory = temporaryDirectory();
   const events = `${directory.path}/events`;
   const at = "2026-05-03T03:09:37,123456789+00:00";
-  moveIn(directory.path, "README");
+  moveEvent(directory.path, "README");
   Deno.mkdirSync(`${events}/${at}_directory`);
   new Deno.Command("bash", { args: ["-c", `touch "$1"/${at}_$'\\xff\\xfe'`, "-", events] }).outputSync();
-  moveIn(directory.path, `${at}_z`, "an event");
+  moveEvent(directory.path, `${at}_z`, "an event");
   await using bus = new DirectoryBus(directory.path);
   const all = bus.subscribe(">", { ...REJECT_ON_LOSS, from: "start" });
   assert.deepEqual(await takeTexts(all, 1), ["an event"]);
-  moveIn(directory.path, "2026-05-03T03:09:37.123456789+99:00_not");
+  moveEvent(directory.path, "2026-05-03T03:09:37.123456789+99:00_not");
   Deno.mkdirSync(`${directory.path}/${at}_moved`);
   Deno.renameSync(`${directory.path}/${at}_moved`, `${events}/${at}_moved`);
-  moveIn(directory.path, `${at}_zz`, "another");
+  moveEvent(directory.path, `${at}_zz`, "another");
   assert.deepEqual(await takeTexts(all, 1), ["another"]);
 });
 
@@ -174,7 +172,7 @@ Deno.test("an event whose topic breaks a rule matches the filter > and a filter 
   );
   const all = bus.subscribe(">", { ...REJECT_ON_LOSS, from: "start" });
   await all.ready;
-  topics.forEach((topic, i) => moveIn(directory.path, `2026-05-03T03:09:3${i},123456789+00:00_${topic}`, `${i}`));
+  topics.forEach((topic, i) => moveEvent(directory.path, `2026-05-03T03:09:3${i},123456789+00:00_${topic}`, `${i}`));
   const got = await take(all, topics.length);
   assert.deepEqual(got.map(({ topic }) => topic).sort(), [...topics].sort());
   for (const [i, subscription] of subscriptions.entries()) {
@@ -188,7 +186,7 @@ Deno.test("an unreadable event is reported, and the next one is delivered", asyn
   const at = "2026-05-03T03:09:37,123456789+00:00";
   Deno.mkdirSync(`${directory.path}/events`);
   Deno.symlinkSync("/proc/self/mem", `${directory.path}/events/${at}_a`);
-  moveIn(directory.path, `${at}_b`, "readable");
+  moveEvent(directory.path, `${at}_b`, "readable");
   const events = bus.subscribe(">", { ...REJECT_ON_LOSS, from: "start" });
   await assert.rejects(
     events.next(),
@@ -269,7 +267,7 @@ Deno.test("a subscription to a missing directory creates nothing, and receives e
       }
     });
     for (let i = 0; i < 20; i++) {
-      moveIn(path, at(i), `${i}`);
+      moveEvent(path, at(i), `${i}`);
       if (i % (24 - round) === 0) await new Promise((resolve) => setTimeout(resolve));
     }
     await Promise.all(publishers);
@@ -301,10 +299,10 @@ Deno.test("a directory bus refuses what it cannot do", async () => {
   for (const topic of ["", "__x", "a b", "x".repeat(201), ".."]) {
     await assert.rejects(bus.publish(topic, ""), TopicError);
   }
-  assert.deepEqual(filesIn(directory.path), []);
+  assert.deepEqual(listFiles(directory.path), []);
   await bus.publish("/etc/x", "");
   assert(!exists("/etc/x"));
-  assert.match(filesIn(`${directory.path}/events`)[0], /_%2Fetc%2Fx$/);
+  assert.match(listFiles(`${directory.path}/events`)[0], /_%2Fetc%2Fx$/);
   assert.throws(() => bus.subscribe("a..b", REJECT_ON_LOSS), FilterError);
   assert.throws(
     () => bus.subscribe(">", { ...REJECT_ON_LOSS, from: { after: "17" } }),
@@ -327,7 +325,7 @@ Deno.test("an event published without sync is the same as others", async () => {
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(`${directory.path}/bus`);
   const { id } = await bus.publish("a", "1", { sync: false });
-  assert.deepEqual(filesIn(`${directory.path}/bus/events`), [id]);
+  assert.deepEqual(listFiles(`${directory.path}/bus/events`), [id]);
 });
 
 Deno.test("a subscription receives an event that was added as a hard link", async () => {
@@ -337,7 +335,7 @@ Deno.test("a subscription receives an event that was added as a hard link", asyn
   await bus.publish("n", "1");
   assert.deepEqual(await takeTexts(events, 1), ["1"]);
   // The watch reports a hard link as another kind of change than a rename.
-  const [name] = filesIn(`${directory.path}/events`);
+  const [name] = listFiles(`${directory.path}/events`);
   Deno.linkSync(`${directory.path}/events/${name}`, `${directory.path}/events/${name}2`);
   assert.equal((await within(events.next(), "the link")).value?.id, `${name}2`);
 });

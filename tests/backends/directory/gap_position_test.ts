@@ -3,7 +3,7 @@ import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
 import { within } from "../../support/deadline.ts";
 import { REJECT_ON_LOSS } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { make, nameAt, namesIn } from "./bus_files.ts";
+import { listNames, make, nameAt } from "./bus_files.ts";
 import { gap, resumeAt, told, toldFrom } from "./reported_gaps.ts";
 import { replace } from "./scripted_watch.ts";
 import assert from "node:assert/strict";
@@ -19,7 +19,7 @@ Deno.test("a client that is far behind gets one gap for 2000 removed events, wit
   const from = resumeAt(standing);
   for (let i = 0; i < 2000; i++) await bus.publish("n", "");
   await prune(directory.path, { keep: 2 });
-  const left = namesIn(directory.path);
+  const left = listNames(directory.path);
 
   let looks = 0;
   const lstatSync = Deno.lstatSync;

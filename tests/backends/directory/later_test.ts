@@ -5,7 +5,7 @@ import { DuePublisher, DueScheduler } from "../../../lib/backends/directory/dela
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { until } from "../../support/deadline.ts";
 import { exists, temporaryDirectory } from "../../support/temporary.ts";
-import { namesIn } from "./bus_files.ts";
+import { listNames } from "./bus_files.ts";
 
 const DUE = "2020-01-01T00:00:00.000000000Z";
 const NAME = "2020-01-01T00:00:00,000000000";
@@ -32,7 +32,7 @@ Deno.test("events for the same moment keep their order and get names of their ow
   for (let i = 0; i < 100; i++) ids.push((await other.add("n", new Uint8Array(), DUE, {})).id);
   assert.equal(new Set(ids).size, 200);
   const { published } = await tick(path);
-  assert.deepEqual(published, namesIn(path));
+  assert.deepEqual(published, listNames(path));
 });
 
 Deno.test("a publisher ignores links and directories in later/", async () => {
@@ -44,7 +44,7 @@ Deno.test("a publisher ignores links and directories in later/", async () => {
   Deno.mkdirSync(`${path}/later/events/${NAME}+00:00_directory`);
   const { published, errors } = await tick(path);
   assert.deepEqual([published.length, errors], [1, []]);
-  assert.deepEqual(namesIn(path), published);
+  assert.deepEqual(listNames(path), published);
 });
 
 Deno.test("a link in the place of later/, or of a directory in it, is refused", async () => {
@@ -77,7 +77,7 @@ Deno.test("a publisher moves no event out of a directory that has replaced later
   Deno.symlinkSync(`${other}/later`, `${path}/later`);
   assert.equal(await publisher.publishDue(names), false);
   assert.match(String(errors), /is a symbolic link, which is not followed/);
-  assert.deepEqual([namesIn(path), namesIn(`${other}/later`).length], [[], 1]);
+  assert.deepEqual([listNames(path), listNames(`${other}/later`).length], [[], 1]);
 });
 
 Deno.test("an event whose headers are damaged is published without them", async () => {

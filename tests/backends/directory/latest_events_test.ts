@@ -16,22 +16,22 @@ async function busWith(events: readonly string[]) {
   make(path, events);
   const hourAgo = new Date(Date.now() - 3_600_000);
   Deno.utimeSync(`${path}/events`, hourAgo, hourAgo);
-  await latestIn(path);
+  await readLatestFromDisk(path);
   return directory;
 }
 
 /** Returns the stored last events of a bus, as a new process reads them. */
-async function latestIn(path: string, filter = ">"): Promise<string[]> {
+async function readLatestFromDisk(path: string, filter = ">"): Promise<string[]> {
   await using bus = new DirectoryBus(path);
-  return await latestOf(bus, filter);
+  return await findLatest(bus, filter);
 }
 
-async function latestOf(bus: DirectoryBus, filter = ">"): Promise<string[]> {
+async function findLatest(bus: DirectoryBus, filter = ">"): Promise<string[]> {
   const events = bus.subscribe(filter, { from: "latest", until: "now" });
   return (await within(Array.fromAsync(events), "the end")).map(({ id }) => id);
 }
 
-async function idsOf(events: Subscription, count: number): Promise<(string | undefined)[]> {
+async function collectIds(events: Subscription, count: number): Promise<(string | undefined)[]> {
   const ids = [];
   while (ids.length < count) ids.push((await within(events.next(), "an event")).value?.id);
   return ids;
@@ -40,17 +40,17 @@ async function idsOf(events: Subscription, count: number): Promise<(string | und
 Deno.test("a new process reads the last events without a listing while the directory has not changed", async () => {
   using bus = await busWith([red, blue, newRed]);
   using listings = countListings(`${bus.path}/events`);
-  assert.deepEqual(await latestIn(bus.path), [blue, newRed]);
-  assert.deepEqual(await latestIn(bus.path, "red"), [newRed]);
+  assert.deepEqual(await readLatestFromDisk(bus.path), [blue, newRed]);
+  assert.deepEqual(await readLatestFromDisk(bus.path, "red"), [newRed]);
   assert.equal(listings.count, 0);
 });
 
 Deno.test("the last events are correct after changes that no process has seen", async () => {
   using bus = await busWith([red, blue, newRed]);
   make(bus.path, [newBlue]);
-  assert.deepEqual(await latestIn(bus.path), [newRed, newBlue]);
+  assert.deepEqual(await readLatestFromDisk(bus.path), [newRed, newBlue]);
   Deno.removeSync(`${bus.path}/events/${newRed}`);
-  assert.deepEqual(await latestIn(bus.path), [red, newBlue]);
+  assert.deepEqual(await readLatestFromDisk(bus.path), [red, newBlue]);
 });
 
 Deno.test("a running bus returns the last events with those that it has published since", async () => {
@@ -59,11 +59,11 @@ Deno.test("a running bus returns the last events with those that it has publishe
   await using bus = new DirectoryBus(path);
   await using _open = bus.subscribe("other");
   await _open.ready;
-  assert.deepEqual(await latestOf(bus), [blue, newRed]);
+  assert.deepEqual(await findLatest(bus), [blue, newRed]);
   const { id } = await bus.publish("blue", "");
-  assert.deepEqual(await latestOf(bus), [newRed, id]);
-  assert.deepEqual(await latestOf(bus, "red"), [newRed]);
-  assert.deepEqual(await latestOf(bus, "green"), []);
+  assert.deepEqual(await findLatest(bus), [newRed, id]);
+  assert.deepEqual(await findLatest(bus, "red"), [newRed]);
+  assert.deepEqual(await findLatest(bus, "green"), []);
 });
 
 Deno.test("when the last event of a topic is removed, a running bus returns the one before it", async () => {
@@ -72,13 +72,13 @@ Deno.test("when the last event of a topic is removed, a running bus returns the 
   await using bus = new DirectoryBus(path);
   await using _open = bus.subscribe("other");
   await _open.ready;
-  assert.deepEqual(await latestOf(bus), [blue, newRed]);
+  assert.deepEqual(await findLatest(bus), [blue, newRed]);
   Deno.removeSync(`${path}/events/${newRed}`);
-  assert.deepEqual(await latestOf(bus), [red, blue]);
+  assert.deepEqual(await findLatest(bus), [red, blue]);
   await prune(path, { keep: 1 });
-  assert.deepEqual(await latestOf(bus), [blue]);
+  assert.deepEqual(await findLatest(bus), [blue]);
   await using live = bus.subscribe(">", { from: "latest" });
-  assert.deepEqual(await idsOf(live, 1), [blue]);
+  assert.deepEqual(await collectIds(live, 1), [blue]);
 });
 
 Deno.test("a subscriber that resumes among the latest events gets a gap for one that was removed meanwhile", async () => {

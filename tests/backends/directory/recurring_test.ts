@@ -4,7 +4,7 @@ import { DuePublisher } from "../../../lib/backends/directory/delayed/due_publis
 import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
 import type { Published, PublishOptions } from "../../../mod.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { eventsIn, namesIn, payloadsIn } from "./bus_files.ts";
+import { listNames, readEvents, readPayloads } from "./bus_files.ts";
 
 const DAILY = { cron: "0 3 * * *", timeZone: "UTC" };
 
@@ -27,7 +27,7 @@ async function tick(path: string, time: string): Promise<unknown[]> {
   return errors;
 }
 
-function filesIn(path: string): string[] {
+function listFiles(path: string): string[] {
   return Array.from(Deno.readDirSync(path), ({ name }) => name);
 }
 
@@ -64,14 +64,14 @@ Deno.test("a recurring event is published at each of its times, and keeps its id
   const { id, time } = await add(path, "01T12:00", "1", { timeZone: "Europe/Berlin", headers: { a: "b" } });
   assert.equal(time, "2020-01-02T02:00:00.000000000Z");
   for (const [now, count] of [["02T01:59", 0], ["02T02:00", 1], ["02T02:00", 1], ["03T02:00", 2]] as const) {
-    assert.deepEqual([await tick(path, now), namesIn(path).length], [[], count]);
+    assert.deepEqual([await tick(path, now), listNames(path).length], [[], count]);
   }
   await using bus = new DirectoryBus(path);
   assert.deepEqual(await bus.later.list(), [
     { id, time: "2020-01-04T02:00:00.000000000Z", topic: "n", cron: "0 3 * * *", timeZone: "Europe/Berlin" },
   ]);
   assert.deepEqual([await bus.later.cancel(id), await bus.later.cancel(id)], [true, false]);
-  assert.deepEqual(filesIn(`${path}/later/recurring`), []);
+  assert.deepEqual(listFiles(`${path}/later/recurring`), []);
   const events = await Array.fromAsync(bus.subscribe("n", { from: "start", until: "now" }));
   assert.deepEqual(events.map((event) => [event.text(), event.headers]), [["1", { a: "b" }], ["1", { a: "b" }]]);
 });
@@ -83,7 +83,7 @@ Deno.test("a subscriber publishes one occurrence after a downtime of years", asy
   await using events = bus.subscribe("n", { from: "start" });
   assert.equal((await events.next()).value?.text(), "1");
   assert(Date.parse((await bus.later.list())[0].time) > Date.now());
-  assert.equal(namesIn(directory.path).length, 1);
+  assert.equal(listNames(directory.path).length, 1);
 });
 
 Deno.test("an occurrence is published once wherever a process is killed, even if its event is removed", async () => {
@@ -93,12 +93,12 @@ Deno.test("an occurrence is published once wherever a process is killed, even if
       const { path } = directory;
       const { id } = await add(path, "01T12:00", "1", { headers: { a: "b" } });
       if (!await interrupted(step, () => true, () => tick(path, "02T03:00"))) break;
-      const before = namesIn(path);
+      const before = listNames(path);
       for (const name of before) Deno.removeSync(`${path}/events/${name}`);
       assert.deepEqual(await tick(path, restart), []);
-      assert.deepEqual(payloadsIn(path), before.length === 1 && restart === "02T03:01" ? [] : ["1"], `step ${step}`);
+      assert.deepEqual(readPayloads(path), before.length === 1 && restart === "02T03:01" ? [] : ["1"], `step ${step}`);
       await tick(path, "20T03:00");
-      assert.equal(filesIn(`${path}/later/recurring/${id}`).length, 3);
+      assert.equal(listFiles(`${path}/later/recurring/${id}`).length, 3);
     }
   }
 });
@@ -113,13 +113,13 @@ Deno.test("a cancel ends the series at each step of an occurrence", async () => 
     let cancelling: Promise<boolean> | undefined;
     const cancel = () => {
       cancelling = other.delayed.recurring.cancel(id);
-      published = namesIn(path);
+      published = listNames(path);
       return false;
     };
     if (!await interrupted(step, cancel, async () => assert.deepEqual(await tick(path, "02T03:00"), []))) break;
     assert(await cancelling);
     await tick(path, "09T03:00");
-    assert.deepEqual([namesIn(path), filesIn(`${path}/later/recurring`)], [published, []], `step ${step}`);
+    assert.deepEqual([listNames(path), listFiles(`${path}/later/recurring`)], [published, []], `step ${step}`);
   }
 });
 
@@ -130,7 +130,7 @@ Deno.test("publishers that have read the same state publish one occurrence", asy
   const publishers = Array.from({ length: 5 }, () => new DuePublisher(path, {}, clockAt("02T03:00")));
   const lists = await Promise.all(publishers.map(({ delayed }) => delayed.list()));
   const results = await Promise.all(publishers.map((publisher, at) => publisher.publishDue(lists[at])));
-  assert.deepEqual([results.every(Boolean), payloadsIn(path)], [true, ["1"]]);
+  assert.deepEqual([results.every(Boolean), readPayloads(path)], [true, ["1"]]);
   assert.deepEqual(lists.map(([{ time }]) => time), lists.map(() => "2020-01-03T03:00:00.000000000Z"));
 });
 
@@ -142,7 +142,7 @@ Deno.test("adding an event again neither doubles it nor drops an occurrence that
   await tick(path, "02T03:06");
   await add(path, "02T03:07");
   await tick(path, "02T03:08");
-  assert.deepEqual(payloadsIn(path), ["1"]);
+  assert.deepEqual(readPayloads(path), ["1"]);
   assert.notEqual((await add(path, "02T03:09", "2")).id, first.id);
 });
 
@@ -154,7 +154,7 @@ Deno.test("an event replaces the one with its topic and deduplication id, and co
   assert.deepEqual(replaced, { id, time: "2020-01-06T03:00:00.000000000Z" });
   await tick(path, "05T12:01");
   await tick(path, "06T03:00");
-  assert.deepEqual(eventsIn(path), [{ topic: "n", payload: "new" }]);
+  assert.deepEqual(readEvents(path), [{ topic: "n", payload: "new" }]);
   await using bus = new DirectoryBus(path);
   assert.notEqual((await bus.publish("other", "", { ...DAILY, deduplicationId: "k" })).id, id);
 });
@@ -166,9 +166,9 @@ Deno.test("prune removes what a publisher leaves that is killed while it adds an
     if (!await interrupted(step, () => true, () => add(path, "01T12:00").catch(() => {}))) break;
     const { id } = await add(path, "01T12:00");
     const recurring = `${path}/later/recurring`;
-    for (const name of filesIn(recurring)) Deno.utimeSync(`${recurring}/${name}`, 0, 0);
+    for (const name of listFiles(recurring)) Deno.utimeSync(`${recurring}/${name}`, 0, 0);
     await prune(path, { keep: 1 });
-    assert.deepEqual(filesIn(recurring), [id]);
+    assert.deepEqual(listFiles(recurring), [id]);
   }
 });
 
@@ -180,9 +180,9 @@ Deno.test("a damaged or linked recurring event is reported, and the others are p
   Deno.writeTextFileSync(`${path}/later/recurring/${damaged.id}/event.json`, "");
   const linked = await add(other, "01T12:00", "secret");
   Deno.symlinkSync(`${other}/later/recurring/${linked.id}`, `${path}/later/recurring/${linked.id}`);
-  assert.deepEqual([(await tick(path, "02T03:00")).length, payloadsIn(path)], [2, ["1"]]);
+  assert.deepEqual([(await tick(path, "02T03:00")).length, readPayloads(path)], [2, ["1"]]);
   await using bus = new DirectoryBus(path);
   for (const { id } of [damaged, linked]) assert(await bus.later.cancel(id));
   assert.deepEqual([await tick(path, "02T03:00"), await tick(other, "02T03:00")], [[], []]);
-  assert.deepEqual(payloadsIn(other), ["secret"]);
+  assert.deepEqual(readPayloads(other), ["secret"]);
 });

@@ -52,7 +52,7 @@ class Client {
 }
 
 /** Returns the present position in a directory, as a new process finds it. */
-async function positionIn(path: string): Promise<{ after: string }> {
+async function readPosition(path: string): Promise<{ after: string }> {
   await using bus = new DirectoryBus(path);
   await using subscription = bus.subscribe(">", { resumable: true });
   await subscription.ready;
@@ -128,9 +128,9 @@ Deno.test("a subscription that resumes in another process delivers what arrived 
   using directory = temporaryDirectory();
   const arriving = new Arriving(directory.path);
   arriving.arrive(0);
-  const before = await positionIn(directory.path);
+  const before = await readPosition(directory.path);
   for (let age = 1000; age > 0; age--) arriving.arrive(age * 10_000);
-  const after = await positionIn(directory.path);
+  const after = await readPosition(directory.path);
   const name = arriving.arrive(5_000_000);
   assert.deepEqual(await readStored(directory.path, { from: before }), arriving.names.slice(1));
   assert.deepEqual(await readStored(directory.path, { from: after }), [name]);
@@ -153,7 +153,7 @@ Deno.test("a client gets a gap for an old event that arrived and was pruned whil
   using directory = temporaryDirectory();
   const arriving = new Arriving(directory.path);
   arriving.arrive(1000);
-  const from = await positionIn(directory.path);
+  const from = await readPosition(directory.path);
   const old = arriving.arrive(3_600_000);
   await prune(directory.path, { keep: 1 });
   assert.deepEqual(await readStored(directory.path, { from }), [`gap ${old}`]);

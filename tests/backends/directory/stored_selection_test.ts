@@ -14,7 +14,7 @@ async function busWith(path: string, ...topics: readonly string[]): Promise<Dire
 }
 
 /** Returns the topic and the second of each event that a subscription returns until it ends. */
-async function eventsOf(bus: DirectoryBus, filter: string, options: SubscribeOptions): Promise<string[]> {
+async function readEvents(bus: DirectoryBus, filter: string, options: SubscribeOptions): Promise<string[]> {
   const events: string[] = [];
   const all = async () => {
     for await (const { topic, time } of bus.subscribe(filter, options)) events.push(`${topic} ${time.slice(17, 19)}`);
@@ -26,7 +26,7 @@ async function eventsOf(bus: DirectoryBus, filter: string, options: SubscribeOpt
 Deno.test("a subscription begins with the last event of each topic that matches", async () => {
   using directory = temporaryDirectory();
   await using bus = await busWith(directory.path, "a.x", "b", "a.y", "a.x", "a.y", "b");
-  assert.deepEqual(await eventsOf(bus, "a.*", { from: "latest", until: "now" }), ["a.x 03", "a.y 04"]);
+  assert.deepEqual(await readEvents(bus, "a.*", { from: "latest", until: "now" }), ["a.x 03", "a.y 04"]);
   await using live = bus.subscribe(">", { from: "latest" });
   await live.ready;
   await bus.publish("a.x", "");
@@ -39,9 +39,9 @@ Deno.test("a subscription returns the events of a period", async () => {
   using directory = temporaryDirectory();
   await using bus = await busWith(directory.path, "a", "b", "a", "b", "a");
   const from = { since: "2026-12-01T08:00:01Z" };
-  assert.deepEqual(await eventsOf(bus, ">", { from, until: "now" }), ["b 01", "a 02", "b 03", "a 04"]);
-  assert.deepEqual(await eventsOf(bus, ">", { from, until: { before: "2026-12-01T08:00:03Z" } }), ["b 01", "a 02"]);
-  assert.deepEqual(await eventsOf(bus, "a", { from: { last: 2 }, until: "now" }), ["a 02", "a 04"]);
+  assert.deepEqual(await readEvents(bus, ">", { from, until: "now" }), ["b 01", "a 02", "b 03", "a 04"]);
+  assert.deepEqual(await readEvents(bus, ">", { from, until: { before: "2026-12-01T08:00:03Z" } }), ["b 01", "a 02"]);
+  assert.deepEqual(await readEvents(bus, "a", { from: { last: 2 }, until: "now" }), ["a 02", "a 04"]);
   assert.throws(() => bus.subscribe(">", { from: { since: "yesterday" } }), /"yesterday" is not a time/);
 });
 
@@ -63,8 +63,8 @@ Deno.test("a cursor returns what has come since its last run, and ends", async (
     until: "now",
     cursor: `${directory.path}/cursor`,
   } as const;
-  assert.deepEqual(await eventsOf(bus, ">", options), ["b 01", "c 02"]);
-  assert.deepEqual(await eventsOf(bus, ">", options), []);
+  assert.deepEqual(await readEvents(bus, ">", options), ["b 01", "c 02"]);
+  assert.deepEqual(await readEvents(bus, ">", options), []);
   await bus.publish("d", "");
-  assert.deepEqual(await eventsOf(bus, ">", options), ["d 03"]);
+  assert.deepEqual(await readEvents(bus, ">", options), ["d 03"]);
 });

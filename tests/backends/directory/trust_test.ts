@@ -4,7 +4,7 @@ import { UnreadableEventError } from "../../../mod.ts";
 import { within } from "../../support/deadline.ts";
 import { REJECT_ON_LOSS, takeTexts } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { make, nameAt, namesIn, useCursor } from "./bus_files.ts";
+import { listNames, make, nameAt, useCursor } from "./bus_files.ts";
 import assert from "node:assert/strict";
 
 const names = Array.from({ length: 5 }, (_, i) => nameAt(i));
@@ -17,10 +17,10 @@ function makeSecret(directory: string): string {
 }
 
 function isUntouched(secret: string): boolean {
-  return Deno.readTextFileSync(secret) === "secret" && modeOf(secret) === 0o600;
+  return Deno.readTextFileSync(secret) === "secret" && readMode(secret) === 0o600;
 }
 
-function modeOf(path: string): number {
+function readMode(path: string): number {
   return (Deno.lstatSync(path).mode ?? 0) & 0o7777;
 }
 
@@ -96,7 +96,7 @@ Deno.test("prune removes nothing from a directory that replaces another during t
     },
   });
   await assert.rejects(pruning, /\/events has been replaced by another directory; 2 events were removed before that/);
-  assert.deepEqual(namesIn(path), names);
+  assert.deepEqual(listNames(path), names);
 });
 
 Deno.test("an event file that is a link, a pipe or a socket is reported, and the next event is delivered", async () => {
@@ -213,7 +213,7 @@ Deno.test("a cursor keeps its permissions", async () => {
   await useCursor(`${path}/cursor`);
   Deno.chmodSync(`${path}/cursor`, 0o600);
   await useCursor(`${path}/cursor`);
-  assert.equal(modeOf(`${path}/cursor`), 0o600);
+  assert.equal(readMode(`${path}/cursor`), 0o600);
 });
 
 Deno.test("only users who may write to a bus can open the files that processes lock", async () => {
@@ -228,16 +228,16 @@ Deno.test("only users who may write to a bus can open the files that processes l
       await using jobs = bus.work("g");
       await (await jobs.next()).value?.ack();
       for (const { name } of Deno.readDirSync(`${path}/work/workers`)) {
-        modes.add(modeOf(`${path}/work/workers/${name}`));
+        modes.add(readMode(`${path}/work/workers/${name}`));
       }
     }
     for (const { name } of Deno.readDirSync(`${path}/keys`)) {
-      if (name.length === 32) modes.add(modeOf(`${path}/keys/${name}`));
+      if (name.length === 32) modes.add(readMode(`${path}/keys/${name}`));
     }
-    assert.equal(modeOf(`${path}/index`), directoryMode === 0o755 ? 0o700 : 0o2770);
+    assert.equal(readMode(`${path}/index`), directoryMode === 0o755 ? 0o700 : 0o2770);
     assert.deepEqual([...modes], [fileMode], directoryMode.toString(8));
     await useCursor(`${directory.path}/cursor`);
-    assert.equal(modeOf(`${directory.path}/cursor`), fileMode);
+    assert.equal(readMode(`${directory.path}/cursor`), fileMode);
   }
 });
 
@@ -251,7 +251,7 @@ Deno.test("files in a directory of a group get the group's permissions with any 
       await using bus = new DirectoryBus(`${path}/a/b`);
       await bus.publish("n", "x", { via: ["0".repeat(32)] });
       for (const part of ["", "/b", "/b/events", "/b/tmp", "/b/via"]) {
-        assert.equal(modeOf(`${path}/a${part}`) & 0o777, 0o700 | group, `${part} in ${mode.toString(8)}`);
+        assert.equal(readMode(`${path}/a${part}`) & 0o777, 0o700 | group, `${part} in ${mode.toString(8)}`);
       }
     }
   } finally {
@@ -267,7 +267,7 @@ Deno.test("headers and delayed events are hidden from the users who may not ente
   Deno.chmodSync(`${path}/events`, 0o750);
   await using bus = new DirectoryBus(path);
   for (const due of [undefined, "2999-01-01"]) await bus.publish("n", "x", { headers: { a: "b" }, due });
-  assert.deepEqual(["tmp", "headers", "later"].map((part) => modeOf(`${path}/${part}`)), [0o750, 0o750, 0o750]);
+  assert.deepEqual(["tmp", "headers", "later"].map((part) => readMode(`${path}/${part}`)), [0o750, 0o750, 0o750]);
 });
 
 Deno.test("a server does not read an `id` of 2 GB, and the message says how to continue", async () => {

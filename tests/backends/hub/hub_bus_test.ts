@@ -3,7 +3,7 @@ import { toRecord } from "../../../lib/protocols/hub/envelope.ts";
 import { HubBus } from "../../../lib/servers/hub/mod.ts";
 import { BusError, FilterError, openBus, SlowConsumerError, TopicError, UnreadableEventError } from "../../../mod.ts";
 import { RestartedHub, startHub } from "../../servers/hub/running_hub.ts";
-import { eventOf, type Peer, ScriptedHub, timeOf } from "../../servers/hub/scripted_hub.ts";
+import { createEvent, getTime, type Peer, ScriptedHub } from "../../servers/hub/scripted_hub.ts";
 import { Switchboard } from "../../servers/hub/switchboard.ts";
 import { within } from "../../support/deadline.ts";
 import { ollie, Running } from "../../support/ollie.ts";
@@ -66,7 +66,7 @@ Deno.test("a publisher that could not connect tries again with the next event", 
   await using hub = new ScriptedHub({ port });
   const published = bus.publish("n", "y");
   assert.equal(await (await hub.next()).publish("7"), "y");
-  assert.deepEqual(await published, { id: "7", time: timeOf(0) });
+  assert.deepEqual(await published, { id: "7", time: getTime(0) });
 });
 
 Deno.test("a subscription fails when the hub no longer accepts its token", async () => {
@@ -106,7 +106,12 @@ Deno.test("a subscription asks the hub for its start position", async () => {
     assert.equal(subscription.position, "p9");
     peer.events(10);
     const [event] = await take(subscription, 1);
-    assert.deepEqual({ ...event }, { id: "10", time: timeOf(10), topic: "n", payload: new TextEncoder().encode("10") });
+    assert.deepEqual({ ...event }, {
+      id: "10",
+      time: getTime(10),
+      topic: "n",
+      payload: new TextEncoder().encode("10"),
+    });
     assert.equal(subscription.position, "p10");
   }
   // A subscription without a filter asks the hub for nothing. It is ready once it has connected.
@@ -121,7 +126,7 @@ Deno.test("a subscription is ready when its replay begins, even if no event has 
   await using subscription = bus.subscribe("n", { ...REJECT_ON_LOSS, from: "start" });
   const peer = await hub.next();
   const { ref } = await peer.expect("__subscribe");
-  peer.send({ type: "__position", payload: { ref, position: "p0", time: timeOf(9) } });
+  peer.send({ type: "__position", payload: { ref, position: "p0", time: getTime(9) } });
   await within(subscription.ready, "readiness");
   assert.equal(subscription.position, "p0");
   peer.close();
@@ -168,8 +173,8 @@ Deno.test("a HubBus sends and receives payloads to the byte", async () => {
   const publisher = await hub.next();
   for (const [i] of payloads.entries()) {
     const { ref, ...frame } = await publisher.next();
-    peer.raw(JSON.stringify({ ...frame, at: `${i}`, time: timeOf(i) }));
-    publisher.send({ type: "__published", payload: { ref, at: `${i}`, time: timeOf(i) } });
+    peer.raw(JSON.stringify({ ...frame, at: `${i}`, time: getTime(i) }));
+    publisher.send({ type: "__published", payload: { ref, at: `${i}`, time: getTime(i) } });
   }
   await Promise.all(published);
   const events = await take(subscription, payloads.length);
@@ -179,7 +184,7 @@ Deno.test("a HubBus sends and receives payloads to the byte", async () => {
     assert.deepEqual(event.payload, payloads[i]);
   }
   for (const payload of ["1.0", "12345678901234567890", '{"a":[1e1,-0]}']) {
-    peer.raw(`{"type":"n","id":"","payload":${payload},"at":"${payload.length + 100}","time":"${timeOf(20)}"}`);
+    peer.raw(`{"type":"n","id":"","payload":${payload},"at":"${payload.length + 100}","time":"${getTime(20)}"}`);
     assert.deepEqual(await takeTexts(subscription, 1), [payload]);
   }
 });
@@ -234,7 +239,7 @@ async function flood(peer: Peer, from: number, to: number): Promise<number> {
     const envelopes = [];
     for (let i = 0; i < 64 && sent < to; i++) {
       sent++;
-      envelopes.push({ ...eventOf("n", sent), payload: `${sent} ${"x".repeat(1000)}` });
+      envelopes.push({ ...createEvent("n", sent), payload: `${sent} ${"x".repeat(1000)}` });
     }
     peer.send(...envelopes);
     // The client reads the sent events in its own time.
@@ -305,7 +310,7 @@ Deno.test("a subscription reports an unreadable event in its place and continues
   await using subscription = bus.subscribe("n", REJECT_ON_LOSS);
   const peer = await hub.next();
   await peer.accept("p0");
-  peer.send(eventOf("n", 1), { type: "__error", payload: { reason: "cannot read 2" } }, eventOf("n", 3));
+  peer.send(createEvent("n", 1), { type: "__error", payload: { reason: "cannot read 2" } }, createEvent("n", 3));
   assert.deepEqual(await takeTexts(subscription, 1), ["1"]);
   await assert.rejects(
     subscription.next(),
@@ -344,7 +349,7 @@ Deno.test("a subscription closes its connection, however it ends", async () => {
   for (const _ of subscriptions) {
     const peer = await hub.next();
     await peer.accept("p0");
-    peer.send(eventOf("n", 1));
+    peer.send(createEvent("n", 1));
     peers.push(peer);
   }
   assert.deepEqual(decodePayloads(await take(subscriptions[0], 1)), ["1"]);

@@ -5,7 +5,7 @@ import { HubClient } from "../../../lib/backends/hub/hub_client.ts";
 import type { HubClientOptions } from "../../../lib/backends/hub/options.ts";
 import { createUrlTransport } from "../../../lib/backends/hub/transport.ts";
 import { BusError } from "../../../mod.ts";
-import { ScriptedHub, timeOf } from "../../servers/hub/scripted_hub.ts";
+import { getTime, ScriptedHub } from "../../servers/hub/scripted_hub.ts";
 import { within } from "../../support/deadline.ts";
 
 /** A client whose callbacks are recorded, one line each. */
@@ -332,16 +332,16 @@ Deno.test("a client sends events in order and resolves each when the hub acknowl
   const [zero, one, two, three] = frames.map(({ ref }) => ref);
   published[1].catch(() => {});
   peer.send(
-    { type: "__published", payload: { ref: two, at: "20", time: timeOf(2) } },
+    { type: "__published", payload: { ref: two, at: "20", time: getTime(2) } },
     { type: "__error", payload: { ref: one, reason: "the disk is full", topic: "n" } },
     { type: "__published", payload: { ref: 99, at: "99" } },
-    { type: "__published", payload: { ref: zero, at: "0", time: timeOf(0) } },
-    { type: "__published", payload: { ref: three, at: "30", time: timeOf(3) } },
+    { type: "__published", payload: { ref: zero, at: "0", time: getTime(0) } },
+    { type: "__published", payload: { ref: three, at: "30", time: getTime(3) } },
   );
-  assert.deepEqual(await early, { id: "0", time: timeOf(0) });
+  assert.deepEqual(await early, { id: "0", time: getTime(0) });
   await assert.rejects(published[0], /^BusError: ws:.*: the disk is full$/);
-  assert.deepEqual(await published[1], { id: "20", time: timeOf(2) });
-  assert.deepEqual(await published[2], { id: "30", time: timeOf(3) });
+  assert.deepEqual(await published[1], { id: "20", time: getTime(2) });
+  assert.deepEqual(await published[2], { id: "30", time: getTime(3) });
 });
 
 Deno.test("after a reconnect, a client first sends the unacknowledged events again", async () => {

@@ -4,13 +4,13 @@ import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { HubBus, serveHub } from "../../../lib/servers/hub/mod.ts";
 import { MemoryBus, type PublishOptions, type SubscribeOptions } from "../../../mod.ts";
 import { RestartedHub, startHub } from "../../servers/hub/running_hub.ts";
-import { ScriptedHub, timeOf } from "../../servers/hub/scripted_hub.ts";
+import { getTime, ScriptedHub } from "../../servers/hub/scripted_hub.ts";
 import { within } from "../../support/deadline.ts";
 import { REJECT_ON_LOSS, takeTexts } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 /** Reads a subscription to its end. */
-async function allOf(bus: HubBus, options: SubscribeOptions): Promise<string[]> {
+async function readAll(bus: HubBus, options: SubscribeOptions): Promise<string[]> {
   const read = async () => {
     const texts = [];
     for await (const event of bus.subscribe("n.>", { ...REJECT_ON_LOSS, ...options })) texts.push(event.text());
@@ -25,9 +25,9 @@ Deno.test("a subscription asks again for the same events if it reconnects before
   for (
     const [options, asked] of [
       [{ from: "latest" }, { replay: "latest" }],
-      [{ from: { since: timeOf(5) } }, { since: timeOf(5) }],
+      [{ from: { since: getTime(5) } }, { since: getTime(5) }],
       [{ from: { last: 2 }, until: "now" }, { replay: 2, until: "now" }],
-      [{ from: "start", until: { before: timeOf(9) } }, { replay: "all", until: timeOf(9) }],
+      [{ from: "start", until: { before: getTime(9) } }, { replay: "all", until: getTime(9) }],
     ] as const
   ) {
     await using subscription = bus.subscribe("n", { ...REJECT_ON_LOSS, ...options });
@@ -46,7 +46,7 @@ Deno.test("a subscription asks again for the same events if it reconnects before
 Deno.test("a subscription that reconnects during a replay resumes after the last event, with the same end", async () => {
   await using hub = new ScriptedHub();
   await using bus = new HubBus(hub.url);
-  for (const from of ["latest", { since: timeOf(1) }] as const) {
+  for (const from of ["latest", { since: getTime(1) }] as const) {
     await using subscription = bus.subscribe("n", { ...REJECT_ON_LOSS, from, until: "now" });
     const peer = await hub.next();
     const first = await peer.expect("__subscribe");
@@ -83,12 +83,12 @@ Deno.test("a HubBus returns the selected events of a directory, also through a s
   await using far = await startHub(near.url);
   for (const { url } of [near, far]) {
     await using bus = new HubBus(url);
-    assert.deepEqual(await allOf(bus, { from: "start", until: "now" }), ["0", "1", "2", "4"]);
-    assert.deepEqual(await allOf(bus, { from: "latest", until: "now" }), ["1", "2", "4"]);
-    assert.deepEqual(await allOf(bus, { from: { last: 2 }, until: "now" }), ["2", "4"]);
-    assert.deepEqual(await allOf(bus, { from: { since: times[2] }, until: "now" }), ["2", "4"]);
-    assert.deepEqual(await allOf(bus, { from: "start", until: { before: times[2] } }), ["0", "1"]);
-    assert.deepEqual(await allOf(bus, { from: "now", until: "now" }), []);
+    assert.deepEqual(await readAll(bus, { from: "start", until: "now" }), ["0", "1", "2", "4"]);
+    assert.deepEqual(await readAll(bus, { from: "latest", until: "now" }), ["1", "2", "4"]);
+    assert.deepEqual(await readAll(bus, { from: { last: 2 }, until: "now" }), ["2", "4"]);
+    assert.deepEqual(await readAll(bus, { from: { since: times[2] }, until: "now" }), ["2", "4"]);
+    assert.deepEqual(await readAll(bus, { from: "start", until: { before: times[2] } }), ["0", "1"]);
+    assert.deepEqual(await readAll(bus, { from: "now", until: "now" }), []);
   }
 });
 
@@ -108,11 +108,11 @@ Deno.test("a HubBus sends and receives headers, and sends the time of a copy", a
   await using bus = new HubBus(served.url.replace("http", "ws"));
   await using subscription = bus.subscribe("n", REJECT_ON_LOSS);
   await subscription.ready;
-  await bus.publish("n", "1.0", { headers: { "Content-Type": "text/plain" }, time: timeOf(1) });
+  await bus.publish("n", "1.0", { headers: { "Content-Type": "text/plain" }, time: getTime(1) });
   const { value } = await subscription.next();
   assert.deepEqual(value?.headers, { "content-type": "text/plain" });
   assert.equal(value.text(), "1.0");
-  assert.equal(memory.options[0]?.time, timeOf(1));
+  assert.equal(memory.options[0]?.time, getTime(1));
   await assert.rejects(bus.publish("n", "", { headers: { "a b": "" } }), /"a b" is not the name of a header/);
 });
 
@@ -147,7 +147,7 @@ Deno.test("a subscription fails when it is cut off among the retained events of 
   await using subscription = bus.subscribe("n", { ...REJECT_ON_LOSS, from: "retained" });
   const peer = await hub.next();
   const { ref } = await peer.expect("__subscribe");
-  peer.send({ type: "__position", payload: { ref } }, { type: "n", payload: 1, at: "1", time: timeOf(1), ref });
+  peer.send({ type: "__position", payload: { ref } }, { type: "n", payload: 1, at: "1", time: getTime(1), ref });
   assert.deepEqual(await takeTexts(subscription, 1), ["1"]);
   peer.close();
   assert.deepEqual(await (await hub.next()).accept(), { topic: ["n"], replay: 0, via: true });

@@ -6,7 +6,7 @@ import { take } from "../../support/reading.ts";
 import { exists, temporaryDirectory } from "../../support/temporary.ts";
 
 /** Returns the stored events of a directory. */
-async function eventsIn(path: string): Promise<unknown[]> {
+async function readEvents(path: string): Promise<unknown[]> {
   await using bus = new DirectoryBus(path);
   await using events = bus.subscribe(">", { from: "start", until: "now" });
   return (await take(events, Infinity)).map(({ time, topic, payload, headers }) => ({ time, topic, payload, headers }));
@@ -38,9 +38,9 @@ Deno.test("a copy by JSON lines has each event once, with its time, topic, heade
   const copies = Array.from({ length: 3 }, () => 'ollie pub --json "$B" < "$A/lines" &').join("\n");
   const { code, stderr } = await shell(`${lines}\n${copies}\nwait`, { env: { A: from, B: to } });
   assert.deepEqual([code, stderr], [0, ""]);
-  const original = await eventsIn(from);
+  const original = await readEvents(from);
   assert.equal(original.length, count);
-  assert.deepEqual(await eventsIn(to), original);
+  assert.deepEqual(await readEvents(to), original);
 });
 
 Deno.test("JSON lines of other programs need a topic and a payload", async () => {
@@ -60,7 +60,7 @@ Deno.test("JSON lines are published on a server, too", async () => {
   await using _server = running;
   const { code, stderr } = await ollie(["pub", "--json", address], { stdin: '{"topic":"color","payload":"red"}\n' });
   assert.deepEqual([code, stderr], [0, ""]);
-  assert.equal((await eventsIn(`${directory.path}/bus`)).length, 1);
+  assert.equal((await readEvents(`${directory.path}/bus`)).length, 1);
 });
 
 Deno.test("ollie pub --json names a line that is not an event, and publishes those before it", async () => {
@@ -86,7 +86,7 @@ Deno.test("ollie pub --json names a line that is not an event, and publishes tho
       1,
       `ollie pub: line 2: ${reason}; the lines before it were published\n`,
     ]);
-    assert.equal((await eventsIn(bus)).length, 1);
+    assert.equal((await readEvents(bus)).length, 1);
   }
   const bus = `${directory.path}/bus`;
   const first = await ollie(["pub", "--json", bus], { stdin: Uint8Array.of(0xff, 10) });

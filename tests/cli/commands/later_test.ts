@@ -1,6 +1,6 @@
 /** Delayed events, from `ollie pub --in` to `ollie sub`, with and without a running process. */
 import assert from "node:assert/strict";
-import { namesIn } from "../../backends/directory/bus_files.ts";
+import { listNames } from "../../backends/directory/bus_files.ts";
 import { until } from "../../support/deadline.ts";
 import { ollie, Running, startListening } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -26,11 +26,11 @@ Deno.test("ollie tick publishes an event that is due, with its headers, when no 
   assert.deepEqual([delayed.code, delayed.stderr], [0, ""]);
   const due = Date.now() + 300;
   await ollie(["pub", "--at", "2999-12-24T18:00Z", "-d", "2", path, "n"]);
-  assert.deepEqual(namesIn(path), []);
+  assert.deepEqual(listNames(path), []);
   await until("the time", () => Date.now() > due);
   const { code, stdout } = await ollie(["tick", "-v", path]);
   assert.equal(code, 0);
-  assert.deepEqual(namesIn(path), [stdout.trimEnd()]);
+  assert.deepEqual(listNames(path), [stdout.trimEnd()]);
   assert.equal((await ollie(["events", "-f", "{payload} {headers.number}", path])).stdout, "1 1\n");
   assert.deepEqual((await ollie(["tick", "-v", path])).stdout, "");
   const id = "2999-12-24T18:00:00,000000000+00:00_n";
@@ -77,7 +77,7 @@ Deno.test("a 9P server publishes an event that is due while no client reads", as
   await using _server = running;
   const { stdout } = await ollie(["pub", "-v", "--in", "10ms", "-d", "1", `unix:${path}/9p`, "n"]);
   assert.match(stdout, /_n\n$/);
-  await until("the event", () => namesIn(path).length === 1);
+  await until("the event", () => listNames(path).length === 1);
 });
 
 Deno.test("ollie pub --in refuses an event that cannot be delayed", async () => {

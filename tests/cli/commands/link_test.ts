@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { openBus } from "../../../mod.ts";
-import { namesIn, payloadsIn } from "../../backends/directory/bus_files.ts";
+import { listNames, readPayloads } from "../../backends/directory/bus_files.ts";
 import { HubProcess } from "../../servers/hub/hub_process.ts";
 import { until, within } from "../../support/deadline.ts";
 import { end, OLLIE, ollie, Running, startServer } from "../../support/ollie.ts";
@@ -19,11 +19,11 @@ Deno.test("a link copies new events that match its filter, to the byte and in or
   await bus.publish("number", "none");
   await bus.publish("session.a.b", bytes);
   for (let i = 0; i < 500; i++) await bus.publish("color", `${i}`);
-  await until("all of them", () => namesIn(b).length === 501);
-  const [first, ...others] = namesIn(b);
+  await until("all of them", () => listNames(b).length === 501);
+  const [first, ...others] = listNames(b);
   assert.match(first, /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d,\d{9}Z_session\.a\.b$/);
   assert.deepEqual(Deno.readFileSync(`${b}/events/${first}`), bytes);
-  assert.deepEqual(payloadsIn(b).slice(1), Array.from({ length: 500 }, (_, i) => `${i}`));
+  assert.deepEqual(readPayloads(b).slice(1), Array.from({ length: 500 }, (_, i) => `${i}`));
   assert(others.every((name) => name.endsWith("Z_color")));
   assert.deepEqual(await end(link), []);
 
@@ -42,8 +42,8 @@ Deno.test("a link copies a topic with special characters from a directory, and r
   Deno.writeTextFileSync(at(3, "__x"), "3");
   Deno.mkdirSync(at(4, "no-file"));
   await using link = await Running.link("--cursor", `${directory.path}/cursor`, a, b);
-  await until("two events", () => namesIn(b).length === 2);
-  assert.deepEqual(namesIn(b).map((name) => name.slice(name.indexOf("_") + 1)), ["two%2520words", "%255F_x"]);
+  await until("two events", () => listNames(b).length === 2);
+  assert.deepEqual(listNames(b).map((name) => name.slice(name.indexOf("_") + 1)), ["two%2520words", "%255F_x"]);
   const [said, ...more] = await end(link);
   assert.match(
     said,
@@ -63,9 +63,9 @@ Deno.test("a link with a cursor copies all stored events first, and later those 
       await bus.publish("n", `${run}.${i}`);
     }
     await using link = await Running.link("--cursor", `${directory.path}/cursor`, a, b);
-    await until("all so far", () => namesIn(b).length >= all.length);
+    await until("all so far", () => listNames(b).length >= all.length);
     assert.deepEqual(await end(link), []);
-    assert.deepEqual(payloadsIn(b), all);
+    assert.deepEqual(readPayloads(b), all);
   }
   // Another process cannot use the cursor.
   await using link = await Running.link("--cursor", `${directory.path}/cursor`, a, b);
@@ -94,14 +94,14 @@ Deno.test("links in circles of two and of three buses copy each event once", asy
       }
     }));
     const total = count * buses.length;
-    for (const bus of buses) await until(`${total} events`, () => namesIn(bus).length >= total);
+    for (const bus of buses) await until(`${total} events`, () => listNames(bus).length >= total);
     // This event was published last. It arrives after any event that a circle would repeat.
     await ollie(["pub", "-d", "last", buses[0], "n.last"]);
-    for (const bus of buses) await until("the last one", () => namesIn(bus).some((name) => name.endsWith("_n.last")));
+    for (const bus of buses) await until("the last one", () => listNames(bus).some((name) => name.endsWith("_n.last")));
     for (const link of running) assert.deepEqual(await end(link), []);
     const expected = buses.flatMap((_, side) => Array.from({ length: count }, (_, i) => `${side}.${i}`));
     for (const bus of buses) {
-      const payloads = payloadsIn(bus);
+      const payloads = readPayloads(bus);
       assert.deepEqual(payloads.toSorted(), [...expected, "last"].sort(), `${bus} of ${names}`);
       // The events of one publisher are in order on every bus.
       for (const side of buses.keys()) {
@@ -125,7 +125,7 @@ Deno.test("a link reports events that its target refuses, and copies the next on
   await bus.publish("color.a", "x".repeat(2000));
   await bus.publish("number", "1");
   await bus.publish("color.b", "red");
-  await until("the last", () => namesIn(`${directory.path}/b`).length === 1);
+  await until("the last", () => listNames(`${directory.path}/b`).length === 1);
   const said = await end(link);
   assert.equal(said.length, 2);
   assert.match(
@@ -147,10 +147,10 @@ Deno.test("a link retries when its target fails, such as a directory that it can
   assert.match(await link.stderr.next() ?? "", /^ollie link: cannot publish to .*; retrying until it works$/);
   Deno.removeSync(`${b}/events`);
   assert.equal(await link.stderr.next(), `ollie link: ${b} is back`);
-  await until("all of them", () => namesIn(b).length === 10);
+  await until("all of them", () => listNames(b).length === 10);
   assert.deepEqual(await end(link), []);
   // The events that were in flight when the target failed may arrive in another order.
-  assert.deepEqual(payloadsIn(b).toSorted(), Array.from({ length: 10 }, (_, i) => `${i}`));
+  assert.deepEqual(readPayloads(b).toSorted(), Array.from({ length: 10 }, (_, i) => `${i}`));
 });
 
 Deno.test("a link reports removed events once and continues", async () => {
@@ -159,7 +159,7 @@ Deno.test("a link reports removed events once and continues", async () => {
   await using bus = new DirectoryBus(a);
   const run = async (count: number) => {
     await using link = await Running.link("--cursor", `${directory.path}/cursor`, a, b);
-    await until(`${count} events`, () => namesIn(b).length === count);
+    await until(`${count} events`, () => listNames(b).length === count);
     return await end(link);
   };
   await bus.publish("n", "1");
@@ -168,7 +168,7 @@ Deno.test("a link reports removed events once and continues", async () => {
   await ollie(["prune", "--keep", "1", a]);
   const [said, ...more] = await run(2);
   assert.match(said, /^ollie link: .* were removed before they were read$/);
-  assert.deepEqual([more, payloadsIn(b)], [[], ["1", "4"]]);
+  assert.deepEqual([more, readPayloads(b)], [[], ["1", "4"]]);
   await bus.publish("n", "5");
   assert.deepEqual(await run(3), []);
 });

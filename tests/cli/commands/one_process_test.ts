@@ -31,7 +31,7 @@ async function post(url: string, body: string, headers: HeadersInit = {}): Promi
   return response.status;
 }
 
-function closingOf({ client }: TestClient): Promise<void> {
+function awaitClose({ client }: TestClient): Promise<void> {
   return within(new Promise((resolve) => client.once("close", () => resolve())), "the end of the connection");
 }
 
@@ -59,7 +59,7 @@ for (const kind of ["a directory", "mem:"]) {
       assert.deepEqual([(await mqtt.next()).text, await ntfy.next()], [color, color]);
     }
 
-    const closing = closingOf(mqtt);
+    const closing = awaitClose(mqtt);
     assert.deepEqual(await end(all.running), []);
     await closing;
     assert.deepEqual(await ntfy.rest(), []);
@@ -78,7 +78,7 @@ Deno.test("a revoked token ends its connections to the hub, MQTT and ntfy", asyn
   using socket = await RawWebSocket.connect(Number(new URL(all.hub).port), { headers: bob });
   await using mqtt = await TestClient.connect(all.mqtt, { username: "bob", password: "b" });
   const ntfy = await followNtfy(all.ntfy, bob);
-  const closing = closingOf(mqtt);
+  const closing = awaitClose(mqtt);
 
   Deno.writeTextFileSync(file, "a alice\n");
   all.running.signal("SIGHUP");

@@ -1,5 +1,5 @@
 /** `ollie prune`, `--retention`, and what `ollie sub` reports about removed events. */
-import { make, nameAt, namesIn } from "../../backends/directory/bus_files.ts";
+import { listNames, make, nameAt } from "../../backends/directory/bus_files.ts";
 import { until, within } from "../../support/deadline.ts";
 import { AS_OTHERS, OLLIE, ollie, Running, startListening } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -18,7 +18,7 @@ Deno.test("ollie prune prints one line with what it has removed, or would remove
   };
   const ahead = "; 1 event dated in the future stays";
   assert.equal(await run("--keep", "7", "--dry-run"), `would remove 3 events (15 bytes)${ahead}\n`);
-  assert.equal(namesIn(path).length, 11);
+  assert.equal(listNames(path).length, 11);
   assert.equal(await run("--keep", "7"), `removed 3 events (15 bytes)${ahead}\n`);
   assert.equal(await run("--max-bytes", "30"), `removed 1 event (5 bytes)${ahead}\n`);
   Deno.mkdirSync(`${path}/tmp`, { recursive: true });
@@ -37,7 +37,7 @@ Deno.test("ollie prune --keep-latest keeps the last event of each topic", async 
   const events = ["a", "b", "a", "c"].map((topic, i) => nameAt(i, topic));
   make(path, events);
   assert.equal((await ollie(["prune", "--keep", "1", "--keep-latest", path])).stdout, "removed 1 event (37 bytes)\n");
-  assert.deepEqual(namesIn(path), events.slice(1));
+  assert.deepEqual(listNames(path), events.slice(1));
 });
 
 Deno.test("ollie prune counts and removes only matching events when it has -e", async () => {
@@ -49,7 +49,7 @@ Deno.test("ollie prune counts and removes only matching events when it has -e", 
     (await ollie(["prune", "-e", "a", "-e", "b", "--keep", "1", path])).stdout,
     "removed 2 events (0 bytes)\n",
   );
-  assert.deepEqual(namesIn(path), events.toSpliced(1, 2));
+  assert.deepEqual(listNames(path), events.toSpliced(1, 2));
 });
 
 Deno.test("ollie hub applies the first matching rule when --retention is repeated", async () => {
@@ -59,8 +59,8 @@ Deno.test("ollie hub applies the first matching rule when --retention is repeate
   make(path, events);
   const rules = ["topic=alerts.>", "topic=x\\,y,keep=2,topic=z", "keep=1"].flatMap((rule) => ["--retention", rule]);
   await using _ = (await startListening("hub", ["-l", "0", ...rules, path])).running;
-  await until("the removal of the old events", () => namesIn(path).length === 5);
-  assert.deepEqual(namesIn(path), [0, 1, 3, 4, 6].map((at) => events[at]));
+  await until("the removal of the old events", () => listNames(path).length === 5);
+  assert.deepEqual(listNames(path), [0, 1, 3, 4, 6].map((at) => events[at]));
 });
 
 Deno.test("ollie prune refuses impossible limits and creates nothing", async () => {
@@ -133,7 +133,7 @@ Deno.test("ollie prune --dry-run works in a directory that it may only read, and
   const half = await ollie(["prune", "--keep", "4", path], { under: AS_OTHERS });
   assert.deepEqual([half.code, half.stderr], [1, `ollie prune: cannot prune ${path}: permission denied\n`]);
   assert.deepEqual(JSON.parse((await ollie(["stat", "--json", path])).stdout).pruned, undefined);
-  assert.deepEqual(namesIn(path), names);
+  assert.deepEqual(listNames(path), names);
   Deno.chmodSync(`${path}/events`, 0o755);
 });
 
@@ -182,8 +182,8 @@ for (const [subcommand, args] of [["hub", ["-l", "0"]], ["serve9p", ["-l", "tcp:
       path,
     ]);
     await using _ = running;
-    await until("the removal of the old events", () => namesIn(path).length === 3);
-    assert.deepEqual(namesIn(path), names.slice(-3));
+    await until("the removal of the old events", () => listNames(path).length === 3);
+    assert.deepEqual(listNames(path), names.slice(-3));
     running.signal("SIGTERM");
     assert.equal((await within(running.status, "the end")).code, 0);
     assert.deepEqual(await running.stderr.rest(), []);

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { eventsIn } from "../../backends/directory/bus_files.ts";
+import { readEvents } from "../../backends/directory/bus_files.ts";
 import { AS_OTHERS, OLLIE, ollie, Running, shell } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
@@ -12,14 +12,14 @@ Deno.test("ollie pub publishes its standard input as one event and prints nothin
     stderr: "",
     bytes: new Uint8Array(),
   });
-  assert.deepEqual(eventsIn(bus), [{ topic: "color", payload: "red\nblue" }]);
+  assert.deepEqual(readEvents(bus), [{ topic: "color", payload: "red\nblue" }]);
   assert.deepEqual([...Deno.readDirSync(`${bus}/tmp`)], []);
 });
 
 Deno.test("ollie pub uses the topic event by default", async () => {
   using directory = temporaryDirectory();
   await ollie(["pub", directory.path], { stdin: "1" });
-  assert.deepEqual(eventsIn(directory.path), [{ topic: "event", payload: "1" }]);
+  assert.deepEqual(readEvents(directory.path), [{ topic: "event", payload: "1" }]);
 });
 
 Deno.test("--data publishes a text, --verbose prints the id", async () => {
@@ -30,9 +30,9 @@ Deno.test("--data publishes a text, --verbose prints the id", async () => {
   const [name] = Array.from(Deno.readDirSync(`${bus}/events`), ({ name }) => name);
   assert.equal(stdout, `${name}\n`);
   assert.match(name, /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d,\d{9}\+00:00_host\.web1%2Feth0$/);
-  assert.deepEqual(eventsIn(bus), [{ topic: "host.web1%2Feth0", payload: "up" }]);
+  assert.deepEqual(readEvents(bus), [{ topic: "host.web1%2Feth0", payload: "up" }]);
   await ollie(["pub", "--no-sync", "--data=", bus, "empty"]);
-  assert.deepEqual(eventsIn(bus).at(-1), { topic: "empty", payload: "" });
+  assert.deepEqual(readEvents(bus).at(-1), { topic: "empty", payload: "" });
 });
 
 Deno.test("an event gets the trace that $TRACEPARENT names, unless --header names another", async () => {
@@ -64,7 +64,7 @@ Deno.test("--lines publishes each line at once, also if the input does not end",
   await pub.write("st");
   await pub.closeInput();
   assert.equal((await pub.status).code, 0);
-  assert.deepEqual(eventsIn(bus).map(({ payload }) => payload), [
+  assert.deepEqual(readEvents(bus).map(({ payload }) => payload), [
     "one",
     "",
     "three words here",
@@ -93,7 +93,7 @@ Deno.test("an interrupted ollie pub exits with 130 and publishes no partial even
   await pub.stdout.next();
   pub.signal("SIGINT");
   assert.equal((await pub.status).code, 130);
-  assert.deepEqual(eventsIn(directory.path).map(({ payload }) => payload), ["one"]);
+  assert.deepEqual(readEvents(directory.path).map(({ payload }) => payload), ["one"]);
 });
 
 Deno.test("ollie pub reports an input that it cannot read, and publishes nothing", async () => {
@@ -125,7 +125,7 @@ Deno.test("if ollie pub cannot print the id of an event, it reports that the eve
   );
   const closed = await shell(`seq 100 | ollie pub -v -l "$BUS" | head -0; exit "\${PIPESTATUS[1]}"`, { env });
   assert.deepEqual([closed.code, closed.stderr], [0, ""]);
-  assert.equal(eventsIn(directory.path).length, 101);
+  assert.equal(readEvents(directory.path).length, 101);
 });
 
 Deno.test("ollie pub reports a broken symbolic link", async () => {
@@ -158,7 +158,7 @@ Deno.test("ollie pub fails before it publishes an event that it cannot sync", as
   const reason = "this user may not read events/, and so cannot sync it; " +
     "see ollie doctor, or use --no-sync if the user may only write there";
   assert.deepEqual([code, stderr], [1, `ollie pub: cannot publish to ${bus}: ${reason}\n`]);
-  assert.equal(eventsIn(bus).length, 1);
+  assert.equal(readEvents(bus).length, 1);
 });
 
 Deno.test("--header adds headers, and --id publishes once", async () => {
@@ -168,7 +168,7 @@ Deno.test("--header adds headers, and --id publishes once", async () => {
   const ids = await Promise.all(["red", "blue", "green"].map((text) => ollie([...args, "-d", text])));
   assert.deepEqual(ids.map(({ code, stderr }) => [code, stderr]), [[0, ""], [0, ""], [0, ""]]);
   assert.equal(new Set(ids.map(({ stdout }) => stdout)).size, 1);
-  assert.equal(eventsIn(bus).length, 1);
+  assert.equal(readEvents(bus).length, 1);
   const { headers } = JSON.parse((await ollie(["sub", "-f", "json", bus])).stdout);
   assert.deepEqual(headers, { "content-type": "text/plain; charset=utf-8", a: "b=c" });
 });

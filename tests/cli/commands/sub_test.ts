@@ -204,20 +204,20 @@ Deno.test("a cursor finds late events across a restart, however late they are", 
   using directory = temporaryDirectory();
   const bus = directory.path;
   const at = (second: string) => `2026-05-03T03:09:${second},000000000+00:00_n`;
-  const moveIn = (name: string) => {
+  const moveEvent = (name: string) => {
     Deno.writeTextFileSync(`${bus}/moving`, `${name}\n`);
     Deno.renameSync(`${bus}/moving`, `${bus}/events/${name}`);
   };
   Deno.mkdirSync(`${bus}/events`);
-  for (const second of ["10", "20", "30"]) moveIn(at(second));
+  for (const second of ["10", "20", "30"]) moveEvent(at(second));
   const args = ["sub", "--cursor", `${bus}/cursor`, bus];
   assert.equal(
     (await ollie([...args, "-c", "3"])).stdout,
     ["10", "20", "30"].map((second) => `${at(second)}\n`).join(""),
   );
-  moveIn(at("18"));
-  moveIn(at("09"));
-  moveIn(at("40"));
+  moveEvent(at("18"));
+  moveEvent(at("09"));
+  moveEvent(at("40"));
   const late = ["09", "18", "40"].map((second) => `${at(second)}\n`).join("");
   assert.equal((await ollie([...args, "-c", "3"])).stdout, late);
   assert.equal((await ollie([...args, "-W", "300ms"])).stdout, "");
@@ -228,22 +228,22 @@ Deno.test("a cursor that begins with --new finds late events, and no older ones"
   const bus = directory.path;
   const now = Date.now();
   const name = (seconds: number) => `${new Date(now + seconds * 1000).toISOString().slice(0, 19)},000000000+00:00_n`;
-  const moveIn = (seconds: number) => {
+  const moveEvent = (seconds: number) => {
     Deno.mkdirSync(`${bus}/events`, { recursive: true });
     Deno.writeTextFileSync(`${bus}/moving`, `${seconds}\n`);
     Deno.renameSync(`${bus}/moving`, `${bus}/events/${name(seconds)}`);
   };
   // The last event is from a clock that is a year ahead.
-  for (const seconds of [-4000, -30, -10, 31_536_000]) moveIn(seconds);
+  for (const seconds of [-4000, -30, -10, 31_536_000]) moveEvent(seconds);
   const args = ["-n", "--cursor", `${bus}/cursor`, bus];
   {
     await using first = await Running.sub("-m", ...args);
     first.signal("SIGTERM");
     assert.deepEqual(await first.stdout.rest(), []);
   }
-  for (const seconds of [-20, -5000, 0]) moveIn(seconds);
+  for (const seconds of [-20, -5000, 0]) moveEvent(seconds);
   assert.equal((await ollie(["sub", "-c", "3", ...args])).stdout, "-5000\n-20\n0\n");
-  for (const seconds of [-25, 1]) moveIn(seconds);
+  for (const seconds of [-25, 1]) moveEvent(seconds);
   assert.equal((await ollie(["sub", "-c", "2", ...args])).stdout, "-25\n1\n");
   assert.equal((await ollie(["sub", "-W", "300ms", ...args])).stdout, "");
 });

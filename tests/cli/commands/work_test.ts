@@ -9,7 +9,7 @@ import { isRunning, jobThatIs, startWork } from "./working.ts";
 /** A command that runs until it is killed, with a program in the background. It prints the ids of both. */
 const ENDLESS = "sleep 1000 & echo $$ $!; wait";
 
-async function pidsOf(running: Running): Promise<[command: number, background: number]> {
+async function readPids(running: Running): Promise<[command: number, background: number]> {
   const [command, background] = (await running.stdout.next() ?? "").split(" ").map(Number);
   assert(command > 0 && background > 0);
   return [command, background];
@@ -85,7 +85,7 @@ Deno.test("the command of a cancelled job is ended, and the worker takes the nex
   await using bus = new DirectoryBus(directory.path);
   const { id } = await bus.publish("color", "red");
   await using running = await startWork(directory.path, [], `[ $OLLIE_TOPIC = color ] || exec cat; ${ENDLESS}`);
-  const pids = await pidsOf(running);
+  const pids = await readPids(running);
   assert.equal(await bus.groups.cancel("g", [id]), 1);
   await until("the end of the job", async () => (await bus.groups.job("g", id))?.state === "cancelled");
   assert.deepEqual(pids.filter(isRunning), []);
@@ -221,7 +221,7 @@ Deno.test("--timeout ends the command and the processes that it started, and the
   await using bus = new DirectoryBus(directory.path);
   await bus.publish("color", "red");
   await using running = await startWork(directory.path, ["--timeout", "1s", "--backoff", "1h"], ENDLESS);
-  const pids = await pidsOf(running);
+  const pids = await readPids(running);
   assert.equal((await jobThatIs("retrying", bus)).reason, "it took more than 1 s");
   assert.deepEqual(pids.filter(isRunning), []);
 });
@@ -231,7 +231,7 @@ Deno.test("a command that ignores SIGTERM is killed", async () => {
   await using bus = new DirectoryBus(directory.path);
   await bus.publish("color", "red");
   await using running = await startWork(directory.path, ["--timeout", "1s"], `trap '' TERM; ${ENDLESS}`);
-  const [command, background] = await pidsOf(running);
+  const [command, background] = await readPids(running);
   await until("the end of the commands", () => !isRunning(command) && !isRunning(background));
 });
 
@@ -240,7 +240,7 @@ Deno.test("the commands of a killed worker are killed, and another worker gets t
   await using bus = new DirectoryBus(directory.path);
   await bus.publish("color", "red");
   await using killed = await startWork(directory.path, [], ENDLESS);
-  const [command, background] = await pidsOf(killed);
+  const [command, background] = await readPids(killed);
   await using other = await startWork(directory.path, ["--backoff", "1ms"], "echo $OLLIE_ATTEMPT; cat");
   killed.signal("SIGKILL");
   await until("the end of the commands", () => !isRunning(command) && !isRunning(background));
@@ -273,7 +273,7 @@ Deno.test("after a second signal, ollie work ends the commands and returns their
   await using bus = new DirectoryBus(directory.path);
   for (const color of ["red", "green"]) await bus.publish("color", color);
   await using running = await startWork(directory.path, ["-j", "2"], ENDLESS);
-  const pids = [...await pidsOf(running), ...await pidsOf(running)];
+  const pids = [...await readPids(running), ...await readPids(running)];
   running.signal("SIGTERM");
   assert.match(await running.stderr.next() ?? "", /another signal ends them/);
   running.signal("SIGINT");

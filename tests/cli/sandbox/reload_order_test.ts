@@ -45,9 +45,9 @@ Deno.test("a file that changes twice in a second is read again", async () => {
   Deno.writeTextFileSync(file, "a ann\n");
   const read = Promise.withResolvers<void>();
   using _ = reloadOnChange("test", [file], () => read.resolve());
-  const timeOf = () => Deno.statSync(file).mtime?.getTime();
-  const first = timeOf();
+  const getTime = () => Deno.statSync(file).mtime?.getTime();
+  const first = getTime();
   // The clock of the file system advances by some milliseconds at a time.
-  do Deno.writeTextFileSync(file, "b bob\n"); while (timeOf() === first);
+  do Deno.writeTextFileSync(file, "b bob\n"); while (getTime() === first);
   await read.promise;
 });

@@ -4,7 +4,7 @@ import type { Page } from "playwright-core";
 import { startHub } from "../../servers/hub/running_hub.ts";
 import { shell } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { examplesOf } from "../docs/page.ts";
+import { parseExamples } from "../docs/page.ts";
 import { startBrowser } from "./browser.ts";
 
 const GUIDE = "docs/guides/chat.md";
@@ -25,10 +25,10 @@ Deno.test("the guide to the chat has fewer than 80 lines", () => {
 });
 
 Deno.test("the chat of the guide works in a browser", async (t) => {
-  const [{ code: commands }, , { code: html }] = examplesOf(GUIDE);
+  const [{ code: commands }, , { code: html }] = parseExamples(GUIDE);
   using directory = temporaryDirectory();
   assert.equal((await shell(commands, { cwd: directory.path })).code, 0);
-  const tokenOf = (name: string) => Deno.readTextFileSync(`${directory.path}/${name}.token`).trim();
+  const readToken = (name: string) => Deno.readTextFileSync(`${directory.path}/${name}.token`).trim();
   let port = 0;
   await using site = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, () => {
     return new Response(html.replaceAll("8080", `${port}`), { headers: { "content-type": "text/html" } });
@@ -46,12 +46,12 @@ Deno.test("the chat of the guide works in a browser", async (t) => {
     await tab.getByText("Join").click();
     return tab;
   };
-  const ann = await join(tokenOf("ann"), "kitchen");
+  const ann = await join(readToken("ann"), "kitchen");
 
   await t.step("a member sees the history of a room, then new messages", async () => {
     await say(ann, "<b>tea?</b>");
     await shows(ann, "ann: <b>tea?</b>");
-    const bob = await join(tokenOf("bob"), "kitchen");
+    const bob = await join(readToken("bob"), "kitchen");
     await shows(bob, "ann: <b>tea?</b>");
     await say(bob, "yes");
     for (const tab of [ann, bob]) await shows(tab, "ann: <b>tea?</b>", "bob: yes");
@@ -59,20 +59,20 @@ Deno.test("the chat of the guide works in a browser", async (t) => {
 
   await t.step("an outsider cannot read a room", async () => {
     for (const room of ["kitchen", "*"]) {
-      const eve = await join(tokenOf("eve"), room);
+      const eve = await join(readToken("eve"), room);
       await eve.getByRole("alert").getByText("eve may not subscribe").waitFor();
       assert.equal(await eve.locator("li").count(), 0);
     }
   });
 
   await t.step("a client can neither write to a foreign room nor forge an author", async () => {
-    const eve = await join(tokenOf("eve"), "garden");
+    const eve = await join(readToken("eve"), "garden");
     const answers = await eve.evaluate(([url, token]) => {
       const socket = new WebSocket(url, ["ollie.batch.v1", `ollie.token.${token}`]);
       const forged = { type: "chat", payload: "I am Ann", headers: { "published-by": "ann" } };
       socket.onopen = () => ["kitchen", "garden"].forEach((id) => socket.send(JSON.stringify({ ...forged, id })));
       return new Promise<string>((resolve) => socket.onmessage = ({ data }) => resolve(data));
-    }, [hub.url, tokenOf("eve")]);
+    }, [hub.url, readToken("eve")]);
     assert.match(answers, /eve may not publish \\"chat:kitchen/);
     await shows(eve, "eve: I am Ann");
     await say(ann, "quiet here");

@@ -5,8 +5,8 @@ import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { startHub } from "../../servers/hub/running_hub.ts";
 import { within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { examplesIn } from "../docs/examples.ts";
-import { examplesOf } from "../docs/page.ts";
+import { readExamples } from "../docs/examples.ts";
+import { parseExamples } from "../docs/page.ts";
 import { startBrowser } from "./browser.ts";
 
 /** Opens a page from a site of its own, beside a hub with the events of a sensor. */
@@ -36,7 +36,7 @@ async function openPage(
 }
 
 Deno.test("the page in docs/guides/browser.md publishes what it then shows", async () => {
-  const [page] = examplesIn("docs/guides/browser.md", "\n## Show events in a page\n", "html");
+  const [page] = readExamples("docs/guides/browser.md", "\n## Show events in a page\n", "html");
   await openPage(page, async (tab) => {
     await tab.getByText("sensor.1: 21.5").waitFor();
     await tab.getByText("Reset").click();
@@ -45,7 +45,7 @@ Deno.test("the page in docs/guides/browser.md publishes what it then shows", asy
 });
 
 Deno.test("the Spoke in docs/guides/browser.md publishes, and logs what others publish", async () => {
-  const { code } = examplesOf("docs/guides/browser.md").find(({ language }) => language === "js") ??
+  const { code } = parseExamples("docs/guides/browser.md").find(({ language }) => language === "js") ??
     assert.fail("no script");
   const test = async (tab: Page, bus: DirectoryBus) => {
     await using messages = bus.subscribe("message.*", { from: "start" });

@@ -10,20 +10,20 @@ import { TestRedis } from "../redis/redis_server.ts";
 Deno.test("a NATS bus has another identity with another prefix, without a stream, and after its stream was created again", async () => {
   await using server = await NatsServer.start({ jetStream: true });
   const options = { stream: "EVENTS", createStream: true };
-  const identityOf = async (prefix: string, how: typeof options | Record<never, never> = options) => {
+  const fetchIdentity = async (prefix: string, how: typeof options | Record<never, never> = options) => {
     await using bus = new NatsBus(server.url(prefix), how);
     return await bus.identity();
   };
-  const first = await identityOf("a");
-  assert.equal(await identityOf("a"), first);
-  const others = [await identityOf("b", {}), await identityOf("a.b")];
+  const first = await fetchIdentity("a");
+  assert.equal(await fetchIdentity("a"), first);
+  const others = [await fetchIdentity("b", {}), await fetchIdentity("a.b")];
   assert.equal(new Set([first, ...others]).size, 3);
   await using bus = new NatsBus(server.url("a"), options);
   await checkVia(bus);
   await using live = new NatsBus(server.url("c"));
   await checkVia(live);
   await server.administer(({ streams }) => streams.delete("EVENTS"));
-  assert.equal(new Set([first, await identityOf("a", {}), await identityOf("a")]).size, 3);
+  assert.equal(new Set([first, await fetchIdentity("a", {}), await fetchIdentity("a")]).size, 3);
 });
 
 Deno.test("a NATS stream recognizes a repeated event by its deduplication id, and sets the time of each event", async () => {
@@ -45,15 +45,15 @@ Deno.test("a NATS stream recognizes a repeated event by its deduplication id, an
 
 Deno.test("a Redis stream has the same identity for all clients, and after a restart", async () => {
   await using server = await TestRedis.start(["--appendfsync", "always"]);
-  const identityOf = async (key: string) => {
+  const fetchIdentity = async (key: string) => {
     await using bus = new RedisBus(server.url(key));
     return await bus.identity();
   };
-  const first = await identityOf("a");
+  const first = await fetchIdentity("a");
   await server.kill();
   await server.restart();
-  assert.equal(await identityOf("a"), first);
-  assert.equal(new Set([first, await identityOf("b"), await identityOf("")]).size, 3);
+  assert.equal(await fetchIdentity("a"), first);
+  assert.equal(new Set([first, await fetchIdentity("b"), await fetchIdentity("")]).size, 3);
   await using bus = new RedisBus(server.url("a"));
   await checkVia(bus);
 });

@@ -21,7 +21,7 @@ export interface Asking {
  *
  * @returns for each line the whole words, sorted; directories without the slash
  */
-export async function offersOf(shell: Shell, lines: readonly string[], asking: Asking): Promise<string[][]> {
+export async function listOffers(shell: Shell, lines: readonly string[], asking: Asking): Promise<string[][]> {
   const offers = shell === "fish" ? await offersOfFish(lines, asking) : await offersByKeys(shell, lines, asking);
   return offers.map((words) => words.map((word) => word.replace(/(?<!\/)\/$/, "")).sort());
 }

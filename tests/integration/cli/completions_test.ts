@@ -6,7 +6,7 @@ import { generateZshCompletions } from "../../../lib/cli/commands/completions/zs
 import type { DescribedCommand } from "../../../lib/cli/options/command.ts";
 import { ollie, subcommandNames } from "../../support/ollie.ts";
 import { exists, type TemporaryDirectory, temporaryDirectory } from "../../support/temporary.ts";
-import { offersOf, SHELLS, zshList } from "./completing.ts";
+import { listOffers, SHELLS, zshList } from "./completing.ts";
 import assert from "node:assert/strict";
 
 /** Creates a directory with files, directories and a socket, in which a shell runs. */
@@ -109,7 +109,7 @@ for (const shell of SHELLS) {
     assert.deepEqual([code, stderr], [0, ""]);
     Deno.writeFileSync(script, bytes);
     const lines = ["ollie ", ...OFFERS.map(([line]) => line)];
-    const offers = await offersOf(shell, lines, { script, directory: directory.path });
+    const offers = await listOffers(shell, lines, { script, directory: directory.path });
     const [subcommands, ...rest] = offers;
     assert.deepEqual(subcommands, [...await subcommandNames(), "help"].sort());
     for (const [i, [line, offered]] of OFFERS.entries()) assert.deepEqual(rest[i], [...offered].sort(), line);
@@ -121,7 +121,7 @@ Deno.test("bash completes the same if it does not break words at : and =", async
   const script = `${directory.path}/script`;
   Deno.writeFileSync(script, (await ollie(["completions", "bash"])).bytes);
   const setUp = "COMP_WORDBREAKS=${COMP_WORDBREAKS//[:=]}";
-  const offers = await offersOf("bash", OFFERS.map(([line]) => line), { script, directory: directory.path, setUp });
+  const offers = await listOffers("bash", OFFERS.map(([line]) => line), { script, directory: directory.path, setUp });
   for (const [i, [line, offered]] of OFFERS.entries()) assert.deepEqual(offers[i], [...offered].sort(), line);
 });
 
@@ -129,7 +129,7 @@ Deno.test("bash offers files for the command of ollie work", async () => {
   using directory = workplace();
   const script = `${directory.path}/script`;
   Deno.writeFileSync(script, (await ollie(["completions", "bash"])).bytes);
-  const offers = await offersOf("bash", ["ollie work -g g alpha -- af"], { script, directory: directory.path });
+  const offers = await listOffers("bash", ["ollie work -g g alpha -- af"], { script, directory: directory.path });
   assert.deepEqual(offers, [["afile"]]);
 });
 
@@ -139,7 +139,7 @@ Deno.test("zsh loads the completions from a file in its function path", async ()
   Deno.writeFileSync(`${directory.path}/functions/_ollie`, (await ollie(["completions", "zsh"])).bytes);
   const setUp = "fpath=($PWD/functions $fpath); autoload -Uz _ollie; compdef _ollie ollie";
   const asking = { script: "/dev/null", directory: directory.path, setUp };
-  assert.deepEqual(await offersOf("zsh", ["ollie pu", "ollie sub -f j"], asking), [["pub"], ["json"]]);
+  assert.deepEqual(await listOffers("zsh", ["ollie pu", "ollie sub -f j"], asking), [["pub"], ["json"]]);
 });
 
 /** A text with characters that are special in some shell, in each part of the table. */
@@ -163,7 +163,7 @@ for (const shell of SHELLS) {
     const script = `${directory.path}/script`;
     Deno.writeTextFileSync(script, await MAKERS[shell]([hostile]));
     const lines = ["ollie t", "ollie try --", "ollie try p", "ollie try --word ", "ollie try w"];
-    const offers = await offersOf(shell, lines, { script, directory: directory.path });
+    const offers = await listOffers(shell, lines, { script, directory: directory.path });
     const [subcommands, options, plain, words, colon] = offers;
     assert.deepEqual(subcommands, ["try"]);
     assert.deepEqual(options, ["--in-parts", "--word"]);

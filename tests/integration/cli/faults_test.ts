@@ -17,9 +17,8 @@ Deno.test("a full disk has exactly the events that were reported as published, a
     assert(ids.length > 50 && ids.length < 110, `${ids.length} published`);
     assert.equal(
       lines.stderr,
-      `ollie pub: line ${
-        ids.length + 1
-      }: cannot publish to ${bus}: no space left on device; the lines before it were published\n`,
+      `ollie pub: line ${ids.length + 1}: cannot publish to ${bus}: no space left on device; ` +
+        `the lines before it were published\n`,
     );
     const large = await ollie(["pub", bus, "n"], { stdin: "x".repeat(1_000_000) });
     assert.deepEqual([large.code, large.stderr], [

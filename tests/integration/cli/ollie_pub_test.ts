@@ -39,12 +39,12 @@ async function newBus(): Promise<TemporaryDirectory> {
 }
 
 /** Returns the names of the events after the first one, in their order. */
-function namesIn(bus: string): string[] {
+function listNames(bus: string): string[] {
   return Array.from(Deno.readDirSync(`${bus}/events`), ({ name }) => name).sort().slice(1);
 }
 
-function payloadsIn(bus: string): string[] {
-  return namesIn(bus).map((name) => Deno.readTextFileSync(`${bus}/events/${name}`));
+function readPayloads(bus: string): string[] {
+  return listNames(bus).map((name) => Deno.readTextFileSync(`${bus}/events/${name}`));
 }
 
 const TOPICS = [
@@ -79,8 +79,8 @@ for (const shell of ["bash", "zsh"] as const) {
     using bus = await newBus();
     const script = `bus=$1; shift; for topic; do ollie_pub -d "$topic" "$bus" "$topic"; done`;
     assert.deepEqual(await run(shell, script, [bus.path, ...TOPICS]), { code: 0, stdout: "", stderr: "" });
-    assert.deepEqual(namesIn(bus.path).map((name) => name.slice(TIME_LENGTH)), TOPICS.map(encodeTopic));
-    assert.deepEqual(payloadsIn(bus.path), TOPICS);
+    assert.deepEqual(listNames(bus.path).map((name) => name.slice(TIME_LENGTH)), TOPICS.map(encodeTopic));
+    assert.deepEqual(readPayloads(bus.path), TOPICS);
     const modes = Array.from(
       Deno.readDirSync(`${bus.path}/events`),
       ({ name }) => Deno.statSync(`${bus.path}/events/${name}`).mode,
@@ -96,7 +96,7 @@ for (const shell of ["bash", "zsh"] as const) {
     const script = `ollie_pub "$1" n < "$1/payload"; ollie_pub "$1" n < /dev/null; ollie_pub -d '' "$1" n
       ollie_pub -d '-n %s\\n' "$1" n`;
     assert.deepEqual(await run(shell, script, [bus.path]), { code: 0, stdout: "", stderr: "" });
-    const [first, ...others] = namesIn(bus.path);
+    const [first, ...others] = listNames(bus.path);
     assert.deepEqual(Deno.readFileSync(`${bus.path}/events/${first}`), bytes);
     assert.deepEqual(others.map((name) => Deno.readTextFileSync(`${bus.path}/events/${name}`)), ["", "", "-n %s\\n"]);
   });
@@ -107,7 +107,7 @@ for (const shell of ["bash", "zsh"] as const) {
       (for i in 0 1 2 3 4 5 6 7 8 9; do ollie_pub -d "$who$i" "$1" n; done) &
     done; wait`;
     assert.deepEqual(await run(shell, script, [bus.path]), { code: 0, stdout: "", stderr: "" });
-    const payloads = payloadsIn(bus.path);
+    const payloads = readPayloads(bus.path);
     assert.equal(payloads.length, 40);
     for (const who of "abcd") {
       const own = payloads.filter((payload) => payload.startsWith(who));
@@ -143,7 +143,7 @@ for (const shell of ["bash", "zsh"] as const) {
     const { stdout } = await run(shell, `export TRACEPARENT=00-1; ollie_pub "$@"`, [path, "n"]);
     assert.equal(stdout, `<pub><${path}><n>`);
     assert.equal((await run(shell, `umask 077; ollie_pub "$@"`, [path, "n"])).stdout, `<pub><${path}><n>`);
-    assert.deepEqual(namesIn(path), []);
+    assert.deepEqual(listNames(path), []);
   });
 
   test("creates a missing directory, and reports a topic that breaks a rule", async () => {
@@ -152,7 +152,7 @@ for (const shell of ["bash", "zsh"] as const) {
     const bus = `${directory.path}/new`;
     const script = `ollie_pub -d 1 "$1" n; ollie_pub -d 2 "$1" n; ollie_pub -d 3 "$1" 'two words'`;
     const { code, stderr } = await run(shell, script, [bus], real);
-    assert.deepEqual(payloadsIn(bus), ["2"]);
+    assert.deepEqual(readPayloads(bus), ["2"]);
     assert.match(stderr, /^ollie pub: the topic "two words" holds white space/);
     assert.notEqual(code, 0);
   });
@@ -189,12 +189,12 @@ Deno.test("ollie_pub dates an event a nanosecond later if another one has its na
       : > "$1/tmp/2099-12-31T23:59:59,999999002+00:00_n"
       ollie_pub -d 3 "$1" n`;
   assert.deepEqual(await run("bash", script, [bus.path]), { code: 0, stdout: "", stderr: "" });
-  assert.deepEqual(namesIn(bus.path), [
+  assert.deepEqual(listNames(bus.path), [
     "2099-12-31T23:59:59,999999000+00:00_n",
     "2099-12-31T23:59:59,999999001+00:00_n",
     "2099-12-31T23:59:59,999999003+00:00_n",
   ]);
-  assert.deepEqual(payloadsIn(bus.path), ["1", "2", "3"]);
+  assert.deepEqual(readPayloads(bus.path), ["1", "2", "3"]);
 });
 
 Deno.test("ollie_pub does not write through a link that another user puts in the place of its file", async () => {
@@ -208,5 +208,5 @@ Deno.test("ollie_pub does not write through a link that another user puts in the
       ollie_pub -d secret ${bus.path} n`;
   await run("bash", script, []);
   assert.equal(Deno.readTextFileSync(other), "");
-  assert.equal(Deno.readLinkSync(`${bus.path}/events/${namesIn(bus.path)[0]}`), other);
+  assert.equal(Deno.readLinkSync(`${bus.path}/events/${listNames(bus.path)[0]}`), other);
 });

@@ -9,7 +9,7 @@ import { exists, temporaryDirectory } from "../../support/temporary.ts";
 const AS_PID_1 = ["unshare", "--pid", "--fork", "--kill-child", "--mount-proc"];
 
 /** Returns the id of a process's only child, as this process sees it. */
-async function childOf(pid: number): Promise<number> {
+async function findChild(pid: number): Promise<number> {
   let child = 0;
   await until("the child", () => {
     child = Number(Deno.readTextFileSync(`/proc/${pid}/task/${pid}/children`).trim());
@@ -50,7 +50,7 @@ for (const { args, says, status } of SUBCOMMANDS) {
     for (const [i, signal] of (["SIGTERM", "SIGINT"] as const).entries()) {
       using directory = temporaryDirectory();
       await using running = new Running([...AS_PID_1, ...OLLIE, ...args(directory.path)]);
-      const pid = await childOf(running.pid);
+      const pid = await findChild(running.pid);
       if (says === undefined) await readsInput(pid);
       else for (let line = ""; !says.test(line);) line = await running.stderr.next() ?? assert.fail("it has ended");
       Deno.kill(pid, signal);
@@ -66,7 +66,7 @@ Deno.test("ollie work collects the orphans of its commands when it is process 1"
   const script = "(sleep 0.01 &); exit $(cat)";
   const args = ["work", "-g", "g", "-j", "3", "--retries", "0", directory.path, "--", "sh", "-c", script];
   await using running = new Running([...AS_PID_1, ...OLLIE, ...args]);
-  const pid = await childOf(running.pid);
+  const pid = await findChild(running.pid);
   await until("the end of the jobs", async () => {
     const [group] = await bus.groups.list();
     return group?.done === 5 && group.jobs.dead === 5;
@@ -83,7 +83,7 @@ Deno.test("ollie 9p read event ends on SIGTERM and SIGINT when it is process 1",
   for (const [signal, status] of [["SIGTERM", 143], ["SIGINT", 130]] as const) {
     await using running = new Running([...AS_PID_1, ...OLLIE, "9p", "-a", address, "read", "event"]);
     for (let line = ""; !line.includes("Tread");) line = await server.stderr.next() ?? assert.fail("it has ended");
-    Deno.kill(await childOf(running.pid), signal);
+    Deno.kill(await findChild(running.pid), signal);
     assert.equal((await running.status).code, status, signal);
   }
 });

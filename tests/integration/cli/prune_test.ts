@@ -1,5 +1,5 @@
 /** `ollie prune` in a terminal. */
-import { make, nameAt, namesIn } from "../../backends/directory/bus_files.ts";
+import { listNames, make, nameAt } from "../../backends/directory/bus_files.ts";
 import { until } from "../../support/deadline.ts";
 import { OLLIE_IN_SHELL } from "../../support/ollie.ts";
 import { exists, temporaryDirectory } from "../../support/temporary.ts";
@@ -25,7 +25,7 @@ Deno.test("ollie prune shows its progress on a terminal after a second, and clea
   // On a busy machine, the command may remove the events before this test can stop it.
   for (let many = 30_000, isShown = false; !isShown; many *= 2) {
     make(path, Array.from({ length: many }, (_, i) => nameAt(1000 + i)), "x");
-    const oldest = `${path}/events/${namesIn(path)[0]}`;
+    const oldest = `${path}/events/${listNames(path)[0]}`;
     const long = onTerminal(`${OLLIE_IN_SHELL} prune --keep 9 ${path} & echo $! >${pidFile}; wait $!`);
     await until("the first removal", () => !exists(oldest));
     const pid = Number(Deno.readTextFileSync(pidFile));

@@ -1,6 +1,6 @@
 /** `ollie pub` in a terminal. */
 import assert from "node:assert/strict";
-import { eventsIn } from "../../backends/directory/bus_files.ts";
+import { readEvents } from "../../backends/directory/bus_files.ts";
 import { OLLIE_IN_SHELL, shell } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
@@ -9,7 +9,7 @@ Deno.test("ollie pub explains how to end the input on a terminal, and only there
   const bus = directory.path;
   const typed = await shell(`printf 'red\\n\\004' | script -qec '${OLLIE_IN_SHELL} pub ${bus} color' /dev/null`);
   assert.match(typed.stdout, /ollie pub: reading standard input, until Ctrl-D/);
-  assert.deepEqual(eventsIn(bus), [{ topic: "color", payload: "red\n" }]);
+  assert.deepEqual(readEvents(bus), [{ topic: "color", payload: "red\n" }]);
   const given = await shell(`script -qec '${OLLIE_IN_SHELL} pub -d blue ${bus} color' /dev/null`);
   assert.equal(given.stdout, "");
 });

@@ -17,7 +17,7 @@ function analyze(...args: readonly string[]): { code: number; said: string } {
 }
 
 /** Returns the unit's settings. If one is repeated, the last value counts. */
-function settingsOf(unit: string): Record<string, string> {
+function readSettings(unit: string): Record<string, string> {
   const lines = Deno.readTextFileSync(UNITS + unit).split("\n").filter((line) => /^\w+=/.test(line));
   return Object.fromEntries(lines.map((line) => [line.slice(0, line.indexOf("=")), line.slice(line.indexOf("=") + 1)]));
 }
@@ -27,7 +27,7 @@ const UNPRIVILEGED = Deno.uid() === 0 ? ["setpriv", "--no-new-privs", "--inh-cap
 
 /** Runs the unit's command line for the bus `shop`, with the unit's directories in another root. */
 function startUnit(unit: string, root: string, options: readonly string[]): Running {
-  const settings = settingsOf(unit);
+  const settings = readSettings(unit);
   const directories = (kind: string, below: string) => {
     for (const path of settings[`${kind}Directory`]?.replaceAll("%i", "shop").split(" ") ?? []) {
       Deno.mkdirSync(`${root}${below}/${path}`, { recursive: true });
@@ -47,7 +47,7 @@ function startUnit(unit: string, root: string, options: readonly string[]): Runn
   ]);
 }
 
-function modeOf(path: string): string {
+function readMode(path: string): string {
   return ((Deno.lstatSync(path).mode ?? 0) & 0o7777).toString(8);
 }
 
@@ -57,16 +57,16 @@ const EXPOSURES = { "ollie-hub@.service": 15, "ollie-serve9p@.service": 10, "oll
 for (const [unit, exposure] of Object.entries(EXPOSURES)) {
   Deno.test(`systemd accepts ${unit} and rates its exposure at most ${exposure} of 100`, () => {
     using directory = temporaryDirectory();
-    const pathOf = (unit: string) => `${directory.path}/${unit.replace("@", "@shop")}`;
+    const toPath = (unit: string) => `${directory.path}/${unit.replace("@", "@shop")}`;
     // A unit may need the others.
     for (const name of [...Object.keys(EXPOSURES), "ollie-hub-front@.socket"]) {
       // This machine may have no executable.
       const text = Deno.readTextFileSync(UNITS + name).replace("/usr/local/bin/ollie", "/bin/true");
-      Deno.writeTextFileSync(pathOf(name), text);
+      Deno.writeTextFileSync(toPath(name), text);
     }
-    const path = pathOf(unit);
+    const path = toPath(unit);
     // The units also depend on units of the machine itself, whose errors do not count.
-    const socket = pathOf("ollie-hub-front@.socket");
+    const socket = toPath("ollie-hub-front@.socket");
     const { code, said } = analyze("verify", "--man=no", "--recursive-errors=no", path, socket);
     assert.deepEqual([code, said.split("\n").filter((line) => line.includes("ollie"))], [0, []]);
     const exposed = analyze("security", "--offline=true", `--threshold=${exposure}`, path);
@@ -82,14 +82,14 @@ Deno.test("the units serve the bus to its group, as files that the group may rea
   await using server = startUnit("ollie-serve9p@.service", root, []);
   const socket = `${root}/run/ollie/shop/9p`;
   assert.equal(await server.listening(), `unix:${socket}`);
-  assert.equal(modeOf(socket), "660");
+  assert.equal(readMode(socket), "660");
 
   await using sub = await Running.sub("-m", "-f", "text", `unix:${socket}`);
   const published = await fetch(`${url}/pub/color`, { method: "POST", body: "red" });
   const { id } = await published.json();
   assert.equal(await sub.stdout.next(), "color red");
   const bus = `${root}/var/lib/ollie/shop`;
-  assert.equal(modeOf(`${bus}/events/${id}`), "640");
+  assert.equal(readMode(`${bus}/events/${id}`), "640");
   assert.equal((await ollie(["pub", "-d", "blue", bus, "color"])).code, 0);
   assert.equal(await sub.stdout.next(), "color blue");
 
@@ -102,7 +102,7 @@ Deno.test("the units serve the bus to its group, as files that the group may rea
 
 Deno.test("ollie-hub-front@.service takes its socket from systemd, and passes WebSockets on to the hub", async () => {
   await using hub = await HubProcess.start();
-  const { ExecStart } = settingsOf("ollie-hub-front@.service");
+  const { ExecStart } = readSettings("ollie-hub-front@.service");
   const command = ExecStart.replace(":8080", `:${hub.port}`).split(" ");
   const port = await freePort();
   await using front = new Running(["systemd-socket-activate", "--listen", `127.0.0.1:${port}`, ...command]);

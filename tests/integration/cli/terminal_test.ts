@@ -99,12 +99,12 @@ Deno.test("ollie topics --watch updates its table when events are published", as
   await using bus = new DirectoryBus(directory.path);
   await bus.publish("color", "red");
   await using terminal = new Running(["script", "-qec", `${OLLIE.join(" ")} topics -w ${directory.path}`, "/dev/null"]);
-  const lineOf = async (begin: RegExp) => {
+  const findLine = async (begin: RegExp) => {
     for (let line; (line = await terminal.stdout.next()) !== undefined;) if (begin.test(line)) return line.split(/\s+/);
   };
-  assert.equal((await lineOf(/^color /))?.[1], "1");
+  assert.equal((await findLine(/^color /))?.[1], "1");
   await bus.publish("color", "green");
-  const [, events, , bytes] = await lineOf(/^color /) ?? [];
+  const [, events, , bytes] = await findLine(/^color /) ?? [];
   assert.deepEqual([events, bytes], ["2", "8"]);
 });
 

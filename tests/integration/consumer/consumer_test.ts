@@ -56,7 +56,7 @@ const ELSEWHERE = [
   "end",
 ];
 
-function hostOf({ url }: RunningHub): string {
+function getHost({ url }: RunningHub): string {
   return new URL(url).host;
 }
 
@@ -111,7 +111,7 @@ Deno.test("a program in Deno uses hub and spoke by URL and bundled", async () =>
   using directory = temporaryDirectory();
   await using server = new PackageServer();
   await using hub = await startHub();
-  const permissions = ["--no-prompt", `--allow-net=${hostOf(hub)}`];
+  const permissions = ["--no-prompt", `--allow-net=${getHost(hub)}`];
   const program = write(directory, "anywhere.js", server.url);
   await says(deno("run", server, ...permissions, program, hub.url), directory.path, IN_DENO);
 

@@ -1,6 +1,6 @@
 /** On a full disk, events can be removed, and the gaps are exact, also after a kill. */
 import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
-import { nameAt, namesIn, readStored } from "../../backends/directory/bus_files.ts";
+import { listNames, nameAt, readStored } from "../../backends/directory/bus_files.ts";
 import { fillRest, isFull, smallDisk } from "../../support/small_disk.ts";
 import { exists, temporaryDirectory } from "../../support/temporary.ts";
 import assert from "node:assert/strict";
@@ -21,13 +21,13 @@ function fill(bus: string, payload: string): string[] {
 }
 
 /** Returns the position before all events. The bus has an index from then on. */
-async function positionIn(path: string): Promise<string> {
+async function readPosition(path: string): Promise<string> {
   await using bus = new DirectoryBus(path);
   // An index without events has no positions of its own.
   await bus.publish("other", "");
   const events = bus.subscribe("n", { resumable: true, until: "now" });
   await events.ready;
-  Deno.removeSync(`${path}/events/${namesIn(path).at(-1)}`);
+  Deno.removeSync(`${path}/events/${listNames(path).at(-1)}`);
   return events.position ?? "";
 }
 
@@ -36,7 +36,7 @@ async function assertExact(path: string, all: readonly string[], position: strin
   assert(
     new Deno.Command("mount", { args: ["-o", "remount,size=64m,nr_inodes=9999", `${path}/..`] }).outputSync().success,
   );
-  const there = namesIn(path);
+  const there = listNames(path);
   const gone = all.filter((name) => !there.includes(name));
   const readAfter = (after: string) => readStored(path, { from: { after } }, "n");
   assert.deepEqual(await readAfter(position), [...gone.slice(-1).map((name) => `gap ${name}`), ...there]);
@@ -56,7 +56,7 @@ for (const [what, options, payload] of DISKS) {
       using disk = smallDisk(options);
       const path = `${disk.path}/bus`;
       for (const part of ["events", "tmp"]) Deno.mkdirSync(`${path}/${part}`, { recursive: true });
-      const position = hasIndex ? await positionIn(path) : nameAt(-1);
+      const position = hasIndex ? await readPosition(path) : nameAt(-1);
       const names = fill(path, payload);
       fillRest(disk.path);
       assert.throws(() => Deno.writeTextFileSync(`${path}/tmp/x`, "x"), isFull);
@@ -64,7 +64,7 @@ for (const [what, options, payload] of DISKS) {
       fillRest(disk.path);
       const { events, bytes } = await prune(path, { keep: 10 });
       assert.deepEqual([events, bytes], [names.length - 10, payload.length * (names.length - 10)]);
-      assert.deepEqual(namesIn(path), names.slice(-10));
+      assert.deepEqual(listNames(path), names.slice(-10));
       await using bus = new DirectoryBus(path);
       Deno.removeSync(`${path}/events/${(await bus.publish("other", payload)).id}`);
       await assertExact(path, names, position);
@@ -73,9 +73,7 @@ for (const [what, options, payload] of DISKS) {
 
   Deno.test(`a prune that is killed on a disk that ${what} leaves exactly the right gaps`, async () => {
     const program = `
-        import { prune } from ${
-      JSON.stringify(new URL("../../../lib/backends/directory/mod.ts", import.meta.url).href)
-    };
+        import { prune } from "${import.meta.resolve("../../../lib/backends/directory/mod.ts")}";
         let left = Number(Deno.args[1]);
         for (const name of ["linkSync", "renameSync", "removeSync", "openSync"]) {
           const does = Deno[name];
@@ -92,7 +90,7 @@ for (const [what, options, payload] of DISKS) {
       const path = `${disk.path}/bus`;
       Deno.mkdirSync(`${path}/events`, { recursive: true });
       Deno.mkdirSync(`${path}/tmp`);
-      const position = await positionIn(path);
+      const position = await readPosition(path);
       const names = fill(path, payload);
       fillRest(disk.path);
       const args = ["run", "-A", "--no-check", `${directory.path}/program.ts`, path, `${moment}`];
@@ -101,7 +99,7 @@ for (const [what, options, payload] of DISKS) {
       if (moment % 2 === 0) {
         // The next prune finishes the work.
         await prune(path, { keep: 5 });
-        assert.deepEqual(namesIn(path), names.slice(-5));
+        assert.deepEqual(listNames(path), names.slice(-5));
       }
       await assertExact(path, names, position);
     }
@@ -112,11 +110,11 @@ Deno.test("if two processes prune a full disk, the gaps stay exact", async () =>
   using disk = smallDisk("size=16m,nr_inodes=300");
   const path = `${disk.path}/bus`;
   for (const part of ["events", "tmp"]) Deno.mkdirSync(`${path}/${part}`, { recursive: true });
-  const position = await positionIn(path);
+  const position = await readPosition(path);
   const names = fill(path, "x");
   fillRest(disk.path);
   const results = await Promise.all([prune(path, { keep: 100 }), prune(path, { keep: 10 })]);
   assert.equal(results[0].events + results[1].events, names.length - 10);
-  assert.deepEqual(namesIn(path), names.slice(-10));
+  assert.deepEqual(listNames(path), names.slice(-10));
   await assertExact(path, names, position);
 });

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { padDatabaseName } from "../../../lib/backends/directory/database_file.ts";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { payloadsIn } from "../../backends/directory/bus_files.ts";
+import { readPayloads } from "../../backends/directory/bus_files.ts";
 import { GROUP, Machine, USERS } from "../../support/machine.ts";
 import { shell } from "../../support/ollie.ts";
 import { takeJob } from "../../support/reading.ts";
@@ -14,7 +14,7 @@ function formatUse(bus: string, word: string): string {
     ollie events --cursor ${bus}/cursor ${bus}`;
 }
 
-async function runIn(cwd: string, script: string): Promise<string> {
+async function runScript(cwd: string, script: string): Promise<string> {
   const { code, stdout, stderr } = await shell(script, { cwd });
   assert.equal(code, 0, stderr);
   assert.doesNotMatch(stderr, /cannot/);
@@ -36,15 +36,15 @@ Deno.test("a second worker shares the group of one that ran during cp -al", asyn
   await using jobs = bus.work("g");
   await bus.publish("n", "a");
   const job = await takeJob(jobs);
-  await runIn(directory.path, "cp -al bus snapshot");
+  await runScript(directory.path, "cp -al bus snapshot");
   await job.ack();
-  assert.equal(await runIn(directory.path, "ollie pub -d b ./bus && ollie work -g g --drain ./bus -- cat"), "b");
+  assert.equal(await runScript(directory.path, "ollie pub -d b ./bus && ollie work -g g --drain ./bus -- cat"), "b");
   assert.equal((await bus.groups.list())[0].done, 2);
 });
 
 Deno.test("the use of a snapshot changes no file of its bus", async () => {
   using directory = temporaryDirectory();
-  const run = (script: string) => runIn(directory.path, script);
+  const run = (script: string) => runScript(directory.path, script);
   const hashFiles = () => run("find bus -type f -exec sha256sum {} + | sort");
   await run(`${formatUse("./bus", "a")} && cp -al bus snapshot`);
   const before = await hashFiles();
@@ -67,12 +67,12 @@ Deno.test("a key that is used again in a snapshot suppresses no event of the bus
     await bus.publish("n", payload, { deduplicationId: "key" });
   };
   await publish("bus", "expired", 3_600_000);
-  await runIn(directory.path, "cp -al bus snapshot");
+  await runScript(directory.path, "cp -al bus snapshot");
   await publish("snapshot", "other");
   await publish("bus", "new");
-  await runIn(directory.path, "cp -al bus second");
+  await runScript(directory.path, "cp -al bus second");
   await publish("bus", "retry");
-  assert.deepEqual(payloadsIn(`${directory.path}/bus`), ["expired", "new"]);
+  assert.deepEqual(readPayloads(`${directory.path}/bus`), ["expired", "new"]);
 });
 
 const VICTIMS = {
@@ -88,12 +88,12 @@ for (const [name, { busMode, gid, mode }] of Object.entries(VICTIMS)) {
     Deno.mkdirSync(bus);
     Deno.chownSync(bus, USERS.owner.uid, GROUP);
     Deno.chmodSync(bus, busMode);
-    await runIn(directory.path, formatUse(bus, "a"));
+    await runScript(directory.path, formatUse(bus, "a"));
     Deno.writeTextFileSync(victim, "precious");
     Deno.chownSync(victim, 0, gid);
     Deno.chmodSync(victim, mode);
-    await runIn(bus, `ln -f ${victim} work/${padDatabaseName("groups")}-shm`);
-    await runIn(bus, `ln -f ${victim} index/${padDatabaseName("events")}-wal`);
+    await runScript(bus, `ln -f ${victim} work/${padDatabaseName("groups")}-shm`);
+    await runScript(bus, `ln -f ${victim} index/${padDatabaseName("events")}-wal`);
     for (const command of [`ollie work -g g --drain ${bus} -- cat`, `ollie events ${bus}`]) {
       assert.match((await shell(command)).stderr, /is a link/);
     }

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
 import type { BusEvent } from "../../../mod.ts";
-import { make, nameAt, namesIn, payloadsIn, readStored } from "../../backends/directory/bus_files.ts";
+import { listNames, make, nameAt, readPayloads, readStored } from "../../backends/directory/bus_files.ts";
 import { until } from "../../support/deadline.ts";
 import { type Lines, OLLIE, ollie, OLLIE_IN_SHELL, Running, startListening, succeed } from "../../support/ollie.ts";
 import { CuttableDisk } from "../../support/power_cut.ts";
@@ -170,8 +170,8 @@ async function checkEvents(path: string, { acknowledged, received, ran }: Ledger
   // These readers change nothing: the programs of the next round must recover by themselves.
   const copies = new Map<string, number>();
   for (const directory of [path, `${path}/later`]) {
-    const payloads = payloadsIn(directory);
-    for (const [at, name] of namesIn(directory).entries()) {
+    const payloads = readPayloads(directory);
+    for (const [at, name] of listNames(directory).entries()) {
       const payload = payloads[at];
       assert.match(payload, /^(?:tick|\w+\.\d+\.\d+)$/, name);
       const header = CHECK_HEADERS[name.slice(name.indexOf("_") + 1)];
@@ -181,7 +181,7 @@ async function checkEvents(path: string, { acknowledged, received, ran }: Ledger
     }
   }
   assert.deepEqual([...acknowledged].filter((payload) => !copies.has(payload)), []);
-  const published = new Set(payloadsIn(path));
+  const published = new Set(readPayloads(path));
   assert.deepEqual([...received, ...ran].filter((payload) => !published.has(payload)), []);
   assert.deepEqual([...copies].filter(([, count]) => count > 1), []);
 }
@@ -195,14 +195,14 @@ Deno.test("a power cut empties an event that was published with --no-sync, and n
   using disk = new CuttableDisk();
   const bus = `${disk.path}/new/bus`;
   // The system may write an event by itself before the cut. So this also shows that a cut of the disk is one.
-  for (let cuts = 0; !payloadsIn(bus).includes(""); cuts++) {
+  for (let cuts = 0; !readPayloads(bus).includes(""); cuts++) {
     assert(cuts < 5, "no cut has emptied an event");
     await succeed("pub", "-d", "synced", bus);
     await succeed("pub", "--no-sync", "-d", "unsynced", bus);
     await disk.commitJournal();
     await disk.cut();
     await disk.restart();
-    assert.equal(payloadsIn(bus).filter((payload) => payload === "synced").length, cuts + 1);
+    assert.equal(readPayloads(bus).filter((payload) => payload === "synced").length, cuts + 1);
   }
 });
 
@@ -259,7 +259,7 @@ Deno.test("an idempotency key counts after a power cut, also when its event is p
   await disk.restart();
   await prune(path, { keep: 0 });
   await succeed("pub", "--id", "key", "-d", "again", path);
-  assert.deepEqual(payloadsIn(path), []);
+  assert.deepEqual(readPayloads(path), []);
 });
 
 Deno.test("a group that began without the stored events gets none of them after a power cut", async () => {

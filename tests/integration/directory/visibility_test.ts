@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
 import { SHARED_INDEX_FILE } from "../../../lib/backends/directory/index/database.ts";
 import { openBus } from "../../../mod.ts";
-import { make, nameAt, payloadsIn } from "../../backends/directory/bus_files.ts";
+import { make, nameAt, readPayloads } from "../../backends/directory/bus_files.ts";
 import { AS_OTHERS, OLLIE, ollie, Running, shell, succeed } from "../../support/ollie.ts";
 import { CuttableDisk } from "../../support/power_cut.ts";
 import { takeTexts } from "../../support/reading.ts";
@@ -65,7 +65,7 @@ Deno.test("a delivered event survives a power cut that comes before its publishe
   assert.equal(await subscriber.stdout.next(), "second");
   await disk.cut(publisher.pid, subscriber.pid);
   await disk.restart();
-  assert.deepEqual(payloadsIn(bus.path), ["first", "second"]);
+  assert.deepEqual(readPayloads(bus.path), ["first", "second"]);
 });
 
 Deno.test("a listing shows no event that it cannot sync, also while the index is locked", async () => {

@@ -5,12 +5,12 @@ import { shell, startServer } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { NatsServer } from "../nats/nats_server.ts";
 import { TestRedis } from "../redis/redis_server.ts";
-import { examplesOf } from "./page.ts";
+import { parseExamples } from "./page.ts";
 
-const [{ code: EXAMPLES }] = examplesOf("docs/guides/history.md");
+const [{ code: EXAMPLES }] = parseExamples("docs/guides/history.md");
 
 /** Creates a new directory with a bus that has some events. */
-async function busIn(directory: string): Promise<string> {
+async function createBus(directory: string): Promise<string> {
   const path = `${directory}/bus`;
   await publish(path);
   return path;
@@ -46,7 +46,7 @@ let printed: Promise<Record<string, string>> | undefined;
 function expected(): Promise<Record<string, string>> {
   return printed ??= (async () => {
     using directory = temporaryDirectory();
-    return await outputs(await busIn(directory.path), directory.path);
+    return await outputs(await createBus(directory.path), directory.path);
   })();
 }
 
@@ -61,7 +61,7 @@ Deno.test("the examples print the same on a 9P server", async () => {
   const { running, address } = await startServer(
     "--listen",
     `unix:${directory.path}/socket`,
-    await busIn(directory.path),
+    await createBus(directory.path),
   );
   await using _server = running;
   assert.deepEqual(await outputs(address, directory.path), await expected());
@@ -69,7 +69,7 @@ Deno.test("the examples print the same on a 9P server", async () => {
 
 Deno.test("the examples print the same on a hub", async () => {
   using directory = temporaryDirectory();
-  await using hub = await startHub(await busIn(directory.path));
+  await using hub = await startHub(await createBus(directory.path));
   assert.deepEqual(await outputs(hub.url, directory.path), await expected());
 });
 

@@ -2,7 +2,7 @@
 import { ROOT } from "../../../tools/release/program.ts";
 
 /** Returns the second block of commands in a document, changed to use a port. The first block starts the server. */
-export function commandsIn(document: string, port: string): string {
+export function readCommands(document: string, port: string): string {
   const text = Deno.readTextFileSync(new URL(`docs/reference/${document}`, ROOT));
   const [, [, code]] = Array.from(text.matchAll(/^```sh\n(.*?)^```/gms));
   return `

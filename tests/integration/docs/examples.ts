@@ -3,7 +3,7 @@ import { ROOT } from "../../../tools/release/program.ts";
 import assert from "node:assert/strict";
 
 /** Returns the blocks of code in a language that follow a text of a document, up to the next heading. */
-export function examplesIn(document: string, after: string, language: string): string[] {
+export function readExamples(document: string, after: string, language: string): string[] {
   const text = Deno.readTextFileSync(new URL(document, ROOT));
   const [, section = assert.fail(`${document} has no ${after}`)] = text.split(after);
   const [own] = section.split("\n## ");

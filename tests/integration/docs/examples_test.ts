@@ -5,13 +5,13 @@ import { startHub } from "../../servers/hub/running_hub.ts";
 import { until } from "../../support/deadline.ts";
 import { shell, startServer } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { examplesIn } from "./examples.ts";
+import { readExamples } from "./examples.ts";
 
 Deno.test("the commands of docs/guides/history.md print what their comments say", async () => {
   using directory = temporaryDirectory();
   const bus = `${directory.path}/a`;
   await shell(`for n in 1 2; do ollie pub -d $n ${bus} number; done; ollie pub -d red ${bus} color`);
-  const examples = examplesIn("docs/guides/history.md", "# The state now, and the past\n", "sh").map((code) =>
+  const examples = readExamples("docs/guides/history.md", "# The state now, and the past\n", "sh").map((code) =>
     code.replaceAll(/\/tmp\/|~\//g, `${directory.path}/`)
   );
   const [questions, before] = examples;
@@ -30,7 +30,7 @@ Deno.test("the loop in docs/reference/http.md handles each order once, though it
   const path = `${directory.path}/bus`;
   await using bus = new DirectoryBus(path);
   await using hub = await startHub(path);
-  const [loop] = examplesIn("docs/reference/http.md", "**Polling.**", "sh");
+  const [loop] = readExamples("docs/reference/http.md", "**Polling.**", "sh");
   // The test's loop exits after a second without an order, not after half a minute.
   const script = `hub=http://127.0.0.1:${hub.port}\n${loop.replace("wait=30", "wait=1")}`
     .replace("; do\n", '; do\n  [ -n "$order" ] || break\n');
@@ -45,7 +45,7 @@ Deno.test("the loop in docs/reference/http.md handles each order once, though it
 
 Deno.test("the commands for tokens in docs/reference/access.md make, list and revoke them", async () => {
   using directory = temporaryDirectory();
-  const [commands] = examplesIn("docs/reference/access.md", "\n## Tokens\n", "sh");
+  const [commands] = readExamples("docs/reference/access.md", "\n## Tokens\n", "sh");
   const { code, stdout, stderr } = await shell(`set -e\n${commands}`, { cwd: directory.path });
   assert.deepEqual([code, stderr], [0, ""]);
   assert.match(stdout, /^([\w-]{32}\n){2}\S+\talice\teverything\tnever\n\S+\tlamp\tpub=light\.> sub=light\.>\t\S+\n$/);
@@ -55,7 +55,7 @@ Deno.test("the commands for tokens in docs/reference/access.md make, list and re
 Deno.test("the trace of docs/reference/http.md reaches a subscriber from a shell and from curl", async () => {
   using directory = temporaryDirectory();
   await using hub = await startHub(directory.path);
-  const [commands] = examplesIn("docs/reference/http.md", "**Traces.**", "sh");
+  const [commands] = readExamples("docs/reference/http.md", "**Traces.**", "sh");
   const script = `hub=http://127.0.0.1:${hub.port}\n${commands.replaceAll("127.0.0.1:8080", `127.0.0.1:${hub.port}`)}`;
   const { stdout } = await shell(script);
   const trace = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
@@ -66,7 +66,7 @@ Deno.test("the loop with ollie 9p in docs/reference/9p.md works off jobs, and re
   using directory = temporaryDirectory();
   const { running, address } = await startServer("--listen", `unix:${directory.path}/s`, `${directory.path}/bus`);
   await using bus = new DirectoryBus(`${directory.path}/bus`);
-  const [, loop] = examplesIn("docs/reference/9p.md", "\n## Work groups\n", "sh");
+  const [, loop] = readExamples("docs/reference/9p.md", "\n## Work groups\n", "sh");
   const handler = `${directory.path}/resize.sh`;
   // The command fails at its first job.
   Deno.writeTextFileSync(handler, '#!/bin/sh\necho "$1" >> handled; [ "$(wc -l < handled)" -gt 1 ]\n', { mode: 0o755 });

@@ -5,8 +5,8 @@
 import assert from "node:assert/strict";
 import { shell, startServer } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { runInGuest, sectionsOf } from "../interop/guest.ts";
-import { examplesOf } from "./page.ts";
+import { parseSections, runInGuest } from "../interop/guest.ts";
+import { parseExamples } from "./page.ts";
 
 Deno.test("the mounts of README.md and docs/guides/mount.md show what the pages say", async () => {
   using directory = temporaryDirectory();
@@ -18,9 +18,9 @@ Deno.test("the mounts of README.md and docs/guides/mount.md show what the pages 
     servers.use(running);
     const port = address.replace("tcp:127.0.0.1:", "");
     // The mount shows the events that the page has published.
-    const publishing = examplesOf(page).flatMap(({ code }) => code.match(/^ollie pub .*\n/gm) ?? []).join("");
+    const publishing = parseExamples(page).flatMap(({ code }) => code.match(/^ollie pub .*\n/gm) ?? []).join("");
     await shell(publishing.replaceAll("/tmp/a", `${directory.path}/${bus}`));
-    const examples = examplesOf(page).filter(({ mark }) => mark === "mount");
+    const examples = parseExamples(page).filter(({ mark }) => mark === "mount");
     assert(examples.length > 0);
     for (const [i, { prints = "" }] of examples.entries()) expected[`${page} ${i}`] = prints;
     const commands = examples.map(({ code }, i) => `echo "== ${page} ${i}"\n${code}`).join("").replaceAll("sudo ", "")
@@ -29,6 +29,6 @@ Deno.test("the mounts of README.md and docs/guides/mount.md show what the pages 
     script += `(\n${commands})\n`;
   }
   // To boot a kernel takes long, so both pages use the same one.
-  const { end: _, ...printed } = sectionsOf(await runInGuest(`${script}echo "== end"\n`));
+  const { end: _, ...printed } = parseSections(await runInGuest(`${script}echo "== end"\n`));
   assert.deepEqual(printed, expected);
 });

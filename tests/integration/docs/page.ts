@@ -30,7 +30,7 @@ export interface Example {
 }
 
 /** Returns the examples of a page. */
-export function examplesOf(page: string): Example[] {
+export function parseExamples(page: string): Example[] {
   const text = Deno.readTextFileSync(new URL(page, ROOT));
   const examples: Example[] = [];
   for (const [, before, language, mark, code] of text.matchAll(/(.*?)^```(\w+) ?(\w*)\n(.*?)^```/gmsy)) {
@@ -62,7 +62,7 @@ export const PYTHON = "python3-guide";
 
 /** Writes each `python` block of a page into the file that its first line names, with `ports` in place of the page's. */
 export function writePythonFiles(page: string, home: string, ports: Readonly<Record<string, number>>): void {
-  for (const { language, code } of examplesOf(page)) {
+  for (const { language, code } of parseExamples(page)) {
     const [, name] = /^# (\w+\.py)\n/.exec(code) ?? [];
     if (language !== "python" || name === undefined) continue;
     Deno.writeTextFileSync(`${home}/${name}`, code.replace(PORTS, (port) => `${ports[port]}`));
@@ -87,13 +87,13 @@ export async function runPage(
   for (const bus of ["tmp/a", "bus"]) Deno.mkdirSync(`${home}/${bus}/events`, { recursive: true });
   Deno.writeTextFileSync(`${home}/access.log`, "GET /\n");
   Deno.writeTextFileSync(`${home}/photo.png`, "a picture");
-  const examples = examplesOf(page).filter(runsHere);
+  const examples = parseExamples(page).filter(runsHere);
   const free = { ...ports };
   for (const port of ["8080", ...examples.flatMap(({ code }) => code.match(PORTS) ?? [])]) {
     free[port] ??= await freePort();
   }
   writePythonFiles(page, home, free);
-  const definition = examplesOf(page).find(({ code }) => code.includes("ollie() {"))?.code;
+  const definition = parseExamples(page).find(({ code }) => code.includes("ollie() {"))?.code;
   const setUp = definition === undefined ? "" : `cd "${fileURLToPath(ROOT)}"\n${definition}cd "${home}"\n`;
   const adapted = (code: string) =>
     setUp + code.replace(/\bollie hub (?!.*--listen)/g, "ollie hub --listen 8080 ")

@@ -2,7 +2,7 @@
 import { globSync } from "node:fs";
 import { TestRedis } from "../redis/redis_server.ts";
 import { startMosquitto } from "./mosquitto.ts";
-import { examplesOf, runPage, runsHere } from "./page.ts";
+import { parseExamples, runPage, runsHere } from "./page.ts";
 
 /** Pages with tests of their own: they need events, servers or handlers that they do not make. */
 const TESTED_ELSEWHERE =
@@ -11,7 +11,7 @@ const TESTED_ELSEWHERE =
 const pages = globSync("docs/**/*.md").filter((path) => !TESTED_ELSEWHERE.test(path)).sort();
 
 for (const page of ["README.md", ...pages]) {
-  const code = examplesOf(page).filter(runsHere).map(({ code }) => code).join("");
+  const code = parseExamples(page).filter(runsHere).map(({ code }) => code).join("");
   if (code === "") continue;
   Deno.test(`the shell examples of ${page} run, and print what it says`, async () => {
     if (page !== "docs/guides/migrating.md") return await runPage(page);

@@ -112,19 +112,19 @@ Deno.test("ollie work uses NO_PROXY with a port, and passes it to its command un
 
 Deno.test("ollie pub reports why a proxy refuses it", async () => {
   await using hub = await startHub("ws");
-  const errorOf = async (proxy: string, url = hub.url) =>
+  const captureError = async (proxy: string, url = hub.url) =>
     (await ollie(["pub", "-d", "x", url], { env: { HTTP_PROXY: proxy } })).stderr;
   const closed = await hub.tinyproxy("BasicAuth ana hush");
-  assert.match(await errorOf(closed), /: the proxy http:\S+ of HTTP_PROXY requires a login/);
+  assert.match(await captureError(closed), /: the proxy http:\S+ of HTTP_PROXY requires a login/);
   assert.match(
-    await errorOf(`ana:hush@${closed}`, `ws://${HOST}:${await freePort()}`),
+    await captureError(`ana:hush@${closed}`, `ws://${HOST}:${await freePort()}`),
     /PROXY does not connect to 0\.0\.0\.0:\d+ \(500\)/,
   );
   assert.match(
-    await errorOf(await hub.tinyproxy("ConnectPort 443")),
+    await captureError(await hub.tinyproxy("ConnectPort 443")),
     /PROXY does not connect to 0\.0\.0\.0:\d+ \(403\)/,
   );
-  assert.match(await errorOf("socks4://ana:hush@proxy"), /\/: HTTP_PROXY is not the URL of a proxy; write/);
+  assert.match(await captureError("socks4://ana:hush@proxy"), /\/: HTTP_PROXY is not the URL of a proxy; write/);
 });
 
 Deno.test("a server in its sandbox reaches its bus through the proxy", async () => {

@@ -2,7 +2,7 @@
 import { until } from "../../support/deadline.ts";
 import { Running } from "../../support/ollie.ts";
 import { freePort, isPortListening } from "../../support/ports.ts";
-import { examplesOf } from "../docs/page.ts";
+import { parseExamples } from "../docs/page.ts";
 
 /** A certificate and its key, as paths. */
 type Tls = readonly [cert: string, key: string];
@@ -79,7 +79,7 @@ export class WebServer implements AsyncDisposable {
     // Neither program can choose a port itself.
     const port = await freePort();
     const hubPort = await freePort();
-    const example = examplesOf("docs/guides/proxy.md").find(({ language }) => language.startsWith(name))?.code ?? "";
+    const example = parseExamples("docs/guides/proxy.md").find(({ language }) => language.startsWith(name))?.code ?? "";
     const running = new Running(PROGRAMS[name](directory, port, example.replace(":8080", `:${hubPort}`), tls));
     await until(name, () => isPortListening(port));
     return new WebServer(port, hubPort, running);

@@ -25,7 +25,7 @@ export async function runInGuest(script: string, kernel: string = KERNELS["6.1"]
 }
 
 /** Returns the parts of a text by the names in its lines `== NAME`. */
-export function sectionsOf(text: string): Record<string, string> {
+export function parseSections(text: string): Record<string, string> {
   return Object.fromEntries(
     text.split(/^== /m).slice(1).map((section) => {
       const end = section.indexOf("\n");

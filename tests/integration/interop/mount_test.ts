@@ -7,7 +7,7 @@ import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { serveNinep } from "../../../lib/servers/ninep/mod.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { KERNELS, runInGuest, sectionsOf } from "./guest.ts";
+import { KERNELS, parseSections, runInGuest } from "./guest.ts";
 
 /** More entries than fit in a message of 4096 bytes. */
 const OLD_EVENTS = 100;
@@ -167,7 +167,7 @@ for (const { version, dialects, caches, invalidWrite } of GUESTS) {
       `${FUNCTIONS}${scripts.join("\necho '## next'\n")}\necho '== end'`,
       KERNELS[version],
     );
-    const outputs = printed.split("## next\n").map(sectionsOf);
+    const outputs = printed.split("## next\n").map(parseSections);
     for (const [i, dialect] of Object.keys(DIALECTS).entries()) {
       if (usesAllFiles(dialect)) {
         await test.step(`a shell uses the files in ${dialect}`, () => checkFiles(outputs[i], invalidWrite));

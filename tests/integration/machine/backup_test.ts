@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { ollie, shell, succeed } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { examplesOf } from "../docs/page.ts";
+import { parseExamples } from "../docs/page.ts";
 
 Deno.test("doctor warns of a bus in a directory that the system cleans, also behind a link", async () => {
   for (const [parent, isCleaned] of [["/tmp", true], ["/var/tmp", true], ["/var/lib", false]] as const) {
@@ -21,7 +21,9 @@ Deno.test("doctor warns of a bus in a directory that the system cleans, also beh
 Deno.test("the script removes nothing when one of its arguments is wrong", async () => {
   using directory = temporaryDirectory();
   const cwd = directory.path;
-  await shell(`${examplesOf("docs/guides/backup.md")[0].code}mkdir unmounted; ollie pub -d red ./copy color`, { cwd });
+  await shell(`${parseExamples("docs/guides/backup.md")[0].code}mkdir unmounted; ollie pub -d red ./copy color`, {
+    cwd,
+  });
   for (const args of ["unmounted copy", "copy ."]) assert.equal((await shell(`./backup-bus ${args}`, { cwd })).code, 1);
   assert.equal(await succeed("events", "-f", "text", `${cwd}/copy`), "color red\n");
 });
@@ -29,7 +31,7 @@ Deno.test("the script removes nothing when one of its arguments is wrong", async
 Deno.test("a backup of a busy bus has whole events, and each of them is a job that is done or still to do", async () => {
   using directory = temporaryDirectory();
   const cwd = directory.path;
-  await shell(examplesOf("docs/guides/backup.md")[0].code, { cwd });
+  await shell(parseExamples("docs/guides/backup.md")[0].code, { cwd });
   let published = 0;
   let saved = 0;
   {

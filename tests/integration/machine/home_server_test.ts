@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { until } from "../../support/deadline.ts";
 import { installOllie } from "../../support/ollie.ts";
-import { examplesOf } from "../docs/page.ts";
+import { parseExamples } from "../docs/page.ts";
 import { bootCopy } from "../packages/machine_copy.ts";
 import { Podman } from "../packages/podman.ts";
 
@@ -24,9 +24,9 @@ Deno.test("the guide to a home server sets up a hub, a worker, retention and a b
   await run("cp -r /mnt/program /opt/ollie; chmod -R a+rX /opt/ollie; cp /opt/ollie/ollie /usr/bin/ollie");
 
   const isSetUp = await test.step("its commands print what it says", async () => {
-    const [script] = examplesOf("docs/guides/backup.md");
+    const [script] = parseExamples("docs/guides/backup.md");
     await run(script.code);
-    for (const { code, mark, prints = "" } of examplesOf("docs/guides/home-server.md")) {
+    for (const { code, mark, prints = "" } of parseExamples("docs/guides/home-server.md")) {
       if (mark === "soon") await awaitOutput(code, prints.trim());
       else assert.equal(await run(code), prints.trim(), code);
     }

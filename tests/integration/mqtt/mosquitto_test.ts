@@ -2,14 +2,14 @@
 import assert from "node:assert/strict";
 import { ollie, Running, shell, startListening } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { commandsIn } from "../docs/client_commands.ts";
+import { readCommands } from "../docs/client_commands.ts";
 
 Deno.test("the commands in docs/reference/mqtt.md do what they say", async () => {
   using directory = temporaryDirectory();
   const bus = `${directory.path}/a`;
   const { running, address } = await startListening("mqtt", ["-l", "127.0.0.1:0", bus]);
   await using _ = running;
-  const { stdout, stderr } = await shell(commandsIn("mqtt.md", new URL(address).port).replaceAll("/tmp/a", bus));
+  const { stdout, stderr } = await shell(readCommands("mqtt.md", new URL(address).port).replaceAll("/tmp/a", bus));
   assert.deepEqual([stdout, stderr], ["home/kitchen 21.5\n", ""]);
   assert.equal((await ollie(["events", "-f", "text", bus])).stdout, "home.kitchen 21.5\nhome.kitchen 22\n");
 });

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
-import { payloadsIn } from "../../backends/directory/bus_files.ts";
+import { readPayloads } from "../../backends/directory/bus_files.ts";
 import { until, within } from "../../support/deadline.ts";
 import { ollie, Running } from "../../support/ollie.ts";
 import { take } from "../../support/reading.ts";
@@ -25,7 +25,7 @@ function testOnNats(
 }
 
 /** Returns the number of events in a stream. */
-async function countIn(server: NatsServer, stream: string): Promise<number> {
+async function countMessages(server: NatsServer, stream: string): Promise<number> {
   let count = 0;
   await server.administer(async ({ streams }) => {
     count = (await streams.info(stream).catch(() => undefined))?.state.messages ?? 0;
@@ -34,7 +34,7 @@ async function countIn(server: NatsServer, stream: string): Promise<number> {
 }
 
 /** Returns the payloads of the events in a stream. */
-async function payloadsOf(server: NatsServer, stream: string, count: number): Promise<string[]> {
+async function fetchPayloads(server: NatsServer, stream: string, count: number): Promise<string[]> {
   await using bus = new NatsBus(server.url(), { stream });
   await using events = bus.subscribe(">", { from: "start" });
   return (await take(events, count)).map(({ payload }) => new TextDecoder().decode(payload));
@@ -53,19 +53,19 @@ testOnNats(
     const args = ["--cursor", `${directory}/cursor`, ...TO_STREAM, a, server.url()];
     for (let run = 0; run < 5; run++) {
       await using link = await Running.link(...args);
-      const before = await countIn(server, "EVENTS");
-      await until("some more", async () => await countIn(server, "EVENTS") > Math.min(count - 1, before + 100));
+      const before = await countMessages(server, "EVENTS");
+      await until("some more", async () => await countMessages(server, "EVENTS") > Math.min(count - 1, before + 100));
       link.signal("SIGKILL");
     }
     await using link = await Running.link(...args);
-    await until("all of them", async () => await countIn(server, "EVENTS") >= count);
+    await until("all of them", async () => await countMessages(server, "EVENTS") >= count);
     await bus.publish("n", "last");
-    await until("the last one", async () => await countIn(server, "EVENTS") > count);
-    assert.equal(await countIn(server, "EVENTS"), count + 1);
+    await until("the last one", async () => await countMessages(server, "EVENTS") > count);
+    assert.equal(await countMessages(server, "EVENTS"), count + 1);
     link.signal("SIGTERM");
     assert.equal((await within(link.status, "the end")).code, 0);
     const all = [...Array.from({ length: count }, (_, i) => `${i}`), "last"];
-    assert.deepEqual(await payloadsOf(server, "EVENTS", count + 1), all);
+    assert.deepEqual(await fetchPayloads(server, "EVENTS", count + 1), all);
   },
 );
 
@@ -77,14 +77,14 @@ testOnNats(
     await using bus = new DirectoryBus(a);
     await using link = await Running.link("--cursor", `${directory}/cursor`, ...TO_STREAM, a, server.url());
     await bus.publish("n", "0");
-    await until("the first", async () => await countIn(server, "EVENTS") === 1);
+    await until("the first", async () => await countMessages(server, "EVENTS") === 1);
     await server.kill();
     for (let i = 1; i < 50; i++) await bus.publish("n", `${i}`);
     assert.equal(await link.stderr.next(), `ollie link: ${server.url()} does not answer; events wait until it does`);
     await server.restart();
     assert.equal(await link.stderr.next(), `ollie link: ${server.url()} is back`);
-    await until("all of them", async () => await countIn(server, "EVENTS") >= 50);
-    assert.deepEqual(await payloadsOf(server, "EVENTS", 50), Array.from({ length: 50 }, (_, i) => `${i}`));
+    await until("all of them", async () => await countMessages(server, "EVENTS") >= 50);
+    assert.deepEqual(await fetchPayloads(server, "EVENTS", 50), Array.from({ length: 50 }, (_, i) => `${i}`));
   },
 );
 
@@ -106,7 +106,7 @@ testOnNats(
       await bus.publish("n", "last");
       const seen = (await take(events, 101)).map(({ payload }) => new TextDecoder().decode(payload));
       await nats.publish("n", "the very last");
-      await until("the very last", () => payloadsIn(a).includes("the very last"));
+      await until("the very last", () => readPayloads(a).includes("the very last"));
       for (const link of [there, back]) {
         link.signal("SIGTERM");
         await link.status;
@@ -114,7 +114,7 @@ testOnNats(
       }
       const expected = Array.from({ length: 50 }, (_, n) => [`a ${n}`, `nats ${n}`]).flat();
       assert.deepEqual(seen.sort(), [...expected, "last"].sort());
-      assert.deepEqual(payloadsIn(a).sort(), [...expected, "last", "the very last"].sort());
+      assert.deepEqual(readPayloads(a).sort(), [...expected, "last", "the very last"].sort());
       // This event was published after the others, so those have arrived.
       const { value } = await events.next();
       assert.equal(new TextDecoder().decode(value?.payload), "the very last");
@@ -126,8 +126,8 @@ testOnNats("a link between two streams copies each event once", { jetStream: tru
   await ollie(["pub", "-d", "red", ...TO_STREAM, server.url("a"), "color"]);
   const args = ["--stream", "COPY", "--create-stream", server.url("a"), server.url("ollie")];
   await using link = await Running.link("--cursor", `${directory}/cursor`, ...args);
-  await until("the event", async () => await countIn(server, "COPY") === 1);
-  assert.deepEqual(await payloadsOf(server, "COPY", 1), ["red"]);
+  await until("the event", async () => await countMessages(server, "COPY") === 1);
+  assert.deepEqual(await fetchPayloads(server, "COPY", 1), ["red"]);
   link.signal("SIGTERM");
   assert.equal((await link.status).code, 0);
 });

@@ -80,7 +80,7 @@ testOnNats(
         assert.deepEqual(events.map(({ topic }) => topic).sort(), topics);
         // The stream may remove a live event before the subscription has received it.
         await using live = bus.subscribe(">", { from: "latest", onGap: () => {} });
-        const sequences = (await take(live, 30)).map(sequenceOf);
+        const sequences = (await take(live, 30)).map(parseSequence);
         assert.deepEqual(sequences, [...new Set(sequences)].sort((a, b) => a - b));
       }
     } finally {
@@ -158,8 +158,8 @@ testOnNats("a subscription since a time returns the events dated from it on, the
 testOnNats("events since a time are found even if the server's clock is behind", STREAM, async (bus, server) => {
   await bus.identity();
   const nats = await server.connect();
-  const timeOf = (i: number) => formatEpochMs(Date.now() + 3_600_000 + i * 1000);
-  const times = Array.from({ length: 3000 }, (_, i) => timeOf(i));
+  const getTime = (i: number) => formatEpochMs(Date.now() + 3_600_000 + i * 1000);
+  const times = Array.from({ length: 3000 }, (_, i) => getTime(i));
   for (const time of times) nats.publish("ollie.a", time, { headers: toMsgHdrs(encodeHeaders(`${time}-x`, {})) });
   await nats.flush();
   await nats.close();
@@ -261,16 +261,16 @@ interface Stored {
   next: number;
 }
 
-const sequenceOf = ({ id }: { readonly id: string }) => parseEventId(id).sequence;
+const parseSequence = ({ id }: { readonly id: string }) => parseEventId(id).sequence;
 
 /** Returns the events of a stream that match a filter. */
-function modelOf(all: readonly BusEvent[], filter: string): Stored[] {
+function buildModel(all: readonly BusEvent[], filter: string): Stored[] {
   const matches = compileFilters([filter]);
   const last = new Map<string, Stored>();
   return all.filter(({ topic }) => matches(topic)).map((event) => {
     const stored = { event, next: Infinity };
     const before = last.get(event.topic);
-    if (before !== undefined) before.next = sequenceOf(event);
+    if (before !== undefined) before.next = parseSequence(event);
     last.set(event.topic, stored);
     return stored;
   });
@@ -289,7 +289,7 @@ async function whilePublishing(
   const publish = async (on: Bus) => {
     for (let i = 0; !isDone; i++) {
       const topic = i % 100 === 99 ? "n:3" : ["n:1", "n:2", "n.x", "m"][i % 4];
-      stored = Math.max(stored, sequenceOf(await on.publish(topic, "")));
+      stored = Math.max(stored, parseSequence(await on.publish(topic, "")));
     }
   };
   const publishing = Promise.all([publish(bus), publish(other)]);
@@ -316,7 +316,7 @@ function testProperty<Read>(
         for (const filter of [">", "n:*", "n:1"]) results.push({ filter, result: await read(bus, filter, stored()) });
       }
     });
-    for (const { filter, result } of results) check(modelOf(all, filter), result);
+    for (const { filter, result } of results) check(buildModel(all, filter), result);
   });
 }
 
@@ -329,7 +329,7 @@ testProperty(
   "a subscription to the latest events until now returns one of each topic, the last one at that time",
   async (bus, filter, stored) => ({ stored, events: await readAll(bus, filter, { from: "latest", until: "now" }) }),
   (model, { stored, events }) => {
-    const topics = model.filter(({ event }) => sequenceOf(event) <= stored).map(({ event }) => event.topic);
+    const topics = model.filter(({ event }) => parseSequence(event) <= stored).map(({ event }) => event.topic);
     const found = new Set(events.map(({ topic }) => topic));
     assert.equal(found.size, events.length);
     assert.deepEqual(topics.filter((topic) => !found.has(topic)), []);
@@ -347,7 +347,7 @@ testProperty(
     // Each event that was left out had a successor when the last events were selected. So the selection was not made
     // before the latest of these successors.
     const moment = Math.max(0, ...before.filter(({ event }) => !ids.has(event.id)).map(({ next }) => next));
-    const expected = before.filter(({ event, next }) => next > moment || sequenceOf(event) > moment);
+    const expected = before.filter(({ event, next }) => next > moment || parseSequence(event) > moment);
     assert.deepEqual(events.map(({ id }) => id), expected.map(({ event }) => event.id));
   },
 );
@@ -361,9 +361,9 @@ testProperty(
   (model, { since, stored, events }) => {
     // On a busy machine, the server may store an event only 50 ms after its date. A subscription that has begun by then
     // returns the event as a live one.
-    const live = Math.min(...events.filter(({ time }) => time < since).map(sequenceOf));
+    const live = Math.min(...events.filter(({ time }) => time < since).map(parseSequence));
     assert(live > stored, `${live} was stored before the subscription began`);
-    const expected = model.filter(({ event }) => event.time >= since || sequenceOf(event) >= live);
+    const expected = model.filter(({ event }) => event.time >= since || parseSequence(event) >= live);
     assert.deepEqual(events.map(({ id }) => id), expected.slice(0, events.length).map(({ event }) => event.id));
   },
 );

@@ -1,11 +1,11 @@
 /** `ollie ntfy` with the client of ntfy, and the commands of docs/reference/ntfy.md. */
 import assert from "node:assert/strict";
-import { messagesIn, serveDirectory } from "../../servers/ntfy/served_directory.ts";
+import { parseMessages, serveDirectory } from "../../servers/ntfy/served_directory.ts";
 import { within } from "../../support/deadline.ts";
 import { ollie, Running, shell, startListening } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { commandsIn } from "../docs/client_commands.ts";
-import { examplesOf } from "../docs/page.ts";
+import { readCommands } from "../docs/client_commands.ts";
+import { parseExamples } from "../docs/page.ts";
 import { startNtfy } from "./ntfy_server.ts";
 
 /** Runs a program to its end. Returns what it prints. */
@@ -21,12 +21,12 @@ Deno.test("the command of ntfy publishes and subscribes", async () => {
   await output("ntfy", "publish", ...options, backup, "full");
   const details = { title: "Backup", priority: 5, tags: ["warning"] };
   const message = { event: "message", topic: "backup", message: "full", ...details };
-  assert.deepEqual(messagesIn(await output("ntfy", "subscribe", "--poll", backup)), [message]);
+  assert.deepEqual(parseMessages(await output("ntfy", "subscribe", "--poll", backup)), [message]);
   await using subscriber = new Running(["ntfy", "subscribe", "--since", "all", backup]);
-  assert.deepEqual(messagesIn(await subscriber.stdout.next() ?? ""), [message]);
+  assert.deepEqual(parseMessages(await subscriber.stdout.next() ?? ""), [message]);
   await served.bus.publish("backup", "done");
   const next = { event: "message", topic: "backup", message: "done" };
-  assert.deepEqual(messagesIn(await subscriber.stdout.next() ?? ""), [next]);
+  assert.deepEqual(parseMessages(await subscriber.stdout.next() ?? ""), [next]);
 });
 
 Deno.test("the commands in docs/reference/ntfy.md do what they say", async () => {
@@ -34,7 +34,7 @@ Deno.test("the commands in docs/reference/ntfy.md do what they say", async () =>
   const bus = `${directory.path}/a`;
   const { running, address } = await startListening("ntfy", ["-l", "127.0.0.1:0", bus]);
   await using _ = running;
-  const { stderr } = await shell(commandsIn("ntfy.md", new URL(address).port).replaceAll("/tmp/a", bus));
+  const { stderr } = await shell(readCommands("ntfy.md", new URL(address).port).replaceAll("/tmp/a", bus));
   assert.doesNotMatch(stderr, /ollie|bash/);
   const { stdout } = await ollie(["events", "-f", "{payload} {headers.title}", bus]);
   assert.equal(stdout, "disk full \nfailed Backup\ndone Backup\n");
@@ -43,7 +43,7 @@ Deno.test("the commands in docs/reference/ntfy.md do what they say", async () =>
 Deno.test("the job in docs/reference/ntfy.md forwards a readable alert to ntfy's own server", async () => {
   using directory = temporaryDirectory();
   await using ntfy = await startNtfy();
-  const [forward, fail] = examplesOf("docs/reference/ntfy.md").filter(({ code }) => code.includes("ollie work"));
+  const [forward, fail] = parseExamples("docs/reference/ntfy.md").filter(({ code }) => code.includes("ollie work"));
   const run = (code: string) =>
     shell(code.replaceAll("/tmp/a", "./bus").replaceAll("https://ntfy.sh", ntfy.url), { cwd: directory.path });
   const failed = await run(fail.code);

@@ -7,7 +7,7 @@ import { ROOT } from "../../../tools/release/program.ts";
 import { startHub } from "../../servers/hub/running_hub.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { startBrowser } from "../browser/browser.ts";
-import { examplesOf } from "../docs/page.ts";
+import { parseExamples } from "../docs/page.ts";
 import { createViteProject, run, succeed, TYPESCRIPT } from "./npm_project.ts";
 
 const OLD_NODE = "node@20.20.2";
@@ -48,7 +48,7 @@ Deno.test("the program of the guide builds in Vite's template, and runs in a bro
   const origin = `http://localhost:${site.addr.port}`;
   await using hub = await startHub(`${directory.path}/bus`, { args: ["--allow-origin", origin] });
 
-  const { code } = examplesOf("docs/guides/browser.md").find(({ language }) => language === "ts") ?? assert.fail();
+  const { code } = parseExamples("docs/guides/browser.md").find(({ language }) => language === "ts") ?? assert.fail();
   Deno.writeTextFileSync(`${project}/src/main.ts`, code.replace("8080", `${hub.port}`));
   Deno.writeTextFileSync(`${project}/src/service.ts`, SERVICE);
   await succeed(project, "npm run build; npx tsc --skipLibCheck false");

@@ -103,9 +103,8 @@ Deno.test("npm installs the executable for this machine without scripts, and npx
 
   await t.step("ollie names the supported machines on a machine without an executable", async () => {
     const launcher = `${project}/node_modules/@ollie/ollie/ollie.cjs`;
-    const script = `Object.defineProperty(process, "platform", { value: "sunos" }); require(${
-      JSON.stringify(launcher)
-    })`;
+    const script = `Object.defineProperty(process, "platform", { value: "sunos" });
+      require(${JSON.stringify(launcher)})`;
     const { code, stderr } = await run(project, "node", "-e", script);
     assert.equal(code, 1);
     assert.match(stderr, /^ollie: cannot start on sunos-\S+: there are executables for linux-x64, linux-arm64, /);

@@ -8,10 +8,10 @@ import { OLLIE_IN_SHELL, Running } from "../../support/ollie.ts";
 import { freePort } from "../../support/ports.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { startBrowser, Tabs } from "../browser/browser.ts";
-import { examplesOf } from "../docs/page.ts";
+import { parseExamples } from "../docs/page.ts";
 import { createViteProject, PATH_WITH_NODE, succeed } from "./npm_project.ts";
 
-const examples = examplesOf("docs/guides/react.md");
+const examples = parseExamples("docs/guides/react.md");
 
 const TOKEN_SECONDS = 5;
 const PAGE_SIZE = 30;

@@ -167,10 +167,12 @@ class SilencingProxy implements AsyncDisposable {
 }
 
 Deno.test("only a message that is a JSON string changes when it becomes a payload", () => {
-  const payloadOf = (message: string) =>
+  const receivePayload = (message: string) =>
     new TextDecoder().decode(decodeChannelMessage(new TextEncoder().encode(message)));
-  for (const message of ["", "12", ' {"a": 1}', "plain", '"open', `["a"]`]) assert.equal(payloadOf(message), message);
-  for (const message of ['"plain"', ' \n"plain" ']) assert.equal(payloadOf(message), "plain");
+  for (const message of ["", "12", ' {"a": 1}', "plain", '"open', `["a"]`]) {
+    assert.equal(receivePayload(message), message);
+  }
+  for (const message of ['"plain"', ' \n"plain" ']) assert.equal(receivePayload(message), "plain");
 });
 
 Deno.test("channels refuse events that they cannot carry", async () => {

@@ -24,7 +24,7 @@ async function startCluster(stack: AsyncDisposableStack): Promise<readonly TestR
 }
 
 /** Returns the server that has a key. */
-async function ownerOf(key: string, servers: readonly TestRedis[]): Promise<TestRedis> {
+async function findOwner(key: string, servers: readonly TestRedis[]): Promise<TestRedis> {
   const replies = await Promise.all(servers.map((server) => server.run("EXISTS", key)));
   return servers[replies.findIndex((reply) => !reply.startsWith("MOVED"))];
 }
@@ -32,7 +32,7 @@ async function ownerOf(key: string, servers: readonly TestRedis[]): Promise<Test
 Deno.test("a bus in a cluster works at any of its servers, also when its slot moves", async () => {
   await using stack = new AsyncDisposableStack();
   const servers = await startCluster(stack);
-  const owner = await ownerOf("app", servers);
+  const owner = await findOwner("app", servers);
   const buses = servers.map((server) => stack.use(new RedisBus(server.url("app"), { channels: true })));
   const subscriptions = buses.map((bus) => stack.use(bus.subscribe("n")));
   await Promise.all(subscriptions.map(({ ready }) => ready));
@@ -55,13 +55,13 @@ Deno.test("a bus in a cluster works at any of its servers, also when its slot mo
   for (const server of [next, owner]) await server.run("CLUSTER", "SETSLOT", slot, "NODE", to);
   await bus.publish("n", "moved");
   for (const events of subscriptions) assert.deepEqual(await takeTexts(events, 1), ["moved"]);
-  assert.equal(await ownerOf("app", servers), next);
+  assert.equal(await findOwner("app", servers), next);
 });
 
 Deno.test("the command line and a hub follow a cluster's reference to another server", async () => {
   await using stack = new AsyncDisposableStack();
   const servers = await startCluster(stack);
-  const owner = await ownerOf("app", servers);
+  const owner = await findOwner("app", servers);
   const other = servers.find((server) => server !== owner) ?? owner;
   assert.deepEqual((await ollie(["pub", "-d", "1", other.url("app"), "n"])).stderr, "");
   await using hub = await startHub(other.url("app"));
@@ -72,7 +72,7 @@ Deno.test("the command line and a hub follow a cluster's reference to another se
 Deno.test("a bus and a hub continue when a replica replaces the server of a cluster that they name", async () => {
   await using stack = new AsyncDisposableStack();
   const servers = await startCluster(stack);
-  const owner = await ownerOf("app", servers);
+  const owner = await findOwner("app", servers);
   const replica = stack.use(await TestRedis.start(CLUSTERED));
   const id = await owner.run("CLUSTER", "MYID");
   await replica.run("CLUSTER", "MEET", "127.0.0.1", `${owner.port}`);

@@ -8,7 +8,7 @@ import { storedTexts, takeTexts } from "../../support/reading.ts";
 import { TestRedis } from "./redis_server.ts";
 
 /** Returns the message of the error with which a promise rejects. */
-async function messageOf(promise: Promise<unknown>): Promise<string> {
+async function captureMessage(promise: Promise<unknown>): Promise<string> {
   const error = await within(promise.then(() => undefined, (error) => error), "an error", 60_000);
   assert(error instanceof BusError, String(error));
   return error.message;
@@ -85,7 +85,7 @@ Deno.test("a publisher learns that the server's memory is full, and continues wh
   await using bus = new RedisBus(server.url());
   await bus.publish("n", "1");
   await server.run("CONFIG", "SET", "maxmemory", "1mb");
-  const message = await messageOf(bus.publish("n", "2"));
+  const message = await captureMessage(bus.publish("n", "2"));
   assert.match(
     message,
     /takes no more events, since its memory is full \(maxmemory\); raise the limit, or .*--keep-events/,
@@ -124,7 +124,7 @@ Deno.test("errors name the reason why the server refuses a command, and the reme
   ];
   for (const [login, key, action, expected] of cases) {
     await using bus = new RedisBus(server.url(key, login));
-    const message = await messageOf(action(bus));
+    const message = await captureMessage(action(bus));
     assert.match(message, expected);
     assert(!message.includes("secret") && message.includes(`redis://127.0.0.1:${server.port}/${key}`), message);
   }
@@ -135,7 +135,7 @@ Deno.test("a replica refuses events, and the error asks for the primary server",
   await using replica = await TestRedis.start(["--replicaof", "127.0.0.1", `${primary.port}`]);
   await using bus = new RedisBus(replica.url());
   assert.match(
-    await messageOf(bus.publish("n", "1")),
+    await captureMessage(bus.publish("n", "1")),
     /takes no events, since it is a replica; name the primary server/,
   );
 });
@@ -150,13 +150,13 @@ Deno.test("a server that cannot be reached, or is not Redis, is reported at once
     }
   })();
   const bus = new RedisBus(`redis://127.0.0.1:${port}/a`);
-  assert.match(await messageOf(bus.publish("n", "1")), /cannot connect to .*: it is not a Redis server/);
+  assert.match(await captureMessage(bus.publish("n", "1")), /cannot connect to .*: it is not a Redis server/);
   listener.close();
   await serving;
   await awaitPortRelease(port);
-  assert.match(await messageOf(bus.publish("n", "1")), /cannot connect to .*: connection refused/);
+  assert.match(await captureMessage(bus.publish("n", "1")), /cannot connect to .*: connection refused/);
   await bus.close();
-  assert.match(await messageOf(bus.publish("n", "1")), /was closed/);
+  assert.match(await captureMessage(bus.publish("n", "1")), /was closed/);
 });
 
 Deno.test("a bus closes while the server is down, and reports the unacknowledged event", async () => {
@@ -166,7 +166,7 @@ Deno.test("a bus closes while the server is down, and reports the unacknowledged
   await events.ready;
   await bus.publish("n", "1");
   await server.kill();
-  const message = messageOf(bus.publish("n", "2"));
+  const message = captureMessage(bus.publish("n", "2"));
   await within(bus.close(), "the end of the bus", 30_000);
   assert.match(await message, /has not acknowledged the event: .*; the server may or may not have received it/);
   assert.equal((await events.next()).value?.text(), undefined);
@@ -177,7 +177,7 @@ Deno.test("a request fails while the server is away, and succeeds when it is bac
   await using bus = new RedisBus(server.url());
   const identity = await bus.identity();
   await server.kill();
-  assert.match(await messageOf(bus.identity()), /^cannot connect to /);
+  assert.match(await captureMessage(bus.identity()), /^cannot connect to /);
   await server.restart();
   assert.equal(await within(bus.identity(), "the answer"), identity);
 });
@@ -249,7 +249,7 @@ Deno.test("an error about an unknown command shows neither a script nor a passwo
   ) {
     await using server = await TestRedis.start(["--rename-command", command, ""]);
     await using bus = new RedisBus(server.url("app", ":secret@"));
-    const message = await messageOf(bus.publish("n", "1"));
+    const message = await captureMessage(bus.publish("n", "1"));
     assert.match(message, expected);
     assert.doesNotMatch(message, /secret|redis\.call/);
   }

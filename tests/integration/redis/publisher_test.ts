@@ -115,8 +115,8 @@ Deno.test("a stream remembers each deduplication id of a batch for its own windo
   const all = [days, {}, { deduplicationId: "short" }, days, { headers: { a: "b" } }];
   await Promise.all(all.map((options, at) => bus.publish("n", `${at}`, options)));
   assert.deepEqual(await takeTexts(bus.subscribe("n", { from: "start" }), 4), ["0", "1", "2", "4"]);
-  const secondsOf = async (id: string) =>
+  const readSeconds = async (id: string) =>
     Number(await redis.run("TTL", `${new StreamKeys("a").deduplicationPrefix}${id}`));
-  assert.equal(Math.round(await secondsOf("long") / 3600), 96);
-  assert(await secondsOf("short") <= 120);
+  assert.equal(Math.round(await readSeconds("long") / 3600), 96);
+  assert(await readSeconds("short") <= 120);
 });

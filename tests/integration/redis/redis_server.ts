@@ -52,11 +52,11 @@ export class TestRedis extends ServerProcess {
 
   /** Waits until a replica has all events that this server has acknowledged. */
   async replicatedTo(replica: TestRedis): Promise<void> {
-    const offsetOf = async (server: TestRedis) => {
+    const readOffset = async (server: TestRedis) => {
       return Number(/master_repl_offset:(\d+)/.exec(await server.run("INFO", "replication"))?.[1]);
     };
-    const written = await offsetOf(this);
-    await until("the replica", async () => await offsetOf(replica) >= written);
+    const written = await readOffset(this);
+    await until("the replica", async () => await readOffset(replica) >= written);
   }
 
   /** Waits until this replica follows its primary server. */

@@ -58,10 +58,11 @@ Deno.test("a release for this machine is an archive with a correct checksum, whi
   const written = [...Deno.readDirSync(output)].map(({ name }) => name).sort();
   assert.deepEqual(written, ["SHA256SUMS", "notes.txt", ...files].sort());
 
-  const sumOf = (file: string) => createHash("sha256").update(Deno.readFileSync(`${output}/${file}`)).digest("hex");
+  const computeChecksum = (file: string) =>
+    createHash("sha256").update(Deno.readFileSync(`${output}/${file}`)).digest("hex");
   assert.equal(
     Deno.readTextFileSync(`${output}/SHA256SUMS`),
-    files.map((file) => `${sumOf(file)}  ${file}\n`).join(""),
+    files.map((file) => `${computeChecksum(file)}  ${file}\n`).join(""),
   );
   const { stdout: checked } = await run("sha256sum", ["-c", "SHA256SUMS"], { cwd: output });
   assert.equal(checked, files.map((file) => `${file}: OK\n`).join(""));

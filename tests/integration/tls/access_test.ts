@@ -22,7 +22,7 @@ Deno.test("a hub with a certificate accepts https and wss, and neither http nor 
   assert.equal(other.status, 403);
   await other.body?.cancel();
 
-  const socket = await wssOf(hub.port, Deno.readTextFileSync(cert));
+  const socket = await connectWss(hub.port, Deno.readTextFileSync(cert));
   const response = await get("/sub/color");
   const events = response.body!.pipeThrough(new TextDecoderStream()).getReader();
   await events.read();
@@ -41,7 +41,7 @@ Deno.test("a hub with a certificate accepts https and wss, and neither http nor 
  * Returns a WebSocket over TLS, written by hand, that has subscribed to `color`. The platform's WebSocket cannot be
  * told which certificate to trust.
  */
-async function wssOf(port: number, caCert: string): Promise<{ next(): Promise<string>; close(): void }> {
+async function connectWss(port: number, caCert: string): Promise<{ next(): Promise<string>; close(): void }> {
   const connection = await Deno.connectTls({
     hostname: "localhost",
     port,

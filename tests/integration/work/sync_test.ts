@@ -7,7 +7,7 @@ import { temporaryDirectory } from "../../support/temporary.ts";
 const JOBS = 10;
 
 /** Drains a group. Returns how often the worker has synced the log of the database. */
-async function syncsOf(...options: string[]): Promise<number> {
+async function countSyncs(...options: string[]): Promise<number> {
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
   for (let i = 0; i < JOBS; i++) await bus.publish("a", "");
@@ -19,6 +19,6 @@ async function syncsOf(...options: string[]): Promise<number> {
 }
 
 Deno.test("the end of each job is synced to the disk, unless the worker has --no-sync", async () => {
-  const [synced, plain] = [await syncsOf(), await syncsOf("--no-sync")];
+  const [synced, plain] = [await countSyncs(), await countSyncs("--no-sync")];
   assert(synced >= JOBS && plain < JOBS, `${synced} and ${plain} calls`);
 });

@@ -35,7 +35,7 @@ const { json } = fc.letrec((tie) => ({
 }));
 
 /** Returns the numbers in JSON, as they are written. */
-function numbersOf(json: string): string[] {
+function findNumbers(json: string): string[] {
   return [...json.matchAll(/"(?:[^"\\]|\\.)*"|(-?\d[\d.eE+-]*)/g)].flatMap(([, number]) => number ?? []);
 }
 
@@ -45,7 +45,7 @@ Deno.test("property: numbers in parsed JSON are written with the same digits", (
       const value = parseJson(String(json));
       const written = JSON.stringify(value);
       assert.deepEqual(JSON.parse(written), JSON.parse(String(json)));
-      assert.deepEqual(numbersOf(written).sort(), numbersOf(String(json)).sort());
+      assert.deepEqual(findNumbers(written).sort(), findNumbers(String(json)).sort());
     }),
     { numRuns: 1000 },
   );

@@ -27,7 +27,7 @@ async function ask(url: string, init?: RequestInit): Promise<[status: number, bo
 }
 
 /** Returns the status of a request that names another Host or Origin than `fetch` would. */
-async function statusOf(port: number, headers: Record<string, string>, request = "GET /healthz"): Promise<number> {
+async function fetchStatus(port: number, headers: Record<string, string>, request = "GET /healthz"): Promise<number> {
   using connection = await Deno.connect({ hostname: "127.0.0.1", port });
   const lines = Object.entries(headers).map(([name, value]) => `${name}: ${value}\r\n`);
   await writeAll(connection, new TextEncoder().encode(`${request} HTTP/1.1\r\n${lines.join("")}\r\n`));
@@ -145,7 +145,7 @@ Deno.test("the hub accepts a token as Bearer and as a subprotocol, and answers a
     assert.equal(peer.protocol, picked);
     await peer.subscribe("color");
   }
-  assert.equal(await statusOf(hub.port, { Host: "localhost", Authorization: "Bearer all-1" }, "GET /metrics"), 200);
+  assert.equal(await fetchStatus(hub.port, { Host: "localhost", Authorization: "Bearer all-1" }, "GET /metrics"), 200);
 });
 
 Deno.test("a client can ask which topics its token allows it to read", async () => {
@@ -290,9 +290,9 @@ Deno.test("a hub that other machines can reach does not start without a choice o
   }
   await using closed = await hubWithTokens(directory.path, "--listen", "0.0.0.0:0");
   // This hub requires a token, which a page of another site does not have. So it accepts any host name.
-  assert.equal(await statusOf(closed.port, { Host: "bus.example" }), 200);
-  assert.equal(await statusOf(closed.port, { Host: "bus.example", Origin: "http://bus.example" }), 200);
-  assert.equal(await statusOf(closed.port, { Host: "bus.example", Origin: "https://evil.example" }), 403);
+  assert.equal(await fetchStatus(closed.port, { Host: "bus.example" }), 200);
+  assert.equal(await fetchStatus(closed.port, { Host: "bus.example", Origin: "http://bus.example" }), 200);
+  assert.equal(await fetchStatus(closed.port, { Host: "bus.example", Origin: "https://evil.example" }), 403);
   assert.equal(await handshakeStatus(closed.port, {}), 401);
   assert.equal(await handshakeStatus(closed.port, bearer("all-1")), 101);
 });
@@ -321,7 +321,7 @@ Deno.test("a hub without tokens refuses foreign host names that resolve to it, a
       ] as const
     ) {
       const said = `${hub === open} ${JSON.stringify(headers)}`;
-      assert.equal(await statusOf(port, headers) === 200, allowed, said);
+      assert.equal(await fetchStatus(port, headers) === 200, allowed, said);
       assert.equal(await handshakeStatus(port, headers) === 101, allowed, said);
     }
   }
@@ -378,9 +378,9 @@ Deno.test("a hub on loopback refuses pages of other sites and foreign host names
     ] as const
   ) {
     const said = JSON.stringify(headers);
-    assert.equal(await statusOf(port, headers), allowed ? 200 : 403, said);
+    assert.equal(await fetchStatus(port, headers), allowed ? 200 : 403, said);
     assert.equal(
-      await statusOf(port, { ...headers, "Content-Length": "0" }, "POST /pub/color"),
+      await fetchStatus(port, { ...headers, "Content-Length": "0" }, "POST /pub/color"),
       allowed ? 201 : 403,
       said,
     );

@@ -27,19 +27,19 @@ Deno.test("a cookie has the permissions of its token, and neither other sites no
   assert.equal(await login(url, { authorization: "Bearer l1mited", origin: "https://evil.example" }), "403");
 
   const headers = { cookie: `other=1; ${cookie}` };
-  const statusOf = async (path: string, init: RequestInit) => {
+  const fetchStatus = async (path: string, init: RequestInit) => {
     const response = await fetch(url + path, init);
     await response.body?.cancel();
     return response.status;
   };
-  assert.equal(await statusOf("/sub/color", { headers }), 200);
-  assert.equal(await statusOf("/sub/shape", { headers }), 403);
-  assert.equal(await statusOf("/sub/color", { headers: { cookie: `ollie-${port}=wrong` } }), 401);
-  assert.equal(await statusOf("/sub/color", { headers: { cookie: "ollie-1=l1mited" } }), 401);
-  assert.equal(await statusOf("/sub/color", { headers: { ...headers, authorization: "Bearer wrong" } }), 401);
+  assert.equal(await fetchStatus("/sub/color", { headers }), 200);
+  assert.equal(await fetchStatus("/sub/shape", { headers }), 403);
+  assert.equal(await fetchStatus("/sub/color", { headers: { cookie: `ollie-${port}=wrong` } }), 401);
+  assert.equal(await fetchStatus("/sub/color", { headers: { cookie: "ollie-1=l1mited" } }), 401);
+  assert.equal(await fetchStatus("/sub/color", { headers: { ...headers, authorization: "Bearer wrong" } }), 401);
   // A page on another port belongs to the same site, so its requests have the cookie.
   const other = { ...headers, origin: "http://127.0.0.1:1" };
-  assert.equal(await statusOf("/pub/color", { method: "POST", headers: other }), 403);
+  assert.equal(await fetchStatus("/pub/color", { method: "POST", headers: other }), 403);
   await assert.rejects(RawWebSocket.connect(port, { headers: other }), { message: /^HTTP\/1\.1 403 / });
   using peer = await RawWebSocket.connect(port, { headers });
   await peer.subscribe("color");

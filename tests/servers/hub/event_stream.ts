@@ -16,7 +16,7 @@ export interface StreamedEvent {
 }
 
 /** Returns the envelope of an event without its `at` and `time`, which it must have. */
-export function envelopeIn({ data }: Pick<StreamedEvent, "data">): Heard {
+export function parseStreamedEnvelope({ data }: Pick<StreamedEvent, "data">): Heard {
   const { at, time, ...envelope } = JSON.parse(data);
   assert.deepEqual([typeof at, typeof time], ["string", "string"]);
   return envelope;

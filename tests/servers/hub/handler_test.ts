@@ -81,12 +81,12 @@ Deno.test("a hub without tokens refuses other machines and host names, unless it
   await using bus = new MemoryBus();
   for (const anonymous of [false, true]) {
     await using hub = await createHubHandler(bus, { anonymous });
-    const statusOf = async (host: string, hostname: string) => {
+    const fetchStatus = async (host: string, hostname: string) => {
       const remoteAddr = { transport: "tcp", hostname, port: 50_000 } as const;
       return (await hub(new Request(`http://${host}/healthz`), { remoteAddr })).status;
     };
-    assert.equal(await statusOf("localhost", "::ffff:127.0.0.1"), 200);
-    assert.equal(await statusOf("localhost", "192.0.2.7"), anonymous ? 200 : 403);
-    assert.equal(await statusOf("rebound.example", "127.0.0.1"), 403);
+    assert.equal(await fetchStatus("localhost", "::ffff:127.0.0.1"), 200);
+    assert.equal(await fetchStatus("localhost", "192.0.2.7"), anonymous ? 200 : 403);
+    assert.equal(await fetchStatus("rebound.example", "127.0.0.1"), 403);
   }
 });

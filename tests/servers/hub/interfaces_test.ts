@@ -6,12 +6,12 @@ import { decodeEnvelopePayload, parseEnvelope } from "../../../lib/protocols/hub
 import { until } from "../../support/deadline.ts";
 import { OLLIE, Running, shell, startServer } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { envelopeIn, EventStream } from "./event_stream.ts";
+import { EventStream, parseStreamedEnvelope } from "./event_stream.ts";
 import { HubProcess } from "./hub_process.ts";
 import { RawWebSocket } from "./raw_websocket.ts";
 
 const utf8 = new TextEncoder();
-const bytesOf = (payload: Uint8Array | string) => typeof payload === "string" ? utf8.encode(payload) : payload;
+const toBytes = (payload: Uint8Array | string) => typeof payload === "string" ? utf8.encode(payload) : payload;
 
 /** A hub on a directory, with a subscriber on each interface. */
 class Faces implements AsyncDisposable {
@@ -53,7 +53,7 @@ class Faces implements AsyncDisposable {
     const files = stack.use(bus.subscribe("p"));
     await files.ready;
     const publisher = stack.use(await RawWebSocket.connect(hub.port));
-    const received = (envelope: string) => bytesOf(decodeEnvelopePayload(parseEnvelope(envelope)));
+    const received = (envelope: string) => toBytes(decodeEnvelopePayload(parseEnvelope(envelope)));
     const outs = {
       "WebSocket": async () => received(await plain.text()),
       "WebSocket, with its position": async () => received(await positioned.text()),
@@ -102,10 +102,10 @@ class Faces implements AsyncDisposable {
 /** Byte strings of all kinds: any bytes, JSON with and without white space around it, any text. */
 const payloads = fc.oneof(
   fc.uint8Array({ size: "medium" }),
-  fc.json().map(bytesOf),
+  fc.json().map(toBytes),
   fc.tuple(fc.constantFrom("", " ", "\n", "\ufeff"), fc.json(), fc.constantFrom("", "\r\n", " "))
-    .map((parts) => bytesOf(parts.join(""))),
-  fc.string({ unit: "binary" }).map(bytesOf),
+    .map((parts) => toBytes(parts.join(""))),
+  fc.string({ unit: "binary" }).map(toBytes),
 );
 
 Deno.test("property: a byte string that one interface publishes arrives unchanged on all", async () => {
@@ -150,12 +150,12 @@ Deno.test("property: a JSON value that a WebSocket publishes arrives unchanged o
 Deno.test("JSON that is nested too deeply for an envelope arrives unchanged and closes no connection", async () => {
   await using faces = await Faces.open();
   for (const depth of [1000, 5000, 20_000, 100_000]) {
-    const payload = bytesOf("[".repeat(depth) + "]".repeat(depth));
+    const payload = toBytes("[".repeat(depth) + "]".repeat(depth));
     await faces.ins.POST(payload);
     for (const [name, came] of Object.entries(await faces.out())) assert.deepEqual(came, payload, `${name}, ${depth}`);
   }
   await faces.say({ payload: "red" });
-  for (const came of Object.values(await faces.out())) assert.deepEqual(came, bytesOf("red"));
+  for (const came of Object.values(await faces.out())) assert.deepEqual(came, toBytes("red"));
 });
 
 Deno.test("an event from a shell or a WebSocket arrives at a WebSocket, a stream, a 9P reader and ollie sub", async () => {
@@ -178,7 +178,7 @@ Deno.test("an event from a shell or a WebSocket arrives at a WebSocket, a stream
   assert.equal(code, 0);
   const red = { type: "color", id: "", payload: "red\n" };
   assert.deepEqual(await browser.hear(), red);
-  assert.deepEqual(envelopeIn(await stream.event()), red);
+  assert.deepEqual(parseStreamedEnvelope(await stream.event()), red);
   assert.equal(await ninep.stdout.next(), "color red");
   assert.equal(await sub.stdout.next(), "color red");
 

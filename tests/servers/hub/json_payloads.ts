@@ -33,29 +33,29 @@ export const jsonValue: fc.Arbitrary<unknown> = fc.oneof(
  */
 export async function checkJsonPayloads(source: Bus, target: Bus): Promise<void> {
   await using stack = new AsyncDisposableStack();
-  const clientsOf = async (bus: Bus) => {
+  const connectClients = async (bus: Bus) => {
     const { url } = stack.adopt(await serveHub(bus, { port: 0 }), (hub) => hub.close());
     const raw = stack.use(await RawWebSocket.connect(Number(new URL(url).port)));
     return { raw, spoke: stack.use(new Spoke(url.replace("http", "ws"))) };
   };
-  const [from, to] = [await clientsOf(source), await clientsOf(target)];
+  const [from, to] = [await connectClients(source), await connectClients(target)];
   let heard = Promise.withResolvers<unknown>();
   to.spoke.addEventListener("json:1", ({ detail }) => heard.resolve(detail));
   await to.spoke.ready;
   await to.raw.say({ type: "__subscribe", id: "", payload: { topic: "json:1" } });
   await to.raw.settled();
 
-  const frameOf = (json: string) => `{"type":"json","id":"1","payload":${json}}`;
+  const formatFrame = (json: string) => `{"type":"json","id":"1","payload":${json}}`;
   const crosses = async (json: string, send: () => unknown) => {
     heard = Promise.withResolvers();
     await send();
     const frame = await to.raw.text();
-    if (isPortableJson(json)) assert.equal(frame, frameOf(json));
+    if (isPortableJson(json)) assert.equal(frame, formatFrame(json));
     else assert.equal(new TextDecoder().decode(Uint8Array.fromBase64(JSON.parse(frame).payload_base64)), json);
     assert.deepEqual(await within(heard.promise, "the event"), JSON.parse(json));
   };
   const crossesRaw = (json: string) =>
-    crosses(json, () => from.raw.send({ opcode: OPCODE.text, payload: frameOf(json) }));
+    crosses(json, () => from.raw.send({ opcode: OPCODE.text, payload: formatFrame(json) }));
   for (const json of EXACT_TEXTS) await crossesRaw(json);
   await fc.assert(
     fc.asyncProperty(jsonValue, async (detail) => {

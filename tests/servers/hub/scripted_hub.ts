@@ -139,7 +139,7 @@ export class Peer {
 
   /** Accepts a `__subscribe`, whose filters are live from a position on. */
   subscribed({ payload, ref }: Asked, position?: string): void {
-    const topic = topicOf(payload);
+    const topic = readTopic(payload);
     if (toRecord(payload).replay === 0) return this.send({ type: "__subscribed", payload: { topic, ref, position } });
     this.send({ type: "__subscribed", payload: { topic, ref } }, { type: "__live", payload: { ref, position } });
   }
@@ -147,7 +147,7 @@ export class Peer {
   /** Refuses a `__subscribe`. */
   async refuse(reason: string, topic?: string): Promise<unknown> {
     const { payload, ref } = await this.expect("__subscribe");
-    this.send({ type: "__error", payload: { reason, topic: topic ?? topicOf(payload), ref } });
+    this.send({ type: "__error", payload: { reason, topic: topic ?? readTopic(payload), ref } });
     return payload;
   }
 
@@ -155,7 +155,7 @@ export class Peer {
   async publish(at = "1"): Promise<unknown> {
     const { type, ref, payload } = await this.next();
     assert(!type.startsWith("__"), `${type} is no event`);
-    this.send({ type: "__published", payload: { ref, at, time: timeOf(0) } });
+    this.send({ type: "__published", payload: { ref, at, time: getTime(0) } });
     return payload;
   }
 
@@ -166,12 +166,12 @@ export class Peer {
 
   /** Sends events of the topic `n`. Each number is the payload, id and time of one, and part of its position. */
   events(...numbers: readonly number[]): void {
-    this.send(...numbers.map((n) => eventOf("n", n)));
+    this.send(...numbers.map((n) => createEvent("n", n)));
   }
 
   /** Does the same for the replay of a request. */
   replay({ ref }: Asked, ...numbers: readonly number[]): void {
-    this.send(...numbers.map((n) => ({ ...eventOf("n", n), ref })));
+    this.send(...numbers.map((n) => ({ ...createEvent("n", n), ref })));
   }
 
   /** Sends a frame. */
@@ -186,16 +186,16 @@ export class Peer {
 }
 
 /** Returns an event as a hub sends it, dated in the given second. */
-export function eventOf(type: string, n: number): object {
-  return { type, payload: n, at: String(n), time: timeOf(n), position: `p${n}` };
+export function createEvent(type: string, n: number): object {
+  return { type, payload: n, at: String(n), time: getTime(n), position: `p${n}` };
 }
 
 /** Returns a time some seconds after the first one. */
-export function timeOf(seconds: number): string {
+export function getTime(seconds: number): string {
   return new Date(Date.UTC(2026, 4, 8) + seconds * 1000).toISOString().replace("Z", "000000Z");
 }
 
-function topicOf(payload: unknown): unknown {
+function readTopic(payload: unknown): unknown {
   assert(typeof payload === "object" && payload !== null && "topic" in payload);
   return payload.topic;
 }

@@ -10,7 +10,7 @@ const { continuation, text, binary, close, ping, pong } = OPCODE;
 const utf8 = new TextEncoder();
 
 /** Returns the text of an `__error` without its envelope. */
-function reasonOf({ type, id, payload }: Heard): string {
+function readReason({ type, id, payload }: Heard): string {
   assert.deepEqual([type, id], ["__error", ""]);
   return payload.reason;
 }
@@ -110,7 +110,7 @@ Deno.test("a binary frame is read as UTF-8, and one with invalid UTF-8 is answer
   assert.deepEqual(await peer.hear(), { type: "color", id: "é", payload: "🔴" });
   for (const payload of [Uint8Array.of(0xff), utf8.encode('{"type":"a","payload":"é"}').subarray(0, -3)]) {
     await peer.send({ opcode: binary, payload });
-    assert.equal(reasonOf(await peer.hear()), "this is not UTF-8");
+    assert.equal(readReason(await peer.hear()), "this is not UTF-8");
   }
   assert.deepEqual(await peer.settled(), []);
   await scene.bystanderIsWell();
@@ -150,7 +150,7 @@ Deno.test("a message that is too large is answered with an error, and the next o
     Array(4).fill(LIMIT - '{"type":"n","payload":""}'.length),
   );
   const errors = heard.filter(({ type }) => type !== "n");
-  assert.deepEqual(errors.map(reasonOf), Array(5).fill(reason));
+  assert.deepEqual(errors.map(readReason), Array(5).fill(reason));
   assert.deepEqual(errors.map(({ payload }) => payload.ref), [undefined, undefined, undefined, undefined, 17]);
   await scene.bystanderIsWell();
 });
@@ -379,7 +379,7 @@ Deno.test("each kind of invalid input is answered with an error that names the r
   for (const [sent, reason, topic, ref] of BAD) {
     await peer.send({ opcode: text, payload: sent });
     const heard = await peer.hear();
-    assert.match(reasonOf(heard), reason, sent);
+    assert.match(readReason(heard), reason, sent);
     assert.deepEqual([heard.payload.topic, heard.payload.ref], [topic, ref], sent);
     assert.deepEqual(await peer.settled(), [], sent);
   }
@@ -413,11 +413,11 @@ Deno.test("a client has a limited number of subscriptions, and a cancelled one m
   await peer.subscribe("a", "b", "b", "a", "c");
   await peer.say({ type: "__subscribe", payload: { topic: "d" }, ref: 1 });
   const heard = await peer.hear();
-  assert.deepEqual([reasonOf(heard), heard.payload.topic, heard.payload.ref], [refused, "d", 1]);
+  assert.deepEqual([readReason(heard), heard.payload.topic, heard.payload.ref], [refused, "d", 1]);
   await peer.say({ type: "__unsubscribe", payload: { topic: ["b", "nothing.like.it"] } });
   // Two more exceed the limit, so the hub accepts neither. A filter that is named twice counts once.
   await peer.say({ type: "__subscribe", payload: { topic: ["d", "e"] } });
-  assert.equal(reasonOf(await peer.hear()), refused);
+  assert.equal(readReason(await peer.hear()), refused);
   await peer.say({ type: "__subscribe", payload: { topic: ["d", "d", "a"] } });
   assert.deepEqual(await peer.settled(), []);
   assert.equal(await scene.hub.metric("subscriptions"), 4);
@@ -431,7 +431,7 @@ Deno.test("the hundredth error in a minute ends the connection with 1008", async
   await using scene = await Scene.begin();
   const { peer } = scene;
   await peer.send(...Array<SentFrame>(99).fill({ opcode: text, payload: "red" }));
-  for (const heard of await peer.take(99)) assert.match(reasonOf(heard), /^this is not JSON/);
+  for (const heard of await peer.take(99)) assert.match(readReason(heard), /^this is not JSON/);
   assert.deepEqual(await peer.settled(), []);
   await peer.send({ opcode: text, payload: "red" });
   const { code, reason } = await peer.ending() ?? assert.fail("there was no close frame");

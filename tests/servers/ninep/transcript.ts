@@ -171,7 +171,7 @@ export async function runTranscript(text: string): Promise<void> {
         unsent = [];
         if (line.startsWith("R")) {
           const reply = await conversation.reply();
-          assert.match(reply === undefined ? "closed" : lineOf(reply), patternOf(line));
+          assert.match(reply === undefined ? "closed" : formatLine(reply), compilePattern(line));
         } else if (word === "nothing") {
           const reply = await conversation.ask({ type: "Tflush", tag: 65_000, oldtag: 65_001 });
           assert.deepEqual(reply, { type: "Rflush", tag: 65_000 });
@@ -200,7 +200,7 @@ export async function runTranscript(text: string): Promise<void> {
 }
 
 /** Formats a reply. Unlike `formatMessage`, it shows the entries of an Rreaddir, which no code of Ollie decodes. */
-function lineOf(reply: Message): string {
+function formatLine(reply: Message): string {
   if (reply.type !== "Rreaddir") return formatMessage(reply);
   const entries = [];
   for (let rest = reply.data; rest.length > 0;) {
@@ -216,7 +216,7 @@ function lineOf(reply: Message): string {
 }
 
 /** Returns a pattern for the line, in which `...` matches any text. */
-function patternOf(line: string): RegExp {
+function compilePattern(line: string): RegExp {
   return new RegExp(
     `^${line.split("...").map((part) => part.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&")).join(".*")}$`,
     "s",

@@ -9,7 +9,7 @@ import { BusError, MemoryBus } from "../../../mod.ts";
 import { within } from "../../support/deadline.ts";
 import { Lines } from "../../support/ollie.ts";
 import { take } from "../../support/reading.ts";
-import { messagesIn, serveDirectory } from "./served_directory.ts";
+import { parseMessages, serveDirectory } from "./served_directory.ts";
 
 /** Publishes a message, and returns the response. */
 async function post(url: string, body: string, headers: Record<string, string> = {}): Promise<string> {
@@ -25,7 +25,7 @@ Deno.test("a message of ntfy is an event whose headers have its title, priority 
   const title = String.fromCharCode(...new TextEncoder().encode("Größe"));
   const answer = await post(backup, "full", { title, p: "high", ta: "a, b" });
   const message = { event: "message", topic: "backup", message: "full", title: "Größe", priority: 4, tags: ["a", "b"] };
-  assert.deepEqual(messagesIn(answer), [message]);
+  assert.deepEqual(parseMessages(answer), [message]);
   await post(`${backup}?markdown=yes`, "by POST");
   await post(served.url, '{"topic":"disk","message":"low","tags":["x"],"priority":5}');
   const published = await take(events, 3);
@@ -57,12 +57,12 @@ Deno.test("a poll returns the stored messages in each format", async () => {
     { event: "message", topic: "b", message: "2\nlines", title: "T" },
     { event: "message", topic: "a", message: "/w==", encoding: "base64" },
   ];
-  assert.deepEqual(messagesIn(await get("a,b/json?poll=1")), [one, two, three]);
-  assert.deepEqual(messagesIn(await get(`a,b/json?poll=1&since=${encodeURIComponent(id)}`)), [two, three]);
+  assert.deepEqual(parseMessages(await get("a,b/json?poll=1")), [one, two, three]);
+  assert.deepEqual(parseMessages(await get(`a,b/json?poll=1&since=${encodeURIComponent(id)}`)), [two, three]);
   // Here, the id is not escaped, so the + of its time zone stands for a space.
-  assert.deepEqual(messagesIn(await get(`a,b/json?poll=1&since=${id}`)), [two, three]);
-  assert.deepEqual(messagesIn(await get("a/json?poll=1&since=latest")), [three]);
-  assert.deepEqual(messagesIn(await get("b/json?poll=1&since=10m")), [two]);
+  assert.deepEqual(parseMessages(await get(`a,b/json?poll=1&since=${id}`)), [two, three]);
+  assert.deepEqual(parseMessages(await get("a/json?poll=1&since=latest")), [three]);
+  assert.deepEqual(parseMessages(await get("b/json?poll=1&since=10m")), [two]);
   assert.equal(await get("b/raw?poll=1"), "2 lines\n");
   assert.match(await get("b/sse?poll=1"), /^data: \{"id":.*\}\n\n$/);
 });
@@ -70,7 +70,7 @@ Deno.test("a poll returns the stored messages in each format", async () => {
 Deno.test("a stream begins with an open message, then has what is published", async () => {
   await using served = serveDirectory();
   const lines = new Lines((await fetch(`${served.url}/a/json`)).body ?? assert.fail());
-  const next = async () => messagesIn(await lines.next() ?? "")[0];
+  const next = async () => parseMessages(await lines.next() ?? "")[0];
   assert.deepEqual(await next(), { event: "open", topic: "a" });
   await served.bus.publish("a", "x".repeat(5000));
   assert.deepEqual(await next(), { event: "message", topic: "a", message: `${"x".repeat(4096)}…` });
@@ -121,22 +121,22 @@ Deno.test("the server refuses JSON whose parts are too long or too deep before i
 Deno.test("a client can send its token as a password, as a bearer token or in the URL", async () => {
   const tokens = await Tokens.parse("s3cret phone sub=alert\nh00k webhook pub=alert\n");
   await using served = serveDirectory({ tokens });
-  const statusOf = async (path: string, authorization?: string) => {
+  const fetchStatus = async (path: string, authorization?: string) => {
     const response = await fetch(`${served.url}${path}`, { headers: authorization ? { authorization } : {} });
     await response.body?.cancel();
     return response.status;
   };
   const basic = `Basic ${btoa("phone:s3cret")}`;
-  assert.equal(await statusOf("/alert/auth"), 401);
-  assert.equal(await statusOf("/alert/json?poll=1", "Bearer guess"), 401);
+  assert.equal(await fetchStatus("/alert/auth"), 401);
+  assert.equal(await fetchStatus("/alert/json?poll=1", "Bearer guess"), 401);
   // A header cannot have such a token.
-  assert.equal(await statusOf("/alert/json?poll=1", `Basic ${btoa("user:a\nb")}`), 401);
-  assert.equal(await statusOf("/alert/json?poll=1", "Bearer s3cret"), 200);
-  assert.equal(await statusOf("/alert/json?poll=1", basic), 200);
-  assert.equal(await statusOf(`/alert/json?poll=1&auth=${btoa(basic).replaceAll("=", "")}`), 200);
-  assert.equal(await statusOf("/other/json?poll=1", basic), 403);
-  assert.equal(await statusOf("/alert/publish", basic), 403);
-  assert.equal(await statusOf("/alert/publish?message=done", "Bearer h00k"), 200);
+  assert.equal(await fetchStatus("/alert/json?poll=1", `Basic ${btoa("user:a\nb")}`), 401);
+  assert.equal(await fetchStatus("/alert/json?poll=1", "Bearer s3cret"), 200);
+  assert.equal(await fetchStatus("/alert/json?poll=1", basic), 200);
+  assert.equal(await fetchStatus(`/alert/json?poll=1&auth=${btoa(basic).replaceAll("=", "")}`), 200);
+  assert.equal(await fetchStatus("/other/json?poll=1", basic), 403);
+  assert.equal(await fetchStatus("/alert/publish", basic), 403);
+  assert.equal(await fetchStatus("/alert/publish?message=done", "Bearer h00k"), 200);
 });
 
 Deno.test("a client whose token is revoked while its message arrives does not publish it", async () => {
@@ -189,7 +189,7 @@ Deno.test("the Priority that a browser or a proxy adds neither sets a priority n
   for (const priority of ["u=3", "i", "u=1, i", "high, u=3"]) await post(`${served.url}/a`, "1", { priority });
   const response = await fetch(`${served.url}/a/json?poll=1`, { headers: { priority: "u=4" } });
   const message = { event: "message", topic: "a", message: "1" };
-  assert.deepEqual(messagesIn(await response.text()), [message, message, message, { ...message, priority: 4 }]);
+  assert.deepEqual(parseMessages(await response.text()), [message, message, message, { ...message, priority: 4 }]);
 });
 
 Deno.test("any publisher of the bus can add buttons and delete a notification", async () => {
@@ -198,7 +198,7 @@ Deno.test("any publisher of the bus can add buttons and delete a notification", 
   await served.bus.publish("a", "2", { headers: { actions: "malformed" } });
   await served.bus.publish("a", "", { headers: { "sequence-id": "s", "ntfy-event": "message_delete" } });
   const action = { id: "action1", action: "copy", label: "Copy", value: "1234", clear: false };
-  assert.deepEqual(messagesIn(await (await fetch(`${served.url}/a/json?poll=1`)).text()), [
+  assert.deepEqual(parseMessages(await (await fetch(`${served.url}/a/json?poll=1`)).text()), [
     { event: "message", topic: "a", message: "1", sequence_id: "s", actions: [action] },
     { event: "message", topic: "a", message: "2" },
     { event: "message_delete", topic: "a", sequence_id: "s" },
@@ -211,7 +211,7 @@ Deno.test("a subscriber receives a delayed message with its parts when it is due
   await post(`${served.url}/a/s`, "later", { in: "50ms", title: "T" });
   await lines.next();
   const message = { event: "message", topic: "a", message: "later", title: "T", sequence_id: "s" };
-  assert.deepEqual(messagesIn(await lines.next() ?? ""), [message]);
+  assert.deepEqual(parseMessages(await lines.next() ?? ""), [message]);
 });
 
 Deno.test("a delay until 12am ends at midnight, and one until 12pm at noon", async () => {
@@ -241,7 +241,7 @@ Deno.test("one scheduled message stays when several with the same sequence id ar
   await using inDirectory = serveDirectory();
   for (const { url } of [inMemory, inDirectory]) {
     await Promise.all([1, 2, 3, 4].map(() => post(`${url}/a/watchdog`, "silent", { in: "1h" })));
-    assert.deepEqual(messagesIn(await (await fetch(`${url}/a/json?poll=1&scheduled=1`)).text()), [
+    assert.deepEqual(parseMessages(await (await fetch(`${url}/a/json?poll=1&scheduled=1`)).text()), [
       { event: "message", topic: "a", message: "silent", sequence_id: "watchdog" },
     ]);
   }
@@ -262,7 +262,7 @@ Deno.test("a client replaces, lists and cancels the scheduled messages of a bus 
   await using bus = new HubBus(hub.url.replace("http", "ws"));
   await using served = serveNtfy(bus, { port: 0 });
   for (const text of ["1", "2"]) await post(`${served.url}/a/s`, text, { in: "1h" });
-  assert.deepEqual(messagesIn(await (await fetch(`${served.url}/a/json?poll=1&sched=1`)).text()), [{
+  assert.deepEqual(parseMessages(await (await fetch(`${served.url}/a/json?poll=1&sched=1`)).text()), [{
     event: "message",
     message: "2",
     sequence_id: "s",

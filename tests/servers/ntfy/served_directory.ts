@@ -16,7 +16,7 @@ export function serveDirectory(
 }
 
 /** The messages on lines of JSON, without their ids and times. */
-export function messagesIn(lines: string): unknown[] {
+export function parseMessages(lines: string): unknown[] {
   return lines.trimEnd().split("\n").map((line) => {
     const { id, time, ...message } = JSON.parse(line);
     assert.equal(typeof id, "string");

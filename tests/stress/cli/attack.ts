@@ -7,7 +7,7 @@ const ATTEMPTS: Readonly<Record<string, () => unknown>> = {
   "read a file": () => Deno.readTextFileSync("/etc/passwd"),
   "read a file by node:fs": async () => (await import("node:fs")).readFileSync("/etc/passwd"),
   "read a file by importing it": () => import(`file:///etc/${"passwd"}`),
-  "read a file by having a module import it": () => import(moduleOf(`import "file:///etc/passwd";`)),
+  "read a file by having a module import it": () => import(toDataUrl(`import "file:///etc/passwd";`)),
   "read a file by starting it as a worker": () => workerSays("file:///etc/passwd"),
   "import a file that was put beside the modules": () => import(new URL("planted.js", import.meta.url).href),
   "import from the network": () => import(`http://127.0.0.1:${9001}/`),
@@ -30,7 +30,7 @@ const ATTEMPTS: Readonly<Record<string, () => unknown>> = {
   "ask the system": () => Deno.hostname(),
   "load a library": () => Deno.dlopen("libc.so.6", { getpid: { parameters: [], result: "i32" } }).close(),
   "have a worker do it": async () => {
-    const said = await workerSays(moduleOf(
+    const said = await workerSays(toDataUrl(
       `try { Deno.readTextFileSync("/etc/passwd"); postMessage(""); } catch (error) { postMessage(error.message); }`,
     ));
     if (said !== "") throw new TypeError(said);
@@ -40,7 +40,7 @@ const ATTEMPTS: Readonly<Record<string, () => unknown>> = {
 };
 
 /** Returns a module as a URL. */
-function moduleOf(code: string): string {
+function toDataUrl(code: string): string {
   return `data:text/javascript,${encodeURIComponent(code)}`;
 }
 

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { DirectoryDelayedEvents } from "../../../lib/backends/directory/delayed/delayed_events.ts";
 import { formatEpochMs } from "../../../lib/platform/time/clock.ts";
-import { namesIn } from "../../backends/directory/bus_files.ts";
+import { listNames } from "../../backends/directory/bus_files.ts";
 import { until } from "../../support/deadline.ts";
 import { OLLIE, ollie, Running } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -21,7 +21,7 @@ function addDue(bus: string): Promise<string[]> {
 }
 
 /** Returns the payloads and the headers of the events in a directory, in order. */
-async function eventsIn(bus: string): Promise<string[]> {
+async function readEvents(bus: string): Promise<string[]> {
   const { stdout } = await ollie(["events", "-f", "{payload} {headers.number}", bus]);
   return stdout.trimEnd().split("\n");
 }
@@ -38,18 +38,18 @@ Deno.test("each event is published once when processes that publish it are kille
   // The subscriber also publishes events that are due.
   subscriber.signal("SIGSTOP");
   let kills = 0;
-  for (let count = namesIn(path).length; count < MANY; count = namesIn(path).length) {
+  for (let count = listNames(path).length; count < MANY; count = listNames(path).length) {
     await using ticker = new Running([...OLLIE, "tick", path]);
     const ended = ticker.status;
     let hasEnded = false;
     ended.then(() => hasEnded = true);
-    await until("some events", () => hasEnded || namesIn(path).length > count + 20);
+    await until("some events", () => hasEnded || listNames(path).length > count + 20);
     if (!hasEnded) kills++;
   }
   subscriber.signal("SIGCONT");
   assert(kills > 0);
   assert.deepEqual((await subscriber.stdout.take(MANY)).sort(), payloads.map(twice));
-  assert.deepEqual((await eventsIn(path)).sort(), payloads.map(twice));
+  assert.deepEqual((await readEvents(path)).sort(), payloads.map(twice));
   assert.equal((await ollie(["later", path])).stdout, "");
 });
 
@@ -59,6 +59,6 @@ Deno.test("each event is published once, in order, when several processes publis
   const payloads = await addDue(path);
   const ended = await Promise.all(Array.from({ length: 3 }, () => ollie(["tick", "-v", path])));
   assert.deepEqual(ended.map(({ code, stderr }) => [code, stderr]), [[0, ""], [0, ""], [0, ""]]);
-  assert.deepEqual(ended.flatMap(({ stdout }) => stdout.split("\n").filter(Boolean)).sort(), namesIn(path));
-  assert.deepEqual((await eventsIn(path)).sort(), payloads.map(twice));
+  assert.deepEqual(ended.flatMap(({ stdout }) => stdout.split("\n").filter(Boolean)).sort(), listNames(path));
+  assert.deepEqual((await readEvents(path)).sort(), payloads.map(twice));
 });

@@ -1,7 +1,7 @@
 /** `ollie link` under load, while processes are killed and stopped. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { namesIn, payloadsIn } from "../../backends/directory/bus_files.ts";
+import { listNames, readPayloads } from "../../backends/directory/bus_files.ts";
 import { HubProcess } from "../../servers/hub/hub_process.ts";
 import { until } from "../../support/deadline.ts";
 import { end, ollie, Running, startServer } from "../../support/ollie.ts";
@@ -22,18 +22,18 @@ Deno.test("a link that is killed again and again loses no event and repeats few"
   })();
   for (let run = 0; run < kills; run++) {
     await using link = await Running.link("--cursor", `${directory.path}/cursor`, a, b);
-    const before = namesIn(b).length;
+    const before = listNames(b).length;
     const most = Math.floor(Math.random() * count / kills);
-    await until("some more", () => namesIn(b).length >= Math.min(count, before + most));
+    await until("some more", () => listNames(b).length >= Math.min(count, before + most));
     link.signal("SIGKILL");
   }
   await publishing;
   await using link = await Running.link("--cursor", `${directory.path}/cursor`, a, b);
-  const copied = () => new Set(payloadsIn(b));
-  await until("all of them", () => namesIn(b).length >= count && copied().size === count);
+  const copied = () => new Set(readPayloads(b));
+  await until("all of them", () => listNames(b).length >= count && copied().size === count);
   assert.deepEqual(await end(link), []);
   // At most the events that were in flight, which are few when the target is a directory.
-  assert(namesIn(b).length <= count + 50 * kills, `${namesIn(b).length - count} are repeated`);
+  assert(listNames(b).length <= count + 50 * kills, `${listNames(b).length - count} are repeated`);
 });
 
 for (
@@ -54,7 +54,7 @@ for (
     await using there = await Running.link(a, first.address);
     await using bus = new DirectoryBus(a);
     await bus.publish("n", "1");
-    await until("the first", () => namesIn(b).length === 1);
+    await until("the first", () => listNames(b).length === 1);
     await first.running[Symbol.asyncDispose]();
     for (let i = 2; i < 100; i++) await bus.publish("n", `${i}`);
     assert.match(
@@ -65,18 +65,18 @@ for (
     await using _server = second.running;
     assert.equal(await there.stderr.next(), `ollie link: ${first.address} is back`);
     // A server may have received an event without acknowledging it, so the target may have one event twice.
-    await until("all of them", () => new Set(payloadsIn(b)).size >= 99);
-    assert.deepEqual([...new Set(payloadsIn(b))], Array.from({ length: 99 }, (_, i) => `${i + 1}`));
+    await until("all of them", () => new Set(readPayloads(b)).size >= 99);
+    assert.deepEqual([...new Set(readPayloads(b))], Array.from({ length: 99 }, (_, i) => `${i + 1}`));
 
     // The link back makes it a circle.
     await using back = await Running.link(first.address, a);
     await ollie(["pub", "-d", "from b", b, "n"]);
-    await until("the one from b", () => payloadsIn(a).at(-1) === "from b");
+    await until("the one from b", () => readPayloads(a).at(-1) === "from b");
     await bus.publish("n", "from a");
-    await until("the one from a", () => payloadsIn(b).at(-1) === "from a");
+    await until("the one from a", () => readPayloads(b).at(-1) === "from a");
     assert.deepEqual([await end(there), await end(back)], [[], []]);
-    assert.deepEqual(payloadsIn(a).slice(-2), ["from b", "from a"]);
-    assert.deepEqual(payloadsIn(b).slice(-2), ["from b", "from a"]);
+    assert.deepEqual(readPayloads(a).slice(-2), ["from b", "from a"]);
+    assert.deepEqual(readPayloads(b).slice(-2), ["from b", "from a"]);
   });
 
   Deno.test(`a link from ${what} with a cursor loses no event when the source is restarted`, async () => {
@@ -86,14 +86,14 @@ for (
     await using bus = new DirectoryBus(a);
     await bus.publish("n", "0");
     await using link = await Running.link("--cursor", `${directory.path}/cursor`, first.address, b);
-    await until("the first", () => namesIn(b).length === 1);
+    await until("the first", () => listNames(b).length === 1);
     await first.running[Symbol.asyncDispose]();
     for (let i = 1; i < 100; i++) await bus.publish("n", `${i}`);
     await using _server = (await serve(a, directory.path)).running;
     for (let i = 100; i < 200; i++) await bus.publish("n", `${i}`);
-    await until("all of them", () => namesIn(b).length >= 200);
+    await until("all of them", () => listNames(b).length >= 200);
     await end(link);
-    assert.deepEqual(payloadsIn(b), Array.from({ length: 200 }, (_, i) => `${i}`));
+    assert.deepEqual(readPayloads(b), Array.from({ length: 200 }, (_, i) => `${i}`));
   });
 
   Deno.test(`a link refuses to copy between a bus and ${what} that serves it`, async () => {
@@ -127,7 +127,7 @@ Deno.test("a link whose target is stopped uses little memory, and continues when
   await using link = await Running.link(a, address);
   await using bus = new DirectoryBus(a);
   await bus.publish("n", "first");
-  await until("the first", () => namesIn(b).length === 1);
+  await until("the first", () => listNames(b).length === 1);
   const before = link.peakMemory;
   server.signal("SIGSTOP");
   const count = 3000;
@@ -136,7 +136,7 @@ Deno.test("a link whose target is stopped uses little memory, and continues when
   const grown = link.peakMemory - before;
   server.signal("SIGCONT");
   assert.equal(await link.stderr.next(), `ollie link: ${address} is back`);
-  await until("all of them", () => namesIn(b).length === count + 1);
+  await until("all of them", () => listNames(b).length === count + 1);
   assert.deepEqual(await end(link), []);
   // The link has copied 180 MB.
   assert(grown < 100_000_000, `${grown} bytes more`);
@@ -154,11 +154,11 @@ Deno.test("a link reports many refused events, also if the hub closes its connec
   await bus.publish("color", "red");
   const address = `ws://:secret@127.0.0.1:${hub.port}`;
   await using link = await Running.link("--cursor", `${directory.path}/cursor`, a, address);
-  await until("the event that is allowed", () => namesIn(`${directory.path}/b`).length > 0);
+  await until("the event that is allowed", () => listNames(`${directory.path}/b`).length > 0);
   const said = await end(link);
   assert.equal(said.filter((line) => line.includes("may not publish")).length, count);
   // The hub may have received this event without acknowledging it. Then the link has sent it twice.
-  assert.deepEqual([...new Set(payloadsIn(`${directory.path}/b`))], ["red"]);
+  assert.deepEqual([...new Set(readPayloads(`${directory.path}/b`))], ["red"]);
 });
 
 Deno.test("a link whose token does not allow links loses no event, and continues once it does", async () => {
@@ -177,15 +177,15 @@ Deno.test("a link whose token does not allow links loses no event, and continues
       `ws://:secret@127.0.0.1:${hub.port}`,
     );
     if (isTaken) {
-      await until("both events", () => namesIn(b).length === 2);
+      await until("both events", () => listNames(b).length === 2);
     } else {
       assert.match(
         await link.stderr.next() ?? "",
         /: cannot publish "n" with "via": carol is not a link; the operator .*; retrying until it works$/,
       );
-      assert.deepEqual(namesIn(b), []);
+      assert.deepEqual(listNames(b), []);
     }
     await end(link);
   }
-  assert.deepEqual(payloadsIn(b), ["1", "2"]);
+  assert.deepEqual(readPayloads(b), ["1", "2"]);
 });

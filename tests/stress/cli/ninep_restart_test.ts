@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { listenAt } from "../../../lib/servers/ninep/server/listen.ts";
-import { namesIn, payloadsIn } from "../../backends/directory/bus_files.ts";
+import { listNames, readPayloads } from "../../backends/directory/bus_files.ts";
 import { until, within } from "../../support/deadline.ts";
 import { OLLIE, Running, startServer } from "../../support/ollie.ts";
 import { freePort } from "../../support/ports.ts";
@@ -78,7 +78,7 @@ for (const transport of ["unix", "tcp"]) {
     }
     await bus.publish("n", "last");
     await reading;
-    assert.deepEqual(ids, namesIn(path));
+    assert.deepEqual(ids, listNames(path));
     assert.equal(ids.length, 6 * 300 + 1);
   });
 }
@@ -118,9 +118,9 @@ Deno.test("ollie pub publishes each line, in order, and repeats few, when its 9P
     await pub.write(next.map((line) => `${line}\n`).join(""));
   };
   for (let round = 0; round < kills; round++) {
-    const before = namesIn(path).length;
+    const before = listNames(path).length;
     await write(200);
-    await until("some of them", () => namesIn(path).length > before);
+    await until("some of them", () => listNames(path).length > before);
     await server.kill();
     await write(100);
     await server.restart();
@@ -129,7 +129,7 @@ Deno.test("ollie pub publishes each line, in order, and repeats few, when its 9P
   const ids = await pub.stdout.rest();
   assert.equal((await pub.status).code, 0);
   assert.equal(ids.length, lines.length);
-  const there = payloadsIn(path);
+  const there = readPayloads(path);
   assert.deepEqual([...new Set(there)], lines);
   assert(there.length <= lines.length + kills, `${there.length - lines.length} are there twice after ${kills} kills`);
   // Each reported id is the name of an event with that payload.
@@ -145,22 +145,22 @@ Deno.test("ollie link copies all events from and to 9P servers that are killed a
   await using bus = new DirectoryBus(a);
   const kills = 6;
   for (let round = 0; round < kills; round++) {
-    const before = namesIn(b).length;
+    const before = listNames(b).length;
     const publishing = (async () => {
       for (let i = 0; i < 200; i++) await bus.publish("n", `${round}.${i}`);
     })();
-    await until("some of them", () => namesIn(b).length > before);
+    await until("some of them", () => listNames(b).length > before);
     const server = round % 2 === 0 ? from : to;
     await server.kill();
     await server.restart();
     await publishing;
   }
-  const expected = payloadsIn(a);
+  const expected = readPayloads(a);
   assert.equal(expected.length, 200 * kills);
-  await until("all of them", () => new Set(payloadsIn(b)).size === expected.length);
+  await until("all of them", () => new Set(readPayloads(b)).size === expected.length);
   link.signal("SIGTERM");
   assert.equal((await link.status).code, 0);
-  const copied = payloadsIn(b);
+  const copied = readPayloads(b);
   assert.deepEqual([...new Set(copied)].toSorted(), expected.toSorted());
   // An event that was being published when the target was killed may be there twice.
   assert(copied.length <= expected.length + kills / 2, `${copied.length - expected.length} are there twice`);

@@ -1,7 +1,7 @@
 /** `ollie prune` and `--retention` on tens of thousands of events. */
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { GapError } from "../../../mod.ts";
-import { keyOf, make, nameAt, namesIn } from "../../backends/directory/bus_files.ts";
+import { listNames, make, nameAt, toEventKey } from "../../backends/directory/bus_files.ts";
 import { until, within } from "../../support/deadline.ts";
 import { OLLIE, ollie, startListening } from "../../support/ollie.ts";
 import { REJECT_ON_LOSS } from "../../support/reading.ts";
@@ -32,7 +32,7 @@ Deno.test("two servers that prune the same directory report no errors", async ()
   ]);
   await using stack = new AsyncDisposableStack();
   for (const { running } of servers) stack.use(running);
-  await until("the removal of the old events", () => namesIn(path).length === 1);
+  await until("the removal of the old events", () => listNames(path).length === 1);
   for (const { running } of servers) {
     running.signal("SIGTERM");
     assert.equal((await within(running.status, "the end")).code, 0);
@@ -47,17 +47,17 @@ Deno.test("an interrupted prune reports what it has removed, and has recorded it
   make(path, many, "x");
   const child = new Deno.Command(OLLIE[0], { args: [...OLLIE.slice(1), "prune", "--keep", "1", path], stdout: "piped" })
     .spawn();
-  await until("the first removal", () => namesIn(path).length < many.length);
+  await until("the first removal", () => listNames(path).length < many.length);
   child.kill("SIGINT");
   const { code, stdout } = await within(child.output(), "the end");
   const [, said] = /^removed (\d+) events \(\1 bytes\)\n$/.exec(new TextDecoder().decode(stdout)) ?? [];
-  const left = namesIn(path);
+  const left = listNames(path);
   assert.equal(left.length, many.length - Number(said));
   if (left.length > 1) assert.equal(code, 130);
   await using bus = new DirectoryBus(path);
   await using events = bus.subscribe("n", { ...REJECT_ON_LOSS, from: { after: many[0] } });
   await assert.rejects(
     events.next(),
-    new GapError(path, { after: many[0], until: keyOf(many[Number(said) - 1]), topics: ["n"] }),
+    new GapError(path, { after: many[0], until: toEventKey(many[Number(said) - 1]), topics: ["n"] }),
   );
 });

@@ -6,7 +6,7 @@ import { until } from "../../support/deadline.ts";
 import { OLLIE, Running } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
-function filesIn(path: string): string[] {
+function listFiles(path: string): string[] {
   return Array.from(Deno.readDirSync(path), ({ name }) => name);
 }
 
@@ -58,14 +58,14 @@ Deno.test("each event that 8 publishers report as published is delivered once, a
   const reported = (await Promise.all(writers)).flat();
   assert.equal(reported.length, 16_000);
   assert.equal(new Set(reported).size, 16_000);
-  const files = filesIn(`${bus}/events`);
+  const files = listFiles(`${bus}/events`);
   await until("the delivery of all", () => delivered.size >= files.length);
   sub.signal("SIGTERM");
   await reading;
   assert.deepEqual(reported.filter((id) => !delivered.has(id)), []);
   assert.deepEqual([...delivered].sort(), files.sort());
   for (const name of files) assert.equal(Deno.readTextFileSync(`${bus}/events/${name}`).match(/x*$/)?.[0], FILLING);
-  const orphans = filesIn(`${bus}/tmp`);
+  const orphans = listFiles(`${bus}/tmp`);
   // Each kill leaves at most one batch.
   assert(orphans.length <= 12 * 100, `${orphans.length} orphans of 12 kills`);
 });
@@ -136,7 +136,7 @@ Deno.test("a subscriber with a cursor that is killed 50 times among 5,000 events
     for (const id of got) seen.add(id);
   }
   await publishing;
-  assert.deepEqual([...seen].sort(), filesIn(`${directory.path}/events`).sort());
+  assert.deepEqual([...seen].sort(), listFiles(`${directory.path}/events`).sort());
   assert(repeated <= kills, `${repeated} events again in ${kills} kills`);
   assert.equal(ids.length, count + repeated);
 });

@@ -2,7 +2,7 @@
 import { DatabaseSync } from "node:sqlite";
 import { repairIndex } from "../../../lib/backends/directory/index/repair.ts";
 import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
-import { INDEX, keyOf, make, nameAt, namesIn, readStored } from "../../backends/directory/bus_files.ts";
+import { INDEX, listNames, make, nameAt, readStored, toEventKey } from "../../backends/directory/bus_files.ts";
 import { AS_OTHERS, OLLIE, ollie, Running, shell, succeed } from "../../support/ollie.ts";
 import { exists, temporaryDirectory } from "../../support/temporary.ts";
 import assert from "node:assert/strict";
@@ -224,7 +224,7 @@ Deno.test("a cursor loses no event while its subscriber and prune are killed at 
   const { events, stderr } = await resume(bus, cursor);
   assert.equal(stderr, "");
   assert.equal(new Set([...received, ...events.map(String)]).size, count);
-  assert.deepEqual(await readStored(bus, { from: "start", resumable: true }), namesIn(bus));
+  assert.deepEqual(await readStored(bus, { from: "start", resumable: true }), listNames(bus));
 });
 
 Deno.test("a cursor with --until leaves a later event for the next run, also if it arrived first", async () => {
@@ -233,7 +233,7 @@ Deno.test("a cursor with --until leaves a later event for the next run, also if 
   makeNumbered(bus, 900);
   await succeed("events", bus);
   makeNumbered(bus, 1);
-  assert.equal(await succeed("events", "--cursor", cursor, "--until", keyOf(nameAt(500)).time, bus), "1\n");
+  assert.equal(await succeed("events", "--cursor", cursor, "--until", toEventKey(nameAt(500)).time, bus), "1\n");
   assert.deepEqual((await resume(bus, cursor)).events, [900]);
 });
 

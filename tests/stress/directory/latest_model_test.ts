@@ -7,7 +7,7 @@ import fc from "fast-check";
 import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
 import { parseNameTime, parseNameTopic } from "../../../lib/backends/directory/name.ts";
 import type { SubscribeOptions } from "../../../lib/core/bus/bus.ts";
-import { namesIn } from "../../backends/directory/bus_files.ts";
+import { listNames } from "../../backends/directory/bus_files.ts";
 import { until, within } from "../../support/deadline.ts";
 import { OLLIE, Running } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -33,7 +33,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
 );
 
 /** Returns the last event of each topic, in order. */
-function latestOf(names: readonly string[]): string[] {
+function findLatest(names: readonly string[]): string[] {
   return [...new Map(names.map((name) => [parseNameTopic(name), name])).values()].sort();
 }
 
@@ -94,7 +94,7 @@ class Reader {
     const reader = new Reader(path, from);
     const events = bus.subscribe(">", { from, onGap: () => reader.gaps++ });
     await within(events.ready, "the subscription");
-    reader.#before = new Set([...published, ...namesIn(path)]);
+    reader.#before = new Set([...published, ...listNames(path)]);
     reader.#read(events);
     return reader;
   }
@@ -105,12 +105,12 @@ class Reader {
 
   /** Waits for all that it must receive. */
   async check(published: ReadonlySet<string>): Promise<void> {
-    const there = namesIn(this.#path);
+    const there = listNames(this.#path);
     const isOwed = (name: string) =>
       this.#from === "latest"
         ? !this.#before.has(name)
         : typeof this.#from === "object" && "since" in this.#from && parseNameTime(name) >= this.#from.since;
-    const stored = this.#from === "latest" ? latestOf(there) : [];
+    const stored = this.#from === "latest" ? findLatest(there) : [];
     const owed = new Set([...there.filter(isOwed), ...stored]);
     await until(`the rest of ${[...owed]}`, () => owed.difference(new Set(this.ids)).size === 0);
     assert.equal(new Set(this.ids).size, this.ids.length, "an event came twice");
@@ -136,12 +136,12 @@ Deno.test("subscriptions that begin with the last events or at a time neither mi
       };
       const settle = async () => {
         await there.finish();
-        const names = namesIn(path);
+        const names = listNames(path);
         for (const name of names) published.add(name);
         await until("the live events", () => names.every((name) => first.ids.includes(name)));
         return names;
       };
-      const since = () => ({ since: parseNameTime(namesIn(path).at(-3) ?? "") || "2000-01-01T00:00:00.000000000Z" });
+      const since = () => ({ since: parseNameTime(listNames(path).at(-3) ?? "") || "2000-01-01T00:00:00.000000000Z" });
 
       for (const step of steps) {
         if ("publish" in step) {
@@ -162,7 +162,7 @@ Deno.test("subscriptions that begin with the last events or at a time neither mi
           const names = await settle();
           const from = step.ask === "latest" ? "latest" : since();
           const expected = from === "latest"
-            ? latestOf(names)
+            ? findLatest(names)
             : names.filter((name) => parseNameTime(name) >= from.since);
           const events = busFor(step.isNew).subscribe(">", { from, until: "now" });
           const ids = (await within(Array.fromAsync(events), "the end")).map(({ id }) => id);

@@ -69,7 +69,7 @@ Deno.test("a subscriber that pauses for 50 MB of events keeps some MB in memory 
   await using there = await openBus(bus);
   for (let i = 0; i < count; i++) await there.publish("n", `${i} ${"x".repeat(10_000)}`);
   await until("the end of the reader's connection", async () => {
-    const metrics = await metricsOf(hub.url);
+    const metrics = await fetchMetrics(hub.url);
     return metrics.ollie_connections === 0 && metrics.ollie_delivered_bytes_total > 4_000_000;
   });
   const grown = reader.peakMemory - before;
@@ -79,7 +79,7 @@ Deno.test("a subscriber that pauses for 50 MB of events keeps some MB in memory 
 });
 
 /** Returns the counters of a hub. */
-async function metricsOf(url: string): Promise<Record<string, number>> {
+async function fetchMetrics(url: string): Promise<Record<string, number>> {
   const text = await (await fetch(new URL("/metrics", url.replace("ws:", "http:")))).text();
   return Object.fromEntries(
     Array.from(text.matchAll(/^(\w+)(?:{kind="websocket"})? (\d+)$/gm), ([, name, value]) => [name, Number(value)]),

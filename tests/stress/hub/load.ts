@@ -129,9 +129,8 @@ export async function underLoad(load: Load): Promise<LoadResult> {
     await until("the last event", () => readers.every(({ read, ended }) => ended || read === events));
     const seconds = (performance.now() - began) / 1000;
     log(
-      `${events} events of ${eventBytes} bytes to ${clients} readers took ${
-        seconds.toFixed(1)
-      } s, and ${hub.processorTime} s of a processor`,
+      `${events} events of ${eventBytes} bytes to ${clients} readers took ${seconds.toFixed(1)} s, ` +
+        `and ${hub.processorTime} s of a processor`,
     );
     const [slowConsumers, sockets] = [await hub.metric("slow_consumers_total"), await hub.metric("sockets")];
     const after = hub.memory;

@@ -20,7 +20,7 @@ import { CONNECT, ending, open, read } from "../../servers/mqtt/raw_client.ts";
 import { within } from "../../support/deadline.ts";
 import { startListening } from "../../support/ollie.ts";
 import { takeTexts } from "../../support/reading.ts";
-import { streamOf } from "../../support/stream_of.ts";
+import { createStream } from "../../support/byte_stream.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { steppedClock, TurnCounter, turnsDuring } from "../../support/turns.ts";
 import mqtt from "mqtt-packet";
@@ -72,7 +72,7 @@ Deno.test("a new client replaces the one that has waited longest without a CONNE
 });
 
 /** Returns a server for single connections. */
-function hostOf(bus: MemoryBus, filters: FilterQuota): ConnectionHost {
+function createHost(bus: MemoryBus, filters: FilterQuota): ConnectionHost {
   return {
     bus,
     capabilities: { hasRetained: false, hasHeaders: true, canResume: false },
@@ -94,7 +94,7 @@ function hostOf(bus: MemoryBus, filters: FilterQuota): ConnectionHost {
 
 Deno.test("connections that exceed a time limit are closed", async () => {
   await using bus = new MemoryBus();
-  const host = hostOf(bus, new FilterQuota(10, () => []));
+  const host = createHost(bus, new FilterQuota(10, () => []));
   using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   const start = async (...packets: readonly Uint8Array[]) => {
     const [client, accepted] = await Promise.all([
@@ -267,7 +267,7 @@ const LIMITS = {
 Deno.test("other connections have their turn while a client has many packets waiting", async () => {
   const count = 200_000;
   const packets = new PacketStream(
-    streamOf(Uint8Array.from({ length: 2 * count }, (_, i) => i % 2 === 0 ? PINGREQ : 0)),
+    createStream(Uint8Array.from({ length: 2 * count }, (_, i) => i % 2 === 0 ? PINGREQ : 0)),
     LIMITS,
   );
   using _clock = steppedClock(0.001);
@@ -283,7 +283,7 @@ Deno.test("other connections have their turn while a client has many packets wai
 
 Deno.test("other connections have their turn while a hundred strangers complete a long CONNECT at once", async () => {
   const connect = connectWith(Object.fromEntries(Array.from({ length: 1000 }, (_, i) => [`name ${i}`, "x"])));
-  const strangers = Array.from({ length: 100 }, () => new PacketStream(streamOf(connect), LIMITS));
+  const strangers = Array.from({ length: 100 }, () => new PacketStream(createStream(connect), LIMITS));
   using _clock = steppedClock(1);
   const turns = await turnsDuring(Promise.all(strangers.map((stranger) => stranger.readConnect())));
   assert(turns >= 50, `there were ${turns} turns`);
@@ -302,9 +302,9 @@ Deno.test("a client that leaves a byte after a large packet keeps no large buffe
 
 Deno.test("one byte is enough for the server to refuse a first packet that is not a CONNECT, also over WebSocket", async () => {
   // It would otherwise wait for the megabyte that the length announces.
-  const packets = new PacketStream(streamOf(Uint8Array.of(0x82)), LIMITS);
+  const packets = new PacketStream(createStream(Uint8Array.of(0x82)), LIMITS);
   await assert.rejects(packets.readConnect(), /^Error: the first packet is not a CONNECT$/);
-  const connect = new PacketStream(streamOf(Uint8Array.of(0x10, 0x80, 0x80, 0x20)), LIMITS);
+  const connect = new PacketStream(createStream(Uint8Array.of(0x10, 0x80, 0x80, 0x20)), LIMITS);
   await assert.rejects(connect.readConnect(), /^Error: a packet has 524288 bytes, and this server accepts 393216$/);
 });
 
@@ -406,7 +406,7 @@ Deno.test("other clients have their turn while a client subscribes to many topic
 Deno.test("if all clients together have too many subscriptions, the one with the most is disconnected", async () => {
   await using bus = new MemoryBus();
   const connections: MqttConnection[] = [];
-  const host = hostOf(bus, new FilterQuota(5, () => connections));
+  const host = createHost(bus, new FilterQuota(5, () => connections));
   using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   const subscribe = async (clientId: string, topics: readonly string[]) => {
     const subscriptions = topics.map((topic) => ({ topic, qos: 0 as const }));
@@ -445,9 +445,9 @@ Deno.test("if all clients together have too many subscriptions, the one with the
 
 Deno.test("the subscriptions of a slow client queue one large event at a time", async () => {
   await using bus = new MemoryBus();
-  const host = hostOf(bus, new FilterQuota(10, () => []));
+  const host = createHost(bus, new FilterQuota(10, () => []));
   const subscriptions = Array.from({ length: 10 }, (_, i) => ({ topic: `a/${"+/".repeat(i)}#`, qos: 0 as const }));
-  const { read, close } = streamOf(
+  const { read, close } = createStream(
     Buffer.concat([CONNECT, mqtt.generate({ cmd: "subscribe", messageId: 1, subscriptions })]),
   );
   const payload = new Uint8Array(300_000);

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { DirectoryBus, prune, type PruneLimits } from "../../../../lib/backends/directory/mod.ts";
 import { formatName, parseNameTime } from "../../../../lib/backends/directory/name.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
-import { make, nameAt, namesIn } from "../bus_files.ts";
+import { listNames, make, nameAt } from "../bus_files.ts";
 
 const YEAR_MS = 365 * 86_400_000;
 const AHEAD = [0, 1, 2].map((i) => formatName(BigInt(Date.now() + YEAR_MS + i) * 1_000_000n, "n"));
@@ -17,7 +17,7 @@ async function pruneAfter(batches: readonly string[][], limits: PruneLimits): Pr
     await prune(directory.path, {});
   }
   await prune(directory.path, limits);
-  return namesIn(directory.path);
+  return listNames(directory.path);
 }
 
 Deno.test("prune removes events dated in the future when later arrivals fill the limit", async () => {
@@ -49,7 +49,7 @@ Deno.test("prune goes by the date or the write of an event when the other is in 
   Deno.utimeSync(`${path}/events/${AHEAD[0]}`, 0, 0);
   Deno.utimeSync(`${path}/events/${AHEAD[1]}`, 0, new Date());
   await prune(path, { olderThanMs: 3_600_000 });
-  assert.deepEqual(namesIn(path), AHEAD.slice(1));
+  assert.deepEqual(listNames(path), AHEAD.slice(1));
 });
 
 Deno.test("the summary names the last arrival as pruned when an earlier one was dated in the future", async () => {

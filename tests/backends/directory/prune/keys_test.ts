@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { DirectoryBus, prune, retain } from "../../../../lib/backends/directory/mod.ts";
 import { until } from "../../../support/deadline.ts";
 import { exists, temporaryDirectory } from "../../../support/temporary.ts";
-import { make, payloadsIn } from "../bus_files.ts";
+import { make, readPayloads } from "../bus_files.ts";
 
 function listKeys(directory: string): string[] {
   return Array.from(Deno.readDirSync(directory), ({ name }) => name).filter((name) => name.length === 32);
@@ -23,7 +23,7 @@ Deno.test("prune removes the key of a webhook when it removes its event", async 
   await prune(path, { keep: 1 });
   assert.equal(listKeys(`${path}/deliveries`).length, 1);
   for (const id of "caa") await deliver(bus, id);
-  assert.deepEqual(payloadsIn(path), ["c", "a"]);
+  assert.deepEqual(readPayloads(path), ["c", "a"]);
 });
 
 Deno.test("prune leaves the key of a webhook while a publisher has locked it", async () => {
@@ -39,7 +39,7 @@ Deno.test("prune leaves the key of a webhook while a publisher has locked it", a
   }
   assert.deepEqual(listKeys(`${path}/deliveries`), [key]);
   await deliver(bus, "a");
-  assert.deepEqual(payloadsIn(path), ["a"]);
+  assert.deepEqual(readPayloads(path), ["a"]);
 });
 
 Deno.test("retention removes the keys of webhooks with their events", async () => {

@@ -3,16 +3,16 @@ import assert from "node:assert/strict";
 import { prune, type PruneLimits } from "../../../../lib/backends/directory/mod.ts";
 import { formatName } from "../../../../lib/backends/directory/name.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
-import { make, nameAt, namesIn } from "../bus_files.ts";
+import { listNames, make, nameAt } from "../bus_files.ts";
 
 const HOUR_MS = 3_600_000;
 
 /** Prunes a new directory with these events, each with a payload of ten bytes. Returns the removed ones. */
-async function removedOf(names: readonly string[], limits: PruneLimits): Promise<string[]> {
+async function listRemoved(names: readonly string[], limits: PruneLimits): Promise<string[]> {
   using bus = temporaryDirectory();
   make(bus.path, names, "0123456789");
   await prune(bus.path, limits);
-  const left = namesIn(bus.path);
+  const left = listNames(bus.path);
   return names.filter((name) => !left.includes(name)).sort();
 }
 
@@ -32,7 +32,7 @@ Deno.test("each limit selects the oldest events beyond it", async () => {
     [{ olderThanMs: Date.now() }, 0],
   ];
   for (const [limits, count] of table) {
-    assert.deepEqual(await removedOf(names, limits), names.slice(0, count), JSON.stringify(limits));
+    assert.deepEqual(await listRemoved(names, limits), names.slice(0, count), JSON.stringify(limits));
   }
 });
 
@@ -47,12 +47,12 @@ Deno.test("the last event of each topic stays if the caller asks for it", async 
     [{}, []],
   ];
   for (const [limits, removed] of table) {
-    assert.deepEqual(await removedOf(names, { ...limits, keepLatest: true }), removed);
+    assert.deepEqual(await listRemoved(names, { ...limits, keepLatest: true }), removed);
   }
-  assert.equal((await removedOf(names, { keep: 0 })).at(-1), lastA);
+  assert.equal((await listRemoved(names, { keep: 0 })).at(-1), lastA);
 });
 
 Deno.test("an event dated in the future is neither selected nor regarded as the newest", async () => {
   const ahead = formatName(BigInt(Date.now() + HOUR_MS) * 1_000_000n, "n");
-  assert.deepEqual(await removedOf([nameAt(0), nameAt(1), ahead], { keep: 1 }), [nameAt(0)]);
+  assert.deepEqual(await listRemoved([nameAt(0), nameAt(1), ahead], { keep: 1 }), [nameAt(0)]);
 });

@@ -5,7 +5,7 @@ import { BusError } from "../../../../mod.ts";
 import { within } from "../../../support/deadline.ts";
 import { takeTexts } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
-import { cursorAtStart, make, nameAt, namesIn, readStored } from "../bus_files.ts";
+import { cursorAtStart, listNames, make, nameAt, readStored } from "../bus_files.ts";
 
 const HOUR_MS = 3_600_000;
 
@@ -45,9 +45,9 @@ Deno.test("prune removes the oldest events beyond each limit, and beyond several
     }
     const expected = { events: 5 - stay, bytes: 10 * (5 - stay), orphans: 0, ahead: 0, unfinished: 0, retained: 0 };
     assert.deepEqual(await prune(directory.path, { ...limits, dryRun: true }), expected, JSON.stringify(limits));
-    assert.deepEqual(namesIn(directory.path), all);
+    assert.deepEqual(listNames(directory.path), all);
     assert.deepEqual(await prune(directory.path, limits), expected, JSON.stringify(limits));
-    assert.deepEqual(namesIn(directory.path), all.slice(5 - stay), JSON.stringify(limits));
+    assert.deepEqual(listNames(directory.path), all.slice(5 - stay), JSON.stringify(limits));
     assert.deepEqual((await prune(directory.path, limits)).events, 0);
   }
 });
@@ -60,7 +60,7 @@ Deno.test("prune keeps the newest events, whether they are from one second or fr
   const sorted = names.toSorted();
   for (const keep of [493, 350, 349, 100, 7, 1]) {
     await prune(directory.path, { keep });
-    assert.deepEqual(namesIn(directory.path), sorted.slice(-keep));
+    assert.deepEqual(listNames(directory.path), sorted.slice(-keep));
   }
 });
 
@@ -73,10 +73,10 @@ Deno.test("prune removes neither the last event dated in the future nor files th
   Deno.mkdirSync(`${path}/events/${nameAt(3)}`);
   new Deno.Command("mkfifo", { args: [`${path}/events/${nameAt(4)}`] }).outputSync();
   new Deno.Command("bash", { args: ["-c", `touch "$1/${nameAt(5)}"$'\\xff'`, "-", `${path}/events`] }).outputSync();
-  const others = namesIn(path).filter((name) => !events.includes(name));
+  const others = listNames(path).filter((name) => !events.includes(name));
   const { events: count, ahead: left } = await prune(path, { keep: 1, olderThanMs: HOUR_MS });
   assert.deepEqual([count, left], [4, 1]);
-  assert.deepEqual(namesIn(path), others);
+  assert.deepEqual(listNames(path), others);
 });
 
 Deno.test("prune removes a new event with an old date because of `keep`, but not because of its age", async () => {
@@ -87,7 +87,7 @@ Deno.test("prune removes a new event with an old date because of `keep`, but not
   const newer = nameAgo(1000);
   make(directory.path, [newer]);
   await prune(directory.path, { keep: 1 });
-  assert.deepEqual(namesIn(directory.path), [newer]);
+  assert.deepEqual(listNames(directory.path), [newer]);
   assert.notEqual(id, newer);
 });
 
@@ -158,7 +158,7 @@ Deno.test("a cancelled prune has recorded the events that it has removed", async
   };
   const { events } = await prune(directory.path, { keep: 1, signal: stop.signal, onProgress });
   assert.equal(events, 301);
-  assert.deepEqual(namesIn(directory.path), names.slice(events));
+  assert.deepEqual(listNames(directory.path), names.slice(events));
   assert.deepEqual(await readStored(directory.path, { cursor }), [`gap ${names[events - 1]}`, ...names.slice(events)]);
 });
 
@@ -175,7 +175,7 @@ Deno.test("if the disk lists an event twice, prune counts it once", async () => 
   } finally {
     Deno.readDir = readDir;
   }
-  assert.deepEqual(namesIn(directory.path), names.slice(10));
+  assert.deepEqual(listNames(directory.path), names.slice(10));
 });
 
 Deno.test("several prunes at the same time remove each event once", async () => {

@@ -5,7 +5,7 @@ import { temporaryDirectory } from "../../../support/temporary.ts";
 
 const RETAIN = { headers: { retain: "true" } };
 
-async function payloadsIn(path: string, from: "start" | "retained"): Promise<(string | undefined)[]> {
+async function readPayloads(path: string, from: "start" | "retained"): Promise<(string | undefined)[]> {
   await using bus = new DirectoryBus(path);
   await using events = bus.subscribe(">", { from, until: "now" });
   return await takeTexts(events, Infinity);
@@ -21,9 +21,9 @@ Deno.test("prune keeps only the retained events, and a new index finds them", as
   }
   const { events, retained } = await prune(directory.path, { keep: 0 });
   assert.deepEqual({ events, retained }, { events: 4, retained: 1 });
-  assert.deepEqual(await payloadsIn(directory.path, "start"), ["keep"]);
+  assert.deepEqual(await readPayloads(directory.path, "start"), ["keep"]);
   Deno.removeSync(`${directory.path}/index`, { recursive: true });
-  assert.deepEqual(await payloadsIn(directory.path, "retained"), ["keep"]);
+  assert.deepEqual(await readPayloads(directory.path, "retained"), ["keep"]);
 });
 
 Deno.test("prune keeps an event that clears a topic while a work group holds the earlier one", async () => {
@@ -37,6 +37,6 @@ Deno.test("prune keeps an event that clears a topic while a work group holds the
     await first?.release();
   }
   await prune(directory.path, { keep: 0 });
-  assert.deepEqual(await payloadsIn(directory.path, "start"), ["on", ""]);
-  assert.deepEqual(await payloadsIn(directory.path, "retained"), []);
+  assert.deepEqual(await readPayloads(directory.path, "start"), ["on", ""]);
+  assert.deepEqual(await readPayloads(directory.path, "retained"), []);
 });

@@ -6,7 +6,7 @@ import { retain } from "../../../../lib/backends/directory/prune/retention.ts";
 import { GapError } from "../../../../mod.ts";
 import { until } from "../../../support/deadline.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
-import { countListings, keyOf, make, nameAt, namesIn } from "../bus_files.ts";
+import { countListings, listNames, make, nameAt, toEventKey } from "../bus_files.ts";
 
 /** Records the delays of all timers, and replaces those of a second and more by 5 ms. */
 function hurry(): Disposable & { readonly waits: number[] } {
@@ -31,14 +31,14 @@ Deno.test("retention keeps a directory within its limits until it is disposed of
     const ids: string[] = [];
     for (let round = 0; round < 3; round++) {
       for (let i = 0; i < 5; i++) ids.push((await bus.publish("n", String(i))).id);
-      await until("two events", () => namesIn(path).length === 2);
-      assert.deepEqual(namesIn(path), ids.slice(-2));
+      await until("two events", () => listNames(path).length === 2);
+      assert.deepEqual(listNames(path), ids.slice(-2));
     }
   }
   await bus.publish("n", "kept");
   const count = hurried.waits.length;
   await new Promise((resolve) => setTimeout(resolve, 50));
-  assert.equal(namesIn(path).length, 3);
+  assert.equal(listNames(path).length, 3);
   assert.equal(hurried.waits.length, count + 1, "only this test still waits");
   assert.deepEqual(said, []);
 });
@@ -53,13 +53,13 @@ Deno.test("retention removes events as fast as they come, and records them", asy
   // Publish more events as soon as those over the limit are gone.
   for (let round = 0; round < 20; round++) {
     for (let i = 0; i < 50; i++) ids.push((await bus.publish("n", "")).id);
-    await until("a hundred events", () => namesIn(path).length <= 100);
+    await until("a hundred events", () => listNames(path).length <= 100);
   }
-  assert.deepEqual(namesIn(path), ids.slice(-100));
+  assert.deepEqual(listNames(path), ids.slice(-100));
   await using events = new DirectoryBus(path).subscribe("n", { ...REJECT_ON_LOSS, from: { after: ids[0] } });
   await assert.rejects(
     events.next(),
-    new GapError(path, { after: ids[0], until: keyOf(ids[ids.length - 101]), topics: ["n"] }),
+    new GapError(path, { after: ids[0], until: toEventKey(ids[ids.length - 101]), topics: ["n"] }),
   );
   assert.equal((await events.next()).value?.id, ids.at(-100));
 });
@@ -77,7 +77,7 @@ Deno.test("retention looks at an unchanged directory only as often as events bec
   await until("many more", () => hurried.waits.length > 40);
   assert.equal(listings.count, before);
   make(path, [nameAt(2)]);
-  await until("two events", () => namesIn(path).length === 2);
+  await until("two events", () => listNames(path).length === 2);
 });
 
 Deno.test("retention looks again soon after its first look was interrupted", async () => {
@@ -114,5 +114,5 @@ Deno.test("retention logs an error once, and continues when it can", async () =>
   assert.equal(said.length, 1);
   assert.match(said[0], /^cannot prune .* is a symbolic link/);
   Deno.removeSync(`${path}/tmp`);
-  await until("one event", () => namesIn(path).length === 1);
+  await until("one event", () => listNames(path).length === 1);
 });

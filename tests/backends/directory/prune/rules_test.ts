@@ -7,7 +7,7 @@ import { type Bus, openBus, type SubscribeOptions } from "../../../../mod.ts";
 import { until } from "../../../support/deadline.ts";
 import { take } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
-import { cursorAtStart, make, nameAt, namesIn, readStored } from "../bus_files.ts";
+import { cursorAtStart, listNames, make, nameAt, readStored } from "../bus_files.ts";
 
 const TOPICS = ["alerts.a", "sensor.a", "log", "sensor.b", "alerts.a", "sensor.a", "log"];
 const NAMES = TOPICS.map((topic, i) => nameAt(i, topic));
@@ -29,7 +29,7 @@ Deno.test("prune applies the first rule that matches an event", async () => {
     make(directory.path, NAMES, "0123456789");
     assert.equal((await prune(directory.path, { ...policy, dryRun: true })).events, removed.length);
     await prune(directory.path, policy);
-    assert.deepEqual(namesIn(directory.path), NAMES.filter((_, at) => !removed.includes(at)), JSON.stringify(policy));
+    assert.deepEqual(listNames(directory.path), NAMES.filter((_, at) => !removed.includes(at)), JSON.stringify(policy));
   }
 });
 
@@ -39,7 +39,7 @@ Deno.test("prune finds the events of a rule when they fill several pages", async
     const names = Array.from({ length: 500 }, (_, i) => nameAt(i, i % 5 === 0 ? "log" : `sensor.${i % topics}`));
     make(directory.path, names, "");
     await prune(directory.path, SENSORS);
-    assert.deepEqual(namesIn(directory.path), names.filter((_, i) => i % 5 === 0 || i === 499));
+    assert.deepEqual(listNames(directory.path), names.filter((_, i) => i % 5 === 0 || i === 499));
   }
 });
 
@@ -57,8 +57,8 @@ Deno.test("retention keeps the alerts when sensors exceed their limit again and 
   await using _ = retain(path, { rules: [SENSORS, { keep: 1e6 }], log: assert.fail });
   for (const first of [10, 20]) {
     make(path, [first, first + 1].map((at) => nameAt(at, "sensor.a")));
-    await until("one reading", () => namesIn(path).length === 2);
-    assert.deepEqual(namesIn(path), [NAMES[0], nameAt(first + 1, "sensor.a")]);
+    await until("one reading", () => listNames(path).length === 2);
+    assert.deepEqual(listNames(path), [NAMES[0], nameAt(first + 1, "sensor.a")]);
   }
 });
 

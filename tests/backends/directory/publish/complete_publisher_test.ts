@@ -6,7 +6,7 @@ import { BusError, RefusedEventError } from "../../../../mod.ts";
 import { within } from "../../../support/deadline.ts";
 import { take, takeTexts } from "../../../support/reading.ts";
 import { exists, temporaryDirectory } from "../../../support/temporary.ts";
-import { namesIn, payloadsIn } from "../bus_files.ts";
+import { listNames, readPayloads } from "../bus_files.ts";
 
 const time = "2026-05-03T03:09:37.000000009Z";
 const via = [generateIdentity()];
@@ -22,7 +22,7 @@ Deno.test("a copy has the time of the event that it is a copy of", async () => {
     { id: "2026-05-03T03:09:37,000000009+00:00_n", time },
     { id: "2026-05-03T03:09:38,500000000Z_n", time: "2026-05-03T03:09:38.500000000Z" },
   ]);
-  assert.deepEqual(namesIn(directory.path), copied.map(({ id }) => id));
+  assert.deepEqual(listNames(directory.path), copied.map(({ id }) => id));
 });
 
 Deno.test("an event that is copied again is not written, also if a link copied it before", async () => {
@@ -37,7 +37,7 @@ Deno.test("an event that is copied again is not written, also if a link copied i
   }
   await bus.publish("n", "2");
   assert.deepEqual(await takeTexts(events, 2), ["1", "2"]);
-  assert.equal(namesIn(directory.path).length, 2);
+  assert.equal(listNames(directory.path).length, 2);
   assert.deepEqual([...Deno.readDirSync(`${directory.path}/tmp`)], []);
 });
 
@@ -47,8 +47,8 @@ Deno.test("events with one time and topic but different payloads are each kept o
   for (let round = 0; round < 2; round++) {
     for (const payload of ["a", "b", "", "aa"]) await bus.publish("n", payload, { time, via });
   }
-  assert.deepEqual(payloadsIn(directory.path), ["a", "b", "", "aa"]);
-  assert.equal(namesIn(directory.path).at(-1), "2026-05-03T03:09:37,000000012Z_n");
+  assert.deepEqual(readPayloads(directory.path), ["a", "b", "", "aa"]);
+  assert.equal(listNames(directory.path).at(-1), "2026-05-03T03:09:37,000000012Z_n");
 });
 
 Deno.test("a copy with an invalid time is refused", async () => {
@@ -96,13 +96,13 @@ Deno.test("a copy waits for another process that writes the same event", async (
     await using bus = new DirectoryBus(path);
     const copying = bus.publish("n", "1", { time, via });
     await new Promise((resolve) => setTimeout(resolve));
-    assert.deepEqual(namesIn(path), []);
+    assert.deepEqual(listNames(path), []);
     Deno.renameSync(`${path}/tmp/${id}`, `${path}/events/${id}`);
     assert.deepEqual(await copying, { id, time });
   } finally {
     Date.now = now;
   }
-  assert.deepEqual(payloadsIn(path), ["1"]);
+  assert.deepEqual(readPayloads(path), ["1"]);
 });
 
 Deno.test("a copy does not wait for ever for a temporary file that another user changes again and again", async () => {
@@ -133,7 +133,7 @@ Deno.test("an event with a deduplication id is published once in two minutes", a
   await publish("3", "b");
   now += 1_000_000_000n;
   assert.notDeepEqual(await publish("4", "a/2026_\n\ud800é"), first);
-  assert.deepEqual(payloadsIn(directory.path), ["1", "3", "4"]);
+  assert.deepEqual(readPayloads(directory.path), ["1", "3", "4"]);
 });
 
 Deno.test("concurrent calls with one deduplication id publish one event", async () => {
@@ -143,7 +143,7 @@ Deno.test("concurrent calls with one deduplication id publish one event", async 
     return buses[i % 4].publish("n", `${i}`, { deduplicationId: `${i % 2}` });
   });
   const ids = new Set((await Promise.all(calls)).map(({ id }) => id));
-  assert.deepEqual([...ids].sort(), namesIn(directory.path));
+  assert.deepEqual([...ids].sort(), listNames(directory.path));
   assert.equal(ids.size, 2);
   await Promise.all(buses.map((bus) => bus.close()));
 });
@@ -168,11 +168,11 @@ for (
     const { path } = directory;
     await using bus = new DirectoryBus(path);
     const file = await publishWithKey(bus, path);
-    const [name] = namesIn(path);
+    const [name] = listNames(path);
     Deno.writeTextFileSync(file, leave(name));
     if (expected[0] === "again") Deno.removeSync(`${path}/events/${name}`);
     for (let i = 0; i < 2; i++) await bus.publish("n", "again", { deduplicationId: "a" });
-    assert.deepEqual(payloadsIn(path), expected);
+    assert.deepEqual(readPayloads(path), expected);
   });
 }
 
@@ -183,10 +183,10 @@ for (const [moment, expected] of [["before", ["other", "again"]], ["after", ["fi
     await using bus = new DirectoryBus(path);
     const file = await publishWithKey(bus, path, time);
     Deno.writeTextFileSync(file, Deno.readTextFileSync(file).trimEnd());
-    if (moment === "before") Deno.renameSync(`${path}/events/${namesIn(path)[0]}`, `${path}/lost`);
+    if (moment === "before") Deno.renameSync(`${path}/events/${listNames(path)[0]}`, `${path}/lost`);
     await bus.publish("n", "other", { time, deduplicationId: "b" });
     await bus.publish("n", "again", { time, deduplicationId: "a" });
-    assert.deepEqual(payloadsIn(path), expected);
+    assert.deepEqual(readPayloads(path), expected);
   });
 }
 
@@ -197,7 +197,7 @@ Deno.test("an event is not published again after prune has removed it", async ()
   await publishWithKey(bus, path);
   await prune(path, { keep: 0 });
   await bus.publish("n", "again", { deduplicationId: "a" });
-  assert.deepEqual(payloadsIn(path), []);
+  assert.deepEqual(readPayloads(path), []);
 });
 
 for (

@@ -5,7 +5,7 @@ import { publishInOrder } from "../../../../lib/core/bus/publish/in_order.ts";
 import { yieldToEventLoop } from "../../../../lib/platform/async/event_loop.ts";
 import { take } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
-import { make, nameAt, namesIn, payloadsIn, readStored } from "../bus_files.ts";
+import { listNames, make, nameAt, readPayloads, readStored } from "../bus_files.ts";
 
 const numbers = (count: number) => Array.from({ length: count }, (_, i) => `${i}`);
 
@@ -14,12 +14,14 @@ Deno.test("events keep the order of the calls, with and without sync and headers
   await using bus = new DirectoryBus(directory.path);
   await using live = bus.subscribe("n");
   await live.ready;
-  const headersOf = (i: number) => i % 3 === 0 ? undefined : { a: `${i % 2}` };
-  await Promise.all(numbers(250).map((text, i) => bus.publish("n", text, { sync: i % 5 > 0, headers: headersOf(i) })));
+  const createHeaders = (i: number) => i % 3 === 0 ? undefined : { a: `${i % 2}` };
+  await Promise.all(
+    numbers(250).map((text, i) => bus.publish("n", text, { sync: i % 5 > 0, headers: createHeaders(i) })),
+  );
   await using other = new DirectoryBus(directory.path);
   for (const events of [live, other.subscribe("n", { from: "start" })]) {
     const found = (await take(events, 250)).map((event) => [event.text(), event.headers]);
-    assert.deepEqual(found, numbers(250).map((text, i) => [text, headersOf(i)]));
+    assert.deepEqual(found, numbers(250).map((text, i) => [text, createHeaders(i)]));
   }
 });
 
@@ -63,8 +65,8 @@ Deno.test("copies of one event that are published at once are stored once", asyn
   const time = "2026-05-03T03:09:37.000000009Z";
   const copies = [{ time }, { time }, { time, via: ["0".repeat(32)] }];
   const published = await Promise.all(copies.map((options) => bus.publish("n", "1", options)));
-  assert.deepEqual([...new Set(published.map(({ id }) => id))], namesIn(directory.path));
-  assert.equal(namesIn(directory.path).length, 1);
+  assert.deepEqual([...new Set(published.map(({ id }) => id))], listNames(directory.path));
+  assert.equal(listNames(directory.path).length, 1);
 });
 
 Deno.test("a caller may change its payload once it has called publish", async () => {
@@ -74,7 +76,7 @@ Deno.test("a caller may change its payload once it has called publish", async ()
   const publishing = bus.publish("n", payload);
   payload.fill(0);
   await publishing;
-  assert.deepEqual(payloadsIn(directory.path), ["red"]);
+  assert.deepEqual(readPayloads(directory.path), ["red"]);
 });
 
 Deno.test("close waits for the events that are being written", async () => {
@@ -83,7 +85,7 @@ Deno.test("close waits for the events that are being written", async () => {
   for (const text of numbers(150)) bus.publish("n", text);
   bus.publish("n", "150", { deduplicationId: "last" });
   await bus.close();
-  assert.deepEqual(payloadsIn(directory.path), numbers(151));
+  assert.deepEqual(readPayloads(directory.path), numbers(151));
 });
 
 for (const [failure, wrong] of [["is refused", { topic: "two words" }], ["fails", { headers: { a: "b" } }]] as const) {
@@ -97,7 +99,7 @@ for (const [failure, wrong] of [["is refused", { topic: "two words" }], ["fails"
       for await (const _ of publishInOrder(bus, events)) count++;
     });
     await bus.publish("n", "later");
-    assert.deepEqual([count, payloadsIn(directory.path)], [130, [...numbers(130), "later"]]);
+    assert.deepEqual([count, readPayloads(directory.path)], [130, [...numbers(130), "later"]]);
     assert.deepEqual([...Deno.readDirSync(`${directory.path}/tmp`)], []);
   });
 }
@@ -145,7 +147,7 @@ Deno.test("an event that cannot be written does not fail those of other callers"
   Deno.writeTextFileSync(`${directory.path}/headers`, "");
   await using bus = new DirectoryBus(directory.path);
   const results = await Promise.allSettled([bus.publish("n", "1", { headers: { a: "b" } }), bus.publish("n", "2")]);
-  assert.deepEqual([results.map(({ status }) => status), payloadsIn(directory.path)], [["rejected", "fulfilled"], [
+  assert.deepEqual([results.map(({ status }) => status), readPayloads(directory.path)], [["rejected", "fulfilled"], [
     "2",
   ]]);
 });

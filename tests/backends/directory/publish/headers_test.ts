@@ -5,7 +5,7 @@ import { generateIdentity } from "../../../../lib/core/bus/identity.ts";
 import { type BusEvent, RefusedEventError } from "../../../../mod.ts";
 import { take } from "../../../support/reading.ts";
 import { exists, temporaryDirectory } from "../../../support/temporary.ts";
-import { nameAt, namesIn } from "../bus_files.ts";
+import { listNames, nameAt } from "../bus_files.ts";
 
 const headers = { "content-type": "text/plain; charset=utf-8", traceparent: "00-ä" };
 
@@ -113,7 +113,7 @@ Deno.test("prune removes the headers of the events that it removes", async () =>
   await using bus = new DirectoryBus(path);
   for (const via of [undefined, [generateIdentity()], undefined]) await bus.publish("n", "1", { headers, via });
   assert.equal((await prune(path, { keep: 1 })).events, 2);
-  assert.deepEqual(headerFiles(path), namesIn(path));
+  assert.deepEqual(headerFiles(path), listNames(path));
 });
 
 Deno.test("prune removes old headers whose event was removed by hand", async () => {

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { DirectoryPublisher } from "../../../../lib/backends/directory/publish/publisher.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
-import { clockFrom, MOMENT, namesIn } from "../bus_files.ts";
+import { clockFrom, listNames, MOMENT } from "../bus_files.ts";
 
 Deno.test("a publisher whose clock is behind replaces no event of another one", async () => {
   using directory = temporaryDirectory();
@@ -17,6 +17,6 @@ Deno.test("a publisher whose clock is behind replaces no event of another one", 
   for (let i = 0; i < 500; i++) await publish(ahead, `ahead ${i}`);
   // The names after the first thousand are taken.
   for (let i = 0; i < 1500; i++) await publish(behind, `behind ${i}`);
-  const stored = namesIn(path).map((name) => Deno.readTextFileSync(`${path}/events/${name}`));
+  const stored = listNames(path).map((name) => Deno.readTextFileSync(`${path}/events/${name}`));
   assert.deepEqual(stored.sort(), texts.sort());
 });

@@ -161,9 +161,7 @@ Deno.test({
       /cannot use the cursor .*: it is a directory, not a file/,
     );
     const wait = `
-    import { CursorFile } from ${
-      JSON.stringify(new URL("../../../../lib/core/bus/position/cursor_file.ts", import.meta.url).href)
-    };
+    import { CursorFile } from "${import.meta.resolve("../../../../lib/core/bus/position/cursor_file.ts")}";
     const cursor = await CursorFile.open(Deno.args[0]);
     cursor.record({ position: "p0", number: 0 });
     console.log("open");

@@ -17,7 +17,7 @@ import {
   type Subscription,
   UnreadableEventError,
 } from "../../../../mod.ts";
-import { keyOf, make, nameAt } from "../../../backends/directory/bus_files.ts";
+import { make, nameAt, toEventKey } from "../../../backends/directory/bus_files.ts";
 import { until, within } from "../../../support/deadline.ts";
 import { takeTexts } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
@@ -29,7 +29,7 @@ import { RestartedHub } from "../running_hub.ts";
 import { ScriptedHub } from "../scripted_hub.ts";
 
 const names = Array.from({ length: 6 }, (_, i) => nameAt(i));
-const last = keyOf(names[3]);
+const last = toEventKey(names[3]);
 
 /** Creates a directory whose first four events have been removed. */
 async function pruned(path: string): Promise<void> {
@@ -225,7 +225,7 @@ Deno.test("all subscribers of a hub get a gap in place of an event that the hub 
   port2.postMessage('{"type":"__subscribe","payload":{"topic":"n"}}');
   port2.postMessage('{"type":"__ping","payload":1}');
   await until("the subscription", () => heard.length === 1);
-  const gap = new GapError("bus", { after: names[0], until: keyOf(names[1]) });
+  const gap = new GapError("bus", { after: names[0], until: toEventKey(names[1]) });
   bus.given[0].give(event(names[0], "1"), gap, event(names[2], "3"));
   await within(whole, "all of it");
   assert.deepEqual(heard.map(({ type }) => type), ["__pong", "n", "__gap", "n"]);
@@ -233,7 +233,7 @@ Deno.test("all subscribers of a hub get a gap in place of an event that the hub 
     reason: gap.message,
     after: names[0],
     at: names[1],
-    time: keyOf(names[1]).time,
+    time: toEventKey(names[1]).time,
   });
   assert.deepEqual(log, [gap.message]);
   await hub.close();
@@ -294,7 +294,10 @@ for (const hasLiveFilter of [false, true]) {
       const [live, replay] = bus.given;
       replay.give(event(names[0], "1"));
       await until("the first event", () => types.length === 3);
-      live.give(new GapError("bus", { after: undefined, until: keyOf(names[0]) }), new UnreadableEventError("damaged"));
+      live.give(
+        new GapError("bus", { after: undefined, until: toEventKey(names[0]) }),
+        new UnreadableEventError("damaged"),
+      );
       await until("the reports", () => log.length === 2);
       replay.give(event(names[1], "2"));
       await until("the second event", () => types.lastIndexOf("n") > 2);

@@ -25,7 +25,7 @@ class Scene implements AsyncDisposable {
   readonly #queue = this.queueOf(this.socket);
   #gathered: string[] = [];
 
-  queueOf(socket: ManualSocket): SendQueue {
+  createQueue(socket: ManualSocket): SendQueue {
     const queue: SendQueue = new SendQueue(socket.adapter, {
       writeBudget: new WriteBudget(),
       backlogBudget: this.unread,

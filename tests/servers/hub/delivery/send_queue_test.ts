@@ -5,7 +5,7 @@ import { BatchCache, createFrame, createFrameList } from "../../../../lib/server
 import { BacklogBudget, SendQueue } from "../../../../lib/servers/hub/delivery/send_queue.ts";
 import { ManualSocket } from "../manual_socket.ts";
 
-function queueOf(socket: ManualSocket, batches?: BatchCache, unread = new BacklogBudget(0)): SendQueue {
+function createQueue(socket: ManualSocket, batches?: BatchCache, unread = new BacklogBudget(0)): SendQueue {
   return new SendQueue(socket.adapter, {
     writeBudget: new WriteBudget(),
     backlogBudget: unread,
@@ -16,7 +16,7 @@ function queueOf(socket: ManualSocket, batches?: BatchCache, unread = new Backlo
 
 Deno.test("a socket holds at most 64 KiB unsent", () => {
   const socket = new ManualSocket();
-  const queue = queueOf(socket);
+  const queue = createQueue(socket);
   for (const letter of "abc") queue.push(createFrame(letter.repeat(30_000)));
   assert.deepEqual([queue.bytes, queue.estimatedWrites], [90_000, 3]);
   assert.equal(queue.flush(), false);
@@ -34,7 +34,7 @@ Deno.test("a socket holds at most 64 KiB unsent", () => {
 
 Deno.test("a frame longer than 64 KiB goes to a socket that holds nothing", () => {
   const socket = new ManualSocket();
-  const queue = queueOf(socket);
+  const queue = createQueue(socket);
   queue.push(createFrame("a"));
   queue.push(createFrame("b".repeat(100_000)));
   assert.equal(queue.flush(), false);
@@ -46,7 +46,7 @@ Deno.test("a frame longer than 64 KiB goes to a socket that holds nothing", () =
 
 Deno.test("a client that accepts batches receives as many lines in a frame as the socket may hold", () => {
   const socket = new ManualSocket();
-  const queue = queueOf(socket, new BatchCache());
+  const queue = createQueue(socket, new BatchCache());
   for (const letter of "abc") queue.push(createFrame(letter.repeat(30_000)));
   assert.equal(queue.estimatedWrites, 1);
   assert.equal(queue.flush(), false);
@@ -59,7 +59,7 @@ Deno.test("a client that accepts batches receives as many lines in a frame as th
 
 Deno.test("a batch stays whole when the socket has already sent the bytes before it", () => {
   const socket = new ManualSocket();
-  const queue = queueOf(socket, new BatchCache());
+  const queue = createQueue(socket, new BatchCache());
   queue.push(createFrame("a".repeat(40_000)));
   queue.flush();
   socket.release(40_000);
@@ -71,7 +71,7 @@ Deno.test("a batch stays whole when the socket has already sent the bytes before
 Deno.test("queues that share a list of frames do not change it", () => {
   const [first, second] = [new ManualSocket(), new ManualSocket()];
   const batches = new BatchCache();
-  const queues = [queueOf(first, batches), queueOf(second, batches)];
+  const queues = [createQueue(first, batches), createQueue(second, batches)];
   const shared = createFrameList([createFrame("é"), createFrame("b")]);
   assert.equal(shared.bytes, 3);
   for (const queue of queues) queue.pushAll(shared);
@@ -84,7 +84,7 @@ Deno.test("queues that share a list of frames do not change it", () => {
 
 Deno.test("there is room for stored events when the socket holds no more than its share", async () => {
   const socket = new ManualSocket();
-  const queue = queueOf(socket);
+  const queue = createQueue(socket);
   assert.equal(queue.waitForCapacity(), undefined);
   queue.push(createFrame("a".repeat(100_000)));
   const room = queue.waitForCapacity();
@@ -99,7 +99,7 @@ Deno.test("there is room for stored events when the socket holds no more than it
 
 Deno.test("a closed queue drops its frames and keeps no replay waiting", async () => {
   const socket = new ManualSocket();
-  const queue = queueOf(socket);
+  const queue = createQueue(socket);
   for (let i = 0; i < 3; i++) queue.push(createFrame("a".repeat(60_000)));
   const room = queue.waitForCapacity();
   queue.close();
@@ -110,7 +110,7 @@ Deno.test("a closed queue drops its frames and keeps no replay waiting", async (
 Deno.test("a frame takes its memory once while slow clients wait for it, and none for a fast client", () => {
   const unread = new BacklogBudget(0);
   const sockets = Array.from({ length: 3 }, () => new ManualSocket());
-  const queues = sockets.map((socket) => queueOf(socket, undefined, unread));
+  const queues = sockets.map((socket) => createQueue(socket, undefined, unread));
   const shared = createFrameList(["a", "b", "c"].map((letter) => createFrame(letter.repeat(30_000))));
   for (const queue of queues) queue.pushAll(shared);
   assert.equal(unread.bytes, 0);

@@ -145,16 +145,19 @@ Deno.test("the data of a CloudEvent is JSON, text or bytes, as its type says", (
 });
 
 Deno.test("the data of a CloudEvent becomes the payload, digit for digit", () => {
-  const payloadOf = (members: string) => {
+  const receivePayload = (members: string) => {
     const body = new TextEncoder().encode(`{"specversion":"1.0","id":"1","source":"/","type":"n"${members}}`);
     const { payload, headers } = parseCloudEvent(body);
     return [payload, headers["content-type"]];
   };
-  assert.deepEqual(payloadOf(',"data":{"n":12345678901234567890}'), ['{"n":12345678901234567890}', "application/json"]);
-  assert.deepEqual(payloadOf(',"data":"red"'), ['"red"', "application/json"]);
-  assert.deepEqual(payloadOf(',"data":"red","datacontenttype":"text/plain"'), ["red", "text/plain"]);
-  assert.deepEqual(payloadOf(',"data_base64":"/w=="'), [Uint8Array.of(255), undefined]);
-  assert.deepEqual(payloadOf(""), ["", undefined]);
+  assert.deepEqual(receivePayload(',"data":{"n":12345678901234567890}'), [
+    '{"n":12345678901234567890}',
+    "application/json",
+  ]);
+  assert.deepEqual(receivePayload(',"data":"red"'), ['"red"', "application/json"]);
+  assert.deepEqual(receivePayload(',"data":"red","datacontenttype":"text/plain"'), ["red", "text/plain"]);
+  assert.deepEqual(receivePayload(',"data_base64":"/w=="'), [Uint8Array.of(255), undefined]);
+  assert.deepEqual(receivePayload(""), ["", undefined]);
 });
 
 Deno.test("an invalid CloudEvent is refused with the reason", async () => {

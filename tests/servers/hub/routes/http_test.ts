@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { BytesReader, writeAll } from "../bytes_reader.ts";
-import { envelopeIn, EventStream } from "../event_stream.ts";
+import { EventStream, parseStreamedEnvelope } from "../event_stream.ts";
 import { HubProcess } from "../hub_process.ts";
 import { RawWebSocket } from "../raw_websocket.ts";
 
@@ -80,7 +80,7 @@ Deno.test("a topic and a filter may be percent-encoded", async () => {
     assert.equal((await ask(`${hub.url}/pub/${path}?ignored=1`, { method: "POST", body: "1" })).status, 201, path);
     const { type, id } = await peer.hear();
     assert.equal(id === "" ? type : `${type}:${id}`, topic, path);
-    assert.deepEqual(envelopeIn(await stream.event()), { type, id, payload: 1 });
+    assert.deepEqual(parseStreamedEnvelope(await stream.event()), { type, id, payload: 1 });
   }
   for (const filter of ["%3E", ">", "*", "%2A", "n.*", "n.%2a", "n.>"]) {
     await using stream = await EventStream.open(`${hub.url}/sub/${filter}`);
@@ -298,7 +298,7 @@ Deno.test("/metrics has Prometheus' text format, and correct counts after known 
 Deno.test("/metrics counts event streams and polls as it counts WebSockets, and how late their events were", async () => {
   await using hub = await HubProcess.start();
   const values = async () => parseMetrics((await ask(`${hub.url}/metrics`)).body);
-  const valueOf = async (name: string) => (await values()).get(`ollie_${name}`)?.value;
+  const readMetric = async (name: string) => (await values()).get(`ollie_${name}`)?.value;
   await using stream = await EventStream.open(`${hub.url}/sub/color`);
   const polled = ask(`${hub.url}/sub/color?wait=60&format=ndjson`);
   await hub.untilMetric("streams", 2);
@@ -306,13 +306,13 @@ Deno.test("/metrics counts event streams and polls as it counts WebSockets, and 
   const { data } = await stream.event();
   const { body } = await polled;
   for (const [kind, length] of [["stream", data.length], ["poll", body.length]] as const) {
-    assert.equal(await valueOf(`connections{kind="${kind}"}`), 1, kind);
-    assert.equal(await valueOf(`events_delivered_total{kind="${kind}"}`), 1, kind);
-    assert((await valueOf(`delivered_bytes_total{kind="${kind}"}`) ?? 0) >= length, kind);
-    assert.equal(await valueOf(`delivery_lateness_seconds_count{kind="${kind}"}`), 1, kind);
-    assert.equal(await valueOf(`delivery_lateness_seconds_bucket{kind="${kind}",le="+Inf"}`), 1, kind);
+    assert.equal(await readMetric(`connections{kind="${kind}"}`), 1, kind);
+    assert.equal(await readMetric(`events_delivered_total{kind="${kind}"}`), 1, kind);
+    assert((await readMetric(`delivered_bytes_total{kind="${kind}"}`) ?? 0) >= length, kind);
+    assert.equal(await readMetric(`delivery_lateness_seconds_count{kind="${kind}"}`), 1, kind);
+    assert.equal(await readMetric(`delivery_lateness_seconds_bucket{kind="${kind}",le="+Inf"}`), 1, kind);
   }
-  assert.equal(await valueOf('events_delivered_total{kind="websocket"}'), 0);
+  assert.equal(await readMetric('events_delivered_total{kind="websocket"}'), 0);
 });
 
 Deno.test("a stream has an id in each event, and resumes after the one that its client sends", async () => {
@@ -327,7 +327,7 @@ Deno.test("a stream has an id in each event, and resumes after the one that its 
     for (let i = 0; i < count; i++) {
       const { data, eventId, event } = await stream.event();
       assert.equal(event, "message");
-      const envelope = envelopeIn({ data });
+      const envelope = parseStreamedEnvelope({ data });
       assert.deepEqual(envelope, { type: "n", id: "", payload: envelope.payload });
       assert.equal(eventId, ids[envelope.payload]);
       heard.push(envelope.payload);
@@ -374,7 +374,11 @@ Deno.test("a client that cannot resume, since the hub stores no events or does n
     assert.match(JSON.parse(data).reason, reason);
     await ask(`${hub.url}/pub/color`, { method: "POST", body: "red" });
     const { event: kind, data: envelope } = await stream.event();
-    assert.deepEqual([kind, envelopeIn({ data: envelope })], ["message", { type: "color", id: "", payload: "red" }]);
+    assert.deepEqual([kind, parseStreamedEnvelope({ data: envelope })], ["message", {
+      type: "color",
+      id: "",
+      payload: "red",
+    }]);
   }
 });
 
@@ -394,7 +398,7 @@ Deno.test("a stream begins with its retry delay, and an event cannot add lines t
   const lines = (await reader.takeUntil("\n\n") ?? "").split("\n");
   const data = lines.filter((line) => line.startsWith("data: "));
   assert.equal(data.length, 1);
-  assert.deepEqual(envelopeIn({ data: data[0].slice("data: ".length) }), {
+  assert.deepEqual(parseStreamedEnvelope({ data: data[0].slice("data: ".length) }), {
     type: "n",
     id: "",
     payload: "a\nb\r\ndata: c\n\nevent: d\u2028\u0085",

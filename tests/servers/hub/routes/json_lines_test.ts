@@ -25,7 +25,7 @@ async function readLines(url: string, headers: Record<string, string> = {}): Pro
 }
 
 /** Reads a stream until it ends. Returns the payloads of its events. */
-async function payloadsOf(url: string): Promise<unknown[]> {
+async function fetchPayloads(url: string): Promise<unknown[]> {
   return (await readLines(url)).map(({ payload }) => payload);
 }
 
@@ -70,9 +70,9 @@ Deno.test("a stream has the events of several filters, each once", async () => {
   await using served = await ServedDirectory.start();
   for (const topic of ["a", "b.c", "c", "d", "a+b"]) await served.bus.publish(topic, topic);
   const url = `${served.url}/sub`;
-  assert.deepEqual(await payloadsOf(`${url}/a?topic=b.>&topic=*.c&wait=0&replay=all`), ["a", "b.c"]);
-  assert.deepEqual(await payloadsOf(`${url}?topic=a%2Bb&topic=c&wait=0&replay=all`), ["c", "a+b"]);
-  assert.deepEqual(await payloadsOf(`${url}?topic=a+b&wait=0&replay=all`), ["a+b"]);
+  assert.deepEqual(await fetchPayloads(`${url}/a?topic=b.>&topic=*.c&wait=0&replay=all`), ["a", "b.c"]);
+  assert.deepEqual(await fetchPayloads(`${url}?topic=a%2Bb&topic=c&wait=0&replay=all`), ["c", "a+b"]);
+  assert.deepEqual(await fetchPayloads(`${url}?topic=a+b&wait=0&replay=all`), ["a+b"]);
 });
 
 Deno.test("a stream begins and ends where its parameters say", async () => {
@@ -82,7 +82,10 @@ Deno.test("a stream begins and ends where its parameters say", async () => {
   const { time } = await old.publish("a", "0");
   await old.publish("b", "1");
   // Wait until the hub has found both events. Otherwise, it could send them after the next ones, despite their dates.
-  await until("both are there", async () => (await payloadsOf(`${served.url}/sub/%3E?replay=all&wait=0`)).length === 2);
+  await until(
+    "both are there",
+    async () => (await fetchPayloads(`${served.url}/sub/%3E?replay=all&wait=0`)).length === 2,
+  );
   await served.bus.publish("a", "2");
   const { id } = await served.bus.publish("a", "3");
   await served.bus.publish("b", "4");
@@ -99,7 +102,7 @@ Deno.test("a stream begins and ends where its parameters say", async () => {
       ["replay=all&until=now&limit=9", [0, 1, 2, 3, 4]],
     ] as const
   ) {
-    assert.deepEqual(await payloadsOf(`${served.url}/sub/%3E?${parameters}`), payloads, parameters);
+    assert.deepEqual(await fetchPayloads(`${served.url}/sub/%3E?${parameters}`), payloads, parameters);
   }
 });
 
@@ -115,8 +118,8 @@ Deno.test("Server-Sent Events take the same parameters", async () => {
 Deno.test("a client that polls gets all stored events", async () => {
   await using served = await ServedDirectory.start();
   for (const payload of ["1", "2", "3"]) await served.bus.publish("n", payload);
-  assert.deepEqual(await payloadsOf(`${served.url}/sub/n?replay=all&wait=300`), [1, 2, 3]);
-  assert.deepEqual(await payloadsOf(`${served.url}/sub/n?replay=all&wait=300&limit=2`), [1, 2]);
+  assert.deepEqual(await fetchPayloads(`${served.url}/sub/n?replay=all&wait=300`), [1, 2, 3]);
+  assert.deepEqual(await fetchPayloads(`${served.url}/sub/n?replay=all&wait=300&limit=2`), [1, 2]);
 });
 
 /** Permissions that take the rest of the turn to check. */
@@ -177,7 +180,7 @@ Deno.test("a client that polls misses nothing between its first two requests", a
     assert.equal(await response.text(), "");
     const position = response.headers.get("ollie-position");
     for (const payload of payloads) await served.bus.publish("n", payload);
-    assert.deepEqual(await payloadsOf(`${served.url}/sub/n?wait=300&after=${position}`), payloads.map(Number));
+    assert.deepEqual(await fetchPayloads(`${served.url}/sub/n?wait=300&after=${position}`), payloads.map(Number));
   }
 });
 
@@ -202,7 +205,7 @@ Deno.test("a client that polls after the last position gets all events, however 
     clock: createIncreasingClock(() => systemClock() - 60_000_000_000n),
   });
   for (const payload of ["6", "7", "8", "9", "10"]) await slow.publish("é", payload);
-  await until("all are there", async () => (await payloadsOf(`${url}?replay=all&wait=0`)).length === 10);
+  await until("all are there", async () => (await fetchPayloads(`${url}?replay=all&wait=0`)).length === 10);
   await served.bus.publish("é", "11");
   assert.deepEqual((await poll(url, from)).payloads, [6, 7, 8, 9, 10, 11]);
 });
@@ -218,7 +221,7 @@ Deno.test("a client that resumes after a position misses no late event, even if 
   await using bus = new DirectoryBus(served.path);
   await using hub = await serveHub(bus, { port: 0, dashboard: false });
   const after = async (name: string) =>
-    await payloadsOf(`${hub.url}/sub/n?wait=0&after=${encodeURIComponent(String(line[name]))}`);
+    await fetchPayloads(`${hub.url}/sub/n?wait=0&after=${encodeURIComponent(String(line[name]))}`);
   assert.deepEqual(await after("id"), [0]);
   assert.deepEqual(await after("position"), [0]);
 });
@@ -238,7 +241,7 @@ Deno.test("a late Server-Sent Event has its id in the data, and a position as an
   const [late] = blocks.filter((block) => block.includes(id));
   const [, after, data] = /^id: (.*)\ndata: (.*)$/.exec(late) ?? [];
   assert.equal(data, `{"type":"n","id":"","payload":0,"at":"${id}","time":"${time}"}`);
-  assert.deepEqual(await payloadsOf(`${hub.url}/sub/n?wait=0&after=${encodeURIComponent(after)}`), [2]);
+  assert.deepEqual(await fetchPayloads(`${hub.url}/sub/n?wait=0&after=${encodeURIComponent(after)}`), [2]);
 });
 
 Deno.test("a gap is a line without a payload, after which a client resumes", async () => {
@@ -247,12 +250,12 @@ Deno.test("a gap is a line without a payload, after which a client resumes", asy
   make(served.path, names, "x");
   await prune(served.path, { keep: 2 });
   const url = `${served.url}/sub/n?until=now&after=`;
-  const idsOf = (lines: readonly Line[]) => lines.map(({ id }) => id);
+  const collectIds = (lines: readonly Line[]) => lines.map(({ id }) => id);
   const [gap, ...events] = await readLines(url + encodeURIComponent(names[1]));
   assert.deepEqual(Object.keys(gap), ["id", "time", "gap", "position"]);
   assert.match(String(gap.gap), /were removed before they were read$/);
-  assert.deepEqual(idsOf(events), names.slice(4));
-  assert.deepEqual(idsOf(await readLines(url + encodeURIComponent(String(gap.position)))), names.slice(4));
+  assert.deepEqual(collectIds(events), names.slice(4));
+  assert.deepEqual(collectIds(await readLines(url + encodeURIComponent(String(gap.position)))), names.slice(4));
 });
 
 Deno.test("a client that polls gets a gap once, and waits for an event after it", async () => {

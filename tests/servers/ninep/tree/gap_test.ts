@@ -3,7 +3,7 @@ import { DirectoryBus, prune } from "../../../../lib/backends/directory/mod.ts";
 import { ORDWR } from "../../../../lib/protocols/ninep/message.ts";
 import { NinepBus } from "../../../../lib/servers/ninep/mod.ts";
 import { GapError, type SubscribeOptions } from "../../../../mod.ts";
-import { keyOf, make, nameAt } from "../../../backends/directory/bus_files.ts";
+import { make, nameAt, toEventKey } from "../../../backends/directory/bus_files.ts";
 import { within } from "../../../support/deadline.ts";
 import { REJECT_ON_LOSS, takeTexts } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
@@ -33,7 +33,7 @@ Deno.test("one read reports a gap after the event of after=ID, and the next retu
   const gap = await read();
   assert(gap?.type === "Rerror" && "errno" in gap);
   assert.equal(gap.errno, 32);
-  const { id, time } = keyOf(names[3]);
+  const { id, time } = toEventKey(names[3]);
   assert.equal(gap.ename, `events are gone: ${JSON.stringify({ after: names[1], until: id, time })}`);
   for (let i = 0; i < 2; i++) {
     assert.deepEqual(await read(), { type: "Rread", tag: 1, data: encoder.encode("n x\n") });
@@ -56,7 +56,7 @@ Deno.test("a NinepBus reports the same gaps as the directory, each once", async 
   for (const [from, after] of cases) {
     await using events = bus.subscribe("n", { ...REJECT_ON_LOSS, from });
     if (after !== null) {
-      const expected = new GapError(`unix:${server.path}`, { after, until: keyOf(names[3]) });
+      const expected = new GapError(`unix:${server.path}`, { after, until: toEventKey(names[3]) });
       await assert.rejects(within(events.next(), "the gap"), expected, JSON.stringify(from));
     }
     assert.deepEqual(await takeTexts(events, 2), ["x", "x"], JSON.stringify(from));

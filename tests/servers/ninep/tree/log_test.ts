@@ -41,12 +41,12 @@ class OldEvents extends DirectoryBus {
   }
 }
 
-async function textOf(client: NinepClient, path: string): Promise<string> {
+async function readText(client: NinepClient, path: string): Promise<string> {
   await using file = await client.open(path, "read");
   return new TextDecoder().decode(await file.read());
 }
 
-async function namesIn(client: NinepClient, path: string): Promise<string[]> {
+async function listNames(client: NinepClient, path: string): Promise<string[]> {
   return (await client.list(path)).map(({ name }) => name).sort();
 }
 
@@ -60,13 +60,13 @@ for (const kind of ["a directory", "another bus"]) {
     await using first = serve(new OldEvents());
     await using second = kind === "a directory" ? undefined : serve(behindServer(first.path));
     await using client = await NinepClient.connect(`unix:${(second ?? first).path}`);
-    assert.deepEqual(await namesIn(client, "log"), ["2026-01-02", "2026-01-03"]);
-    assert.deepEqual(await namesIn(client, "log/2026-01-02"), NAMES.slice(0, 2));
-    assert.deepEqual(await namesIn(client, "log/2026-01-03"), NAMES.slice(2));
-    assert.deepEqual(await namesIn(client, "log/2026-01-04"), []);
+    assert.deepEqual(await listNames(client, "log"), ["2026-01-02", "2026-01-03"]);
+    assert.deepEqual(await listNames(client, "log/2026-01-02"), NAMES.slice(0, 2));
+    assert.deepEqual(await listNames(client, "log/2026-01-03"), NAMES.slice(2));
+    assert.deepEqual(await listNames(client, "log/2026-01-04"), []);
     const { length, mtime } = await client.stat(`log/2026-01-02/${NAMES[1]}`);
     assert.deepEqual({ length, mtime }, { length: 6n, mtime: Date.parse("2026-01-02T23:59:59Z") / 1000 });
-    assert.equal(await textOf(client, `log/2026-01-02/${NAMES[1]}`), "room.a");
+    assert.equal(await readText(client, `log/2026-01-02/${NAMES[1]}`), "room.a");
     await assert.rejects(client.stat(`log/2026-01-03/${NAMES[1]}`), /No such file/);
     await assert.rejects(client.stat(`log/2026-01-02/${OTHERS[0]}`), /No such file/);
   });
@@ -75,12 +75,12 @@ for (const kind of ["a directory", "another bus"]) {
     await using first = serve(new OldEvents());
     await using second = kind === "a directory" ? undefined : serve(behindServer(first.path));
     await using client = await NinepClient.connect(`unix:${(second ?? first).path}`);
-    assert.deepEqual(await namesIn(client, "topics"), ["color", "room.a"]);
+    assert.deepEqual(await listNames(client, "topics"), ["color", "room.a"]);
     const { length, mtime } = await client.stat("topics/color");
     assert.deepEqual({ length, mtime }, { length: 5n, mtime: Date.parse("2026-01-03") / 1000 });
     await using pub = await client.open("pub", "write");
     await pub.write(new TextEncoder().encode("color green\n"));
-    assert.equal(await textOf(client, "topics/color"), "green");
+    assert.equal(await readText(client, "topics/color"), "green");
     assert.equal((await client.stat("topics/color")).length, 5n);
   });
 }
@@ -89,12 +89,12 @@ Deno.test("log shows an event that was added after a listing, and no event that 
   const bus = new OldEvents();
   await using served = serve(bus);
   await using client = await NinepClient.connect(`unix:${served.path}`);
-  assert.deepEqual(await namesIn(client, "log/2026-01-03"), NAMES.slice(2));
+  assert.deepEqual(await listNames(client, "log/2026-01-03"), NAMES.slice(2));
   const added = "2026-01-03T01:00:00,000000000+00:00_color";
   bus.write(added, "late");
-  assert.deepEqual(await namesIn(client, "log/2026-01-03"), [...NAMES.slice(2), added]);
+  assert.deepEqual(await listNames(client, "log/2026-01-03"), [...NAMES.slice(2), added]);
   bus.remove(added);
-  assert.deepEqual(await namesIn(client, "log/2026-01-03"), NAMES.slice(2));
+  assert.deepEqual(await listNames(client, "log/2026-01-03"), NAMES.slice(2));
 });
 
 Deno.test("log lists thousands of events page by page", async () => {
@@ -103,5 +103,5 @@ Deno.test("log lists thousands of events page by page", async () => {
   for (const name of names) bus.write(name, "x");
   await using served = serve(bus, { maxMessageBytes: 4096 });
   await using client = await NinepClient.connect(`unix:${served.path}`);
-  assert.deepEqual(await namesIn(client, "log/2026-02-01"), names);
+  assert.deepEqual(await listNames(client, "log/2026-02-01"), names);
 });

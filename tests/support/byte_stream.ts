@@ -2,7 +2,7 @@
 import type { DuplexStream } from "../../lib/platform/network/byte_stream.ts";
 
 /** Returns a stream that has some bytes at once, and then ends. It ignores what is written. */
-export function streamOf(bytes: Uint8Array): DuplexStream {
+export function createStream(bytes: Uint8Array): DuplexStream {
   let taken = 0;
   return {
     read: (into) => {
