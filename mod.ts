@@ -19,8 +19,8 @@
  * | module | what it has | where it runs |
  * | --- | --- | --- |
  * | `@ollie/ollie` | {@linkcode openBus}, {@linkcode link}, {@linkcode MemoryBus}, events, jobs and errors | anywhere |
- * | `@ollie/ollie/directory` | `DirectoryBus`, `prune` and `retain`: a directory as a bus | Deno |
- * | `@ollie/ollie/sqlite` | `SqliteBus`, `prune` and `retain`: a SQLite file as a bus | Deno |
+ * | `@ollie/ollie/directory` | `DirectoryBus`, `prune` and `startRetention`: a directory as a bus | Deno |
+ * | `@ollie/ollie/sqlite` | `SqliteBus`, `prune` and `startRetention`: a SQLite file as a bus | Deno |
  * | `@ollie/ollie/hub` | `serveHub`, `Tokens`, `Hub` and `HubBus`: WebSocket and HTTP | Deno; the last two anywhere |
  * | `@ollie/ollie/ninep` | `serveNinep` and `NinepBus`: a bus as files, over 9P | Deno |
  * | `@ollie/ollie/mqtt` | `serveMqtt`: a bus for MQTT clients | Deno |

@@ -1,6 +1,6 @@
 /**
  * A directory as a bus: {@linkcode DirectoryBus}. {@linkcode prune} removes old events from it once, and
- * {@linkcode retain} for as long as a program runs.
+ * {@linkcode startRetention} for as long as a program runs.
  *
  * ```ts
  * import { DirectoryBus, prune } from "@ollie/ollie/directory";
@@ -19,6 +19,6 @@ export type { DirectoryOptions } from "./backend.ts";
 export { prune } from "./prune/prune.ts";
 export type { PruneLimits, PrunePolicy, PruneRule } from "../store/retention/rules.ts";
 export type { BusSummary, TopicCount } from "../../core/bus/catalog.ts";
-export { retain } from "./prune/retention.ts";
+export { startRetention } from "./prune/retention.ts";
 export type { Pruned, PruneOptions, PruneProgress } from "../store/retention/pruning.ts";
-export type { RetainOptions, Retention } from "../store/retention/retention.ts";
+export type { Retention, RetentionOptions } from "../store/retention/retention.ts";

@@ -13,7 +13,7 @@
  * @module
  */
 export type { Pruned, PruneOptions, PruneProgress } from "../store/retention/pruning.ts";
-export type { RetainOptions } from "../store/retention/retention.ts";
+export type { RetentionOptions } from "../store/retention/retention.ts";
 export type { PruneLimits, PrunePolicy, PruneRule } from "../store/retention/rules.ts";
 export { NatsBus } from "./nats_bus.ts";
 export type { NatsOptions } from "./options.ts";

@@ -33,7 +33,7 @@ import { waitAtMost } from "../../platform/async/timers.ts";
 import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
 import { awaitResponse } from "../../platform/network/response_timeout.ts";
 import type { Pruned, PruneOptions } from "../store/retention/pruning.ts";
-import type { RetainOptions } from "../store/retention/retention.ts";
+import type { RetentionOptions } from "../store/retention/retention.ts";
 import { type NatsAddress, parseNatsAddress } from "./address.ts";
 import { NatsDelayedEvents } from "./delayed_events.ts";
 import { classifyNatsError, describeNatsError } from "./error_reason.ts";
@@ -287,7 +287,7 @@ export class NatsBus extends AbstractBus {
    * @param options one rule for all topics, without `keepLatest`; `maxBytes` counts subjects and headers, too
    * @throws {BusError} If there is no stream, it also stores other subjects, or it cannot express the rule.
    */
-  async setRetention(options: RetainOptions): Promise<void> {
+  async setRetention(options: RetentionOptions): Promise<void> {
     const { stream } = await this.#connectToStream("limit the events");
     await stream.requestOnce("limit the events", () => limitStream(stream, options));
   }

@@ -9,9 +9,9 @@ import { isOutOfSpaceError } from "../../platform/sqlite/sqlite.ts";
 import type { EventTable, Row } from "../store/event_table.ts";
 import { type Pruned, type PruneOptions, Pruner, type PruneRun, type RunOptions } from "../store/retention/pruning.ts";
 import {
-  type RetainOptions,
   type Retention,
   RetentionLoop,
+  type RetentionOptions,
   type RetentionTarget,
 } from "../store/retention/retention.ts";
 import { listRules, PRUNE_BATCH_SIZE, type Rule } from "../store/retention/rules.ts";
@@ -79,15 +79,15 @@ export async function prune(path: string, options: PruneOptions): Promise<Pruned
  *
  * @example
  * ```ts
- * import { retain, SqliteBus } from "@ollie/ollie/sqlite";
+ * import { startRetention, SqliteBus } from "@ollie/ollie/sqlite";
  *
  * const path = `${Deno.makeTempDirSync()}/bus.db`;
  * await using bus = new SqliteBus(path);
- * await using _retention = retain(path, { keep: 1_000_000 });
+ * await using _retention = startRetention(path, { keep: 1_000_000 });
  * await bus.publish("color", "red");
  * ```
  */
-export function retain(path: string, options: RetainOptions): Retention {
+export function startRetention(path: string, options: RetentionOptions): Retention {
   return new RetentionLoop(new DatabaseTarget(path), options);
 }
 

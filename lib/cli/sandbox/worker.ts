@@ -5,7 +5,7 @@
  */
 import { DueScheduler } from "../../backends/directory/delayed/due_publisher.ts";
 import { ensureBusDirectory } from "../../backends/directory/presence.ts";
-import { retain } from "../../backends/directory/prune/retention.ts";
+import { startRetention } from "../../backends/directory/prune/retention.ts";
 import { findTunnelProxy } from "../../backends/hub/backend.ts";
 import { openBus } from "../../backends/open.ts";
 import { type BusOptions, findBackend, locateBus } from "../../backends/registry.ts";
@@ -122,7 +122,7 @@ async function openServedBus(
     const sqlite = await import("../../backends/sqlite/mod.ts");
     const bus = resources.use(new sqlite.SqliteBus(database, { sync }));
     await bus.serve(onFailure);
-    if (retention.length > 0) resources.use(sqlite.retain(database, { rules: retention, log }));
+    if (retention.length > 0) resources.use(sqlite.startRetention(database, { rules: retention, log }));
     return bus;
   }
   const bus = resources.use(
@@ -133,6 +133,6 @@ async function openServedBus(
   // Publish the delayed events when they are due. The bus itself does so only while it has a subscription, and a 9P
   // server has none until a client reads.
   if (path !== undefined) resources.use(new DueScheduler(path));
-  if (path !== undefined && retention.length > 0) resources.use(retain(path, { rules: retention, log }));
+  if (path !== undefined && retention.length > 0) resources.use(startRetention(path, { rules: retention, log }));
   return bus;
 }

@@ -1,6 +1,6 @@
 /** What a database promises beyond the conformance suite. */
 import assert from "node:assert/strict";
-import { prune, retain } from "../../../lib/backends/sqlite/mod.ts";
+import { prune, startRetention } from "../../../lib/backends/sqlite/mod.ts";
 import { until } from "../../support/deadline.ts";
 import { take, takeJob, takeTexts } from "../../support/reading.ts";
 import { publishMany, readTexts, runSql, testOnDatabase as test } from "./database.ts";
@@ -71,7 +71,7 @@ test("the log shrinks again once another program has ended its transaction", asy
 
 test("retention shrinks the files", async (bus, path) => {
   await publishMany(bus, 2000, 10_000);
-  await using _ = retain(path, { keep: 10 });
+  await using _ = startRetention(path, { keep: 10 });
   const files = ["", "-wal", "-run/reserve"];
   await until("small files", () => files.reduce((sum, ending) => sum + Deno.statSync(path + ending).size, 0) < 2 * MIB);
   assert.equal((await readTexts(bus)).length, 10);

@@ -6,9 +6,9 @@
 import { ignoreNotFound } from "../../../platform/files/paths.ts";
 import type { PruneRun, RunOptions } from "../../store/retention/pruning.ts";
 import {
-  type RetainOptions,
   type Retention,
   RetentionLoop,
+  type RetentionOptions,
   type RetentionTarget,
 } from "../../store/retention/retention.ts";
 import type { Rule } from "../../store/retention/rules.ts";
@@ -34,16 +34,16 @@ const DELIVERIES_BACKOFF_FACTOR = 20;
  *
  * @example
  * ```ts
- * import { DirectoryBus, retain } from "@ollie/ollie/directory";
+ * import { DirectoryBus, startRetention } from "@ollie/ollie/directory";
  *
  * const path = Deno.makeTempDirSync();
  * await using bus = new DirectoryBus(path);
  * const rules = [{ filter: "sensor.>", keep: 50 }, { olderThanMs: 7 * 24 * 3_600_000 }];
- * await using _retention = retain(path, { rules });
+ * await using _retention = startRetention(path, { rules });
  * await bus.publish("color", "red");
  * ```
  */
-export function retain(directory: string, options: RetainOptions): Retention {
+export function startRetention(directory: string, options: RetentionOptions): Retention {
   return new RetentionLoop(new DirectoryTarget(directory), options);
 }
 

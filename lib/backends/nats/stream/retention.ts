@@ -10,7 +10,7 @@ import { compileFilters } from "../../../core/filter/filter.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { parseEpochMs } from "../../../platform/time/clock.ts";
 import type { Pruned, PruneOptions } from "../../store/retention/pruning.ts";
-import type { RetainOptions } from "../../store/retention/retention.ts";
+import type { RetentionOptions } from "../../store/retention/retention.ts";
 import { listRules } from "../../store/retention/rules.ts";
 import { parseEventId } from "../event_id.ts";
 import { DiscardPolicy } from "../library.ts";
@@ -26,7 +26,7 @@ const KEEP_LATEST_UNSUPPORTED = "NATS cannot express keep-latest; leave it out, 
  *
  * @throws {BusError} If a stream cannot express the policy.
  */
-export async function limitStream(stream: Stream, { log, ...policy }: RetainOptions): Promise<void> {
+export async function limitStream(stream: Stream, { log, ...policy }: RetentionOptions): Promise<void> {
   const { name, manager } = stream;
   const createError = (reason: string) =>
     new BusError("unsupported", `cannot limit the stream ${JSON.stringify(name)}: ${reason}`);

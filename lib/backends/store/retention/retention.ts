@@ -53,13 +53,13 @@ const FAILURE_RETRY_MS = 5000;
 const UNFINISHED_WARNING =
   'some events beyond the limits stay, since work groups have not finished them; "ollie jobs" shows the groups';
 
-/** Limits and options of `retain`. */
-export interface RetainOptions extends PrunePolicy {
+/** Limits and options of `startRetention`. */
+export interface RetentionOptions extends PrunePolicy {
   /** Receives messages for the operator, such as that events cannot be removed. The next attempt follows. */
   readonly log?: (message: string) => void;
 }
 
-/** A bus that `retain` keeps within limits. */
+/** A bus that `startRetention` keeps within limits. */
 export interface Retention extends AsyncDisposable {
   /** Stops removing events. */
   close(): Promise<void>;
@@ -99,7 +99,7 @@ export class RetentionLoop implements Retention {
   /** The last message in the log, which is not repeated. */
   #lastWarning: string | undefined;
 
-  constructor(target: RetentionTarget, { log = () => {}, ...policy }: RetainOptions) {
+  constructor(target: RetentionTarget, { log = () => {}, ...policy }: RetentionOptions) {
     this.#target = target;
     this.#rules = listRules(policy);
     this.#log = log;

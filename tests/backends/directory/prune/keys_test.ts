@@ -1,6 +1,6 @@
 /** Prune and retention bound the files beside the events. */
 import assert from "node:assert/strict";
-import { DirectoryBus, prune, retain } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus, prune, startRetention } from "../../../../lib/backends/directory/mod.ts";
 import { until } from "../../../support/deadline.ts";
 import { exists, temporaryDirectory } from "../../../support/temporary.ts";
 import { make, readPayloads } from "../bus_files.ts";
@@ -47,7 +47,7 @@ Deno.test("retention removes the keys of webhooks with their events", async () =
   const { path } = directory;
   await using bus = new DirectoryBus(path);
   await deliver(bus, "first");
-  await using _ = retain(path, { keep: 2, log: assert.fail });
+  await using _ = startRetention(path, { keep: 2, log: assert.fail });
   for (const id of "abcde") await deliver(bus, id);
   await until("two keys", () => listKeys(`${path}/deliveries`).length === 2);
 });
@@ -58,7 +58,7 @@ Deno.test("retention removes expired keys when no event has come since its last 
   await using bus = new DirectoryBus(path);
   for (const deduplicationId of "ab") await bus.publish("n", "", { deduplicationId });
   Deno.utimeSync(`${path}/events`, 0, 0);
-  await using _ = retain(path, { keep: 10, log: assert.fail });
+  await using _ = startRetention(path, { keep: 10, log: assert.fail });
   const { now } = performance;
   let aheadMs = 0;
   performance.now = () => now.call(performance) + aheadMs;

@@ -2,7 +2,7 @@
 import { REJECT_ON_LOSS } from "../../../support/reading.ts";
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
-import { retain } from "../../../../lib/backends/directory/prune/retention.ts";
+import { startRetention } from "../../../../lib/backends/directory/prune/retention.ts";
 import { GapError } from "../../../../mod.ts";
 import { until } from "../../../support/deadline.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
@@ -26,7 +26,7 @@ Deno.test("retention keeps a directory within its limits until it is disposed of
   const said: string[] = [];
   await using bus = new DirectoryBus(path);
   {
-    await using _ = retain(path, { keep: 2, log: (message) => said.push(message) });
+    await using _ = startRetention(path, { keep: 2, log: (message) => said.push(message) });
     await until("a second look", () => hurried.waits.filter((wait) => wait === 1000).length >= 2);
     const ids: string[] = [];
     for (let round = 0; round < 3; round++) {
@@ -48,7 +48,7 @@ Deno.test("retention removes events as fast as they come, and records them", asy
   const { path } = directory;
   await using bus = new DirectoryBus(path);
   await bus.publish("n", "first");
-  await using _ = retain(path, { keep: 100, log: assert.fail });
+  await using _ = startRetention(path, { keep: 100, log: assert.fail });
   const ids: string[] = [];
   // Publish more events as soon as those over the limit are gone.
   for (let round = 0; round < 20; round++) {
@@ -71,7 +71,7 @@ Deno.test("retention looks at an unchanged directory only as often as events bec
   Deno.utimeSync(`${path}/events`, 0, 0);
   using listings = countListings();
   using hurried = hurry();
-  await using _ = retain(path, { keep: 2, olderThanMs: 1e15, log: assert.fail });
+  await using _ = startRetention(path, { keep: 2, olderThanMs: 1e15, log: assert.fail });
   await until("many turns", () => hurried.waits.length > 20);
   const before = listings.count;
   await until("many more", () => hurried.waits.length > 40);
@@ -94,7 +94,7 @@ Deno.test("retention looks again soon after its first look was interrupted", asy
   };
   try {
     using hurried = hurry();
-    await using _ = retain(path, { keep: 100, log: assert.fail });
+    await using _ = startRetention(path, { keep: 100, log: assert.fail });
     await until("a wait", () => hurried.waits.some((wait) => wait >= 100));
     assert(Math.max(...hurried.waits) < 1000, `it waits ${Math.max(...hurried.waits)} ms`);
   } finally {
@@ -109,7 +109,7 @@ Deno.test("retention logs an error once, and continues when it can", async () =>
   make(path, [nameAt(0), nameAt(1)]);
   Deno.symlinkSync(path, `${path}/tmp`);
   const said: string[] = [];
-  await using _ = retain(path, { keep: 1, log: (message) => said.push(message) });
+  await using _ = startRetention(path, { keep: 1, log: (message) => said.push(message) });
   await until("three attempts", () => hurried.waits.filter((wait) => wait === 5000).length >= 3);
   assert.equal(said.length, 1);
   assert.match(said[0], /^cannot prune .* is a symbolic link/);

@@ -1,6 +1,6 @@
 /** Rules by topic: the events that they select, and the subscribers that get a gap error. */
 import assert from "node:assert/strict";
-import { DirectoryBus, prune, type PrunePolicy, retain } from "../../../../lib/backends/directory/mod.ts";
+import { DirectoryBus, prune, type PrunePolicy, startRetention } from "../../../../lib/backends/directory/mod.ts";
 import { parseNameTime } from "../../../../lib/backends/directory/name.ts";
 import { serveHub } from "../../../../lib/servers/hub/mod.ts";
 import { type Bus, openBus, type SubscribeOptions } from "../../../../mod.ts";
@@ -43,10 +43,10 @@ Deno.test("prune finds the events of a rule when they fill several pages", async
   }
 });
 
-Deno.test("prune and retain refuse a rule when earlier rules match all of its events", async () => {
+Deno.test("prune and startRetention refuse a rule when earlier rules match all of its events", async () => {
   for (const rules of [[{ keep: 1 }, SENSORS], [SENSORS, { filter: "sensor.a" }], [{ filter: "*" }, { keep: 1 }]]) {
     await assert.rejects(prune("/nonexistent", { rules }), /^RangeError: cannot use the rule for/);
-    assert.throws(() => retain("/nonexistent", { rules }), /^RangeError: cannot use the rule for/);
+    assert.throws(() => startRetention("/nonexistent", { rules }), /^RangeError: cannot use the rule for/);
   }
 });
 
@@ -54,7 +54,7 @@ Deno.test("retention keeps the alerts when sensors exceed their limit again and 
   using directory = temporaryDirectory();
   const { path } = directory;
   make(path, [NAMES[0]]);
-  await using _ = retain(path, { rules: [SENSORS, { keep: 1e6 }], log: assert.fail });
+  await using _ = startRetention(path, { rules: [SENSORS, { keep: 1e6 }], log: assert.fail });
   for (const first of [10, 20]) {
     make(path, [first, first + 1].map((at) => nameAt(at, "sensor.a")));
     await until("one reading", () => listNames(path).length === 2);

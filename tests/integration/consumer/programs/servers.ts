@@ -1,13 +1,13 @@
 // A program in Deno that does what `ollie hub`, `ollie serve9p`, `ollie link` and `ollie prune` do.
 import { type Bus, link, openBus } from "@ollie/ollie";
-import { prune, retain } from "@ollie/ollie/directory";
+import { prune, startRetention } from "@ollie/ollie/directory";
 import { compileFilter } from "@ollie/ollie/filter";
 import { serveHub, Tokens } from "@ollie/ollie/hub";
 import { serveNinep } from "@ollie/ollie/ninep";
 
 const [path = ""] = Deno.args;
 await using bus: Bus = await openBus(path);
-await using _retention = retain(path, { keep: 100_000, log: console.error });
+await using _retention = startRetention(path, { keep: 100_000, log: console.error });
 await using files = await serveNinep(bus, { listen: "tcp:0" });
 await using hub = await serveHub(bus, { port: 0, tokens: await Tokens.parse("s3cret alice") });
 
