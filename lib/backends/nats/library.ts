@@ -1,11 +1,11 @@
 /**
  * The parts of the NATS client that Ollie uses. Only this module names the release of the client, and only a NATS bus
- * loads it.
+ * loads it. The release is exact, since `transport.ts` replaces a private method of the client.
  *
  * @module
  */
-export { credsAuthenticator, errors, headers } from "npm:@nats-io/nats-core@~3.4.0";
-export type { ConnectionOptions, Msg, MsgHdrs, NatsConnection, Subscription } from "npm:@nats-io/nats-core@~3.4.0";
+export { credsAuthenticator, errors, headers } from "npm:@nats-io/nats-core@3.4.0";
+export type { ConnectionOptions, Msg, MsgHdrs, NatsConnection, Subscription } from "npm:@nats-io/nats-core@3.4.0";
 // For the transport, its connection, and the bytes of a message. These are internal, so only releases that are known to
 // have them are accepted.
 export {
@@ -14,8 +14,8 @@ export {
   MsgImpl,
   NatsConnectionImpl,
   ProtocolHandler,
-} from "npm:@nats-io/nats-core@~3.4.0/internal";
-export type { Deferred, Server, Transport } from "npm:@nats-io/nats-core@~3.4.0/internal";
+} from "npm:@nats-io/nats-core@3.4.0/internal";
+export type { Deferred, Server, Transport } from "npm:@nats-io/nats-core@3.4.0/internal";
 export {
   AckPolicy,
   DeliverPolicy,
@@ -24,7 +24,7 @@ export {
   jetstreamManager,
   RetentionPolicy,
   StorageType,
-} from "npm:@nats-io/jetstream@~3.4.0";
+} from "npm:@nats-io/jetstream@3.4.0";
 export type {
   ApiError,
   ConsumerConfig,
@@ -34,4 +34,4 @@ export type {
   StoredMsg,
   StreamConfig,
   StreamInfo,
-} from "npm:@nats-io/jetstream@~3.4.0";
+} from "npm:@nats-io/jetstream@3.4.0";
