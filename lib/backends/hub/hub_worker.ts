@@ -18,7 +18,7 @@ import type { Timer } from "../../platform/time/clock.ts";
 import { toRecord } from "../../protocols/hub/envelope.ts";
 import { type CloseInfo, diagnoseConnectError, isForbidden } from "./connect_error.ts";
 import { HubClient } from "./hub_client.ts";
-import { DEFAULT_TIMING } from "./options.ts";
+import { type ClientTiming, DEFAULT_TIMING } from "./options.ts";
 import { toEventParts, toReceivedEnvelope } from "./received_envelope.ts";
 import type { Transport } from "./transport.ts";
 import { formatMissingExtension } from "./without_extensions.ts";
@@ -29,9 +29,9 @@ const JOIN_REF = "join";
 /**
  * Fractions of the hub's idle timeout. The worker pings at the interval `ping`, even while it receives frames. So after
  * a network partition, the hub waits for 0.9 of that time or more. The worker aborts its jobs after `idle` and
- * `answer`, which is sooner.
+ * `pong`, which is sooner.
  */
-const IDLE_TIMEOUT_FRACTIONS = { ping: 0.1, idle: 0.5, answer: 0.3 };
+const IDLE_TIMEOUT_FRACTIONS = { ping: 0.1, idle: 0.5, pong: 0.3 };
 
 /** Maximum bytes of an action besides its text, and of one character of that text in JSON. */
 const ACTION_OVERHEAD_BYTES = 200;
@@ -96,9 +96,9 @@ class HubWorker {
     this.#target = target;
     this.#optionFields = formatWorkOptions(options);
     const idleTimeoutMs = 2 * (target.transport.idleMs ?? DEFAULT_TIMING.idleMs);
-    const timing = {
+    const timing: Partial<ClientTiming> = {
       idleMs: IDLE_TIMEOUT_FRACTIONS.idle * idleTimeoutMs,
-      answerMs: IDLE_TIMEOUT_FRACTIONS.answer * idleTimeoutMs,
+      pongMs: IDLE_TIMEOUT_FRACTIONS.pong * idleTimeoutMs,
     };
     this.#client = new HubClient(target.transport, {
       onOpen: () => this.#join(),

@@ -4,12 +4,12 @@ import { parseHubAddress } from "../../../lib/backends/hub/address.ts";
 import { DEFAULT_TIMING } from "../../../lib/backends/hub/options.ts";
 import { createUrlTransport } from "../../../lib/backends/hub/transport.ts";
 import { isLost } from "../../../lib/core/work/job.ts";
+import { sleep } from "../../../lib/platform/async/timers.ts";
 import { IDLE_TIMEOUT_MS } from "../../../lib/servers/http/transports/transport.ts";
 import { HubBus, serveHub } from "../../../lib/servers/hub/mod.ts";
 import { MemoryBus } from "../../../mod.ts";
 import { testRemoteWork } from "../../servers/hub/remote_work.ts";
 import { Switchboard } from "../../servers/hub/switchboard.ts";
-import { until } from "../../support/deadline.ts";
 import { takeJob } from "../../support/reading.ts";
 
 testRemoteWork({
@@ -34,7 +34,9 @@ Deno.test("a worker whose network is cut aborts its job while the hub still keep
   await bus.publish("a", "x");
   const job = await takeJob(jobs);
   network.cut();
-  await until("the loss of the job", () => isLost(job));
+  // Count timers instead of time, since a slow machine delays the worker's timers, too.
+  for (let waitedMs = 0; waitedMs < DEFAULT_TIMING.pongMs / 2 && !isLost(job); waitedMs += 10) await sleep(10);
+  assert(isLost(job), "the worker waits for a pong in proportion to its idle time");
   assert.equal((await bus.groups.job("g", job.id))?.state, "running");
   network.disconnect();
   const again = await takeJob(jobs);
