@@ -9,7 +9,7 @@
  * @see https://sqlite.org/howtocorrupt.html, sections 1.4 and 2.2
  * @module
  */
-import { openRegularFile } from "../../platform/files/regular_file.ts";
+import { formatFileId, openRegularFile } from "../../platform/files/regular_file.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
 import { PAGE_BYTES } from "./schema.ts";
@@ -41,13 +41,9 @@ interface FileState extends Pick<Stamp, "id" | "schemaCookie"> {
   readonly usesWal: boolean;
 }
 
-/** Identifies the files of a database. File systems reuse the numbers of inodes, so the time of creation counts. */
+/** Identifies the files of a database. */
 export function identifyFiles(path: string): Inodes {
-  const [file, wal] = [path, `${path}-wal`].map((path) => {
-    const { ino, birthtime } = Deno.lstatSync(path);
-    return `${ino}-${birthtime?.getTime()}`;
-  });
-  return { file, wal };
+  return { file: formatFileId(Deno.lstatSync(path)), wal: formatFileId(Deno.lstatSync(`${path}-wal`)) };
 }
 
 /** Stamps the current transaction. */
@@ -140,9 +136,12 @@ function isSameState(state: FileState, other: FileState | undefined): boolean {
   return state.id === other?.id && state.schemaCookie === other.schemaCookie && state.usesWal === other.usesWal;
 }
 
+const decoder = new TextDecoder();
+
 function parseStamp(page: Uint8Array): Stamp | undefined {
-  const text = new TextDecoder().decode(page.subarray(-MAX_STAMP_BYTES));
-  return tryOrUndefined(() => JSON.parse(text.slice(text.lastIndexOf("{"))));
+  const text = decoder.decode(page.subarray(-MAX_STAMP_BYTES));
+  const start = text.lastIndexOf("{");
+  return start === -1 ? undefined : tryOrUndefined(() => JSON.parse(text.slice(start)));
 }
 
 interface Frame {

@@ -28,6 +28,7 @@ const COMMAND = ["--", "sh", "-c", "echo $OLLIE_ID"];
 /** Loads a bus from several processes, cuts the power of its disk if one is given, and kills them. */
 async function failUnderLoad(path: string, round: number, ledger: Ledger, disk?: CuttableDisk): Promise<void> {
   const bus = `sqlite:${path}`;
+  const failsSyncs = disk !== undefined && round % 2 === 1;
   const { running, address } = await startListening("hub", ["-l", "0", bus]);
   await using hub = running;
   await using subscriber = await Running.sub("-m", ...SUB, `${path}.cursor`, bus);
@@ -37,7 +38,7 @@ async function failUnderLoad(path: string, round: number, ledger: Ledger, disk?:
     "sh",
     "-ec",
     `for n in $(seq -f ${round}.%g 9999); do
-    ${OLLIE_IN_SHELL} pub --in 200ms --header name=$n -d $n ${bus} job && echo $n; done`,
+    ${OLLIE_IN_SHELL} pub --in 200ms --header name=$n -d $n ${bus} job ${failsSyncs ? "&&" : ";"} echo $n; done`,
   ]);
   const send = async (name: string) => {
     ledger.sent.push(name);
@@ -52,7 +53,7 @@ async function failUnderLoad(path: string, round: number, ledger: Ledger, disk?:
   assert.deepEqual(last.filter((name) => ledger.acknowledged.has(name) && !stored.includes(name)), []);
   for (const name of last) await send(name);
   ledger.ran.push(await worker.stdout.next() ?? "");
-  if (disk !== undefined && round % 2 === 1) {
+  if (failsSyncs) {
     using _failure = disk.failSyncs();
     await assert.rejects(async () => {
       for (let n = 0;; n++) await send(`${round}-failing-${n}`);

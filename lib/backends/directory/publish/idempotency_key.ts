@@ -19,7 +19,7 @@ import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event
 import { writeAllSync } from "../../../platform/encoding/bytes.ts";
 import { breakHardLink, openLocked, openLockFile, readLocked } from "../../../platform/files/locked_file.ts";
 import { getParentDirectory, ignoreNotFound } from "../../../platform/files/paths.ts";
-import { isSameInode, readRegularTextFile } from "../../../platform/files/regular_file.ts";
+import { formatFileId, isSameInode, readRegularTextFile } from "../../../platform/files/regular_file.ts";
 import { createFile, inheritPermissions, syncPath } from "../../../platform/files/writer.ts";
 import { formatTime, parseEpochMs } from "../../../platform/time/clock.ts";
 import { checkSubdirectory, ensureSubdirectory } from "../layout.ts";
@@ -130,11 +130,6 @@ function parseKey(text: string): { name: string; time: string; fileId?: string; 
   const [line, ...rest] = text.replaceAll("\0", "").split("\n");
   const [name, time = parseNameTime(name), fileId] = line.split("/");
   return { name, time, fileId, isCommitted: rest.length > 0 };
-}
-
-/** Identifies a file across a rename. A file system reuses the number of an inode. */
-function formatFileId({ ino, birthtime }: Deno.FileInfo): string {
-  return `${ino} ${birthtime?.getTime()}`;
 }
 
 /** Creates a file, unless it exists. Returns whether it is new. */
