@@ -24,7 +24,6 @@ import { BACKENDS, type BusOptions, findBackend, listSchemes } from "./registry.
  * | `redis://HOST:PORT/KEY`, `rediss://…` | a stream of Redis or Valkey; with a login, `USER:PASSWORD@HOST` | Deno |
  * | `redis+sentinel://HOST:PORT/NAME/KEY`, `redis+unix:///PATH?key=KEY` | the same, by Sentinel or socket | Deno |
  *
- * @param address the bus's address
  * @param options options that are not in the address
  * @returns the bus, which has created nothing yet. Only a bus on NATS may have connected, to search for its stream
  * @throws {BusError} If no backend has such addresses, if it does not run here, if `ca` cannot be used, or if that

@@ -26,7 +26,7 @@ export const BACKENDS: readonly Backend<BusOptions>[] = [directory, sqlite, memo
 /**
  * Finds the backend of an address.
  *
- * @param address such as `/tmp/a` or `ws://HOST:PORT`
+ * @param address For example, `/tmp/a` or `ws://HOST:PORT`.
  * @throws {BusError} If no backend has such addresses.
  */
 export function findBackend(address: string): Backend<BusOptions> {
@@ -53,7 +53,6 @@ export interface BusFiles {
 /**
  * Returns the files of a bus.
  *
- * @param address the bus's address
  * @throws {BusError} If it is not an address of a bus.
  */
 export function locateBus(address: string): BusFiles {
@@ -65,7 +64,6 @@ export function locateBus(address: string): BusFiles {
 /**
  * Returns the schemes of a backend's addresses.
  *
- * @param backend such as that of 9P
  * @returns such as `unix:` and `tcp:`
  */
 export function listSchemes({ addresses }: Pick<Backend, "addresses">): string[] {

@@ -68,7 +68,6 @@ export function listenForStopSignals(): StopSignals {
 /**
  * Listens for a signal until the result is disposed of. From then on, the signal has its usual effect.
  *
- * @param signal the signal
  * @param listener called for each of them
  */
 export function onSignal(signal: Deno.Signal, listener: () => void): Disposable {

@@ -30,7 +30,6 @@ export interface ConformanceOptions {
  * write temporary files, and read the variables `OLLIE_MODEL_RUNS` and `OLLIE_MODEL_SEED`.
  *
  * @param subject a backend with `open` if it has only live events, and with `start` if it stores events
- * @param options of the suite
  *
  * @example
  * ```ts

@@ -115,7 +115,6 @@ export class Activity {
   /**
    * Returns the bars up to now, the oldest first. They begin at round local times.
    *
-   * @param now the present time
    * @param span how far they reach back. `Infinity` covers all counted events, and two minutes at least
    */
   bars(now: number, span: number): Bar[] {

@@ -15,7 +15,6 @@ export function formatCount(count: number): string {
 /**
  * Formats a count with its noun, such as `1,000 events`.
  *
- * @param count the number
  * @param noun the noun, in the singular
  */
 export function pluralize(count: number, noun: string): string {

@@ -54,7 +54,6 @@ export class CompletionRates {
   /**
    * Records a count.
    *
-   * @param group name of the group
    * @param done number of jobs since the group was created
    * @param time now, in milliseconds
    * @returns jobs a second; 0 for the first count

@@ -121,7 +121,6 @@ export class Topics {
 /**
  * Returns the first few of some topics, in a given order.
  *
- * @param topics the topics
  * @param length maximum number of topics
  * @param order one of {@linkcode SORT_ORDERS}
  */

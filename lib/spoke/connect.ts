@@ -14,8 +14,6 @@ import { BusError } from "../platform/errors/bus_error.ts";
  * retry.
  *
  * @param transport source of its connections
- * @param handlers callbacks of the client
- * @param options of the client
  */
 export function connect(transport: Transport, handlers: HubClientHandlers, options: HubClientOptions): HubClient {
   let isProbing = false;

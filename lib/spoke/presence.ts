@@ -60,11 +60,7 @@ export class TopicPresence extends EventTarget {
   readonly #watcher: PresenceWatcher;
   readonly #endController = new AbortController();
 
-  /**
-   * @param presence of the `Spoke`'s client
-   * @param topic to enter
-   * @param signals each closes the presence when it is aborted
-   */
+  /** @param signals each closes the presence when it is aborted */
   constructor(presence: ClientPresence, topic: string, signals: readonly (AbortSignal | undefined)[]) {
     super();
     this.#presence = presence;

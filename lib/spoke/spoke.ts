@@ -193,7 +193,6 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
    *
    * @param transport URL of the hub, `ws://HOST:PORT/` or `wss://HOST/`, with a token as in `ws://:TOKEN@HOST/`; or an
    * open channel
-   * @param options token and queue
    * @throws {BusError} If the URL is not a hub's, the token cannot be sent, or the platform has no `WebSocket`.
    */
   constructor(transport: SpokeTransport, options: SpokeOptions = {}) {
@@ -247,8 +246,6 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
    * Adds a listener for status events.
    *
    * @param type type of the status event
-   * @param listener as for any `EventTarget`
-   * @param options as for any `EventTarget`
    */
   override addEventListener(
     type: SpokeStatusType,
@@ -259,8 +256,6 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
    * Adds a listener for declared events, and subscribes to them if it is the first.
    *
    * @param type `type` or `type:id`; `type:*` for every id
-   * @param listener as for any `EventTarget`
-   * @param options as for any `EventTarget`
    */
   override addEventListener<Name extends DeclaredName<Events>>(
     type: Name,
@@ -271,8 +266,6 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
    * Adds a listener for a name or a filter, and subscribes to it if it is the first.
    *
    * @param type a name or a filter, such as `message.sent:conv-123`, `message.*` or `>`
-   * @param listener as for any `EventTarget`
-   * @param options as for any `EventTarget`
    * @throws {FilterError} If it is neither.
    */
   override addEventListener<Detail = unknown>(
@@ -316,9 +309,8 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
   /**
    * Removes a listener, and unsubscribes if it was the last for its name or filter.
    *
-   * @param type as it was given to {@linkcode Spoke.addEventListener}
-   * @param listener the same
-   * @param options the same; only `capture` counts
+   * @param type It must be the type that was given to {@linkcode Spoke.addEventListener}.
+   * @param options Only `capture` counts.
    */
   override removeEventListener<EventType extends Event>(
     type: string,
@@ -345,7 +337,7 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
    * Publishes an event. Its `type` is the name. Its `detail` is the payload, as JSON, with `null` for `undefined`. If
    * the hub refuses it, an `__error` follows.
    *
-   * @param event such as `new CustomEvent("color", { detail: "red" })`
+   * @param event For example, `new CustomEvent("color", { detail: "red" })`.
    * @returns `true`
    * @throws {TopicError} If the topic breaks a rule.
    * @throws {BusError} If the queue is full, or the `Spoke` is closed.
@@ -380,7 +372,6 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
    *
    * @param name `type`, `type:id`, or the `name` of a received event
    * @param payload a JSON value
-   * @param options of the event
    */
   publish(
     name: string extends keyof Events ? string | TypeAndId : never,
@@ -417,7 +408,6 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
    * Subscribes to declared events by their name.
    *
    * @param name `type:id`; `type:*` for every id
-   * @param options of the subscription
    */
   subscribe<Name extends DeclaredName<Events>>(
     name: Name,
@@ -426,8 +416,7 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
   /**
    * Subscribes to a filter.
    *
-   * @param filter such as `message.*` or `>`
-   * @param options of the subscription
+   * @param filter For example, `message.*` or `>`.
    */
   subscribe<Detail = unknown>(
     filter: UndeclaredName<Events>,
@@ -468,7 +457,7 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
   /**
    * Reads a page of the stored events that match a filter.
    *
-   * @param filter such as `message.*` or `>`
+   * @param filter For example, `message.*` or `>`.
    * @param options where the page ends, and its size
    */
   history<Detail = unknown>(
@@ -484,7 +473,6 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
    * topic. After a reconnect, the `Spoke` enters the topic again, and reports the difference as joins and leaves.
    *
    * @param name `type` or `type:id`, without a wildcard
-   * @param options of the presence
    * @throws {FilterError} If the name is invalid.
    *
    * @example
@@ -522,7 +510,6 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
    * @param group name of the group, which is created if it is missing: letters, digits, `-` and `_`
    * @param filter the events of the group, the same for all its workers
    * `@default those that the group has, and ">" if it is new`
-   * @param options of the worker
    * @throws {FilterError} If one of the filters is invalid.
    * @throws {BusError} If the name of the group is invalid, or the `Spoke` cannot reconnect.
    */

@@ -77,7 +77,6 @@ export class SpokeState<Detail = unknown> extends EventTarget
    * @param hub URL of the hub, `ws://HOST:PORT/` or `wss://HOST/`, with a token as in `ws://:TOKEN@HOST/`; or a
    * transport that can reconnect
    * @param filter a name such as `light:Living Room`, or a filter such as `light.>`
-   * @param options token and signal
    * @throws {FilterError} If it is neither.
    * @throws {BusError} If the URL is not a hub's, or the token cannot be sent.
    */
@@ -134,25 +133,13 @@ export class SpokeState<Detail = unknown> extends EventTarget
     return this.#lastEventByTopic.entries();
   }
 
-  /**
-   * Adds a listener for events that become the last ones of their topics.
-   *
-   * @param type `"change"`
-   * @param listener as for any `EventTarget`
-   * @param options as for any `EventTarget`
-   */
+  /** Adds a listener for events that become the last ones of their topics. */
   override addEventListener(
     type: "change",
     listener: SpokeListener<SpokeEvent<Detail>> | null,
     options?: AddEventListenerOptions | boolean,
   ): void;
-  /**
-   * Adds a listener for errors.
-   *
-   * @param type `"error"`
-   * @param listener as for any `EventTarget`
-   * @param options as for any `EventTarget`
-   */
+  /** Adds a listener for errors. */
   override addEventListener(
     type: "error",
     listener: SpokeListener<CustomEvent<SpokeStatus>> | null,

@@ -83,11 +83,9 @@ export class QueuedSubscription implements SpokeSubscription {
   #changed: PromiseWithResolvers<void> | undefined;
 
   /**
-   * @param client of the `Spoke`
    * @param closeSignal is aborted when the `Spoke` closes
    * @param name the `type` of the events
    * @param filter a valid filter
-   * @param options of the subscription
    */
   constructor(
     client: HubClient,

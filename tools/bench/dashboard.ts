@@ -85,7 +85,6 @@ export async function benchDashboard(): Promise<Row[]> {
  * Opens a page of a hub. The page has a browser of its own, so that the timeline has nothing else.
  *
  * @param stack closes all
- * @param path of the page
  * @param waitUntilReceiving resolves when the page receives events
  * @returns measures the frames of the page while it receives events
  */

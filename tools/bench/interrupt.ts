@@ -33,7 +33,6 @@ export async function runInterruptibly(program: () => Promise<number>): Promise<
 /**
  * Waits.
  *
- * @param milliseconds the time to wait
  * @throws {Interrupted} If a signal comes first.
  */
 export async function sleep(milliseconds: number): Promise<void> {

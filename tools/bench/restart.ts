@@ -80,11 +80,7 @@ class Clients implements AsyncDisposable {
   readonly #child: Deno.ChildProcess;
   readonly #output: ReadableStreamDefaultReader<string>;
 
-  /**
-   * @param port of the hub
-   * @param count of the clients
-   * @param markerTopic the topic of an event that each client must receive after the restart
-   */
+  /** @param markerTopic the topic of an event that each client must receive after the restart */
   constructor(port: number, count: number, markerTopic?: string) {
     const program = new URL("returning_clients.ts", import.meta.url).pathname;
     const operands = [`ws://127.0.0.1:${port}`, `${count}`, ...markerTopic === undefined ? [] : [markerTopic]];

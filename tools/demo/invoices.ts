@@ -17,7 +17,6 @@ const MAX_DEAD_JOBS = 20;
 /**
  * Starts the group's workers.
  *
- * @param bus the demo's bus
  * @param stepMs time between two lines of a job's output, in milliseconds
  * @returns once the group exists; `working` resolves when the bus closes, and rejects if a worker fails
  */

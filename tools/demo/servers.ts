@@ -134,11 +134,7 @@ async function forwardStderr(reader: ReadableStreamDefaultReader<string>): Promi
   for (let read; !(read = await reader.read()).done;) printError(read.value.trimEnd());
 }
 
-/**
- * Returns a word as a shell reads it, in quotes if necessary.
- *
- * @param word any text
- */
+/** Returns a word as a shell reads it, in quotes if necessary. */
 export function quoteShellWord(word: string): string {
   return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`;
 }

@@ -31,7 +31,6 @@ const REGULAR_FILE = 0o100000;
 /**
  * Creates an archive.
  *
- * @param format its format
  * @param files its files, in any order
  */
 export async function pack(format: "tar.gz" | "zip", files: readonly ArchivedFile[]): Promise<Uint8Array> {

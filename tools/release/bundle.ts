@@ -157,7 +157,7 @@ const packagesPlugin: Plugin = {
 /**
  * Returns the license of a module's package as a comment, which esbuild keeps once in each chunk.
  *
- * @param path of the module in the cache: `NAME/VERSION/FILE`
+ * @param path It is relative to the cache: `NAME/VERSION/FILE`.
  */
 function readLicenseNotice(cache: string, path: string): string {
   const directory = join(cache, ...path.split(/[\\/]/, path.startsWith("@") ? 3 : 2));

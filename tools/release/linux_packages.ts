@@ -49,7 +49,6 @@ const INSTALLED_FILES = [
 /**
  * Builds a package.
  *
- * @param format its format
  * @param target the platform, on Linux
  * @param unpacked the directory of its unpacked archive, whose units are changed to name the installed executable
  * @param output the file to write

@@ -37,7 +37,6 @@ function getPackageName({ os, cpu }: Target): string {
 /**
  * Builds the package with the executable for a target.
  *
- * @param target the platform
  * @param unpacked the directory of its unpacked archive
  * @param repository the URL of the project's repository, which npm compares with the workflow that publishes the
  * package

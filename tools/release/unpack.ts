@@ -11,7 +11,6 @@ export const ARCHIVE_DIRECTORY = "dist/release";
 /**
  * Unpacks the archive of a target.
  *
- * @param target the platform
  * @param destination an existing directory for the files
  * @param archives the directory of the archives
  * @returns the directory with the executable and the files beside it

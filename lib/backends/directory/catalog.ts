@@ -29,12 +29,7 @@ export class DirectoryCatalog extends TableCatalog {
   readonly #queryIndex: QueryIndex;
   readonly #follower: DirectoryFollower;
 
-  /**
-   * @param busPath the directory of the bus
-   * @param files its events
-   * @param queryIndex queries its index
-   * @param follower has that index while it is open
-   */
+  /** @param follower has that index while it is open */
   constructor(busPath: string, files: EventFiles, queryIndex: QueryIndex, follower: DirectoryFollower) {
     super();
     this.#busPath = busPath;

@@ -66,7 +66,6 @@ export interface DirectoryBusOptions {
   /**
    * Receives the progress while the index is brought up to date, which takes seconds in a large directory.
    *
-   * @param phase the phase
    * @param done number of files that it has handled
    * @param total number of its files, if known
    */
@@ -129,7 +128,6 @@ export class DirectoryBus extends AbstractBus {
    * Creates no files yet. The first published event creates them.
    *
    * @param path the directory, which may be missing
-   * @param options options of the bus
    */
   constructor(path: string, options: DirectoryBusOptions = {}) {
     super();

@@ -55,7 +55,6 @@ export class EventFiles {
   #nextPermissionCheckAt = 0;
   #isBusSynced = false;
 
-  /** @param busPath the directory of the bus */
   constructor(busPath: string, onRead?: ReadListener) {
     this.#busPath = busPath;
     this.#onRead = onRead;
@@ -207,7 +206,6 @@ const CHUNK_BYTES = 256 * 1024;
  *
  * The file may be larger than a payload in memory may be.
  *
- * @param busPath the directory
  * @param id the event's id, which is the name of its file
  * @returns the chunks; the caller may keep and change them
  * @throws {UnreadableEventError} If the file is missing or cannot be read.

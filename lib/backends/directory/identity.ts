@@ -38,11 +38,7 @@ export function readOrCreateIdentity(busPath: string): string {
   }
 }
 
-/**
- * Whether a directory has an identity already.
- *
- * @param busPath the directory
- */
+/** Whether a directory has an identity already. */
 export function hasIdentity(busPath: string): boolean {
   return ignoreNotFound(() => Deno.statSync(`${busPath}/id`)) !== undefined;
 }

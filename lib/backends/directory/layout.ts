@@ -42,7 +42,6 @@ export const MTIME_GRANULARITY_MS = 2000;
 /**
  * Checks that a subdirectory of a bus is a real directory, and returns its metadata.
  *
- * @param busPath the bus's directory
  * @param subdirectory the path within the bus
  * @throws {Deno.errors.NotFound} If the subdirectory is missing.
  * @throws {Error} If it is a link or another kind of file.
@@ -72,7 +71,6 @@ export function readSmallDirectory(path: string): Deno.DirEntry[] {
 /**
  * Creates a subdirectory of a bus and the directory of the bus, if they are missing.
  *
- * @param busPath the bus's directory
  * @param subdirectory the path within the bus
  * @throws {Error} If another kind of file is in its place.
  */

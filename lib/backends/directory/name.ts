@@ -117,7 +117,7 @@ export function sortKeyToName(key: string): string {
 /**
  * Returns a key that sorts after the keys of the events dated before a time, and before all others.
  *
- * @param time such as `2026-05-08T12:34:56.123456789Z`
+ * @param time For example, `2026-05-08T12:34:56.123456789Z`.
  */
 export function toLowerBoundKey(time: string): string {
   return time.replace(".", ",").slice(0, -1);

@@ -9,11 +9,7 @@ import { ignoreNotFound } from "../../platform/files/paths.ts";
 import { errorReason } from "../../platform/runtime/errors.ts";
 import { ensureSubdirectory } from "./layout.ts";
 
-/**
- * Whether a directory is a bus.
- *
- * @param path the directory
- */
+/** Whether a directory is a bus. */
 export function isBusDirectory(path: string): boolean {
   return ignoreNotFound(() => Deno.statSync(`${path}/events`))?.isDirectory === true;
 }

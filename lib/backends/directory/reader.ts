@@ -30,10 +30,7 @@ export class DirectoryReader implements TableReader {
   #activeIndexQueries = 0;
   #failTail: ((error: unknown) => void) | undefined;
 
-  /**
-   * @param busPath the directory
-   * @param options how to open the index, and the progress callback for listings
-   */
+  /** @param options how to open the index, and the progress callback for listings */
   constructor(busPath: string, options: Omit<FollowerOptions, "onError">) {
     this.name = busPath;
     this.follower = new DirectoryFollower(busPath, { ...options, onError: (error) => this.#failTail?.(error) });

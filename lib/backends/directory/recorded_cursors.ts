@@ -35,7 +35,6 @@ export interface RecordedCursor {
 /**
  * Records a cursor, if this process may write to the bus.
  *
- * @param busPath the directory of the bus
  * @param cursor the path of the cursor, which exists
  */
 export function recordCursor(busPath: string, cursor: string): void {
@@ -57,11 +56,7 @@ export function recordCursor(busPath: string, cursor: string): void {
   }
 }
 
-/**
- * Returns the recorded cursors that exist on this machine, sorted by path.
- *
- * @param busPath the directory of the bus
- */
+/** Returns the recorded cursors that exist on this machine, sorted by path. */
 export function listRecordedCursors(busPath: string): RecordedCursor[] {
   const cursors: RecordedCursor[] = [];
   for (const file of listRecordFiles(busPath)) {

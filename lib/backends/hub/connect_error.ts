@@ -67,8 +67,6 @@ interface UnreachableServer {
 /**
  * Determines why a client could not connect. The client makes no further attempt meanwhile.
  *
- * @param hub the client's transport
- * @param client the client
  * @param closeInfo how the attempt ended
  */
 export async function diagnoseConnectError(
@@ -90,8 +88,7 @@ export async function diagnoseConnectError(
 /**
  * Determines why a connection could not be made.
  *
- * @param address address of the hub
- * @param reason as the platform reports it
+ * @param reason This is the platform's own text.
  * @param status the HTTP status with which the hub refused the connection, where the platform reports it
  * @returns the reason, as a clause for an error message
  */
@@ -128,7 +125,6 @@ export async function explainConnectFailure(
 /**
  * Determines why an HTTP request to a hub got no response.
  *
- * @param address address of the hub
  * @param error the value that the request has thrown
  * @param reason the platform's message, as a fallback
  * @returns the reason, as a clause for an error message
@@ -159,7 +155,6 @@ function formatTimeoutReason({ url }: HubAddress): string {
 /**
  * Describes an HTTP status with which a server has refused a WebSocket.
  *
- * @param status the status
  * @param token the token that the client has sent, if any
  * @returns the reason, as a clause for an error message
  */
@@ -194,7 +189,6 @@ async function detectSchemeMismatch({ url, ca }: HubAddress): Promise<string | u
 /**
  * Asks for the HTTP status with which the hub answers this client: 401 if the token is missing or wrong.
  *
- * @param address address of the hub
  * @throws {Error} If there is no answer, or the browser hides it from this page.
  */
 export async function fetchAccessStatus({ url, token, ca }: HubAddress): Promise<number> {

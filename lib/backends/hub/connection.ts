@@ -83,7 +83,6 @@ export class ClientConnection {
    *
    * @param transport where the socket comes from
    * @param handlers the callbacks, never called before the constructor has returned
-   * @param timeouts the timeouts
    * @param requiresExtensions whether the server has been a hub before, so that the client must not fall back to the
    * founding protocol
    */

@@ -36,9 +36,8 @@ export function formatHttpRefusal({ status, text, isAnonymous }: HubResponse): s
 /**
  * Sends a request.
  *
- * @param address address of the hub
- * @param method such as `GET`
- * @param path relative to the address: a proxy may serve the hub under a path of its own
+ * @param method For example, `GET`.
+ * @param path It is relative to the address, since a proxy may serve the hub under a path of its own.
  * @param body text
  * @throws {Error} If the hub cannot be reached.
  * @throws {DOMException} If the hub times out, before or during its response.

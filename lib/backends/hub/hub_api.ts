@@ -14,10 +14,7 @@ export class HubApi {
   readonly #transport: Transport;
   readonly #subject: string;
 
-  /**
-   * @param transport transport to the hub
-   * @param subject for errors, such as `work groups`
-   */
+  /** @param subject Errors name it, for example `work groups`. */
   constructor(transport: Transport, subject: string) {
     this.#transport = transport;
     this.#subject = subject;

@@ -132,7 +132,7 @@ export class HubClient {
   /**
    * Waits until the client is connected and filters are active.
    *
-   * @param members by default, all that have no start position of their own
+   * @param members The default is all members without a start position of their own.
    * @throws {BusError} If the hub refuses one of them, or the client is closed.
    */
   async waitUntilSubscribed(members?: readonly StreamMember[]): Promise<void> {
@@ -157,7 +157,6 @@ export class HubClient {
    * A server without extensions acknowledges nothing. There the client sends each event once, and returns an empty id
    * and time when the event has left the socket.
    *
-   * @param topic topic of the event
    * @param envelope envelope of the event, without a `ref`
    * @param isChained whether it fails if an earlier chained event does
    * @returns id and time of the event, once the hub has acknowledged it
@@ -173,7 +172,7 @@ export class HubClient {
   /**
    * Sends a control message on the present connection. Drops it if there is none.
    *
-   * @param type such as `__work`
+   * @param type For example, `__work`.
    * @param payload a JSON value
    * @param ref asks for an answer, which repeats it
    */

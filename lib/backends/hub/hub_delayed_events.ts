@@ -16,7 +16,6 @@ type EncodedEvent = Omit<EventParts, "payload"> & { readonly payload_base64: str
 export class HubDelayedEvents implements DelayedEvents {
   readonly #api: HubApi;
 
-  /** @param transport transport to the hub */
   constructor(transport: Transport) {
     this.#api = new HubApi(transport, "delayed events");
   }

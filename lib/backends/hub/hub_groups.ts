@@ -26,7 +26,6 @@ const MAX_IDS_PER_REQUEST = 1000;
 export class HubGroups implements WorkGroups {
   readonly #api: HubApi;
 
-  /** @param transport transport to the hub */
   constructor(transport: Transport) {
     this.#api = new HubApi(transport, "work groups");
   }

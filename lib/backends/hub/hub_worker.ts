@@ -51,7 +51,6 @@ export interface HubGroup {
  * Adds a worker to a group. It reconnects, and joins the group again.
  *
  * @param target the hub and the group
- * @param options of the worker
  * @param onLeft is called when the worker has left
  */
 export function startHubWorker(target: HubGroup, options: WorkOptions, onLeft: () => void): Jobs {

@@ -51,7 +51,6 @@ export interface HubClientHandlers {
   /**
    * A connection has closed or could not be made.
    *
-   * @param closeInfo the code and the reason
    * @param retryMs milliseconds until the client tries again; `undefined` if it does not, and has closed
    */
   onClose?(closeInfo: CloseInfo, retryMs?: number): unknown;

@@ -65,7 +65,6 @@ export class PublishQueue {
    * Adds an event.
    *
    * @param topic topic of the event, for errors
-   * @param envelope envelope of the event
    * @param isChained whether it fails if an earlier chained event does
    * @returns id and time of the event, once the hub has acknowledged it
    * @throws {BusError} If the queue is full.

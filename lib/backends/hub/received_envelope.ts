@@ -104,8 +104,6 @@ export function toReceivedEnvelope(value: unknown): ReceivedEnvelope | undefined
  * Returns the event of an envelope that has its `at` and `time`.
  *
  * @param hub name of the hub in errors
- * @param topic topic of the event
- * @param received the envelope
  * @throws {BusError} If the envelope is not one of a hub.
  */
 export function toEventParts(hub: string, topic: string, received: ReceivedEnvelope): EventParts {

@@ -104,11 +104,7 @@ export class ClientSubscriptions {
   /** Whether a request for live events waits for the one in flight. */
   #hasDeferredRequest = false;
 
-  /**
-   * @param client the client
-   * @param handlers its callbacks
-   * @param options which events it asks for
-   */
+  /** @param options which events it asks for */
   constructor(client: SubscriptionsClient, handlers: HubClientHandlers, options: HubClientOptions) {
     this.#client = client;
     this.#handlers = handlers;
@@ -149,7 +145,7 @@ export class ClientSubscriptions {
   /**
    * Waits until the client is connected and members are active.
    *
-   * @param members by default, all that have no start position of their own
+   * @param members The default is all members without a start position of their own.
    * @throws {BusError} If the hub refuses one of them, or {@linkcode fail} is called.
    */
   waitUntilSubscribed(

@@ -57,7 +57,7 @@ export interface Transport {
   /**
    * Determines why a connection could not be made.
    *
-   * @param reason as its socket has reported it
+   * @param reason This is the socket's own text.
    * @param status the HTTP status with which the hub refused it, if that is known
    * @returns the reason, as a clause for an error message
    */
@@ -65,8 +65,8 @@ export interface Transport {
   /**
    * Sends an HTTP request to the hub. This is how a client manages work groups.
    *
-   * @param method such as `GET`
-   * @param path relative to the hub's address
+   * @param method For example, `GET`.
+   * @param path It is relative to the hub's address.
    * @param body text
    * @throws If there is no answer.
    */
@@ -90,7 +90,6 @@ export interface Transport {
 /**
  * Connects to a hub's address, each time by a new WebSocket.
  *
- * @param address address of the hub
  * @param open returns a WebSocket to a URL that offers some subprotocols; by default, that of the platform
  * @throws {BusError} If the platform has no `WebSocket`.
  */

@@ -17,7 +17,7 @@ import { createUrlTransport, type Transport } from "./transport.ts";
 /**
  * Connects to a hub's address, each time by a new tunnel.
  *
- * @param address with the scheme `ws:`
+ * @param address Its scheme must be `ws:`.
  * @param proxy URL of the proxy, with the scheme `http:` or `https:`
  */
 export function createTunnelTransport(address: HubAddress, proxy: URL): Transport {

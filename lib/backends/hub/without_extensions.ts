@@ -27,8 +27,8 @@ const EXTENSION_MEMBERS = {
 /**
  * Returns the reason and the remedy of an error about an extension.
  *
- * @param extension such as `headers`
- * @param remedy besides another server
+ * @param extension For example, `headers`.
+ * @param remedy The error suggests it besides another server.
  */
 export function formatMissingExtension(extension: string, remedy?: string): string {
   return `the server has not agreed to Ollie's extensions, so it has no ${extension}; ` +
@@ -48,8 +48,7 @@ export function findFilterRefusal(filter: string, isFromNow: boolean): string | 
  * Rewrites the envelope of an event for a server without extensions.
  *
  * @param server name of the server in errors
- * @param topic topic of the event
- * @param envelope as a hub takes it
+ * @param envelope It has the form that a hub takes.
  * @returns the frame, or the error if the server cannot carry the event
  */
 export function toFoundingFrame(server: string, topic: string, envelope: string): string | RefusedEventError {

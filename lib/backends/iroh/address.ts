@@ -31,7 +31,7 @@ const ENDPOINT_PREVIEW_LENGTH = 20;
 /**
  * Parses an address.
  *
- * @param address such as `ollie hub --iroh` prints
+ * @param address It has the form that `ollie hub --iroh` prints.
  * @throws {BusError} If it is not such an address.
  */
 export function parseIrohAddress(address: string): IrohAddress {

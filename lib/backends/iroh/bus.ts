@@ -12,7 +12,6 @@ import { loadIroh } from "./library.ts";
  * Opens the bus of a hub. It connects when it is first used, but loads the library at once, while the program may do
  * so.
  *
- * @param address of the hub
  * @throws {BusError} If it is not an address, or the library cannot be loaded.
  */
 export async function openIrohBus(address: string): Promise<Bus> {

@@ -38,8 +38,8 @@ let closing = Promise.resolve();
 /**
  * Returns a transport with which a `Spoke`, a `SpokeState` or a `HubBus` connects to a hub over Iroh.
  *
- * @param address as `ollie hub --iroh` prints it, `iroh://SECRET@ENDPOINT`; with a token,
- * `iroh://SECRET:TOKEN@ENDPOINT`
+ * @param address `ollie hub --iroh` prints it as `iroh://SECRET@ENDPOINT`. With a token, write
+ * `iroh://SECRET:TOKEN@ENDPOINT`.
  * @throws {BusError} If it is not such an address.
  *
  * @example
@@ -129,7 +129,6 @@ function createRequestOptions(address: IrohAddress, signal?: AbortSignal) {
 /**
  * Connects to a hub.
  *
- * @param address of the hub
  * @param signal ends the attempt; without it, the library does so after 30 s
  */
 async function openStream(address: IrohAddress, signal?: AbortSignal): Promise<DuplexStream> {

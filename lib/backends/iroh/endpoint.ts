@@ -31,7 +31,6 @@ export interface EndpointOptions {
 /**
  * Opens an endpoint. It asks no server for the addresses of peers, and reports its own to none.
  *
- * @param library the library
  * @param options its addresses, key and relay
  * @throws If the port is in use. {@linkcode formatIrohError} reads the error.
  */
@@ -75,8 +74,6 @@ export function isLoopbackAddress(address: string): boolean {
 /**
  * Returns the reason in an error of the library. Its message is a chain of causes, with locations in the source of the
  * library, and a backtrace.
- *
- * @param error the value that was thrown
  */
 export function formatIrohError(error: unknown): string {
   const [chain] = errorMessage(error).split(/\n\s*stack backtrace/i);
@@ -100,10 +97,7 @@ export class IrohStream implements DuplexStream {
   /** The reason for which the connection has closed. */
   #closeReason: string | undefined;
 
-  /**
-   * @param connection the connection, which closes with the stream
-   * @param stream its stream
-   */
+  /** @param connection the connection, which closes with the stream */
   constructor(connection: Connection, stream: BidirectionalStream) {
     this.#connection = connection;
     this.#send = stream.send;

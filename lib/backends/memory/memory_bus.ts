@@ -99,11 +99,7 @@ export class MemoryBus extends AbstractBus {
   readonly #delayed: MemoryDelayedEvents;
   #publishedCount = 0;
 
-  /**
-   * Makes a bus that is separate from all others.
-   *
-   * @param options of the bus
-   */
+  /** Makes a bus that is separate from all others. */
   constructor(options: MemoryBusOptions = {}) {
     super();
     this.#backlog = new Backlog(options.maxQueueBytes);
@@ -266,9 +262,8 @@ class MemoryDelayedEvents implements DelayedEvents {
   /**
    * Adds an event, or replaces the one with the same id.
    *
-   * @param event with the time when it is due, in the form of `formatTime`
+   * @param event Its time is the due time, in the form of `formatTime`.
    * @param parts its payload and its headers
-   * @param publish publishes it
    * @param nextOccurrence returns the first occurrence after a time, if the event recurs
    * @throws {BusError} If the delayed events would exceed their byte limit.
    */

@@ -38,10 +38,7 @@ export class MemoryHost implements GroupHost, JobStoreHost {
   readonly #locks = new Set<string>();
   #database: GroupDatabase | undefined;
 
-  /**
-   * @param backlog the events that the bus keeps
-   * @param publish publishes an event
-   */
+  /** @param backlog the events that the bus keeps */
   constructor(backlog: Backlog, publish: GroupHost["publish"]) {
     this.#backlog = backlog;
     this.publish = publish;

@@ -80,10 +80,6 @@ export class NatsDelayedEvents implements DelayedEvents {
   /** The running checks of the sources. Events that are added at the same time share one, and stay in order. */
   readonly #pendingSourceChecks = new Map<ScheduleKind, Promise<StreamConfig>>();
 
-  /**
-   * @param busStream the stream of the bus
-   * @param retained the retained events of the bus
-   */
   constructor(busStream: Stream, retained: NatsRetainedEvents) {
     this.#busStream = busStream;
     this.#sideStream = new SideStream(busStream, "later", {

@@ -9,11 +9,7 @@ import { NO_RESPONSE_REASON } from "../../platform/network/response_timeout.ts";
 import { errorReason } from "../../platform/runtime/errors.ts";
 import { errors, JetStreamApiError } from "./library.ts";
 
-/**
- * Returns the reason in an error of the NATS client.
- *
- * @param error the value that was thrown
- */
+/** Returns the reason in an error of the NATS client. */
 export function describeNatsError(error: unknown): string {
   if (error instanceof errors.AuthorizationError) return "it refuses this login, or requires one";
   if (error instanceof errors.UserAuthenticationExpiredError) return "the credentials have expired";
@@ -30,11 +26,7 @@ export function isForbidden(error: unknown): boolean {
   return error instanceof errors.PermissionViolationError || (error instanceof Error && isForbidden(error.cause));
 }
 
-/**
- * Returns the reason in an error of a request to JetStream.
- *
- * @param error the value that was thrown
- */
+/** Returns the reason in an error of a request to JetStream. */
 export function describeJetStreamError(error: unknown): string {
   if (error instanceof errors.TimeoutError) return NO_RESPONSE_REASON;
   return isJetStreamDisabled(error) ? "the server has no JetStream; start it with -js" : describeNatsError(error);

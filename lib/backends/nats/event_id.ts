@@ -91,7 +91,7 @@ export function parsePosition(position: Position): Offset {
 /**
  * Converts a server's time to the format of events. NATS writes up to nine digits after the point, in any time zone.
  *
- * @param text such as `2026-05-08T12:34:56.1234Z`
+ * @param text For example, `2026-05-08T12:34:56.1234Z`.
  * @returns such as `2026-05-08T12:34:56.123400000Z`
  */
 export function normalizeServerTime(text: string): string {

@@ -67,7 +67,6 @@ export function readMessage(stream: Stream, message: Msg): StreamMessage | undef
 /**
  * Fetches one event from a stream.
  *
- * @param stream the stream
  * @param query the sequence of the event; or a subject, for its last event; or a sequence and a subject, for the first
  * event of the subject from that sequence on
  * @returns `undefined` if there is none

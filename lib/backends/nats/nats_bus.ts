@@ -127,7 +127,6 @@ export class NatsBus extends AbstractBus {
    * Does not connect yet. The bus has a stream only if the options have `stream` or `createStream`.
    *
    * @param address `nats://[USER:PASSWORD@]HOST[:PORT][,HOST…]/PREFIX`, or `tls://` for an encrypted connection
-   * @param options options of the bus
    * @throws {BusError} If the text is not such an address.
    */
   constructor(address: string, options: NatsOptions = {}) {
@@ -153,8 +152,7 @@ export class NatsBus extends AbstractBus {
    * Opens a bus, as `openBus` does. If the options name no stream, it connects and searches the one that stores the
    * prefix. The bus does not use a stream that is created later.
    *
-   * @param address as for the constructor
-   * @param options options of the bus
+   * @param address It has the form that the constructor takes.
    * @throws {BusError} If the text is not an address, or if the search gets no answer.
    */
   static async open(address: string, options: NatsOptions = {}): Promise<NatsBus> {

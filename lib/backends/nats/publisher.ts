@@ -130,10 +130,8 @@ export class NatsPublisher {
   #lastAcknowledged: PublishedPosition | undefined;
 
   /**
-   * @param connection the connection to publish on
    * @param stream the stream that acknowledges events; without one, the server's answer to the next ping does
    * @param maxBytes maximum bytes in the queue; each event counts as its payload and 256 bytes
-   * @param clock returns the time
    */
   constructor(connection: ServerConnection, stream: Stream | undefined, maxBytes: number, clock: Clock = systemClock) {
     this.#connection = connection;

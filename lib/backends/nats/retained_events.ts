@@ -53,10 +53,6 @@ export class NatsRetainedEvents {
     { readonly singleFlight: SingleFlight; last: Original; callers: number }
   >();
 
-  /**
-   * @param busStream the stream of the bus
-   * @param publisher the publisher of this stream
-   */
   constructor(busStream: Stream, publisher: NatsPublisher) {
     this.#busStream = busStream;
     this.#publisher = publisher;

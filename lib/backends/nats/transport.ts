@@ -191,7 +191,6 @@ export class DenoTransport implements Transport {
  * So this module leaves the factory alone, and replaces the one step of one connection that calls it. `library.ts`
  * lists the releases of the client that have this step.
  *
- * @param options options of the client
  * @param createTransport creates a transport; called for each attempt to connect
  * @throws {Error} If no server can be reached.
  */

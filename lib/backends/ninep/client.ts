@@ -175,8 +175,7 @@ export class NinepClient implements AsyncDisposable {
   /**
    * Opens a file.
    *
-   * @param path from the root, with `/` between names
-   * @param mode how to open it
+   * @param path It starts at the root, with `/` between names.
    * @throws {NinepError} If the server refuses.
    */
   async open(path: string, mode: FileAccessMode): Promise<RemoteFile> {
@@ -196,7 +195,7 @@ export class NinepClient implements AsyncDisposable {
   /**
    * Returns the attributes of a file.
    *
-   * @param path from the root
+   * @param path It starts at the root.
    * @throws {NinepError} If the server refuses.
    */
   async stat(path: string): Promise<Stat> {
@@ -211,7 +210,7 @@ export class NinepClient implements AsyncDisposable {
   /**
    * Returns the attributes of the files in a directory.
    *
-   * @param path from the root
+   * @param path It starts at the root.
    * @throws {NinepError} If the server refuses.
    */
   async list(path: string): Promise<Stat[]> {
@@ -441,7 +440,6 @@ export class RemoteFile implements AsyncDisposable {
   /**
    * Writes all bytes, in as many writes as that takes.
    *
-   * @param data the bytes
    * @param offset where to write them
    * @throws {NinepError} If the server refuses.
    */

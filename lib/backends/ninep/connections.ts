@@ -27,10 +27,7 @@ export class ConnectionManager {
   /** When the last connection was lost or could not be made, on the clock of `performance.now()`. */
   #failedAt = -Infinity;
 
-  /**
-   * @param address the address of the server
-   * @param signal closes the connection, and ends the wait for one
-   */
+  /** @param signal closes the connection, and ends the wait for one */
   constructor(address: string, signal: AbortSignal) {
     this.#address = address;
     this.#signal = signal;
@@ -67,7 +64,6 @@ export class ConnectionManager {
   /**
    * Whether to retry a failed request on another connection.
    *
-   * @param error why it failed
    * @param connection the connection that it failed on; `undefined` if there was none
    */
   shouldReconnect(error: unknown, connection: NinepConnection | undefined): boolean {

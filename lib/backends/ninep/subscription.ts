@@ -82,7 +82,6 @@ export class NinepSubscription extends RemoteSubscription {
   /** The current file. After one read has failed, others may still return later events, which are ignored. */
   #file: RemoteFile | undefined;
 
-  /** @param options the request and the connections */
   constructor(options: NinepSubscriptionOptions) {
     super(options.options);
     this.#options = options;

@@ -57,8 +57,6 @@ export function isErrorReply(error: unknown, reply: RegExp): boolean {
 /**
  * Converts an error of the library.
  *
- * @param error the value that was thrown
- * @param address the bus
  * @returns a {@linkcode BusError} if another attempt would fail, too
  */
 export function classifyError(error: unknown, address: RedisAddress): BusError | ConnectionLostError {

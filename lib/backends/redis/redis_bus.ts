@@ -96,7 +96,6 @@ export class RedisBus extends AbstractBus {
    *
    * @param address `redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE]/KEY`, `redis+sentinel://HOST[:PORT]/NAME/KEY` or
    * `redis+unix:///PATH?key=KEY`; `rediss` connects with TLS
-   * @param options options of the bus
    * @throws {BusError} If the text is not such an address, or an option is not valid.
    */
   constructor(address: string, options: RedisOptions = {}) {

@@ -106,7 +106,7 @@ export class RedisServer {
    * Runs commands whose result a user waits for. Unlike {@linkcode runWithRetry}, it gives up if the server is
    * unreachable for some seconds.
    *
-   * @param operation as {@linkcode runWithRetry} takes it
+   * @param operation See {@linkcode runWithRetry}.
    * @throws {BusError} If the server refuses a command, or is unreachable.
    */
   async request<Result>(operation: (connection: RedisConnection) => Promise<Result>): Promise<Result> {

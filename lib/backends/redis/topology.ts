@@ -66,10 +66,7 @@ export class Topology {
   /** The servers to use for discovery, beginning with the last one that responded. */
   #seeds: readonly Endpoint[];
 
-  /**
-   * @param address the address of the bus
-   * @param ca further certificates to trust, PEM
-   */
+  /** @param ca further certificates to trust, PEM */
   constructor(address: RedisAddress, ca?: string) {
     this.address = address;
     this.#ca = ca;

@@ -35,7 +35,6 @@ export class UnacknowledgedEvents {
   #idle = Promise.withResolvers<void>();
 
   /**
-   * @param server the server
    * @param maxBytes maximum bytes; each event counts as its payload and 256 bytes
    * @param ackTimeoutMs maximum time until an event is acknowledged, in milliseconds
    */
@@ -48,7 +47,6 @@ export class UnacknowledgedEvents {
   /**
    * Adds an event.
    *
-   * @param payload its payload
    * @param isChained whether it fails together with the other events that have this flag
    * @throws {BusError} If the queue is full.
    */

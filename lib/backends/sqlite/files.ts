@@ -202,7 +202,7 @@ export function describeError(error: unknown): string {
 /**
  * Returns the error for a caller.
  *
- * @param action such as `publish to sqlite:bus.db`
+ * @param action For example, `publish to sqlite:bus.db`.
  */
 export function toBusError(action: string, error: unknown): BusError {
   return error instanceof BusError

@@ -44,7 +44,6 @@ const MIN_RETAINED_EPOCHS = 100_000;
 /**
  * Removes old events from a database, as `ollie prune` does, and shrinks its file.
  *
- * @param path the file
  * @param options the limits, or rules with limits; without any, all events stay
  * @returns the counts of removed events and bytes
  * @throws {BusError} If the database cannot be opened or written. The message counts the events removed before.

@@ -89,7 +89,6 @@ export class SqliteBus extends AbstractBus {
    * Opens no file yet. The first use creates a missing database.
    *
    * @param path the file, in a directory that exists
-   * @param options options of the bus
    */
   constructor(path: string, { sync = true }: SqliteBusOptions = {}) {
     super();

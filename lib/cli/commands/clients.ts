@@ -114,7 +114,6 @@ async function fetchClients(hub: HubAddress): Promise<readonly ConnectionStatus[
 /**
  * Formats clients as lines.
  *
- * @param clients the clients
  * @param now the present time, in milliseconds since 1970
  * @param isTerminal whether a person sees them on a terminal
  */

@@ -128,7 +128,7 @@ type Topics = readonly (readonly [topic: string, count: EventCount])[];
 /**
  * Formats topics as lines.
  *
- * @param topics in the order of the lines
+ * @param topics Their order is the order of the lines.
  * @param isTerminal whether a person sees them on a terminal: in columns, with headings. Otherwise, tabs separate the
  * values.
  */
@@ -144,7 +144,7 @@ function formatTopicTable(topics: Topics, isTerminal: boolean): string {
 /**
  * Formats the topics with the newest events.
  *
- * @param topics in the order of the lines
+ * @param topics Their order is the order of the lines.
  * @param maxLines maximum number of lines
  */
 function formatNewestTopics(topics: Topics, maxLines: number): string {

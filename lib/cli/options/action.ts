@@ -10,8 +10,6 @@ import type { Choices } from "./command.ts";
 /**
  * Separates the action from the other operands.
  *
- * @param actions all actions
- * @param operands of the subcommand
  * @throws {UsageError} If the first operand is neither an action nor a bus. The error names the actions.
  */
 export function splitAction<Actions extends Choices>(

@@ -33,7 +33,6 @@ export function createFormatOptions(json: string) {
  * Returns the names of an option on the command line.
  *
  * @param long its key in the table
- * @param option the option
  * @returns such as `-d` and `--data`
  */
 export function listOptionNames(long: string, { short, aliases = [] }: Option): string[] {
@@ -43,8 +42,7 @@ export function listOptionNames(long: string, { short, aliases = [] }: Option): 
 /**
  * Finds an option by any of its names.
  *
- * @param table the options
- * @param spelling such as `-d` or `--data`
+ * @param spelling For example, `-d` or `--data`.
  */
 export function findOption(table: OptionTable, spelling: string): [long: string, option: Option] | undefined {
   return Object.entries(table).find(([long, option]) => listOptionNames(long, option).includes(spelling));
@@ -67,7 +65,6 @@ export interface ParsedArgs<Table extends OptionTable> {
  * Parses the arguments that follow a subcommand.
  *
  * @param table the subcommand's own options
- * @param args the arguments
  * @param others options of backends
  * @throws {UsageError} If an option is unknown, or has a value too many or too few. The error suggests the nearest
  * option.
@@ -187,7 +184,6 @@ function suggestEquivalent(spelling: string, table: OptionTable): string | undef
 /**
  * Prints the help of a subcommand.
  *
- * @param command the subcommand
  * @returns the exit status
  */
 export async function printHelp(command: Command): Promise<number> {
@@ -204,7 +200,6 @@ export async function printHelp(command: Command): Promise<number> {
 /**
  * Parses an argument that must be one of a fixed set of words.
  *
- * @param words all words
  * @param text the argument
  * @param label the option, or the placeholder of the operand, for the error
  * @throws {UsageError} If it is none of them. The error suggests the nearest word.
@@ -235,8 +230,6 @@ export function formatList(words: readonly string[], last: "and" | "or"): string
 /**
  * Refuses operands beyond those that a subcommand takes.
  *
- * @param operands the operands
- * @param maxCount the maximum number
  * @param hint what the user may have meant
  * @throws {UsageError} If there are more.
  */
@@ -254,7 +247,6 @@ function quote(text: string): string {
  * Finds the name that a user probably meant.
  *
  * @param input the misspelt name
- * @param names all names
  * @returns the nearest name; `undefined` if none is near
  */
 export function findClosestMatch(input: string, names: readonly string[]): string | undefined {

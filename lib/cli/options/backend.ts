@@ -48,11 +48,7 @@ const FROM_OPTIONS: OptionTable = Object.fromEntries(
   ),
 );
 
-/**
- * Returns the options of backends that a subcommand takes.
- *
- * @param command the subcommand
- */
+/** Returns the options of backends that a subcommand takes. */
 export function getBackendOptions({ operands }: Pick<Command, "operands">): OptionTable {
   const buses = operands.filter(isBusOperand).length;
   if (buses === 0) return {};
@@ -62,7 +58,6 @@ export function getBackendOptions({ operands }: Pick<Command, "operands">): Opti
 /**
  * Finds the BUS of a command line on any backend, as `resolveBus` does.
  *
- * @param address the bus's address
  * @param backendFlags options of its backend
  */
 export async function resolveAnyBus(
@@ -89,7 +84,6 @@ export async function resolveAnyBus(
 /**
  * Refuses a bus that no other process can open.
  *
- * @param address the bus's address
  * @throws {UsageError} If the bus is local to one process.
  */
 export function checkShared(address: string): void {
@@ -102,7 +96,6 @@ export function checkShared(address: string): void {
 /**
  * Reads the options of a bus, and the variables for its proxy. Call it before the process drops its permissions.
  *
- * @param address the bus's address
  * @param backendFlags options of its backend
  * @throws {UsageError} If they do not go together, or not with the address.
  * @throws {CommandError} If a file that one of them names cannot be read.
@@ -190,7 +183,6 @@ async function readOption(
 /**
  * Reads the certificates of `--ca` or of its variable, for a TLS client that is not a bus.
  *
- * @param backendFlags options of backends
  * @throws {CommandError} If the file cannot be read or used.
  */
 export async function readCa(backendFlags: BackendFlags): Promise<string | undefined> {

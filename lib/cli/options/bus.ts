@@ -41,7 +41,6 @@ const SCHEMES_BY_PORT: Readonly<Record<string, string>> = {
  * has to be absolute, or to begin with a directory that exists, such as `.` in `./color`.
  *
  * @param operand the argument BUS, if there is one
- * @param options of the subcommand
  * @throws {UsageError} If there is no bus to use, or the argument was probably meant as something else.
  */
 export function parseBusOperand(operand: string | undefined, { defaultAddress, hint }: BusOperandOptions = {}): string {
@@ -120,7 +119,6 @@ export function quoteShellWord(text: string): string {
  * Parses a command line whose BUS may have options of its own.
  *
  * @param table the subcommand's own options
- * @param args the arguments
  * @throws {UsageError} As `parseArgs` does.
  */
 export async function parseBusArgs<const Table extends OptionTable>(
@@ -134,7 +132,6 @@ export async function parseBusArgs<const Table extends OptionTable>(
 /**
  * Finds the BUS of a command line.
  *
- * @param address the bus's address
  * @param backendFlags options of its backend
  * @throws {UsageError} If the options do not go with the address, or no other process could open the bus.
  * @throws {BusError} If it is not an address of a bus.

@@ -70,11 +70,7 @@ export interface Operand extends ValueSpec {
   readonly skippable?: true;
 }
 
-/**
- * Whether an operand is the address of a bus.
- *
- * @param operand of a subcommand
- */
+/** Whether an operand is the address of a bus. */
 export function isBusOperand({ value }: Operand): boolean {
   return value === "BUS" || value === "FROM" || value === "TO";
 }
@@ -82,8 +78,7 @@ export function isBusOperand({ value }: Operand): boolean {
 /**
  * Whether a value may be the address of a bus of a backend.
  *
- * @param value of an option or an operand
- * @param backend the backend
+ * @param value It may come from an option or an operand.
  */
 export function acceptsBackend(value: ValueSpec, { name, isShared }: Pick<Backend, "name" | "isShared">): boolean {
   return value.backends?.includes(name) ?? (isBusOperand(value) && isShared);
@@ -136,11 +131,7 @@ export interface DescribedCommand extends Command {
   readonly summary: string;
 }
 
-/**
- * Loads all subcommands, and returns their descriptions.
- *
- * @param subcommands all subcommands
- */
+/** Loads all subcommands, and returns their descriptions. */
 export async function loadCommands(subcommands: Subcommands): Promise<readonly DescribedCommand[]> {
   return await Promise.all(
     Object.values(subcommands).map(async ({ summary, load }) => ({ ...(await load()).command, summary })),

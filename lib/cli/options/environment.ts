@@ -9,7 +9,6 @@ import { UsageError } from "../errors.ts";
  * Reads an optional variable. Call it before the process drops its `env` permission. A variable that it may not read
  * counts as unset.
  *
- * @param name name of the variable
  * @returns `undefined` if it is unset or empty
  * @throws {UsageError} If it is not UTF-8.
  */

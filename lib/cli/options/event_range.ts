@@ -43,7 +43,7 @@ export interface EventRange {
  *
  * Without an option that selects several events, `ollie sub` prints one.
  *
- * @param options as they were given
+ * @param options They are as the user has written them.
  * @throws {UsageError} If one of them cannot be read, or two do not go together.
  */
 export function parseRange(options: RangeOptions): EventRange {

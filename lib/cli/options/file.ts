@@ -10,7 +10,6 @@ import { CommandError } from "../errors.ts";
  * Reads a file that an option names.
  *
  * @param option the option, such as `--tokens`, for the error
- * @param path the file
  * @throws {CommandError} If it cannot be read.
  */
 export async function readOptionFile(option: string, path: string): Promise<string> {

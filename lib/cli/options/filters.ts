@@ -26,7 +26,7 @@ export const FILTER_OPTION = {
 /**
  * Reads the values of an option that takes filters.
  *
- * @param texts as the user has written them
+ * @param texts They are as the user has written them.
  * @returns the filters; without any, the filter that matches every topic
  * @throws {UsageError} If one of them has a wildcard of another program.
  * @throws {FilterError} If one of them is invalid.
@@ -38,7 +38,7 @@ export function parseFilters(texts: readonly string[]): readonly string[] {
 /**
  * Reads one filter. The caller checks that it is valid.
  *
- * @param text as the user has written it
+ * @param text It is as the user has written it.
  * @throws {UsageError} If it has a wildcard of another program.
  */
 export function parseFilter(text: string): string {
@@ -51,7 +51,6 @@ export function parseFilter(text: string): string {
 /**
  * Explains a filter that has a wildcard of MQTT or of a shell.
  *
- * @param filter any text
  * @returns the mistake and the right filter; `undefined` if there is no such wildcard
  */
 export function explainForeignWildcard(filter: string): string | undefined {

@@ -56,8 +56,7 @@ export const RETENTION_OPTION = {
 /**
  * Reads the values of `--retention`.
  *
- * @param texts such as `topic=sensor.>,keep=50` and `older-than=7d,max-bytes=1G`
- * @param address the address of the bus
+ * @param texts For example, `topic=sensor.>,keep=50` and `older-than=7d,max-bytes=1G`.
  * @throws {UsageError} If one is not a rule or can never apply, or the bus cannot be pruned.
  */
 export function parseRetention(texts: readonly string[], address: string): PruneRule[] {

@@ -47,7 +47,7 @@ export function parseListenPort(option: string, text: string, hostname?: string)
  * Parses the permissions of a server's Unix sockets.
  *
  * @param option the option, for the error
- * @param text such as `660`, if the option is given
+ * @param text For example, `660`, if the option is given.
  * @param listening the option with the addresses, for the error, and those addresses
  * @throws {UsageError} If it is not three octal digits, or no address is that of a Unix socket.
  */
@@ -67,7 +67,7 @@ export function parseMode(
 /**
  * Parses the value of `--allow-origin`.
  *
- * @param text such as `https://example.com`
+ * @param text For example, `https://example.com`.
  * @throws {UsageError} If it is not an origin.
  */
 export function parseOrigin(text: string): string {

@@ -9,7 +9,7 @@ import { UsageError } from "../errors.ts";
 /**
  * Parses a count.
  *
- * @param text such as `10`
+ * @param text For example, `10`.
  * @param option the option, for the error
  * @param minimum the smallest number that it takes
  * @returns a whole number
@@ -28,7 +28,7 @@ const UNIT_BYTES: Readonly<Record<string, number>> = { "": 1, K: 1024, M: 1024 *
 /**
  * Reads a number of bytes.
  *
- * @param text such as `65536`, `64K` or `1M`
+ * @param text For example, `65536`, `64K` or `1M`.
  * @param option the option, for the error
  * @returns a whole number from 1
  * @throws {UsageError} If the text is not one.
@@ -53,7 +53,7 @@ const DAY_MS = 86_400_000;
 /**
  * Parses a duration.
  *
- * @param text such as `500ms`, `1.5s`, `2m`, `1h`, `7d`, or `5` for five seconds; a hundred years at most
+ * @param text For example, `500ms`, `1.5s`, `2m`, `1h`, `7d`, or `5` for five seconds. The maximum is a hundred years.
  * @param option the option, for the error
  * @returns milliseconds
  * @throws {UsageError} If the text is not one.
@@ -66,7 +66,7 @@ export function parseDuration(text: string, option: string): number {
  * Reads an age, which needs a unit. Otherwise, a user could write `30` for 30 days, and lose all events that are older
  * than 30 seconds.
  *
- * @param text such as `12h` or `7d`; a hundred years at most
+ * @param text For example, `12h` or `7d`. The maximum is a hundred years.
  * @param option the option, for the error
  * @returns milliseconds
  * @throws {UsageError} If the text is not one.
@@ -83,7 +83,7 @@ export function parseAge(text: string, option: string): number {
 /**
  * Parses a timeout.
  *
- * @param text as for {@linkcode parseDuration}; 24 days at most
+ * @param text It has a form that {@linkcode parseDuration} takes. The maximum is 24 days.
  * @param option the option, for the error
  * @returns milliseconds that a timer can wait
  * @throws {UsageError} If the text is not one.

@@ -14,7 +14,8 @@ const TIME_PATTERN = /^\d{4}-\d\d-\d\d([T ]\d\d:\d\d[\d:.,]*(Z|[+-][\d:]+)?)?(\[
 /**
  * Reads a time.
  *
- * @param text such as `2026-12-24T18:00`, which is local, `2026-12-24T18:00Z`, or `2026-12-24T18:00[Europe/Berlin]`
+ * @param text For example, `2026-12-24T18:00`, which is local, `2026-12-24T18:00Z`, or
+ * `2026-12-24T18:00[Europe/Berlin]`.
  * @param option the option, for the error
  * @param otherForms the other forms that the option takes, for the error
  * @returns in the form of `formatTime`
@@ -57,7 +58,7 @@ export function parseTimeOption(text: string, option: string, otherForms = "2026
 /**
  * Reads a time, or how long ago it was.
  *
- * @param text such as `10m`, or as {@linkcode parseTimeOption} takes it
+ * @param text It is a duration such as `10m`, or a time that {@linkcode parseTimeOption} takes.
  * @param option the option, for the error
  * @returns in the form of `formatTime`
  * @throws {UsageError} As {@linkcode parseTimeOption} does.

@@ -65,7 +65,6 @@ export class EventCounts {
 /**
  * Counts the stored events of any bus, which sends all of them for that.
  *
- * @param bus the bus
  * @param filters which topics to count
  * @param onMissing receives each gap, and each event that cannot be read
  * @throws {BusError} If the bus keeps no events, or cannot be reached.

@@ -46,7 +46,6 @@ const FLUSH_GRACE_MS = 200;
  * Prints events.
  *
  * @param commandName the program and subcommand, for messages
- * @param address the bus's address
  * @param backendFlags options of its backend
  * @param values the subcommand's own options
  * @returns the exit status

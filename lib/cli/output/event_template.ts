@@ -35,7 +35,6 @@ export interface EventTemplate {
   /**
    * Formats an event.
    *
-   * @param event any event
    * @param sanitize escapes a part of the event for the output
    */
   format(event: BusEvent, sanitize: (bytes: Uint8Array) => Uint8Array): Uint8Array[];

@@ -49,7 +49,6 @@ interface WriterOptions {
  * Makes a writer. It may load a module, so call it before the process drops its permissions.
  *
  * @param output where the events are written
- * @param options of the writer
  * @throws {UsageError} If there is no such format.
  */
 export async function createEventWriter(

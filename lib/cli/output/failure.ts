@@ -22,7 +22,6 @@ const EXIT_USAGE = 2;
  * Reports an error on standard error.
  *
  * @param commandName the program and subcommand, such as `ollie pub`
- * @param error what was thrown
  * @returns the exit status: 2 if the command line was wrong, else that of the error's code
  */
 export function reportFailure(commandName: string, error: unknown): number {

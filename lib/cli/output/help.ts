@@ -30,7 +30,6 @@ export type HelpStream = Pick<typeof Deno.stdout, "isTerminal">;
 /**
  * Explains one subcommand.
  *
- * @param command the subcommand
  * @param backends all backends; if the subcommand takes a BUS, the help lists their addresses
  * @param stream where the help is shown
  * @returns the output of `ollie SUBCOMMAND --help`
@@ -54,7 +53,6 @@ export function formatCommandHelp(command: Command, backends: readonly Backend[]
 /**
  * Explains the buses of one backend.
  *
- * @param backend the backend
  * @param stream where the help is shown
  * @returns the output of `ollie help NAME`
  */
@@ -93,7 +91,7 @@ function formatExamples(examples: Command["examples"]): string {
 /**
  * Writes the operands of a subcommand, as its help shows them.
  *
- * @param operands in their order
+ * @param operands They are in the order of the command line.
  * @returns such as `[BUS [TOPIC]]`
  */
 export function formatOperands(operands: readonly Operand[]): string {
@@ -155,7 +153,6 @@ function formatDefinition(term: string, explanation: string, column: number): st
 /**
  * Explains ollie as a whole.
  *
- * @param subcommands all subcommands
  * @param stream where the help is shown
  * @returns the output of `ollie --help`
  */
@@ -200,7 +197,7 @@ export function wrapText(text: string, width: number): string[] {
 /**
  * Splits a text into its paragraphs, which empty lines separate.
  *
- * @param text such as a command's description
+ * @param text For example, a command's description.
  */
 export function splitParagraphs(text: string): string[] {
   return text.split(/\n[ \t]*\n/).filter((paragraph) => paragraph.trim() !== "");

@@ -29,7 +29,7 @@ export type LogFormat = keyof typeof LOG_OPTION.log.words;
 /**
  * Selects the format for all that this thread logs from now on.
  *
- * @param format as the user has chosen it, if at all
+ * @param format This is the user's choice, if there is one.
  */
 export function setLogFormat(format: LogFormat | undefined): void {
   if (format === "json") setLogWriter(writeJson);

@@ -21,7 +21,7 @@ export class ReplayPace {
   /**
    * Reads a pace.
    *
-   * @param text such as `10x` or `0.5x`, or `max`
+   * @param text For example, `10x` or `0.5x`, or `max`.
    * @param option the option, for the error
    * @returns `undefined` for `max`, which waits for no event
    * @throws {UsageError} If the text is not one.

@@ -114,7 +114,6 @@ export async function printResult(content: Uint8Array | string): Promise<void> {
  * non-blocking.
  *
  * @param stream standard output or standard error
- * @param bytes any bytes
  * @throws {Error} If they cannot be written.
  */
 export async function writeAll(stream: Pick<typeof Deno.stdout, "write">, bytes: Uint8Array): Promise<void> {

@@ -15,7 +15,6 @@ export type Columns = Readonly<Record<string, "text" | "number">>;
 /**
  * Formats a table in columns.
  *
- * @param columns the columns
  * @param rows cells, one for each column; control characters are escaped
  */
 export function formatAlignedTable(columns: Columns, rows: readonly (readonly string[])[]): string {

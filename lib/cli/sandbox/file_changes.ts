@@ -28,7 +28,6 @@ export interface TokenSettings {
  * Uses the new contents of files. If they have an error, logs it, and the server keeps the old contents.
  *
  * @param commandName the program and subcommand, for standard error
- * @param interfaces those of the server
  * @param settings its files
  */
 export function applyFileChanges(commandName: string, interfaces: readonly Served[], settings: TokenSettings): void {

@@ -56,7 +56,6 @@ export interface Health {
  * Asks whether a hub answers at an address of this machine. `fetch` would ask a proxy that the environment names.
  *
  * @param hostname a name or an address, an IPv6 one without brackets
- * @param port the port
  * @param timeoutMs how long to wait for an answer, in milliseconds
  * @param ca the certificates to trust, PEM, for a hub that speaks TLS
  */

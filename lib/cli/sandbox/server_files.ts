@@ -183,7 +183,7 @@ export function watchServerFiles(commandName: string, flags: FileFlags, changes:
  * must name that port.
  *
  * @param hostname the host name or address, an IPv6 one without brackets
- * @param port of `--listen`; 0 stands for any free port
+ * @param port It comes from `--listen`; 0 stands for any free port.
  * @returns 0 if this process cannot choose one. The worker then tries, and reports a failure
  */
 export async function reservePort(hostname: string, port: number): Promise<number> {

@@ -19,7 +19,6 @@ type CallKind = "read" | "write" | "closeWrite";
 /**
  * Handles the requests from the other end of a port, until that end closes the stream.
  *
- * @param stream the connection
  * @param port the port, which closes with it
  */
 export function exposeStream(stream: DuplexStream, port: MessagePort): void {

@@ -35,7 +35,6 @@ const SHUTDOWN_TIMEOUT_MS = 10_000;
 /**
  * Reads the options for the bus of a server.
  *
- * @param address the bus's address
  * @param backendFlags options of its backend
  * @param values the options of a server for a directory or a database
  * @throws {UsageError} If they do not go together.
@@ -82,7 +81,6 @@ export interface SandboxOptions<Settings, Ready> {
 /**
  * Runs a worker, until it ends or a signal ends it.
  *
- * @param options how it is started
  * @returns the exit status
  */
 export async function runSandboxed<Settings, Ready>(options: SandboxOptions<Settings, Ready>): Promise<number> {
@@ -160,7 +158,6 @@ type WorkerAccess = Required<Omit<BusAccess, "isNative">>;
 /**
  * Starts a worker.
  *
- * @param module its module
  * @param access the resources that it may use
  * @throws {CommandError} If this program may not use one of the resources itself, if the name of a host is invalid, or
  * if the bus does not work in a worker.

@@ -152,7 +152,6 @@ export abstract class AbstractBus implements Bus {
    *
    * @param group name of the group, which has been checked
    * @param _filters filters that have been checked; `undefined` stands for those of the group
-   * @param _options of the worker
    */
   protected workOn(group: string, _filters: readonly string[] | undefined, _options: WorkOptions): Jobs {
     throw new BusError("unsupported", `cannot work on the group ${group}: ${NO_WORK_GROUPS}`);

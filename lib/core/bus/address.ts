@@ -7,8 +7,6 @@
 /**
  * Whether an address is certainly a path, because it does not begin like a scheme. Others can be paths, too: only the
  * backends know all schemes.
- *
- * @param address an address of a bus
  */
 export function isPath(address: string): boolean {
   return address !== "" && !/^[a-z][a-z0-9+.-]+[:!]/i.test(address);
@@ -31,11 +29,7 @@ export function redactSecrets(text: string): string {
   });
 }
 
-/**
- * Returns an address as an error shows it, also one that is not valid: in quotes, and without its secrets.
- *
- * @param address any text
- */
+/** Returns an address as an error shows it, also one that is not valid: in quotes, and without its secrets. */
 export function quoteAddress(address: string): string {
   const [scheme] = /^(?:[a-z+-]*:)?(?:\/\/)?/i.exec(address) ?? [""];
   return JSON.stringify(scheme + redactAfterScheme(address.slice(scheme.length)));

@@ -20,9 +20,7 @@ export interface Publisher extends AsyncDisposable {
    *
    * Events keep the order of the calls, even if the caller does not wait for each.
    *
-   * @param topic the event's topic
    * @param payload at most 10 MiB; a string is written as UTF-8
-   * @param options of the event
    * @returns the id and the time that the bus gave the event
    * @throws {TopicError} If the topic breaks a rule.
    * @throws {TypeError} If the payload is neither a string nor a `Uint8Array`. For other values there is `publishJson`.
@@ -74,9 +72,7 @@ export interface Bus extends Publisher {
   /**
    * Publishes a value as JSON. {@linkcode BusEvent.json} reads it.
    *
-   * @param topic the event's topic
    * @param value anything that `JSON.stringify` takes
-   * @param options of the event
    * @returns the id and the time that the bus gave the event
    * @throws {TopicError} If the topic breaks a rule.
    * @throws {TypeError} If the value has no JSON, as `undefined` and functions have none.
@@ -88,7 +84,6 @@ export interface Bus extends Publisher {
    * Subscribes to the events that match any of the filters. Each event is delivered once, however many filters match.
    *
    * @param filter one filter or several, such as `session.*.state`
-   * @param options of the subscription
    * @throws {FilterError} If one of them is not a filter.
    */
   subscribe(filter: string | readonly string[], options?: SubscribeOptions): Subscription;
@@ -98,7 +93,7 @@ export interface Bus extends Publisher {
    * `select`. A hub uses it to read only what its clients want. If the bus keeps events, a selection has positions. It
    * then also returns the live events of the bus's later subscriptions, so that it can take over their filters.
    *
-   * @param options of the subscription, which begins now
+   * @param options The subscription always begins now.
    * @throws {BusError} If the bus lacks the capability.
    */
   select(options?: Pick<SubscribeOptions, "signal" | "onGap" | "onUnreadable">): Selection;
@@ -110,7 +105,6 @@ export interface Bus extends Publisher {
    * @param group name of the group, which is created if it is missing: letters, digits, `-` and `_`
    * @param filter the events of the group, 100 filters at most, the same for all its workers
    * `@default those that the group has, and ">" if it is new`
-   * @param options of the worker
    * @throws {FilterError} If one of the filters is invalid.
    * @throws {BusError} If the name is not one of a group, there are too many filters, or the bus has no work groups.
    */
@@ -119,9 +113,6 @@ export interface Bus extends Publisher {
   /**
    * Publishes a request and waits for its answer, which `reply` publishes.
    *
-   * @param topic topic of the request
-   * @param payload the payload of the request
-   * @param options of the request
    * @returns the first answer
    * @throws {RequestError} If no answer comes in time, or the answer is an error.
    */

@@ -37,7 +37,7 @@ export interface DelayedEvents {
   /**
    * Reads one of them with its payload and its headers. Its `time` is when it is due next.
    *
-   * @param id of the delayed event, as `publish` returned it
+   * @param id `publish` has returned it for the delayed event.
    * @returns `undefined` if there is none with this id
    * @throws {BusError} If it cannot be read.
    */
@@ -46,7 +46,7 @@ export interface DelayedEvents {
   /**
    * Cancels one of them. Once that has succeeded, no further occurrence of a recurring event is published.
    *
-   * @param id of the delayed event, as `publish` returned it
+   * @param id `publish` has returned it for the delayed event.
    * @returns `false` if there is none with this id: it may have been published, or cancelled before
    * @throws {BusError} If it cannot be removed.
    */

@@ -48,10 +48,6 @@ export class RequestError extends BusError {
 /**
  * Publishes a request and waits for its first answer. {@linkcode Bus.request} calls it.
  *
- * @param bus where to publish it
- * @param topic topic of the request
- * @param payload the payload of the request
- * @param options of the request
  * @returns the answer
  * @throws {RequestError} If no answer comes in time, or the answer is an error.
  */

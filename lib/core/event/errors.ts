@@ -40,7 +40,6 @@ export class OversizedEventError extends UnreadableEventError {
    * Makes the error of one event.
    *
    * @param busName the bus, for the message
-   * @param event the event
    * @param bytes size of its payload
    */
   constructor(busName: string, event: EventHead, bytes: number) {

@@ -65,11 +65,7 @@ export class BusEvent implements EventParts {
   declare readonly via?: readonly string[];
   declare readonly headers?: EventHeaders;
 
-  /**
-   * Makes an event, as a bus of your own delivers it.
-   *
-   * @param parts its parts
-   */
+  /** Makes an event, as a bus of your own delivers it. */
   constructor({ id, time, originalTime, topic, payload, via, headers }: EventParts) {
     this.id = id;
     this.time = time;

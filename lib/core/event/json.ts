@@ -37,8 +37,7 @@ export type PayloadEncoding = typeof PAYLOAD_ENCODINGS[number];
  * characters are escaped. If `parseEventLine` could not restore each byte of the payload from that, the line also has
  * `"payload_base64"`.
  *
- * @param event any event
- * @param encoding of its payload `@default {"auto"}`
+ * @param encoding It applies to the payload. `@default {"auto"}`
  * @returns the line, without a newline
  */
 export function encodeEventJson(event: BusEvent, encoding?: PayloadEncoding): Uint8Array {
@@ -50,7 +49,6 @@ export function encodeEventJson(event: BusEvent, encoding?: PayloadEncoding): Ui
  * `{"id","time","topic","payload_base64"}`. `"headers"` and `"original_time"` are as in {@linkcode encodeEventJson}.
  * There is also `"via"` if a link has copied the event.
  *
- * @param event any event
  * @returns the line, without a newline
  */
 export function encodeEventBase64Json(event: BusEvent): Uint8Array {
@@ -135,11 +133,7 @@ export function toSingleLineJson(json: string): string {
   return json.trim().replace(/[\r\n]+/g, " ");
 }
 
-/**
- * Formats a payload as the member that holds each of its bytes.
- *
- * @param payload any bytes
- */
+/** Formats a payload as the member that holds each of its bytes. */
 function formatBase64Member(payload: Uint8Array): string {
   return `"payload_base64":"${encodeBase64(payload)}"`;
 }
@@ -147,7 +141,6 @@ function formatBase64Member(payload: Uint8Array): string {
 /**
  * Formats headers as a member that follows others.
  *
- * @param headers of an event
  * @returns a comma and the member; an empty text if there are none
  */
 export function formatHeadersMember(headers: EventHeaders | undefined): string {
@@ -157,7 +150,6 @@ export function formatHeadersMember(headers: EventHeaders | undefined): string {
 /**
  * Formats the time of the original of a copy as a member that follows others.
  *
- * @param time of an event
  * @returns a comma and the member; an empty text if there is none
  */
 function formatOriginalTimeMember(time: string | undefined): string {

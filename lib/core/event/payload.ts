@@ -38,7 +38,7 @@ export function toPayloadBytes(topic: string, payload: Uint8Array | string): Uin
  * Converts a payload to bytes, for a bus with the length limit.
  *
  * @param topic the event's topic, for the error
- * @param payload as {@linkcode toPayloadBytes} takes it
+ * @param payload See {@linkcode toPayloadBytes}.
  * @throws {TypeError} If it is neither a string nor a `Uint8Array`.
  * @throws {RefusedEventError} If it is longer than {@linkcode MAX_PAYLOAD_BYTES}, or not well-formed Unicode.
  */
@@ -57,7 +57,6 @@ export function validatePayload(topic: string, payload: Uint8Array | string): Ui
  * Checks the length of a payload before the event is delivered. Another program may have stored a longer one.
  *
  * @param busName the bus, for the error
- * @param event the event
  * @returns the event, or the error to report in its place if its payload is longer than {@linkcode MAX_PAYLOAD_BYTES}
  */
 export function enforcePayloadLimit(busName: string, event: BusEvent): BusEvent | OversizedEventError {

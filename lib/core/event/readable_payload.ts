@@ -33,8 +33,6 @@ export function isJsonMediaType(type: string): boolean {
 /**
  * Reads a payload as text, and as JSON unless its event declares another type.
  *
- * @param payload any bytes
- * @param headers of its event
  * @returns `undefined` if the payload is not UTF-8, or looks like JSON that is too complex
  */
 export function readPayload(payload: Uint8Array, headers?: EventHeaders): ReadablePayload | undefined {
@@ -50,7 +48,6 @@ export function readPayload(payload: Uint8Array, headers?: EventHeaders): Readab
  * Converts a JSON value to a payload. A string follows the table above; any other value becomes its JSON text.
  *
  * @param value a JSON value, or a {@linkcode JsonText}
- * @param headers of its event
  */
 export function jsonToPayload(value: unknown, headers?: EventHeaders): string {
   if (value instanceof JsonText) return value.text;

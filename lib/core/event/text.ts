@@ -24,7 +24,6 @@ const ESCAPES: Readonly<Record<Terminator, readonly (readonly [byte: number, let
  * Formats an event as `topic payload`. The topic is one word. A newline at the end of the payload is dropped, and
  * {@linkcode escapeTerminators} keeps the rest together.
  *
- * @param event any event
  * @param terminator what the caller writes after it
  * @returns the text, without a terminator
  */
@@ -38,7 +37,6 @@ export function formatEventText({ topic, payload }: BusEvent, terminator: Termin
  * of a topic that its publisher may not use. Backslashes stay, so only JSON distinguishes an escape from the same two
  * bytes.
  *
- * @param bytes any bytes
  * @param terminator what ends each event
  * @returns the same array if it needs no escape
  */

@@ -46,7 +46,6 @@ const utf8 = new TextEncoder();
  * topics. The whole is at most {@linkcode MAX_TOPIC_BYTES} bytes long, and does not start with
  * {@linkcode RESERVED_PREFIX}.
  *
- * @param topic the topic to publish under
  * @throws {TopicError} If it breaks a rule, which the message names.
  * @throws {TypeError} If it is not a string, as can happen in JavaScript.
  *
@@ -103,7 +102,6 @@ function quoteTopic(topic: string): string {
 /**
  * Encodes a topic for a file name. Characters that a name cannot have (`/`, `%`, NUL, control characters) become `%XX`.
  *
- * @param topic any string
  * @returns the topic, with `%` and two hexadecimal digits for each byte of such characters
  */
 export function encodeTopic(topic: string): string {
@@ -114,8 +112,6 @@ export function encodeTopic(topic: string): string {
  * Converts the topic of a file in a directory to one for other buses and interfaces: one word that is not empty or
  * reserved. White space and control characters become `%XX`, as does the first character of a reserved topic. A topic
  * that keeps the rules is unchanged.
- *
- * @param topic any string
  */
 export function sanitizeTopic(topic: string): string {
   if (topic === "") return "%";

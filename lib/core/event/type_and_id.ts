@@ -66,11 +66,7 @@ export function typeAndIdToTopic({ type, id }: TypeAndId): string {
   return `${type}:${needsEncoding(id) ? id.replace(ESCAPED_CHARACTERS, percentEncode) : id}`;
 }
 
-/**
- * Returns the type and the id of a topic: the inverse of {@linkcode typeAndIdToTopic}.
- *
- * @param topic any string
- */
+/** Returns the type and the id of a topic: the inverse of {@linkcode typeAndIdToTopic}. */
 export function topicToTypeAndId(topic: string): TypeAndId {
   const colon = topic.indexOf(":", topic.lastIndexOf(".") + 1);
   if (colon <= 0 || colon === topic.length - 1) return { type: topic, id: "" };

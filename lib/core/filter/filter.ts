@@ -44,7 +44,7 @@ const WILDCARD = /(?<=^|\.|[^.]:)\*(?=\.|$)/g;
  * Checks a filter, as a bus does. It must not have an empty segment, or `>` as a segment that is not the last one. If
  * it has several wildcards `*`, it may have 12 parts, which dots and colons separate.
  *
- * @param filter such as `session.*.agent.>`
+ * @param filter For example, `session.*.agent.>`.
  * @throws {FilterError} If the filter is invalid. The message names the mistake.
  *
  * @example
@@ -127,7 +127,7 @@ function parseWildcardPrefix(segment: string): string | undefined {
 /**
  * Compiles a filter into a test for topics.
  *
- * @param filter such as `message.sent:*` or `session.>`
+ * @param filter For example, `message.sent:*` or `session.>`.
  * @returns whether a topic matches
  * @throws {FilterError} If the filter is invalid.
  *
@@ -188,8 +188,8 @@ function buildTree(filters: readonly string[]): FilterTree<true> {
  * Whether `wide` matches every topic that `narrow` matches. A client that may receive the events of `wide` may then
  * receive those of `narrow`.
  *
- * @param wide such as `session.>`
- * @param narrow such as `session.*.state`
+ * @param wide For example, `session.>`.
+ * @param narrow For example, `session.*.state`.
  * @throws {FilterError} If one of them is invalid.
  *
  * @example
@@ -323,7 +323,6 @@ export class FilterTree<Value> {
   /**
    * Finds the values of the filters that match a topic.
    *
-   * @param topic any string
    * @returns each value once, however many of its filters match; the caller may change the set
    */
   match(topic: string): Set<Value> {

@@ -66,7 +66,6 @@ export class Transfers {
   #changed = Promise.withResolvers<void>();
   #isClosed = false;
 
-  /** @param options of the link */
   constructor(options: TransfersOptions) {
     this.#options = options;
     options.signal.addEventListener("abort", () => this.#notifyWaiters(), { once: true });
@@ -83,11 +82,7 @@ export class Transfers {
       (this.#transfers.length < MAX_IN_FLIGHT_EVENTS && this.#inFlightBytes < MAX_IN_FLIGHT_BYTES);
   }
 
-  /**
-   * Adds an event. It is acknowledged once the target has it and all the events added before it.
-   *
-   * @param event the event to publish
-   */
+  /** Adds an event. It is acknowledged once the target has it and all the events added before it. */
   add(event: BusEvent): void {
     const transfer: Transfer = { event, state: "waiting" };
     this.#transfers.push(transfer);

@@ -8,7 +8,6 @@ import { BusError } from "../../platform/errors/bus_error.ts";
 /**
  * Checks that a worker names the same filters as its group.
  *
- * @param group name of the group
  * @param requested filters that the worker names; `undefined` stands for those of the group
  * @param existing filters of the group
  * @throws {BusError} If they differ. The order does not matter.
@@ -43,7 +42,6 @@ export function createMissingGroupError(group: string): BusError {
 /**
  * Returns the error for a group that cannot be deleted.
  *
- * @param group name of the group
  * @param workers number of its workers
  */
 export function createGroupInUseError(group: string, workers: number): BusError {

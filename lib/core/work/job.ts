@@ -178,7 +178,6 @@ export class Job extends BusEvent {
   /**
    * Makes a job, as a bus of your own delivers it.
    *
-   * @param event the event
    * @param owner the group that it belongs to
    */
   constructor(event: EventParts, owner: JobOwner) {

@@ -251,14 +251,12 @@ export interface WorkGroups {
   /**
    * Lists the workers of a group, also the idle ones, in the order in which they joined.
    *
-   * @param group its name
    * @throws {BusError} If there is no such group.
    */
   workers(group: string): Promise<readonly WorkerStatus[]>;
   /**
    * Lists the jobs of a group, the oldest first.
    *
-   * @param group its name
    * @param states the states to list `@default all but done and cancelled`
    * @throws {BusError} If there is no such group.
    */
@@ -266,7 +264,6 @@ export interface WorkGroups {
   /**
    * Looks a job up.
    *
-   * @param group its name
    * @param id id of the event
    * @returns `undefined` if the group has no such job, or does not remember it any more
    * @throws {BusError} If there is no such group.
@@ -275,7 +272,6 @@ export interface WorkGroups {
   /**
    * Reads the payload of a job.
    *
-   * @param group its name
    * @param id id of the event
    * @returns `undefined` if the group has no such job, or the bus has removed its event
    * @throws {BusError} If there is no such group.
@@ -284,7 +280,6 @@ export interface WorkGroups {
   /**
    * Performs an action on a job under a lease. The result is `lost` if the lease has ended, or has never existed.
    *
-   * @param group its name
    * @param lease the lease, from any process
    * @param action the action; `extend` begins the lease again
    * @throws {BusError} If there is no such group.
@@ -294,7 +289,6 @@ export interface WorkGroups {
    * Cancels jobs that are waiting, running or retrying. A running job's `signal` is aborted. That job is cancelled once
    * its worker answers or vanishes, unless the worker acknowledges it.
    *
-   * @param group its name
    * @param ids ids of the events
    * @returns the number of jobs
    * @throws {BusError} If there is no such group.
@@ -303,14 +297,12 @@ export interface WorkGroups {
   /**
    * Lets no attempt begin until {@linkcode WorkGroups.resume}. Running jobs go on.
    *
-   * @param group its name
    * @throws {BusError} If there is no such group.
    */
   pause(group: string): Promise<void>;
   /**
    * Ends a pause.
    *
-   * @param group its name
    * @throws {BusError} If there is no such group.
    */
   resume(group: string): Promise<void>;
@@ -318,7 +310,6 @@ export interface WorkGroups {
    * Lets workers try jobs again at once: dead ones, cancelled ones and those that wait for their next attempt. Their
    * count of failures begins anew.
    *
-   * @param group its name
    * @param ids ids of the events `@default all dead jobs`
    * @returns the number of jobs
    * @throws {BusError} If there is no such group.
@@ -327,7 +318,6 @@ export interface WorkGroups {
   /**
    * Drops jobs that no worker has. The group forgets them, and the events stay on the bus.
    *
-   * @param group its name
    * @param ids ids of the events `@default all dead jobs`
    * @returns the number of jobs
    * @throws {BusError} If there is no such group.
@@ -336,7 +326,6 @@ export interface WorkGroups {
   /**
    * Deletes a group with all its jobs. The events stay on the bus.
    *
-   * @param group its name
    * @throws {BusError} If there is no such group, or it has workers.
    */
   delete(group: string): Promise<void>;
@@ -358,7 +347,6 @@ export function isGroupName(text: string): boolean {
 /**
  * Checks the name of a group.
  *
- * @param name the name
  * @throws {BusError} If it is too long, or has other characters than letters, digits, `-` and `_`.
  */
 export function checkGroupName(name: string): void {
@@ -398,7 +386,6 @@ const MAX_DOUBLINGS = 50;
  * Decides what follows a failed attempt.
  *
  * @param failures number of failed attempts, with this one
- * @param options of the worker
  * @returns time until the next attempt in milliseconds; `undefined` if the job is dead
  */
 export function computeJobBackoffMs(

@@ -50,7 +50,6 @@ export class History {
 
   /**
    * @param readStored source of the events
-   * @param selection which events
    * @param period the first page begins at its start, or else ends at its end. If it has both, all pages are within it
    */
   constructor(readStored: ReadStored, selection: Selection, { since, until }: Period) {

@@ -44,7 +44,6 @@ export interface FullPayload {
  * Formats a payload on one line, as far as it fits.
  *
  * @param line the event's envelope
- * @param maxLength maximum length
  */
 export function formatPayloadPreview(line: string, maxLength = MAX_PREVIEW_CHARACTERS): string {
   const { text, bytes, value } = decodeLine(line);

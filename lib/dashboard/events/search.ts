@@ -19,7 +19,6 @@ export interface Search {
   /**
    * Whether an event matches.
    *
-   * @param topic its topic
    * @param line its envelope
    */
   matches(topic: string, line: string): boolean;

@@ -45,7 +45,6 @@ export type ReadStored = (
 /**
  * Reads events in the order of the bus. If the connection closes, it connects again and goes on.
  *
- * @param address address of the hub
  * @param request which events
  * @param onEvent called with each event; returns whether it wants more
  * @param signal ends the reading

@@ -100,7 +100,6 @@ export class Tail {
   /**
    * Adds the last stored events that match. If the hub refuses, the list stays as it is.
    *
-   * @param selection which events
    * @param candidateFilters filters of the topics that probably have some, however long ago
    * @param hasText whether to search the last events of the other topics, too
    * @param signal ends the reading

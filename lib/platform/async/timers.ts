@@ -9,7 +9,6 @@
  * first.
  *
  * @param milliseconds maximum time to wait
- * @param promise the promise to wait for
  * @throws what the promise rejects with, if it does so in time
  */
 export async function waitAtMost(milliseconds: number, promise: Promise<unknown>): Promise<void> {

@@ -12,7 +12,6 @@ const { fromBase64: nativeFromBase64 }: { fromBase64?(text: string): Uint8Array 
 /**
  * Encodes bytes in base64.
  *
- * @param bytes any bytes
  * @returns the text, with its padding
  */
 export function encodeBase64(bytes: Uint8Array): string {

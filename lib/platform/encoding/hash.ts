@@ -8,7 +8,6 @@
  * Returns two 32-bit hashes of a text. Multiplications spread each character, and `mixBits` makes each bit depend on
  * all others, as in MurmurHash3.
  *
- * @param text the text
  * @param seed 32 bits
  */
 export function computeHashPair(text: string, seed: number): [number, number] {

@@ -81,7 +81,6 @@ export class JsonText {
   /** The text, without white space. */
   readonly text: string;
 
-  /** @param text the text */
   constructor(text: string) {
     this.text = text;
   }
@@ -196,7 +195,6 @@ export function parseExactJson(text: string): unknown {
  * Whether JSON is nested deeper than a limit, or takes long to parse. For text that is not JSON, this is whether
  * `JSON.parse` would take long to find that out.
  *
- * @param text any text
  * @param limit levels of arrays and objects
  * @param maxSyntaxCharacters characters outside of strings
  */
@@ -268,7 +266,6 @@ function extractRawMembers(text: string): ReadonlyMap<string, string> {
  * Returns the value of a member as it is written.
  *
  * @param text the JSON of an object, which has been parsed
- * @param name the member's name
  * @returns the text of the value, without white space around it; `undefined` if there is no such member
  */
 export function extractRawMember(text: string, name: string): string | undefined {

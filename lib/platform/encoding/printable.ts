@@ -15,8 +15,6 @@ const utf8 = new TextEncoder();
 /**
  * Escapes the characters that a terminal obeys, such as `\x1b` and `\u202e`. Tabs and newlines stay.
  *
- * @param text any string
- *
  * @example
  * ```ts
  * import { toPrintable } from "./printable.ts";
@@ -32,8 +30,6 @@ export function toPrintable(text: string): string {
 /**
  * Escapes tabs and line breaks, so that a text stays in its line, or in its cell of a table. Another user can put them
  * into the id of an event.
- *
- * @param text any string
  */
 export function toSingleLine(text: string): string {
   return text.replace(/[\t\n\r]/g, escapeCharacter);
@@ -42,8 +38,6 @@ export function toSingleLine(text: string): string {
 /**
  * Does what {@linkcode toPrintable} does, for bytes. Bytes that are not UTF-8 become U+FFFD. Otherwise, a terminal
  * could join them into an unsafe character.
- *
- * @param bytes any bytes
  */
 export function toPrintableBytes(bytes: Uint8Array): Uint8Array {
   return utf8.encode(toPrintable(lossyUtf8.decode(bytes)));

@@ -17,7 +17,6 @@ export class BusError extends Error {
    *
    * @param code the kind of failure
    * @param message a sentence with the reason and the remedy
-   * @param options the cause
    */
   constructor(code: ErrorCode, message: string, options?: ErrorOptions) {
     super(message, options);

@@ -17,7 +17,6 @@ const MAX_RETRY_DELAY_MS = 100;
 /**
  * Opens and locks a file.
  *
- * @param path the file
  * @param timeoutMs maximum time to wait for another process, in milliseconds
  * @returns the file, which closing unlocks; `undefined` if it is missing
  * @throws {Deno.errors.Busy} If another process has locked it.
@@ -69,9 +68,7 @@ export async function openLockFile(path: string, timeoutMs = LOCK_TIMEOUT_MS): P
 /**
  * Replaces a file that this process has locked, or creates the first one. The change survives a power cut.
  *
- * @param path the file
  * @param text the new content
- * @param permissions of the new file
  * @param mode `"create"` if there was no file to lock
  * @returns the new file, which is locked and open for writing at its end
  * @throws {Deno.errors.Busy} If another process has created the file meanwhile.

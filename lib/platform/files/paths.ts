@@ -8,7 +8,6 @@ import { tryOrUndefined } from "../runtime/errors.ts";
 /**
  * Returns the directory of a file.
  *
- * @param path the path of the file
  * @returns such as `/run/` for `/run/ollie`, and `.` for `ollie`
  */
 export function getParentDirectory(path: string): string {

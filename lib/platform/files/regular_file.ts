@@ -19,7 +19,6 @@ const WRITABLE_BY_OTHERS = 0o022;
 /**
  * Opens a regular file, and refuses a symbolic link.
  *
- * @param path the file
  * @param options how to open it `@default {{ read: true }}`
  * @returns the file
  * @throws {Deno.errors.NotFound} If it is missing.
@@ -61,7 +60,6 @@ function retryWhileReplaced<Result>(attempt: () => Result | undefined): Result {
 /**
  * Reads a file.
  *
- * @param path the file
  * @param isShared whether other users may replace it at any moment, see {@linkcode isSharedDirectory}. Then a pipe that
  * replaces the file after the check does not block. This needs Linux, and takes 13 µs in place of 9
  * @param maxBytes maximum size in bytes
@@ -178,7 +176,6 @@ function readNonBlocking(path: string, expected: Deno.FileInfo): Uint8Array<Arra
 /**
  * Opens a file or directory for the calls that Deno has only for paths, where they would follow a link.
  *
- * @param path the file
  * @param expected the file at an earlier check
  * @param use receives `node:fs` and the descriptor
  * @returns the result of `use`; `undefined` if another file has replaced this one

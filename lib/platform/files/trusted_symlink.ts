@@ -30,7 +30,6 @@ export function resolveTrustedSymlink(path: string): string {
  * Refuses a link below a shared directory, unless it belongs to root or to the owner of its target. Below such a
  * directory, another user may have created every directory.
  *
- * @param path the file
  * @param isShared whether the path begins below a shared directory
  * @param depth the number of links that led to this path
  * @returns whether the path ends below a shared directory

@@ -17,7 +17,6 @@ const MAX_PATH_BYTES = 4095;
  * this function begins the path of the directory with thousands of slashes. The paths in the watch events are then too
  * long to be opened. With such paths, a subscriber receives a third fewer events a second.
  *
- * @param path the directory
  * @returns the watch, and the path of the directory in its events
  * @throws {Deno.errors.NotFound} If the directory does not exist.
  * @throws {Error} If the system provides no watch.

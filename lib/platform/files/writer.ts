@@ -45,7 +45,6 @@ export type FileKind = "file" | "directory" | "writers' file" | "writers' direct
  * Returns the permissions of a new file.
  *
  * @param directory the directory that will hold it
- * @param kind of the new file
  */
 export function inheritPermissions({ uid, gid, mode }: Deno.FileInfo, kind: FileKind): Permissions {
   const parent = mode ?? 0o755;

@@ -123,7 +123,6 @@ export async function acceptConnection<Connection extends Deno.Conn>(
 /**
  * Limits how often a message is logged. Otherwise a client could fill the disk with the log.
  *
- * @param log receives the messages
  * @returns logs a message, unless it has logged one of the same kind within the last minute
  */
 export function throttleLog(log: (message: string) => void): (kind: string, message: string) => void {

@@ -55,7 +55,6 @@ export class ReadBuffer {
   #start = 0;
   #end = 0;
 
-  /** @param stream the connection to read */
   constructor(stream: ByteStream) {
     this.#stream = stream;
   }
@@ -73,7 +72,7 @@ export class ReadBuffer {
   /**
    * Consumes bytes.
    *
-   * @param count at most {@linkcode size}
+   * @param count It must not exceed {@linkcode size}.
    */
   consume(count: number): void {
     this.#start += count;

@@ -121,7 +121,6 @@ const OWN_CERTIFICATE_ERRORS: readonly (readonly [error: RegExp, explanation: st
 /**
  * Explains why a server cannot listen with its certificate and its key.
  *
- * @param error the value that was thrown
  * @returns `REASON; REMEDY`; `undefined` for another error
  */
 export function explainOwnCertificateError(error: unknown): string | undefined {

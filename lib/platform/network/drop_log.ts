@@ -25,11 +25,7 @@ export type DropLog = (client: DroppedClient, reason: string) => void;
 /** Maximum characters of a name, and of a reason. A client can send a megabyte for either. */
 const MAX_CHARACTERS = 300;
 
-/**
- * Makes the log of one server. It has each kind of reason at most once a minute, so clients cannot flood it.
- *
- * @param log receives the lines
- */
+/** Makes the log of one server. It has each kind of reason at most once a minute, so clients cannot flood it. */
 export function createDropLog(log: (message: string) => void = () => {}): DropLog {
   const logThrottled = throttleLog(log);
   return (client, reason) => logThrottled(reason.replace(/[:;"].*|\d+/gs, ""), formatDrop(client, reason));

@@ -15,10 +15,8 @@ export class HttpError extends Error {
   readonly headers: Readonly<Record<string, string>>;
 
   /**
-   * @param status of the response
    * @param message its body
    * @param headers further headers
-   * @param options the cause
    */
   constructor(status: number, message: string, headers: Readonly<Record<string, string>> = {}, options?: ErrorOptions) {
     super(message, options);

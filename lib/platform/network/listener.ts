@@ -85,7 +85,7 @@ export class ReplaceableListener<Listener extends { readonly addr: Deno.NetAddr;
   /**
    * Replaces the certificate. Open connections stay.
    *
-   * @param certificate for new connections
+   * @param certificate Only new connections use it.
    * @throws {Error} If the certificate cannot be used. The old one then stays.
    */
   useCertificate(certificate: Certificate): void {

@@ -72,7 +72,7 @@ export function freezeProxySettings(url: URL): void {
 /**
  * Returns the proxy for a URL; `undefined` if a client connects directly.
  *
- * @param url of HTTP or WebSocket, with TLS or without
+ * @param url Its scheme is that of HTTP or WebSocket, with TLS or without.
  * @param variables those of this process, by default
  */
 export function selectProxy(url: URL, variables: ProxyVariables = readProxyVariables()): Proxy | undefined {
@@ -147,7 +147,7 @@ export interface HttpClient {
 /**
  * Creates the `client` for a `fetch` or a `WebSocket` of Deno. The caller closes it.
  *
- * @param url of HTTP or WebSocket, with TLS or without
+ * @param url Its scheme is that of HTTP or WebSocket, with TLS or without.
  * @param ca further certificates to trust, PEM
  * @returns `undefined` if the default of the runtime is right
  * @throws {Error} If the proxy cannot be used. {@linkcode explainProxyError} explains the error.
@@ -173,8 +173,8 @@ export function createProxyAwareClient(url: URL, ca: string | undefined): HttpCl
 /**
  * Sends a request as `fetch` does, through the proxy that {@linkcode selectProxy} selects.
  *
- * @param url of HTTP, with TLS or without
- * @param init as for `fetch`
+ * @param url Its scheme is `http:` or `https:`.
+ * @param init See `fetch`.
  * @param ca further certificates to trust, PEM
  * @throws {Error} If there is no response, or the proxy sends an error of its own.
  */
@@ -209,7 +209,7 @@ export function isProxyRefusal(error: unknown): boolean {
 /**
  * Explains why a client has not reached a URL through its proxy.
  *
- * @param url of HTTP or WebSocket, with TLS or without
+ * @param url Its scheme is that of HTTP or WebSocket, with TLS or without.
  * @param error a thrown value, or the text of an error
  * @returns `REASON; REMEDY`; `undefined` if the URL has no proxy
  */
@@ -245,7 +245,7 @@ export function explainProxyError(url: URL, error: unknown): string | undefined 
  * Explains why a client has not reached a URL, if Deno may have used a proxy that this program may not read from the
  * environment. A direct connection would show whether it has, but the user may have chosen the proxy to prevent one.
  *
- * @param url of HTTP or WebSocket, with TLS or without
+ * @param url Its scheme is that of HTTP or WebSocket, with TLS or without.
  * @param error the value that a request has thrown
  * @returns `REASON; REMEDY`; `undefined` if no such proxy can be the cause
  */

@@ -69,7 +69,6 @@ const CWD_REMOVED = /^failed (?:resolving|getting|to get) (?:cwd|current working
 /**
  * Returns the reason in an error, without the number and the call that Deno adds.
  *
- * @param error the value that was thrown
  * @param directory the directory that the caller works on, if the error may be about a file in it
  * @returns such as `permission denied` or `no space left on device`
  */
@@ -88,8 +87,6 @@ export function errorReason(error: unknown, directory?: string): string {
 /**
  * Whether an error, or its cause, means that this process or the system has too many open files. The same call may
  * succeed a moment later.
- *
- * @param error the value that was thrown
  */
 export function isOutOfDescriptors(error: unknown): boolean {
   if (!(error instanceof Error)) return false;

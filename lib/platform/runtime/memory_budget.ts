@@ -29,7 +29,6 @@ export class MemoryBudget {
   /** Bytes that each owner has reserved, the oldest owner first. */
   readonly #bytesByOwner = new Map<MemoryOwner, number>();
 
-  /** @param maxBytes maximum bytes */
   constructor(maxBytes: number) {
     this.#maxBytes = maxBytes;
   }
@@ -42,8 +41,6 @@ export class MemoryBudget {
   /**
    * Reserves memory, and evicts older owners if the budget is full.
    *
-   * @param owner the owner of the bytes
-   * @param bytes number of bytes
    * @returns whether there was enough without dropping the owner itself
    */
   reserve(owner: MemoryOwner, bytes: number): boolean {
@@ -160,7 +157,6 @@ export class SendBufferBudget {
   readonly #budget: MemoryBudget;
   readonly #chunks = new Map<object, SharedChunk>();
 
-  /** @param maxBytes maximum bytes */
   constructor(maxBytes: number) {
     this.#budget = new MemoryBudget(maxBytes);
   }

@@ -56,8 +56,6 @@ export function systemClock(): bigint {
 /**
  * Makes a clock that returns the next nanosecond where the given one repeats a time or goes back. It follows only a
  * step back by more than {@linkcode MAX_SKEW_MS}, which corrects a wrong clock.
- *
- * @param clock the clock to read
  */
 export function createIncreasingClock(clock: Clock): Clock {
   const maxSkew = BigInt(MAX_SKEW_MS) * 1_000_000n;
@@ -95,7 +93,7 @@ export function formatTime(epochNs: bigint): string {
 /**
  * Parses a timestamp as milliseconds since 1970-01-01T00:00:00Z.
  *
- * @param time as {@linkcode formatTime} returns it; a leap second, written as 60, counts as the 59th
+ * @param time It has the form of {@linkcode formatTime}. A leap second, written as 60, counts as the 59th.
  * @returns whole milliseconds, or `NaN` if it is not a time
  */
 export function parseEpochMs(time: string): number {
@@ -105,7 +103,7 @@ export function parseEpochMs(time: string): number {
 /**
  * Formats a timestamp in milliseconds as {@linkcode formatTime} does.
  *
- * @param milliseconds since 1970-01-01T00:00:00Z, not before it; a fraction is dropped
+ * @param milliseconds They count from 1970-01-01T00:00:00Z, and must not be negative. A fraction is dropped.
  */
 export function formatEpochMs(milliseconds: number): string {
   return formatTime(BigInt(Math.floor(milliseconds)) * 1_000_000n);
@@ -119,7 +117,7 @@ export function isInFuture(time: string): boolean {
 /**
  * Returns text that sorts before every time in a given millisecond: the millisecond's own time, without the `Z`.
  *
- * @param milliseconds since 1970-01-01T00:00:00Z
+ * @param milliseconds They count from 1970-01-01T00:00:00Z.
  */
 export function formatMillisecondPrefix(milliseconds: number): string {
   return new Date(milliseconds).toISOString().slice(0, -1);

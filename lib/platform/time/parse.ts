@@ -10,7 +10,7 @@ import { parseDuration } from "./duration.ts";
 /**
  * Reads a time as people type it: a duration before now, or a date.
  *
- * @param text such as `10m`, or a time as {@linkcode normalizeTime} takes it
+ * @param text For example, `10m`, or a time as {@linkcode normalizeTime} takes it.
  * @returns the time in the form of `formatTime`; `undefined` if it is not one
  */
 export function parseTime(text: string): string | undefined {
@@ -20,7 +20,7 @@ export function parseTime(text: string): string | undefined {
 /**
  * Reads a duration before now.
  *
- * @param text such as `10m`. A number without a unit is not one: it may be meant as a year, or as seconds
+ * @param text For example, `10m`. A number without a unit is not one: it may be meant as a year, or as seconds.
  * @returns the time in the form of `formatTime`; `undefined` if the text is not a duration
  */
 export function parseTimeAgo(text: string): string | undefined {
@@ -66,7 +66,7 @@ export function getLocalTimeZone(): string | undefined {
 /**
  * Parses a timestamp as nanoseconds since 1970-01-01T00:00:00Z.
  *
- * @param time as {@linkcode normalizeTime} returns it
+ * @param time It has the form that {@linkcode normalizeTime} returns.
  */
 export function parseEpochNs(time: string): bigint {
   const belowMilliseconds = time.slice("2026-05-08T12:34:56.123".length, -1);

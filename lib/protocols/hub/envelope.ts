@@ -187,11 +187,7 @@ function parseRef(ref: unknown): unknown {
   return ref instanceof JsonText ? parseJson(text) : ref;
 }
 
-/**
- * Whether an envelope is a control message, not an event.
- *
- * @param envelope any
- */
+/** Whether an envelope is a control message, not an event. */
 export function isControl({ type }: Envelope): boolean {
   return type.startsWith(RESERVED_PREFIX);
 }
@@ -199,7 +195,6 @@ export function isControl({ type }: Envelope): boolean {
 /**
  * Returns the payload of an envelope for the bus, as {@linkcode jsonToPayload} converts it.
  *
- * @param envelope any
  * @throws {EnvelopeError} If its `payload_base64` is not base64.
  */
 export function decodeEnvelopePayload({ payload, payload_base64, headers }: Envelope): Uint8Array | string {
@@ -214,8 +209,7 @@ export function decodeEnvelopePayload({ payload, payload_base64, headers }: Enve
  * {@linkcode decodeEnvelopePayload} would not return the same bytes, `payload_base64` has them as well. That is so for
  * bytes that are not UTF-8, and for JSON that the hub would write in another way, such as with other white space.
  *
- * @param event any
- * @param encoding of its payload `@default {"auto"}`
+ * @param encoding It applies to the payload. `@default {"auto"}`
  * @returns the text of a frame
  */
 export function formatEnvelope(
@@ -241,7 +235,7 @@ export function appendMembers(envelope: string, members: string): string {
  * Adds the options of a published event to its envelope.
  *
  * @param envelope a result of {@linkcode formatEnvelope}
- * @param options as {@linkcode Publisher.publish} takes them
+ * @param options See {@linkcode Publisher.publish}.
  */
 export function appendPublishOptions(
   envelope: string,

@@ -37,7 +37,6 @@ export function formatTypeAndId(topic: string): string {
 /**
  * Formats an envelope that has only `type`, `id` and `payload`.
  *
- * @param event any
  * @returns `undefined` if no JSON value stands for the payload
  */
 export function formatFoundingEnvelope({ topic, payload }: Pick<BusEvent, "topic" | "payload">): string | undefined {
@@ -50,7 +49,6 @@ export function formatFoundingEnvelope({ topic, payload }: Pick<BusEvent, "topic
 /**
  * Does the same for a payload that is JSON already.
  *
- * @param topic of the event
  * @param json its payload, on one line
  */
 export function formatJsonEnvelope(topic: string, json: string): string {

@@ -42,7 +42,7 @@ export interface SubscribeRequest {
  *
  * @param payload a JSON value
  * @param ref the `ref` of the envelope
- * @param isFounding as for {@linkcode parseTopic}
+ * @param isFounding See {@linkcode parseTopic}.
  * @throws {EnvelopeError} If a member is missing or wrong.
  */
 export function* parseSubscribe(payload: unknown, ref: unknown, isFounding = false): SlicedTask<SubscribeRequest> {

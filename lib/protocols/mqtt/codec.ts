@@ -185,7 +185,7 @@ export function parsePacketSize(
  * Parses a packet of a client.
  *
  * @param bytes exactly one packet. The result refers to a copy
- * @param dialect of the connection. A CONNECT contains its own
+ * @param dialect It does not apply to a CONNECT, which contains its own.
  * @param maxFilters maximum number of topic filters
  * @throws {MqttError} If the packet breaks a rule or a limit.
  */
@@ -220,7 +220,6 @@ function createUnsupportedVersionError(): MqttError {
  * Encodes a packet of the server.
  *
  * @param packet the packet. Version 3.1.1 has no fields for its reason code and its properties
- * @param dialect of the connection
  */
 export function encodePacket(packet: Mqtt.Packet, dialect: Dialect): Uint8Array {
   return library.generate(packet, dialect);

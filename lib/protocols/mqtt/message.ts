@@ -45,7 +45,6 @@ const MAX_EXPIRY_SECONDS = 2 ** 32 - 1;
 /**
  * Returns the headers for the properties of a message.
  *
- * @param message any message
  * @throws {MqttError} If the response topic is not a topic name.
  */
 export function propertiesToHeaders({ properties = {} }: Message): EventHeaders {
@@ -107,7 +106,6 @@ function parseUserProperties(json = "{}"): [name: string, values: string[]][] {
 /**
  * Returns the headers for the flags of a message.
  *
- * @param message any message
  * @param clientId the identifier of its publisher, if {@linkcode isPublishedBy} must recognize the event
  */
 export function flagsToHeaders({ qos = 0, retain }: Message, clientId: string | undefined): EventHeaders {
@@ -145,7 +143,6 @@ export function getSecondsUntilExpiry({ headers }: BusEvent): number | undefined
 /**
  * Returns the message that an event becomes, without its flags.
  *
- * @param event any event
  * @returns `undefined` if the topic of the event has no name in MQTT
  */
 export function toMqttMessage(event: BusEvent): Message | undefined {

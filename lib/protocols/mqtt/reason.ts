@@ -44,10 +44,7 @@ export class MqttError extends Error {
   /** One of {@linkcode Reason}. */
   readonly reason: number;
 
-  /**
-   * @param reason one of {@linkcode Reason}
-   * @param message why
-   */
+  /** @param reason one of {@linkcode Reason} */
   constructor(reason: number, message: string) {
     super(message.length > MAX_MESSAGE_CHARACTERS ? `${message.slice(0, MAX_MESSAGE_CHARACTERS)}...` : message);
     this.reason = reason;

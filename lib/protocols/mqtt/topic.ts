@@ -36,7 +36,7 @@ const MAX_CHARACTERS = 1000;
 /**
  * Converts a topic name of MQTT to a topic.
  *
- * @param name such as `home/kitchen`
+ * @param name For example, `home/kitchen`.
  * @returns the topic, which may be too long for a bus
  * @throws {MqttError} If the name is empty, much too long, or has a wildcard.
  */
@@ -53,7 +53,7 @@ export function toBusTopic(name: string): string {
 /**
  * Converts a topic to a topic name of MQTT.
  *
- * @param topic such as `home.kitchen`
+ * @param topic For example, `home.kitchen`.
  * @returns the name; `undefined` if {@linkcode toBusTopic} converts no name to this topic
  */
 export function toMqttTopicName(topic: string): string | undefined {
@@ -81,7 +81,7 @@ export interface BusFilters {
 /**
  * Converts a topic filter of MQTT.
  *
- * @param text such as `home/+/temperature`, `home/#` or `$share/workers/jobs/#`
+ * @param text For example, `home/+/temperature`, `home/#` or `$share/workers/jobs/#`.
  * @throws {MqttError} If it is not a filter.
  * @throws {FilterError} If it is too long for a bus.
  */

@@ -43,11 +43,7 @@ export function parseNinepAddress(address: string, hostname: string = LOOPBACK):
   return { transport: "tcp", hostname: stripBrackets(explicitHost ?? "") || hostname, port };
 }
 
-/**
- * Formats an address, as {@linkcode parseNinepAddress} reads it.
- *
- * @param address the parsed address
- */
+/** Formats an address, as {@linkcode parseNinepAddress} reads it. */
 export function formatNinepAddress(address: NinepAddress): string {
   if (address.transport === "unix") return `unix:${address.path}`;
   return `tcp:${joinHostPort(address.hostname, address.port)}`;
@@ -56,7 +52,6 @@ export function formatNinepAddress(address: NinepAddress): string {
 /**
  * Connects to a server.
  *
- * @param address where it is
  * @throws {ConnectionLostError} If no server answers.
  * @throws {BusError} If this process may not connect.
  */

@@ -42,7 +42,6 @@ export function decodeClientText(bytes: Uint8Array, label: string): string {
 /**
  * Maps an error of a bus to an error of 9P.
  *
- * @param error the error thrown
  * @returns the error of 9P; a fault that is not an error of a bus is returned as it is
  */
 export function toNinepError(error: unknown): unknown {
@@ -77,7 +76,6 @@ function toErrno(error: BusError): number {
 /**
  * Maps a gap to an error of 9P.
  *
- * @param gap the gap
  * @param position the position after it, if the client has asked for positions
  */
 export function gapToNinepError(gap: GapError, position?: Position): NinepError {

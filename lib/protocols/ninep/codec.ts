@@ -56,7 +56,6 @@ const utf8Decoder = new TextDecoder("utf-8", { ignoreBOM: true });
  * Decodes one message.
  *
  * @param frame the whole frame, with its size
- * @param dialect the dialect of the connection
  * @returns the message, whose data are a view of the frame
  * @throws {FrameError} If a field exceeds the frame, if bytes follow the last field, or if the type is unknown.
  *
@@ -86,12 +85,7 @@ export function decodeMessage(frame: Uint8Array, dialect: Dialect): Message {
   return message as Message;
 }
 
-/**
- * Encodes the attributes of a file, as an entry of a directory or for an Rstat.
- *
- * @param stat the attributes
- * @param dialect the dialect of the connection
- */
+/** Encodes the attributes of a file, as an entry of a directory or for an Rstat. */
 export function encodeStat(stat: Stat, dialect: Dialect): Uint8Array {
   const encoder = new Encoder(dialect);
   encoder.entry(stat);
@@ -109,7 +103,6 @@ export function encodeDirent(dirent: Dirent): Uint8Array {
  * Decodes the entries of a directory.
  *
  * @param data the data of one or more Rreads, with whole entries
- * @param dialect the dialect of the connection
  * @throws {FrameError} If an entry is incomplete.
  */
 export function decodeStats(data: Uint8Array, dialect: Dialect): Stat[] {
@@ -240,10 +233,7 @@ export class Encoder {
   #pendingStart = 0;
   #offset = 0;
 
-  /**
-   * @param dialect the dialect of the connection
-   * @param bufferBytes minimum size of a buffer. Messages use the rest of one after {@linkcode take}
-   */
+  /** @param bufferBytes minimum size of a buffer. Messages use the rest of one after {@linkcode take} */
   constructor(dialect: Dialect, bufferBytes = 256) {
     this.dialect = dialect;
     this.#bufferBytes = bufferBytes;

@@ -15,8 +15,6 @@ const MAX_PREVIEW_BYTES = 200;
  * A qid is `(path version d)` for a directory and `(path version -)` for a file. Modes and flags are octal, and
  * data are text in quotes.
  *
- * @param message any message
- *
  * @example
  * ```ts
  * import { formatMessage } from "./format.ts";

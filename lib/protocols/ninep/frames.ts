@@ -12,10 +12,7 @@ export class FrameReader extends ReadBuffer {
   /** Maximum bytes of a frame. */
   maxFrameBytes: number;
 
-  /**
-   * @param stream the connection to read
-   * @param maxFrameBytes maximum bytes of a frame
-   */
+  /** @param maxFrameBytes maximum bytes of a frame */
   constructor(stream: ByteStream, maxFrameBytes: number) {
     super(stream);
     this.maxFrameBytes = maxFrameBytes;
@@ -65,10 +62,7 @@ export class FrameWriter extends Encoder {
   #drained: PromiseWithResolvers<void> | undefined;
   #failed = false;
 
-  /**
-   * @param stream the connection to write to
-   * @param onFailure called once, when a write fails
-   */
+  /** @param onFailure called once, when a write fails */
   constructor(stream: ByteStream, onFailure: (error: unknown) => void) {
     super("9P2000", BUFFER_BYTES);
     this.#stream = stream;

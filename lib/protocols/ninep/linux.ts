@@ -81,7 +81,6 @@ export function toGetattrFields(
 /**
  * Returns an entry of an Rreaddir.
  *
- * @param stat the attributes of the file
  * @param offset the number of the entry, counted from 1
  */
 export function toDirent({ qid, mode, name }: Stat, offset: bigint): Dirent {

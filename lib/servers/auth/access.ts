@@ -126,7 +126,6 @@ export class Access {
   /**
    * Whether the client may publish on a topic.
    *
-   * @param topic of the event
    * @param isVerified whether the event is signed with one of the {@linkcode Access.secrets}
    */
   mayPublish(topic: string, isVerified = false): boolean {
@@ -168,9 +167,8 @@ export class Access {
    * Whether the client may receive an event that its filter matches: `>` also matches the `direct:NAME` of other
    * clients. The announcement of a job's end shows the job's event, so the client must be allowed to read that, too.
    *
-   * @param topic of the event
-   * @param payload of the event. Without it, only a client that may subscribe to `>` may receive an announcement.
-   * `"lost"` asks about the report of a gap or of an unreadable event, which shows no payload
+   * @param payload Without it, only a client that may subscribe to `>` may receive an announcement. `"lost"` asks about
+   * the report of a gap or of an unreadable event, which shows no payload.
    */
   mayReceive(topic: string, payload?: Uint8Array | "lost"): boolean {
     if (payload !== "lost" && isAnnouncement(topic) && !this.maySubscribe(">")) {
@@ -212,7 +210,7 @@ export class Access {
  * one. It could then suppress an event, or discover the id that this event has on the bus.
  *
  * @param access the permissions of the client; `undefined` if the hub does not authenticate clients
- * @param id as the client sent it, if it did
+ * @param id This is the id that the client has sent, if any.
  */
 export function scopeDeduplicationId(access: Access | undefined, id: string | undefined): string | undefined {
   // The space is an unambiguous separator, since an encoded recipient has none.
@@ -228,7 +226,6 @@ export interface TokenVerifier {
   /**
    * Returns the permissions of a token.
    *
-   * @param token the token of a client
    * @param onRefused is called with the fault of the token, if the verifier can name one that the client may see
    * @returns `undefined` if the token is unknown or has expired
    * @throws {BusError} If the token cannot be checked now.

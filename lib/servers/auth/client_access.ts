@@ -228,8 +228,6 @@ async function verifyToken(verifier: TokenVerifier | undefined, token: string): 
 /**
  * Checks that a client may publish on a topic.
  *
- * @param access the permissions of the client
- * @param topic of the event
  * @param isVerified whether the signature of the event is right
  * @throws {HttpError} If it may not.
  */

@@ -15,7 +15,7 @@ import type { Access } from "./access.ts";
  * The name counts towards the size of the headers. If it does not fit, the bus refuses the event: a client cannot hide
  * its name by sending long headers.
  *
- * @param headers as the client sent them, with names in any letter case
+ * @param headers They come from the client, so their names may be in any letter case.
  * @param access the permissions of the client; `undefined` if the server has no tokens
  * @param bus where the event is published
  * @returns `undefined` if there are none

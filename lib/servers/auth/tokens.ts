@@ -66,7 +66,6 @@ export class Tokens implements TokenVerifier {
   /**
    * Looks up a token.
    *
-   * @param token the token of a client
    * @returns its permissions; `undefined` if the token is unknown or has expired
    */
   authenticate(token: string): Promise<Access | undefined> {
@@ -111,7 +110,7 @@ export interface TokenLine {
 /**
  * Parses the lines of a file.
  *
- * @param lines without their newlines
+ * @param lines They have no newlines.
  * @returns a token for each line; `undefined` stands for one that is empty or a comment
  * @throws {TokensError} If a line has another form, or two have the same token.
  */
@@ -238,7 +237,7 @@ function validateFilter(kind: string, filter: string): string {
 /**
  * Hashes a token.
  *
- * @param token in the form in which a client sends it
+ * @param token It has the form in which a client sends it.
  * @returns its SHA-256 in hexadecimal digits
  */
 export function hashToken(token: string): string {

@@ -48,7 +48,6 @@ const SCHEMES: readonly WebhookScheme[] = [
 /**
  * Returns the id that stays the same when a sender retries a delivery, if there is one.
  *
- * @param headers of the request
  * @param verifiedScheme the scheme of its signature. Only its id counts, so that an added header cannot replace a
  * signed id
  */
@@ -60,9 +59,8 @@ export function readDeliveryId(headers: Headers, verifiedScheme: WebhookScheme |
 /**
  * Verifies that a request is signed with one of several secrets.
  *
- * @param headers of the request
- * @param body as it was sent
- * @param secrets as the sender shows them
+ * @param body It must be exactly the bytes that were sent.
+ * @param secrets They have the form in which the sender shows them.
  * @param now the current time, in milliseconds since 1970
  * @returns the scheme of the signature
  * @throws {HttpError} If the signature is missing, wrong or out of date.

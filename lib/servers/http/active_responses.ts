@@ -20,7 +20,7 @@ export interface ActiveResponse {
   /**
    * Ends the response.
    *
-   * @param reason for the client, if there is one
+   * @param reason The client receives it, if there is one.
    */
   end(reason?: string): void;
 }

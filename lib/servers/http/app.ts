@@ -91,8 +91,8 @@ export type Method = "GET" | "POST" | "DELETE";
  * Adds a route, which answers other methods with 405.
  *
  * @param app the routes so far
- * @param path as Hono writes it, such as `/work/:group`
- * @param handlers by their methods
+ * @param path It has Hono's syntax, such as `/work/:group`.
+ * @param handlers The keys are HTTP methods.
  */
 export function addRoute<Socket>(
   app: App<Socket>,
@@ -137,12 +137,7 @@ const MIN_SHARED_BODY_BYTES = 256 * 1024;
 
 const utf8 = new TextEncoder();
 
-/**
- * Makes a response with a `Content-Length`, so that its body is not chunked.
- *
- * @param body of the response
- * @param init its status and headers
- */
+/** Makes a response with a `Content-Length`, so that its body is not chunked. */
 export function createSizedResponse(
   body: string | Uint8Array,
   init: { readonly status?: number; readonly headers: Readonly<Record<string, string>> },

@@ -26,11 +26,7 @@ const CLIENT_DEFAULT_CONTENT_TYPES = ["application/x-www-form-urlencoded", "text
 /** A header of an HTTP message, with its name in lower case. */
 export type HttpHeader = readonly [name: string, value: string];
 
-/**
- * Reads the headers of an event from those of a request that publishes it.
- *
- * @param headers of the request
- */
+/** Reads the headers of an event from those of a request that publishes it. */
 export function toEventHeaders(headers: Iterable<HttpHeader>): EventHeaders {
   const eventHeaders: Record<string, string> = {};
   for (const [name, value] of headers) {
@@ -43,11 +39,7 @@ export function toEventHeaders(headers: Iterable<HttpHeader>): EventHeaders {
   return eventHeaders;
 }
 
-/**
- * Returns the headers of an event as those of a response.
- *
- * @param headers of the event
- */
+/** Returns the headers of an event as those of a response. */
 export function toResponseHeaders(headers: EventHeaders = {}): Record<string, string> {
   const fields: Record<string, string> = {};
   for (const [name, value] of Object.entries(headers)) {
@@ -59,7 +51,6 @@ export function toResponseHeaders(headers: EventHeaders = {}): Record<string, st
 /**
  * Detects the media type of a payload whose event has no `content-type`.
  *
- * @param payload any bytes
  * @param decoded the result of `readPayload` for them
  * @returns `undefined` if it is not text
  */
@@ -108,8 +99,7 @@ export interface BodyLimits {
 /**
  * Reads the body of a request, and decodes it if it is compressed with gzip.
  *
- * @param request with a body
- * @param limits of the body
+ * @param request It must have a body.
  * @param verify receives the body before it is decoded, and rejects to refuse it
  * @throws {HttpError} If it is too large before or after that, has another encoding, or does not arrive.
  */

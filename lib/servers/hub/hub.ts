@@ -104,7 +104,6 @@ export class Hub {
    * Makes a hub, which subscribes to the bus at once.
    *
    * @param bus the bus to serve; the caller closes it
-   * @param options limits, and callbacks
    */
   constructor(bus: Bus, options: HubOptions = {}) {
     this.#options = options;
@@ -155,7 +154,6 @@ export class Hub {
    * own machine. The `Origin` of the request names that site.
    *
    * @param socket an open one
-   * @param options of the connection
    */
   addConnection(socket: HubSocket, options: AddConnectionOptions = {}): HubConnection {
     this.removeConnection(socket);
@@ -220,7 +218,7 @@ export class Hub {
    * @param socket one that has been added; others are ignored
    * @param access the new permissions; `undefined` if it may do nothing, so that its connection is
    * closed
-   * @param reason for closing it, if it may do nothing
+   * @param reason It explains the closing, if the client may do nothing.
    * @returns a promise that resolves once the connection is closed, if it has to be. Until then, the client's
    * subscriptions return only events that it may still read
    */
@@ -259,9 +257,7 @@ export class Hub {
    * Publishes an event on the bus, from which the hub receives it. Waits while the hub has yet to deliver much of what
    * was published before.
    *
-   * @param topic the event's topic
-   * @param payload its content
-   * @param options as on any bus
+   * @param options They mean the same as on any bus.
    * @throws {TopicError} If the topic breaks a rule.
    * @throws {TypeError} If the payload is neither a string nor a `Uint8Array`.
    * @throws {BusError} If the payload is longer than 10 MiB, or the bus did not take the event in time.

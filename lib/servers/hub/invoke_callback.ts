@@ -9,8 +9,6 @@ import type { HubOptions } from "./options.ts";
 /**
  * Runs an action that may call the caller's code. Logs its errors; other connections are unaffected.
  *
- * @param options the log
- * @param callback the action
  * @returns `undefined` if the action threw
  */
 export function invokeCallback<Result>(options: HubOptions, callback: () => Result): Result | undefined {

@@ -79,7 +79,7 @@ export interface ServedHub extends HubControls {
    * Replaces the certificate of a hub that has one. Open connections stay, but the transport `deno` closes its
    * WebSockets with code 1001, so that their clients reconnect.
    *
-   * @param certificate for new connections
+   * @param certificate Only new connections use it.
    * @throws {BusError} If it cannot be used, or the hub was started without one. The old one stays.
    */
   changeCertificate(certificate: Certificate): void;

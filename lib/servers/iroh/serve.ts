@@ -165,7 +165,6 @@ const KEY_PATTERN = /^[\da-f]{64}\n?$/;
 /**
  * Reads a key. Makes the file, with a new key, if it is missing.
  *
- * @param path the file
  * @returns the key, 32 bytes
  * @throws {BusError} If the file cannot be read or made, other users may read it, or it has something else.
  */

@@ -22,7 +22,6 @@ const PROBE_TOPIC = "mqtt";
 /**
  * Probes a bus with trial subscriptions. Waits while the bus is unreachable.
  *
- * @param bus any bus
  * @throws {BusError} If the bus cannot be subscribed to.
  */
 export async function probeCapabilities(bus: Bus): Promise<Capabilities> {

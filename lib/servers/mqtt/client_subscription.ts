@@ -37,7 +37,6 @@ export class ClientSubscription implements FeedReceiver, Sender {
 
   /**
    * @param state the subscription in the session
-   * @param client the client
    * @param outbox sends its messages
    */
   constructor(state: SessionSubscription, client: ConnectedClient, outbox: Outbox) {

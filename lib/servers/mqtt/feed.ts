@@ -141,7 +141,7 @@ export class SharedFeeds {
    * Returns the feed of a shared subscription, and a function that a session calls once when it leaves.
    *
    * @param filter the whole topic filter, such as `$share/workers/jobs/#`
-   * @param options of the feed, if it is new
+   * @param options They apply only if the feed is new.
    */
   acquire(filter: string, options: FeedOptions): { readonly feed: Feed; readonly release: () => void } {
     // The permissions of a client can narrow its filters.

@@ -58,11 +58,7 @@ export class PacketStream {
   #writingSince = Infinity;
   #isClosed = false;
 
-  /**
-   * @param stream the connection
-   * @param options limits
-   * @param drop closes the connection, for a reason
-   */
+  /** @param drop closes the connection, for a reason */
   constructor(stream: ByteStream, options: PacketStreamOptions, drop: (reason: string) => void = () => this.close()) {
     this.#memoryOwner = { drop: () => drop("its packets were incomplete or unread, and so were too many others") };
     this.#stream = stream;

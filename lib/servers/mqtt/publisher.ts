@@ -31,7 +31,7 @@ export const TOPIC_ALIAS_MAXIMUM = 16;
 /**
  * Returns the topic of a message that a client may publish.
  *
- * @param message as the client has sent it
+ * @param message It is as the client has sent it.
  * @param access permissions of the client; `undefined` allows everything
  * @throws {MqttError} If it may not publish the message.
  * @throws {TopicError} If a bus cannot have the topic.
@@ -76,7 +76,6 @@ async function publish(
  * Prepares the will of a client. It may wait for a day, so it does not keep the connection in memory.
  *
  * @param packet the CONNECT
- * @param client the client
  * @param getCurrentAccess returns the permissions of the client when the will is due, or throws if it has none any more
  * @returns `undefined` if the client has no will
  */
@@ -109,10 +108,7 @@ export class ClientPublisher {
   #acknowledged = Promise.resolve();
   #publishingBytes = 0;
 
-  /**
-   * @param client the client
-   * @param sendsReasonStrings whether the answer to a refused message may have a text
-   */
+  /** @param sendsReasonStrings whether the answer to a refused message may have a text */
   constructor(client: ConnectedClient, sendsReasonStrings = true) {
     this.#client = client;
     this.#sendsReasonStrings = sendsReasonStrings;

@@ -63,10 +63,7 @@ export class CachedEvent implements MemoryOwner {
   event: BusEvent | undefined;
   readonly #memory: MemoryBudget;
 
-  /**
-   * @param event the event
-   * @param memory the memory to take its bytes from
-   */
+  /** @param memory the memory to take its bytes from */
   constructor(event: BusEvent, memory: MemoryBudget) {
     this.#memory = memory;
     if (memory.reserve(this, estimateQueuedBytes(event))) this.event = event;
@@ -163,7 +160,6 @@ export class Sessions {
   /**
    * Opens the session of a client. Another connection with that name closes.
    *
-   * @param name of the client
    * @param owner the connection
    * @param options whether to begin anew, and how long the session outlasts the connection
    * @returns the session, and whether it was there before
@@ -186,8 +182,6 @@ export class Sessions {
   /**
    * Records that the connection of a session has closed.
    *
-   * @param name of the client
-   * @param session its session
    * @param will is published after its delay, or when the session ends, unless the client has resumed the session
    */
   async release(name: string, session: Session, will?: Will): Promise<void> {

@@ -31,10 +31,7 @@ export class ClientSubscriber {
   /** Whether the connection has closed. Then another one may use the session, so this object must not change it. */
   #hasEnded = false;
 
-  /**
-   * @param client the client
-   * @param outbox sends its messages
-   */
+  /** @param outbox sends its messages */
   constructor(client: ConnectedClient, outbox: Outbox) {
     this.#client = client;
     this.#outbox = outbox;

@@ -57,7 +57,6 @@ export interface ServedNinep extends AsyncDisposable {
  * 9P has no authentication here: every client that can connect can read and publish.
  *
  * @param bus the bus to serve; it stays the caller's
- * @param options where to listen, and limits
  * @returns a promise of the server, which resolves once clients can connect to all its addresses
  * @throws {BusError} If an address is invalid, or the server cannot listen there.
  *
@@ -97,7 +96,6 @@ export async function serveNinep(bus: Bus, options: ServeNinepOptions): Promise<
  *
  * @param bus the bus to serve; it stays the caller's
  * @param listening where clients connect; the server disposes of them
- * @param options limits, and a function that receives each message
  */
 export function serveOnListeners(
   bus: Bus,

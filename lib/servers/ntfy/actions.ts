@@ -34,7 +34,7 @@ type Field = readonly [key: string | undefined, value: string];
 /**
  * Reads the actions of a message.
  *
- * @param text in either form, no longer than a header of an event
+ * @param text It may have either form, and is no longer than a header of an event.
  * @throws {NtfyError} If it is malformed, or an action is incomplete.
  */
 export function parseActions(text: string): Action[] {

@@ -47,10 +47,7 @@ export class Parameters {
   readonly #query: URLSearchParams;
   readonly #overrides: ParameterValues;
 
-  /**
-   * @param request any request
-   * @param overrides values from its path or its body. They replace those of its headers and its query
-   */
+  /** @param overrides values from its path or its body. They replace those of its headers and its query */
   constructor({ headers, url }: Request, overrides: ParameterValues = {}) {
     this.#headers = headers;
     this.#query = new URL(url).searchParams;

@@ -66,7 +66,6 @@ export function isUnifiedPush(parameters: Parameters): boolean {
  * Reads a message.
  *
  * @param request its headers and its URL
- * @param topic of the message
  * @param body its text
  * @param overrides parameters from the path or the JSON
  * @throws {HttpError} If it is malformed, or asks for something that this server does not have.
@@ -106,7 +105,6 @@ export function readMessage(request: Request, topic: string, body: Uint8Array, o
  * Reads a message that is JSON. The parameters of the request count where the JSON has none.
  *
  * @param request its headers and its URL
- * @param body of the request
  * @throws {HttpError} If it is not such JSON, or asks for something that this server does not have.
  */
 export function readJsonMessage(request: Request, body: Uint8Array): NtfyEvent {
@@ -136,7 +134,6 @@ export function readJsonMessage(request: Request, body: Uint8Array): NtfyEvent {
  * Makes the event that removes a notification.
  *
  * @param removal how the clients remove it
- * @param topic of the notification
  * @param sequenceId its name, or the id of its message
  * @throws {HttpError} If that is malformed.
  */

@@ -20,8 +20,7 @@ import { SEQUENCE_HEADER } from "./message.ts";
 /**
  * Checks that a bus can list its delayed events.
  *
- * @param bus of the server
- * @param action that needs them, for the error
+ * @param action The error names it as the action that needs them.
  * @throws {HttpError} If it cannot.
  */
 export async function checkCanReadScheduled(bus: Bus, action: string): Promise<void> {
@@ -57,9 +56,6 @@ export async function* readScheduledEvents(
 /**
  * Finds the scheduled messages that a new message replaces.
  *
- * @param bus of the server
- * @param topic of the new message
- * @param sequenceId of the new message
  * @param access the permissions of its client
  * @returns their ids
  * @throws {HttpError} If one is from another publisher, and the client may not read the topic.

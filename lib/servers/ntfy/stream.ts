@@ -155,8 +155,8 @@ const utf8 = new TextEncoder();
 /**
  * Returns a format of streams.
  *
- * @param name for which {@linkcode isStreamFormatName} holds
- * @param topics as the client has asked for them
+ * @param name It must satisfy {@linkcode isStreamFormatName}.
+ * @param topics They have the client's spelling.
  * @param isPoll whether the stream ends after the stored messages, and has no `open` before them
  * @param warn receives the kind and the text of each gap and error, since ntfy clients know neither
  */

@@ -55,7 +55,7 @@ export function truncateFilterList(filters: Iterable<string>): string[] {
 /**
  * Returns how old an event is.
  *
- * @param time of the event; `undefined` counts as now
+ * @param time This is the event's time; `undefined` counts as now.
  * @returns milliseconds, at least 0: the clock of its publisher may be ahead
  */
 export function getAgeMs(time: string | undefined): number {

@@ -76,7 +76,7 @@ export interface Served extends AsyncDisposable {
   /**
    * Replaces the certificate of a server that has one. Open connections stay. Deno needs `--unstable-net` for that.
    *
-   * @param certificate for new connections
+   * @param certificate Only new connections use it.
    * @throws {BusError} If it cannot be used, or the server was started without one. The old one stays.
    */
   changeCertificate(certificate: Certificate): void;
@@ -90,7 +90,6 @@ type Address = Pick<ListenOptions, "hostname" | "port">;
  * Returns the policy for the web pages that may use a server.
  *
  * @param protocolName name of the protocol, for the error
- * @param options of the server
  * @throws {BusError} If other machines could use the server without a token, and `anonymous` does not allow it.
  */
 export function createOriginPolicy(protocolName: string, options: ServeOptions & Address): OriginPolicy {
@@ -110,7 +109,7 @@ export function createOriginPolicy(protocolName: string, options: ServeOptions &
 /**
  * Starts to listen.
  *
- * @param options of the server, with its address
+ * @param options They include the server's address.
  * @param listen starts the server
  * @throws {BusError} If the server cannot listen there.
  */
@@ -137,7 +136,7 @@ export function startListening<Options extends Address, Server>(
  * Replaces the certificate of a server. Open connections stay.
  *
  * @param server the server, or its listener
- * @param certificate for new connections
+ * @param certificate Only new connections use it.
  * @throws {BusError} If the certificate cannot be used, or the server was started without one. The old one stays.
  */
 export function changeCertificate(

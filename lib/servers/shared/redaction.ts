@@ -26,7 +26,7 @@ export interface GapReport {
 /**
  * Describes a gap.
  *
- * @param gap as the bus has reported it
+ * @param gap It is as the bus has reported it.
  * @param isPrivate whether to hide the ids of events
  */
 export function toGapReport(gap: GapError, isPrivate: boolean): GapReport {

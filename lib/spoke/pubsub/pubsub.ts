@@ -46,7 +46,6 @@ export interface PubSub<Events extends EventMap<Events> = AnyEvents> {
   /**
    * Publishes one event.
    *
-   * @param type type of the event
    * @param args its id, if the type has one, and its payload
    * @returns the id and the time that the bus gave the event
    * @throws {TopicError} If the type breaks a rule of topics, or the id is too long.
@@ -58,7 +57,6 @@ export interface PubSub<Events extends EventMap<Events> = AnyEvents> {
   /**
    * Subscribes to the events of a type and an id.
    *
-   * @param type type of the events
    * @param args their id, if the type has one, and options such as `{ from: { last: 50 } }`
    * @throws {FilterError} If the type cannot be part of a filter.
    */

@@ -35,7 +35,6 @@ export class Publisher {
   /**
    * Writes some lines to publish.
    *
-   * @param count their number
    * @param prefix returns the start of each line
    */
   async publish(count: number, prefix: () => string = () => ""): Promise<void> {

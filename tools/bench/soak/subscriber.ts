@@ -71,10 +71,7 @@ export class Subscriber {
   /** Number of kills before the present run. */
   #run = 0;
 
-  /**
-   * @param options how to run it
-   * @param ledger records all events
-   */
+  /** @param ledger records all events */
   constructor(options: SubscriberOptions, ledger: Ledger) {
     this.options = options;
     this.#ledger = ledger;

@@ -44,7 +44,6 @@ export class SupervisedProcess {
   #downtimeMs = RESTART_DELAY_MS;
   #wake = Promise.withResolvers<void>();
 
-  /** @param options how to run it */
   constructor(options: SupervisedOptions) {
     this.#options = options;
     this.name = options.name;

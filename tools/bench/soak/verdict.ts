@@ -22,7 +22,6 @@ export interface Verdict {
 /**
  * Checks one subscriber's deliveries and gaps against the ledger.
  *
- * @param subscriber the subscriber
  * @param ledger all events, listed once more after the last one was published
  * @param start when the faults began, on the clock of `performance.now()`
  */

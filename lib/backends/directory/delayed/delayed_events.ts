@@ -34,10 +34,7 @@ export class DirectoryDelayedEvents implements DelayedEvents {
   /** The last requested due time, and the unique timestamp assigned to that event. */
   #lastAssigned: { readonly due: string; readonly timeNs: bigint } | undefined;
 
-  /**
-   * @param busPath the directory of the bus
-   * @param clock returns the time from which recurring events count
-   */
+  /** @param clock returns the time from which recurring events count */
   constructor(busPath: string, clock: Clock = systemClock) {
     this.recurring = new RecurringEvents(busPath, clock);
     this.#busPath = busPath;
@@ -52,10 +49,9 @@ export class DirectoryDelayedEvents implements DelayedEvents {
   /**
    * Adds an event.
    *
-   * @param topic of the event, which has been checked
-   * @param payload of the event
+   * @param topic The caller has checked it.
    * @param due when to publish it, in the form of `formatTime`
-   * @param options of the event, which have been checked
+   * @param options The caller has checked them.
    * @throws {Error} If it cannot be written. Then no part of it is left.
    */
   async add(topic: string, payload: Uint8Array, due: string, options: PublishOptions): Promise<Published> {

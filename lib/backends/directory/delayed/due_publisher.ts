@@ -49,11 +49,7 @@ export class DuePublisher extends DirectoryPublisher {
   readonly #listener: DueListener;
   readonly #clock: Clock;
 
-  /**
-   * @param busPath the directory of the bus
-   * @param listener receives the results
-   * @param clock returns the time
-   */
+  /** @param listener receives the results */
   constructor(busPath: string, listener: DueListener = {}, clock: Clock = systemClock) {
     super(busPath, { clock });
     this.#clock = clock;
@@ -65,8 +61,8 @@ export class DuePublisher extends DirectoryPublisher {
   /**
    * Publishes the events that are due. Yields to the event loop after each time slice.
    *
-   * @param events in order. The call removes those that it has tried to publish, and moves a recurring one to its next
-   * time
+   * @param events They must be in order. The call removes those that it has tried to publish, and moves a recurring one
+   * to its next time.
    * @param isCancelled whether to stop early
    * @returns whether each event that is due has been published, by this process or another
    */

@@ -86,10 +86,6 @@ export class RecurringEvents {
   readonly #path: string;
   readonly #clock: Clock;
 
-  /**
-   * @param busPath the directory of the bus
-   * @param clock returns the time
-   */
   constructor(busPath: string, clock: Clock) {
     this.#busPath = busPath;
     this.#laterPath = `${busPath}/later`;
@@ -100,9 +96,8 @@ export class RecurringEvents {
   /**
    * Adds an event, or replaces the one with the same id.
    *
-   * @param topic of the event, which has been checked
-   * @param payload of the event
-   * @param options of the event, which have been checked, with its recurrence
+   * @param topic The caller has checked it.
+   * @param options The caller has checked them. They include the recurrence.
    * @returns its id, and when it is due next
    * @throws {RefusedEventError} If the expression or the zone is invalid.
    * @throws {Error} If it cannot be written.
@@ -217,7 +212,6 @@ export class RecurringEvents {
    * Claims an occurrence of an event if one is due. It replaces all missed occurrences, including one that a killed
    * process has claimed.
    *
-   * @param id of the event
    * @param publish receives the pending occurrence, whichever process has claimed it
    * @returns when the next one is due; `undefined` if the event has been cancelled
    */

@@ -80,8 +80,8 @@ export class IndexDatabase extends Sqlite {
    * Opens the database in a directory. Replaces one that is missing or damaged, has another schema, or belongs to
    * another directory.
    *
-   * @param directory exists, and is not a link
-   * @param name of the database there
+   * @param directory It must exist, and must not be a link.
+   * @param name The database has this name in the directory.
    * @param schema the statements that create the tables
    * @throws {UntrustedFileError} If one of the files is not a plain one.
    */

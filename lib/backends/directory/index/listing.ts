@@ -111,8 +111,6 @@ export async function refreshIndex(index: EventIndex, options: ListingOptions = 
  * dated since it began. The others may still have waited for their syncs then. So if the directory has changed, it is
  * read again until no more of them appear.
  *
- * @param index the index
- * @param options of the listing
  * @param isAlreadyDone whether another process has done the work meanwhile
  */
 export async function rescanDirectory(

@@ -22,7 +22,6 @@ export function createMemoryIndex(busPath: string): EventIndex {
 /**
  * Opens the private index of a cursor.
  *
- * @param busPath the directory of the bus
  * @param directory where the index is; it is created if it is missing
  */
 export async function openPrivateIndex(busPath: string, directory: string): Promise<EventIndex> {

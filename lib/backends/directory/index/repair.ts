@@ -21,7 +21,6 @@ export type IndexState =
  * Brings an intact index up to date, which keeps all positions. Rebuilds a corrupt one.
  *
  * @param busPath the directory of the bus, which has `events/`
- * @param options of the listing
  */
 export async function repairIndex(busPath: string, options: ListingOptions): Promise<IndexState> {
   let index: EventIndex | undefined;

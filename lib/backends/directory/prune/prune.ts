@@ -94,9 +94,6 @@ export interface IndexCache {
 /**
  * Does what {@linkcode prune} does, except for the keys, for a caller that prunes repeatedly.
  *
- * @param busPath the directory
- * @param rules the limits
- * @param options how to prune
  * @param indexCache holds the shared index between runs, since each opening that writes takes an epoch; the caller
  * closes it
  * @throws {BusError} as {@linkcode prune} does

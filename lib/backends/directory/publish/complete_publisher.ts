@@ -34,7 +34,6 @@ export class CompletePublisher extends DirectoryPublisher {
   readonly #openKeySlots = new Semaphore(MAX_OPEN_KEYS);
   readonly #keyLockMutex = new Semaphore(1);
 
-  /** @param path the directory */
   constructor(path: string, options: DirectoryPublisherOptions = {}) {
     super(path, options);
     this.delayed = new DirectoryDelayedEvents(path, options.clock);

@@ -93,10 +93,7 @@ export class EventWriter {
   #isRunning = false;
   #isBusSynced = false;
 
-  /**
-   * @param busPath the directory
-   * @param checkBus throws if another user has replaced the directory itself
-   */
+  /** @param checkBus throws if another user has replaced the directory itself */
   constructor(busPath: string, checkBus: () => void = () => {}) {
     this.#busPath = busPath;
     this.#checkBus = checkBus;

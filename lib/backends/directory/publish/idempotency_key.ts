@@ -61,7 +61,6 @@ export class IdempotencyKey implements Disposable {
   /**
    * Opens and locks the file, which is created if it is missing.
    *
-   * @param busPath the directory of the bus
    * @param deduplicationId any text
    * @param window how long the id is remembered
    * @throws {Deno.errors.Busy} If another process holds the lock for long.
@@ -146,7 +145,6 @@ function tryCreateMarker(path: string): boolean {
 /**
  * Removes the files that no publisher needs any more. Of all processes, the first one in each period does so.
  *
- * @param busPath the directory of the bus
  * @param window selects `keys/` or `deliveries/`
  */
 export async function removeStaleKeysIfDue(busPath: string, window: DeduplicationWindow = "minutes"): Promise<void> {
@@ -164,7 +162,6 @@ export async function removeStaleKeysIfDue(busPath: string, window: Deduplicatio
  * Removes the files whose window has ended, and those in `deliveries/` whose events have been removed. A file that a
  * publisher has locked stays, and so does one that this user may not remove.
  *
- * @param busPath the directory of the bus
  * @param window selects `keys/` or `deliveries/`
  * @param signal stops early when aborted
  * @returns the number of removed files

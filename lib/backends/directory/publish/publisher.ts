@@ -41,7 +41,6 @@ export class DirectoryPublisher implements Publisher {
   readonly #onRenamed: DirectoryPublisherOptions["onRenamed"];
   readonly #pendingWrites = new Set<Promise<Published>>();
 
-  /** @param path the directory */
   constructor(path: string, { clock = systemClock, sync = true, onRenamed }: DirectoryPublisherOptions = {}) {
     this.path = path;
     this.nextTimeNs = createIncreasingClock(clock);
@@ -69,7 +68,7 @@ export class DirectoryPublisher implements Publisher {
   /**
    * Checks an event, and begins to write it.
    *
-   * @param options of the event: `sync`, `via`, and `headers` that have been checked
+   * @param options Only `sync`, `via` and `headers` apply. The caller has checked the headers.
    */
   protected startPublish(topic: string, payload: Uint8Array | string, options: WriteOptions = {}): Promise<Published> {
     checkTopic(topic);

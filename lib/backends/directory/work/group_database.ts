@@ -67,7 +67,6 @@ export class DirectoryGroupDatabase implements Disposable {
   /**
    * Opens the database.
    *
-   * @param busPath the directory of the bus
    * @param create whether to create a missing one. Then `work/` must exist
    * @throws {Deno.errors.NotFound} If it is missing.
    */

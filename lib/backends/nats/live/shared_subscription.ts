@@ -30,7 +30,6 @@ export class SharedSubscription extends LiveSource implements ConnectionListener
   #bufferedBytes = 0;
 
   /**
-   * @param connection the connection to the server
    * @param prefix the prefix of the bus's subjects
    * @param onEnd is called once when this subscription has ended
    */
@@ -171,10 +170,6 @@ export class SubjectInterest extends Interest<SubjectEntry> {
   /** The result of {@linkcode waitUntilSubscribed} that all calls before the next microtask share. */
   #pendingFlush: Promise<boolean> | undefined;
 
-  /**
-   * @param connection the connection to the server
-   * @param options the callbacks and the limits
-   */
   constructor(connection: ServerConnection, options: SubjectInterestOptions) {
     super(options.unusedMs);
     this.#connection = connection;

@@ -52,7 +52,7 @@ export class SubscriptionBarrier {
   /**
    * Waits until the servers know the subscriptions of a connection.
    *
-   * @param connection has sent the subscriptions to its server
+   * @param connection It must have sent the subscriptions to its server.
    */
   async waitForPropagation(connection: ServerConnection): Promise<void> {
     const missing = new Set([...this.#responsiveObservers].filter(({ isConnected }) => isConnected));

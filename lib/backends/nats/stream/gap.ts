@@ -32,7 +32,7 @@ export interface SequenceJump {
  * Inserts one gap for the events that a stream has removed in some jumps. It removes its oldest events. So if there is
  * a gap in any jump, there is one in the first.
  *
- * @param jumps in order
+ * @param jumps They must be in order.
  * @param state the events that the stream holds, as it reported after the jumps
  */
 export function insertGap(
@@ -77,7 +77,6 @@ export function toPage(
 /**
  * Returns the error for events that a stream has removed before a subscriber received them.
  *
- * @param stream the stream
  * @param removed the events
  */
 export function createRemovedGap(stream: Stream, { after, until, time }: RemovedRange): GapError {
@@ -91,7 +90,6 @@ export function createRemovedGap(stream: Stream, { after, until, time }: Removed
  * Returns the error for the id of an event that is not in this stream: it is from another one, or the stream has lost
  * its last events.
  *
- * @param stream the stream
  * @param state the events that it holds
  * @param id the event to resume after
  */

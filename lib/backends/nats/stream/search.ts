@@ -38,7 +38,6 @@ export interface NoStream {
 /**
  * Searches the stream of a bus.
  *
- * @param connection the connection to ask on
  * @param prefix the prefix of the bus's subjects
  * @returns the name of the stream, or why there is none
  * @throws {BusError} If the server has JetStream, but cannot answer now. A publisher must not mistake that for a bus

@@ -38,7 +38,6 @@ export class SideStream {
   readonly #opening = new Map<boolean, Promise<OpenSideStream | undefined>>();
 
   /**
-   * @param busStream the stream of the bus
    * @param purpose the last word of its name
    * @param config the options of a new stream
    */

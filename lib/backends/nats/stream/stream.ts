@@ -292,7 +292,6 @@ export class Stream {
   /**
    * Sends a request, and retries it while the server is unreachable or not ready.
    *
-   * @param request sends the request
    * @param shouldRetry whether to retry
    * @throws {BusError} If the server refuses the request, or the caller stops the retries.
    */

@@ -75,7 +75,6 @@ export class GroupConsumer {
   /**
    * Returns the group of a consumer.
    *
-   * @param stream the stream of the bus
    * @param info the consumer
    * @returns `undefined` if it is not a work group of this bus
    */
@@ -97,8 +96,6 @@ export class GroupConsumer {
   /**
    * Finds a group, or creates it.
    *
-   * @param stream the stream of the bus
-   * @param group its name
    * @param filters its events; `undefined` stands for those that it has, and for all events if it is new
    * @param options the events that a new group begins with, and the worker's time to stop
    * @throws {BusError} If the group has other filters, or JetStream refuses it.

@@ -112,7 +112,6 @@ export class JobRecords {
   readonly #pendingCounts = new Map<string, number>();
   readonly #countUpdates = new SingleFlight();
 
-  /** @param stream the stream of the bus */
   constructor(stream: Stream) {
     this.#busStream = stream;
     this.#sideStream = new SideStream(stream, "work");

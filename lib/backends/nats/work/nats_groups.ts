@@ -68,7 +68,6 @@ interface DeliveredJobs {
 export class NatsGroups implements WorkGroups {
   readonly #connect: () => Promise<GroupSource>;
 
-  /** @param connect connects the bus */
   constructor(connect: () => Promise<GroupSource>) {
     this.#connect = connect;
   }

@@ -34,7 +34,6 @@ const HEARTBEAT_INTERVAL_MS = 5000;
 /**
  * Adds a worker to a group.
  *
- * @param connect connects the bus
  * @param onLeft is called when the worker has left
  * @throws {BusError} If NATS cannot honour an option.
  */

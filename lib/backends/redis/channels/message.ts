@@ -10,7 +10,6 @@ import { jsonToPayload, readPayload } from "../../../core/event/readable_payload
 /**
  * Returns a payload as JSON: itself if it is JSON, and other text as a string.
  *
- * @param payload any bytes
  * @returns `undefined` if it is not text, or is JSON that is too complex
  */
 export function encodeChannelMessage(payload: Uint8Array): string | undefined {
@@ -24,11 +23,7 @@ const WHITESPACE_BYTES: readonly (number | undefined)[] = Array.from(" \t\r\n", 
 /** Maximum length of a string with the longest payload: JSON can take six bytes for one. */
 const MAX_STRING_BYTES = 6 * MAX_PAYLOAD_BYTES + 2;
 
-/**
- * Returns the payload of an event for a message. A string becomes its text, and everything else stays as it is.
- *
- * @param message any bytes
- */
+/** Returns the payload of an event for a message. A string becomes its text, and everything else stays as it is. */
 export function decodeChannelMessage(message: Uint8Array): Uint8Array {
   // Another program may send 512 MB. Parsing any other value would take a minute, and is not needed.
   let start = 0;

@@ -17,11 +17,7 @@
 import { topicToTypeAndId, typeAndIdToTopic } from "../../../core/event/type_and_id.ts";
 import { isLiteral } from "../../../core/filter/filter.ts";
 
-/**
- * Returns the channel of a topic.
- *
- * @param topic any string
- */
+/** Returns the channel of a topic. */
 export function topicToChannel(topic: string): string {
   const { type, id } = topicToTypeAndId(topic);
   const name = replaceBeforeLastSegment(type, ":", " ");
@@ -31,8 +27,6 @@ export function topicToChannel(topic: string): string {
 /**
  * Returns the topic of a channel: the inverse of {@linkcode topicToChannel}. The channel of another program may have a
  * topic that breaks a rule.
- *
- * @param channel any string
  */
 export function channelToTopic(channel: string): string {
   const colon = channel.indexOf(":");

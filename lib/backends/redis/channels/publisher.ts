@@ -22,7 +22,6 @@ export class ChannelPublisher {
   readonly #unacknowledged: UnacknowledgedEvents;
 
   /**
-   * @param server the server
    * @param maxBytes maximum bytes in the queue; each event counts as its payload and 256 bytes
    * @param ackTimeoutMs maximum time until an event is acknowledged, in milliseconds `@default {30_000}`
    */
@@ -35,7 +34,6 @@ export class ChannelPublisher {
    * Publishes one event on the channel of its topic.
    *
    * @param topic a valid topic
-   * @param payload the payload
    * @throws {RefusedEventError} If the payload is binary or deeply nested.
    * @throws {BusError} If the queue is full, the event is refused, or it is not acknowledged in time.
    */

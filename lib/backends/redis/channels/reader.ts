@@ -175,7 +175,6 @@ class ChannelInterest extends Interest<ChannelEntry> {
 
   /**
    * @param address the address of the bus, for messages
-   * @param receive receives the messages
    * @param unusedMs how long to keep a channel without readers, in milliseconds
    */
   constructor(address: string, receive: Receiver, unusedMs?: number) {

@@ -121,11 +121,6 @@ export class RedisPublisher {
   #running: Promise<void> | undefined;
   #lastId: string | undefined;
 
-  /**
-   * @param server the server
-   * @param keys the keys of the bus
-   * @param options of the publisher
-   */
   constructor(server: RedisServer, keys: StreamKeys, options: PublisherOptions) {
     this.#server = server;
     this.#keys = keys;
@@ -148,8 +143,7 @@ export class RedisPublisher {
    * Publishes one event.
    *
    * @param topic a valid topic
-   * @param payload the payload
-   * @param options with headers and times as events have them
+   * @param options Headers and times have the same form as in events.
    * @throws {BusError} If the queue is full, the event is refused, or it is not acknowledged in time.
    */
   publish(topic: string, payload: Uint8Array, options: QueueOptions = {}): Promise<Published> {

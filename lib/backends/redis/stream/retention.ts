@@ -51,7 +51,6 @@ export class Retention {
   #trimmedAt = 0;
 
   /**
-   * @param keys the keys of the bus
    * @param limit a number of events, or an age with its unit
    * @throws {BusError} If it is neither.
    */

@@ -28,7 +28,6 @@ export interface ValueCompletions {
 /**
  * Lists the values of a subcommand that can be completed.
  *
- * @param command the subcommand
  * @returns their completions by argument slot: `sub --format` for the value of an option, `sub 1` for an operand
  */
 export function listCompletions(

@@ -53,7 +53,6 @@ fraction of the time. It runs ollie pub only for what it cannot do itself.`,
  * Runs `ollie completions`.
  *
  * @param args the arguments after the subcommand
- * @param subcommands all subcommands
  * @returns the exit status
  */
 export async function run(args: readonly string[], subcommands: Subcommands): Promise<number> {

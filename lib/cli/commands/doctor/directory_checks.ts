@@ -52,7 +52,6 @@ const USAGE_THRESHOLD = 0.95;
 /**
  * Checks a directory.
  *
- * @param path the directory
  * @param facts its access rights, file system and resource usage
  * @returns the results, in the order in which an operator should look at them
  */

@@ -27,7 +27,7 @@ interface HubAccess {
 /**
  * Checks any server.
  *
- * @param address of the bus, for the results
+ * @param address The results name the bus by it.
  * @param pendingBus the bus at that address
  */
 export async function checkServer(address: string, pendingBus: Promise<Bus>): Promise<readonly Finding[]> {
@@ -37,7 +37,7 @@ export async function checkServer(address: string, pendingBus: Promise<Bus>): Pr
 /**
  * Checks a hub.
  *
- * @param address of the hub, as a bus
+ * @param address It names the hub as a bus.
  * @param pendingBus the bus at that address
  * @param ca further certificates to trust, PEM
  */

@@ -73,7 +73,6 @@ export interface SystemFacts {
 /**
  * Runs the script. Requires `--allow-run`.
  *
- * @param path the directory
  * @throws {CommandError} If there is no shell.
  */
 export function readSystemFacts(path: string): SystemFacts {

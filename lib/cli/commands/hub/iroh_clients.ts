@@ -39,8 +39,7 @@ type IrohValues =
 /**
  * Reads the options for Iroh.
  *
- * @param values as they were given
- * @param port the port of the hub
+ * @param values They are as the user has written them.
  * @returns `undefined` if Iroh is not asked for
  * @throws {UsageError} If one of them cannot be read, or stands without `--iroh`.
  */
@@ -65,7 +64,7 @@ export function parseIrohOptions(values: IrohValues, port: number): ServeIrohOpt
  * permissions.
  *
  * @param worker the port to the worker
- * @param options as for `serveIroh`
+ * @param options See `serveIroh`.
  * @throws {BusError} As `serveIroh` does.
  */
 export async function forwardIrohClients(worker: MessagePort, options: ServeIrohOptions): Promise<ServedIroh> {

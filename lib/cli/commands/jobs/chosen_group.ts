@@ -18,7 +18,6 @@ const MISSING_JOB_REASON = "a group forgets finished jobs beyond its --history, 
 /**
  * Finds the group for a command line without `-g`: the only one of the bus, or the only one that has the first job.
  *
- * @param groups the groups of the bus
  * @param address the bus's address, for messages
  * @param action the action, for messages
  * @param ids the ids on the command line
@@ -62,11 +61,7 @@ export class ChosenGroup {
   /** The command that lists its jobs, for messages. */
   readonly listCommand: string;
 
-  /**
-   * @param groups the groups of its bus
-   * @param name its name
-   * @param address the bus's address
-   */
+  /** @param groups the groups of its bus */
   constructor(groups: WorkGroups, name: string, address: string) {
     this.groups = groups;
     this.name = name;

@@ -41,7 +41,6 @@ const JOB_COLUMNS = {
 /**
  * Formats work groups as lines.
  *
- * @param groups the groups
  * @param now the present time, in milliseconds since 1970
  * @param isTerminal whether a person sees them on a terminal. Otherwise, tabs separate the values, and times are ISO
  * 8601.
@@ -58,7 +57,6 @@ export function formatGroupTable(groups: readonly GroupStatus[], now: number, is
 /**
  * Formats jobs as lines.
  *
- * @param jobs the jobs
  * @param now the present time, in milliseconds since 1970
  * @param isTerminal whether a person sees them on a terminal. Otherwise, tabs separate the values, and times are ISO
  * 8601.

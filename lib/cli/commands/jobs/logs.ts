@@ -17,8 +17,6 @@ const POLL_INTERVAL_MS = 250;
 /**
  * Prints the output of jobs, one job after the other.
  *
- * @param group their group
- * @param ids their ids
  * @param follow whether to print new output until each job has ended
  * @returns the exit status
  */

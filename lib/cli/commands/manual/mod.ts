@@ -48,7 +48,6 @@ export const command: Command = {
  * Runs `ollie manual`.
  *
  * @param args the arguments after the subcommand
- * @param subcommands all subcommands
  * @returns the exit status
  */
 export async function run(args: readonly string[], subcommands: Subcommands): Promise<number> {

@@ -70,7 +70,6 @@ export function formatSection(title: string, ...parts: readonly string[]): strin
 /**
  * Returns a part of a section.
  *
- * @param title its title
  * @param parts the results of the functions below
  */
 export function formatSubsection(title: string, ...parts: readonly string[]): string {
@@ -122,7 +121,6 @@ export function indent(...parts: readonly string[]): string {
 /**
  * Returns the start of a page. It disables hyphenation, since users type many of the words.
  *
- * @param title the title of the page
  * @param date the date of its last change, such as 2026-11-30
  * @param source the program that it belongs to
  */

@@ -15,7 +15,7 @@ import { logLine } from "../../output/failure.ts";
 /**
  * Reads when events are due.
  *
- * @param topic of the events, for the error
+ * @param topic The error names it.
  * @param values one of the three options, and the zone of `--cron`
  * @returns a function that returns the options of an event published now. With `--in`, each line of the input gets a
  * time of its own

@@ -184,7 +184,7 @@ export function printStdinHint(commandName: string): void {
  * there, so the errors show the command line that such a user means.
  *
  * @param commandName the program and subcommand
- * @param operands as they were given
+ * @param operands They are as the user has written them.
  * @param values the options that name the topic and the payload
  * @throws {UsageError} If an operand is a payload, or the first one is not a bus.
  */
@@ -254,7 +254,7 @@ function checkConflicts(
 /**
  * Returns the headers of an event: the values of `--header`, and the trace that this process belongs to.
  *
- * @param texts such as `content-type=image/png`
+ * @param texts For example, `content-type=image/png`.
  * @param isTraced whether to add the trace
  * @returns `undefined` if there are none
  * @throws {UsageError} If one of them has no name or no value.

@@ -50,7 +50,6 @@ function toAbsolutePath(path: string): string {
  * Returns all variables of a command.
  *
  * @param shared those that all commands have
- * @param job the job
  */
 export function buildJobEnvironment(shared: readonly EnvironmentEntry[], job: Job): EnvironmentEntry[] {
   const trace = parseTraceparent(job.headers?.traceparent);

@@ -49,7 +49,7 @@ export type RunHandler = (
 /**
  * Resolves the links in the path of `--handlers` once, so that a later change of one has no effect.
  *
- * @param directory as the user has written it
+ * @param directory It is as the user has written it.
  * @param bus the directory of the worker's bus, if it is one
  * @throws {CommandError} If it is missing or within a bus. A server may write to its bus, so a vulnerability in the
  * server could start programs.
@@ -195,7 +195,6 @@ const ROOT_UID = 0;
 /**
  * Checks that a file or directory belongs to a user or to root, and that no other user can write to it.
  *
- * @param path the file
  * @param uid id of the user
  * @throws {CommandError} If it is a link, or another user can change it.
  */

@@ -109,7 +109,7 @@ export class Descriptor implements Disposable {
   #isOpen = true;
 
   /**
-   * @param result of the call that has opened it
+   * @param result The call that opened the descriptor has returned it.
    * @throws {SystemError} If that call has failed.
    */
   constructor(result: number) {

@@ -60,7 +60,6 @@ export class CursorFile implements Cursor {
   /**
    * Opens a cursor. The file need not exist.
    *
-   * @param path the file
    * @throws {BusError} If the file is damaged, in use, or cannot be read and written.
    */
   static async open(path: string): Promise<CursorFile> {

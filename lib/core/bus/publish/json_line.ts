@@ -77,7 +77,7 @@ export function parseEventLine(line: string): EventLine {
  *
  * @param line the JSON of an object
  * @param members the parsed line
- * @param headers of the event, which may declare the payload's type
+ * @param headers They may declare the payload's type.
  * @throws {EventLineError} If the payload is missing or malformed.
  */
 export function extractLinePayload(

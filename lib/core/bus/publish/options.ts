@@ -15,7 +15,6 @@ import { isVia, MAX_HOPS } from "../identity.ts";
  * Checks the options, by the same rules for each backend.
  *
  * @param topic the event's topic, for the error
- * @param options of the event
  * @returns the options, with names of headers in lower case and times as in events. Without `due` if that time has
  * passed, and without an empty `via`
  * @throws {RefusedEventError} If an option is invalid.
@@ -51,11 +50,7 @@ export const DEDUPLICATION_WINDOW_SECONDS = { minutes: 120, days: 4 * 24 * 60 * 
 /** Maximum characters of a deduplication id. A bus may keep the text for minutes, or as a header of the event. */
 export const MAX_DEDUPLICATION_CHARACTERS = 1000;
 
-/**
- * Whether a value from another process is a valid deduplication id.
- *
- * @param value any value
- */
+/** Whether a value from another process is a valid deduplication id. */
 export function isDeduplicationId(value: unknown): value is string {
   return typeof value === "string" && value !== "" && value.length <= MAX_DEDUPLICATION_CHARACTERS &&
     value.isWellFormed();
@@ -65,7 +60,6 @@ export function isDeduplicationId(value: unknown): value is string {
  * Returns when an event is due.
  *
  * @param topic the event's topic, for the error
- * @param options of the event
  * @returns in the form of `formatTime`; `undefined` if the event is to be published now
  * @throws {RefusedEventError} If `due` is not a time, or another option does not go with it.
  */
@@ -90,8 +84,7 @@ function resolveDueTime(topic: string, { due, time, deduplicationId }: PublishOp
  * Refuses the options of an event that a bus cannot honour.
  *
  * @param topic the event's topic, for the error
- * @param options of the event, without a `due` that has passed
- * @param capabilities of the bus
+ * @param options They must not have a `due` that has passed.
  * @throws {RefusedEventError} If an option needs a capability that the bus lacks. Its code is `unsupported`.
  *
  * @example

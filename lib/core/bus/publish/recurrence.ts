@@ -22,7 +22,6 @@ export interface Recurrence {
  * Returns when an event recurs. {@linkcode loadCronSchedule} checks the expression and the zone.
  *
  * @param topic the event's topic, for the error
- * @param options of the event
  * @returns `undefined` if it does not recur
  * @throws {RefusedEventError} If the options do not go together, or the local time zone is needed and unknown.
  */
@@ -51,7 +50,6 @@ export function resolveRecurrence(
  * Returns the times of a recurring event. The first call loads `croner`.
  *
  * @param topic the event's topic, for the error
- * @param recurrence of the event
  * @throws {RefusedEventError} If the expression or the zone is invalid, or the expression never occurs.
  */
 export async function loadCronSchedule(topic: string, { cron, timeZone }: Recurrence): Promise<CronSchedule> {
@@ -75,9 +73,7 @@ export function createRecurrenceError(topic: string, reason: string, code: Error
  * Returns the id of a recurring event. An event that is published again gets the same id, and replaces itself. The
  * topic always counts, so a client cannot replace an event on a topic that its token does not allow.
  *
- * @param topic the event's topic
- * @param payload of the event
- * @param options of the event, which have been checked, with its recurrence
+ * @param options The caller has checked them. They include the recurrence.
  */
 export function deriveRecurringId(
   topic: string,
@@ -93,7 +89,6 @@ export function deriveRecurringId(
 /**
  * Returns the id of the recurring event with a topic and a key.
  *
- * @param topic the event's topic
  * @param key its `deduplicationId`, or else the parts that identify it
  */
 export async function hashRecurringKey(topic: string, key: string | readonly unknown[]): Promise<string> {

@@ -104,7 +104,6 @@ export class DurableSubscription implements Subscription {
   /**
    * Opens the cursor, then subscribes.
    *
-   * @param options of the subscription
    * @param subscribe subscribes to the bus without a cursor
    */
   constructor(options: DurableOptions, subscribe: (options: SubscribeOptions) => Subscription) {

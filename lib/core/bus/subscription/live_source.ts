@@ -33,7 +33,6 @@ export abstract class LiveSource {
    * Adds a reader, and registers interest in its filters.
    *
    * @param reader receives the events
-   * @param filters of the reader
    * @returns resolves when no event that is published from then on can be missed without a gap
    * @throws {BusError} If the server refuses one of the filters.
    */
@@ -122,7 +121,6 @@ export abstract class LiveSource {
 /**
  * Returns the error for events that may have been published while a server did not send them.
  *
- * @param address the address of the bus
  * @param cause what the server did
  */
 export function createOutageGap(address: string, cause = "was away"): GapError {

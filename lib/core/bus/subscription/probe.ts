@@ -20,9 +20,9 @@ export interface SubscriptionProbe {
 /**
  * Subscribes, and cancels the subscription once it is ready. Waits while the bus is unreachable.
  *
- * @param bus any bus
- * @param filters need not match an event
- * @param options to try. With `until: "now"`, the probe also reads the first event, since a refusal may come only then
+ * @param filters They need not match an event.
+ * @param options The probe tries them. With `until: "now"`, it also reads the first event, since a refusal may come
+ * only then.
  */
 export async function trySubscribe(
   bus: Bus,

@@ -57,7 +57,7 @@ export type Input<Op> = {
 /**
  * Validates the parameters of a request.
  *
- * @param pathParameters as the router has decoded them
+ * @param pathParameters The router has decoded them.
  * @throws {HttpError} If a parameter is unknown, missing, repeated or invalid.
  * @throws {BusError} If the path has an invalid topic or group.
  */

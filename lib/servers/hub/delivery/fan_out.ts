@@ -131,7 +131,6 @@ export class FanOut {
    * Begins to read the bus: only the events that clients want, if it can select them. Call it only while no client has
    * a filter.
    *
-   * @param options of the subscription
    * @returns the subscription
    * @throws {BusError} If it could not begin.
    */
@@ -213,7 +212,6 @@ export class FanOut {
   /**
    * Skips events that the subscription is reporting as removed or unreadable.
    *
-   * @param topics of these events
    * @returns the sessions that would have received some, each with the topics that its filters match
    */
   skip(topics: readonly string[]): ReadonlyMap<ClientSession, readonly string[]> {

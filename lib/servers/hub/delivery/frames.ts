@@ -39,7 +39,6 @@ const ASCII = /^[\0-\x7f]*$/;
 /**
  * Measures a text.
  *
- * @param text any string
  * @returns its length in bytes of UTF-8
  */
 export function measureUtf8(text: string): number {
@@ -59,7 +58,7 @@ export function createFrame(text: string, time?: string): Frame {
 /**
  * Makes the frame of a control message.
  *
- * @param type such as `__error`
+ * @param type For example, `__error`.
  * @param payload a JSON value
  */
 export function createControlFrame(type: string, payload: unknown): Frame {
@@ -92,7 +91,6 @@ class EncodedEvent {
   /** The last frame with details. Clients that resume together ask for the same one. */
   #lastMetadataFrame: { readonly members: string; readonly frame: Frame } | undefined;
 
-  /** @param event any */
   constructor(event: BusEvent) {
     this.event = event;
     this.#time = event.via === undefined ? event.time : undefined;
@@ -179,7 +177,7 @@ export class DeliveryGroup {
   readonly events: { readonly encoded: EncodedEvent; readonly position: Position | undefined }[] = [];
   readonly #frames: { [Key in MetadataLevel]?: FrameList } = {};
 
-  /** @param topic of all events */
+  /** @param topic All the events have this topic. */
   constructor(topic: string) {
     this.topic = topic;
   }

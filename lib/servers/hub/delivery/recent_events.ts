@@ -60,7 +60,7 @@ export class RecentEvents {
   /**
    * Lists the events after a position.
    *
-   * @param position of any subscription to the same bus
+   * @param position It may come from any subscription to the same bus.
    * @param firstIndex index of the oldest event that may be among them
    * @returns `undefined` if the position is before these events, or ahead of them
    */

@@ -137,7 +137,7 @@ export class Scheduler {
    * unless a flush has come in between. The slice can expire without a flush, since it takes time to find the receivers
    * of an event, even if there are none.
    *
-   * @param bytes of the event that was buffered last
+   * @param bytes This is the size of the event that was buffered last.
    * @returns `undefined` if the hub need not pause
    */
   throttle(bytes: number): Promise<void> | undefined {

@@ -60,10 +60,7 @@ export class SendQueue implements BudgetedQueue {
   #totalWrittenBytes = 0;
   #capacityWaiter: PromiseWithResolvers<void> | undefined;
 
-  /**
-   * @param socket destination of the frames
-   * @param options budgets and callbacks
-   */
+  /** @param socket destination of the frames */
   constructor(socket: SocketAdapter, { writeBudget, backlogBudget, batches, onSent, onStall }: SendQueueOptions) {
     this.#socket = socket;
     this.#writeBudget = writeBudget;

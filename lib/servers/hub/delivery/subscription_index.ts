@@ -52,7 +52,6 @@ export class SubscriptionIndex<Subscriber> {
   /**
    * Finds the subscribers of a topic.
    *
-   * @param topic of an event
    * @returns each once; the same array as long as nothing changes
    */
   match(topic: string): readonly Subscriber[] {

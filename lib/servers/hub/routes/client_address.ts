@@ -15,7 +15,6 @@ import { type AddressRange, isIpAddress } from "../../../platform/network/addres
  * anything before that. So this reads the header from its end, for as long as the addresses are those of trusted
  * proxies.
  *
- * @param headers of the request
  * @param peer address at the other end of the connection; `undefined` if it has none, as over Iroh
  * @param proxies addresses of trusted proxies
  * @returns the address of the client, or of a trusted proxy that has added none

@@ -120,7 +120,6 @@ function serializeData(data: unknown, type = "application/json"): string {
 /**
  * Returns the source of the events of a bus that were not published as CloudEvents.
  *
- * @param bus the bus
  * @throws {BusError} If the bus cannot report its identity.
  */
 export async function getCloudEventSource(bus: Bus): Promise<string> {
@@ -131,8 +130,7 @@ export async function getCloudEventSource(bus: Bus): Promise<string> {
  * Formats an event as a CloudEvent. An event that was not published as one gets its attributes from the bus.
  * `ollietopic` is its topic, if that is not its type.
  *
- * @param event any event
- * @param source of events that do not name theirs
+ * @param source It applies to events that do not name their own.
  * @returns JSON on one line, without a newline
  */
 export function encodeCloudEvent({ id, time, topic, payload, headers = {} }: BusEvent, source: string): Uint8Array {
@@ -172,7 +170,7 @@ function encodeAttribute(text: string): string {
 /**
  * Decodes the value of a `ce-` header.
  *
- * @param value in percent-encoding, and in quotes if an old client has sent it
+ * @param value It is percent-encoded. An old client also puts it in quotes.
  * @returns the value itself if it cannot be decoded
  */
 export function decodeAttribute(value: string): string {

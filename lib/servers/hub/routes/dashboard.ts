@@ -34,7 +34,6 @@ const CONTENT_SECURITY_POLICY = [
 /**
  * Adds the routes of the files.
  *
- * @param router the hub's routes
  * @param hasDashboard whether to add others than `/spoke.js`
  */
 export function addStaticRoutes(router: Router, hasDashboard: boolean): void {

@@ -110,7 +110,7 @@ export class HttpJobs {
   /**
    * Performs an action on a leased job.
    *
-   * @param token of the lease
+   * @param token It identifies the lease.
    * @throws {HttpError} If the client does not have the job or should stop it.
    * @throws {BusError} If the group could not record the action.
    */

@@ -107,8 +107,7 @@ async function waitForNextEvent(
 /**
  * Formats an event as a response.
  *
- * @param event any event
- * @param source of the CloudEvent, if the response is to be one
+ * @param source If it is given, the response is a CloudEvent with this source.
  */
 export function createEventResponse(event: BusEvent, source?: string): Response {
   const headers = { ...PAYLOAD_SECURITY_HEADERS, ...createCacheHeaders(event, source !== undefined) };

@@ -62,8 +62,7 @@ export interface RequestContext {
  * Opens a stream.
  *
  * @param context the hub and the client
- * @param input the parameters
- * @param filter in the path, if there is one
+ * @param filter It comes from the path, if the path has one.
  * @throws {HttpError} If the stream cannot be what the client asks for.
  * @throws {FilterError} If one of the filters is not a filter.
  */

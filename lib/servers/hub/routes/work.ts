@@ -44,10 +44,7 @@ export class WorkRoutes {
   readonly #jobs: HttpJobs;
   readonly #singleFlight = new SingleFlight();
 
-  /**
-   * @param limits of the bodies
-   * @param log receives messages for the operator
-   */
+  /** @param log receives messages for the operator */
   constructor(limits: BodyLimits, log: (message: string) => void) {
     this.#limits = limits;
     this.#jobs = new HttpJobs(log);

@@ -46,10 +46,7 @@ export class SessionJobs {
   /** By the names of their groups. */
   readonly #workers = new Map<string, Worker>();
 
-  /**
-   * @param session of the client
-   * @param context state that all sessions use
-   */
+  /** @param context state that all sessions use */
   constructor(session: ClientSession, context: HubContext) {
     this.#session = session;
     this.#context = context;

@@ -64,8 +64,6 @@ export class Replay {
   #hasEnded = false;
 
   /**
-   * @param request of the client
-   * @param session of the client
    * @param fanOut source of live events
    * @param context state that all sessions use
    */

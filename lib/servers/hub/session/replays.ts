@@ -25,10 +25,7 @@ export class SessionReplays {
   readonly #running = new Set<Replay>();
   #isDrainingQueue = false;
 
-  /**
-   * @param session of the client
-   * @param fanOut source of live events
-   */
+  /** @param fanOut source of live events */
   constructor(session: ClientSession, fanOut: FanOut) {
     this.#session = session;
     this.#fanOut = fanOut;
@@ -61,7 +58,7 @@ export class SessionReplays {
   /**
    * Cancels a filter. A replay without filters ends.
    *
-   * @param filter of any number of replays
+   * @param filter Any number of replays may have it.
    * @param ref if it is given, cancels the filter only in the replay of that request
    */
   cancel(filter: string, ref?: unknown): void {

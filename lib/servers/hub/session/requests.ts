@@ -91,7 +91,6 @@ export class ClientRequests implements FilterOwner {
   #isDraining = false;
 
   /**
-   * @param session of the client
    * @param fanOut where events are published and live events come from
    * @param context state that all sessions use
    * @param options whether the client is a link, and when to start
@@ -223,7 +222,6 @@ export class ClientRequests implements FilterOwner {
    * Handles a message.
    *
    * @param data text, or its bytes
-   * @param bytes its length
    */
   receive(data: unknown, bytes: number): void {
     if (this.#isDraining) {

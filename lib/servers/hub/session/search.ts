@@ -27,11 +27,7 @@ export class ReplaySearch {
   /** When to report again, on the clock of `performance.now()`. */
   #nextProgressAt = 0;
 
-  /**
-   * @param texts the texts
-   * @param frameCache the frames of the hub
-   * @param onProgress called with the time of the first event, and then once a second with that of the next one
-   */
+  /** @param onProgress called with the time of the first event, and then once a second with that of the next one */
   constructor(texts: readonly string[], frameCache: FrameCache, onProgress: (time: string) => void) {
     this.#patterns = texts.map((text) => new RegExp(text.replace(/[\^$.*+?()[\]{}|\\/]/g, "\\$&"), "iu"));
     this.#frameCache = frameCache;

@@ -22,7 +22,6 @@ export class SentEvents {
   /**
    * Adds an event.
    *
-   * @param id of the event
    * @param source where it comes from
    * @param firstIndex {@linkcode count} when the replay of the event began. The client has asked for earlier ones again
    * @returns whether the client has yet to receive it

@@ -96,10 +96,7 @@ export class ClientSession implements HubConnection {
   /** Whether the client has closed the session, and not the hub. */
   isClosedByClient = false;
 
-  /**
-   * @param context state that all sessions use
-   * @param options of this client
-   */
+  /** @param context state that all sessions use */
   constructor(context: HubContext, options: ClientSessionOptions) {
     const { id, socket, adapter, access, address, batches, hasSubprotocol, onClose } = options;
     this.hasSubprotocol = hasSubprotocol;
@@ -182,7 +179,7 @@ export class ClientSession implements HubConnection {
   /**
    * Reports live events that were removed before the hub read them. A replay reports its own gaps.
    *
-   * @param gap of the hub's own subscription
+   * @param gap The hub's own subscription has reported it.
    * @param topics those of the gap that the client's live filters match; `undefined` if they are unknown
    * @param position the position after the gap
    */
@@ -199,8 +196,7 @@ export class ClientSession implements HubConnection {
   /**
    * Sends a job. The caller awaits {@linkcode waitForCapacity} first.
    *
-   * @param name with which the client answers it
-   * @param job the job
+   * @param name The client answers with this name.
    */
   deliverJob(name: string, job: Job): void {
     const { text } = this.#context.frameCache.event(job).frame("via");
@@ -289,8 +285,8 @@ export class ClientSession implements HubConnection {
   /**
    * Closes the session, and drops what is queued.
    *
-   * @param code of RFC 6455, to close the socket as well
-   * @param reason for a person
+   * @param code With this close code of RFC 6455, the call closes the socket as well.
+   * @param reason It is meant for a person.
    */
   close(code?: number, reason = ""): void {
     if (!this.#isOpen) return;
@@ -364,7 +360,7 @@ export class ClientSession implements HubConnection {
    * Answers a `__subscribe`.
    *
    * @param request what the answer repeats
-   * @param position that of the live events, if the request begins now
+   * @param position This is the position of the live events, if the request begins now.
    */
   sendSubscribed({ topic, ref, until }: SubscribeRequest, position?: Position): void {
     this.sendControl("__subscribed", { topic, ref, position, until: typeof until === "object" ? until.before : until });

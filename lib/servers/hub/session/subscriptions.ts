@@ -30,7 +30,6 @@ export class SessionSubscriptions {
   #isClosing = false;
 
   /**
-   * @param session of the client
    * @param fanOut source of live events
    * @param context state that all sessions use
    */
@@ -160,7 +159,7 @@ export class SessionSubscriptions {
   /**
    * Unsubscribes.
    *
-   * @param filters live or in replays
+   * @param filters They may be live or in replays.
    * @param ref if it is given, cancels the filters only in the replay of that request
    */
   *cancel(filters: readonly string[], ref: unknown): SlicedTask {

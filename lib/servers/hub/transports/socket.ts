@@ -61,7 +61,6 @@ const MAX_REASON_BYTES = 123;
 export class SocketAdapter {
   readonly #socket: HubSocket;
 
-  /** @param socket any kind */
   constructor(socket: HubSocket) {
     this.#socket = socket;
   }
@@ -98,8 +97,8 @@ export class SocketAdapter {
   /**
    * Closes the connection. While the peer does not read, the socket may stay in `CLOSING`.
    *
-   * @param code of RFC 6455
-   * @param reason for a person; cut if it is too long for a close frame
+   * @param code RFC 6455 defines the close codes.
+   * @param reason It is meant for a person, and is cut if it is too long for a close frame.
    */
   close(code: number, reason: string): void {
     const socket = this.#socket;

@@ -110,8 +110,6 @@ export class PendingCalls {
   /**
    * Adds a request that is answered when a promise settles.
    *
-   * @param tag of the request
-   * @param result the promise
    * @param answer returns the answer; is not called if the request has been cancelled
    * @param cancel is called once the request is answered or cancelled. Without this, the request cannot be cancelled
    */

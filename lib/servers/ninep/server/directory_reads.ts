@@ -62,7 +62,6 @@ export class DirectoryReads implements OpenFile, MemoryOwner {
   #shortfall: number | undefined;
 
   /**
-   * @param directory the directory to read
    * @param openMode the mode in which it was opened
    * @param mutex serializes the listings of the connection
    */

@@ -44,7 +44,6 @@ export class FidTable {
   readonly #fids = new Map<number, Fid>();
   readonly #maxFids: number;
 
-  /** @param maxFids maximum number of fids */
   constructor(maxFids: number) {
     this.#maxFids = maxFids;
   }
@@ -90,7 +89,7 @@ export class FidTable {
    * Walks from a fid. {@linkcode commitWalk} then adds the new one.
    *
    * @param names the steps, which may be `..`
-   * @param dialect in 9P2000.L, as in Unix, a walk may begin at an open file and have the step `.`
+   * @param dialect In 9P2000.L, as in Unix, a walk may begin at an open file and have the step `.`.
    * @returns the walk; a promise if a directory on the way takes time to find an entry
    * @throws {NinepError} If the first step fails, or the new fid cannot be added.
    */

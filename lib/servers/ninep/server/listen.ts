@@ -22,7 +22,6 @@ export interface NinepListener extends Disposable {
  * Listens at an address. A socket in the file system appears with its mode set, and disposing of the listener removes
  * it.
  *
- * @param address where to listen
  * @param mode permissions of a socket in the file system, as `chmod` takes them
  * @throws {BusError} If another server listens there, or this process may not.
  */
@@ -44,7 +43,6 @@ export async function listenAt(address: NinepAddress, mode: number): Promise<Nin
 /**
  * Listens at an address. The caller has prepared the path of a socket in the file system.
  *
- * @param address where to listen
  * @throws {BusError} If this process cannot listen there.
  */
 export function listen(address: NinepAddress): NinepListener {

@@ -82,10 +82,7 @@ export class NinepServer {
   readonly #logDrop: DropLog;
   #lastConnectionId = 0;
 
-  /**
-   * @param root the directory to serve
-   * @param options limits, and functions that receive messages
-   */
+  /** @param root the directory to serve */
   constructor(root: Directory, options: NinepServerOptions = {}) {
     this.#root = root;
     this.#options = options;

@@ -143,10 +143,6 @@ export class Session implements ReplySink, MemoryOwner {
   #shutdownError: NinepError | undefined;
   #ended = false;
 
-  /**
-   * @param stream the connection
-   * @param options what to serve, and limits
-   */
   constructor(stream: ByteStream, options: SessionOptions) {
     this.#stream = stream;
     this.#options = options;

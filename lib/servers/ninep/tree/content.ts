@@ -44,7 +44,6 @@ export class ContentReads {
   /**
    * Answers a read.
    *
-   * @param request the read
    * @param content returns the answer, or a promise after which to call this function again
    */
   async answer(request: ReadRequest, content: () => Uint8Array | Promise<unknown>): Promise<void> {

@@ -76,9 +76,6 @@ export class EventStream implements OpenFile {
    * Opens the file. A file opened read-only subscribes at once, and the promise resolves when it can miss no event.
    * Otherwise the subscription begins with the first read.
    *
-   * @param source the bus
-   * @param format the format of the events
-   * @param openMode the mode of the file
    * @throws {NinepError} If the bus cannot be subscribed to.
    */
   static open(source: EventSource, format: EventFormat, openMode: OpenMode): EventStream | Promise<EventStream> {

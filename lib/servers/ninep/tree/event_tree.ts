@@ -123,10 +123,7 @@ export class EventTree {
   readonly counters: Counters = { subscriptions: 0, published: 0, delivered: 0 };
   readonly #latest: LatestEvents;
 
-  /**
-   * @param bus the bus to serve
-   * @param options more lines for `stats`
-   */
+  /** @param options more lines for `stats` */
   constructor(bus: Bus, options: EventTreeOptions = {}) {
     this.#bus = bus;
     const partialLineMemory = new MemoryBudget(PARTIAL_LINE_BUDGET_BYTES);

@@ -42,7 +42,6 @@ export interface File {
   /**
    * Opens the file for one fid.
    *
-   * @param mode the mode
    * @throws {NinepError} If the file cannot be opened so.
    */
   open(mode: OpenMode): OpenFile | Promise<OpenFile>;

@@ -20,7 +20,6 @@ const DAY_PATTERN = /^\d{4}-\d\d-\d\d$/;
  * Returns the directory.
  *
  * @param catalog the stored events
- * @param stat the attributes of the directory
  */
 export function createLogDirectory(catalog: EventCatalog, stat: Stat): Directory {
   return {

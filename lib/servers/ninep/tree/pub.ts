@@ -61,7 +61,6 @@ export class LinePublisher implements OpenFile {
   #publishing = Promise.resolve();
 
   /**
-   * @param bus the bus to publish on
    * @param parse parses a line, or throws a {@linkcode NinepError}
    * @param mode the mode of the file; if it allows reading, the client can read each event's id and time
    * @param counters counts the events

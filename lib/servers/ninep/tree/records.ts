@@ -79,7 +79,6 @@ export class RecordReads {
   #generation = 0;
 
   /**
-   * @param openMode the mode of the file
    * @param next returns the next record, an empty one after the last, or `undefined` to be called again. An error is
    * the answer to the oldest read
    */

@@ -20,7 +20,6 @@ const SECOND_LENGTH = "2026-12-07T12:34:56".length;
 export class SubscribedCatalog implements EventCatalog {
   readonly #bus: Bus;
 
-  /** @param bus any bus */
   constructor(bus: Bus) {
     this.#bus = bus;
   }
@@ -70,7 +69,6 @@ export class SubscribedCatalog implements EventCatalog {
    * Subscribes to stored events. Leaves out those that cannot be read.
    *
    * @param options where to begin and to end
-   * @param filter of the events
    */
   async *replayEvents(
     options: Pick<SubscribeOptions, "from" | "until">,

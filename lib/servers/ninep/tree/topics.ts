@@ -20,7 +20,6 @@ import type { SubscribedCatalog } from "./subscribed_catalog.ts";
  *
  * @param latest the last event of each topic
  * @param catalog reads their payloads
- * @param stat the attributes of the directory
  */
 export function createTopicsDirectory(latest: LatestEvents, catalog: EventCatalog, stat: Stat): Directory {
   const findLatestFile = async (name: string) => {
@@ -68,10 +67,7 @@ export class LatestEvents {
   #liveSubscription: Subscription | undefined;
   #expiryTimer: Timer | undefined;
 
-  /**
-   * @param bus the bus
-   * @param stored its stored events
-   */
+  /** @param stored its stored events */
   constructor(bus: Bus, stored: SubscribedCatalog) {
     this.#bus = bus;
     this.#stored = stored;

@@ -37,9 +37,6 @@ const toJson: JobFormat = (event, attempt, { base64 }) => {
 /**
  * Returns the directory. It has a file for each name that a group can have. A group is created when its file is first
  * used.
- *
- * @param bus the bus
- * @param stat the attributes of the directory
  */
 export function createWorkDirectory(bus: Bus, stat: Stat): Directory {
   const { mtime: seconds } = stat;
