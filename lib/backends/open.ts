@@ -49,9 +49,8 @@ export async function openBus(address: string, options: BusOptions = {}): Promis
     const portableSchemes = BACKENDS.filter(({ needsDeno }) => !needsDeno).flatMap(listSchemes);
     throw new BusError(
       "unsupported",
-      `cannot open ${JSON.stringify(redactSecrets(address))}: such a bus needs Deno; other runtimes have ${
-        portableSchemes.join(", ")
-      }`,
+      `cannot open ${JSON.stringify(redactSecrets(address))}: such a bus needs Deno; ` +
+        `other runtimes have ${portableSchemes.join(", ")}`,
     );
   }
   const problem = options.ca === undefined ? undefined : findCaProblem(options.ca);

@@ -61,9 +61,8 @@ export function Chart() {
 
   const [{ since, until }] = bars.value;
   const total = bars.value.reduce((sum, { count }) => sum + count, 0);
-  const summary = `${pluralize(total, "event")} since ${formatLocalTime(since)}, in bars of ${
-    formatDuration(until - since)
-  }`;
+  const barDuration = formatDuration(until - since);
+  const summary = `${pluralize(total, "event")} since ${formatLocalTime(since)}, in bars of ${barDuration}`;
   const limit = activity.storedLimit;
   return (
     <div class="plot">

@@ -119,14 +119,12 @@ async function waitForDeliveries({ ledger, subscribers }: Testbed): Promise<void
 function report(testbed: Testbed, verdicts: readonly Verdict[]): void {
   const { ledger, subscribers, publishers, copier, hub, serve9p } = testbed;
   const removed = ledger.events.filter(({ removedAfter }) => removedAfter !== undefined).length;
+  const counts = [...publishers, copier].map(({ process, acknowledged }) =>
+    `${process.name} ${formatThousands(acknowledged)}`
+  );
   console.log(
-    `\n${formatThousands(ledger.events.length)} events, of which ${
-      formatThousands(removed)
-    } were removed; acknowledged: ` +
-      [...publishers, copier].map(({ process, acknowledged }) => `${process.name} ${formatThousands(acknowledged)}`)
-        .join(
-          ", ",
-        ),
+    `\n${formatThousands(ledger.events.length)} events, of which ${formatThousands(removed)} were removed; ` +
+      `acknowledged: ${counts.join(", ")}`,
   );
   const eventColumns = ["delivered", "lost", "in gaps", "unreported", "repeated", "again at kills"];
   const columns = ["subscriber", "share", ...eventColumns, "gaps", "false", "kills", "exits", "latest"];
@@ -137,13 +135,13 @@ function report(testbed: Testbed, verdicts: readonly Verdict[]): void {
       ...[delivered, lost.length, inGaps, unreported.length, duplicates, repeatedAtKills],
       ...[gaps.length, falseGaps.length, process.kills, process.exits],
     ];
-    console.log(
-      `| ${
-        [name, formatPercent(delivered / expected), ...numbers.map(formatThousands), formatSeconds(maxDelayMs)].join(
-          " | ",
-        )
-      } |`,
-    );
+    const cells = [
+      name,
+      formatPercent(delivered / expected),
+      ...numbers.map(formatThousands),
+      formatSeconds(maxDelayMs),
+    ];
+    console.log(`| ${cells.join(" | ")} |`);
   });
   console.log(
     "\nshare: of the events that were published during the faults. Below 90 %, gaps can hide a loss: lower --rate\n" +
@@ -162,11 +160,8 @@ function report(testbed: Testbed, verdicts: readonly Verdict[]): void {
       console.log(`${name}: reported a false gap at ${formatSeconds(time)}: ${text}`);
       if (until === undefined) continue;
       const received = subscribers[i].received.get(until);
-      console.log(
-        `  ${describeEvent(until)}, ${
-          received === undefined ? "not delivered" : `delivered at ${formatSeconds(received)}`
-        }`,
-      );
+      const delivery = received === undefined ? "not delivered" : `delivered at ${formatSeconds(received)}`;
+      console.log(`  ${describeEvent(until)}, ${delivery}`);
     }
     // The reported gaps help to explain the missing ones.
     if (unreported.length === 0) return;

@@ -72,9 +72,8 @@ function resolvePackageDirectory(name: string): string {
 
 /** Returns the license of a package as a comment. Each copy of its code has to include that. */
 function readLicenseComment(name: string): string {
-  return `/*! ${name}\n\n${
-    Deno.readTextFileSync(`${resolvePackageDirectory(name)}/LICENSE`).replaceAll("\r", "").trim()
-  }\n*/\n`;
+  const license = Deno.readTextFileSync(`${resolvePackageDirectory(name)}/LICENSE`).replaceAll("\r", "").trim();
+  return `/*! ${name}\n\n${license}\n*/\n`;
 }
 
 if (import.meta.main) {

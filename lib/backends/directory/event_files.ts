@@ -106,9 +106,8 @@ export class EventFiles {
       // Deno replaces invalid UTF-8 in a name, and then cannot find the file by it.
       if (error instanceof Deno.errors.NotFound) return name.includes("\ufffd") ? "none" : "gone";
       if (error instanceof NotRegularFileError && error.isDirectory) return "none";
-      const message = `cannot read the event ${JSON.stringify(name)} in ${this.#busPath}: ${
-        errorReason(error, this.#busPath)
-      }`;
+      const reason = errorReason(error, this.#busPath);
+      const message = `cannot read the event ${JSON.stringify(name)} in ${this.#busPath}: ${reason}`;
       if (isOutOfDescriptors(error)) throw new BusError(toErrorCode(error), message, { cause: error });
       throw new UnreadableEventError(message, { cause: error, event: head });
     }

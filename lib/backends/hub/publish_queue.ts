@@ -75,18 +75,16 @@ export class PublishQueue {
     const frame = `${envelope.slice(0, -1)},"ref":${ref}}`;
     const bytes = utf8.encode(frame).length;
     if (bytes > this.#maxBytes) {
+      const prefix = this.#formatErrorPrefix(topic);
       throw new RefusedEventError(
-        `${
-          this.#formatErrorPrefix(topic)
-        }: it has ${bytes} bytes, and the queue holds ${this.#maxBytes}; raise maxQueueBytes`,
+        `${prefix}: it has ${bytes} bytes, and the queue holds ${this.#maxBytes}; raise maxQueueBytes`,
       );
     }
     if (this.#bytes + bytes > this.#maxBytes) {
+      const prefix = this.#formatErrorPrefix(topic);
       throw new BusError(
         "overloaded",
-        `${
-          this.#formatErrorPrefix(topic)
-        }: the queue is full (${this.size} events, ${this.#bytes} bytes unacknowledged); ` +
+        `${prefix}: the queue is full (${this.size} events, ${this.#bytes} bytes unacknowledged); ` +
           "publish more slowly or raise maxQueueBytes",
       );
     }

@@ -278,10 +278,8 @@ class MemoryDelayedEvents implements DelayedEvents {
     if (this.#bytes + bytes - (this.#scheduled.get(id)?.bytes ?? 0) > this.#maxBytes) {
       throw new BusError(
         "overloaded",
-        `cannot publish ${
-          JSON.stringify(topic)
-        } later: ${this.#scheduled.size} events (${this.#bytes} bytes) wait already; ` +
-          "use a directory, or raise maxQueueBytes",
+        `cannot publish ${JSON.stringify(topic)} later: ` +
+          `${this.#scheduled.size} events (${this.#bytes} bytes) wait already; use a directory, or raise maxQueueBytes`,
       );
     }
     // The bus may have closed while `croner` loaded. A timer would then keep the process alive for ever.

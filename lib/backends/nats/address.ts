@@ -63,10 +63,8 @@ export function parseNatsAddress(address: string): NatsAddress {
   if (!isPrefix(prefix)) {
     throw createAddressError(
       address,
-      `${
-        JSON.stringify(prefix)
-      } is not a prefix: a prefix is made of words joined by dots, without white space, /, * and >, is at ` +
-        `most ${MAX_PREFIX_BYTES} bytes long, and begins with neither $ nor _`,
+      `${JSON.stringify(prefix)} is not a prefix: a prefix is made of words joined by dots, without white space, ` +
+        `/, * and >, is at most ${MAX_PREFIX_BYTES} bytes long, and begins with neither $ nor _`,
     );
   }
   return {

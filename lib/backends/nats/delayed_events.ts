@@ -102,9 +102,8 @@ export class NatsDelayedEvents implements DelayedEvents {
    * @throws {BusError} If the server refuses the event, or does not answer.
    */
   async add(event: NewEvent, dueOrRecurrence: string | Recurrence): Promise<Published> {
-    const action = `publish ${JSON.stringify(event.topic)} ${
-      typeof dueOrRecurrence === "string" ? "later" : "repeatedly"
-    }`;
+    const when = typeof dueOrRecurrence === "string" ? "later" : "repeatedly";
+    const action = `publish ${JSON.stringify(event.topic)} ${when}`;
     if (!this.isSupported) {
       const { address, nats } = this.#busStream.connection;
       throw new RefusedEventError(

@@ -137,9 +137,8 @@ export class NinepClient implements AsyncDisposable {
       if (msize > MAX_MESSAGE_BYTES || msize <= IOHDRSZ) {
         throw new BusError(
           "failed",
-          `${client.#serverAddress} answered with messages of ${msize} bytes, which is not between ${
-            IOHDRSZ + 1
-          } and ${MAX_MESSAGE_BYTES}`,
+          `${client.#serverAddress} answered with messages of ${msize} bytes, ` +
+            `which is not between ${IOHDRSZ + 1} and ${MAX_MESSAGE_BYTES}`,
         );
       }
       client.#iounit = msize - IOHDRSZ;

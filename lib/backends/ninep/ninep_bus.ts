@@ -152,10 +152,8 @@ export class NinepBus extends AbstractBus {
     if (unsupportedFilter !== undefined) {
       throw new BusError(
         "invalid",
-        `the filter ${
-          JSON.stringify(unsupportedFilter)
-        } cannot be sent to a 9P server: white space separates filters there, ` +
-          "and words such as after= and since= begin options",
+        `the filter ${JSON.stringify(unsupportedFilter)} cannot be sent to a 9P server: ` +
+          "white space separates filters there, and words such as after= and since= begin options",
       );
     }
     const subscription = new NinepSubscription({

@@ -108,11 +108,10 @@ function createDatabase(path: string): void {
     createFile(temporary, "", permissions).close();
     using resources = new DisposableStack();
     const connection = resources.adopt(new Sqlite(Deno.realPathSync(temporary)), (sql) => sql.close());
+    const schema = DATABASE_SCHEMA.join(";");
     connection.exec(`PRAGMA journal_mode = MEMORY; PRAGMA page_size = ${PAGE_BYTES}; PRAGMA auto_vacuum = INCREMENTAL;
       PRAGMA fullfsync = ON; BEGIN; PRAGMA application_id = ${APPLICATION_ID}; PRAGMA user_version = ${SCHEMA_VERSION};
-      ${
-      DATABASE_SCHEMA.join(";")
-    }; INSERT INTO identity VALUES ('${generateIdentity()}'); COMMIT; PRAGMA journal_mode = WAL`);
+      ${schema}; INSERT INTO identity VALUES ('${generateIdentity()}'); COMMIT; PRAGMA journal_mode = WAL`);
     resources.dispose();
     // Another process may have been faster.
     if (!tryLinkFile(temporary, path) && lstatIfExists(path) === undefined) {

@@ -114,9 +114,8 @@ function formatSummary({ events, bytes, orphans, ahead, unfinished, retained }: 
   const orphanClause = orphans === 0 ? "" : `, and ${pluralize(orphans, "file")} left in tmp/`;
   const formatKept = (count: number, kind: string) =>
     count === 0 ? "" : `; ${pluralize(count, "event")} ${kind} ${count === 1 ? "stays" : "stay"}`;
-  return `${dryRun ? "would remove" : "removed"} ${pluralize(events, "event")} (${
-    pluralize(bytes, "byte")
-  })${orphanClause}` +
+  const size = pluralize(bytes, "byte");
+  return `${dryRun ? "would remove" : "removed"} ${pluralize(events, "event")} (${size})${orphanClause}` +
     formatKept(ahead, "dated in the future") +
     formatKept(unfinished, "that work groups have not finished") +
     formatKept(retained, "published with --retain");

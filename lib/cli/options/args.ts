@@ -209,11 +209,8 @@ export function parseChoice<Choice extends Choices>(words: Choice, text: string,
   if (Object.hasOwn(words, text)) return text as keyof Choice & string;
   const all = Object.keys(words);
   const suggestion = findClosestMatch(text, all);
-  throw new UsageError(
-    `${label} must be ${formatList(all, "or")}, not ${quote(text)}${
-      suggestion === undefined ? "" : `; did you mean ${suggestion}?`
-    }`,
-  );
+  const hint = suggestion === undefined ? "" : `; did you mean ${suggestion}?`;
+  throw new UsageError(`${label} must be ${formatList(all, "or")}, not ${quote(text)}${hint}`);
 }
 
 /**

@@ -63,14 +63,12 @@ export function explainForeignWildcard(filter: string): string | undefined {
     const segments = levels.map((level, index) =>
       level === "#" && index === levels.length - 1 ? ">" : level === "#" || level === "+" ? "*" : level || "%"
     );
-    return `${describeMistake(mqttWildcard)}: topics have dots, * is one segment and > is the rest; write '${
-      segments.join(".")
-    }'`;
+    return `${describeMistake(mqttWildcard)}: topics have dots, * is one segment and > is the rest; ` +
+      `write '${segments.join(".")}'`;
   }
   if (!/[^.:]\*|\*[^.]/.test(filter)) return undefined;
-  return `${
-    describeMistake("*")
-  }: it is one only as a whole segment, or after a colon; write a filter such as 'color.*'`;
+  return `${describeMistake("*")}: it is one only as a whole segment, or after a colon; ` +
+    "write a filter such as 'color.*'";
 }
 
 /**

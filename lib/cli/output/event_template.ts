@@ -63,11 +63,8 @@ export function parseTemplate(text: string, option: string, endsInNul = false): 
     if (invalid === "{") throw new UsageError(`${option}: a { has no }; write \\{ for a brace`);
     const literal = plain ?? (escaped === undefined ? undefined : ESCAPES[escaped]);
     if (literal === undefined) {
-      throw new UsageError(
-        `${option}: there is no \\${escaped ?? ""}; there are ${
-          formatList(Object.keys(ESCAPES).map((key) => `\\${key}`), "and")
-        }`,
-      );
+      const escapes = formatList(Object.keys(ESCAPES).map((key) => `\\${key}`), "and");
+      throw new UsageError(`${option}: there is no \\${escaped ?? ""}; there are ${escapes}`);
     }
     parts.push(utf8.encode(literal));
     trailingLiteral = literal;

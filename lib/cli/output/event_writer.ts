@@ -112,8 +112,7 @@ function createUnknownFormatError(format: string): UsageError {
   const names = Object.keys(FORMATS);
   const suggestion = findClosestMatch(format, names);
   return new UsageError(
-    `--format takes ${formatList(names, "or")}, or a template such as '{time} {payload}', not ${
-      JSON.stringify(format)
-    }${suggestion === undefined ? "" : `; did you mean ${suggestion}?`}`,
+    `--format takes ${formatList(names, "or")}, or a template such as '{time} {payload}', ` +
+      `not ${JSON.stringify(format)}${suggestion === undefined ? "" : `; did you mean ${suggestion}?`}`,
   );
 }

@@ -40,9 +40,8 @@ export function createReadyNotifier(text: string, option: string): () => void {
   // have it.
   if (descriptor <= STDERR || symbols.fcntl(descriptor, F_GETFD) !== 0) {
     throw new UsageError(
-      `${option} takes the number of an open file descriptor from 3 on, such as 3 if the command has 3>FILE, not ${
-        JSON.stringify(text)
-      }`,
+      `${option} takes the number of an open file descriptor from 3 on, such as 3 if the command has 3>FILE, ` +
+        `not ${JSON.stringify(text)}`,
     );
   }
   return () => {

@@ -46,10 +46,8 @@ export function validatePayload(topic: string, payload: Uint8Array | string): Ui
   const bytes = toPayloadBytes(topic, payload);
   if (bytes.length <= MAX_PAYLOAD_BYTES) return bytes;
   throw new RefusedEventError(
-    `cannot publish ${
-      JSON.stringify(topic)
-    }: its payload has ${bytes.length} bytes, and ${MAX_PAYLOAD_BYTES} are allowed; ` +
-      "publish its location instead",
+    `cannot publish ${JSON.stringify(topic)}: its payload has ${bytes.length} bytes, ` +
+      `and ${MAX_PAYLOAD_BYTES} are allowed; publish its location instead`,
   );
 }
 

@@ -87,10 +87,9 @@ export function toFilterList(filter: string | readonly string[]): readonly strin
 /** Returns the segments of a filter. `*` alone becomes `>`, which means the same. */
 function parseFilter(filter: string): string[] {
   if (filter.length > MAX_FILTER_CHARACTERS) {
+    const start = filter.slice(0, 20);
     throw new FilterError(
-      `the filter "${
-        filter.slice(0, 20)
-      }..." has ${filter.length} characters, and ${MAX_FILTER_CHARACTERS} are allowed`,
+      `the filter "${start}..." has ${filter.length} characters, and ${MAX_FILTER_CHARACTERS} are allowed`,
     );
   }
   if (filter === "*") return [">"];

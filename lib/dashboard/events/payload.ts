@@ -107,9 +107,8 @@ export function toSingleLine(text: string, maxLength = MAX_PREVIEW_CHARACTERS): 
 
 function truncate(text: string): string {
   if (text.length <= MAX_DISPLAY_CHARACTERS) return text;
-  return `${text.slice(0, MAX_DISPLAY_CHARACTERS)}\n… cut here: ${
-    text.length - MAX_DISPLAY_CHARACTERS
-  } more characters`;
+  const omitted = text.length - MAX_DISPLAY_CHARACTERS;
+  return `${text.slice(0, MAX_DISPLAY_CHARACTERS)}\n… cut here: ${omitted} more characters`;
 }
 
 /** Formats bytes as `hexdump -C` does. */

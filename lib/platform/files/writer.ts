@@ -203,9 +203,8 @@ export function isMountPoint(path: string): boolean {
 /** Returns an unused path in the directory of a file. Another user cannot predict it, and so cannot plant a link. */
 export function generateTemporaryPath(path: string): string {
   const nameStart = findNameStart(path);
-  return `${path.slice(0, nameStart)}${TEMPORARY_FILE_PREFIX}${
-    path.slice(nameStart, nameStart + 32)
-  }-${crypto.randomUUID()}`;
+  const shortName = path.slice(nameStart, nameStart + 32);
+  return `${path.slice(0, nameStart)}${TEMPORARY_FILE_PREFIX}${shortName}-${crypto.randomUUID()}`;
 }
 
 /** Removes a file or a directory that is not needed. It ignores a failure, since the caller may have an earlier one. */

@@ -87,11 +87,10 @@ export async function runAcceptLoop<Connection>(acceptor: Acceptor<Connection>):
       if (hasCode(error, "ENOTCONN", "ECONNRESET", "ECONNABORTED")) continue;
       if (isOutOfDescriptors(error)) {
         limit = { max: Math.max(1, connections() + closing() - RESERVED_DESCRIPTORS), at: performance.now() };
+        const reason = errorReason(error);
         log(
           "files",
-          `cannot accept a connection: ${
-            errorReason(error)
-          }; accepting at most ${limit.max} connections: raise the limit ` +
+          `cannot accept a connection: ${reason}; accepting at most ${limit.max} connections: raise the limit ` +
             "(ulimit -n, or LimitNOFILE= of a systemd unit), or lower --max-connections",
         );
         while (connections() > limit.max && evict());

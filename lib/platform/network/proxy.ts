@@ -252,8 +252,7 @@ export function explainProxyError(url: URL, error: unknown): string | undefined 
 export function explainHiddenProxyError(url: URL, error: unknown): string | undefined {
   const isReadable = Object.keys(readProxyVariables()).length > 0;
   if (isReadable || !(UNREACHABLE_PATTERN.test(formatCauseChain(error)) || isProxyRefusal(error))) return undefined;
-  return `no answer comes from there, or from the proxy if HTTP_PROXY or its like is set (${
-    formatRootCause(error)
-  }); ` +
+  const cause = formatRootCause(error);
+  return `no answer comes from there, or from the proxy if HTTP_PROXY or its like is set (${cause}); ` +
     `start the server, or add ${url.hostname} to NO_PROXY`;
 }

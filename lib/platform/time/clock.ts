@@ -132,9 +132,9 @@ function formatSecond(seconds: number): string {
   const [year, month, day] = toCivilDate(days);
   const second = seconds - days * 86_400;
   const date = `${padDigits(year, 4)}-${padDigits(month, 2)}-${padDigits(day, 2)}`;
-  const time = `${padDigits(Math.floor(second / 3600), 2)}:${padDigits(Math.floor(second / 60) % 60, 2)}:${
-    padDigits(second % 60, 2)
-  }`;
+  const hour = Math.floor(second / 3600);
+  const minute = Math.floor(second / 60) % 60;
+  const time = `${padDigits(hour, 2)}:${padDigits(minute, 2)}:${padDigits(second % 60, 2)}`;
   return `${date}T${time}`;
 }
 

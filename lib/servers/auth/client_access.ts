@@ -96,11 +96,10 @@ export class ClientAccess {
     const urlToken = readUrlToken(request);
     const access = await this.#resolveAccess(request, urlToken, `${BEARER_HINT}, or for a webhook as ?token=TOKEN`);
     if (urlToken === undefined || access === undefined || access.mayOnlyPublish) return access;
+    const clientName = formatClientName(access);
     throw new HttpError(
       403,
-      `cannot accept the token of ${
-        formatClientName(access)
-      } in the URL or by Basic authentication: it can do more than ` +
+      `cannot accept the token of ${clientName} in the URL or by Basic authentication: it can do more than ` +
         `publish; send it ${BEARER_HINT}, or create one for URLs with ollie token add FILE NAME --pub FILTER`,
     );
   }

@@ -101,9 +101,8 @@ export class BusMonitor {
       if (this.#timedOutCount > 0 && this.#failures.size > 0) {
         throw new BusError(
           "unavailable",
-          `cannot publish ${
-            JSON.stringify(topic)
-          }: the hub cannot reach its bus, so the event is not stored; retry later`,
+          `cannot publish ${JSON.stringify(topic)}: ` +
+            "the hub cannot reach its bus, so the event is not stored; retry later",
         );
       }
       const publishing = submit?.(topic, payload, options) ?? this.#bus.publish(topic, payload, options);

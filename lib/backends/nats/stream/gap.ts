@@ -98,10 +98,8 @@ export function createReplacedGap(stream: Stream, { first, firstTime }: StreamSt
     after: id,
     until: { id: formatEventId({ sequence: first - 1, streamId: stream.id }), time: firstTime },
   });
-  gap.message =
-    `${stream.connection.address}: the event ${JSON.stringify(id)} is not in the stream ${
-      JSON.stringify(stream.name)
-    }, ` +
+  const streamName = JSON.stringify(stream.name);
+  gap.message = `${stream.connection.address}: the event ${JSON.stringify(id)} is not in the stream ${streamName}, ` +
     "which was created again or has lost events since: events after it may have been missed";
   return gap;
 }

@@ -138,11 +138,10 @@ export class Stream {
       stream.#applyInfo(info);
       const subjects = info.config.subjects ?? [];
       if (!subjects.some((subject) => coversSubject(subject, `${prefix}.>`))) {
+        const stored = subjects.join(" and ") || "no subjects";
         throw new BusError(
           "conflict",
-          `cannot use ${description}: it stores ${
-            subjects.join(" and ") || "no subjects"
-          }, not ${prefix}.>; name another one`,
+          `cannot use ${description}: it stores ${stored}, not ${prefix}.>; name another one`,
         );
       }
       if (replicas !== undefined && info.config.num_replicas < replicas) {

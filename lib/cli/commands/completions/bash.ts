@@ -15,6 +15,9 @@ import { listCompletions, listSubcommandChoices, quoteForShell, type ValueComple
  */
 export async function generateBashCompletions(commands: readonly DescribedCommand[]): Promise<string> {
   const engine = await Deno.readTextFile(new URL("engine.bash", import.meta.url));
+  const valueCases = commands.flatMap(listCompletions).map(([slot, completions]) =>
+    `    ${quoteForShell(slot)}) ${formatCompletionCalls(completions).join("; ")} ;;\n`
+  ).join("");
   return `# Completions of ollie for bash, made by \`ollie completions bash\`.
 
 _ollie_subcommands=(${Object.keys(listSubcommandChoices(commands)).map(quoteForShell).join(" ")})
@@ -37,13 +40,7 @@ ${commands.flatMap(formatOptionCases).join("")}  esac
 # Offers completions for a value. $2 is the long name of its option, or the number of its operand.
 _ollie_value() {
   case "$1 $2" in
-${
-    commands.flatMap(listCompletions).map(([slot, completions]) =>
-      `    ${quoteForShell(slot)}) ${formatCompletionCalls(completions).join("; ")} ;;\n`
-    ).join(
-      "",
-    )
-  }  esac
+${valueCases}  esac
 }
 
 ${engine}`;

@@ -14,6 +14,9 @@ import { listCompletions, listSubcommandChoices, quoteForShell, type ValueComple
  */
 export function generateZshCompletions(commands: readonly DescribedCommand[]): string {
   const subcommands = formatChoices(listSubcommandChoices(commands));
+  const valueCases = commands.flatMap(listCompletions).map(([slot, completions]) =>
+    `    ${quoteForShell(slot)}) ${formatCompletionCall(completions)} ;;\n`
+  ).join("");
   return `#compdef ollie
 # Completions of ollie for zsh, made by \`ollie completions zsh\`.
 
@@ -40,11 +43,7 @@ _ollie_subcommands() {
 _ollie_value() {
   local -a words
   case "$1 $2" in
-${
-    commands.flatMap(listCompletions).map(([slot, completions]) =>
-      `    ${quoteForShell(slot)}) ${formatCompletionCall(completions)} ;;\n`
-    ).join("")
-  }  esac
+${valueCases}  esac
 }
 
 # Offers words, prefixes such as unix: (and names of files after it), and names of files.

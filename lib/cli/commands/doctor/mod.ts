@@ -123,7 +123,6 @@ function parseMonitor(text: string, address: string): URL {
 }
 
 function formatFinding({ check, level, found, remedy }: Finding): string {
-  return `${level.padEnd(8)} ${check.padEnd(9)} ${toPrintable(found)}${
-    remedy === undefined ? "" : `: ${toPrintable(remedy)}`
-  }\n`;
+  const remedyClause = remedy === undefined ? "" : `: ${toPrintable(remedy)}`;
+  return `${level.padEnd(8)} ${check.padEnd(9)} ${toPrintable(found)}${remedyClause}\n`;
 }

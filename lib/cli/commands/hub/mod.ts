@@ -185,10 +185,9 @@ function parseOtherListeners(values: OptionValues<typeof options>): Listener[] {
   const tcpListener = listeners.find(({ transport }) => transport === "tcp");
   const authFlag = findTokenFlag(values);
   if (tcpListener !== undefined && authFlag !== undefined && !values["9p-anonymous"]) {
+    const address = formatNinepAddress(tcpListener);
     throw new UsageError(
-      `cannot serve 9P at ${
-        formatNinepAddress(tcpListener)
-      } beside --${authFlag}: 9P has no tokens, so every client that ` +
+      `cannot serve 9P at ${address} beside --${authFlag}: 9P has no tokens, so every client that ` +
         "can connect could read and publish everything; use --9p unix:PATH, or accept that with --9p-anonymous",
     );
   }

@@ -242,9 +242,8 @@ async function changeJobs(
   if (ids === undefined || count >= ids.length) return 0;
   logLine(
     COMMAND_NAME,
-    `cannot ${action} ${ids.length - count} of the jobs: they do not exist, or ${
-      SKIP_REASONS[action]
-    }; see ${listCommand}`,
+    `cannot ${action} ${ids.length - count} of the jobs: ` +
+      `they do not exist, or ${SKIP_REASONS[action]}; see ${listCommand}`,
   );
   return 1;
 }

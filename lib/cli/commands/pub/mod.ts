@@ -196,9 +196,8 @@ export function parseTargetAddress(
   /** Returns the remedy for words that are a topic and then a payload. */
   const suggestCommand = (bus: string, [topic, ...payload]: readonly string[]) => {
     const text = data === undefined ? payload : [data, ...payload];
-    return `write ${commandName}${text.length > 0 ? ` -d ${quoteShellWord(text.join(" "))}` : ""} ${bus} ${
-      quoteShellWord(topic)
-    }`;
+    const dataOption = text.length > 0 ? ` -d ${quoteShellWord(text.join(" "))}` : "";
+    return `write ${commandName}${dataOption} ${bus} ${quoteShellWord(topic)}`;
   };
   const explicit = topic === undefined ? [] : [topic];
   const [first, ...others] = operands;

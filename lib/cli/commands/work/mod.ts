@@ -190,9 +190,8 @@ async function runCommandLine(handler: Handler, address: string, run: RunHandler
     onReady: () => logLine(COMMAND_NAME, `working on the group ${group}`),
   });
   if (deadCount === undefined) return 0;
-  const deadJobsNote = `; ${deadCount} ${
-    deadCount === 1 ? "job has" : "jobs have"
-  } died: see ollie jobs -g ${group} ${address}`;
+  const jobsHave = deadCount === 1 ? "job has" : "jobs have";
+  const deadJobsNote = `; ${deadCount} ${jobsHave} died: see ollie jobs -g ${group} ${address}`;
   logLine(COMMAND_NAME, `the group ${group} has no work left${deadCount > 0 ? deadJobsNote : ""}`);
   return deadCount > 0 ? 1 : 0;
 }

@@ -403,9 +403,8 @@ export const JOB_CHANGES = ([
   path: `/work/:group/${action}`,
   summary,
   body: {
-    description: `Up to ${MAX_IDS} ids of events, one a line${
-      action === "cancel" ? "" : "; or `*` for all dead jobs"
-    }.`,
+    description: `Up to ${MAX_IDS} ids of events, one a line` +
+      (action === "cancel" ? "." : "; or `*` for all dead jobs."),
     content: TEXT_CONTENT,
   },
   responses: { 200: { description: "The jobs have changed.", content: { "application/json": CHANGED_JOBS } } },
