@@ -20,9 +20,8 @@ export const TOKEN_REFUSAL_PREFIX = "cannot accept the token: ";
 export function readHeaderToken(request: Request): string | undefined {
   const [, bearer] = /^Bearer +(\S+) *$/i.exec(request.headers.get("authorization") ?? "") ?? [];
   if (bearer !== undefined) return bearer;
-  return readSubprotocols(request).find((name) => name.startsWith(TOKEN_PROTOCOL_PREFIX))?.slice(
-    TOKEN_PROTOCOL_PREFIX.length,
-  );
+  const protocol = readSubprotocols(request).find((name) => name.startsWith(TOKEN_PROTOCOL_PREFIX));
+  return protocol?.slice(TOKEN_PROTOCOL_PREFIX.length);
 }
 
 /**

@@ -255,11 +255,12 @@ class HubWorker {
   #abortJob(type: "__cancelled" | "__lost", name: unknown): void {
     const job = this.#activeJobs.get(name);
     if (job === undefined) return;
-    if (type === "__cancelled") job.abortController.abort(new JobCancelledError(job.id));
-    else {this.#markJobLost(
-        job,
-        new BusError("conflict", `${this.#url}: the job ${JSON.stringify(job.id)} is not this worker's any more`),
-      );}
+    if (type === "__cancelled") {
+      job.abortController.abort(new JobCancelledError(job.id));
+    } else {
+      const message = `${this.#url}: the job ${JSON.stringify(job.id)} is not this worker's any more`;
+      this.#markJobLost(job, new BusError("conflict", message));
+    }
   }
 
   /** Sends all chunks at once, so that an answer cannot come between them. */

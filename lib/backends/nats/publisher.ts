@@ -493,12 +493,13 @@ export class NatsPublisher {
   #refuse(pending: PendingEvent, reason: string, code: ErrorCode): void {
     const caveat = --pending.attempts > 0 ? "; it may or may not have stored an earlier attempt" : "";
     const message = `${this.#connection.address} did not take the event: ${reason}${caveat}`;
-    if (code === "refused") this.#reject(pending, new RefusedEventError(message));
-    // After a conflict, the caller reads the subject again, and finds an earlier attempt there.
-    else {this.#reject(
-        pending,
-        new BusError(pending.attempts > 0 && code !== "conflict" ? "unknown-outcome" : code, message),
-      );}
+    if (code === "refused") {
+      this.#reject(pending, new RefusedEventError(message));
+    } else {
+      // After a conflict, the caller reads the subject again, and finds an earlier attempt there.
+      const reportedCode = pending.attempts > 0 && code !== "conflict" ? "unknown-outcome" : code;
+      this.#reject(pending, new BusError(reportedCode, message));
+    }
   }
 
   /** Rejects an event, and those in the queue that are chained to it. */

@@ -122,9 +122,8 @@ function JobList({ group, state, onChange }: JobListProps) {
 
 function Row({ job, isSelected, onSelect }: { job: JobStatus; isSelected: boolean; onSelect(id: string): void }) {
   const { id, time, topic, state, failures, reason = "" } = job;
-  const failureSummary = [failures > 0 && pluralize(failures, "failure"), ...reason.split("\n")].filter(Boolean).join(
-    ": ",
-  );
+  const failureSummary = [failures > 0 && pluralize(failures, "failure"), ...reason.split("\n")].filter(Boolean)
+    .join(": ");
   return (
     <li>
       <Button class="job" tabindex={-1} aria-current={isSelected} onClick={() => onSelect(id)}>

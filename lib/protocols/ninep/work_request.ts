@@ -30,11 +30,13 @@ export function parseWorkRequest(line: string): WorkFileRequest {
   const filters: string[] = [];
   const options: Record<string, string> = {};
   for (const [word, name, value] of line.matchAll(WORD_PATTERN)) {
-    if (name === undefined && !/^[a-z]+=$/.test(word)) filters.push(unquote(value));
-    else if (OPTION_NAMES.includes(name) || word === "payload=base64") options[name] = unquote(value);
-    else {throw createInvalidRequestError(
-        `${word} is not an option: write ${OPTION_NAMES.join("=, ")}= or payload=base64`,
-      );}
+    if (name === undefined && !/^[a-z]+=$/.test(word)) {
+      filters.push(unquote(value));
+    } else if (OPTION_NAMES.includes(name) || word === "payload=base64") {
+      options[name] = unquote(value);
+    } else {
+      throw createInvalidRequestError(`${word} is not an option: write ${OPTION_NAMES.join("=, ")}= or payload=base64`);
+    }
   }
   return {
     filters: filters.length === 0 ? undefined : toFilterList(filters),

@@ -156,9 +156,8 @@ export class Access {
   suggestFilters(filter: string): string {
     // `direct:NAME` needs other rights than a filter, so a list of filters would not help.
     if (DIRECT_TOPIC.test(filter) || this.#subscribeFilters.length === 0) return "";
-    const listed = this.#subscribeFilters.slice(0, MAX_LISTED_FILTERS).map((allowed) => JSON.stringify(allowed)).join(
-      ", ",
-    );
+    const listed = this.#subscribeFilters.slice(0, MAX_LISTED_FILTERS).map((allowed) => JSON.stringify(allowed))
+      .join(", ");
     const omittedCount = this.#subscribeFilters.length - MAX_LISTED_FILTERS;
     return `, only to ${listed}${omittedCount > 0 ? ` and ${omittedCount} more` : ""}`;
   }

@@ -281,13 +281,12 @@ export class StreamReplay implements Disposable {
     const inbox = connection.nats.subscribe(`_INBOX.${crypto.randomUUID()}`, {
       callback: (error, message) => {
         isSilent = false;
-        if (error === null) receive(message);
-        else {reject(
-            new BusError(
-              classifyNatsError(error),
-              `${connection.address} does not send events: ${describeNatsError(error)}`,
-            ),
-          );}
+        if (error === null) {
+          receive(message);
+        } else {
+          const text = `${connection.address} does not send events: ${describeNatsError(error)}`;
+          reject(new BusError(classifyNatsError(error), text));
+        }
       },
     });
     this.#abort = () => reject(new Error("it was cancelled"));

@@ -73,9 +73,8 @@ export function formatManualPage(commands: readonly DescribedCommand[], version:
   const text = (...texts: readonly string[]) =>
     texts.map((text) => formatParagraph(highlighter.highlight(text))).join("");
   const table = (rows: Choices) =>
-    Object.entries(rows).map(([term, meaning]) => formatDefinition(bold(term), highlighter.highlight(meaning))).join(
-      "",
-    );
+    Object.entries(rows).map(([term, meaning]) => formatDefinition(bold(term), highlighter.highlight(meaning)))
+      .join("");
   return [
     formatHeader("OLLIE", REVISION_DATE, `ollie ${version}`),
     formatSection("NAME", text(`ollie - ${TAGLINE}`)),
