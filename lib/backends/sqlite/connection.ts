@@ -60,7 +60,8 @@ export class Connection implements GroupDatabase, AsyncDisposable {
     if (!this.#stamps.verify()) {
       throw new Error(
         "the file was replaced, but the log of the old one is left; " +
-          `stop all programs that use it, then move ${path}-wal away, which has the last events of the old file`,
+          `stop all programs that use it, then move ${path}-wal away; ` +
+          "it has the last events of the old file, so to read them, put both into another directory",
       );
     }
     this.sql = resources.adopt(new Sqlite(path, { readOnly: true }), (sql) => sql.close());

@@ -47,6 +47,9 @@ import { APPLICATION_ID, DATABASE_SCHEMA, PAGE_BYTES, SCHEMA_VERSION } from "./s
 const MAGIC = "SQLite format 3\0";
 const APPLICATION_ID_OFFSET = 68;
 
+/** Maximum time for which a process that creates or checks a file gives it a second name, in milliseconds. */
+const TEMPORARY_LINK_MS = 3000;
+
 const FOREIGN_DATABASE_MESSAGE = "it is the database of another program; name another file";
 
 /**
@@ -61,6 +64,8 @@ export function prepareFiles(requestedPath: string, create: boolean): string {
   const file = Deno.lstatSync(path);
   if (!file.isFile) throw new NotRegularFileError(file);
   checkLocalFileSystem(path, file);
+  const hasSideFiles = lstatIfExists(`${path}-shm`) !== undefined;
+  if (!hasSideFiles) checkSingleName(file);
   checkMount(path);
   // SQLite would take an empty file for a new database, and delete its WAL.
   if (file.size === 0) throw new Error("the file is empty; restore it from a backup, or remove it to begin a new bus");
@@ -95,7 +100,7 @@ function createDatabase(path: string): void {
   // Check the WAL first, since another process may create both files meanwhile.
   const hasWal = Boolean(lstatIfExists(`${path}-wal`)?.size);
   if (lstatIfExists(path) !== undefined) return;
-  if (hasWal) throw new Error(`the file is missing, but its log is left; restore the file, or remove ${path}-wal`);
+  if (hasWal) throw new Error(`the file is missing, but its log is left; restore the file, or move ${path}-wal away`);
   const parent = ignoreNotFound(() => Deno.statSync(getParentDirectory(path)));
   if (parent === undefined) throw new Error(`its directory is missing; create ${getParentDirectory(path)}`);
   checkLocalFileSystem(getParentDirectory(path), parent);
@@ -129,6 +134,13 @@ function checkLocalFileSystem(path: string, info: Deno.FileInfo): void {
     "it is on a network file system, where the locks of SQLite do not hold; " +
       "run ollie hub on the machine that has the disk, and use its URL",
   );
+}
+
+/** Refuses a hard link that lacks the side files. Each name would get its own WAL, and corrupt the other's commits. */
+function checkSingleName({ nlink, ctime }: Deno.FileInfo): void {
+  if ((nlink ?? 1) <= 1) return;
+  if (Math.abs(Date.now() - Number(ctime)) < TEMPORARY_LINK_MS) throw new Deno.errors.Busy();
+  throw new Error("the file has another hard link, with which it cannot share its log; replace one of them by a copy");
 }
 
 /** Refuses a file that is mounted without its directory. Its WAL would be private to a container, and end with it. */

@@ -9,6 +9,7 @@
  * @see https://sqlite.org/howtocorrupt.html, sections 1.4 and 2.2
  * @module
  */
+import { computeHashPair } from "../../platform/encoding/hash.ts";
 import { formatFileId, openRegularFile } from "../../platform/files/regular_file.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
@@ -22,7 +23,7 @@ const FILE_HEADER = { bytes: 100, writeVersion: 18, schemaCookie: 40 } as const;
 const WAL_HEADER = { bytes: 32, checksum: 24 } as const;
 const FRAME_HEADER = { bytes: 24, salt: 8, checksum: 16 } as const;
 
-/** The identities of a file and its WAL. A copy of both has two new ones. */
+/** The identities of a file and its WAL. A WAL has a new one once it is copied or moved. */
 export interface Inodes {
   readonly file: string;
   readonly wal: string;
@@ -43,7 +44,8 @@ interface FileState extends Pick<Stamp, "id" | "schemaCookie"> {
 
 /** Identifies the files of a database. */
 export function identifyFiles(path: string): Inodes {
-  return { file: formatFileId(Deno.lstatSync(path)), wal: formatFileId(Deno.lstatSync(`${path}-wal`)) };
+  const [file, wal] = [path, `${path}-wal`].map((path) => formatFileId(Deno.lstatSync(path)));
+  return { file, wal: `${wal} ${computeHashPair(path, 0)[0]}` };
 }
 
 /** Stamps the current transaction. */

@@ -144,7 +144,7 @@ export interface Bus extends Publisher {
   close(): Promise<void>;
 }
 
-/** Options of a published event. A bus refuses an option unless it has its {@linkcode Capabilities | capability}. */
+/** Options of a published event. A bus refuses an option that its {@linkcode Capabilities} lack. */
 export interface PublishOptions {
   /**
    * Whether to wait until the event would survive a power cut. With `false`, a cut in the next half minute can remove

@@ -82,6 +82,23 @@ for (const [method, backUp] of Object.entries(BACKUPS)) {
   });
 }
 
+Deno.test("a log that was moved away still has its events beside a copy of its file", async () => {
+  using database = temporaryDatabase();
+  await publishAndKillHub(database.address, "last");
+  const script = "mkdir old; cp bus.db old; mv bus.db-wal old; ollie events sqlite:old/bus.db";
+  assert.equal(await runScript(database.directory, script), "last\n");
+});
+
+Deno.test("a hard link to the file alone is refused, and the bus goes on", async () => {
+  using database = temporaryDatabase();
+  const { stdout, stderr } = await shell(
+    "ollie pub -d 1 sqlite:bus.db a; ln bus.db link.db; ollie pub -d 2 sqlite:link.db a; ollie events sqlite:bus.db",
+    { cwd: database.directory },
+  );
+  assert.match(stderr, /another hard link.*replace one of them by a copy/);
+  assert.equal(stdout, "1\n");
+});
+
 testOnDatabase("a bus goes on when sqlite3 adds a view, checkpoints or vacuums", async (bus, path) => {
   const statements = [
     "create view one as select 1",
