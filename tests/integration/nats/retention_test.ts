@@ -45,11 +45,12 @@ testOnNats("prune still spares an unfinished job after it has removed a finished
 });
 
 testOnNats("a group that begins with new events counts each as a waiting job", STREAM, async (bus) => {
-  await publishSix(bus);
-  await using jobs = bus.work("g", ">", { from: "now" });
+  for (const topic of ["a", "b"]) await bus.publish(topic, "");
+  const jobs = bus.work("g", ">", { from: "now" });
   await jobs.ready;
-  await publishSix(bus);
-  assert.equal((await bus.groups.list())[0].jobs.waiting, 6);
+  await jobs.return();
+  for (const topic of ["b", "c", "b"]) await bus.publish(topic, "");
+  assert.equal((await bus.groups?.list())?.[0].jobs.waiting, 3);
 });
 
 const GROUP_FILTERS = {
