@@ -12,7 +12,7 @@ import type { GroupDatabase } from "../store/work/group_host.ts";
 import { checkSchema, lstatIfExists, prepareFiles, prepareRunDirectory } from "./files.ts";
 import type { Removals } from "./removals.ts";
 import { DatabaseTable } from "./schema.ts";
-import { StampChecker } from "./stamp.ts";
+import { StampChecker, verifyIfUnused } from "./stamp.ts";
 import { DatabaseWriter, MAX_WAL_BYTES, openWriter, type TransactionKind } from "./writer.ts";
 
 /** The files of an open database were removed, replaced or overwritten. A commit would be lost. */
@@ -35,7 +35,7 @@ export class Connection implements GroupDatabase, AsyncDisposable {
   readonly #writer: WriterHandle<DatabaseWriter>;
   readonly #file: Deno.FileInfo;
   readonly #wal: Deno.FileInfo;
-  readonly #stamps: StampChecker;
+  #stamps: StampChecker | undefined;
   /** `FILE-run/lock`, or the reason why this process may only read. */
   readonly #lock: Deno.FsFile | Error;
   readonly #resources: DisposableStack;
@@ -56,8 +56,9 @@ export class Connection implements GroupDatabase, AsyncDisposable {
     this.#file = Deno.lstatSync(path);
     // SQLite names no reason if it cannot open a file.
     this.#wal = resources.use(openRegularFile(`${path}-wal`)).statSync();
-    this.#stamps = new StampChecker(path);
-    if (!this.#stamps.verify()) {
+    const isWorker = "postMessage" in globalThis;
+    if (!isWorker) this.detectOverwrites();
+    if (!(this.#stamps?.verify() ?? verifyIfUnused(path))) {
       throw new Error(
         "the file was replaced, but the log of the old one is left; " +
           `stop all programs that use it, then move ${path}-wal away; ` +
@@ -90,6 +91,14 @@ export class Connection implements GroupDatabase, AsyncDisposable {
     this.#resources = resources.move();
   }
 
+  /**
+   * Makes {@linkcode checkFiles} read the file, too. The thread must last as long as its process: the end of a Worker
+   * would close the file, and so release the locks of all threads.
+   */
+  detectOverwrites(): void {
+    this.#stamps ??= new StampChecker(this.path);
+  }
+
   /** Why this connection may not write; otherwise `undefined`. */
   get writeError(): Error | undefined {
     return this.#lock instanceof Error ? this.#lock : this.#damage;
@@ -114,7 +123,7 @@ export class Connection implements GroupDatabase, AsyncDisposable {
     if (this.#resources.disposed) throw new Error("the bus was closed");
     const [file, wal] = [lstatIfExists(this.path), lstatIfExists(`${this.path}-wal`)];
     const isInPlace = file?.size && isSameInode(file, this.#file) && wal && isSameInode(wal, this.#wal);
-    if (!isInPlace || !this.#stamps.verify()) throw new ReplacedFilesError();
+    if (!isInPlace || this.#stamps?.verify() === false) throw new ReplacedFilesError();
     return { walBytes: wal.size };
   }
 
@@ -177,7 +186,7 @@ export class Connection implements GroupDatabase, AsyncDisposable {
     if (!this.#lock.tryLockSync(true)) return;
     // After a failure, the WAL stays for the next process.
     if (this.#damage === undefined) tryOrUndefined(() => this.checkFiles().walBytes > 0 && this.#checkpoint());
-    this.#stamps.closeFile();
+    this.#stamps?.closeFile();
   }
 }
 

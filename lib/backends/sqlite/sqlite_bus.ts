@@ -199,6 +199,7 @@ export class SqliteBus extends AbstractBus {
    */
   async serve(onFailure?: (error: BusError) => void): Promise<void> {
     const connection = await this.#connect();
+    connection.detectOverwrites();
     // On a full disk, the server must still start and prune.
     if (connection.writeError === undefined) await this.#commit({ commands: [], sync: true }).catch(warn);
     this.#checkTimer ??= setInterval(() => {

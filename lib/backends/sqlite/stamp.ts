@@ -21,7 +21,7 @@ const MAX_STAMP_BYTES = 256;
 
 const FILE_HEADER = { bytes: 100, writeVersion: 18, schemaCookie: 40 } as const;
 const WAL_HEADER = { bytes: 32, checksum: 24 } as const;
-const FRAME_HEADER = { bytes: 24, salt: 8, checksum: 16 } as const;
+const FRAME_HEADER = { bytes: 24, pageCount: 4, salt: 8, checksum: 16 } as const;
 
 /** The identities of a file and its WAL. A WAL has a new one once it is copied or moved. */
 export interface Inodes {
@@ -58,6 +58,18 @@ export function writeStamp(sql: Sqlite, inodes: Inodes): void {
 
 /** The open database files. To close one releases the locks of all connections that this process has to it. */
 const descriptors = new Map<string, Deno.FsFile>();
+
+/** Whether a file belongs to its WAL. It leaves no descriptor open, so it checks only a database that is not in use. */
+export function verifyIfUnused(path: string): boolean {
+  using lock = tryOrUndefined(() => openRegularFile(`${path}-run/lock`));
+  if (lock?.tryLockSync(true) === false) return true;
+  const checker = new StampChecker(path);
+  try {
+    return checker.verify();
+  } finally {
+    checker.closeFile();
+  }
+}
 
 /** Compares one file with its WAL, for as long as a connection is open. */
 export class StampChecker {
@@ -98,20 +110,24 @@ export class StampChecker {
   #matchesFrames(state: FileState, frames: Iterable<Frame>): boolean {
     const ids = new Set<string>();
     const cookies = new Set<number>();
-    for (const { pageNumber, page } of frames) {
+    const pages = new Set<number>();
+    let beginsWithForeignCommit = false;
+    for (const { pageNumber, page, pageCount } of frames) {
       if (!state.usesWal) return false;
-      if (pageNumber === 1) {
-        // Another program raises the cookie when it adds a view.
-        const cookie = readUint32(page, FILE_HEADER.schemaCookie);
-        cookies.add(cookie).add(cookie - 1);
-      }
+      pages.add(pageNumber);
+      if (pageNumber === 1) cookies.add(readUint32(page, FILE_HEADER.schemaCookie));
       const stamp = pageNumber === STAMP_PAGE ? parseStamp(page) : undefined;
       if (stamp !== undefined) {
         if (stamp.wal === this.#inodes.wal && stamp.file !== this.#inodes.file) return false;
         ids.add(stamp.parent).add(stamp.id);
         cookies.add(stamp.schemaCookie);
       }
-      if (ids.has(state.id) && cookies.has(state.schemaCookie)) return true;
+      if (pageCount === 0) continue;
+      // After VACUUM or `.restore`, the WAL has each page, and so fits any file.
+      if (pages.size >= pageCount && Array.from({ length: pageCount }).every((_, at) => pages.has(at + 1))) return true;
+      // Another program raises the cookie when it adds views, and does not record the old one.
+      beginsWithForeignCommit ||= ids.size === 0;
+      if (ids.has(state.id) && (beginsWithForeignCommit || cookies.has(state.schemaCookie))) return true;
     }
     return ids.size === 0;
   }
@@ -149,6 +165,8 @@ function parseStamp(page: Uint8Array): Stamp | undefined {
 interface Frame {
   readonly pageNumber: number;
   readonly page: Uint8Array;
+  /** The pages of the database, in the last frame of a commit; otherwise 0. */
+  readonly pageCount: number;
 }
 
 /** Yields the frames of a WAL, up to the first that is torn or older than its header. */
@@ -169,7 +187,11 @@ function* readFrames(wal: Deno.FsFile, header: Uint8Array): Generator<Frame> {
     const isIntact = first === readUint32(frame, FRAME_HEADER.checksum) &&
       second === readUint32(frame, FRAME_HEADER.checksum + 4);
     if (pageNumber === 0 || !isIntact) return;
-    yield { pageNumber, page: frame.subarray(FRAME_HEADER.bytes) };
+    yield {
+      pageNumber,
+      page: frame.subarray(FRAME_HEADER.bytes),
+      pageCount: readUint32(frame, FRAME_HEADER.pageCount),
+    };
   }
 }
 

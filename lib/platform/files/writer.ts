@@ -192,12 +192,16 @@ export function tryLinkFile(existing: string, path: string): boolean {
 export function isMountPoint(path: string): boolean {
   const probe = generateTemporaryPath(path);
   try {
-    Deno.linkSync(path, probe);
+    // In a directory such as /tmp, only the owner of the file could remove the link.
+    const isSticky = ((Deno.statSync(getParentDirectory(path)).mode ?? 0) & STICKY_BIT) !== 0;
+    if (isSticky) Deno.mkdirSync(probe, { mode: 0o700 });
+    Deno.linkSync(path, isSticky ? `${probe}/link` : probe);
+    return false;
   } catch (error) {
     return hasCode(error, "EXDEV");
+  } finally {
+    removeQuietly(probe);
   }
-  removeQuietly(probe);
-  return false;
 }
 
 /** Returns an unused path in the directory of a file. Another user cannot predict it, and so cannot plant a link. */

@@ -47,6 +47,7 @@ export async function retryWhileLocked<Result>(
   let lastProgress: number | undefined;
   for (let waitedMs = 0;;) {
     signal?.throwIfAborted();
+    const startedAt = performance.now();
     try {
       return await operation();
     } catch (error) {
@@ -56,10 +57,9 @@ export async function retryWhileLocked<Result>(
       lastProgress = progress;
       if (waitedMs > timeoutMs) throw error;
     }
-    const sleptAt = performance.now();
     await sleep(Math.min(1 + waitedMs / 200, MAX_LOCK_DELAY_MS));
     // The time for which this process was stopped does not count.
-    waitedMs += Math.min(performance.now() - sleptAt, 2 * MAX_LOCK_DELAY_MS);
+    waitedMs += Math.min(performance.now() - startedAt, 10 * MAX_LOCK_DELAY_MS);
   }
 }
 

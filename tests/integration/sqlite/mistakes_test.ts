@@ -1,5 +1,7 @@
 /** An operator mounts, restores and copies a database. Ollie works, or refuses with the remedy and changes nothing. */
 import assert from "node:assert/strict";
+import { once } from "node:events";
+import { Worker } from "node:worker_threads";
 import { SqliteBus } from "../../../lib/backends/sqlite/mod.ts";
 import { publishMany, readTexts, temporaryDatabase, testOnDatabase } from "../../backends/sqlite/database.ts";
 import { within } from "../../support/deadline.ts";
@@ -103,7 +105,7 @@ testOnDatabase("a bus goes on when sqlite3 adds a view, checkpoints or vacuums",
   const statements = [
     "create view one as select 1",
     "pragma wal_checkpoint(passive)",
-    "pragma wal_checkpoint(truncate); create view two as select 2",
+    "pragma wal_checkpoint(truncate); begin; create view two as select 2; create view three as select 3; commit",
     "vacuum; pragma wal_checkpoint(restart)",
     "pragma wal_checkpoint(truncate); vacuum",
   ];
@@ -114,11 +116,14 @@ testOnDatabase("a bus goes on when sqlite3 adds a view, checkpoints or vacuums",
   assert.equal((await readTexts(bus)).length, 11 * statements.length);
 });
 
-testOnDatabase("a bus keeps its locks when another one of the process is closed", async (bus, path) => {
+testOnDatabase("a bus keeps its locks when another one is closed, or its thread ends", async (bus, path) => {
   await bus.publish("a", "1");
   const other = new SqliteBus(path);
   await other.publish("a", "2");
   await other.close();
+  const source = `import { SqliteBus } from "${import.meta.resolve("../../../lib/backends/sqlite/mod.ts")}";
+    const bus = new SqliteBus("${path}"); await bus.identity(); await bus.close();`;
+  await once(new Worker(new URL(`data:text/javascript,${encodeURIComponent(source)}`)), "exit");
   // Without those locks, sqlite3 would remove the WAL at its exit.
   await runScript(".", `sqlite3 ${path} 'select * from events'`);
   await bus.publish("a", "3");
