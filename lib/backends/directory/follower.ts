@@ -83,6 +83,8 @@ export interface FollowerOptions extends Pick<ListingOptions, "onProgress"> {
 /** A file that may be new in `events/`. */
 interface AddedFile {
   readonly name: string;
+  /** The event, if this process has published it and keeps it in memory. */
+  readonly event?: BusEvent;
   /** The acknowledgement of an event of this process. The follower need not sync that one again. */
   readonly stored?: Promise<unknown>;
 }
@@ -113,6 +115,8 @@ export class DirectoryFollower {
   /** The events of this process whose watch events have yet to come, and the bytes added since it was empty. */
   readonly #ownEvents = new Map<string, BusEvent>();
   #ownEventBytes = 0;
+  /** This process's events of the last flush, until the next poll. Most watch events come during their sync. */
+  #flushedOwnEvents = new Map<string, BusEvent>();
   #isFlushScheduled = false;
   #flushedAt = -Infinity;
   #flushing: Promise<void> | undefined;
@@ -188,12 +192,12 @@ export class DirectoryFollower {
     } else {
       this.#ownEvents.set(event.id, event);
     }
-    this.#queueFile({ name: event.id, stored });
+    this.#queueFile({ name: event.id, event: this.#ownEvents.get(event.id), stored });
   }
 
   /** Returns an event that this process has published a moment ago, so that its files need not be read back. */
   findOwnEvent(name: string): BusEvent | undefined {
-    return this.#ownEvents.get(name);
+    return this.#flushedOwnEvents.get(name) ?? this.#ownEvents.get(name);
   }
 
   /**
@@ -363,6 +367,7 @@ export class DirectoryFollower {
     this.#watcher = this.#watchedDirectory = undefined;
     this.#lastListing = { stamp: "", due: 0 };
     this.#ownEvents.clear();
+    this.#flushedOwnEvents.clear();
     this.#addedFiles = [];
     this.#removedNames = [];
     this.#needsListing = true;
@@ -406,13 +411,15 @@ export class DirectoryFollower {
     const { signal } = this.#abortController;
     const isObsolete = () => signal.aborted || index !== this.index;
     try {
-      const names = await this.#syncNewFiles(index, this.#addedFiles.splice(0));
+      const files = this.#addedFiles.splice(0);
+      const names = await this.#syncNewFiles(index, files);
+      if (isObsolete()) return;
+      this.#flushedOwnEvents = new Map(files.flatMap(({ name, event }) => event === undefined ? [] : [[name, event]]));
       do {
-        if (isObsolete()) return;
-        await addToIndex(index, names.splice(0, ROWS_PER_PAGE), signal, this.#ownEvents);
+        await addToIndex(index, names.splice(0, ROWS_PER_PAGE), signal, this.#flushedOwnEvents);
         await this.#emitNewRows();
         if (isTimeSliceOver()) await yieldToEventLoop();
-      } while (names.length > 0);
+      } while (names.length > 0 && !isObsolete());
     } catch (error) {
       if (isObsolete()) return;
       // Later files must not overtake these.
@@ -466,6 +473,7 @@ export class DirectoryFollower {
   }
 
   async #poll(): Promise<void> {
+    this.#flushedOwnEvents.clear();
     const { signal } = this.#abortController;
     const isDue = performance.now() >= this.#lastListing.due;
     if ((this.#watcher === undefined || this.stallReason !== undefined) && !isDue) {

@@ -14,9 +14,9 @@ const FOLLOW = ["-m", "-f", "{payload}"];
 const SYNC_FAILURE = /new events cannot be synced: input\/output error; check its disk/;
 
 /** A bus with the event `first`, whose programs run behind a gate for the syncs of `events/`. */
-async function createGatedBus(parent: string) {
+async function createGatedBus(parent: string, pattern = "*/bus/events") {
   const resources = new AsyncDisposableStack();
-  const gate = resources.use(new SyncGate("*/bus/events"));
+  const gate = resources.use(new SyncGate(pattern));
   const path = `${parent}/bus`;
   await succeed("pub", "-d", "first", path);
   const start = (args: readonly string[], under: readonly string[] = []) =>
@@ -57,11 +57,12 @@ for (const [name, startReader] of Object.entries(READERS)) {
 
 Deno.test("a delivered event survives a power cut that comes before its publisher's sync", async () => {
   using disk = new CuttableDisk();
-  await using bus = await createGatedBus(disk.path);
+  // The sync of any directory would commit the journal. Only the file of an event with the topic `x` passes this gate.
+  await using bus = await createGatedBus(disk.path, "*[!x]");
   await using subscriber = await Running.sub(...FOLLOW, bus.path);
   assert.equal(await subscriber.stdout.next(), "first");
   bus.gate.hold();
-  const publisher = bus.start(["pub", "-d", "second", bus.path]);
+  const publisher = bus.start(["pub", "-d", "second", bus.path, "x"]);
   assert.equal(await subscriber.stdout.next(), "second");
   await disk.cut(publisher.pid, subscriber.pid);
   await disk.restart();
