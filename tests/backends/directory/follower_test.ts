@@ -48,9 +48,11 @@ Deno.test("after watch events were dropped, the next events wait for the listing
   await using scene = new FollowerScene();
   await scene.start();
   using listing = blockListings();
-  scene.write(A, B, C, D);
+  scene.write(A);
   scene.watch.appeared(A);
   await scene.expect(A);
+  // A real watch reports a drop before any later barrier passes. So nothing is awaited in between.
+  scene.write(B, C, D);
   scene.watch.dropped();
   scene.watch.appeared(D);
   await within(listing.begun, "the listing");
