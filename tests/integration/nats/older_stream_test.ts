@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
 import { type GapError, openBus, type SubscribeOptions } from "../../../mod.ts";
 import { until } from "../../support/deadline.ts";
-import { startListening } from "../../support/ollie.ts";
+import { startListening, succeed } from "../../support/ollie.ts";
 import { takeTexts } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { NatsServer } from "./nats_server.ts";
@@ -139,6 +139,20 @@ for (const route of ["directly", "through a hub"]) {
     });
   }
 }
+
+Deno.test("a cursor gets a gap and the new events when the one with its own sequence was pruned", async () => {
+  await using server = await startBackedUpServer();
+  const runCursor = async () => {
+    await using client = await connect(server.url, "directly");
+    return await client.read(client.subscribe({ until: "now", cursor: `${server.path}/cursor` }));
+  };
+  await server.publish(listTexts("lost", 5));
+  await runCursor();
+  await server.restore(listTexts("new", 4));
+  await server.publish(["pruned", "kept"], "other");
+  await succeed("prune", "--keep", "1", "-e", "other", server.url);
+  assert.deepEqual(await runCursor(), ["GAP", ...listTexts("new", 4)]);
+});
 
 Deno.test("a subscriber gets the events that replace lost ones of other topics", async () => {
   await using server = await startBackedUpServer();

@@ -36,7 +36,10 @@ export async function findResumption(
     gap: createReplacedGap(stream, state, formatEventId(offset)),
   });
   if (streamId !== stream.id) return await rewindTo(0);
-  const storedNow = storedAt && (await fetchOffset(stream, sequence, signal)).storedAt;
+  const storedNow = storedAt && (
+    (await fetchOffset(stream, sequence, signal)).storedAt ??
+      await findLaterStoreTime(stream, state.first, Math.min(sequence, state.last), storedAt, signal)
+  );
   if (sequence <= state.last && (storedNow === undefined || storedNow === storedAt)) {
     // Scan skipped events again while they are stored, since others may have their numbers now.
     if (sequence >= lastRemoved) return { after: { ...offset, passed: sequence } };
@@ -55,11 +58,26 @@ export async function findResumption(
  * @param signal ends the retries
  */
 export async function fetchOffset(stream: Stream, sequence: number, signal: AbortSignal): Promise<Offset> {
-  const fetchMessage = () =>
-    stream.manager.streams.getMessage(stream.name, { seq: sequence }).catch((error) => {
+  const message = sequence === 0 ? null : await fetchMessage(stream, { seq: sequence }, signal);
+  return createOffset(stream.id, sequence, message === null ? undefined : `${parseServerTime(message.timestamp)}`);
+}
+
+/** Searches a range of sequences for an event that was stored after a time. It stands in for one that was purged. */
+async function findLaterStoreTime(stream: Stream, low: number, high: number, storedAt: string, signal: AbortSignal) {
+  while (low <= high && high > 0) {
+    const seq = Math.ceil((low + high) / 2);
+    const next = await fetchMessage(stream, { seq, next_by_subj: ">" }, signal);
+    if (next === null || next.seq > high) high = seq - 1;
+    else if (parseServerTime(next.timestamp) > BigInt(storedAt)) return `${parseServerTime(next.timestamp)}`;
+    else low = next.seq + 1;
+  }
+}
+
+function fetchMessage(stream: Stream, request: { seq: number; next_by_subj?: string }, signal: AbortSignal) {
+  const fetchOnce = () =>
+    stream.manager.streams.getMessage(stream.name, request).catch((error) => {
       if (isPermanentError(error)) return null;
       throw error;
     });
-  const message = sequence === 0 ? null : await stream.requestWithRetry(fetchMessage, () => !signal.aborted);
-  return createOffset(stream.id, sequence, message === null ? undefined : `${parseServerTime(message.timestamp)}`);
+  return stream.requestWithRetry(fetchOnce, () => !signal.aborted);
 }
