@@ -3,5 +3,5 @@ import { testModel } from "../../lib/conformance/model/property.ts";
 import { MemoryBus } from "../../mod.ts";
 import { LOCAL_STORES } from "./local_stores.ts";
 
-for (const store of LOCAL_STORES) testModel(store);
+for (const store of LOCAL_STORES) testModel(store, { reusesIds: store.name === "a directory" });
 testModel({ name: "memory", open: (stack) => Promise.resolve(stack.use(new MemoryBus())) });

@@ -71,9 +71,9 @@ export class BusModel {
     return deduplicationWindow === "days" && this.#byDeduplicationId.get(deduplicationId)?.isRemoved === true;
   }
 
-  /** Whether a copy may get the id of a removed event. A cursor or a group may then take it for a repeat. */
-  mayReuseId({ time, topic }: Draft): boolean {
-    if (time === undefined || !this.capabilities.backdating) return false;
+  /** Whether a copy has the time and the topic of a removed one. */
+  collidesWithRemoved({ time, topic }: Draft): boolean {
+    if (time === undefined) return false;
     return this.log.some(({ draft, isRemoved }) => isRemoved && draft.time === time && draft.topic === topic);
   }
 

@@ -28,6 +28,8 @@ export interface Subject {
   readonly source: Store | Bus;
   readonly access: Access;
   readonly hasRetained: boolean;
+  /** Whether an id is only a time and a topic, so that a copy can get the id of a removed event. */
+  readonly reusesIds: boolean;
 }
 
 /** The objects that a restart replaces. */
@@ -122,12 +124,18 @@ class Driver implements AsyncDisposable {
     const publish = () => this.#session.client.publish(topic, payload, options);
     const errors = this.#model.listPublishErrors(draft);
     if (errors.length > 0) return await assertRefused(publish, errors);
-    // The model leaves these two outcomes open.
+    // The model leaves this outcome open.
     if (this.#model.mayHaveForgotten(draft)) return;
-    if (this.#model.mayReuseId(draft) && this.#cursors.size + this.#model.groups.size > 0) return;
+    const mayReuseId = this.#subject.reusesIds && this.#model.collidesWithRemoved(draft);
+    // A cursor or a group may take such a copy for a repeat: see docs/promises.md.
+    if (mayReuseId && this.#cursors.size + this.#model.groups.size > 0) return;
     // A backdated copy may overtake the events that no reader has seen.
     if (options.time !== undefined && this.#model.capabilities.backdating) await this.#listStoredIds();
-    await this.#compareLive(this.#model.publish(draft, await publish()));
+    const event = this.#model.publish(draft, await publish());
+    if (event !== undefined && !mayReuseId) {
+      assert.equal(this.#model.log.find(({ id }) => id === event.id), event, "the id of a removed event is not reused");
+    }
+    await this.#compareLive(event);
   }
 
   async #publishAtOnce(drafts: readonly Draft[]): Promise<void> {

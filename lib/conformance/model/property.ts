@@ -18,14 +18,15 @@ const ROUTES = [
 ];
 
 /** Compares a backend with the model: directly, and through each server. */
-export function testModel(backend: Backend | StoringBackend, { hasRetained = true } = {}): void {
+export function testModel(backend: Backend | StoringBackend, { hasRetained = true, reusesIds = false } = {}): void {
   for (const [index, { name, access, defaultRuns }] of ROUTES.entries()) {
     Deno.test(`${backend.name}: the bus agrees with the model, ${name}`, async () => {
       await using stack = new AsyncDisposableStack();
       const createStore = "start" in backend ? await backend.start(stack) : undefined;
       const property = fc.asyncProperty(steps, async (steps) => {
         await using resources = new AsyncDisposableStack();
-        await runSteps({ source: createStore?.() ?? await backend.open(resources), access, hasRetained }, steps);
+        const source = createStore?.() ?? await backend.open(resources);
+        await runSteps({ source, access, hasRetained, reusesIds }, steps);
       });
       const runs = readInteger("OLLIE_MODEL_RUNS");
       const seed = readInteger("OLLIE_MODEL_SEED") ?? (runs === undefined ? index : undefined);
