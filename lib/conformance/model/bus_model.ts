@@ -135,7 +135,6 @@ export class BusModel {
     const byDate = this.sortByDate(byArrival);
     const ordered = resumable ? byArrival : byDate;
     const keepOrder = (selected: ModelEvent[]) => ordered.filter((event) => selected.includes(event));
-    const findIndex = (id: string) => this.log.findLastIndex((event) => event.id === id);
 
     if (from === "now") return [];
     if (from === "start") return ordered;
@@ -145,10 +144,21 @@ export class BusModel {
       return retained.map((event) => ({ ...event, isRemoved: false }));
     }
     if ("since" in from) return ordered.filter(({ time }) => time >= from.since);
-    if ("after" in from) return this.log.slice(findIndex(from.after) + 1).filter(isWanted);
+    if ("after" in from) return this.log.slice(this.#findIndex(from.after) + 1).filter(isWanted);
     if (from.before === undefined) return keepOrder((typeof until === "object" ? byDate : ordered).slice(-from.last));
-    const earlier = this.log.slice(0, findIndex(from.before)).filter((event) => byArrival.includes(event));
+    const earlier = this.log.slice(0, this.#findIndex(from.before)).filter((event) => byArrival.includes(event));
     return byArrival.slice(Math.max(0, earlier.length - from.last));
+  }
+
+  /** Returns the lowest index in the log at which a subscription may begin. */
+  findMinPosition({ from = "now" }: Query): number {
+    if (typeof from === "object" && "after" in from) return this.#findIndex(from.after) + 1;
+    const firstStored = this.log.findIndex(({ isRemoved }) => !isRemoved);
+    return from === "now" || firstStored === -1 ? this.log.length : firstStored;
+  }
+
+  #findIndex(id: string): number {
+    return this.log.findLastIndex((event) => event.id === id);
   }
 
   /** Removes all but the newest events, as far as no retained state and no job needs them. */
@@ -195,6 +205,8 @@ export class CursorModel {
   readonly #handled = new Set<ModelEvent>();
   /** The number of its events before its position. */
   #passed = 0;
+  /** The index in the log that its position has reached at least. No gap may end before it. */
+  #minPosition: number;
 
   constructor(bus: BusModel, query: Query) {
     this.#bus = bus;
@@ -205,6 +217,7 @@ export class CursorModel {
     this.#tooOld = this.#replayed.filter((event) => !wanted.includes(event));
     for (const event of this.#tooOld) this.#handled.add(event);
     this.#firstLive = bus.log.length;
+    this.#minPosition = bus.findMinPosition(query);
   }
 
   get #ahead(): ModelEvent[] {
@@ -217,19 +230,32 @@ export class CursorModel {
     return this.#ahead.filter((event) => !event.isRemoved && !this.#handled.has(event) && isBefore(event, until));
   }
 
-  /** Takes the deliveries of a run, which may have stopped before the end. */
-  finishRun(receipts: readonly Receipt[], hasEnded: boolean): void {
+  /**
+   * Takes the deliveries of a run, or the next ones of a live subscription.
+   *
+   * @param isCaughtUp whether the subscriber has read to the end of the log
+   */
+  receive(receipts: readonly Receipt[], isCaughtUp: boolean): void {
+    const { log } = this.#bus;
     const ahead = this.#ahead;
     let reached = 0;
+    let position = this.#minPosition;
     for (const receipt of receipts) {
       if (receipt instanceof Error) {
-        for (const event of this.#explainGap(receipt)) this.#handled.add(event);
+        const last = log.findLastIndex(({ id, isRemoved }) => isRemoved && id === receipt.until.id);
+        assert(last !== -1, `a false gap: ${receipt.message}`);
+        assert(last >= position, `a repeated gap, or one behind the subscriber: ${receipt.message}`);
+        for (const event of this.#explainGap(receipt, last)) this.#handled.add(event);
+        position = last + 1;
       } else {
         reached = ahead.indexOf(receipt.event) + 1;
         if (receipt.isAcknowledged) this.#handled.add(receipt.event);
+        position = Math.max(position, log.indexOf(receipt.event) + 1);
       }
+      // The next run resumes before an unacknowledged event, and so may repeat the gaps after it.
+      if (this.listOwed(undefined).every((event) => log.indexOf(event) >= position)) this.#minPosition = position;
     }
-    if (hasEnded) {
+    if (isCaughtUp) {
       reached = ahead.length;
       const lost = ahead.filter((event) => event.isRemoved && !this.#handled.has(event));
       assert.equal(lost[0]?.id, undefined, "a gap reports each removed event");
@@ -239,16 +265,13 @@ export class CursorModel {
     this.#passed += handled.findLastIndex((event) => !this.#tooOld.includes(event)) + 1;
   }
 
-  /** Returns the events that a gap stands for. */
-  #explainGap({ until, topics, message }: GapError): ModelEvent[] {
-    const removed = this.#ahead.filter(({ isRemoved }) => isRemoved);
-    if (!this.#bus.capabilities.tombstones) {
-      assert(this.#bus.log.some(({ id, isRemoved }) => isRemoved && id === until.id), `a false gap: ${message}`);
-      return removed;
-    }
-    const last = removed.findLastIndex(({ id }) => id === until.id);
-    assert(last !== -1, `a false gap: ${message}`);
-    return removed.slice(0, last + 1).filter(({ draft }) => topics?.includes(draft.topic) ?? true);
+  /** Returns the events that a gap stands for. It ends at the index `last` of the log. */
+  #explainGap({ topics, message }: GapError, last: number): ModelEvent[] {
+    const { log, capabilities } = this.#bus;
+    const removed = this.#ahead.filter((event) => event.isRemoved && log.indexOf(event) <= last);
+    // Without tombstones, a bus does not know the topics of removed events.
+    assert(!capabilities.tombstones || removed.includes(log[last]), `a false gap: ${message}`);
+    return removed.filter(({ draft }) => topics?.includes(draft.topic) ?? true);
   }
 }
 

@@ -45,6 +45,9 @@ interface Session {
 interface Follower {
   readonly filters: readonly string[];
   readonly events: Subscription;
+  readonly model: CursorModel;
+  /** The deliveries that the model has yet to check. */
+  readonly receipts: Receipt[];
   /** The ids that may come first, since `from: "now"` can begin a moment early. */
   readonly earlyIds: Set<string>;
 }
@@ -72,6 +75,8 @@ class Driver implements AsyncDisposable {
   readonly #model: BusModel;
   readonly #cursors = new Map<string, { query: Query; store: CursorStore; model: CursorModel }>();
   #session: Session;
+  /** The length of the log at the last restart or live delivery. No `from: "now"` may begin before that. */
+  #earliestNow = 0;
 
   constructor(subject: Subject, session: Session) {
     this.#subject = subject;
@@ -151,13 +156,15 @@ class Driver implements AsyncDisposable {
 
   async #compareLive(event: ModelEvent | undefined): Promise<void> {
     if (event === undefined) return;
-    for (const { filters, events, earlyIds } of this.#session.followers) {
+    for (const { filters, events, model, receipts, earlyIds } of this.#session.followers) {
       if (!matches(filters, event)) continue;
       earlyIds.delete(event.id);
       let received = await take(events, 1);
       while (earlyIds.delete(received[0]?.id)) received = await take(events, 1);
       earlyIds.clear();
       this.#compareEvents(received, [event]);
+      model.receive([...receipts.splice(0), { event, isAcknowledged: true }], true);
+      this.#earliestNow = this.#model.log.length;
     }
   }
 
@@ -171,14 +178,24 @@ class Driver implements AsyncDisposable {
     const { filters, from } = query;
     const { client, resources, followers } = this.#session;
     const model = new CursorModel(this.#model, query);
-    const earlyIds = from === "now" ? this.#model.log.map(({ id }) => id) : [];
-    const gaps: GapError[] = [];
-    resources.defer(() => model.finishRun(gaps.filter(({ until }) => !earlyIds.includes(until.id)), false));
-    const events = resources.use(client.subscribe(filters, { ...query, onGap: (gap) => gaps.push(gap) }));
+    const early = from === "now" ? this.#model.log.slice(this.#earliestNow) : [];
+    const earlyIds = new Set(early.map(({ id }) => id));
+    const receipts: Receipt[] = [];
+    const onGap = (gap: GapError) => {
+      if (!early.some(({ id }) => id === gap.until.id)) receipts.push(gap);
+    };
+    resources.defer(() => model.receive(receipts, false));
+    const events = resources.use(client.subscribe(filters, { ...query, onGap }));
     await events.ready;
     const expected = model.listOwed(undefined);
-    this.#compareEvents(await take(events, expected.length), expected, from);
-    followers.push({ filters, events, earlyIds: new Set(earlyIds) });
+    const received: BusEvent[] = [];
+    for (const event of expected) {
+      received.push(...await take(events, 1));
+      receipts.push({ event, isAcknowledged: true });
+    }
+    this.#compareEvents(received, expected, from);
+    model.receive(receipts.splice(0), false);
+    followers.push({ filters, events, model, receipts, earlyIds });
   }
 
   async #resume({ name, plan, acks, toEnd }: Steps["resume"]): Promise<void> {
@@ -227,6 +244,7 @@ class Driver implements AsyncDisposable {
   async #restart(): Promise<void> {
     await this.#session.resources.disposeAsync();
     this.#session = await openSession(this.#subject);
+    this.#earliestNow = this.#model.log.length;
   }
 
   #resolve(plan: QueryPlan): Query {
@@ -296,7 +314,7 @@ class Driver implements AsyncDisposable {
       receipts.push({ event: expected[index], isAcknowledged });
     }
     this.#compareEvents(received, expected, query.from);
-    model.finishRun(receipts, toEnd);
+    model.receive(receipts, toEnd);
   }
 
   #compareEvents(received: readonly BusEvent[], expected: readonly ModelEvent[], from?: StartPosition): void {
