@@ -49,7 +49,7 @@ function range({ events }: EventPage): unknown[] {
 
 Deno.test("pages follow each other in both directions without missing an event", async () => {
   await using hub = await hubWith(700);
-  const history = hub.historyOf("", 100);
+  const history = hub.createHistory("", 100);
   assert.deepEqual(range(await turn(history, "later")), [100, 299, 200]);
   assert.deepEqual(range(await turn(history, "later")), [300, 499, 200]);
   assert.deepEqual(range(await turn(history, "earlier")), [100, 299, 200]);
@@ -79,7 +79,7 @@ Deno.test("the pages of a period end at both of its times", async () => {
 
 Deno.test("a previous page has its events by date, also one that arrived late", async () => {
   await using hub = await hubWith(300);
-  const history = hub.historyOf("", 299);
+  const history = hub.createHistory("", 299);
   await turn(history, "later");
   await hub.bus.publish("late", "n1000.", { time: "2020-01-01T00:00:00.000000000Z" });
   assert.deepEqual(range(await turn(history, "earlier")), [99, 298, 200]);
@@ -88,15 +88,15 @@ Deno.test("a previous page has its events by date, also one that arrived late", 
 
 Deno.test("a page has only matching events, however far apart they are", async () => {
   await using hub = await hubWith(700);
-  assert.deepEqual(range(await turn(hub.historyOf("n69", 5), "later")), [69, 699, 11]);
-  const history = hub.historyOf("TEN", 699);
+  assert.deepEqual(range(await turn(hub.createHistory("n69", 5), "later")), [69, 699, 11]);
+  const history = hub.createHistory("TEN", 699);
   assert.deepEqual((await turn(history, "later")).events, []);
   assert.deepEqual(range(await turn(history, "earlier")), [0, 690, 70]);
 });
 
 Deno.test("a previous page is found where the hub omits events for other users", async () => {
   await using hub = await hubWith(2100);
-  const history = hub.historyOf("n5.", 2099, (request, onEvent, signal) => {
+  const history = hub.createHistory("n5.", 2099, (request, onEvent, signal) => {
     return hub.read(request, (event) => event.topic === "ten" || onEvent(event), signal);
   });
   assert.deepEqual(range(await turn(history, "earlier")), [5, 5, 1]);
@@ -104,7 +104,7 @@ Deno.test("a previous page is found where the hub omits events for other users",
 
 Deno.test("the last page is followed by events that have been published since", async () => {
   await using hub = await hubWith(3);
-  const history = hub.historyOf("", 1);
+  const history = hub.createHistory("", 1);
   assert.deepEqual(range(await turn(history, "later")), [1, 2, 2]);
   const none = await turn(history, "later");
   assert.deepEqual([none.events, none.isEnd], [[], true]);
@@ -115,7 +115,7 @@ Deno.test("the last page is followed by events that have been published since", 
 Deno.test("a page that is no longer needed does not change the position", async () => {
   await using hub = await hubWith(500);
   const left = new AbortController();
-  const history = hub.historyOf("", 0, (request, onEvent, signal) =>
+  const history = hub.createHistory("", 0, (request, onEvent, signal) =>
     hub.read(request, (event) => {
       if (event.line.includes("n50.")) left.abort();
       return onEvent(event);
@@ -127,7 +127,7 @@ Deno.test("a page that is no longer needed does not change the position", async 
 Deno.test("the hub sends only events that contain the text of a search", async () => {
   await using hub = await hubWith(700);
   const sent: string[] = [];
-  const history = hub.historyOf('other "N69', 699, (request, onEvent, signal) =>
+  const history = hub.createHistory('other "N69', 699, (request, onEvent, signal) =>
     hub.read(request, (event) => {
       sent.push(event.line);
       return onEvent(event);
@@ -138,7 +138,7 @@ Deno.test("the hub sends only events that contain the text of a search", async (
 
 Deno.test("a search reports how far it is, and continues there if it was stopped", async () => {
   await using hub = await hubWith(2100);
-  const history = hub.historyOf("n5.", 2099);
+  const history = hub.createHistory("n5.", 2099);
   const stopped = new AbortController();
   const pages: EventPage[] = [];
   await history.earlier(stopped.signal, (page) => {

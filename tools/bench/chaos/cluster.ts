@@ -1,7 +1,7 @@
 /** The cluster of docs/guides/cluster.md. Its files and commands come from that page, unchanged. */
 import assert from "node:assert/strict";
 import { sleep } from "../../../lib/platform/async/timers.ts";
-import { examplesOf } from "../../../tests/integration/docs/page.ts";
+import { parseExamples } from "../../../tests/integration/docs/page.ts";
 import { until } from "../../../tests/support/deadline.ts";
 import { OLLIE_IN_SHELL, shell } from "../../../tests/support/ollie.ts";
 import { SupervisedProcess } from "../soak/supervised.ts";
@@ -165,6 +165,6 @@ async function fetchReport<Report>(node: Host, path: string): Promise<Report> {
 }
 
 function findExample(start: string): string {
-  const example = examplesOf(GUIDE).find(({ code }) => code.startsWith(start));
+  const example = parseExamples(GUIDE).find(({ code }) => code.startsWith(start));
   return example?.code ?? assert.fail(`${GUIDE} has no example that begins with ${start}`);
 }

@@ -22,7 +22,7 @@ class Scene implements AsyncDisposable {
     highWaterBytes: 100_000,
     backlogBudget: this.unread,
   });
-  readonly #queue = this.queueOf(this.socket);
+  readonly #queue = this.createQueue(this.socket);
   #gathered: string[] = [];
 
   createQueue(socket: ManualSocket): SendQueue {
@@ -122,7 +122,7 @@ Deno.test("a socket stalls when it has sent nothing for the time allowed", async
   await using scene = new Scene();
   const [dead, slow] = [new ManualSocket(), new ManualSocket()];
   for (const socket of [dead, slow]) {
-    const queue = scene.queueOf(socket);
+    const queue = scene.createQueue(socket);
     for (let i = 0; i < 3; i++) scene.send("a".repeat(60_000), queue);
   }
   await scene.turns(1);
@@ -141,7 +141,7 @@ Deno.test("if too much is queued for slow clients, those with the largest shares
   const shared = Array.from({ length: 5 }, () => createFrame("a".repeat(60_000)));
   const sockets = [true, false, true, false].map((isShared) => {
     const socket = new ManualSocket();
-    const queue = scene.queueOf(socket);
+    const queue = scene.createQueue(socket);
     for (const frame of shared) queue.push(isShared ? frame : createFrame(frame.text));
     scene.scheduler.add(queue);
     return socket;
