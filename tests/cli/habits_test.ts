@@ -4,6 +4,7 @@ import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { MAX_PAYLOAD_BYTES } from "../../lib/core/event/event.ts";
 import { startHub } from "../servers/hub/running_hub.ts";
 import { OLLIE, ollie, Running, startServer, succeed } from "../support/ollie.ts";
+import { callOllie } from "../support/shared_process.ts";
 import { type TemporaryDirectory, temporaryDirectory } from "../support/temporary.ts";
 
 /**
@@ -55,7 +56,7 @@ Deno.test("the spellings of other programs and subcommands work", async (t) => {
   using directory = await workplace();
   for (const [line, expected, stdin] of WORKING) {
     await t.step(line, async () => {
-      const { code, stdout, stderr } = await ollie(line.split(" "), { cwd: directory.path, stdin });
+      const { code, stdout, stderr } = await callOllie(line.split(" "), { cwd: directory.path, stdin });
       // The doctor's status depends on the machine.
       assert(code === 0 || line.startsWith("doctor"), stderr);
       if (typeof expected === "string") assert.equal(stdout, expected);
@@ -101,7 +102,7 @@ Deno.test("a habit that does not work gets an error with the right spelling", as
   using directory = await workplace();
   for (const [line, hint, status = 2] of REFUSED) {
     await t.step(line, async () => {
-      const { code, stdout, stderr } = await ollie(line.split(" "), { cwd: directory.path });
+      const { code, stdout, stderr } = await callOllie(line.split(" "), { cwd: directory.path });
       assert.deepEqual([code, stdout], [status, ""], stderr);
       assert(stderr.includes(hint), stderr);
     });

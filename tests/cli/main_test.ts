@@ -2,13 +2,14 @@
 import assert from "node:assert/strict";
 import { startHub } from "../servers/hub/running_hub.ts";
 import { OLLIE, ollie, Running, shell, subcommandNames } from "../support/ollie.ts";
+import { callOllie } from "../support/shared_process.ts";
 import { exists, temporaryDirectory } from "../support/temporary.ts";
 
 const { version } = JSON.parse(Deno.readTextFileSync(new URL("../../deno.json", import.meta.url)));
 
 Deno.test("ollie --help lists the subcommands", async () => {
   for (const args of [["--help"], ["-h"], ["help"]]) {
-    const { code, stdout, stderr } = await ollie(args);
+    const { code, stdout, stderr } = await callOllie(args);
     assert.deepEqual([code, stderr], [0, ""]);
     for (const word of ["Usage: ollie SUBCOMMAND", "pub", "sub", "--version"]) assert(stdout.includes(word), word);
   }
@@ -24,7 +25,7 @@ Deno.test("the help of every subcommand has examples, explains each option, and 
   const subcommands = await subcommandNames();
   assert(subcommands.length >= 7);
   for (const args of [["--help"], ...subcommands.map((name) => [name, "--help"])]) {
-    const { code, stdout, stderr } = await ollie(args);
+    const { code, stdout, stderr } = await callOllie(args);
     assert.deepEqual([code, stderr], [0, ""]);
     assert(stdout.startsWith(`Usage: ollie ${args[0] === "--help" ? "SUBCOMMAND" : args[0]} `));
     assert(stdout.includes("Examples:\n"));
@@ -42,15 +43,15 @@ Deno.test("the help of every subcommand has examples, explains each option, and 
 
 Deno.test("every way to ask for help prints the same text", async () => {
   for (const name of ["pub", "9p"]) {
-    const { stdout } = await ollie([name, "--help"]);
+    const { stdout } = await callOllie([name, "--help"]);
     for (const args of [[name, "-h"], ["help", name], ["--help", name], ["-h", name]]) {
-      assert.deepEqual(await ollie(args).then(({ code, stdout }) => [code, stdout]), [0, stdout], args.join(" "));
+      assert.deepEqual(await callOllie(args).then(({ code, stdout }) => [code, stdout]), [0, stdout], args.join(" "));
     }
   }
-  assert((await ollie(["help", "ws:"])).stdout.startsWith("BUS: ws://HOST:PORT"));
-  const overview = (await ollie(["--help"])).stdout;
+  assert((await callOllie(["help", "ws:"])).stdout.startsWith("BUS: ws://HOST:PORT"));
+  const overview = (await callOllie(["--help"])).stdout;
   for (const args of [["help", "help"], ["help", "--help"], ["--help", "-h"]]) {
-    assert.equal((await ollie(args)).stdout, overview, args.join(" "));
+    assert.equal((await callOllie(args)).stdout, overview, args.join(" "));
   }
 });
 
@@ -102,7 +103,7 @@ Deno.test("a wrong command line is reported in one line that names the remedy, w
     [["sub", "-H", "-n", bus], "ollie sub: --historic and --new do not go together"],
   ];
   await Promise.all(mistakes.map(async ([args, message]) => {
-    const { code, stdout, stderr } = await ollie(args, { stdin: "never published" });
+    const { code, stdout, stderr } = await callOllie(args, { stdin: "never published" });
     assert.deepEqual([code, stdout], [2, ""], args.join(" "));
     if (typeof message === "string") assert(stderr.startsWith(message), `${stderr} is not ${message}`);
     else assert.match(stderr, message);
@@ -130,7 +131,7 @@ Deno.test("a failure is reported in one line, with status 1", async () => {
     ],
   ];
   for (const [args, message] of failures) {
-    const { code, stdout, stderr } = await ollie(args, { stdin: "" });
+    const { code, stdout, stderr } = await callOllie(args, { stdin: "" });
     assert.deepEqual([code, stdout], [1, ""], args.join(" "));
     assert(stderr.startsWith(message), `${stderr} is not ${message}`);
     assert.match(stderr, /^[^\n]+\n$/, "one line");

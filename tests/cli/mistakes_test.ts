@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { globSync } from "node:fs";
 import { openBus } from "../../mod.ts";
 import { ollie, type RunOptions, succeed } from "../support/ollie.ts";
+import { callOllie } from "../support/shared_process.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 
 /** A command line, the text that its error has, and its variables. BUS stands for the path of a bus. */
@@ -85,7 +86,7 @@ for (const [name, mistakes] of Object.entries(MISTAKES)) {
     const before = files();
     const withBus = (text: string) => text.replace(/\bBUS\b/g, bus);
     for (const [typed, error, env = {}] of mistakes) {
-      const { code, stdout, stderr } = await ollie(withBus(typed).split(" "), {
+      const { code, stdout, stderr } = await callOllie(withBus(typed).split(" "), {
         cwd: directory.path,
         env: Object.fromEntries(Object.entries(env).map(([name, value]) => [name, withBus(value)])),
       });
@@ -99,9 +100,9 @@ for (const [name, mistakes] of Object.entries(MISTAKES)) {
 Deno.test("pub creates a bus that is written as a path, and then takes its name or none", async () => {
   using directory = temporaryDirectory();
   const cwd = directory.path;
-  await ollie(["pub", "-d", "red", "./a", "color"], { cwd });
-  await ollie(["pub", "-d", "green", "a", "color"], { cwd });
-  await ollie(["pub", "-d", "blue", "-t", "color"], { cwd: `${cwd}/a` });
+  await callOllie(["pub", "-d", "red", "./a", "color"], { cwd });
+  await callOllie(["pub", "-d", "green", "a", "color"], { cwd });
+  await callOllie(["pub", "-d", "blue", "-t", "color"], { cwd: `${cwd}/a` });
   assert.equal(await succeed("events", "-f", "text", `${cwd}/a`), "color red\ncolor green\ncolor blue\n");
 });
 

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { ollie, shell, startServer } from "../../support/ollie.ts";
+import { callOllie } from "../../support/shared_process.ts";
 import { take } from "../../support/reading.ts";
 import { exists, temporaryDirectory } from "../../support/temporary.ts";
 
@@ -81,7 +82,7 @@ Deno.test("ollie pub --json names a line that is not an event, and publishes tho
     ]
   ) {
     const bus = `${directory.path}/${crypto.randomUUID()}`;
-    const second = await ollie(["pub", "--json", bus], { stdin: `${good}${line}\n${good}` });
+    const second = await callOllie(["pub", "--json", bus], { stdin: `${good}${line}\n${good}` });
     assert.deepEqual([second.code, second.stderr], [
       1,
       `ollie pub: line 2: ${reason}; the lines before it were published\n`,
@@ -89,7 +90,7 @@ Deno.test("ollie pub --json names a line that is not an event, and publishes tho
     assert.equal((await readEvents(bus)).length, 1);
   }
   const bus = `${directory.path}/bus`;
-  const first = await ollie(["pub", "--json", bus], { stdin: Uint8Array.of(0xff, 10) });
+  const first = await callOllie(["pub", "--json", bus], { stdin: Uint8Array.of(0xff, 10) });
   assert.deepEqual([first.code, first.stderr], [
     1,
     "ollie pub: line 1: the line is not UTF-8: put other bytes into payload_base64; nothing was published\n",

@@ -3,7 +3,8 @@ import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { MAX_OUTPUT_LENGTH } from "../../../lib/core/work/job.ts";
 import { make } from "../../backends/directory/bus_files.ts";
-import { OLLIE, ollie, Running } from "../../support/ollie.ts";
+import { OLLIE, Running } from "../../support/ollie.ts";
+import { callOllie } from "../../support/shared_process.ts";
 import { takeJob } from "../../support/reading.ts";
 import { exists, temporaryDirectory } from "../../support/temporary.ts";
 import { jobs, threeJobs } from "./three_jobs.ts";
@@ -83,12 +84,12 @@ Deno.test("ollie jobs finds a done job with its output, without the names of its
   job.log("one\n\x1b[2Jtwo\n");
   await job.ack();
   assert.equal((await jobs("list", "-g", "g", path)).split("\t")[4], id);
-  const { stdout } = await ollie(["jobs", "show", id], { env: { OLLIE_BUS: path } });
+  const { stdout } = await callOllie(["jobs", "show", id], { env: { OLLIE_BUS: path } });
   assert.match(stdout, /^state {5}done$[^]*^payload .*"\\x9b"}$[^]*^output {4}one\n {10}\\x1b\[2Jtwo\n$/m);
   const line = await jobs("show", "--json", "-g", "g", path);
   assert(line.includes(',"payload":{"n":12345678901234567890,"text":"\\u009b"}'), line);
   assert.deepEqual(JSON.parse(line).attempts, (await bus.groups.job("g", id))?.attempts);
-  const { code, stderr } = await ollie(["jobs", "list", path]);
+  const { code, stderr } = await callOllie(["jobs", "list", path]);
   assert.equal(code, 2);
   assert(stderr.startsWith(`ollie jobs: name the work group, g or other: ollie jobs list -g g ${path} (`), stderr);
 });
@@ -127,7 +128,7 @@ Deno.test("ollie jobs cancel cancels the jobs in some states, and leaves a dead 
   const [dead, running, waiting] = await threeJobs(bus);
   assert.equal(await jobs("cancel", "-s", "waiting", "-s", "retrying", path), "cancelled: 1\n");
   assert.equal((await jobs("list", "--state", "cancelled", path)).split("\t")[4], waiting);
-  const { code, stdout, stderr } = await ollie(["jobs", "cancel", path, dead, running]);
+  const { code, stdout, stderr } = await callOllie(["jobs", "cancel", path, dead, running]);
   assert.deepEqual([code, stdout], [1, "cancelled: 1\n"]);
   assert.match(stderr, /^ollie jobs: cannot cancel 1 of the jobs: they do not exist, or they have ended; /);
 });
@@ -150,7 +151,7 @@ Deno.test("ollie jobs retries, drops and deletes jobs", async () => {
   const [dead, running, waiting] = await threeJobs(bus);
   assert.equal(await jobs("retry", "-g", "g", path), "trying again: 1\n");
   assert.equal(await jobs("drop", "-g", "g", path, waiting), "dropped: 1\n");
-  const refused = await ollie(["jobs", "drop", "-g", "g", path, dead, running]);
+  const refused = await callOllie(["jobs", "drop", "-g", "g", path, dead, running]);
   assert.deepEqual([refused.code, refused.stdout], [1, "dropped: 1\n"]);
   assert.equal(
     refused.stderr,
@@ -158,7 +159,7 @@ Deno.test("ollie jobs retries, drops and deletes jobs", async () => {
       `see ollie jobs list -g g ${path}\n`,
   );
   assert.match(
-    (await ollie(["jobs", "delete", "-g", "g", path])).stderr,
+    (await callOllie(["jobs", "delete", "-g", "g", path])).stderr,
     /^ollie jobs: cannot delete the work group g: /,
   );
   await bus.close();
@@ -174,11 +175,11 @@ Deno.test("ollie jobs reports that no job is dead", async () => {
   await bus.groups.drop("g");
   const list = `ollie jobs list -g g ${path}`;
   for (const [action, printed] of [["retry", "trying again: 0\n"], ["drop", "dropped: 0\n"]]) {
-    const { code, stdout, stderr } = await ollie(["jobs", action, "-g", "g", path]);
+    const { code, stdout, stderr } = await callOllie(["jobs", action, "-g", "g", path]);
     assert.deepEqual([code, stdout], [0, printed]);
     assert.equal(stderr, `ollie jobs: no job of g is dead; name others by their ids, which ${list} prints\n`);
   }
-  const { code, stdout, stderr } = await ollie(["jobs", "show", "--state", "dead", path]);
+  const { code, stdout, stderr } = await callOllie(["jobs", "show", "--state", "dead", path]);
   assert.deepEqual([code, stdout, stderr], [0, "", `ollie jobs: no job of g is dead; see ${list}\n`]);
 });
 
@@ -195,7 +196,7 @@ Deno.test("ollie jobs refuses a wrong command line and creates nothing", async (
     [[missing], 1, `cannot read the events in ${missing}: there is no bus`],
   ];
   for (const [args, code, message] of mistakes) {
-    const ended = await ollie(["jobs", ...args]);
+    const ended = await callOllie(["jobs", ...args]);
     assert.equal(ended.code, code);
     assert(ended.stderr.startsWith(`ollie jobs: ${message}`), ended.stderr);
   }
@@ -210,7 +211,7 @@ Deno.test("a line break in the name of an event's file adds no line to tables an
   make(`${path}/later`, [`2100-${end}`]);
   await using running = await startWork(path, ["--retries", "0"], "exit 1");
   assert.match(await running.stderr.next() ?? "", /_a\\x0adead\\x09forged failed: exit status 1; the job is dead$/);
-  const { stdout } = await ollie(["later", path]);
+  const { stdout } = await callOllie(["later", path]);
   for (const table of [await jobs("-g", "g", path), stdout]) {
     assert.deepEqual(table.match(/\n|_a\\x0adead\\x09forged/g), ["_a\\x0adead\\x09forged", "\n"], table);
   }

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { listNames } from "../../backends/directory/bus_files.ts";
 import { until } from "../../support/deadline.ts";
 import { ollie, Running, startListening } from "../../support/ollie.ts";
+import { callOllie } from "../../support/shared_process.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 Deno.test("a subscriber publishes an event when it is due", async () => {
@@ -57,12 +58,12 @@ Deno.test("ollie pub --cron stores the zone of its user, and adds an event once"
 Deno.test("a cancelled event is not published", async () => {
   using directory = temporaryDirectory();
   const { path } = directory;
-  const id = (await ollie(["pub", "-v", "--at", "2999-12-24T18:00", "--header", "a=b", "-d", "1", path])).stdout
+  const id = (await callOllie(["pub", "-v", "--at", "2999-12-24T18:00", "--header", "a=b", "-d", "1", path])).stdout
     .trimEnd();
-  assert.deepEqual((await ollie(["later", "cancel", path, id])).code, 0);
+  assert.deepEqual((await callOllie(["later", "cancel", path, id])).code, 0);
   assert.deepEqual([...Deno.readDirSync(`${path}/later/headers`)], []);
-  assert.equal((await ollie(["later", path])).stdout, "");
-  const { code, stderr } = await ollie(["later", "cancel", path, id, "../../events"]);
+  assert.equal((await callOllie(["later", path])).stdout, "");
+  const { code, stderr } = await callOllie(["later", "cancel", path, id, "../../events"]);
   assert.equal(code, 1);
   assert.match(
     stderr,
@@ -101,7 +102,7 @@ Deno.test("ollie pub --in refuses an event that cannot be delayed", async () => 
     [["tick", "unix:/run/ollie"], "it is not a directory or a database; name one of these"],
   ];
   for (const [args, message] of mistakes) {
-    const { code, stderr } = await ollie(args);
+    const { code, stderr } = await callOllie(args);
     assert.equal(code, 2, stderr);
     assert(stderr.includes(message), stderr);
   }

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { BACKENDS, listSchemes } from "../../../lib/backends/registry.ts";
 import { ollie, subcommandNames } from "../../support/ollie.ts";
+import { callOllie } from "../../support/shared_process.ts";
 
 Deno.test("the manual page describes every subcommand and option", async () => {
   const { stdout: page } = await ollie(["manual"]);
@@ -23,7 +24,7 @@ Deno.test("the manual page describes every subcommand and option", async () => {
   for (const prefix of BACKENDS.flatMap(listSchemes)) assert(page.includes(prefix), prefix);
   for (const name of await subcommandNames()) {
     assert(page.includes(`\n.SS "${name}: `), name);
-    const { stdout: help } = await ollie([name, "--help"]);
+    const { stdout: help } = await callOllie([name, "--help"]);
     for (const [, option] of help.matchAll(/^ {2}(?:-.,| {3}) --(\S+)/gm)) {
       const spelt = `\\-\\-${option.replaceAll("-", "\\-")}\\fR`;
       assert(option === "help" || page.includes(spelt), `${name} --${option}`);

@@ -2,6 +2,7 @@
 import { listNames, make, nameAt } from "../../backends/directory/bus_files.ts";
 import { until, within } from "../../support/deadline.ts";
 import { AS_OTHERS, OLLIE, ollie, Running, startListening } from "../../support/ollie.ts";
+import { callOllie } from "../../support/shared_process.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import assert from "node:assert/strict";
 
@@ -12,7 +13,7 @@ Deno.test("ollie prune prints one line with what it has removed, or would remove
   const { path } = directory;
   make(path, [...names, "2999-01-01T00:00:00,000000000+00:00_n"], "12345");
   const run = async (...args: string[]) => {
-    const { code, stdout, stderr } = await ollie(["prune", ...args, path]);
+    const { code, stdout, stderr } = await callOllie(["prune", ...args, path]);
     assert.deepEqual([code, stderr], [0, ""]);
     return stdout;
   };
@@ -110,7 +111,7 @@ Deno.test("ollie prune refuses impossible limits and creates nothing", async () 
     [2, ["hub", "--retention", "older-than=x", path], "--retention older-than takes a duration"],
   ];
   await Promise.all(mistakes.map(async ([code, args, message]) => {
-    const ended = await ollie(args);
+    const ended = await callOllie(args);
     assert.deepEqual([ended.code, ended.stdout], [code, ""], args.join(" "));
     assert(ended.stderr.includes(message), `${ended.stderr} is not ${message}`);
     assert.match(ended.stderr, /^[^\n]+\n$/, "one line");
@@ -193,9 +194,9 @@ for (const [subcommand, args] of [["hub", ["-l", "0"]], ["serve9p", ["-l", "tcp:
 Deno.test("ollie prune keeps an event of pub --retain, and events --retained prints it", async () => {
   using directory = temporaryDirectory();
   const { path } = directory;
-  await ollie(["pub", "-r", "-d", "keep", path, "lamp"]);
+  await callOllie(["pub", "-r", "-d", "keep", path, "lamp"]);
   make(path, names, "");
-  const { stdout } = await ollie(["prune", "--older-than", "1ms", "--max-bytes", "1", path]);
+  const { stdout } = await callOllie(["prune", "--older-than", "1ms", "--max-bytes", "1", path]);
   assert.equal(stdout, "removed 10 events (0 bytes); 1 event published with --retain stays\n");
-  assert.equal((await ollie(["events", "--retained", "-f", "text", path])).stdout, "lamp keep\n");
+  assert.equal((await callOllie(["events", "--retained", "-f", "text", path])).stdout, "lamp keep\n");
 });

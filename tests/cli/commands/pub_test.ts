@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { readEvents } from "../../backends/directory/bus_files.ts";
 import { AS_OTHERS, OLLIE, ollie, Running, shell } from "../../support/ollie.ts";
+import { callOllie } from "../../support/shared_process.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 Deno.test("ollie pub publishes its standard input as one event and prints nothing", async () => {
@@ -25,13 +26,13 @@ Deno.test("ollie pub uses the topic event by default", async () => {
 Deno.test("--data publishes a text, --verbose prints the id", async () => {
   using directory = temporaryDirectory();
   const bus = directory.path;
-  const { stdout, code } = await ollie(["pub", "-v", "-d", "up", bus, "host.web1/eth0"]);
+  const { stdout, code } = await callOllie(["pub", "-v", "-d", "up", bus, "host.web1/eth0"]);
   assert.equal(code, 0);
   const [name] = Array.from(Deno.readDirSync(`${bus}/events`), ({ name }) => name);
   assert.equal(stdout, `${name}\n`);
   assert.match(name, /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d,\d{9}\+00:00_host\.web1%2Feth0$/);
   assert.deepEqual(readEvents(bus), [{ topic: "host.web1%2Feth0", payload: "up" }]);
-  await ollie(["pub", "--no-sync", "--data=", bus, "empty"]);
+  await callOllie(["pub", "--no-sync", "--data=", bus, "empty"]);
   assert.deepEqual(readEvents(bus).at(-1), { topic: "empty", payload: "" });
 });
 
@@ -40,8 +41,8 @@ Deno.test("an event gets the trace that $TRACEPARENT names, unless --header name
   const bus = directory.path;
   const [trace, other] = ["1", "2"].map((digit) => `00-${digit.repeat(32)}-${digit.repeat(16)}-01`);
   const headersAfter = async (TRACEPARENT: string, ...args: readonly string[]) => {
-    await ollie(["pub", "-d", "red", ...args, bus, "color"], { env: { TRACEPARENT } });
-    return JSON.parse((await ollie(["sub", "--last", "1", "-f", "json", bus])).stdout).headers;
+    await callOllie(["pub", "-d", "red", ...args, bus, "color"], { env: { TRACEPARENT } });
+    return JSON.parse((await callOllie(["sub", "--last", "1", "-f", "json", bus])).stdout).headers;
   };
   assert.deepEqual(await headersAfter(trace), { traceparent: trace });
   assert.deepEqual(await headersAfter(trace, "--header", "a=b"), { traceparent: trace, a: "b" });
@@ -132,7 +133,7 @@ Deno.test("ollie pub reports a broken symbolic link", async () => {
   using directory = temporaryDirectory();
   const bus = `${directory.path}/bus`;
   Deno.symlinkSync(`${directory.path}/nowhere`, bus);
-  const { code, stderr } = await ollie(["pub", "-d", "x", bus]);
+  const { code, stderr } = await callOllie(["pub", "-d", "x", bus]);
   assert.equal(code, 1);
   assert.match(
     stderr,
@@ -142,7 +143,7 @@ Deno.test("ollie pub reports a broken symbolic link", async () => {
   Deno.mkdirSync(bus);
   Deno.symlinkSync(`${directory.path}/nowhere`, `${bus}/tmp`);
   assert.match(
-    (await ollie(["pub", "-d", "x", bus])).stderr,
+    (await callOllie(["pub", "-d", "x", bus])).stderr,
     /\/tmp is a symbolic link, which is not followed; link the bus's/,
   );
 });
@@ -187,7 +188,7 @@ Deno.test("ollie pub refuses contradictory options", async () => {
       [["--json", "/nowhere", "n"], 'a TOPIC does not go with --json: each line has its "topic"'],
     ] as const
   ) {
-    const { code, stderr } = await ollie(["pub", ...args], { stdin: "" });
+    const { code, stderr } = await callOllie(["pub", ...args], { stdin: "" });
     assert.deepEqual([code, stderr], [2, `ollie pub: ${reason} (ollie pub --help explains)\n`]);
   }
 });

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { ollie, OLLIE_IN_SHELL, Running, shell } from "../../support/ollie.ts";
+import { callOllie } from "../../support/shared_process.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 /** Publishes events as a script would, with its own times: one a day from 2026-01-01 on. */
@@ -31,7 +32,7 @@ Deno.test("sub prints the events that its options select, and exits", async () =
     [["--since", "1m"], ""],
   ];
   for (const [args, expected] of printed) {
-    const { code, stdout, stderr } = await ollie(["sub", ...args, directory.path]);
+    const { code, stdout, stderr } = await callOllie(["sub", ...args, directory.path]);
     assert.deepEqual([code, stdout, stderr], [0, expected, ""], args.join(" "));
   }
 });
@@ -92,7 +93,7 @@ Deno.test("a missing directory is an error if only stored events are printed", a
   const message =
     `cannot read the events in ${path}: there is no bus; check the path, or publish an event to create one\n`;
   for (const args of [["sub", "--all"], ["sub", "--latest"], ["events"]]) {
-    const { code, stdout, stderr } = await ollie([...args, path]);
+    const { code, stdout, stderr } = await callOllie([...args, path]);
     assert.deepEqual([code, stdout, stderr], [1, "", `ollie ${args[0]}: ${message}`]);
   }
 });
@@ -111,7 +112,7 @@ Deno.test("events prints the stored events", async () => {
 Deno.test("a template prints each event on a line, and with --null ends each with NUL", async () => {
   using directory = temporaryDirectory();
   publishDaily(directory.path, ["color", "red\n"], ["color", "blue"]);
-  const print = async (...args: string[]) => (await ollie(["events", ...args, directory.path])).stdout;
+  const print = async (...args: string[]) => (await callOllie(["events", ...args, directory.path])).stdout;
   assert.equal(
     await print("-f", "{time} {payload}"),
     "2026-01-01T00:00:00.000000000Z red\n2026-01-02T00:00:00.000000000Z blue\n",
@@ -146,7 +147,7 @@ Deno.test("sub --speed prints all events when it is fast enough", async () => {
   using directory = temporaryDirectory();
   publishDaily(directory.path, ...COLORS);
   for (const speed of ["max", "10000000x"]) {
-    const { code, stdout } = await ollie(["sub", "--all", "--speed", speed, directory.path]);
+    const { code, stdout } = await callOllie(["sub", "--all", "--speed", speed, directory.path]);
     assert.deepEqual([code, stdout], [0, "red\none\nblue\ngreen\n"], speed);
   }
 });

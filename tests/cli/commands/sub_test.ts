@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { ollie, Running, shell } from "../../support/ollie.ts";
+import { callOllie } from "../../support/shared_process.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 /** Creates a bus with a few events. Returns the bus and their ids. */
@@ -33,7 +34,7 @@ Deno.test("ollie sub prints the first stored or live event and exits", async () 
 Deno.test("ollie sub applies filters, counts, formats and terminators", async () => {
   using directory = temporaryDirectory();
   const { ids } = await busWith(directory.path, COLORS);
-  const print = async (...args: string[]) => (await ollie(["sub", ...args, directory.path])).stdout;
+  const print = async (...args: string[]) => (await callOllie(["sub", ...args, directory.path])).stdout;
   assert.equal(await print("-c", "3"), "red\none\nblue\n");
   assert.equal(await print("-c", "2", "-e", "color"), "red\ngreen");
   assert.equal(await print("-c", "3", "-e", "color", "-e", "color.>"), "red\nblue\ngreen");
@@ -53,8 +54,8 @@ Deno.test("ollie sub applies filters, counts, formats and terminators", async ()
 Deno.test("-f text prints an event on one line, also if its payload has several, unless -0 ends it by a NUL", async () => {
   using directory = temporaryDirectory();
   await busWith(directory.path, [["a", "one\nb two\n"], ["a", "last"]]);
-  assert.equal((await ollie(["sub", "-c2", "-ftext", directory.path])).stdout, "a one\\nb two\na last\n");
-  assert.equal((await ollie(["sub", "-c2", "-0ftext", directory.path])).stdout, "a one\nb two\0a last\0");
+  assert.equal((await callOllie(["sub", "-c2", "-ftext", directory.path])).stdout, "a one\\nb two\na last\n");
+  assert.equal((await callOllie(["sub", "-c2", "-0ftext", directory.path])).stdout, "a one\nb two\0a last\0");
 });
 
 Deno.test("--verbose prints the ids on standard error", async () => {
@@ -278,6 +279,6 @@ Deno.test("ollie sub accepts each wildcard, and a + or # within a segment", asyn
   using directory = temporaryDirectory();
   await busWith(directory.path, COLORS);
   for (const filter of ["*", "color", "*.a", "a.*.b", "name:*", "name:*.>", "c++.c#"]) {
-    assert.equal((await ollie(["sub", "-W", "0", "-n", "-e", filter, directory.path])).stderr, "", filter);
+    assert.equal((await callOllie(["sub", "-W", "0", "-n", "-e", filter, directory.path])).stderr, "", filter);
   }
 });

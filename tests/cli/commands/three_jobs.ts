@@ -1,6 +1,7 @@
 /** A work group for the tests of `ollie jobs`. */
+import assert from "node:assert/strict";
 import type { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { succeed } from "../../support/ollie.ts";
+import { callOllie } from "../../support/shared_process.ts";
 
 /** Creates a group with a dead job, a running one and a waiting one. Returns their ids. */
 export async function threeJobs(bus: DirectoryBus): Promise<string[]> {
@@ -13,6 +14,8 @@ export async function threeJobs(bus: DirectoryBus): Promise<string[]> {
 }
 
 /** Runs `ollie jobs` and checks that it succeeds. */
-export function jobs(...args: string[]): Promise<string> {
-  return succeed("jobs", ...args);
+export async function jobs(...args: string[]): Promise<string> {
+  const { code, stdout, stderr } = await callOllie(["jobs", ...args]);
+  assert.deepEqual({ code, stderr }, { code: 0, stderr: "" });
+  return stdout;
 }

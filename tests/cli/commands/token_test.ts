@@ -3,13 +3,14 @@ import assert from "node:assert/strict";
 import { HubProcess } from "../../servers/hub/hub_process.ts";
 import { RawWebSocket } from "../../servers/hub/raw_websocket.ts";
 import { ollie } from "../../support/ollie.ts";
+import { callOllie } from "../../support/shared_process.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 Deno.test("an added token opens a hub with its permissions until it is revoked", async () => {
   using directory = temporaryDirectory();
   const file = `${directory.path}/tokens`;
   const add = async (...args: string[]) => {
-    const { code, stdout, stderr } = await ollie(["token", "add", file, ...args]);
+    const { code, stdout, stderr } = await callOllie(["token", "add", file, ...args]);
     assert.deepEqual([code, stderr], [0, ""]);
     assert.match(stdout, /^[\w-]{32}\n$/);
     return stdout.trim();
@@ -30,7 +31,7 @@ Deno.test("an added token opens a hub with its permissions until it is revoked",
   const answers = await second.take(2);
   assert.deepEqual(answers.map(({ type }) => type).sort(), ["__error", "__published"]);
 
-  const { stdout } = await ollie(["token", "list", file]);
+  const { stdout } = await callOllie(["token", "list", file]);
   const rows = stdout.trim().split("\n").map((line) => line.split("\t"));
   assert.deepEqual(rows.map(([, name, may]) => [name, may]), [
     ["alice", "everything"],
@@ -40,13 +41,13 @@ Deno.test("an added token opens a hub with its permissions until it is revoked",
   const days = (Date.parse(rows[1][3]) - Date.now()) / 86_400_000;
   assert(days > 89 && days <= 90, rows[1][3]);
 
-  assert.equal((await ollie(["token", "revoke", file, "lamp"])).code, 0);
+  assert.equal((await callOllie(["token", "revoke", file, "lamp"])).code, 0);
   assert.equal((await second.ending())?.code, 4401);
   // A hub also accepts the file after its last token was removed.
-  assert.equal((await ollie(["token", "revoke", file, rows[0][0]])).code, 0);
+  assert.equal((await callOllie(["token", "revoke", file, rows[0][0]])).code, 0);
   assert.equal((await first.ending())?.code, 4401);
-  assert.equal((await ollie(["token", "list", file])).stdout, "");
-  assert.equal((await ollie(["token", "revoke", file, "alice"])).code, 1);
+  assert.equal((await callOllie(["token", "list", file])).stdout, "");
+  assert.equal((await callOllie(["token", "revoke", file, "alice"])).code, 1);
 });
 
 Deno.test("ollie token keeps plain tokens, comments and the mode of a file, but no write permission of others", async () => {
@@ -98,7 +99,7 @@ Deno.test("ollie token reports a wrong command line, and changes nothing", async
       [["revoke", file, "ann"], 1, "no such file or directory"],
     ] as const
   ) {
-    const result = await ollie(["token", ...args]);
+    const result = await callOllie(["token", ...args]);
     assert.equal(result.code, code, result.stderr);
     assert(result.stderr.includes(message), result.stderr);
   }
@@ -109,9 +110,9 @@ Deno.test("a secret from a file signs webhooks, and is neither listed nor writte
   using directory = temporaryDirectory();
   const [file, secretFile] = [`${directory.path}/tokens`, `${directory.path}/secret`];
   Deno.writeTextFileSync(secretFile, "It's a Secret to Everybody\n");
-  const add = () => ollie(["token", "add", file, "github", "--pub", "push", "--secret-file", secretFile]);
+  const add = () => callOllie(["token", "add", file, "github", "--pub", "push", "--secret-file", secretFile]);
   const token = (await add()).stdout.trim();
-  assert.match((await ollie(["token", "list", file])).stdout, /^\w{8}\tgithub\tpub=push \(signed\)\tnever\n$/);
+  assert.match((await callOllie(["token", "list", file])).stdout, /^\w{8}\tgithub\tpub=push \(signed\)\tnever\n$/);
 
   await using hub = await HubProcess.start("--tokens", file);
   const headers = { "x-hub-signature-256": "sha256=757107ea0eb2509fc211221cce984b8a37570b6d7586c22c46f4379c8b043e17" };

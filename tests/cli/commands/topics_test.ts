@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
 import { countByReplay, EventCounts } from "../../../lib/cli/output/event_counts.ts";
 import { ollie } from "../../support/ollie.ts";
+import { callOllie } from "../../support/shared_process.ts";
 import { exists, temporaryDirectory } from "../../support/temporary.ts";
 
 const FIRST = "2026-01-01T00:00:00.000000000Z";
@@ -20,11 +21,11 @@ async function publishThree(path: string): Promise<string> {
 Deno.test("topics lists each topic with its events, the time of the last one, and the bytes", async () => {
   using directory = temporaryDirectory();
   const last = await publishThree(directory.path);
-  const { code, stdout, stderr } = await ollie(["topics", directory.path]);
+  const { code, stdout, stderr } = await callOllie(["topics", directory.path]);
   assert.deepEqual([code, stderr], [0, ""]);
   assert.equal(stdout, `a.huge\t1\t${FIRST}\t20971520\ncolor\t2\t${last}\t8\n`);
-  assert.equal((await ollie(["topics", "-e", "color", directory.path])).stdout, `color\t2\t${last}\t8\n`);
-  assert.deepEqual((await ollie(["topics", "-e", "none", directory.path])).stdout, "");
+  assert.equal((await callOllie(["topics", "-e", "color", directory.path])).stdout, `color\t2\t${last}\t8\n`);
+  assert.deepEqual((await callOllie(["topics", "-e", "none", directory.path])).stdout, "");
 });
 
 Deno.test("topics --json prints an object for each topic", async () => {
@@ -47,7 +48,7 @@ Deno.test("topics --watch is refused without a terminal", async () => {
 Deno.test("stat describes a directory and does not change it", async () => {
   using directory = temporaryDirectory();
   const last = await publishThree(directory.path);
-  const describe = async () => JSON.parse((await ollie(["stat", "--json", directory.path])).stdout);
+  const describe = async () => JSON.parse((await callOllie(["stat", "--json", directory.path])).stdout);
   const description = {
     bus: directory.path,
     kind: "directory",
@@ -93,7 +94,7 @@ Deno.test("topics and stat refuse a missing directory", async () => {
   using directory = temporaryDirectory();
   const path = `${directory.path}/missing`;
   for (const name of ["topics", "stat"]) {
-    const { code, stdout, stderr } = await ollie([name, path]);
+    const { code, stdout, stderr } = await callOllie([name, path]);
     assert.deepEqual([code, stdout], [1, ""]);
     assert.equal(
       stderr,
