@@ -17,12 +17,10 @@ interface ModuleInfo {
   }[];
 }
 
-/**
- * Returns the modules that a module imports when it starts, and the modules that those import, by their paths in the
- * project.
- */
-function findImports(entry: string): ReadonlyMap<string, readonly string[]> {
-  const args = ["info", "--json", entry];
+/** Returns the static imports of each module that some entry points reach, by their paths in the project. */
+function findImports(entries: readonly string[]): ReadonlyMap<string, readonly string[]> {
+  const source = entries.map((entry) => `import "${new URL(entry, ROOT)}";`).join("");
+  const args = ["info", "--json", `data:text/javascript;base64,${btoa(source)}`];
   const { stdout } = new Deno.Command(Deno.execPath(), { args, cwd: ROOT }).outputSync();
   const { modules }: { modules: ModuleInfo[] } = JSON.parse(new TextDecoder().decode(stdout));
   return new Map(modules.map(({ specifier, dependencies = [] }) => [
@@ -50,12 +48,12 @@ function findFolder(path: string): string | undefined {
 const { exports, version }: { exports: Readonly<Record<string, string>>; version: string } = JSON.parse(
   Deno.readTextFileSync(new URL("deno.json", ROOT)),
 );
+const imports = findImports(Object.values(exports));
 
 for (const [name, file] of Object.entries(exports)) {
   Deno.test(`the export ${name} loads no other backend or interface`, () => {
     const entry = file.slice(2);
-    const imports = findImports(entry);
-    const own = imports.get(entry)?.map(findFolder);
+    const own = imports.get(entry)?.map(findFolder) ?? assert.fail(`deno info does not list ${entry}`);
     const foreign = [...loadedWith(entry, imports)].filter((path) => {
       // The main module loads the description of each backend, and the backend itself when a bus is opened.
       if (path.endsWith("/backend.ts")) return false;
@@ -64,7 +62,7 @@ for (const [name, file] of Object.entries(exports)) {
       const usesHub = ["./spoke", "./iroh"].includes(name) && folder?.endsWith("/hub");
       // The conformance suite also tests a backend through a hub and a 9P server.
       const isTested = name === "./conformance" && /\/(hub|ninep)$/.test(folder ?? "");
-      const isOwn = own?.includes(folder) || usesHub || isTested;
+      const isOwn = own.includes(folder) || usesHub || isTested;
       return folder !== undefined && !SHARED.includes(folder) && !isOwn;
     });
     assert.deepEqual(foreign, []);
@@ -74,7 +72,7 @@ for (const [name, file] of Object.entries(exports)) {
 Deno.test("the exports for directories, 9P and browsers load no package", () => {
   const withPackages = Object.entries(exports).filter(([, file]) => {
     const entry = file.slice(2);
-    return [...loadedWith(entry, findImports(entry))].some((path) => path.startsWith("npm:"));
+    return [...loadedWith(entry, imports)].some((path) => path.startsWith("npm:"));
   });
   assert.deepEqual(withPackages.map(([name]) => name), [
     "./nats",
@@ -88,7 +86,7 @@ Deno.test("the exports for directories, 9P and browsers load no package", () => 
 });
 
 Deno.test("the export ./spoke loads no server", () => {
-  const loaded = loadedWith("lib/spoke/mod.ts", findImports("lib/spoke/mod.ts"));
+  const loaded = loadedWith("lib/spoke/mod.ts", imports);
   assert.deepEqual(
     [...loaded].filter((path) => path.startsWith("lib/servers/")),
     [],

@@ -14,18 +14,16 @@ interface Declaration {
   };
 }
 
-/** Returns the output of `deno doc` for a module. */
-function readDocumentation(module: string): string {
-  const { stdout } = new Deno.Command(Deno.execPath(), { args: ["doc", "--json", module], cwd: ROOT }).outputSync();
-  return new TextDecoder().decode(stdout);
+/** Returns the JSON of `deno doc` for each of some modules. */
+function readDocumentation(modules: readonly string[]): ReadonlyMap<string, string> {
+  const { stdout } = new Deno.Command(Deno.execPath(), { args: ["doc", "--json", ...modules], cwd: ROOT }).outputSync();
+  const { nodes } = JSON.parse(new TextDecoder().decode(stdout));
+  return new Map(modules.map((module) => [module, JSON.stringify(nodes[new URL(module, ROOT).href])]));
 }
 
 /** Returns the exports of a module. */
-function parseExports(documentation: string): Declaration[] {
-  const { nodes } = JSON.parse(documentation);
-  const [{ symbols }]: { symbols: { name: string; declarations: Omit<Declaration, "name">[] }[] }[] = Object.values(
-    nodes,
-  );
+function parseExports(json: string): Declaration[] {
+  const { symbols }: { symbols: { name: string; declarations: Omit<Declaration, "name">[] }[] } = JSON.parse(json);
   return symbols.flatMap(({ name, declarations }) => declarations.map((declaration) => ({ ...declaration, name })));
 }
 
@@ -33,7 +31,7 @@ const { exports }: { exports: Readonly<Record<string, string>> } = JSON.parse(
   Deno.readTextFileSync(new URL("deno.json", ROOT)),
 );
 /** The documentation of each module that the package exports. */
-const documentation = new Map(Object.values(exports).map((file) => [file.slice(2), readDocumentation(file)]));
+const documentation = readDocumentation(Object.values(exports).map((file) => file.slice(2)));
 /** The names that a link may have as its target. */
 const names = new Set(Array.from(documentation.values(), parseExports).flat().map(({ name }) => name));
 
@@ -53,7 +51,7 @@ for (const [module, text] of documentation) {
   });
 
   Deno.test(`the links in the documentation of ${module} lead to exports`, () => {
-    const links = Array.from(text.matchAll(/\{@link(?:code)? ([^}]+)\}/g), ([, target]) => target);
+    const links = Array.from(text.matchAll(/\{@link(?:code)? ([^}| ]+)/g), ([, target]) => target);
     assert.deepEqual(links.filter((target) => !names.has(target.split(".")[0])), []);
   });
 }
