@@ -7,7 +7,7 @@ import { says } from "./page_parts.ts";
 
 Deno.test("the guide to webhooks leads to a retried job and its output in the browser", async () => {
   const port = await freePort();
-  await runPage("docs/guides/webhooks.md", { 8080: port }, async (home) => {
+  const checkDashboard = async (home: string) => {
     await using browser = await startBrowser();
     await using tabs = await Tabs.of(browser, `http://127.0.0.1:${port}`);
     const page = await tabs.open();
@@ -24,5 +24,6 @@ Deno.test("the guide to webhooks leads to a retried job and its output in the br
       'push: {"ref":"refs/heads/main"}\ndeployed\n',
       'push: {"ref":"refs/heads/main"}\nthe registry is down\n',
     ]);
-  });
+  };
+  await runPage("docs/guides/webhooks.md", { ports: { 8080: port }, afterwards: checkDashboard });
 });

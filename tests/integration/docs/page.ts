@@ -69,18 +69,23 @@ export function writePythonFiles(page: string, home: string, ports: Readonly<Rec
   }
 }
 
+/** Options of {@linkcode runPage}. */
+export interface PageOptions {
+  /** The ports of running servers that the examples use, by the ports in the page. */
+  readonly ports?: Readonly<Record<string, number>>;
+  /** Shell functions for each terminal, in place of the page's definition of `ollie`. */
+  readonly definition?: string;
+  /** Runs after the last example, while the programs in the background go on. It gets their directory. */
+  readonly afterwards?: (home: string) => Promise<void>;
+}
+
 /**
  * Runs the examples of a page. Throws if one fails, or prints something else than the page shows.
  *
  * @param page its path from the root of the project
- * @param ports the ports of running servers that the examples use, by the ports in the page
- * @param afterwards runs after the last example, while the programs in the background go on; it gets their directory
  */
-export async function runPage(
-  page: string,
-  ports: Readonly<Record<string, number>> = {},
-  afterwards?: (home: string) => Promise<void>,
-): Promise<void> {
+export async function runPage(page: string, options: PageOptions = {}): Promise<void> {
+  const { ports, afterwards } = options;
   using directory = temporaryDirectory();
   const home = directory.path;
   // Examples use these buses, and read these files.
@@ -93,7 +98,7 @@ export async function runPage(
     free[port] ??= await freePort();
   }
   writePythonFiles(page, home, free);
-  const definition = parseExamples(page).find(({ code }) => code.includes("ollie() {"))?.code;
+  const definition = options.definition ?? parseExamples(page).find(({ code }) => code.includes("ollie() {"))?.code;
   const setUp = definition === undefined ? "" : `cd "${fileURLToPath(ROOT)}"\n${definition}cd "${home}"\n`;
   const adapted = (code: string) =>
     setUp + code.replace(/\bollie hub (?!.*--listen)/g, "ollie hub --listen 8080 ")

@@ -18,6 +18,6 @@ for (const page of ["README.md", ...pages]) {
     // This page is for readers who have such servers.
     await using redis = await TestRedis.start();
     await using mosquitto = await startMosquitto();
-    await runPage(page, { 6379: redis.port, 1883: mosquitto.port });
+    await runPage(page, { ports: { 6379: redis.port, 1883: mosquitto.port } });
   });
 }

@@ -1,0 +1,15 @@
+/**
+ * The shell examples of the README, on the bundle and without other programs. `--doc` runs its TypeScript.
+ * `tests/integration/docs` runs the same examples with npx and curl, and the one that mounts.
+ */
+import { runPage } from "../integration/docs/page.ts";
+
+/** Stands in for `curl -d DATA URL`. */
+const CURL = `curl() {
+  [[ $# = 3 && $1 = -d ]] && '${Deno.execPath()}' eval '
+    const [body, url] = Deno.args;
+    Deno.exit((await fetch(url, { method: "POST", body })).ok ? 0 : 1);' "$2" "$3"
+}
+`;
+
+Deno.test("the shell examples of the README print what it says", () => runPage("README.md", { definition: CURL }));
