@@ -77,7 +77,9 @@ jobs:
       - run: deno run --allow-all tools/release/smoke.ts "ollie-$TARGET/ollie"
       # The job `check` runs all tests on its own build. These run on the file that is released, also for ARM.
       - if: runner.os == 'Linux'
-        run: OLLIE="$PWD/ollie-$TARGET/ollie" deno task test:only tests/cli
+        run: >
+          OLLIE="$PWD/ollie-$TARGET/ollie" deno task test:only
+          tests/cli tests/integration/cli/{commands,options,output,sandbox}
 
   # Packages have the executables that were tried.
   packages:

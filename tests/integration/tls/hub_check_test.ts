@@ -1,6 +1,6 @@
 /** The health check of a hub with TLS. */
 import assert from "node:assert/strict";
-import { check } from "../../cli/commands/hub_check.ts";
+import { check } from "../cli/commands/hub_check.ts";
 import { HubProcess } from "../../servers/hub/hub_process.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { certificate } from "./certificate.ts";

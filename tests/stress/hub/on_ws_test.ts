@@ -5,7 +5,7 @@ useTransport("ws");
 
 await import("../../servers/auth/access_test.ts");
 await import("../../servers/auth/login_test.ts");
-await import("../../cli/commands/reuse_port_test.ts");
+await import("../../integration/cli/commands/reuse_port_test.ts");
 await import("../../servers/hub/delivery/delivery_test.ts");
 await import("../../servers/hub/routes/cloud_event_test.ts");
 await import("../../servers/hub/routes/http_jobs_test.ts");

@@ -1,8 +1,8 @@
 /** A bus that does not exist yet: a publisher creates it, and a reader waits for it. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { OLLIE, ollie, Running, startListening } from "../../support/ollie.ts";
-import { exists, temporaryDirectory } from "../../support/temporary.ts";
+import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { OLLIE, ollie, Running, startListening } from "../../../support/ollie.ts";
+import { exists, temporaryDirectory } from "../../../support/temporary.ts";
 
 Deno.test("ollie sub creates nothing, and reports that the directory is not a bus yet", async () => {
   using directory = temporaryDirectory();
@@ -83,7 +83,7 @@ for (const subcommand of ["hub", "serve9p"] as const) {
 Deno.test("ollie sub needs no permission to write if the directory does not exist", async () => {
   using directory = temporaryDirectory();
   const bus = `${directory.path}/missing`;
-  const source = new URL("../../../", import.meta.url).pathname;
+  const source = new URL("../../../../", import.meta.url).pathname;
   await using sub = new Running([
     ...[Deno.execPath(), "run", "--quiet", "--no-prompt", "--no-check", `--allow-read=${source}lib,${bus}`],
     ...[`${source}cli.ts`, "sub", bus],

@@ -1,11 +1,11 @@
 /** The examples of docs/reference/work.md that a shell runs. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { until } from "../support/deadline.ts";
-import { OLLIE_IN_SHELL, Running, shell } from "../support/ollie.ts";
-import { temporaryDirectory } from "../support/temporary.ts";
+import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { until } from "../../support/deadline.ts";
+import { OLLIE_IN_SHELL, Running, shell } from "../../support/ollie.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
 
-const DOCUMENT = Deno.readTextFileSync(new URL("../../docs/reference/work.md", import.meta.url));
+const DOCUMENT = Deno.readTextFileSync(new URL("../../../docs/reference/work.md", import.meta.url));
 const [WORKER, PUBLISHER, HANDLER, REPLIER] = Array.from(DOCUMENT.matchAll(/^```sh\n(.*?)^```/gms), ([, code]) => code);
 
 /** Starts an example that runs until it is stopped, on a bus of its own. */

@@ -1,6 +1,6 @@
 /** `ollie hub --check`, with which containers and supervisors check a hub. */
 import assert from "node:assert/strict";
-import { HubProcess } from "../../servers/hub/hub_process.ts";
+import { HubProcess } from "../../../servers/hub/hub_process.ts";
 import { check } from "./hub_check.ts";
 
 Deno.test("ollie hub --check reports by its status whether a hub answers", async () => {

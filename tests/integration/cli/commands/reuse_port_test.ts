@@ -1,10 +1,10 @@
 /** `ollie hub --reuse-port`: a new hub replaces a running one, and every client gets each event once. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { openBus } from "../../../mod.ts";
-import { HubProcess } from "../../servers/hub/hub_process.ts";
-import { ollie } from "../../support/ollie.ts";
-import { temporaryDirectory } from "../../support/temporary.ts";
+import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { openBus } from "../../../../mod.ts";
+import { HubProcess } from "../../../servers/hub/hub_process.ts";
+import { ollie } from "../../../support/ollie.ts";
+import { temporaryDirectory } from "../../../support/temporary.ts";
 
 Deno.test("a second hub takes over the clients of the first one, and they receive each event once", async () => {
   using directory = temporaryDirectory();

@@ -1,12 +1,12 @@
 /** `ollie hub` with `--9p`, `--mqtt` and `--ntfy`: one process, with a client of each protocol. */
 import assert from "node:assert/strict";
 import { exportJWK, generateKeyPair, SignJWT } from "jose";
-import { openBus } from "../../../mod.ts";
-import { RawWebSocket } from "../../servers/hub/raw_websocket.ts";
-import { TestClient } from "../../servers/mqtt/mqtt_client.ts";
-import { within } from "../../support/deadline.ts";
-import { end, Lines, OLLIE, ollie, Running } from "../../support/ollie.ts";
-import { exists, temporaryDirectory } from "../../support/temporary.ts";
+import { openBus } from "../../../../mod.ts";
+import { RawWebSocket } from "../../../servers/hub/raw_websocket.ts";
+import { TestClient } from "../../../servers/mqtt/mqtt_client.ts";
+import { within } from "../../../support/deadline.ts";
+import { end, Lines, OLLIE, ollie, Running } from "../../../support/ollie.ts";
+import { exists, temporaryDirectory } from "../../../support/temporary.ts";
 
 /** Starts a hub with all interfaces, and returns their addresses. */
 async function startAll(ninepAt: string, ...args: string[]) {

@@ -1,8 +1,8 @@
 /** `--log json`: the log of a server as JSON. */
 import assert from "node:assert/strict";
-import { Spoke } from "../../../lib/spoke/mod.ts";
-import { OLLIE, ollie, Running } from "../../support/ollie.ts";
-import { temporaryDirectory } from "../../support/temporary.ts";
+import { Spoke } from "../../../../lib/spoke/mod.ts";
+import { OLLIE, ollie, Running } from "../../../support/ollie.ts";
+import { temporaryDirectory } from "../../../support/temporary.ts";
 
 /** Reads the next message, which is one line. */
 async function next(server: Running): Promise<Record<string, unknown>> {

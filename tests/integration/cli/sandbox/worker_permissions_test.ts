@@ -4,8 +4,8 @@
  */
 import assert from "node:assert/strict";
 import { relative } from "node:path";
-import { ollie, Running, startListening, startServer } from "../../support/ollie.ts";
-import { exists, temporaryDirectory } from "../../support/temporary.ts";
+import { ollie, Running, startListening, startServer } from "../../../support/ollie.ts";
+import { exists, temporaryDirectory } from "../../../support/temporary.ts";
 
 /** File names with all characters that are special in a URL, a shell or a list of permissions. */
 const NAMES = ["~", "space comma,per%63ent ümlaut colon:[1]*"];

@@ -1,9 +1,9 @@
 /** Missing permissions of Deno: ollie reports which one it lacks, and for what. */
 import assert from "node:assert/strict";
-import { explainPermissionError } from "../../../lib/platform/runtime/errors.ts";
-import { temporaryDirectory } from "../../support/temporary.ts";
+import { explainPermissionError } from "../../../../lib/platform/runtime/errors.ts";
+import { temporaryDirectory } from "../../../support/temporary.ts";
 
-const SOURCE = new URL("../../../", import.meta.url).pathname;
+const SOURCE = new URL("../../../../", import.meta.url).pathname;
 
 /** Runs ollie from its source with only these permissions. Returns its standard error. */
 async function refused(permissions: readonly string[], args: readonly string[]): Promise<string> {

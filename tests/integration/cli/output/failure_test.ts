@@ -1,8 +1,8 @@
 /** Faults of the system: missing permissions, full disks, no watches. */
 import assert from "node:assert/strict";
-import { until } from "../support/deadline.ts";
-import { AS_OTHERS, OLLIE, ollie, Running, shell } from "../support/ollie.ts";
-import { exists, temporaryDirectory } from "../support/temporary.ts";
+import { until } from "../../../support/deadline.ts";
+import { AS_OTHERS, OLLIE, ollie, Running, shell } from "../../../support/ollie.ts";
+import { exists, temporaryDirectory } from "../../../support/temporary.ts";
 
 Deno.test("ollie reports a directory that it may not write to", async () => {
   using directory = temporaryDirectory();

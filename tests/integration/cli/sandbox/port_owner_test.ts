@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import { describePortOwner } from "../../../lib/cli/sandbox/port_owner.ts";
-import { HubProcess } from "../../servers/hub/hub_process.ts";
-import { DEADLINE_MS } from "../../support/deadline.ts";
-import { ollie, startServer } from "../../support/ollie.ts";
+import { describePortOwner } from "../../../../lib/cli/sandbox/port_owner.ts";
+import { HubProcess } from "../../../servers/hub/hub_process.ts";
+import { DEADLINE_MS } from "../../../support/deadline.ts";
+import { ollie, startServer } from "../../../support/ollie.ts";
 
 const command = (port: number) => `(ss -ltnp 'sport = :${port}' names the program)`;
 

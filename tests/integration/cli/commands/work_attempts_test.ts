@@ -1,10 +1,10 @@
 /** `ollie work`: a command has its whole payload, and two attempts of a job never run at once. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { until } from "../../support/deadline.ts";
-import { Running } from "../../support/ollie.ts";
-import { temporaryDirectory } from "../../support/temporary.ts";
-import { checkAlone, isRunning, jobThatIs, startWork } from "./working.ts";
+import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { until } from "../../../support/deadline.ts";
+import { Running } from "../../../support/ollie.ts";
+import { temporaryDirectory } from "../../../support/temporary.ts";
+import { checkAlone, isRunning, jobThatIs, startWork } from "../../../cli/commands/working.ts";
 
 /**
  * A script that starts three processes in sessions of their own, each of which prints its id. The first has only the

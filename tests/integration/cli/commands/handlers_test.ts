@@ -3,10 +3,10 @@
  * run.
  */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { until } from "../../support/deadline.ts";
-import { OLLIE, ollie, Running, succeed } from "../../support/ollie.ts";
-import { temporaryDirectory } from "../../support/temporary.ts";
+import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { until } from "../../../support/deadline.ts";
+import { OLLIE, ollie, Running, succeed } from "../../../support/ollie.ts";
+import { temporaryDirectory } from "../../../support/temporary.ts";
 
 /** A bus with a directory of handlers, and `ollie work --handlers` for it. */
 class Handlers implements AsyncDisposable {

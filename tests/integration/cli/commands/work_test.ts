@@ -1,10 +1,10 @@
 /** `ollie work`: how an exit status changes the state of a job, and how the commands end when ollie exits. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { until } from "../../support/deadline.ts";
-import { OLLIE, ollie, OLLIE_IN_SHELL, Running } from "../../support/ollie.ts";
-import { exists, temporaryDirectory } from "../../support/temporary.ts";
-import { isRunning, jobThatIs, startWork } from "./working.ts";
+import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { until } from "../../../support/deadline.ts";
+import { OLLIE, ollie, OLLIE_IN_SHELL, Running } from "../../../support/ollie.ts";
+import { exists, temporaryDirectory } from "../../../support/temporary.ts";
+import { isRunning, jobThatIs, startWork } from "../../../cli/commands/working.ts";
 
 /** A command that runs until it is killed, with a program in the background. It prints the ids of both. */
 const ENDLESS = "sleep 1000 & echo $$ $!; wait";

@@ -1,13 +1,13 @@
 /** `ollie link`: it copies each event, survives kills, and stops copying an event that comes back in a circle. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { openBus } from "../../../mod.ts";
-import { listNames, readPayloads } from "../../backends/directory/bus_files.ts";
-import { HubProcess } from "../../servers/hub/hub_process.ts";
-import { until, within } from "../../support/deadline.ts";
-import { end, OLLIE, ollie, Running, startServer } from "../../support/ollie.ts";
-import { take } from "../../support/reading.ts";
-import { temporaryDirectory } from "../../support/temporary.ts";
+import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { openBus } from "../../../../mod.ts";
+import { listNames, readPayloads } from "../../../backends/directory/bus_files.ts";
+import { HubProcess } from "../../../servers/hub/hub_process.ts";
+import { until, within } from "../../../support/deadline.ts";
+import { end, OLLIE, ollie, Running, startServer } from "../../../support/ollie.ts";
+import { take } from "../../../support/reading.ts";
+import { temporaryDirectory } from "../../../support/temporary.ts";
 
 Deno.test("a link copies new events that match its filter, to the byte and in order", async () => {
   using directory = temporaryDirectory();

@@ -1,12 +1,12 @@
 /** `ollie hub` as a user runs it: how it starts, which faults it survives, and how it stops. */
 import assert from "node:assert/strict";
-import { BytesReader, writeAll } from "../../servers/hub/bytes_reader.ts";
-import { EventStream } from "../../servers/hub/event_stream.ts";
-import { HubProcess } from "../../servers/hub/hub_process.ts";
-import { OPCODE, RawWebSocket } from "../../servers/hub/raw_websocket.ts";
-import { until } from "../../support/deadline.ts";
-import { OLLIE, ollie, Running, shell, startServer } from "../../support/ollie.ts";
-import { temporaryDirectory } from "../../support/temporary.ts";
+import { BytesReader, writeAll } from "../../../servers/hub/bytes_reader.ts";
+import { EventStream } from "../../../servers/hub/event_stream.ts";
+import { HubProcess } from "../../../servers/hub/hub_process.ts";
+import { OPCODE, RawWebSocket } from "../../../servers/hub/raw_websocket.ts";
+import { until } from "../../../support/deadline.ts";
+import { OLLIE, ollie, Running, shell, startServer } from "../../../support/ollie.ts";
+import { temporaryDirectory } from "../../../support/temporary.ts";
 
 for (const [signal, status] of [["SIGTERM", 0], ["SIGINT", 130]] as const) {
   Deno.test(`${signal} makes the hub send all queued events, close every connection with 1001, and exit`, async () => {
