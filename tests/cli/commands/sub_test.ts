@@ -1,28 +1,13 @@
+/** `ollie sub`: which events it prints, in which format, and its exit status. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { ollie, Running, shell } from "../../support/ollie.ts";
 import { callOllie } from "../../support/shared_process.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-
-/** Creates a bus with a few events. Returns the bus and their ids. */
-async function busWith(
-  path: string,
-  events: [topic: string, payload: string][],
-): Promise<{ bus: DirectoryBus; ids: string[] }> {
-  const bus = new DirectoryBus(path, { sync: false });
-  const ids = [];
-  for (const [topic, payload] of events) ids.push((await bus.publish(topic, payload)).id);
-  return { bus, ids };
-}
-
-const COLORS: [string, string][] = [["color", "red\n"], ["number", "one\n"], ["color.dark", "blue\n"], [
-  "color",
-  "green",
-]];
+import { COLORS, createBus } from "./colors.ts";
 
 Deno.test("ollie sub prints the first stored or live event and exits", async () => {
   using directory = temporaryDirectory();
-  const { bus } = await busWith(directory.path, COLORS);
+  const { bus } = await createBus(directory.path, COLORS);
   assert.deepEqual((await ollie(["sub", directory.path])).stdout, "red\n");
   assert.deepEqual((await ollie(["sub", "-H", "-e", "number", directory.path])).stdout, "one\n");
   await using sub = await Running.sub("-n", directory.path);
@@ -33,7 +18,7 @@ Deno.test("ollie sub prints the first stored or live event and exits", async () 
 
 Deno.test("ollie sub applies filters, counts, formats and terminators", async () => {
   using directory = temporaryDirectory();
-  const { ids } = await busWith(directory.path, COLORS);
+  const { ids } = await createBus(directory.path, COLORS);
   const print = async (...args: string[]) => (await callOllie(["sub", ...args, directory.path])).stdout;
   assert.equal(await print("-c", "3"), "red\none\nblue\n");
   assert.equal(await print("-c", "2", "-e", "color"), "red\ngreen");
@@ -53,49 +38,25 @@ Deno.test("ollie sub applies filters, counts, formats and terminators", async ()
 
 Deno.test("-f text prints an event on one line, also if its payload has several, unless -0 ends it by a NUL", async () => {
   using directory = temporaryDirectory();
-  await busWith(directory.path, [["a", "one\nb two\n"], ["a", "last"]]);
+  await createBus(directory.path, [["a", "one\nb two\n"], ["a", "last"]]);
   assert.equal((await callOllie(["sub", "-c2", "-ftext", directory.path])).stdout, "a one\\nb two\na last\n");
   assert.equal((await callOllie(["sub", "-c2", "-0ftext", directory.path])).stdout, "a one\nb two\0a last\0");
 });
 
 Deno.test("--verbose prints the ids on standard error", async () => {
   using directory = temporaryDirectory();
-  const { ids } = await busWith(directory.path, COLORS);
+  const { ids } = await createBus(directory.path, COLORS);
   const { stdout, stderr } = await ollie(["sub", "-v", "-c2", directory.path]);
   assert.equal(stdout, "red\none\n");
   assert.equal(stderr, `ollie sub: subscribed to ${directory.path}\n${ids[0]}\n${ids[1]}\n`);
 });
 
-Deno.test("ollie sub exits with 124 after its timeout, and has printed the events until then", async () => {
-  using directory = temporaryDirectory();
-  await busWith(directory.path, COLORS);
-  // Double the timeout until this machine has had time to start ollie.
-  for (let milliseconds = 300, printed = ""; printed !== "red\ngreen"; milliseconds *= 2) {
-    const { code, stdout, stderr } = await ollie(["sub", "-me", "color", "-W", `${milliseconds}ms`, directory.path]);
-    assert.deepEqual([code, stderr], [124, ""]);
-    assert(["", "red\n", "red\ngreen"].includes(stdout), stdout);
-    printed = stdout;
-  }
-  assert.equal((await ollie(["sub", "-n", "-W", ".1", directory.path])).code, 124);
-  assert.equal((await ollie(["sub", "-c", "2", "-W", "1h", directory.path])).code, 0);
-});
-
 Deno.test("ollie sub exits with 124 and no error if the timeout comes before a new cursor has begun", async () => {
   using directory = temporaryDirectory();
-  await busWith(directory.path, COLORS);
+  await createBus(directory.path, COLORS);
   const args = ["sub", "-n", "--cursor", `${directory.path}/cursor`, "-W", "0", directory.path];
   const { code, stdout, stderr } = await ollie(args);
   assert.deepEqual([code, stdout, stderr], [124, "", ""]);
-});
-
-Deno.test("ollie sub exits after its timeout even if its output is not read", async () => {
-  using directory = temporaryDirectory();
-  await busWith(directory.path, Array.from({ length: 10 }, () => ["n", "x".repeat(100_000)]));
-  const { stdout } = await shell(
-    `mkfifo pipe; exec 3<>pipe; ollie sub -m -W 300ms "$BUS" >&3; echo "status $?"`,
-    { env: { BUS: directory.path }, cwd: directory.path },
-  );
-  assert.equal(stdout, "status 124\n");
 });
 
 Deno.test("an interrupted ollie sub exits with 130", async () => {
@@ -107,7 +68,7 @@ Deno.test("an interrupted ollie sub exits with 130", async () => {
 
 Deno.test("ollie sub prints each live event at once", async () => {
   using directory = temporaryDirectory();
-  const { bus } = await busWith(directory.path, []);
+  const { bus } = await createBus(directory.path, []);
   await using sub = await Running.sub("-m", "-f", "text", directory.path);
   for (let i = 0; i < 20; i++) {
     await bus.publish("n", `${i}`);
@@ -115,18 +76,9 @@ Deno.test("ollie sub prints each live event at once", async () => {
   }
 });
 
-Deno.test("ollie sub exits without a message when its reader leaves", async () => {
-  using directory = temporaryDirectory();
-  await busWith(directory.path, Array.from({ length: 3000 }, (_, i) => ["n", `${i} ${"x".repeat(100)}\n`]));
-  const { stdout, stderr } = await shell(`ollie sub -m "$BUS" | head -1; echo "\${PIPESTATUS[0]}"`, {
-    env: { BUS: directory.path },
-  });
-  assert.deepEqual([stdout, stderr], [`0 ${"x".repeat(100)}\n0\n`, ""]);
-});
-
 Deno.test("ollie sub exits when its reader leaves while it waits for an event", async () => {
   using directory = temporaryDirectory();
-  await busWith(directory.path, [["n", "1\n"]]);
+  await createBus(directory.path, [["n", "1\n"]]);
   const { stdout, stderr } = await shell(`ollie sub -m "$BUS" | head -1; echo "\${PIPESTATUS[0]}"`, {
     env: { BUS: directory.path },
   });
@@ -135,45 +87,23 @@ Deno.test("ollie sub exits when its reader leaves while it waits for an event", 
 
 Deno.test("ollie sub reports that its output is full", async () => {
   using directory = temporaryDirectory();
-  await busWith(directory.path, COLORS);
+  await createBus(directory.path, COLORS);
   const { code, stderr } = await shell(`ollie sub -c 2 "$BUS" > /dev/full`, { env: { BUS: directory.path } });
   assert.deepEqual([code, stderr], [1, "ollie sub: cannot write to standard output: no space left on device\n"]);
 });
 
 Deno.test("ollie sub reports an unreadable event, prints the next one, and exits with status 1", async () => {
   using directory = temporaryDirectory();
-  await busWith(directory.path, COLORS.slice(0, 1));
+  await createBus(directory.path, COLORS.slice(0, 1));
   Deno.symlinkSync("/proc/self/mem", `${directory.path}/events/2001-01-01T00:00:00,000000000+00:00_n`);
   const { code, stdout, stderr } = await ollie(["sub", directory.path]);
   assert.deepEqual([code, stdout], [1, "red\n"]);
   assert.match(stderr, /^ollie sub: cannot read the event "2001-.*_n" in .*\n$/);
 });
 
-Deno.test("ollie sub exits with 1 after an unreadable event, also after its timeout or when its reader leaves", async () => {
-  using directory = temporaryDirectory();
-  await busWith(directory.path, COLORS.slice(0, 1));
-  Deno.symlinkSync("/proc/self/mem", `${directory.path}/events/2001-01-01T00:00:00,000000000+00:00_n`);
-  const options = { env: { BUS: directory.path }, cwd: directory.path };
-  const [late, stuck, closed] = await Promise.all([
-    ollie(["sub", "-m", "-W", "3s", directory.path]),
-    // A full pipe: ollie cannot write its output when the time is up.
-    shell(
-      `mkfifo full; exec 3<>full; head -c 65536 /dev/zero >&3; ollie sub -m -W 3s "$BUS" >&3; echo "status $?"`,
-      options,
-    ),
-    // A pipe whose only reader has left.
-    shell(`mkfifo lost; exec 3<>lost 4>lost 3>&-; ollie sub -m "$BUS" >&4; echo "status $?"`, options),
-  ]);
-  assert.deepEqual([late.code, late.stdout], [1, "red\n"]);
-  assert.deepEqual([stuck.stdout, closed.stdout], ["status 1\n", "status 1\n"]);
-  for (const { stderr } of [late, stuck, closed]) {
-    assert.match(stderr, /^ollie sub: cannot read the event "2001-.*_n" in .*\n$/);
-  }
-});
-
 Deno.test("a cursor resumes where the last run ended", async () => {
   using directory = temporaryDirectory();
-  const { bus } = await busWith(directory.path, COLORS);
+  const { bus } = await createBus(directory.path, COLORS);
   const cursor = `${directory.path}/cursor`;
   const next = async (...args: string[]) => await ollie(["sub", "--cursor", cursor, ...args, directory.path]);
   assert.equal((await next()).stdout, "red\n");
@@ -185,73 +115,9 @@ Deno.test("a cursor resumes where the last run ended", async () => {
   assert.equal((await next()).stdout, "white");
 });
 
-Deno.test("a cursor that begins with --new or --after misses no event from then on", async () => {
-  using directory = temporaryDirectory();
-  const { bus, ids } = await busWith(directory.path, COLORS);
-  {
-    await using none = await Running.sub("-m", "-n", "--cursor", `${directory.path}/new`, directory.path);
-    none.signal("SIGTERM");
-    assert.deepEqual(await none.stdout.rest(), []);
-  }
-  await bus.publish("color", "white");
-  const next = await ollie(["sub", "-n", "--cursor", `${directory.path}/new`, directory.path]);
-  assert.equal(next.stdout, "white");
-  const after = ["sub", "--cursor", `${directory.path}/after`, "--after", ids[1], directory.path];
-  assert.equal((await ollie(after)).stdout, "blue\n");
-  assert.equal((await ollie(after)).stdout, "green");
-});
-
-Deno.test("a cursor finds late events across a restart, however late they are", async () => {
-  using directory = temporaryDirectory();
-  const bus = directory.path;
-  const at = (second: string) => `2026-05-03T03:09:${second},000000000+00:00_n`;
-  const moveEvent = (name: string) => {
-    Deno.writeTextFileSync(`${bus}/moving`, `${name}\n`);
-    Deno.renameSync(`${bus}/moving`, `${bus}/events/${name}`);
-  };
-  Deno.mkdirSync(`${bus}/events`);
-  for (const second of ["10", "20", "30"]) moveEvent(at(second));
-  const args = ["sub", "--cursor", `${bus}/cursor`, bus];
-  assert.equal(
-    (await ollie([...args, "-c", "3"])).stdout,
-    ["10", "20", "30"].map((second) => `${at(second)}\n`).join(""),
-  );
-  moveEvent(at("18"));
-  moveEvent(at("09"));
-  moveEvent(at("40"));
-  const late = ["09", "18", "40"].map((second) => `${at(second)}\n`).join("");
-  assert.equal((await ollie([...args, "-c", "3"])).stdout, late);
-  assert.equal((await ollie([...args, "-W", "300ms"])).stdout, "");
-});
-
-Deno.test("a cursor that begins with --new finds late events, and no older ones", async () => {
-  using directory = temporaryDirectory();
-  const bus = directory.path;
-  const now = Date.now();
-  const name = (seconds: number) => `${new Date(now + seconds * 1000).toISOString().slice(0, 19)},000000000+00:00_n`;
-  const moveEvent = (seconds: number) => {
-    Deno.mkdirSync(`${bus}/events`, { recursive: true });
-    Deno.writeTextFileSync(`${bus}/moving`, `${seconds}\n`);
-    Deno.renameSync(`${bus}/moving`, `${bus}/events/${name(seconds)}`);
-  };
-  // The last event is from a clock that is a year ahead.
-  for (const seconds of [-4000, -30, -10, 31_536_000]) moveEvent(seconds);
-  const args = ["-n", "--cursor", `${bus}/cursor`, bus];
-  {
-    await using first = await Running.sub("-m", ...args);
-    first.signal("SIGTERM");
-    assert.deepEqual(await first.stdout.rest(), []);
-  }
-  for (const seconds of [-20, -5000, 0]) moveEvent(seconds);
-  assert.equal((await ollie(["sub", "-c", "3", ...args])).stdout, "-5000\n-20\n0\n");
-  for (const seconds of [-25, 1]) moveEvent(seconds);
-  assert.equal((await ollie(["sub", "-c", "2", ...args])).stdout, "-25\n1\n");
-  assert.equal((await ollie(["sub", "-W", "300ms", ...args])).stdout, "");
-});
-
 Deno.test("ollie sub reports a damaged cursor and prints nothing", async () => {
   using directory = temporaryDirectory();
-  await busWith(directory.path, COLORS);
+  await createBus(directory.path, COLORS);
   const cursor = `${directory.path}/cursor`;
   await ollie(["sub", "--cursor", cursor, directory.path]);
   Deno.writeTextFileSync(cursor, Deno.readTextFileSync(cursor).replace('"number":0', '"number":2'));
@@ -265,7 +131,7 @@ Deno.test("ollie sub reports a damaged cursor and prints nothing", async () => {
 
 Deno.test("ollie sub continues when events/ is removed and created again", async () => {
   using directory = temporaryDirectory();
-  const { bus } = await busWith(directory.path, COLORS.slice(0, 1));
+  const { bus } = await createBus(directory.path, COLORS.slice(0, 1));
   await using sub = await Running.sub("-m", directory.path);
   assert.equal(await sub.stdout.next(), "red");
   for (const payload of ["one\n", "two\n"]) {
@@ -277,7 +143,7 @@ Deno.test("ollie sub continues when events/ is removed and created again", async
 
 Deno.test("ollie sub accepts each wildcard, and a + or # within a segment", async () => {
   using directory = temporaryDirectory();
-  await busWith(directory.path, COLORS);
+  await createBus(directory.path, COLORS);
   for (const filter of ["*", "color", "*.a", "a.*.b", "name:*", "name:*.>", "c++.c#"]) {
     assert.equal((await callOllie(["sub", "-W", "0", "-n", "-e", filter, directory.path])).stderr, "", filter);
   }
