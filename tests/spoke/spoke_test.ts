@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { createPubSub } from "@graphql-yoga/subscription";
 import { Spoke, type SpokeEvent } from "../../lib/spoke/mod.ts";
 import { BusError, FilterError, TopicError } from "../../mod.ts";
-import { startHub } from "../servers/hub/running_hub.ts";
+import { LocalHub } from "../servers/hub/local_hub.ts";
 import { getTime, type Peer, ScriptedHub } from "../servers/hub/scripted_hub.ts";
 import { within } from "../support/deadline.ts";
 import { Running } from "../support/ollie.ts";
@@ -233,7 +233,7 @@ Deno.test("a closed Spoke stays closed and lets its process exit", async () => {
 });
 
 Deno.test("two processes talk over a hub with GraphQL Yoga's createPubSub", async () => {
-  await using hub = await startHub();
+  await using hub = await LocalHub.start();
   using directory = temporaryDirectory();
   const config = new URL("../../deno.json", import.meta.url).pathname;
   const program = `${directory.path}/other.ts`;
@@ -266,11 +266,11 @@ Deno.test("two processes talk over a hub with GraphQL Yoga's createPubSub", asyn
       "--allow-env",
       "--allow-read",
     ],
-    ...[program, hub.url],
+    ...[program, hub.wsUrl],
   ]);
   assert.equal(await other.stdout.next(), "ready");
 
-  await using spoke = new Spoke(hub.url);
+  await using spoke = new Spoke(hub.wsUrl);
   const pubSub = createPubSub<{ said: [room: string, { n: number }]; answered: [{ twice: number }] }>({
     eventTarget: spoke,
   });
@@ -288,8 +288,8 @@ Deno.test("two processes talk over a hub with GraphQL Yoga's createPubSub", asyn
 });
 
 Deno.test("a Spoke receives its own events, in order, if it listens", async () => {
-  await using hub = await startHub();
-  await using spoke = new Spoke(hub.url);
+  await using hub = await LocalHub.start();
+  await using spoke = new Spoke(hub.wsUrl);
   const heard: unknown[] = [];
   const all = new Promise<void>((resolve) => {
     spoke.addEventListener("n.*", ({ topic, detail }) => {

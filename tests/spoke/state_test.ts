@@ -4,7 +4,8 @@ import assert from "node:assert/strict";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { Spoke, type SpokeState } from "../../lib/spoke/mod.ts";
 import { BusError, FilterError } from "../../mod.ts";
-import { RestartedHub, startHub } from "../servers/hub/running_hub.ts";
+import { LocalHub } from "../servers/hub/local_hub.ts";
+import { RestartedHub } from "../servers/hub/running_hub.ts";
 import { until, within } from "../support/deadline.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 
@@ -19,8 +20,8 @@ Deno.test("a state holds the last event of each topic that matches, and follows 
   for (const [topic, color] of [["light.a", "red"], ["door", "open"], ["light.b", "red"], ["light.a", "green"]]) {
     await bus.publish(topic, color);
   }
-  await using hub = await startHub(directory.path);
-  await using spoke = new Spoke(hub.url);
+  await using hub = await LocalHub.start(directory.path);
+  await using spoke = new Spoke(hub.wsUrl);
   const state = spoke.state<string>("light.*");
   const changes: string[] = [];
   state.addEventListener("change", ({ topic, detail }) => changes.push(`${topic} ${detail}`));
@@ -38,8 +39,8 @@ Deno.test("a state on a directory keeps the last event by date when an older one
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
   await bus.publish("a", "new");
-  await using hub = await startHub(directory.path);
-  await using spoke = new Spoke(hub.url);
+  await using hub = await LocalHub.start(directory.path);
+  await using spoke = new Spoke(hub.wsUrl);
   const state = spoke.state(">");
   await within(state.ready, "the state");
   await bus.publish("a", "old", { time: "2020-01-01T00:00:00.000000000Z" });
@@ -69,8 +70,8 @@ Deno.test("a state reports once each topic that changed while the hub was away",
 });
 
 Deno.test("a state reports that a hub stores no events, and closes with its Spoke", async () => {
-  await using hub = await startHub("mem:");
-  const spoke = new Spoke(hub.url);
+  await using hub = await LocalHub.start("mem:");
+  const spoke = new Spoke(hub.wsUrl);
   const refused = spoke.state("a");
   const reason = new Promise<string>((resolve) => {
     refused.addEventListener("error", ({ detail }) => resolve(detail.reason));
@@ -87,8 +88,8 @@ Deno.test("a state has the published value when strict parsers would refuse it",
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
   await bus.publishJson("a", { text: "\ud83d" });
-  await using hub = await startHub(directory.path);
-  await using spoke = new Spoke(hub.url);
+  await using hub = await LocalHub.start(directory.path);
+  await using spoke = new Spoke(hub.wsUrl);
   const state = spoke.state(">");
   await within(state.ready, "the state");
   assert.deepEqual(readContent(state), { a: { text: "\ud83d" } });

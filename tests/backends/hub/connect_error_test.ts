@@ -2,14 +2,12 @@
 import assert from "node:assert/strict";
 import { parseHubAddress } from "../../../lib/backends/hub/address.ts";
 import { explainConnectFailure } from "../../../lib/backends/hub/connect_error.ts";
-import { HubProcess } from "../../servers/hub/hub_process.ts";
-import { temporaryDirectory } from "../../support/temporary.ts";
+import { Tokens } from "../../../lib/servers/hub/mod.ts";
+import { LocalHub } from "../../servers/hub/local_hub.ts";
 
 Deno.test("the reason of a failed connection depends on whether the hub accepts the token", async () => {
-  using directory = temporaryDirectory();
-  const tokens = `${directory.path}/tokens`;
-  Deno.writeTextFileSync(tokens, "secret-of-a-sensor sensor pub=sensor.*\n", { mode: 0o600 });
-  await using hub = await HubProcess.start("--tokens", tokens);
+  const tokens = await Tokens.parse("secret-of-a-sensor sensor pub=sensor.*\n");
+  await using hub = await LocalHub.start("mem:", { tokens });
   const reasonFor = (token?: string) =>
     explainConnectFailure(parseHubAddress(`ws:${hub.url.slice(5)}`, token), "it has failed", undefined);
   assert.equal(

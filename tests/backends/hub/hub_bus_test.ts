@@ -1,7 +1,9 @@
 /** HubBus, which uses a hub as a bus. */
+import assert from "node:assert/strict";
 import { toRecord } from "../../../lib/protocols/hub/envelope.ts";
-import { HubBus } from "../../../lib/servers/hub/mod.ts";
+import { HubBus, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { BusError, FilterError, openBus, SlowConsumerError, TopicError, UnreadableEventError } from "../../../mod.ts";
+import { LocalHub } from "../../servers/hub/local_hub.ts";
 import { RestartedHub, startHub } from "../../servers/hub/running_hub.ts";
 import { createEvent, getTime, type Peer, ScriptedHub } from "../../servers/hub/scripted_hub.ts";
 import { Switchboard } from "../../servers/hub/switchboard.ts";
@@ -10,7 +12,6 @@ import { ollie, Running } from "../../support/ollie.ts";
 import { freePort } from "../../support/ports.ts";
 import { decodePayloads, REJECT_ON_LOSS, take, takeTexts } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import assert from "node:assert/strict";
 
 Deno.test("a HubBus rejects invalid addresses, topics and filters with a reason", async () => {
   await using bus = new HubBus("ws://127.0.0.1:1");
@@ -383,9 +384,9 @@ Deno.test("a closed HubBus rejects every call", async () => {
 
 Deno.test("an event published through a hub is on its bus with the same bytes and id", async () => {
   using directory = temporaryDirectory();
-  await using hub = await startHub(directory.path);
+  await using hub = await LocalHub.start(directory.path);
   await using there = await openBus(directory.path);
-  await using bus = await openBus(hub.url);
+  await using bus = await openBus(hub.wsUrl);
   await using live = bus.subscribe(">", REJECT_ON_LOSS);
   await live.ready;
   const text = new TextEncoder();
@@ -413,8 +414,8 @@ Deno.test("an event published through a hub is on its bus with the same bytes an
 });
 
 Deno.test("events that a client publishes without waiting for answers arrive in their order", async () => {
-  await using hub = await startHub();
-  await using bus = await openBus(hub.url);
+  await using hub = await LocalHub.start();
+  await using bus = await openBus(hub.wsUrl);
   await using events = bus.subscribe("n.*", REJECT_ON_LOSS);
   await events.ready;
   const sent = Array.from({ length: 2000 }, (_, i) => `${i} ${"x".repeat(i)}`);
@@ -423,14 +424,12 @@ Deno.test("events that a client publishes without waiting for answers arrive in 
 });
 
 Deno.test("a hub accepts clients with a valid token and refuses others with a reason", async () => {
-  using directory = temporaryDirectory();
-  Deno.writeTextFileSync(`${directory.path}/tokens`, "s3cret alice sub=n pub=n\n");
-  await using hub = await startHub("mem:", { args: ["--tokens", `${directory.path}/tokens`] });
-  await using lost = new HubBus(hub.url);
+  await using hub = await LocalHub.start("mem:", { tokens: await Tokens.parse("s3cret alice sub=n pub=n\n") });
+  await using lost = new HubBus(hub.wsUrl);
   await assert.rejects(lost.publish("n", "x"), /none was given \(401\)/);
-  await using wrong = new HubBus(hub.url, { token: "wrong" });
+  await using wrong = new HubBus(hub.wsUrl, { token: "wrong" });
   await assert.rejects(wrong.subscribe("n", REJECT_ON_LOSS).next(), /does not accept the token \(401\)/);
-  await using alice = await openBus(hub.url.replace("//", "//:s3cret@"));
+  await using alice = await openBus(hub.wsUrl.replace("//", "//:s3cret@"));
   await using events = alice.subscribe("n", REJECT_ON_LOSS);
   await events.ready;
   await alice.publish("n", "x");

@@ -3,7 +3,8 @@ import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { HubBus, serveHub } from "../../../lib/servers/hub/mod.ts";
 import { MemoryBus, type PublishOptions, type SubscribeOptions } from "../../../mod.ts";
-import { RestartedHub, startHub } from "../../servers/hub/running_hub.ts";
+import { LocalHub } from "../../servers/hub/local_hub.ts";
+import { RestartedHub } from "../../servers/hub/running_hub.ts";
 import { getTime, ScriptedHub } from "../../servers/hub/scripted_hub.ts";
 import { within } from "../../support/deadline.ts";
 import { REJECT_ON_LOSS, takeTexts } from "../../support/reading.ts";
@@ -79,10 +80,10 @@ Deno.test("a HubBus returns the selected events of a directory, also through a s
   for (const [i, topic] of ["n.a", "n.b", "n.a", "m", "n.c"].entries()) {
     times.push((await stored.publish(topic, `${i}`)).time);
   }
-  await using near = await startHub(directory.path);
-  await using far = await startHub(near.url);
-  for (const { url } of [near, far]) {
-    await using bus = new HubBus(url);
+  await using near = await LocalHub.start(directory.path);
+  await using far = await LocalHub.start(near.wsUrl);
+  for (const { wsUrl } of [near, far]) {
+    await using bus = new HubBus(wsUrl);
     assert.deepEqual(await readAll(bus, { from: "start", until: "now" }), ["0", "1", "2", "4"]);
     assert.deepEqual(await readAll(bus, { from: "latest", until: "now" }), ["1", "2", "4"]);
     assert.deepEqual(await readAll(bus, { from: { last: 2 }, until: "now" }), ["2", "4"]);

@@ -1,13 +1,14 @@
 /** Access to a hub: tokens, pages of other sites, host names that resolve to this machine, TLS. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { Tokens } from "../../../lib/servers/hub/mod.ts";
+import { type ServeHubOptions, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { until } from "../../support/deadline.ts";
 import { ollie } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { BytesReader, writeAll } from "../hub/bytes_reader.ts";
 import { EventStream } from "../hub/event_stream.ts";
 import { HubProcess } from "../hub/hub_process.ts";
+import { LocalHub } from "../hub/local_hub.ts";
 import { handshakeText, RawWebSocket } from "../hub/raw_websocket.ts";
 
 const TOKENS = `# who may do what
@@ -95,15 +96,19 @@ Deno.test("an invalid file of tokens is refused, with the line and the reason", 
   assert.deepEqual([code, stderr], [1, `ollie hub: cannot read --tokens ${path}.none: no such file or directory\n`]);
 });
 
-/** Creates a hub with {@linkcode TOKENS}. */
+/** Serves a bus with {@linkcode TOKENS}. */
+async function serveWithTokens(bus = "mem:", options: ServeHubOptions = {}): Promise<LocalHub> {
+  return await LocalHub.start(bus, { tokens: await Tokens.parse(TOKENS), ...options });
+}
+
+/** Starts `ollie hub` with {@linkcode TOKENS}. */
 async function hubWithTokens(directory: string, ...args: readonly string[]): Promise<HubProcess> {
   Deno.writeTextFileSync(`${directory}/tokens`, TOKENS);
   return await HubProcess.start("--tokens", `${directory}/tokens`, ...args);
 }
 
 Deno.test("the hub accepts a token as Bearer and as a subprotocol, and answers a wrong or missing one with 401", async () => {
-  using directory = temporaryDirectory();
-  await using hub = await hubWithTokens(directory.path);
+  await using hub = await serveWithTokens();
   const unknown = "this hub does not know that token, or it has expired; ask its operator for one\n";
   for (const path of ["/pub/color", "/sub/color", "/metrics"]) {
     const method = path.startsWith("/pub") ? "POST" : "GET";
@@ -149,8 +154,7 @@ Deno.test("the hub accepts a token as Bearer and as a subprotocol, and answers a
 });
 
 Deno.test("a client can ask which topics its token allows it to read", async () => {
-  using directory = temporaryDirectory();
-  await using hub = await hubWithTokens(directory.path);
+  await using hub = await serveWithTokens();
   const authenticate = async (token: string) => {
     const [status, body] = await ask(`${hub.url}/access`, { headers: bearer(token) });
     if (status !== 200) return status;
@@ -160,13 +164,12 @@ Deno.test("a client can ask which topics its token allows it to read", async () 
   const subscribe = [">", "direct:alice", "direct:alice.>"];
   assert.deepEqual(await authenticate("all-1"), { name: "alice", subscribe, clients: 0 });
   assert.equal(await authenticate("all-2"), 401);
-  await using open = await HubProcess.start();
+  await using open = await LocalHub.start();
   assert.deepEqual(JSON.parse((await ask(`${open.url}/access`))[1]).subscribe, [">"]);
 });
 
 Deno.test("the hub refuses requests that a token does not allow, and accepts the others", async () => {
-  using directory = temporaryDirectory();
-  await using hub = await hubWithTokens(directory.path);
+  await using hub = await serveWithTokens();
   const cases = {
     // A token with neither pub= nor sub= allows everything.
     "all-1": { pub: ["color", "session.a", "direct:bob"], noPub: [], sub: ["color", ">", "*", "a.*"], noSub: [] },
@@ -219,7 +222,7 @@ Deno.test("the hub refuses requests that a token does not allow, and accepts the
 Deno.test("an event for direct:NAME reaches only NAME, not >, a replay or a stream", async () => {
   using directory = temporaryDirectory();
   const bus = `${directory.path}/bus`;
-  await using hub = await hubWithTokens(directory.path, bus);
+  await using hub = await serveWithTokens(bus);
   await using served = new DirectoryBus(bus);
   await served.publish("direct:bob", "old");
   const messages = ["direct:alice", "direct:bob", "direct:bob.more", "direct", "direct:", "direct.bob", "color"];
@@ -393,8 +396,7 @@ Deno.test("a hub on loopback refuses pages of other sites and foreign host names
 });
 
 Deno.test("a page of an allowed origin can read answers and errors, and needs a preflight to send a token", async () => {
-  using directory = temporaryDirectory();
-  await using hub = await hubWithTokens(directory.path, "--allow-origin", "https://app.example");
+  await using hub = await serveWithTokens("mem:", { allowedOrigins: ["https://app.example"] });
   const origin = { Origin: "https://app.example" };
   const preflight = await fetch(`${hub.url}/pub/color`, {
     method: "OPTIONS",

@@ -1,9 +1,11 @@
 /// <reference lib="dom" />
 /** `POST /login`: browsers keep a token in a cookie, for requests to which a page cannot add headers. */
 import assert from "node:assert/strict";
-import { temporaryDirectory } from "../../support/temporary.ts";
-import { hubWithTokens } from "../hub/hub_process.ts";
+import { Tokens } from "../../../lib/servers/hub/mod.ts";
+import { LocalHub } from "../hub/local_hub.ts";
 import { RawWebSocket } from "../hub/raw_websocket.ts";
+
+const tokens = await Tokens.parse("l1mited bob sub=color\n");
 
 /** Logs in. Returns the cookie and its attributes. */
 async function login(url: string, headers: Record<string, string>, method = "POST"): Promise<string | null> {
@@ -13,9 +15,8 @@ async function login(url: string, headers: Record<string, string>, method = "POS
 }
 
 Deno.test("a cookie has the permissions of its token, and neither other sites nor scripts can use it", async () => {
-  using directory = temporaryDirectory();
   const site = "https://bus.example";
-  await using hub = await hubWithTokens(directory.path, "--allow-origin", site);
+  await using hub = await LocalHub.start("mem:", { tokens, allowedOrigins: [site] });
   const { url, port } = hub;
   const cookie = `ollie-${port}=l1mited`;
   assert.equal(await login(url, { authorization: "Bearer l1mited" }), `${cookie}; HttpOnly; SameSite=Strict`);
@@ -45,9 +46,8 @@ Deno.test("a cookie has the permissions of its token, and neither other sites no
   await peer.subscribe("color");
 });
 
-Deno.test("with --anonymous, a client with the cookie of a revoked token counts as a client without a token", async () => {
-  using directory = temporaryDirectory();
-  await using hub = await hubWithTokens(directory.path, "--anonymous");
+Deno.test("with anonymous access, a client with the cookie of a revoked token counts as a client without a token", async () => {
+  await using hub = await LocalHub.start("mem:", { tokens, anonymous: true });
   using peer = await RawWebSocket.connect(hub.port, { headers: { cookie: `ollie-${hub.port}=gone` } });
   await peer.subscribe("shape");
 });

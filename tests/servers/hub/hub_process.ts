@@ -1,18 +1,16 @@
 /** `ollie hub` as a process, with its counters, memory and open files. */
-import { until } from "../../support/deadline.ts";
 import { type Running, startListening } from "../../support/ollie.ts";
+import { HubUnderTest } from "./hub_under_test.ts";
 import { transportArguments } from "./transport.ts";
 
 /** A running hub. It is killed at the end of the block. */
-export class HubProcess implements AsyncDisposable {
+export class HubProcess extends HubUnderTest implements AsyncDisposable {
   /** The process. */
   readonly running: Running;
-  /** Its address: `http://127.0.0.1:PORT`, or `https:`. */
-  readonly url: string;
 
   private constructor(running: Running, url: string) {
+    super(url);
     this.running = running;
-    this.url = url;
   }
 
   /**
@@ -24,28 +22,6 @@ export class HubProcess implements AsyncDisposable {
     const listen = args.some((arg) => arg === "--listen" || arg === "-l") ? [] : ["--listen", "127.0.0.1:0"];
     const { running, address } = await startListening("hub", [...listen, ...transportArguments(), ...args]);
     return new HubProcess(running, address);
-  }
-
-  /** Its port. */
-  get port(): number {
-    return Number(new URL(this.url).port);
-  }
-
-  /**
-   * Returns the value of a metric. If it has one for each kind of client, this is the value for WebSockets.
-   *
-   * @param name the name of the metric, without `ollie_`
-   */
-  async metric(name: string): Promise<number> {
-    const text = await (await fetch(`${this.url}/metrics`)).text();
-    const [, value] = new RegExp(`^ollie_${name}(?:{kind="websocket"})? (\\S+)$`, "m").exec(text) ?? [];
-    if (value === undefined) throw new Error(`there is no metric ollie_${name}`);
-    return Number(value);
-  }
-
-  /** Waits until a metric has a value. */
-  async untilMetric(name: string, value: number): Promise<void> {
-    await until(`ollie_${name} ${value}`, async () => await this.metric(name) === value);
   }
 
   /**

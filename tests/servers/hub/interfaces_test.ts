@@ -8,6 +8,7 @@ import { OLLIE, Running, shell, startServer } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { EventStream, parseStreamedEnvelope } from "./event_stream.ts";
 import { HubProcess } from "./hub_process.ts";
+import { LocalHub } from "./local_hub.ts";
 import { RawWebSocket } from "./raw_websocket.ts";
 
 const utf8 = new TextEncoder();
@@ -17,7 +18,7 @@ const toBytes = (payload: Uint8Array | string) => typeof payload === "string" ? 
 class Faces implements AsyncDisposable {
   readonly #stack = new AsyncDisposableStack();
   readonly #bus: DirectoryBus;
-  readonly #hub: HubProcess;
+  readonly #hub: LocalHub;
   readonly #publisher: RawWebSocket;
   /** Reads the next payload from each interface, as bytes. */
   readonly #outs: Readonly<Record<string, () => Promise<Uint8Array>>>;
@@ -27,7 +28,7 @@ class Faces implements AsyncDisposable {
     stack: AsyncDisposableStack,
     parts: {
       bus: DirectoryBus;
-      hub: HubProcess;
+      hub: LocalHub;
       publisher: RawWebSocket;
       outs: Record<string, () => Promise<Uint8Array>>;
     },
@@ -42,7 +43,7 @@ class Faces implements AsyncDisposable {
   static async open(): Promise<Faces> {
     await using stack = new AsyncDisposableStack();
     const { path } = stack.use(temporaryDirectory());
-    const hub = stack.use(await HubProcess.start(path));
+    const hub = stack.use(await LocalHub.start(path));
     const bus = stack.use(new DirectoryBus(path, { sync: false }));
     const plain = stack.use(await RawWebSocket.connect(hub.port));
     await plain.subscribe("p");

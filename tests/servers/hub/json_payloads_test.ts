@@ -1,10 +1,10 @@
 /** Each JSON payload crosses each backend that needs no other program. */
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { serveNinep } from "../../../lib/servers/ninep/mod.ts";
 import { MemoryBus, openBus } from "../../../mod.ts";
-import { startServer } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { checkJsonPayloads } from "./json_payloads.ts";
-import { startHub } from "./running_hub.ts";
+import { LocalHub } from "./local_hub.ts";
 
 async function checkAt(address: string): Promise<void> {
   await using source = await openBus(address);
@@ -25,12 +25,12 @@ Deno.test("property: each JSON payload crosses a directory unchanged", async () 
 });
 
 Deno.test("property: each JSON payload crosses a 9P server unchanged", async () => {
-  const { running, address } = await startServer("--listen", "tcp:127.0.0.1:0", "mem:");
-  await using _server = running;
-  await checkAt(address);
+  await using bus = new MemoryBus();
+  await using server = await serveNinep(bus, { listen: "tcp:127.0.0.1:0" });
+  await checkAt(server.addresses[0]);
 });
 
 Deno.test("property: each JSON payload crosses another hub unchanged", async () => {
-  await using hub = await startHub();
-  await checkAt(hub.url);
+  await using hub = await LocalHub.start();
+  await checkAt(hub.wsUrl);
 });

@@ -3,13 +3,14 @@ import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { listCapabilities } from "../../../lib/core/bus/capabilities.ts";
 import { generateIdentity } from "../../../lib/core/bus/identity.ts";
+import { Tokens } from "../../../lib/servers/hub/mod.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { HubProcess } from "./hub_process.ts";
+import { LocalHub } from "./local_hub.ts";
 import { RawWebSocket } from "./raw_websocket.ts";
 
 Deno.test("a client that asks for via receives it with stored and live events, and other clients do not", async () => {
   using directory = temporaryDirectory();
-  await using hub = await HubProcess.start(directory.path);
+  await using hub = await LocalHub.start(directory.path);
   const via = [generateIdentity(), generateIdentity()];
   using publisher = await RawWebSocket.connect(hub.port);
   const publish = async (payload: string, more: object) => {
@@ -53,7 +54,7 @@ Deno.test("a client that asks for via receives it with stored and live events, a
 Deno.test("a hub reports the identity of its bus, or that it has none", async () => {
   using directory = temporaryDirectory();
   const bus = `${directory.path}/bus`;
-  await using hub = await HubProcess.start(bus);
+  await using hub = await LocalHub.start(bus);
   using peer = await RawWebSocket.connect(hub.port);
   await peer.say({ type: "__identify", payload: null, ref: "r" });
   const { type, payload } = await peer.hear();
@@ -66,7 +67,7 @@ Deno.test("a hub reports the identity of its bus, or that it has none", async ()
 
   // The bus with the damaged file works, but has no identity.
   Deno.writeTextFileSync(`${bus}/id`, "");
-  await using other = await HubProcess.start(bus);
+  await using other = await LocalHub.start(bus);
   using asking = await RawWebSocket.connect(other.port);
   await asking.say({ type: "__identify", payload: null, ref: "r" });
   const refused = await asking.hear();
@@ -76,25 +77,21 @@ Deno.test("a hub reports the identity of its bus, or that it has none", async ()
 
 Deno.test("a hub accepts via if the token allows it, or without tokens if only this machine can connect", async () => {
   using directory = temporaryDirectory();
-  Deno.writeTextFileSync(
-    `${directory.path}/tokens`,
-    "all alice\nplain bob pub=> sub=>\nlinked carol pub=n sub=> link\n",
-  );
-  const tokens = ["--tokens", `${directory.path}/tokens`];
+  const tokens = await Tokens.parse("all alice\nplain bob pub=> sub=>\nlinked carol pub=n sub=> link\n");
   const via = [generateIdentity()];
   for (
-    const [args, token, isTaken] of [
-      [[], undefined, true],
-      [tokens, "all", true],
-      [tokens, "linked", true],
-      [tokens, "plain", false],
-      [["--anonymous"], undefined, false],
-      [[...tokens, "--anonymous"], undefined, false],
-      [[...tokens, "--anonymous"], "linked", true],
+    const [options, token, isTaken] of [
+      [{}, undefined, true],
+      [{ tokens }, "all", true],
+      [{ tokens }, "linked", true],
+      [{ tokens }, "plain", false],
+      [{ anonymous: true }, undefined, false],
+      [{ tokens, anonymous: true }, undefined, false],
+      [{ tokens, anonymous: true }, "linked", true],
     ] as const
   ) {
     const bus = Deno.makeTempDirSync({ dir: directory.path });
-    await using hub = await HubProcess.start(...args, bus);
+    await using hub = await LocalHub.start(bus, options);
     using peer = await RawWebSocket.connect(hub.port, {
       headers: token === undefined ? {} : { Authorization: `Bearer ${token}` },
     });
@@ -102,7 +99,7 @@ Deno.test("a hub accepts via if the token allows it, or without tokens if only t
     const { type, payload } = await peer.hear();
     await peer.say({ type: "n", payload: "plain", ref: 2 });
     assert.equal((await peer.hear()).type, "__published");
-    const said = `${args.join(" ")}, ${token}`;
+    const said = `${Object.keys(options).join(" ")}, ${token}`;
     assert.equal(type, isTaken ? "__published" : "__error", said);
     if (!isTaken) {
       const who = token === undefined ? "this connection" : "bob";

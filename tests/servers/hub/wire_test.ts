@@ -4,6 +4,7 @@ import { concatBytes } from "../../../lib/platform/encoding/bytes.ts";
 import { until } from "../../support/deadline.ts";
 import { writeAll } from "./bytes_reader.ts";
 import { HubProcess } from "./hub_process.ts";
+import { LocalHub } from "./local_hub.ts";
 import { encodeFrame, handshakeText, type Heard, OPCODE, RawWebSocket, type SentFrame } from "./raw_websocket.ts";
 
 const { continuation, text, binary, close, ping, pong } = OPCODE;
@@ -17,18 +18,22 @@ function readReason({ type, id, payload }: Heard): string {
 
 /** A hub with one client that misbehaves, and one that must not be affected. */
 class Scene implements AsyncDisposable {
-  readonly hub: HubProcess;
+  readonly hub: LocalHub | HubProcess;
   readonly peer: RawWebSocket;
   readonly bystander: RawWebSocket;
 
-  private constructor(hub: HubProcess, peer: RawWebSocket, bystander: RawWebSocket) {
+  private constructor(hub: LocalHub | HubProcess, peer: RawWebSocket, bystander: RawWebSocket) {
     this.hub = hub;
     this.peer = peer;
     this.bystander = bystander;
   }
 
-  static async begin(...args: readonly string[]): Promise<Scene> {
-    const hub = await HubProcess.start(...args);
+  static async begin(): Promise<Scene> {
+    return await Scene.join(await LocalHub.start());
+  }
+
+  /** Connects the clients to a hub, which the scene stops at its end. */
+  static async join(hub: LocalHub | HubProcess): Promise<Scene> {
     const peer = await RawWebSocket.connect(hub.port);
     const bystander = await RawWebSocket.connect(hub.port);
     await bystander.subscribe("color");
@@ -119,7 +124,7 @@ Deno.test("a binary frame is read as UTF-8, and one with invalid UTF-8 is answer
 const LIMIT = 1000;
 
 Deno.test("a message that is too large is answered with an error, and the next one is accepted", async () => {
-  await using scene = await Scene.begin("--max-message", String(LIMIT));
+  await using scene = await Scene.join(await LocalHub.start("mem:", { maxMessageBytes: LIMIT }));
   const { peer } = scene;
   await peer.subscribe("n");
   const event = (bytes: number) => {
@@ -253,8 +258,8 @@ Deno.test("a client that resets its connection while it receives events does not
 });
 
 Deno.test("partial and slow handshakes do not delay other clients", async () => {
-  await using scene = await Scene.begin();
-  const { hub } = scene;
+  const hub = await HubProcess.start();
+  await using scene = await Scene.join(hub);
   const handshake = utf8.encode(handshakeText(hub.port));
   const waiting: Deno.Conn[] = [];
   try {
@@ -299,7 +304,7 @@ Deno.test("an invalid handshake is refused with the reason", async () => {
 });
 
 Deno.test("the hub selects a subprotocol from a list in any notation", async () => {
-  await using hub = await HubProcess.start();
+  await using hub = await LocalHub.start();
   for (
     const [offered, picked] of [
       ["ollie.batch.v1,ollie.v1", "ollie.batch.v1"],
@@ -407,7 +412,7 @@ Deno.test("an envelope that is nested too deeply is refused, and the hub continu
 });
 
 Deno.test("a client has a limited number of subscriptions, and a cancelled one makes room", async () => {
-  await using scene = await Scene.begin("--max-subscriptions", "3");
+  await using scene = await Scene.join(await HubProcess.start("--max-subscriptions", "3"));
   const { peer } = scene;
   const refused = "a connection may subscribe to 3 filters, and no more";
   await peer.subscribe("a", "b", "b", "a", "c");

@@ -3,14 +3,14 @@ import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
 import { until } from "../../../support/deadline.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
-import { HubProcess } from "../hub_process.ts";
+import { LocalHub } from "../local_hub.ts";
 import { type Heard, RawWebSocket } from "../raw_websocket.ts";
 
 /** The type and payload of an event, which most tests compare. */
 const brief = ({ type, payload }: Heard) => [type, payload];
 
 Deno.test("a subscriber receives an event once, however many filters match, also if it published the event", async () => {
-  await using hub = await HubProcess.start();
+  await using hub = await LocalHub.start();
   using sender = await RawWebSocket.connect(hub.port);
   using receiver = await RawWebSocket.connect(hub.port);
   using other = await RawWebSocket.connect(hub.port);
@@ -37,7 +37,7 @@ Deno.test("a subscriber receives an event once, however many filters match, also
 });
 
 Deno.test("a cancelled filter brings no events, unless another filter of the client matches them", async () => {
-  await using hub = await HubProcess.start();
+  await using hub = await LocalHub.start();
   using peer = await RawWebSocket.connect(hub.port);
   await peer.subscribe("a", ">", "b:*", "b:1", "last");
   const events = ["a", "b:1", "c"].map((type) => ({ type, payload: 1 }));
@@ -60,7 +60,7 @@ Deno.test("a cancelled filter brings no events, unless another filter of the cli
 
 Deno.test("a publisher that sends a ref gets the event's id, or the error", async () => {
   using directory = temporaryDirectory();
-  await using hub = await HubProcess.start(directory.path);
+  await using hub = await LocalHub.start(directory.path);
   using peer = await RawWebSocket.connect(hub.port);
   const refs = [1, "two", null, { a: [1] }, 12345678901234567890n, false, ""];
   for (const ref of refs) {
@@ -83,7 +83,7 @@ Deno.test("a publisher that sends a ref gets the event's id, or the error", asyn
 
 Deno.test("a client's events are published in the order in which it sent them", async () => {
   using directory = temporaryDirectory();
-  await using hub = await HubProcess.start(directory.path);
+  await using hub = await LocalHub.start(directory.path);
   using publisher = await RawWebSocket.connect(hub.port);
   using subscriber = await RawWebSocket.connect(hub.port);
   await subscriber.subscribe(">");
@@ -100,7 +100,7 @@ Deno.test("a replay has all stored events, the last few, none, or those after an
   await using bus = new DirectoryBus(directory.path);
   const ids: string[] = [];
   for (let i = 0; i < 10; i++) ids.push((await bus.publish(i % 2 === 0 ? "even" : "odd", String(i))).id);
-  await using hub = await HubProcess.start(directory.path);
+  await using hub = await LocalHub.start(directory.path);
   for (
     const [asked, expected] of [
       [{ topic: ">", replay: "all" }, [0, 1, 2, 3, 4, 5, 6, 7, 8, 9]],
@@ -138,7 +138,7 @@ Deno.test("live events follow a replay, with their ids, and cancelled filters br
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
   await bus.publish("color", "1");
-  await using hub = await HubProcess.start(directory.path);
+  await using hub = await LocalHub.start(directory.path);
   using peer = await RawWebSocket.connect(hub.port);
   await peer.say({ type: "__subscribe", payload: { topic: ["color", "number"], replay: "all" } });
   assert.deepEqual((await peer.take(2)).map(({ type }) => type), ["color", "__subscribed"]);
@@ -184,7 +184,7 @@ Deno.test("live events follow a replay, with their ids, and cancelled filters br
 Deno.test("a client of an empty bus gets a position from which it can resume", async () => {
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
-  await using hub = await HubProcess.start(directory.path);
+  await using hub = await LocalHub.start(directory.path);
   const positions = [];
   for (const replay of [0, "all"]) {
     using first = await RawWebSocket.connect(hub.port);
@@ -204,7 +204,7 @@ Deno.test("a client of an empty bus gets a position from which it can resume", a
 });
 
 Deno.test("a bus that stores nothing reports ids, but no positions, and refuses a replay", async () => {
-  await using hub = await HubProcess.start();
+  await using hub = await LocalHub.start();
   using peer = await RawWebSocket.connect(hub.port);
   await peer.say({ type: "__subscribe", payload: { topic: "color", replay: 0 } });
   assert.deepEqual(await peer.hear(), { type: "__subscribed", id: "", payload: { topic: "color" } });
@@ -222,7 +222,7 @@ Deno.test("an event of a script, with spaces in its topic, is delivered with `%2
   Deno.mkdirSync(`${directory.path}/events`);
   const name = "2026-05-08T12:34:56,000000001+00:00_two words:x";
   Deno.writeTextFileSync(`${directory.path}/events/${name}`, "red");
-  await using hub = await HubProcess.start(directory.path);
+  await using hub = await LocalHub.start(directory.path);
   using peer = await RawWebSocket.connect(hub.port);
   await peer.say({ type: "__subscribe", payload: { topic: ">", replay: "all" } });
   const { at, ...event } = await peer.hear();
@@ -238,7 +238,7 @@ Deno.test("an event of a script, with spaces in its topic, is delivered with `%2
 
 Deno.test("a client that accepts batches receives the same events as one that does not", async () => {
   using directory = temporaryDirectory();
-  await using hub = await HubProcess.start(directory.path);
+  await using hub = await LocalHub.start(directory.path);
   using plain = await RawWebSocket.connect(hub.port, { protocols: ["ollie.v1"] });
   using batch = await RawWebSocket.connect(hub.port, { protocols: ["ollie.v1", "ollie.batch.v1"] });
   using foreign = await RawWebSocket.connect(hub.port, { protocols: ["graphql-ws", "mqtt"] });
@@ -292,7 +292,7 @@ Deno.test("a client that reads receives all stored events, however large they ar
   const sizes: number[] = [];
   for (let i = 0; i < 200; i++) sizes.push(i % 20 === 19 ? 1_040_000 : 5000);
   for (const [i, size] of sizes.entries()) await bus.publish(`n.${i}`, "x".repeat(size));
-  await using hub = await HubProcess.start(directory.path);
+  await using hub = await LocalHub.start(directory.path);
   for (const protocols of [[], ["ollie.batch.v1"]]) {
     using peer = await RawWebSocket.connect(hub.port, { protocols });
     await peer.say({ type: "__subscribe", payload: { topic: ">", replay: "all" } });

@@ -23,7 +23,7 @@ import { takeTexts } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { event } from "../../ninep/scripted.ts";
 import { EventStream } from "../event_stream.ts";
-import { HubProcess } from "../hub_process.ts";
+import { LocalHub } from "../local_hub.ts";
 import { type Heard, RawWebSocket } from "../raw_websocket.ts";
 import { RestartedHub } from "../running_hub.ts";
 import { ScriptedHub } from "../scripted_hub.ts";
@@ -40,7 +40,7 @@ async function pruned(path: string): Promise<void> {
 Deno.test("a client that resumes before removed events gets a gap before the next event", async () => {
   using directory = temporaryDirectory();
   await pruned(directory.path);
-  await using hub = await HubProcess.start(directory.path);
+  await using hub = await LocalHub.start(directory.path);
   using peer = await RawWebSocket.connect(hub.port);
   await peer.say({ type: "__subscribe", payload: { topic: "n", after: names[1] }, ref: 7 });
   const { type, id, payload: { reason, position, ...payload } } = await peer.hear();
@@ -71,7 +71,7 @@ Deno.test("a client that resumes before removed events gets a gap before the nex
 Deno.test("an event stream has an event for the gap, whose id is the position after it", async () => {
   using directory = temporaryDirectory();
   await pruned(directory.path);
-  await using hub = await HubProcess.start(directory.path);
+  await using hub = await LocalHub.start(directory.path);
   await using stream = await EventStream.open(`${hub.url}/sub/n`, { "last-event-id": names[1] });
   const { event, data, id = "" } = await stream.event();
   const { reason, ...gap } = JSON.parse(data);
@@ -85,7 +85,7 @@ Deno.test("an event stream has an event for the gap, whose id is the position af
 Deno.test("a HubBus reports the same gaps as the directory, and none for events that it has received", async () => {
   using directory = temporaryDirectory();
   await pruned(directory.path);
-  await using hub = await HubProcess.start(directory.path);
+  await using hub = await LocalHub.start(directory.path);
   const url = `ws://127.0.0.1:${hub.port}/`;
   await using bus = new HubBus(url);
   const cases: [from: SubscribeOptions["from"], after: string | null][] = [
@@ -329,7 +329,7 @@ Deno.test("a cursor whose first run found no event gets no gap for events that h
   using directory = temporaryDirectory();
   const path = `${directory.path}/bus`;
   await pruned(path);
-  await using hub = await HubProcess.start(path);
+  await using hub = await LocalHub.start(path);
   await using server = await serveNinep(new DirectoryBus(path), { listen: `unix:${directory.path}/s` });
   const buses = { hub: new HubBus(hub.url.replace("http", "ws")), ninep: new NinepBus(server.addresses[0]) };
   for (const [name, bus] of Object.entries(buses)) {

@@ -1,12 +1,13 @@
 /** A client that may not read every event learns nothing about the others. */
 import assert from "node:assert/strict";
 import { DirectoryBus, prune } from "../../../../lib/backends/directory/mod.ts";
-import { HubBus } from "../../../../lib/servers/hub/mod.ts";
+import { HubBus, type ServeHubOptions, Tokens } from "../../../../lib/servers/hub/mod.ts";
 import { within } from "../../../support/deadline.ts";
 import { freePort } from "../../../support/ports.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { EventStream } from "../event_stream.ts";
 import { HubProcess } from "../hub_process.ts";
+import { LocalHub } from "../local_hub.ts";
 import { RawWebSocket } from "../raw_websocket.ts";
 
 const TOKENS = "reads-x carol sub=x\nreads-all alice\nis-bob bob sub=x\n";
@@ -14,20 +15,19 @@ const TOKENS = "reads-x carol sub=x\nreads-all alice\nis-bob bob sub=x\n";
 const bearer = (token: string) => ({ Authorization: `Bearer ${token}` });
 
 /** Creates a directory, and a hub on it with {@linkcode TOKENS}. */
-async function hubOn(directory: string, ...args: readonly string[]): Promise<HubProcess> {
-  Deno.writeTextFileSync(`${directory}/tokens`, TOKENS);
-  return await HubProcess.start("--tokens", `${directory}/tokens`, ...args, `${directory}/bus`);
+async function serveWithTokens(directory: string, options: ServeHubOptions = {}): Promise<LocalHub> {
+  return await LocalHub.start(`${directory}/bus`, { tokens: await Tokens.parse(TOKENS), ...options });
 }
 
 /** Returns a client that subscribes to `x`, and the first message that it receives. */
-async function subscribed(hub: HubProcess, token: string | undefined, more: object, topic = "x") {
+async function subscribed(hub: LocalHub, token: string | undefined, more: object, topic = "x") {
   const peer = await RawWebSocket.connect(hub.port, { headers: token === undefined ? {} : bearer(token) });
   await peer.say({ type: "__subscribe", payload: { topic, ...more } });
   return { peer, said: await peer.hear(), [Symbol.dispose]: () => peer[Symbol.dispose]() };
 }
 
 /** Returns the first position of a stream. */
-async function firstId(hub: HubProcess, token: string, topic = "x"): Promise<string> {
+async function firstId(hub: LocalHub, token: string, topic = "x"): Promise<string> {
   await using stream = await EventStream.open(`${hub.url}/sub/${topic}`, bearer(token));
   return stream.lastId;
 }
@@ -37,7 +37,7 @@ Deno.test("no position names a topic, and a client resumes there exactly", async
   await using bus = new DirectoryBus(`${directory.path}/bus`);
   await bus.publish("x", "1");
   await bus.publish("direct:bob", "old");
-  await using hub = await hubOn(directory.path);
+  await using hub = await serveWithTokens(directory.path);
   const positions = [await firstId(hub, "reads-x")];
   for (const start of [{ replay: 0 }, { replay: "all" }, { replay: "latest" }, { replay: 5 }, { since: "1h" }]) {
     using peer = await RawWebSocket.connect(hub.port, { headers: bearer("reads-all") });
@@ -64,7 +64,7 @@ Deno.test("a client gets no gap for removed events that it may not receive", asy
   using directory = temporaryDirectory();
   const path = `${directory.path}/bus`;
   await using bus = new DirectoryBus(path);
-  await using hub = await hubOn(directory.path);
+  await using hub = await serveWithTokens(directory.path);
   const after = await firstId(hub, "reads-all", "%3E");
   await bus.publish("direct:bob", "secret");
   const { id } = await bus.publish("x", "1");
@@ -86,7 +86,7 @@ Deno.test("a client with restricted rights gets a gap without ids, and no error 
   await prune(path, { keep: 1 });
   const loops = ["direct:bob", "x"].map((topic) => `2999-05-08T12:34:56,123456789+00:00_${topic}`);
   for (const id of loops) Deno.symlinkSync(`${path}/events/${id}`, `${path}/events/${id}`);
-  await using hub = await hubOn(directory.path);
+  await using hub = await serveWithTokens(directory.path);
   const gap = { reason: `events up to ${time} were removed before they were read`, after: null, at: "", time };
   using client = await subscribed(hub, "reads-all", { after: first.id }, ">");
   const { position } = client.peer;
@@ -112,14 +112,14 @@ Deno.test("a client with restricted rights gets a gap without ids, and no error 
   assert.deepEqual(await told(), { data: JSON.stringify({ code: "unreadable", reason }), event: "__error" });
 
   // Without tokens, a client may read every event, so its gap has the ids.
-  await using open = await HubProcess.start(path);
+  await using open = await LocalHub.start(path);
   using all = await subscribed(open, undefined, { after: first.id }, ">");
   assert.match(all.said.payload.at, /_direct:bob$/);
 });
 
 Deno.test("only a client that may read every topic can read the counters", async () => {
   using directory = temporaryDirectory();
-  await using hub = await hubOn(directory.path, "--anonymous");
+  await using hub = await serveWithTokens(directory.path, { anonymous: true });
   const status = async (headers: Record<string, string>) => {
     const response = await fetch(`${hub.url}/metrics`, { headers });
     await response.body?.cancel();
@@ -138,7 +138,9 @@ Deno.test("a client without an event resumes at the next hub, and receives each 
   await bus.publish("x", "old");
   await bus.publish("direct:bob", "old");
   const port = await freePort();
-  let hub = await hubOn(directory.path, "--listen", `127.0.0.1:${port}`);
+  Deno.writeTextFileSync(`${directory.path}/tokens`, TOKENS);
+  const args = ["--tokens", `${directory.path}/tokens`, "--listen", `127.0.0.1:${port}`, `${directory.path}/bus`];
+  let hub = await HubProcess.start(...args);
   await using client = new HubBus(`ws://:reads-x@127.0.0.1:${port}`);
   await using events = client.subscribe("x");
   await events.ready;
@@ -148,7 +150,7 @@ Deno.test("a client without an event resumes at the next hub, and receives each 
     await hub[Symbol.asyncDispose]();
     await bus.publish("direct:bob", `while away ${round}`);
     await bus.publish("x", `while away ${round}`);
-    hub = await hubOn(directory.path, "--listen", `127.0.0.1:${port}`);
+    hub = await HubProcess.start(...args);
     assert.equal(await next(), `while away ${round}`);
     await bus.publish("x", `there ${round}`);
     assert.equal(await next(), `there ${round}`);

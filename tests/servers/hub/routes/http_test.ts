@@ -5,6 +5,7 @@ import { temporaryDirectory } from "../../../support/temporary.ts";
 import { BytesReader, writeAll } from "../bytes_reader.ts";
 import { EventStream, parseStreamedEnvelope } from "../event_stream.ts";
 import { HubProcess } from "../hub_process.ts";
+import { LocalHub } from "../local_hub.ts";
 import { RawWebSocket } from "../raw_websocket.ts";
 
 /** Returns a response: its status, some headers, and its body. */
@@ -25,7 +26,7 @@ async function askRaw(port: number, lines: readonly string[], body = ""): Promis
 
 Deno.test("POST publishes the body to the byte and returns the event's id", async () => {
   using directory = temporaryDirectory();
-  await using hub = await HubProcess.start(directory.path);
+  await using hub = await LocalHub.start(directory.path);
   const payloads = ["", "red", "red\n", "a=1&b=2", '{"a":1}', Uint8Array.from({ length: 256 }, (_, i) => i)];
   for (const body of payloads) {
     const { status, headers, body: answer } = await ask(`${hub.url}/pub/color`, { method: "POST", body });
@@ -51,7 +52,7 @@ Deno.test("POST publishes the body to the byte and returns the event's id", asyn
 
 Deno.test("no page of another site can show an answer in a frame", async () => {
   using directory = temporaryDirectory();
-  await using hub = await HubProcess.start(directory.path);
+  await using hub = await LocalHub.start(directory.path);
   await ask(`${hub.url}/pub/color`, { method: "POST", body: "red" });
   for (const path of ["/last/color", "/sub/color?replay=1&until=now", "/connections", "/work"]) {
     const { status, headers } = await ask(`${hub.url}${path}`);
@@ -60,7 +61,7 @@ Deno.test("no page of another site can show an answer in a frame", async () => {
 });
 
 Deno.test("a topic and a filter may be percent-encoded", async () => {
-  await using hub = await HubProcess.start();
+  await using hub = await LocalHub.start();
   using peer = await RawWebSocket.connect(hub.port);
   await peer.subscribe(">");
   for (
@@ -166,7 +167,7 @@ Deno.test("a body that is too large is refused, with and without Content-Length"
 });
 
 Deno.test("HEAD is answered as GET, without a body, and leaves no stream open", async () => {
-  await using hub = await HubProcess.start();
+  await using hub = await LocalHub.start();
   for (const path of ["/", "/healthz", "/metrics"]) {
     const { status, headers, body } = await ask(`${hub.url}${path}`, { method: "HEAD" });
     const get = await ask(`${hub.url}${path}`);
@@ -230,7 +231,7 @@ function parseMetrics(text: string): Map<string, { type: string; help: string; v
 }
 
 Deno.test("/metrics has Prometheus' text format, and correct counts after known traffic", async () => {
-  await using hub = await HubProcess.start();
+  await using hub = await LocalHub.start();
   const values = async () => {
     const { headers, body } = await ask(`${hub.url}/metrics`);
     assert.equal(headers.get("content-type"), "text/plain; version=0.0.4; charset=utf-8");
@@ -296,7 +297,7 @@ Deno.test("/metrics has Prometheus' text format, and correct counts after known 
 });
 
 Deno.test("/metrics counts event streams and polls as it counts WebSockets, and how late their events were", async () => {
-  await using hub = await HubProcess.start();
+  await using hub = await LocalHub.start();
   const values = async () => parseMetrics((await ask(`${hub.url}/metrics`)).body);
   const readMetric = async (name: string) => (await values()).get(`ollie_${name}`)?.value;
   await using stream = await EventStream.open(`${hub.url}/sub/color`);
@@ -320,7 +321,7 @@ Deno.test("a stream has an id in each event, and resumes after the one that its 
   await using bus = new DirectoryBus(directory.path);
   const ids: string[] = [];
   for (let i = 0; i < 5; i++) ids.push((await bus.publish("n", String(i))).id);
-  await using hub = await HubProcess.start(directory.path);
+  await using hub = await LocalHub.start(directory.path);
   const payloads = async (path: string, count: number, headers?: Record<string, string>) => {
     await using stream = await EventStream.open(`${hub.url}${path}`, headers);
     const heard = [];
@@ -367,7 +368,7 @@ Deno.test("a client that cannot resume, since the hub stores no events or does n
       /events may have been missed: "7" is not the id of an event/,
     ]] as const
   ) {
-    await using hub = await HubProcess.start(bus);
+    await using hub = await LocalHub.start(bus);
     await using stream = await EventStream.open(`${hub.url}/sub/color`, { "Last-Event-ID": "7" });
     const { event, data } = await stream.event();
     assert.equal(event, "__error");
@@ -383,7 +384,7 @@ Deno.test("a client that cannot resume, since the hub stores no events or does n
 });
 
 Deno.test("a stream begins with its retry delay, and an event cannot add lines to it", async () => {
-  await using hub = await HubProcess.start();
+  await using hub = await LocalHub.start();
   using connection = await Deno.connect({ hostname: "127.0.0.1", port: hub.port });
   await writeAll(
     connection,

@@ -1,11 +1,11 @@
 /** How a client selects stored events, and where its subscription ends. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
-import { serveHub } from "../../../../lib/servers/hub/mod.ts";
+import { serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
 import { MemoryBus } from "../../../../mod.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { steppedClock } from "../../../support/turns.ts";
-import { HubProcess } from "../hub_process.ts";
+import { LocalHub } from "../local_hub.ts";
 import { type Heard, RawWebSocket } from "../raw_websocket.ts";
 import { ServedDirectory } from "../served_directory.ts";
 
@@ -16,7 +16,7 @@ async function sceneWith(...events: readonly (readonly [topic: string, payload: 
   const bus = stack.use(new DirectoryBus(path, { sync: false }));
   const times = [];
   for (const [topic, payload] of events) times.push((await bus.publish(topic, payload)).time);
-  const hub = stack.use(await HubProcess.start(path));
+  const hub = stack.use(await LocalHub.start(path));
   const peer = stack.use(await RawWebSocket.connect(hub.port));
   const resources = stack.move();
   return { bus, hub, peer, times, [Symbol.asyncDispose]: () => resources.disposeAsync() };
@@ -225,10 +225,10 @@ Deno.test("a client that unsubscribes also cancels the pending replays", async (
 
 Deno.test("a client learns nothing about last events that it may not read", async () => {
   using directory = temporaryDirectory();
-  Deno.writeTextFileSync(`${directory.path}/tokens`, "one alice sub=a sub=direct:*\n");
+  const tokens = await Tokens.parse("one alice sub=a sub=direct:*\n");
   await using bus = new DirectoryBus(`${directory.path}/bus`);
   for (const topic of ["a", "direct:alice", "direct:bob", "b"]) await bus.publish(topic, JSON.stringify(topic));
-  await using hub = await HubProcess.start("--tokens", `${directory.path}/tokens`, `${directory.path}/bus`);
+  await using hub = await LocalHub.start(`${directory.path}/bus`, { tokens });
   using peer = await RawWebSocket.connect(hub.port, { headers: { authorization: "Bearer one" } });
   await peer.say(subscribe(["a", "direct:*"], { replay: "latest" }));
   const heard = await upTo(peer, "__subscribed");
@@ -241,7 +241,7 @@ Deno.test("a client learns nothing about last events that it may not read", asyn
 });
 
 Deno.test("a bus that keeps no events serves subscriptions until a time, and refuses to replay", async () => {
-  await using hub = await HubProcess.start();
+  await using hub = await LocalHub.start();
   using peer = await RawWebSocket.connect(hub.port);
   for (const stored of [{ replay: "latest" }, { since: "1m" }]) {
     await peer.say(subscribe("a", { ...stored, until: "now" }));
@@ -267,7 +267,7 @@ Deno.test("a subscription to a bus that closes does not end as if it were comple
 });
 
 Deno.test("a hub sends and receives headers", async () => {
-  await using hub = await HubProcess.start();
+  await using hub = await LocalHub.start();
   using peer = await RawWebSocket.connect(hub.port);
   await peer.subscribe("a");
   const headers = { "content-type": "text/plain", "ce-source": "é" };

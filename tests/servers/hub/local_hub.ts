@@ -1,0 +1,27 @@
+/** A hub in the process of the test. It saves the 0.4 s of processor time that `ollie hub` takes to start. */
+import { openBus } from "../../../lib/backends/open.ts";
+import { serveHub, type ServeHubOptions } from "../../../lib/servers/hub/mod.ts";
+import { HubUnderTest } from "./hub_under_test.ts";
+import { transportOption } from "./transport.ts";
+
+/** A hub and its bus. Both close at the end of the block. */
+export class LocalHub extends HubUnderTest implements AsyncDisposable {
+  readonly #resources: AsyncDisposableStack;
+
+  private constructor(url: string, resources: AsyncDisposableStack) {
+    super(url);
+    this.#resources = resources;
+  }
+
+  /** Opens the bus at an address, and serves it on a free port. */
+  static async start(address = "mem:", options: ServeHubOptions = {}): Promise<LocalHub> {
+    await using stack = new AsyncDisposableStack();
+    const bus = stack.use(await openBus(address));
+    const { url } = stack.use(await serveHub(bus, { port: 0, ...transportOption(), ...options }));
+    return new LocalHub(url, stack.move());
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.#resources.disposeAsync();
+  }
+}
