@@ -1,25 +1,28 @@
 /** The stores that need no server, as backends for the conformance suite. */
 import { DirectoryBus, prune as pruneDirectory } from "../../lib/backends/directory/mod.ts";
 import { prune as pruneDatabase, SqliteBus } from "../../lib/backends/sqlite/mod.ts";
-import { defineStoringBackend } from "../../lib/conformance/backend.ts";
+import { defineStoringBackend, type StoringBackend } from "../../lib/conformance/backend.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 
-const directory = defineStoringBackend("a directory", (stack) =>
-  Promise.resolve(() => {
-    const { path } = stack.use(temporaryDirectory());
-    return {
-      open: () => new DirectoryBus(path),
-      remove: ({ length }, count, options) => pruneDirectory(path, { ...options, keep: length - count }),
-    };
-  }));
+/** Returns a directory and a database, whose buses have these options. */
+export function defineLocalStores(busOptions: { readonly sync?: boolean } = {}): StoringBackend[] {
+  const directory = defineStoringBackend("a directory", (stack) =>
+    Promise.resolve(() => {
+      const { path } = stack.use(temporaryDirectory());
+      return {
+        open: () => new DirectoryBus(path, busOptions),
+        remove: ({ length }, count, options) => pruneDirectory(path, { ...options, keep: length - count }),
+      };
+    }));
 
-const database = defineStoringBackend("a database", (stack) =>
-  Promise.resolve(() => {
-    const path = `${stack.use(temporaryDirectory()).path}/bus.db`;
-    return {
-      open: () => new SqliteBus(path),
-      remove: ({ length }, count, options) => pruneDatabase(path, { ...options, keep: length - count }),
-    };
-  }));
+  const database = defineStoringBackend("a database", (stack) =>
+    Promise.resolve(() => {
+      const path = `${stack.use(temporaryDirectory()).path}/bus.db`;
+      return {
+        open: () => new SqliteBus(path, busOptions),
+        remove: ({ length }, count, options) => pruneDatabase(path, { ...options, keep: length - count }),
+      };
+    }));
 
-export const LOCAL_STORES = [directory, database];
+  return [directory, database];
+}

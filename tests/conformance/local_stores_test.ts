@@ -5,9 +5,10 @@ import { testGaps } from "../../lib/conformance/gaps.ts";
 import { testPeriods } from "../../lib/conformance/periods.ts";
 import { testRetained, testRetainedAfterRemoval } from "../../lib/conformance/retained.ts";
 import { testOrderedWork, testWork } from "../../lib/conformance/work.ts";
-import { LOCAL_STORES } from "./local_stores.ts";
+import { defineLocalStores } from "./local_stores.ts";
 
-for (const store of LOCAL_STORES) {
+// Syncs cost much processor time. The tests in tests/integration and tests/stress run the suite with them.
+for (const store of defineLocalStores({ sync: false })) {
   testEvents(store);
   testPeriods(store);
   testRetained(store);

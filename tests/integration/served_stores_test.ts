@@ -4,9 +4,9 @@ import { testEvents } from "../../lib/conformance/events.ts";
 import { testPeriods } from "../../lib/conformance/periods.ts";
 import { testRetained } from "../../lib/conformance/retained.ts";
 import { testOrderedWork, testWork } from "../../lib/conformance/work.ts";
-import { LOCAL_STORES } from "../conformance/local_stores.ts";
+import { defineLocalStores } from "../conformance/local_stores.ts";
 
-for (const store of LOCAL_STORES) {
+for (const store of defineLocalStores()) {
   for (const backend of [wrapInHub(store), wrapInNinep(store)]) {
     testEvents(backend);
     testPeriods(backend);

@@ -93,8 +93,8 @@ Deno.test("a late event is delivered when it arrives", async () => {
 Deno.test("two publishers whose clocks return the same nanosecond lose nothing", async () => {
   using directory = temporaryDirectory();
   const clock = () => 1_777_777_777_123_456_789n;
-  await using a = new DirectoryBus(directory.path, { clock });
-  await using b = new DirectoryBus(directory.path, { clock });
+  await using a = new DirectoryBus(directory.path, { clock, sync: false });
+  await using b = new DirectoryBus(directory.path, { clock, sync: false });
   for (let i = 0; i < 100; i++) {
     await a.publish("n", `a${i}`);
     await b.publish("n", `b${i}`);

@@ -6,7 +6,7 @@ import { temporaryDirectory } from "../../support/temporary.ts";
 
 Deno.test("subscriptions that read many events one after another read each file once", async () => {
   using directory = temporaryDirectory();
-  await using bus = new DirectoryBus(directory.path);
+  await using bus = new DirectoryBus(directory.path, { sync: false });
   for (let i = 0; i < 100; i++) await bus.publish("a", `${i}`);
   await using _following = bus.subscribe("a");
   // The events are kept for a second. On a busy machine, that may be too short for the first try.

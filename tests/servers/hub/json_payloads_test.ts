@@ -19,8 +19,8 @@ Deno.test("property: each JSON payload crosses a bus in memory unchanged", async
 
 Deno.test("property: each JSON payload crosses a directory unchanged", async () => {
   using directory = temporaryDirectory();
-  await using source = new DirectoryBus(directory.path);
-  await using target = new DirectoryBus(directory.path);
+  await using source = new DirectoryBus(directory.path, { sync: false });
+  await using target = new DirectoryBus(directory.path, { sync: false });
   await checkJsonPayloads(source, target);
 });
 

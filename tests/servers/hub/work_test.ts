@@ -161,7 +161,7 @@ async function fastest(client: Client, type: string, topic: readonly string[]): 
 
 Deno.test("cancelling filters takes no longer for a client with 9,990 filters whose replay is pending", async () => {
   using directory = temporaryDirectory();
-  await using bus = new DirectoryBus(directory.path);
+  await using bus = new DirectoryBus(directory.path, { sync: false });
   for (let index = 0; index < 200; index++) await bus.publish("n", "x".repeat(1000));
   const hub = new Hub(bus, { maxQueueBytes: 64 * 1024 * 1024 });
   await hub.ready;

@@ -61,7 +61,7 @@ Deno.test("a client that resumes does not wait for events that its filter skips"
 
 Deno.test("other work has its turn while a filter passes by many retained events", async () => {
   using directory = temporaryDirectory();
-  await using bus = new DirectoryBus(directory.path);
+  await using bus = new DirectoryBus(directory.path, { sync: false });
   for (let i = 0; i < 200; i++) await bus.publish(`a.${i}`, "x", RETAINED);
   await bus.publish("b", "end", RETAINED);
   await using served = await serveMqtt(bus, { port: 0 });

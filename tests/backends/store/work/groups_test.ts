@@ -17,7 +17,7 @@ Deno.test("an operator can list dead jobs while another one drops them", async (
 
 Deno.test("if two operators delete a group at once, one learns that there is none", async () => {
   using directory = temporaryDirectory();
-  await using bus = new DirectoryBus(directory.path);
+  await using bus = new DirectoryBus(directory.path, { sync: false });
   await bus.work("g", "a").return();
   const deleted = await Promise.allSettled([bus.groups.delete("g"), bus.groups.delete("g")]);
   const errors = deleted.flatMap((result) => result.status === "rejected" ? [result.reason] : []);

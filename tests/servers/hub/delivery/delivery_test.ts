@@ -97,7 +97,7 @@ Deno.test("a client's events are published in the order in which it sent them", 
 
 Deno.test("a replay has all stored events, the last few, none, or those after an event", async () => {
   using directory = temporaryDirectory();
-  await using bus = new DirectoryBus(directory.path);
+  await using bus = new DirectoryBus(directory.path, { sync: false });
   const ids: string[] = [];
   for (let i = 0; i < 10; i++) ids.push((await bus.publish(i % 2 === 0 ? "even" : "odd", String(i))).id);
   await using hub = await LocalHub.start(directory.path);
@@ -136,7 +136,7 @@ Deno.test("a replay has all stored events, the last few, none, or those after an
 
 Deno.test("live events follow a replay, with their ids, and cancelled filters bring none", async () => {
   using directory = temporaryDirectory();
-  await using bus = new DirectoryBus(directory.path);
+  await using bus = new DirectoryBus(directory.path, { sync: false });
   await bus.publish("color", "1");
   await using hub = await LocalHub.start(directory.path);
   using peer = await RawWebSocket.connect(hub.port);
@@ -183,7 +183,7 @@ Deno.test("live events follow a replay, with their ids, and cancelled filters br
 
 Deno.test("a client of an empty bus gets a position from which it can resume", async () => {
   using directory = temporaryDirectory();
-  await using bus = new DirectoryBus(directory.path);
+  await using bus = new DirectoryBus(directory.path, { sync: false });
   await using hub = await LocalHub.start(directory.path);
   const positions = [];
   for (const replay of [0, "all"]) {
@@ -288,7 +288,7 @@ Deno.test("a client that accepts batches receives the same events as one that do
 
 Deno.test("a client that reads receives all stored events, however large they are", async () => {
   using directory = temporaryDirectory();
-  await using bus = new DirectoryBus(directory.path);
+  await using bus = new DirectoryBus(directory.path, { sync: false });
   const sizes: number[] = [];
   for (let i = 0; i < 200; i++) sizes.push(i % 20 === 19 ? 1_040_000 : 5000);
   for (const [i, size] of sizes.entries()) await bus.publish(`n.${i}`, "x".repeat(size));

@@ -59,7 +59,7 @@ class CountedAccess extends Access {
 
 Deno.test("a hub continues to work while it opens a hundred groups for one client", async () => {
   using directory = temporaryDirectory();
-  await using bus = new DirectoryBus(directory.path);
+  await using bus = new DirectoryBus(directory.path, { sync: false });
   await bus.publish("a", "x");
   const hub = new Hub(bus);
   await hub.ready;

@@ -26,7 +26,7 @@ class WatchedBus extends DirectoryBus {
 
 Deno.test("a client that leaves during a replay leaves no subscription behind", async () => {
   using directory = temporaryDirectory();
-  await using bus = new WatchedBus(directory.path);
+  await using bus = new WatchedBus(directory.path, { sync: false });
   for (let i = 0; i < 500; i++) await bus.publish("n", "x".repeat(1000));
   const { open } = bus;
   const hub = new Hub(bus);
@@ -178,7 +178,7 @@ Deno.test("replays that are behind cost the hub no work at each live event", asy
 
 Deno.test("a replay does not report the lost events of a filter that was revoked", async () => {
   using directory = temporaryDirectory();
-  await using bus = new DirectoryBus(directory.path);
+  await using bus = new DirectoryBus(directory.path, { sync: false });
   for (let i = 0; i < 8; i++) await bus.publish("garden", "x".repeat(500_000));
   const removed = await bus.publish("hr.dismissed.bob", "");
   const oversized = await bus.publish("hr.dismissed.cat", "");
