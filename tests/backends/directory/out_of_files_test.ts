@@ -1,6 +1,7 @@
 /** A process with too many open files, which the clients of a server can cause. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { captureConsole } from "../../support/console.ts";
 import { until, within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { make, nameAt } from "./bus_files.ts";
@@ -35,6 +36,7 @@ Deno.test("a subscription begins once there are file descriptors, and the direct
     watched.resolve();
     return watchFs(paths, options);
   });
+  using warnings = captureConsole("warn");
   await using bus = new DirectoryBus(directory.path);
   await using events = bus.subscribe("n", { from: "start" });
   const next = events.next();
@@ -45,4 +47,5 @@ Deno.test("a subscription begins once there are file descriptors, and the direct
   const live = events.next();
   const { id } = await bus.publish("n", "red");
   assert.equal((await within(live, "a live event")).value?.id, id);
+  assert.equal(warnings.messages[0], `new events in ${directory.path} wait: this process has too many open files`);
 });

@@ -1,6 +1,7 @@
 /** A server that does not keep to the protocol. */
 import assert from "node:assert/strict";
 import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
+import { captureConsole } from "../../support/console.ts";
 import { within } from "../../support/deadline.ts";
 import { takeTexts } from "../../support/reading.ts";
 
@@ -24,6 +25,8 @@ Deno.test("a subscriber reconnects at once when it cannot parse the server's byt
     for await (const client of listener) serve(client, ++connections === 1).catch(() => {});
   })();
   {
+    // nats.js prints the error of its parser.
+    using _log = captureConsole("log");
     await using bus = new NatsBus(`nats://127.0.0.1:${listener.addr.port}/ollie`);
     let gaps = 0;
     await using events = bus.subscribe("n", { onGap: () => gaps++ });

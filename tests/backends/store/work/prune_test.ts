@@ -1,5 +1,7 @@
+/** Prune on a directory that has work groups. */
 import assert from "node:assert/strict";
 import { DirectoryBus, prune } from "../../../../lib/backends/directory/mod.ts";
+import { captureConsole } from "../../../support/console.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { databasePath } from "./database.ts";
 
@@ -24,12 +26,14 @@ Deno.test("prune keeps the events that a work group has not finished", async () 
   assert.deepEqual((await prune(directory.path, { keep: 0 })).unfinished, 4);
   assert.deepEqual((await prune(directory.path, { keep: 0, force: true })).events, 4);
   // The jobs of removed events are dead. A worker continues with the next one.
+  using warnings = captureConsole("warn");
   await bus.publish("a", "new");
   await using other = new DirectoryBus(directory.path);
   await using jobs = other.work("g");
   assert.equal((await jobs.next()).value?.text(), "new");
   const removed = (await bus.groups.jobs("g", ["dead"])).filter(({ reason }) => reason?.includes("was removed"));
   assert.equal(removed.length, 2);
+  assert.match(warnings.messages.join(), /were removed before the group g took them$/);
 });
 
 Deno.test("prune removes nothing if it cannot read which events a work group has finished", async () => {
@@ -75,18 +79,12 @@ Deno.test("a work group warns of removed events only when they match its filters
   const ids: string[] = [];
   for (const topic of ["sensor.a", "alerts.a", "sensor.a"]) ids.push((await bus.publish(topic, "")).id);
   await prune(directory.path, { filter: "sensor.>", keep: 1, force: true });
-  const { warn } = console;
-  const warnings: string[] = [];
-  console.warn = (message) => warnings.push(message);
-  try {
-    for (const [group, id] of [["alerts", ids[1]], ["sensor", ids[2]]]) {
-      await using jobs = bus.work(group, `${group}.>`);
-      assert.equal((await jobs.next()).value?.id, id);
-    }
-  } finally {
-    console.warn = warn;
+  using warnings = captureConsole("warn");
+  for (const [group, id] of [["alerts", ids[1]], ["sensor", ids[2]]]) {
+    await using jobs = bus.work(group, `${group}.>`);
+    assert.equal((await jobs.next()).value?.id, id);
   }
-  assert.deepEqual(warnings, [
+  assert.deepEqual(warnings.messages, [
     `${directory.path}: events up to ${ids[0]} were removed before the group sensor took them`,
   ]);
 });
