@@ -1,8 +1,8 @@
 /** A publisher replaces no event of another one, even if a clock is wrong. */
 import assert from "node:assert/strict";
-import { DirectoryPublisher } from "../../../../lib/backends/directory/publish/publisher.ts";
-import { temporaryDirectory } from "../../../support/temporary.ts";
-import { clockFrom, listNames, MOMENT } from "../bus_files.ts";
+import { DirectoryPublisher } from "../../../../../lib/backends/directory/publish/publisher.ts";
+import { temporaryDirectory } from "../../../../support/temporary.ts";
+import { clockFrom, listNames, MOMENT } from "../../../../backends/directory/bus_files.ts";
 
 Deno.test("a publisher whose clock is behind replaces no event of another one", async () => {
   using directory = temporaryDirectory();

@@ -1,14 +1,14 @@
 /** One client cannot take the hub's time or memory from the others, nor end their connections. */
 import assert from "node:assert/strict";
 import { existsSync, readdirSync } from "node:fs";
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
-import { isTimeSliceOver } from "../../../../lib/platform/async/event_loop.ts";
-import { Access, Hub } from "../../../../lib/servers/hub/mod.ts";
-import { MemoryBus, type Subscription } from "../../../../mod.ts";
-import { until, within } from "../../../support/deadline.ts";
-import { temporaryDirectory } from "../../../support/temporary.ts";
-import { steppedClock } from "../../../support/turns.ts";
-import { ManualSocket } from "../manual_socket.ts";
+import { DirectoryBus } from "../../../../../lib/backends/directory/mod.ts";
+import { isTimeSliceOver } from "../../../../../lib/platform/async/event_loop.ts";
+import { Access, Hub } from "../../../../../lib/servers/hub/mod.ts";
+import { MemoryBus, type Subscription } from "../../../../../mod.ts";
+import { until, within } from "../../../../support/deadline.ts";
+import { temporaryDirectory } from "../../../../support/temporary.ts";
+import { steppedClock } from "../../../../support/turns.ts";
+import { ManualSocket } from "../../../../servers/hub/manual_socket.ts";
 
 /** A hub on a bus in memory, with sockets that the test controls. It closes at the end of the block. */
 class Scene implements AsyncDisposable {

@@ -1,13 +1,13 @@
 /** Work groups in a directory, after a worker was stopped or killed, or files were removed or damaged. */
 import assert from "node:assert/strict";
-import { EventIndex } from "../../../../lib/backends/directory/index/event_index.ts";
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
-import { CorruptDatabaseError } from "../../../../lib/platform/sqlite/sqlite.ts";
-import { readLines } from "../../../../tools/bench/lines.ts";
-import { within } from "../../../support/deadline.ts";
-import { takeJob } from "../../../support/reading.ts";
-import { temporaryDirectory } from "../../../support/temporary.ts";
-import { databasePath, runSql } from "./database.ts";
+import { EventIndex } from "../../../../../lib/backends/directory/index/event_index.ts";
+import { DirectoryBus } from "../../../../../lib/backends/directory/mod.ts";
+import { CorruptDatabaseError } from "../../../../../lib/platform/sqlite/sqlite.ts";
+import { readLines } from "../../../../../tools/bench/lines.ts";
+import { within } from "../../../../support/deadline.ts";
+import { takeJob } from "../../../../support/reading.ts";
+import { temporaryDirectory } from "../../../../support/temporary.ts";
+import { databasePath, runSql } from "../../../../backends/store/work/database.ts";
 
 Deno.test("a stopped worker keeps its job, and another worker adds the next events", async () => {
   using directory = temporaryDirectory();

@@ -1,9 +1,9 @@
 /** A hub over Iroh: its clients are processes of their own, and QUIC goes over the loopback interface. */
 import assert from "node:assert/strict";
-import { openBus } from "../../../mod.ts";
-import { ollie, Running, succeed } from "../../support/ollie.ts";
-import { exists, temporaryDirectory } from "../../support/temporary.ts";
-import { startIrohHub, takeUdpPort } from "./iroh_hub.ts";
+import { openBus } from "../../../../mod.ts";
+import { ollie, Running, succeed } from "../../../support/ollie.ts";
+import { exists, temporaryDirectory } from "../../../support/temporary.ts";
+import { startIrohHub, takeUdpPort } from "../../../servers/iroh/iroh_hub.ts";
 
 Deno.test("a subscriber over Iroh receives the same events as one over WebSocket", async () => {
   using directory = temporaryDirectory();

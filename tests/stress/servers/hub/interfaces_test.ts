@@ -1,15 +1,15 @@
 /** Each JSON value and each byte string is the same on every interface, whichever one published it. */
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { decodeEnvelopePayload, parseEnvelope } from "../../../lib/protocols/hub/envelope.ts";
-import { until } from "../../support/deadline.ts";
-import { OLLIE, Running, shell, startServer } from "../../support/ollie.ts";
-import { temporaryDirectory } from "../../support/temporary.ts";
-import { EventStream, parseStreamedEnvelope } from "./event_stream.ts";
-import { HubProcess } from "./hub_process.ts";
-import { LocalHub } from "./local_hub.ts";
-import { RawWebSocket } from "./raw_websocket.ts";
+import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { decodeEnvelopePayload, parseEnvelope } from "../../../../lib/protocols/hub/envelope.ts";
+import { until } from "../../../support/deadline.ts";
+import { OLLIE, Running, shell, startServer } from "../../../support/ollie.ts";
+import { temporaryDirectory } from "../../../support/temporary.ts";
+import { EventStream, parseStreamedEnvelope } from "../../../servers/hub/event_stream.ts";
+import { HubProcess } from "../../../servers/hub/hub_process.ts";
+import { LocalHub } from "../../../servers/hub/local_hub.ts";
+import { RawWebSocket } from "../../../servers/hub/raw_websocket.ts";
 
 const utf8 = new TextEncoder();
 const toBytes = (payload: Uint8Array | string) => typeof payload === "string" ? utf8.encode(payload) : payload;

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { MAX_PAYLOAD_BYTES } from "../../../../lib/core/event/event.ts";
-import { parseJsonLine } from "../../../../lib/servers/ninep/tree/pub.ts";
+import { MAX_PAYLOAD_BYTES } from "../../../../../lib/core/event/event.ts";
+import { parseJsonLine } from "../../../../../lib/servers/ninep/tree/pub.ts";
 
 const parse = (line: string) => parseJsonLine(new TextEncoder().encode(line));
 
