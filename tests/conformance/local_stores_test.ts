@@ -1,7 +1,6 @@
 /** The conformance suite on a directory and on a database. */
 import { testDelayedEvents } from "../../lib/conformance/delayed.ts";
 import { testEvents } from "../../lib/conformance/events.ts";
-import { testGaps } from "../../lib/conformance/gaps.ts";
 import { testPeriods } from "../../lib/conformance/periods.ts";
 import { testRetained, testRetainedAfterRemoval } from "../../lib/conformance/retained.ts";
 import { testOrderedWork, testWork } from "../../lib/conformance/work.ts";
@@ -14,7 +13,6 @@ for (const store of defineLocalStores({ sync: false })) {
   testRetained(store);
   testWork(store);
   testOrderedWork(store);
-  testGaps(store);
   testRetainedAfterRemoval(store);
   testDelayedEvents(store);
 }

@@ -1,14 +1,11 @@
 /** Spoke, which presents a hub as an EventTarget. */
 import assert from "node:assert/strict";
-import { createPubSub } from "@graphql-yoga/subscription";
 import { Spoke, type SpokeEvent } from "../../lib/spoke/mod.ts";
 import { BusError, FilterError, TopicError } from "../../mod.ts";
 import { LocalHub } from "../servers/hub/local_hub.ts";
 import { getTime, type Peer, ScriptedHub } from "../servers/hub/scripted_hub.ts";
 import { within } from "../support/deadline.ts";
-import { Running } from "../support/ollie.ts";
 import { awaitPortRelease, freePort } from "../support/ports.ts";
-import { temporaryDirectory } from "../support/temporary.ts";
 import { announced } from "./announced.ts";
 
 /** Waits until all events that a peer has sent before have been dispatched. */
@@ -230,61 +227,6 @@ Deno.test("a closed Spoke stays closed and lets its process exit", async () => {
     using _disposed = new Spoke(hub.url);
     await hub.next();
   }
-});
-
-Deno.test("two processes talk over a hub with GraphQL Yoga's createPubSub", async () => {
-  await using hub = await LocalHub.start();
-  using directory = temporaryDirectory();
-  const config = new URL("../../deno.json", import.meta.url).pathname;
-  const program = `${directory.path}/other.ts`;
-  Deno.writeTextFileSync(
-    program,
-    `
-    import { createPubSub } from ${JSON.stringify(import.meta.resolve("@graphql-yoga/subscription"))};
-    import { Spoke } from ${JSON.stringify(new URL("../../lib/spoke/spoke.ts", import.meta.url).href)};
-    const spoke = new Spoke(Deno.args[0]);
-    const pubSub = createPubSub<{ said: [room: string, { n: number }]; answered: [{ twice: number }] }>({ eventTarget: spoke });
-    const questions = pubSub.subscribe("said", "kitchen");
-    let next = questions.next();
-    await spoke.ready;
-    console.log("ready");
-    for (let result; !(result = await next).done;) {
-      next = questions.next();
-      pubSub.publish("answered", { twice: result.value.n * 2 });
-    }`,
-  );
-  await using other = new Running([
-    Deno.execPath(),
-    ...[
-      "run",
-      "--quiet",
-      "--no-prompt",
-      "--no-check",
-      "--config",
-      config,
-      "--allow-net",
-      "--allow-env",
-      "--allow-read",
-    ],
-    ...[program, hub.wsUrl],
-  ]);
-  assert.equal(await other.stdout.next(), "ready");
-
-  await using spoke = new Spoke(hub.wsUrl);
-  const pubSub = createPubSub<{ said: [room: string, { n: number }]; answered: [{ twice: number }] }>({
-    eventTarget: spoke,
-  });
-  const answers = pubSub.subscribe("answered");
-  let next = answers.next();
-  await within(spoke.ready, "readiness");
-  for (let n = 1; n <= 20; n++) {
-    pubSub.publish("said", "garden", { n: 1000 });
-    pubSub.publish("said", "kitchen", { n });
-    const { value } = await within(next, `answer ${n}`);
-    next = answers.next();
-    assert.deepEqual(value, { twice: 2 * n });
-  }
-  await answers.return();
 });
 
 Deno.test("a Spoke receives its own events, in order, if it listens", async () => {

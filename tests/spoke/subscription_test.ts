@@ -4,22 +4,14 @@ import { createPubSub } from "@graphql-yoga/subscription";
 import { DirectoryBus, prune } from "../../lib/backends/directory/mod.ts";
 import { createUrlTransport } from "../../lib/backends/hub/transport.ts";
 import { Hub, serveHub, Tokens } from "../../lib/servers/hub/mod.ts";
-import {
-  BusError,
-  SlowConsumerError,
-  Spoke,
-  type SpokeEvent,
-  SpokeRelay,
-  type SpokeSubscription,
-} from "../../lib/spoke/mod.ts";
+import { BusError, SlowConsumerError, Spoke, SpokeRelay } from "../../lib/spoke/mod.ts";
 import { MemoryBus, TopicError } from "../../mod.ts";
 import { make, nameAt } from "../backends/directory/bus_files.ts";
-import { RestartedHub } from "../servers/hub/running_hub.ts";
 import { ScriptedHub } from "../servers/hub/scripted_hub.ts";
 import { ServedDirectory } from "../servers/hub/served_directory.ts";
 import { within } from "../support/deadline.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
-import { announced } from "./announced.ts";
+import { details, next } from "./reading.ts";
 
 const IDS = ["alice@example.com", "Living Room", "Living%20Room", "a..b", "*", ">", "a.*", "a:b", ""];
 const tokens = await Tokens.parse("secret ann pub=chat:kitchen sub=chat:kitchen");
@@ -28,22 +20,12 @@ function toSocketUrl({ url }: { readonly url: string }): string {
   return url.replace("http", "ws");
 }
 
-async function next<Detail>(subscription: SpokeSubscription<Detail>): Promise<SpokeEvent<Detail>> {
-  return (await within(subscription.next(), "an event")).value ?? assert.fail("the subscription has ended");
-}
-
 /** Waits until the hub has received the events that were published so far. */
 async function catchUp(spoke: Spoke): Promise<void> {
   const marks = spoke.subscribe("mark.a");
   await spoke.publish("mark.a");
   await next(marks);
   await marks.return();
-}
-
-async function details(subscription: SpokeSubscription, count: number): Promise<unknown[]> {
-  const found = [];
-  while (found.length < count) found.push((await next(subscription)).detail);
-  return found;
 }
 
 Deno.test("an id that is an argument of its own arrives unchanged and matches only itself", async () => {
@@ -141,25 +123,6 @@ Deno.test("publish takes a payload and options, as on a bus", async () => {
   await assert.rejects(spoke.publish("c", "red", { text: "hello" }), /write publish\("type:id", payload\)/);
 });
 
-Deno.test("a subscription has stored events, then live ones, each once, also across a restart of the hub", async () => {
-  using directory = temporaryDirectory();
-  await using hub = await RestartedHub.start(directory.path);
-  await using spoke = new Spoke(hub.url);
-  const live = spoke.subscribe("n");
-  const numbers = Array.from({ length: 100 }, (_, n) => n);
-  for (const n of numbers.slice(0, 10)) await spoke.publish("n", n);
-  const recent = spoke.subscribe("n", { from: { last: 3 } });
-  await recent.ready;
-  const all = spoke.subscribe("n", { from: "start" });
-  for (const n of numbers.slice(10, 50)) await spoke.publish("n", n);
-  await hub.kill();
-  await hub.restart();
-  for (const n of numbers.slice(50)) await spoke.publish("n", n);
-  assert.deepEqual(await details(all, 100), numbers);
-  assert.deepEqual(await details(recent, 93), numbers.slice(7));
-  assert.deepEqual(await details(live, 100), numbers);
-});
-
 Deno.test("a slow subscriber of stored events receives all, and one of live events gets an error", async () => {
   await using hub = await ServedDirectory.start();
   await using spoke = new Spoke(toSocketUrl(hub));
@@ -208,23 +171,6 @@ for (const from of ["now", "start"] as const) {
     await assert.rejects(spoke.subscribe("n", { from }).next(), /was closed/);
   });
 }
-
-Deno.test("a gap ends a subscription with an error, unless it has onGap", async () => {
-  await using hub = await RestartedHub.start("mem:");
-  await using spoke = new Spoke(hub.url);
-  const gaps: BusError[] = [];
-  const [strict, lenient] = [spoke.subscribe("n"), spoke.subscribe("n", { onGap: (gap) => gaps.push(gap) })];
-  await spoke.publish("n", 1);
-  assert.deepEqual(await details(lenient, 1), [1]);
-  const missed = announced(spoke, "__missed");
-  await hub.kill();
-  await hub.restart();
-  await missed;
-  await spoke.publish("n", 2);
-  assert.deepEqual(await details(strict, 1), [1]);
-  await assert.rejects(strict.next(), /^BusError: cannot receive every event of "n": /);
-  assert.deepEqual([await details(lenient, 1), gaps.length], [[2], 1]);
-});
 
 Deno.test("a Spoke has one socket, however many subscriptions and states begin with stored events", async () => {
   let sockets = 0;

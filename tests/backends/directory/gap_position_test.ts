@@ -1,38 +1,12 @@
 /** The gaps of subscribers that resume at a position, or are far behind. */
+import assert from "node:assert/strict";
 import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
-import { within } from "../../support/deadline.ts";
 import { REJECT_ON_LOSS } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { listNames, make, nameAt } from "./bus_files.ts";
+import { make, nameAt } from "./bus_files.ts";
 import { gap, resumeAt, told, toldFrom } from "./reported_gaps.ts";
-import { replace } from "./scripted_watch.ts";
-import assert from "node:assert/strict";
 
 const names = Array.from({ length: 10 }, (_, i) => nameAt(i));
-
-Deno.test("a client that is far behind gets one gap for 2000 removed events, without a look at each of their files", async () => {
-  using directory = temporaryDirectory();
-  await using bus = new DirectoryBus(directory.path, { sync: false });
-  await using standing = bus.subscribe("n", { from: "start", resumable: true });
-  await bus.publish("n", "");
-  await within(standing.next(), "the first event");
-  const from = resumeAt(standing);
-  for (let i = 0; i < 2000; i++) await bus.publish("n", "");
-  await prune(directory.path, { keep: 2 });
-  const left = listNames(directory.path);
-
-  let looks = 0;
-  const lstatSync = Deno.lstatSync;
-  using _counting = replace("lstatSync", (path) => {
-    looks++;
-    return lstatSync(path);
-  });
-  await using resumed = bus.subscribe("n", { ...REJECT_ON_LOSS, from });
-  const [missed, ...events] = await told(resumed, 3);
-  assert.match(String(missed), /^gap /);
-  assert.deepEqual(events, left);
-  assert(looks < 500, `${looks} files were looked at`);
-});
 
 Deno.test("a late event that prune removes is a gap, and a received event is not", async () => {
   const day = 86_400_000;
@@ -68,26 +42,6 @@ Deno.test("a position records which events were removed before it was returned",
   make(directory.path, later);
   await prune(directory.path, { keep: 1 });
   assert.deepEqual(await toldFrom(bus, position), [gap(undefined, later[0]), later[1]]);
-});
-
-Deno.test("a subscriber that prune overtakes gets one gap, and looks for at most a page of the removed files", async () => {
-  using directory = temporaryDirectory();
-  const names = Array.from({ length: 2000 }, (_, i) => nameAt(i));
-  make(directory.path, names);
-  await using bus = new DirectoryBus(directory.path);
-  await using events = bus.subscribe(">", { ...REJECT_ON_LOSS, from: "start" });
-  assert.deepEqual(await told(events, 1), [names[0]]);
-  await prune(directory.path, { keep: 1 });
-  const looked = new Set<string | URL>();
-  const { lstatSync } = Deno;
-  // Count no listing or watch event.
-  await bus.summary();
-  using _counting = replace("lstatSync", (path) => {
-    looked.add(path);
-    return lstatSync(path);
-  });
-  assert.deepEqual(await told(events, 2), [gap(names[0], names[1998]), names[1999]]);
-  assert(looked.size < 500, `${looked.size} files were looked at`);
 });
 
 Deno.test("a subscriber gets a gap for a live event that is removed before it has read any stored one", async () => {

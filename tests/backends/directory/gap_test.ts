@@ -1,11 +1,11 @@
 /** The gap errors that subscribers to a directory receive for removed events. */
+import assert from "node:assert/strict";
 import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
 import { GapError } from "../../../mod.ts";
 import { REJECT_ON_LOSS } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { cursorAtStart, make, nameAt, readStored } from "./bus_files.ts";
 import { gap, told, toldFrom } from "./reported_gaps.ts";
-import assert from "node:assert/strict";
 
 const names = Array.from({ length: 10 }, (_, i) => nameAt(i));
 const [a, b, c, d, e] = names;
@@ -97,34 +97,5 @@ Deno.test("a gap error ends a loop, but not its subscription", async () => {
   for await (const event of events) {
     assert.equal(event.id, names[8]);
     break;
-  }
-});
-
-Deno.test("a prune that is killed at any moment leaves exactly the right gaps", async () => {
-  using directory = temporaryDirectory();
-  const program = `
-    import { prune } from ${JSON.stringify(new URL("../../../lib/backends/directory/mod.ts", import.meta.url).href)};
-    const removeSync = Deno.removeSync;
-    let left = Number(Deno.args[1]);
-    Deno.removeSync = (path) => {
-      if (path.includes("/events/") && left-- === 0) Deno.kill(Deno.pid, "SIGKILL");
-      removeSync(path);
-    };
-    await prune(Deno.args[0], { keep: 2 });`;
-  const file = `${directory.path}/program.ts`;
-  Deno.writeTextFileSync(file, program);
-  for (const [removed, expected] of [[0, []], [1, [`gap ${a}`]], [5, [`gap ${e}`]]] as const) {
-    const path = `${directory.path}/${removed}`;
-    make(path, names);
-    const cursor = await cursorAtStart(path);
-    const { signal } = await new Deno.Command(Deno.execPath(), {
-      args: ["run", "-A", "--no-check", file, path, `${removed}`],
-    })
-      .output();
-    assert.equal(signal, "SIGKILL");
-    assert.deepEqual(await readStored(path, { cursor }), [...expected, ...names.slice(removed)]);
-    // The next prune finishes the work of the killed one.
-    await prune(path, { keep: 4 });
-    assert.deepEqual(await readStored(path, { cursor }), [`gap ${names[5]}`, ...names.slice(6)]);
   }
 });

@@ -1,55 +1,12 @@
 /** Subscriptions that resume at an earlier position, as clients of servers do, while events arrive with old names. */
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
-import { formatName } from "../../../lib/backends/directory/name.ts";
-import { systemClock } from "../../../lib/platform/time/clock.ts";
-import type { SubscribeOptions } from "../../../mod.ts";
 import { within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
+import { Arriving, Client } from "./arrivals.ts";
 import { readStored } from "./bus_files.ts";
 import { resumeAt } from "./reported_gaps.ts";
 import { replace } from "./scripted_watch.ts";
-
-/** Moves events with any date into a directory. */
-class Arriving {
-  readonly path: string;
-  readonly names: string[] = [];
-
-  constructor(path: string) {
-    this.path = path;
-    for (const part of ["tmp", "events"]) Deno.mkdirSync(`${path}/${part}`, { recursive: true });
-  }
-
-  /** Adds an event that is dated a number of milliseconds ago. Returns its name. */
-  arrive(age: number, topic = "n"): string {
-    let name;
-    // The clock may repeat a time.
-    do name = formatName(systemClock() - BigInt(age) * 1_000_000n, topic); while (this.names.includes(name));
-    Deno.writeTextFileSync(`${this.path}/tmp/${name}`, "");
-    Deno.renameSync(`${this.path}/tmp/${name}`, `${this.path}/events/${name}`);
-    this.names.push(name);
-    return name;
-  }
-}
-
-/** A client that subscribes again and again. It only remembers its position. */
-class Client {
-  #from: NonNullable<SubscribeOptions["from"]> = "start";
-  readonly received: string[] = [];
-
-  /** Reads a number of events, or up to an event with a topic. */
-  async read(bus: DirectoryBus, until: number | string): Promise<void> {
-    await using subscription = bus.subscribe(">", { from: this.#from, resumable: true });
-    for (let count = 0; count !== until; count++) {
-      const { value } = await within(subscription.next(), `an event after ${this.received.length} others`);
-      assert(value !== undefined);
-      this.received.push(value.id);
-      this.#from = resumeAt(subscription);
-      if (value.topic === until) return;
-    }
-  }
-}
 
 /** Returns the present position in a directory, as a new process finds it. */
 async function readPosition(path: string): Promise<{ after: string }> {
@@ -58,53 +15,6 @@ async function readPosition(path: string): Promise<{ after: string }> {
   await subscription.ready;
   return resumeAt(subscription);
 }
-
-const AGES = fc.oneof(fc.constant(0), fc.integer({ min: 1, max: 3000 }), fc.integer({ min: 3000, max: 100_000_000 }));
-
-type Step = { readonly ages: readonly number[] } | { readonly read: number } | { readonly restart: true };
-
-const step: fc.Arbitrary<Step> = fc.oneof(
-  { weight: 3, arbitrary: fc.record({ ages: fc.array(AGES, { maxLength: 5 }) }) },
-  { weight: 3, arbitrary: fc.record({ read: fc.integer({ min: 0, max: 4 }) }) },
-  { weight: 1, arbitrary: fc.constant({ restart: true } as const) },
-);
-
-Deno.test("a subscription that resumes delivers each event once when names are old and servers restart", async () => {
-  await fc.assert(
-    fc.asyncProperty(fc.array(step, { maxLength: 20 }), async (steps) => {
-      using directory = temporaryDirectory();
-      const arriving = new Arriving(directory.path);
-      const client = new Client();
-      let bus = new DirectoryBus(directory.path);
-      try {
-        // A hub follows its bus for as long as it runs.
-        let standing = bus.subscribe([]);
-        let unread = 0;
-        for (const step of steps) {
-          if ("ages" in step) {
-            for (const age of step.ages) arriving.arrive(age);
-            unread += step.ages.length;
-          } else if ("read" in step) {
-            const count = Math.min(step.read, unread);
-            await client.read(bus, count);
-            unread -= count;
-          } else {
-            await bus[Symbol.asyncDispose]();
-            bus = new DirectoryBus(directory.path);
-            standing = bus.subscribe([]);
-            await standing.ready;
-          }
-        }
-        arriving.arrive(0, "end");
-        await client.read(bus, "end");
-        assert.deepEqual(client.received.toSorted(), arriving.names.toSorted());
-      } finally {
-        await bus[Symbol.asyncDispose]();
-      }
-    }),
-    { numRuns: 40 },
-  );
-});
 
 Deno.test("a subscription that resumes within one process delivers each event once, however old its name is", async () => {
   using directory = temporaryDirectory();

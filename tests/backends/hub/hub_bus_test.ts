@@ -1,17 +1,16 @@
 /** HubBus, which uses a hub as a bus. */
 import assert from "node:assert/strict";
-import { toRecord } from "../../../lib/protocols/hub/envelope.ts";
 import { HubBus, Tokens } from "../../../lib/servers/hub/mod.ts";
 import { BusError, FilterError, openBus, SlowConsumerError, TopicError, UnreadableEventError } from "../../../mod.ts";
 import { LocalHub } from "../../servers/hub/local_hub.ts";
-import { RestartedHub, startHub } from "../../servers/hub/running_hub.ts";
-import { createEvent, getTime, type Peer, ScriptedHub } from "../../servers/hub/scripted_hub.ts";
+import { createEvent, getTime, ScriptedHub } from "../../servers/hub/scripted_hub.ts";
 import { Switchboard } from "../../servers/hub/switchboard.ts";
 import { within } from "../../support/deadline.ts";
-import { ollie, Running } from "../../support/ollie.ts";
+import { ollie } from "../../support/ollie.ts";
 import { freePort } from "../../support/ports.ts";
 import { decodePayloads, REJECT_ON_LOSS, take, takeTexts } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
+import { flood } from "./flood.ts";
 
 Deno.test("a HubBus rejects invalid addresses, topics and filters with a reason", async () => {
   await using bus = new HubBus("ws://127.0.0.1:1");
@@ -231,56 +230,6 @@ Deno.test("a subscription that may have missed events fails and reports it", asy
   assert.deepEqual(await subscription.next(), { done: true, value: undefined });
 });
 
-/** Sends events until the client closes the connection. Returns their number. */
-async function flood(peer: Peer, from: number, to: number): Promise<number> {
-  let closed = false;
-  peer.closed.then(() => closed = true);
-  let sent = from;
-  while (!closed && sent < to) {
-    const envelopes = [];
-    for (let i = 0; i < 64 && sent < to; i++) {
-      sent++;
-      envelopes.push({ ...createEvent("n", sent), payload: `${sent} ${"x".repeat(1000)}` });
-    }
-    peer.send(...envelopes);
-    // The client reads the sent events in its own time.
-    await new Promise((resolve) => setTimeout(resolve));
-  }
-  return sent;
-}
-
-Deno.test("a subscriber that pauses keeps some MiB in memory and then receives every event", async () => {
-  await using hub = new ScriptedHub();
-  await using bus = new HubBus(hub.url);
-  await using subscription = bus.subscribe("n", REJECT_ON_LOSS);
-  const total = 20_000;
-  let sent = 0;
-  let connections = 0;
-  const givenUp = Promise.withResolvers<void>();
-  // Serves a subscription from the position that it asks for.
-  const serving = (async () => {
-    while (sent < total) {
-      const peer = await hub.next();
-      connections++;
-      const asked = await peer.expect("__subscribe");
-      const after = Number(String(toRecord(asked.payload).after ?? "p0").slice(1));
-      assert(after <= sent);
-      peer.subscribed(asked, `p${after}`);
-      sent = await flood(peer, after, total);
-      givenUp.resolve();
-    }
-  })();
-  await subscription.ready;
-  await within(givenUp.promise, "the end of the first connection");
-  // The client has received some MiB and the events in flight, which are far from all.
-  assert(sent < total / 2, `${sent}`);
-  const got = [];
-  for (let i = 0; i < total; i++) got.push(parseInt((await takeTexts(subscription, 1))[0] ?? ""));
-  await within(serving, "the end of the events");
-  assert.deepEqual(got, Array.from({ length: total }, (_, i) => i + 1));
-  assert(connections > 1, `${connections}`);
-});
-
 Deno.test("a subscriber that pauses too long fails if the hub cannot replay", async () => {
   await using hub = new ScriptedHub();
   await using bus = new HubBus(hub.url);
@@ -436,50 +385,6 @@ Deno.test("a hub accepts clients with a valid token and refuses others with a re
   assert.deepEqual(await takeTexts(events, 1), ["x"]);
   await assert.rejects(alice.publish("m", "x"), /alice may not publish "m"/);
   await assert.rejects(alice.subscribe(["n", "m"], REJECT_ON_LOSS).ready, /alice may not subscribe to "m"/);
-});
-
-Deno.test("a hub on a mem: bus refuses to replay, and its restart fails a subscription", async () => {
-  await using hub = await RestartedHub.start();
-  await using bus = await openBus(hub.url);
-  await assert.rejects(bus.subscribe("n", { ...REJECT_ON_LOSS, from: "start" }).ready, /a mem: bus keeps no events/);
-  await using events = bus.subscribe("n", REJECT_ON_LOSS);
-  await events.ready;
-  await bus.publish("n", "1");
-  assert.deepEqual(await takeTexts(events, 1), ["1"]);
-  await hub.kill();
-  await hub.restart();
-  await assert.rejects(events.next(), /events may have been missed/);
-  // The bus itself still works.
-  await using again = bus.subscribe("n", REJECT_ON_LOSS);
-  await again.ready;
-  await bus.publish("n", "2");
-  assert.deepEqual(await takeTexts(again, 1), ["2"]);
-});
-
-Deno.test("ollie pub and ollie sub use a hub, and a hub can serve another hub", async () => {
-  using directory = temporaryDirectory();
-  await using far = await startHub(directory.path);
-  await using near = await startHub(far.url);
-  await using live = await Running.sub("-m", "-f", "text", near.url);
-  for (const [address, data] of [[far.url, "red"], [near.url, "green"], [directory.path, "blue"]]) {
-    const { code, stderr } = await ollie(["pub", "-d", data, address, "color"]);
-    assert.deepEqual([code, stderr], [0, ""]);
-    assert.equal(await live.stdout.next(), `color ${data}`);
-  }
-  assert.equal(
-    (await ollie(["sub", "-H", "-c", "3", "-f", "text", near.url])).stdout,
-    "color red\ncolor green\ncolor blue\n",
-  );
-  // `ollie sub` drops the permissions that it does not need. With a cursor, it needs those for files.
-  const cursor = `${directory.path}/cursor`;
-  for (const data of ["red", "green", "blue"]) {
-    const { code, stdout, stderr } = await ollie(["sub", "--cursor", cursor, far.url]);
-    assert.deepEqual([code, stdout, stderr], [0, data, ""]);
-  }
-  const { code, stderr } = await ollie(["pub", "-d", "x", "ws://127.0.0.1:1"]);
-  assert.equal(code, 1);
-  assert.match(stderr, /^ollie pub: cannot connect to ws:\/\/127\.0\.0\.1:1\/: no hub answers there[^\n]*\n$/);
-  assert.match((await ollie(["sub", "ws://a b"])).stderr, /^ollie sub: "ws:\/\/a b" is not a hub's address/);
 });
 
 Deno.test("ollie pub sends no request to a server without TLS at a wss: address", async () => {

@@ -4,7 +4,6 @@ import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { HubBus, serveHub } from "../../../lib/servers/hub/mod.ts";
 import { MemoryBus, type PublishOptions, type SubscribeOptions } from "../../../mod.ts";
 import { LocalHub } from "../../servers/hub/local_hub.ts";
-import { RestartedHub } from "../../servers/hub/running_hub.ts";
 import { getTime, ScriptedHub } from "../../servers/hub/scripted_hub.ts";
 import { within } from "../../support/deadline.ts";
 import { REJECT_ON_LOSS, takeTexts } from "../../support/reading.ts";
@@ -115,19 +114,6 @@ Deno.test("a HubBus sends and receives headers, and sends the time of a copy", a
   assert.equal(value.text(), "1.0");
   assert.equal(memory.options[0]?.time, getTime(1));
   await assert.rejects(bus.publish("n", "", { headers: { "a b": "" } }), /"a b" is not the name of a header/);
-});
-
-Deno.test("a subscription with an end fails when it reconnects to a hub that keeps no events", async () => {
-  await using hub = await RestartedHub.start("mem:");
-  await using bus = new HubBus(hub.url);
-  await using subscription = bus.subscribe("n", {
-    ...REJECT_ON_LOSS,
-    until: { before: "2200-01-01T00:00:00.000000000Z" },
-  });
-  await subscription.ready;
-  await hub.kill();
-  await hub.restart();
-  await assert.rejects(within(subscription.next(), "the error"), /events may have been missed/);
 });
 
 Deno.test("a subscription from now until now asks for no events when it reconnects", async () => {

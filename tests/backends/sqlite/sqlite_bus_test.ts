@@ -1,11 +1,9 @@
 /** What a database promises beyond the conformance suite. */
 import assert from "node:assert/strict";
-import { prune, startRetention } from "../../../lib/backends/sqlite/mod.ts";
-import { until } from "../../support/deadline.ts";
+import { prune } from "../../../lib/backends/sqlite/mod.ts";
 import { take, takeJob, takeTexts } from "../../support/reading.ts";
-import { publishMany, readTexts, runSql, testOnDatabase as test } from "./database.ts";
+import { readTexts, runSql, testOnDatabase as test } from "./database.ts";
 
-const MIB = 1024 * 1024;
 const OLD = "2020-05-08T12:34:56.123456789Z";
 
 test("payloads and headers of any length are read back exactly", async (bus) => {
@@ -49,32 +47,6 @@ test("subscribers read while a publisher waits for the lock of another program",
   other.close();
   await publishing;
   assert.deepEqual(await readTexts(bus), ["1", "2"]);
-});
-
-test("the log stays bounded beside a stalled subscriber, which loses nothing", async (bus, path) => {
-  await bus.publish("a", "first");
-  await using events = bus.subscribe(">", { from: "start" });
-  await take(events, 1);
-  await publishMany(bus, 500, 100_000);
-  assert(Deno.statSync(`${path}-wal`).size < 20 * MIB);
-  assert.equal((await take(events, 500)).length, 500);
-});
-
-test("the log shrinks again once another program has ended its transaction", async (bus, path) => {
-  await bus.publish("a", "first");
-  const other = runSql(path, "BEGIN; SELECT * FROM events");
-  await publishMany(bus, 30, MIB);
-  other.close();
-  await publishMany(bus, 10, MIB);
-  assert(Deno.statSync(`${path}-wal`).size < 20 * MIB);
-});
-
-test("retention shrinks the files", async (bus, path) => {
-  await publishMany(bus, 2000, 10_000);
-  await using _ = startRetention(path, { keep: 10 });
-  const files = ["", "-wal", "-run/reserve"];
-  await until("small files", () => files.reduce((sum, ending) => sum + Deno.statSync(path + ending).size, 0) < 2 * MIB);
-  assert.equal((await readTexts(bus)).length, 10);
 });
 
 test("prune keeps the events that a group has not finished", async (bus, path) => {

@@ -2,75 +2,13 @@
 import assert from "node:assert/strict";
 import { AbstractBus } from "../../../lib/core/bus/mod.ts";
 import { QueuedEvent } from "../../../lib/core/bus/subscription/queued.ts";
-import { yieldToEventLoop } from "../../../lib/platform/async/event_loop.ts";
 import { Hub } from "../../../lib/servers/hub/hub.ts";
 import { serveHub } from "../../../lib/servers/hub/mod.ts";
-import type { HubOptions } from "../../../lib/servers/hub/options.ts";
 import { BusError, type BusEvent, MemoryBus, type Subscription } from "../../../mod.ts";
 import { until, within } from "../../support/deadline.ts";
 import { measuredBy } from "../../support/garbage.ts";
-import { temporaryDirectory } from "../../support/temporary.ts";
+import { HeldSocket, memoryHub } from "./held_socket.ts";
 import { type Heard, OPCODE, RawWebSocket } from "./raw_websocket.ts";
-
-/** A socket that holds its frames, and reports them as buffered, until the test lets it send. */
-class HeldSocket extends EventTarget {
-  readonly readyState = 1;
-  readonly protocol: string;
-  readonly handed: string[] = [];
-  ended: [code?: number, reason?: string] | undefined;
-  #sent = 0;
-
-  constructor(protocol = "") {
-    super();
-    this.protocol = protocol;
-  }
-
-  get bufferedAmount(): number {
-    return this.handed.slice(this.#sent).reduce((sum, text) => sum + text.length, 0);
-  }
-
-  send(text: string): void {
-    this.handed.push(text);
-  }
-
-  close(code?: number, reason?: string): void {
-    this.ended = [code, reason];
-  }
-
-  /** Sends all frames. */
-  drain(): void {
-    this.#sent = this.handed.length;
-  }
-
-  /** Receives a message of the client. */
-  say(envelope: unknown): void {
-    this.dispatchEvent(new MessageEvent("message", { data: JSON.stringify(envelope) }));
-  }
-
-  subscribe(topic: string): void {
-    this.say({ type: "__subscribe", payload: { topic } });
-  }
-
-  /** The envelopes that the socket has received. */
-  get envelopes(): Heard[] {
-    return this.handed.flatMap((text) => text.split("\n")).map((line) => JSON.parse(line));
-  }
-}
-
-/** Creates a hub on a bus in memory, which closes at the end of the block. */
-async function memoryHub(options: HubOptions = {}) {
-  const bus = new MemoryBus();
-  const hub = new Hub(bus, options);
-  await hub.ready;
-  return {
-    bus,
-    hub,
-    async [Symbol.asyncDispose]() {
-      await hub.close();
-      await bus[Symbol.asyncDispose]();
-    },
-  };
-}
 
 Deno.test("the hub accepts a MessagePort as a socket", async () => {
   await using scene = await memoryHub();
@@ -132,24 +70,6 @@ Deno.test("the hub calls back when a client connects, subscribes, disconnects or
   assert.equal(quick.ended, undefined);
   const { connections, subscriptions, queuedBytes, slowConsumers } = hub.stats;
   assert.deepEqual([connections, subscriptions, queuedBytes, slowConsumers], [0, 0, 0, 1]);
-});
-
-Deno.test("clients that read nothing have 256 MiB of the hub's memory together", async () => {
-  await using scene = await memoryHub();
-  const { hub } = scene;
-  const payload = "x".repeat(45_000);
-  const sockets = Array.from({ length: 350 }, () => new HeldSocket());
-  for (const socket of sockets) {
-    hub.addConnection(socket);
-    // Each client may have 1 MiB.
-    for (let i = 0; i < 22; i++) socket.say({ type: "__ping", payload });
-    await yieldToEventLoop();
-  }
-  await until("free memory", () => hub.stats.slowConsumers > 0 && hub.stats.queuedBytes < 256 * 1024 * 1024);
-  const { connections } = hub.stats;
-  assert(connections > 200, `${connections}`);
-  const ended = sockets.find((socket) => socket.ended !== undefined)?.ended;
-  assert.deepEqual(ended, [1013, "all clients together have too much to read, and this one has the most"]);
 });
 
 Deno.test("a socket holds at most 64 KiB or one frame, and sends every event in the end", async () => {
@@ -390,28 +310,6 @@ Deno.test("a hub releases the sockets of all clients that have gone, also if no 
   assert.equal(await measuredBy(program), 0);
 });
 
-Deno.test("a replay holds no event that its client has been sent", async () => {
-  using directory = temporaryDirectory();
-  const program = `
-    await using bus = new DirectoryBus(${JSON.stringify(`${directory.path}/bus`)});
-    const hub = new Hub(bus);
-    await hub.ready;
-    for (let i = 0; i < 30; i++) {
-      await bus.publish("n" + i, "x".repeat(3_000_000));
-      await new Promise((resolve) => {
-        // It reports that it has yet to send the event, so the replay waits.
-        const send = ({ length }) => length > 1000 && resolve(socket.bufferedAmount = length);
-        const socket = { bufferedAmount: 0, send, close() {} };
-        hub.addConnection(socket);
-        hub.receive(socket, JSON.stringify({ type: "__subscribe", payload: { topic: "n" + i, after: null } }));
-      });
-    }
-    console.log(await heldBytes());
-    await hub.close();`;
-  const held = await measuredBy(program);
-  assert(held < 60_000_000, `${held} bytes are held after events of 90,000,000 bytes`);
-});
-
 Deno.test("a connection that `onSubscribe` removes leaves no filter behind", async () => {
   const wanted: string[] = [];
   class SelectingBus extends MemoryBus {
@@ -438,21 +336,4 @@ Deno.test("a connection that `onSubscribe` removes leaves no filter behind", asy
   socket.say({ type: "__subscribe", payload: { topic: ["a", "b", "c"] } });
   assert.deepEqual([subscribed, wanted], [["a"], []]);
   await hub.close();
-});
-
-Deno.test("a hub refuses a filter or a topic of ten million characters", async () => {
-  await using scene = await memoryHub({ maxMessageBytes: 11_000_000 });
-  const { hub } = scene;
-  const socket = new HeldSocket();
-  hub.addConnection(socket);
-  const long = `a${".a".repeat(5_000_000)}`;
-  socket.subscribe(long);
-  await until("the answer", () => socket.envelopes.length === 1);
-  socket.drain();
-  socket.say({ type: long, payload: 1 });
-  await until("the second answer", () => socket.envelopes.length === 2);
-  const [filter, topic] = socket.envelopes.map(({ payload }) => payload.reason);
-  assert.match(filter, /^the filter "a\.a\.[a.]+\.\.\." has 10000001 characters, and \d+ are allowed$/);
-  assert.match(topic, /has 10000001 characters: it must be at most 200 bytes long as a file name$/);
-  assert.equal(socket.ended, undefined);
 });

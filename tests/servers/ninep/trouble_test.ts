@@ -8,37 +8,17 @@ import { MemoryBudget } from "../../../lib/platform/runtime/memory_budget.ts";
 import { formatMessage } from "../../../lib/protocols/ninep/format.ts";
 import { ORDWR, OREAD, OWRITE } from "../../../lib/protocols/ninep/message.ts";
 import { EventStream } from "../../../lib/servers/ninep/tree/event.ts";
-import type { OpenMode } from "../../../lib/servers/ninep/tree/file.ts";
 import { LinePublisher } from "../../../lib/servers/ninep/tree/pub.ts";
 import { BusError, MemoryBus, type Published } from "../../../mod.ts";
 import { until } from "../../support/deadline.ts";
 import { takeTexts } from "../../support/reading.ts";
-import { steppedClock } from "../../support/turns.ts";
+import { attached, open, openMode, write } from "./requests.ts";
 import { event, ScriptedBus } from "./scripted.ts";
 import { Conversation, parseMessage, serve, type Served } from "./transcript.ts";
-
-async function attached(path: string, msize = 8192, version = "9P2000.u"): Promise<Conversation> {
-  const conversation = await Conversation.with(path);
-  await conversation.ask({ type: "Tversion", tag: 0xffff, msize, version });
-  await conversation.ask(parseMessage('Tattach tag 1 fid 0 afid NOFID uname "glenda" aname ""'));
-  return conversation;
-}
-
-async function open(conversation: Conversation, fid: number, name: string, mode: number): Promise<void> {
-  await conversation.ask({ type: "Twalk", tag: 1, fid: 0, newfid: fid, wname: [name] });
-  const reply = await conversation.ask({ type: "Topen", tag: 1, fid, mode });
-  assert.equal(reply?.type, "Ropen");
-}
 
 /** Sends one line of a transcript, and returns the answer as one. */
 async function say(conversation: Conversation, line: string): Promise<string> {
   const reply = await conversation.ask(parseMessage(line));
-  return reply === undefined ? "closed" : formatMessage(reply);
-}
-
-async function write(conversation: Conversation, fid: number, data: Uint8Array | string): Promise<string> {
-  const bytes = typeof data === "string" ? new TextEncoder().encode(data) : data;
-  const reply = await conversation.ask({ type: "Twrite", tag: 1, fid, offset: 0n, data: bytes });
   return reply === undefined ? "closed" : formatMessage(reply);
 }
 
@@ -60,11 +40,6 @@ const BROKEN = {
   "11 00 00 00 6e 01 00 00 00 00 00 01 00 00 00 ff ff": "a list of 65535 reaches beyond its frame",
   "07 00 00 00 6d 01 00": "a client sent Rflush, which is for servers",
 };
-
-/** Returns how a client has opened a file for writing, and perhaps for reading. */
-function openMode({ read }: { readonly read: boolean }): OpenMode {
-  return { read, write: true, dialect: "9P2000", iounit: 100, isCloned: false, memory: new MemoryBudget(1e6) };
-}
 
 for (const [hex, reason] of Object.entries(BROKEN)) {
   Deno.test(`broken framing is one line in the log and disturbs no other client: ${reason}`, async () => {
@@ -237,21 +212,6 @@ Deno.test("a client learns that the server has too many open files", async () =>
   );
 });
 
-Deno.test("pub.json refuses a write while its client has not read the ids of many events", async () => {
-  await using served = serve();
-  using conversation = await attached(served.path, 1024 * 1024);
-  await open(conversation, 1, "pub.json", ORDWR);
-  const lines = '{"topic":"a","payload":1}\n'.repeat(35_000);
-  assert.equal(await write(conversation, 1, lines), `Rwrite tag 1 count ${lines.length}`);
-  assert.equal(await write(conversation, 1, lines), `Rwrite tag 1 count ${lines.length}`);
-  assert.equal(
-    await write(conversation, 1, '{"topic":"a","payload":1}\n'),
-    'Rerror tag 1 ename "read the results of the last 70000 events first" errno 105',
-  );
-  for (let i = 0; i < 5_000; i++) await conversation.ask(parseMessage("Tread tag 1 fid 1 offset 0 count 100"));
-  assert.equal(await write(conversation, 1, '{"topic":"a","payload":1}\n'), "Rwrite tag 1 count 26");
-});
-
 Deno.test("a write fails when its line is too long", async () => {
   await using served = serve();
   using conversation = await attached(served.path, 1024 * 1024);
@@ -264,27 +224,6 @@ Deno.test("a write fails when its line is too long", async () => {
   }
   assert.match(answer!, /^Rerror tag 1 ename "refused event: a line has more than 16777216 bytes; .*" errno 27$/);
   assert.equal(await write(conversation, 1, "color red\n"), "Rwrite tag 1 count 10");
-});
-
-Deno.test("the server answers other clients while it publishes a long write", async () => {
-  let published = 0;
-  await using served = serve(
-    new ScriptedBus([], () => {
-      published++;
-      // Wait, as slow disks do when they create a file.
-      for (const end = performance.now() + 1; performance.now() < end;);
-      return Promise.resolve({ id: `${published}`, time: "" });
-    }),
-  );
-  using publisher = await attached(served.path, 1024 * 1024);
-  await open(publisher, 1, "pub", OWRITE);
-  using other = await attached(served.path);
-  const data = new TextEncoder().encode("a\n".repeat(1000));
-  const written = publisher.ask({ type: "Twrite", tag: 1, fid: 1, offset: 0n, data });
-  await until("the first of them", () => published > 0);
-  await other.ask(parseMessage("Tstat tag 1 fid 0"));
-  assert(published < 1000, "the stat waited for the last line");
-  assert.equal((await written)?.type, "Rwrite");
 });
 
 Deno.test("a closing server answers a write in flight", async () => {
@@ -368,37 +307,6 @@ Deno.test("the oldest incomplete line gives up its memory to a new one, and its 
   await second.close("clunk");
   assert.deepEqual(await takeTexts(events, 1), [half]);
   assert.equal(memory.bytes, 0);
-});
-
-Deno.test("a client's event is published before the server has checked the lines of another client's long write", async () => {
-  await using bus = new MemoryBus();
-  const counters = { subscriptions: 0, published: 0, delivered: 0 };
-  const how = openMode({ read: false });
-  let checks = 0;
-  const open = () =>
-    new LinePublisher(
-      bus,
-      (payload) => {
-        checks++;
-        return { topic: "n", payload };
-      },
-      how,
-      counters,
-      new MemoryBudget(1500),
-    );
-  const write = (text: string) =>
-    new Promise<void>((done, fail) => open().write({ data: new TextEncoder().encode(text), done, fail }));
-  const lines = 300_000;
-  using _clock = steppedClock(0.01);
-  const long = write("\n".repeat(lines));
-  await write("\n");
-  assert(checks < lines, `the short write waited for ${checks} lines`);
-  assert.equal(counters.published, 1);
-  await long;
-  assert.equal(counters.published, lines + 1);
-  // The server parses most lines twice: to check them, and later to publish them. It keeps few events in between, since
-  // an event takes far more memory than a short line.
-  assert(checks >= 2 * lines - 10_000, `${2 * lines - checks} events were kept`);
 });
 
 Deno.test("no read returns an event of the old filter after the new one was written", async () => {

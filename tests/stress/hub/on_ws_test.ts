@@ -1,4 +1,4 @@
-/** The tests of the hub's protocol once more, on the transport `ws`. `deno task test` runs them on `deno`. */
+/** The tests of the hub's protocol once more, on the transport `ws`. By themselves, they run on `deno`. */
 import { useTransport } from "../../servers/hub/transport.ts";
 
 useTransport("ws");
@@ -18,3 +18,6 @@ await import("../../servers/hub/session/publisher_test.ts");
 await import("../../servers/hub/session/stored_events_test.ts");
 await import("../../servers/hub/via_test.ts");
 await import("../../servers/hub/wire_test.ts");
+await import("../../integration/servers/auth/access_test.ts");
+await import("../servers/hub/delivery/delivery_test.ts");
+await import("../servers/hub/session/jobs_test.ts");

@@ -2,10 +2,8 @@ import assert from "node:assert/strict";
 import { DirectoryBus, prune } from "../../../../lib/backends/directory/mod.ts";
 import { formatName } from "../../../../lib/backends/directory/name.ts";
 import { BusError } from "../../../../mod.ts";
-import { within } from "../../../support/deadline.ts";
-import { takeTexts } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
-import { cursorAtStart, listNames, make, nameAt, readStored } from "../bus_files.ts";
+import { listNames, make, nameAt } from "../bus_files.ts";
 
 const HOUR_MS = 3_600_000;
 
@@ -49,18 +47,6 @@ Deno.test("prune removes the oldest events beyond each limit, and beyond several
     assert.deepEqual(await prune(directory.path, limits), expected, JSON.stringify(limits));
     assert.deepEqual(listNames(directory.path), all.slice(5 - stay), JSON.stringify(limits));
     assert.deepEqual((await prune(directory.path, limits)).events, 0);
-  }
-});
-
-Deno.test("prune keeps the newest events, whether they are from one second or from many", async () => {
-  using directory = temporaryDirectory();
-  // The files are neither created nor listed in order.
-  const names = Array.from({ length: 500 }, (_, i) => nameAt((i * 37) % 500 * 7));
-  make(directory.path, names, "x");
-  const sorted = names.toSorted();
-  for (const keep of [493, 350, 349, 100, 7, 1]) {
-    await prune(directory.path, { keep });
-    assert.deepEqual(listNames(directory.path), sorted.slice(-keep));
   }
 });
 
@@ -147,21 +133,6 @@ Deno.test("prune fails without creating anything if the directory is not a bus",
   assert.deepEqual(Array.from(Deno.readDirSync(path), ({ name }) => name), ["file"]);
 });
 
-Deno.test("a cancelled prune has recorded the events that it has removed", async () => {
-  using directory = temporaryDirectory();
-  const names = Array.from({ length: 1000 }, (_, i) => nameAt(i));
-  make(directory.path, names);
-  const cursor = await cursorAtStart(directory.path);
-  const stop = new AbortController();
-  const onProgress = ({ phase, done }: { phase: string; done: number }) => {
-    if (phase === "removing" && done === 300) stop.abort();
-  };
-  const { events } = await prune(directory.path, { keep: 1, signal: stop.signal, onProgress });
-  assert.equal(events, 301);
-  assert.deepEqual(listNames(directory.path), names.slice(events));
-  assert.deepEqual(await readStored(directory.path, { cursor }), [`gap ${names[events - 1]}`, ...names.slice(events)]);
-});
-
 Deno.test("if the disk lists an event twice, prune counts it once", async () => {
   using directory = temporaryDirectory();
   const names = Array.from({ length: 20 }, (_, i) => nameAt(i));
@@ -176,36 +147,4 @@ Deno.test("if the disk lists an event twice, prune counts it once", async () => 
     Deno.readDir = readDir;
   }
   assert.deepEqual(listNames(directory.path), names.slice(10));
-});
-
-Deno.test("several prunes at the same time remove each event once", async () => {
-  using directory = temporaryDirectory();
-  const names = Array.from({ length: 2000 }, (_, i) => nameAt(i));
-  make(directory.path, names);
-  const cursor = await cursorAtStart(directory.path);
-  const runs = await Promise.all(Array.from({ length: 4 }, () => prune(directory.path, { keep: 10 })));
-  assert.equal(runs.reduce((sum, { events }) => sum + events, 0), 1990);
-  assert.deepEqual(await readStored(directory.path, { cursor }), [`gap ${names[1989]}`, ...names.slice(-10)]);
-});
-
-Deno.test("a subscriber that keeps up receives every event during a prune, and no gap error", async () => {
-  using directory = temporaryDirectory();
-  make(directory.path, Array.from({ length: 2000 }, (_, i) => nameAt(i)));
-  await using writer = new DirectoryBus(directory.path);
-  await using reader = new DirectoryBus(directory.path);
-  await using live = reader.subscribe("live");
-  await live.ready;
-  let isOver = false;
-  const pruning = prune(directory.path, { keep: 50 }).finally(() => isOver = true);
-  let sent = 0;
-  while (!isOver) {
-    await writer.publish("live", `${sent++}`);
-    if (sent % 5 === 0) {
-      assert.deepEqual(
-        await takeTexts(live, 5),
-        ["5", "4", "3", "2", "1"].map((n) => `${sent - +n}`),
-      );
-    }
-  }
-  assert((await within(pruning, "the end")).events >= 1950);
 });

@@ -1,12 +1,10 @@
 /** Retention: a server prunes its directory while it runs. */
-import { REJECT_ON_LOSS } from "../../../support/reading.ts";
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
 import { startRetention } from "../../../../lib/backends/directory/prune/retention.ts";
-import { GapError } from "../../../../mod.ts";
 import { until } from "../../../support/deadline.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
-import { countListings, listNames, make, nameAt, toEventKey } from "../bus_files.ts";
+import { countListings, listNames, make, nameAt } from "../bus_files.ts";
 
 /** Records the delays of all timers, and replaces those of a second and more by 5 ms. */
 function hurry(): Disposable & { readonly waits: number[] } {
@@ -41,27 +39,6 @@ Deno.test("retention keeps a directory within its limits until it is disposed of
   assert.equal(listNames(path).length, 3);
   assert.equal(hurried.waits.length, count + 1, "only this test still waits");
   assert.deepEqual(said, []);
-});
-
-Deno.test("retention removes events as fast as they come, and records them", async () => {
-  using directory = temporaryDirectory();
-  const { path } = directory;
-  await using bus = new DirectoryBus(path);
-  await bus.publish("n", "first");
-  await using _ = startRetention(path, { keep: 100, log: assert.fail });
-  const ids: string[] = [];
-  // Publish more events as soon as those over the limit are gone.
-  for (let round = 0; round < 20; round++) {
-    for (let i = 0; i < 50; i++) ids.push((await bus.publish("n", "")).id);
-    await until("a hundred events", () => listNames(path).length <= 100);
-  }
-  assert.deepEqual(listNames(path), ids.slice(-100));
-  await using events = new DirectoryBus(path).subscribe("n", { ...REJECT_ON_LOSS, from: { after: ids[0] } });
-  await assert.rejects(
-    events.next(),
-    new GapError(path, { after: ids[0], until: toEventKey(ids[ids.length - 101]), topics: ["n"] }),
-  );
-  assert.equal((await events.next()).value?.id, ids.at(-100));
 });
 
 Deno.test("retention looks at an unchanged directory only as often as events become too old", async () => {

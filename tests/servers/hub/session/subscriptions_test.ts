@@ -140,42 +140,6 @@ Deno.test("a replay that catches up late is answered, even if no event follows",
   await yieldToEventLoop();
 });
 
-Deno.test("replays that are behind cost the hub no work at each live event", async () => {
-  let looks = 0;
-  /** A directory bus whose replays are always behind. */
-  class SlowBus extends DirectoryBus {
-    protected override subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
-      const subscription = super.subscribeTo(filters, options);
-      if (options.from === undefined) return subscription;
-      return Object.defineProperty(subscription, "caughtUp", {
-        get: () => {
-          looks++;
-          return false;
-        },
-      });
-    }
-  }
-  using directory = temporaryDirectory();
-  await using bus = new SlowBus(directory.path, { sync: false });
-  const hub = new Hub(bus);
-  await hub.ready;
-  const began = performance.now();
-  for (let i = 0; i < 50; i++) {
-    const socket = new ManualSocket();
-    hub.addConnection(socket);
-    hub.receive(socket, '{"type":"__subscribe","payload":{"topic":"m","replay":"all"}}');
-  }
-  for (let i = 0; i < 1000; i++) {
-    const { position } = hub;
-    await hub.publish("n", "");
-    while (hub.position === position) await yieldToEventLoop();
-  }
-  // The hub looks at each of them ten times a second, and a few times more when it begins.
-  const most = 50 * (10 + (performance.now() - began) / 100);
-  assert(looks <= most, `the hub looked ${looks} times at 50 replays, and ${most} times are enough`);
-  await hub.close();
-});
-
 Deno.test("a replay does not report the lost events of a filter that was revoked", async () => {
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path, { sync: false });

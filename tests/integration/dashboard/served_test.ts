@@ -1,0 +1,16 @@
+/** The bundles for browsers, which esbuild builds again from their source. */
+import assert from "node:assert/strict";
+import { buildServedFiles, bundle } from "../../../tools/release/browser_bundle.ts";
+import served from "../../../lib/dashboard/served.json" with { type: "json" };
+
+Deno.test("the files that a hub serves are the output of `deno task page`", async () => {
+  assert(
+    JSON.stringify(served) === JSON.stringify(await buildServedFiles()),
+    "served.json is old: run `deno task page`",
+  );
+});
+
+Deno.test("the client alone is smaller than 73 KiB", async () => {
+  const { length } = await bundle("lib/spoke/mod.ts", "--minify");
+  assert(length < 73 * 1024, `${length} characters`);
+});

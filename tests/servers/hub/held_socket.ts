@@ -1,0 +1,65 @@
+/** A hub in memory, and a socket whose frames the test holds. */
+import { Hub } from "../../../lib/servers/hub/hub.ts";
+import type { HubOptions } from "../../../lib/servers/hub/options.ts";
+import { MemoryBus } from "../../../mod.ts";
+import type { Heard } from "./raw_websocket.ts";
+
+/** A socket that holds its frames, and reports them as buffered, until the test lets it send. */
+export class HeldSocket extends EventTarget {
+  readonly readyState = 1;
+  readonly protocol: string;
+  readonly handed: string[] = [];
+  ended: [code?: number, reason?: string] | undefined;
+  #sent = 0;
+
+  constructor(protocol = "") {
+    super();
+    this.protocol = protocol;
+  }
+
+  get bufferedAmount(): number {
+    return this.handed.slice(this.#sent).reduce((sum, text) => sum + text.length, 0);
+  }
+
+  send(text: string): void {
+    this.handed.push(text);
+  }
+
+  close(code?: number, reason?: string): void {
+    this.ended = [code, reason];
+  }
+
+  /** Sends all frames. */
+  drain(): void {
+    this.#sent = this.handed.length;
+  }
+
+  /** Receives a message of the client. */
+  say(envelope: unknown): void {
+    this.dispatchEvent(new MessageEvent("message", { data: JSON.stringify(envelope) }));
+  }
+
+  subscribe(topic: string): void {
+    this.say({ type: "__subscribe", payload: { topic } });
+  }
+
+  /** The envelopes that the socket has received. */
+  get envelopes(): Heard[] {
+    return this.handed.flatMap((text) => text.split("\n")).map((line) => JSON.parse(line));
+  }
+}
+
+/** Creates a hub on a bus in memory, which closes at the end of the block. */
+export async function memoryHub(options: HubOptions = {}) {
+  const bus = new MemoryBus();
+  const hub = new Hub(bus, options);
+  await hub.ready;
+  return {
+    bus,
+    hub,
+    async [Symbol.asyncDispose]() {
+      await hub.close();
+      await bus[Symbol.asyncDispose]();
+    },
+  };
+}

@@ -1,0 +1,30 @@
+/** Retention under a flood of events. */
+import assert from "node:assert/strict";
+import { DirectoryBus } from "../../../../../lib/backends/directory/mod.ts";
+import { startRetention } from "../../../../../lib/backends/directory/prune/retention.ts";
+import { GapError } from "../../../../../mod.ts";
+import { listNames, toEventKey } from "../../../../backends/directory/bus_files.ts";
+import { until } from "../../../../support/deadline.ts";
+import { REJECT_ON_LOSS } from "../../../../support/reading.ts";
+import { temporaryDirectory } from "../../../../support/temporary.ts";
+
+Deno.test("retention removes events as fast as they come, and records them", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  await using bus = new DirectoryBus(path);
+  await bus.publish("n", "first");
+  await using _ = startRetention(path, { keep: 100, log: assert.fail });
+  const ids: string[] = [];
+  // Publish more events as soon as those over the limit are gone.
+  for (let round = 0; round < 20; round++) {
+    for (let i = 0; i < 50; i++) ids.push((await bus.publish("n", "")).id);
+    await until("a hundred events", () => listNames(path).length <= 100);
+  }
+  assert.deepEqual(listNames(path), ids.slice(-100));
+  await using events = new DirectoryBus(path).subscribe("n", { ...REJECT_ON_LOSS, from: { after: ids[0] } });
+  await assert.rejects(
+    events.next(),
+    new GapError(path, { after: ids[0], until: toEventKey(ids[ids.length - 101]), topics: ["n"] }),
+  );
+  assert.equal((await events.next()).value?.id, ids.at(-100));
+});

@@ -1,0 +1,5 @@
+/** The gaps of the conformance suite on a directory and on a database. Its tables create hundreds of stores. */
+import { testGaps } from "../../../lib/conformance/gaps.ts";
+import { defineLocalStores } from "../../conformance/local_stores.ts";
+
+for (const store of defineLocalStores()) testGaps(store);

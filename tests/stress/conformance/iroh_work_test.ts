@@ -1,0 +1,6 @@
+/** The work groups of the conformance suite over Iroh. */
+import { testOrderedWork, testWork } from "../../../lib/conformance/work.ts";
+import { iroh } from "../../conformance/memory_backends.ts";
+
+testWork(iroh);
+testOrderedWork(iroh);
