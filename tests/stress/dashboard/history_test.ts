@@ -1,13 +1,13 @@
 /** The pages of stored events that the dashboard reads from a hub. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { parseHubAddress } from "../../lib/backends/hub/address.ts";
-import { type EventPage, History } from "../../lib/dashboard/events/history.ts";
-import { parseSearch } from "../../lib/dashboard/events/search.ts";
-import { type ReadStored, readStored } from "../../lib/dashboard/events/stored.ts";
-import { formatEpochMs } from "../../lib/platform/time/clock.ts";
-import { serveHub } from "../../lib/servers/hub/mod.ts";
-import { temporaryDirectory } from "../support/temporary.ts";
+import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { parseHubAddress } from "../../../lib/backends/hub/address.ts";
+import { type EventPage, History } from "../../../lib/dashboard/events/history.ts";
+import { parseSearch } from "../../../lib/dashboard/events/search.ts";
+import { type ReadStored, readStored } from "../../../lib/dashboard/events/stored.ts";
+import { formatEpochMs } from "../../../lib/platform/time/clock.ts";
+import { serveHub } from "../../../lib/servers/hub/mod.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
 
 const { signal: never } = new AbortController();
 
