@@ -1,10 +1,10 @@
 /** `ollie hub` as a process, with its counters, memory and open files. */
 import { type Running, startListening } from "../../support/ollie.ts";
-import { HubUnderTest } from "./hub_under_test.ts";
+import { ObservedHub } from "./observed_hub.ts";
 import { transportArguments } from "./transport.ts";
 
 /** A running hub. It is killed at the end of the block. */
-export class HubProcess extends HubUnderTest implements AsyncDisposable {
+export class HubProcess extends ObservedHub implements AsyncDisposable {
   /** The process. */
   readonly running: Running;
 

@@ -2,11 +2,11 @@
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { openBus } from "../../../lib/backends/open.ts";
 import { serveHub, type ServeHubOptions } from "../../../lib/servers/hub/mod.ts";
-import { HubUnderTest } from "./hub_under_test.ts";
+import { ObservedHub } from "./observed_hub.ts";
 import { transportOption } from "./transport.ts";
 
 /** A hub and its bus. Both close at the end of the block. */
-export class LocalHub extends HubUnderTest implements AsyncDisposable {
+export class LocalHub extends ObservedHub implements AsyncDisposable {
   readonly #resources: AsyncDisposableStack;
 
   private constructor(url: string, resources: AsyncDisposableStack) {

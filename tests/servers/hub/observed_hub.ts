@@ -2,7 +2,7 @@
 import { until } from "../../support/deadline.ts";
 
 /** The addresses and metrics of a hub. */
-export class HubUnderTest {
+export class ObservedHub {
   /** Its address: `http://127.0.0.1:PORT`, or `https:`. */
   readonly url: string;
 
