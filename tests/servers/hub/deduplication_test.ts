@@ -7,7 +7,7 @@ import { temporaryDirectory } from "../../support/temporary.ts";
 
 Deno.test("a client of a hub cannot suppress the events of another by their deduplication ids", async () => {
   using directory = temporaryDirectory();
-  await using bus = new DirectoryBus(directory.path, { sync: false });
+  await using bus = new DirectoryBus(directory.path);
   const tokens = await Tokens.parse("1 alice\n2 bob");
   await using served = await serveHub(bus, { port: 0, dashboard: false, tokens, anonymous: true });
   const url = served.url.replace("http", "ws");
@@ -24,7 +24,7 @@ Deno.test("a client of a hub cannot suppress the events of another by their dedu
 
 Deno.test("a hub and a 9P server refuse a deduplication id of more than 1000 characters", async () => {
   using directory = temporaryDirectory();
-  await using bus = new DirectoryBus(directory.path, { sync: false });
+  await using bus = new DirectoryBus(directory.path);
   await using hub = await serveHub(bus, { port: 0, dashboard: false });
   await using ninep = await serveNinep(bus, { listen: "tcp:127.0.0.1:0" });
   await using hubClient = new HubBus(hub.url.replace("http", "ws"));

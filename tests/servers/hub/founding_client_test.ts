@@ -34,7 +34,7 @@ async function exchange(client: RawWebSocket, ...envelopes: readonly object[]): 
 
 Deno.test("an id arrives unchanged and matches only itself", async () => {
   using directory = temporaryDirectory();
-  await using hub = await serve(new DirectoryBus(directory.path, { sync: false }));
+  await using hub = await serve(new DirectoryBus(directory.path));
   const client = await hub.connect();
   const ids = ["", ...IDS];
   for (const id of ids) {

@@ -1,5 +1,4 @@
 /** A hub in the process of the test. It saves the 0.4 s of processor time that `ollie hub` takes to start. */
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { openBus } from "../../../lib/backends/open.ts";
 import { serveHub, type ServeHubOptions } from "../../../lib/servers/hub/mod.ts";
 import { ObservedHub } from "./observed_hub.ts";
@@ -14,12 +13,10 @@ export class LocalHub extends ObservedHub implements AsyncDisposable {
     this.#resources = resources;
   }
 
-  /** Opens the bus at an address, and serves it on a free port. A directory does not sync its events. */
+  /** Opens the bus at an address, and serves it on a free port. */
   static async start(address = "mem:", options: ServeHubOptions = {}): Promise<LocalHub> {
     await using stack = new AsyncDisposableStack();
-    const bus = stack.use(
-      address.startsWith("/") ? new DirectoryBus(address, { sync: false }) : await openBus(address),
-    );
+    const bus = stack.use(await openBus(address));
     const { url } = stack.use(await serveHub(bus, { port: 0, ...transportOption(), ...options }));
     return new LocalHub(url, stack.move());
   }

@@ -12,13 +12,13 @@ import { Switchboard } from "./switchboard.ts";
 /** A directory, and a hub on it that keeps its address when it restarts. */
 class Scene implements AsyncDisposable {
   readonly directory = temporaryDirectory();
-  readonly #publisher = new DirectoryBus(this.directory.path, { sync: false });
+  readonly #publisher = new DirectoryBus(this.directory.path);
   readonly #line = new Switchboard(0);
   readonly url = `ws://127.0.0.1:${this.#line.port}/`;
   #running: { readonly bus: DirectoryBus; readonly hub: ServedHub } | undefined;
 
   async start(): Promise<void> {
-    const bus = new DirectoryBus(this.directory.path, { sync: false });
+    const bus = new DirectoryBus(this.directory.path);
     const hub = await serveHub(bus, { port: 0, dashboard: false });
     this.#running = { bus, hub };
     this.#line.target = Number(new URL(hub.url).port);

@@ -23,7 +23,7 @@ export class ServedDirectory implements AsyncDisposable {
   /** Starts a hub on an empty directory. */
   static async start(options: ServeHubOptions = {}): Promise<ServedDirectory> {
     const directory = temporaryDirectory();
-    const bus = new DirectoryBus(directory.path, { sync: false });
+    const bus = new DirectoryBus(directory.path);
     return new ServedDirectory(directory, bus, await serveHub(bus, { port: 0, ...transportOption(), ...options }));
   }
 

@@ -17,7 +17,11 @@ Deno.test("a client that asks for via receives it with stored and live events, a
     await publisher.say({ type: "n", payload, ref: 1, ...more });
     return (await publisher.hear()).payload;
   };
+  // The hub may acknowledge an event before it reads it from the bus. Until then, the event is live.
+  using witness = await RawWebSocket.connect(hub.port);
+  await witness.subscribe("n");
   await publish("old", { via });
+  await witness.hear();
   using plain = await RawWebSocket.connect(hub.port);
   using positioned = await RawWebSocket.connect(hub.port);
   using asking = await RawWebSocket.connect(hub.port);

@@ -10,7 +10,7 @@ type Served = ServedMqtt & { readonly bus: Bus; readonly port: string };
 export async function serveDirectory(options: ServeMqttOptions = {}): Promise<Served & { readonly path: string }> {
   const held = new AsyncDisposableStack();
   const { path } = held.use(temporaryDirectory());
-  return { ...await serve(new DirectoryBus(path, { sync: false }), options, held), path };
+  return { ...await serve(new DirectoryBus(path), options, held), path };
 }
 
 /** Serves a bus in memory on a free port. */

@@ -83,7 +83,7 @@ Deno.test("a publisher that sends a ref gets the event's id, or the error", asyn
 
 Deno.test("a replay has all stored events, the last few, none, or those after an event", async () => {
   using directory = temporaryDirectory();
-  await using bus = new DirectoryBus(directory.path, { sync: false });
+  await using bus = new DirectoryBus(directory.path);
   const ids: string[] = [];
   for (let i = 0; i < 10; i++) ids.push((await bus.publish(i % 2 === 0 ? "even" : "odd", String(i))).id);
   await using hub = await LocalHub.start(directory.path);
@@ -122,7 +122,7 @@ Deno.test("a replay has all stored events, the last few, none, or those after an
 
 Deno.test("live events follow a replay, with their ids, and cancelled filters bring none", async () => {
   using directory = temporaryDirectory();
-  await using bus = new DirectoryBus(directory.path, { sync: false });
+  await using bus = new DirectoryBus(directory.path);
   await bus.publish("color", "1");
   await using hub = await LocalHub.start(directory.path);
   using peer = await RawWebSocket.connect(hub.port);
@@ -169,7 +169,7 @@ Deno.test("live events follow a replay, with their ids, and cancelled filters br
 
 Deno.test("a client of an empty bus gets a position from which it can resume", async () => {
   using directory = temporaryDirectory();
-  await using bus = new DirectoryBus(directory.path, { sync: false });
+  await using bus = new DirectoryBus(directory.path);
   await using hub = await LocalHub.start(directory.path);
   const positions = [];
   for (const replay of [0, "all"]) {
