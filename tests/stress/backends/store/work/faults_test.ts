@@ -14,7 +14,7 @@ Deno.test("a stopped worker keeps its job, and another worker adds the next even
   const path = `${directory.path}/bus`;
   await using bus = new DirectoryBus(path);
   await bus.publish("job.x", "first");
-  const handler = new URL("handler.ts", import.meta.url).pathname;
+  const handler = new URL("../../../../backends/store/work/handler.ts", import.meta.url).pathname;
   const args = ["run", "--quiet", "--no-check", "--no-prompt", "-A", handler, path, "g", directory.path, "600000"];
   const child = new Deno.Command(Deno.execPath(), { args, stdout: "piped" }).spawn();
   try {
