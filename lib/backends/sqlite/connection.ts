@@ -69,7 +69,8 @@ export class Connection implements GroupDatabase, AsyncDisposable {
     checkSchema(this.sql);
     this.sql.exec("PRAGMA cache_size = -16000; PRAGMA temp_store = MEMORY");
     this.table = new DatabaseTable(this.sql);
-    this.#writer = new WriterHandle(new URL("./writer.ts", import.meta.url), openWriter, path);
+    const module = new URL("./writer.ts", import.meta.url);
+    this.#writer = new WriterHandle({ module, openWriter, path, probePath: `${path}-wal` });
     this.#lock = openLock(path, resources);
     if (!(this.#lock instanceof Error)) {
       // SQLite recovers the commit of a process that was killed before its sync. No subscriber may see that unsynced.

@@ -7,6 +7,7 @@
  * @module
  */
 import type { MessagePort as NodeMessagePort } from "node:worker_threads";
+import { isOutOfDescriptors } from "../runtime/errors.ts";
 import { applyCommand, type Arguments, type Command, type Returned } from "./group_commit.ts";
 import { decodeError, type Writer, type WriterRequest, type WriterResponse } from "./writer_thread_server.ts";
 
@@ -21,6 +22,9 @@ type Port = MessagePort & NodeMessagePort;
 
 /** Maximum time for which an exiting program waits for the thread, in milliseconds. */
 const EXIT_TIMEOUT_MS = 1000;
+
+/** Number of file descriptors that a new thread needs, with a margin. */
+const THREAD_DESCRIPTORS = 16;
 
 /** An open writer, in either thread. */
 interface OpenWriter {
@@ -46,20 +50,25 @@ export function findReadableModules(): URL | undefined {
   return state === "granted" && !partial ? path : undefined;
 }
 
+/** Describes how to open a writer. */
+export interface WriterSource<Target extends Writer> {
+  /** The module from which the thread imports `openWriter`. */
+  readonly module: URL;
+  readonly openWriter: (path: string) => Promise<Target>;
+  readonly path: string;
+  /** A file without locks, which is opened to count the free descriptors. */
+  readonly probePath: string;
+}
+
 /** A writer in the thread, or else in the caller's. It opens at its first call. */
 export class WriterHandle<Target extends Writer> {
-  readonly #module: URL;
-  readonly #openWriter: (path: string) => Promise<Target>;
-  readonly #path: string;
+  readonly #source: WriterSource<Target>;
   #opening: Promise<OpenWriter> | undefined;
   #writer: OpenWriter | undefined;
   #isClosed = false;
 
-  /** @param module The thread imports `openWriter` from here. */
-  constructor(module: URL, openWriter: (path: string) => Promise<Target>, path: string) {
-    this.#module = module;
-    this.#openWriter = openWriter;
-    this.#path = path;
+  constructor(source: WriterSource<Target>) {
+    this.#source = source;
   }
 
   /** Calls a method of the writer. */
@@ -78,9 +87,14 @@ export class WriterHandle<Target extends Writer> {
   }
 
   async #open(): Promise<OpenWriter> {
-    const thread = await (sharedThread ??= WriterThread.start().catch(() => undefined));
-    if (thread !== undefined) return await thread.open(this.#module, this.#path);
-    const writer = await this.#openWriter(this.#path);
+    const { module, openWriter, path, probePath } = this.#source;
+    if (sharedThread === undefined && hasFreeDescriptors(probePath)) {
+      sharedThread = WriterThread.start().catch(() => undefined);
+    }
+    // The thread may fail to load the module. An error of the database recurs below.
+    const remote = await (await sharedThread)?.open(module, path).catch(() => undefined);
+    if (remote !== undefined) return remote;
+    const writer = await openWriter(path);
     const close = () => writer.close();
     return { call: (command) => applyCommand(writer, command), close, closeSync: close };
   }
@@ -97,6 +111,17 @@ export class WriterHandle<Target extends Writer> {
   closeSync(): void {
     if (!this.#isClosed) this.#writer?.closeSync();
     this.#isClosed = true;
+  }
+}
+
+/** Deno panics if a new thread gets no file descriptor, and the clients of a server can take all of them. */
+function hasFreeDescriptors(probePath: string): boolean {
+  using files = new DisposableStack();
+  try {
+    for (let count = 0; count < THREAD_DESCRIPTORS; count++) files.use(Deno.openSync(probePath));
+    return true;
+  } catch (error) {
+    return !isOutOfDescriptors(error);
   }
 }
 

@@ -55,7 +55,8 @@ interface GroupConnection extends GroupDatabase {
 
 async function connect(busPath: string, create: boolean): Promise<GroupConnection> {
   const reader = await DirectoryGroupDatabase.open(busPath, create);
-  const writer = new WriterHandle(new URL("./group_writer.ts", import.meta.url), openWriter, busPath);
+  const module = new URL("./group_writer.ts", import.meta.url);
+  const writer = new WriterHandle({ module, openWriter, path: busPath, probePath: busPath });
   return {
     sql: reader.sql,
     get isRemoved() {
