@@ -34,15 +34,19 @@ index?.add([nameAt(0)]);
 // The subscription waits, and the worker has given its job back.
 await until("the subscription", () => events.caughtUp === false);
 await until("the worker", async () => (await bus.groups.jobs("g", ["retrying"])).length > 0);
-// This process has to sync the second event by itself.
-const syncAttempt = Promise.withResolvers<void>();
-const { openSync } = Deno;
+// This process has to sync the second event by itself, or to list the directory if its barrier has failed.
+const attempt = Promise.withResolvers<void>();
+const { openSync, readDir } = Deno;
 using _openSync = replace("openSync", (file, options) => {
-  if (file === `${path}/events`) syncAttempt.resolve();
+  if (file === `${path}/events`) attempt.resolve();
   return openSync(file, options);
 });
+using _readDir = replace("readDir", (file) => {
+  attempt.resolve();
+  return readDir(file);
+});
 Deno.renameSync(`${directory}/second`, `${path}/events/${nameAt(1)}.second`);
-await syncAttempt.promise;
+await attempt.promise;
 for (const file of files) file.close();
 
 const [{ value: event }, { value: job }] = await next;

@@ -20,10 +20,10 @@ async function echo(transport: SpokeTransport): Promise<unknown> {
 Deno.test("a Spoke uses a MessagePort, or an object with one, such as a SharedWorker", async () => {
   await using bus = new MemoryBus();
   const hub = new Hub(bus);
-  for (const transportOf of [(port: MessagePort) => port, (port: MessagePort) => ({ port })]) {
+  for (const toTransport of [(port: MessagePort) => port, (port: MessagePort) => ({ port })]) {
     const { port1, port2 } = new MessageChannel();
     hub.addConnection(port1);
-    assert.equal(await echo(transportOf(port2)), "red");
+    assert.equal(await echo(toTransport(port2)), "red");
     await until("the end of the subscription", () => hub.stats.subscriptions === 0);
     hub.removeConnection(port1);
     port1.close();

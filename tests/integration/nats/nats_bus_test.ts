@@ -277,8 +277,8 @@ testOnNats(
         (error: Error) => error.message.includes(`the event "${after}" is not in the stream`),
       );
       await bus.publish("a", "next");
-      // After an id from an unknown stream, the subscription continues from the start.
-      assert.equal((await takeTexts(events, 1))[0], after === "7-abc" ? "1" : "next");
+      // The stream was replaced or has lost events, so any stored event may be new.
+      assert.equal((await takeTexts(events, 1))[0], "1");
       await events.return();
     }
   },

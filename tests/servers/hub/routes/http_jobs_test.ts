@@ -192,9 +192,9 @@ Deno.test("requests for the same list share it", async () => {
   await using handler = await createHubHandler(bus);
   let lists = 0;
   const { groups } = bus;
-  const [list, jobsOf] = [groups.list.bind(groups), groups.jobs.bind(groups)];
+  const [list, listJobs] = [groups.list.bind(groups), groups.jobs.bind(groups)];
   groups.list = () => (lists++, list());
-  groups.jobs = (...request) => (lists++, jobsOf(...request));
+  groups.jobs = (...request) => (lists++, listJobs(...request));
   const ask = (path: string) => handler(new Request(`http://localhost/work/${path}`));
   const responses = await Promise.all(["", "", "", "g", "g", "g"].map(ask));
   assert.equal(lists, 2);
