@@ -1,5 +1,5 @@
 /**
- * Runs `deno task test:only` with the same arguments. Prints only the totals if it passes, and otherwise all lines but
+ * Runs the quick tests, for `deno task test`. Prints only the totals if they pass, and otherwise all lines but
  * those of passed tests. A terminal also shows a running count.
  *
  * Deno's reporter `dot` prints a line for each test into a pipe, and does not name a test that the watchdog cancels.
@@ -7,13 +7,18 @@
  * @module
  */
 import { stripVTControlCharacters } from "node:util";
+import { listBatchedFiles } from "../tests/batches/batch.ts";
+
+/** `test:rest` runs the tests and the examples in these. */
+const SLOW_PATHS = ["tests/integration", "tests/stress", "docs", "lib", "cli.ts", "mod.ts"];
 
 const PASSED = / \.\.\. ok \(\S+\)$/;
 const FAILED = / \.\.\. (FAILED|cancelled)/;
 const TOTALS = /^ok \| \d+ passed/;
 
+const ignored = ["dist", ...SLOW_PATHS, ...listBatchedFiles()];
 const tests = new Deno.Command(Deno.execPath(), {
-  args: ["task", "--quiet", "test:only", ...Deno.args],
+  args: ["task", "--quiet", "test:only", "--doc", `--ignore=${ignored}`, ...Deno.args],
   stdout: "piped",
 }).spawn();
 
