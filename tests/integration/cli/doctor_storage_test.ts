@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { StorageType } from "../../../lib/backends/nats/library.ts";
 import { until } from "../../support/deadline.ts";
 import { ollie } from "../../support/ollie.ts";
-import { NatsServer } from "../nats/nats_server.ts";
-import { TestRedis } from "../redis/redis_server.ts";
+import { NatsServer } from "../backends/nats/nats_server.ts";
+import { TestRedis } from "../backends/redis/redis_server.ts";
 
 async function assertReport(args: readonly string[], status: number, ...lines: readonly RegExp[]): Promise<void> {
   const { code, stdout, stderr } = await ollie(["doctor", ...args]);

@@ -6,7 +6,7 @@ import { jobs, threeJobs } from "../../cli/commands/three_jobs.ts";
 import { OLLIE, ollie, Running } from "../../support/ollie.ts";
 import { takeJob } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { NatsServer } from "../nats/nats_server.ts";
+import { NatsServer } from "../backends/nats/nats_server.ts";
 
 Deno.test("ollie jobs --watch updates the table when jobs are added", async () => {
   using directory = temporaryDirectory();

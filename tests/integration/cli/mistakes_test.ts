@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { ollie, OLLIE_IN_SHELL, Running, shell } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { NatsServer } from "../nats/nats_server.ts";
-import { TestRedis } from "../redis/redis_server.ts";
+import { NatsServer } from "../backends/nats/nats_server.ts";
+import { TestRedis } from "../backends/redis/redis_server.ts";
 
 Deno.test("pub and link say once that a bus keeps no events, and how to keep them", async () => {
   using directory = temporaryDirectory();

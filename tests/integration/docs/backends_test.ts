@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { startHub } from "../../servers/hub/running_hub.ts";
 import { shell, startServer } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { NatsServer } from "../nats/nats_server.ts";
-import { TestRedis } from "../redis/redis_server.ts";
+import { NatsServer } from "../backends/nats/nats_server.ts";
+import { TestRedis } from "../backends/redis/redis_server.ts";
 import { parseExamples } from "./page.ts";
 
 const [{ code: EXAMPLES }] = parseExamples("docs/guides/history.md");

@@ -1,6 +1,6 @@
 /** The shell examples of the README and of the guides run, and print what the pages say. */
 import { globSync } from "node:fs";
-import { TestRedis } from "../redis/redis_server.ts";
+import { TestRedis } from "../backends/redis/redis_server.ts";
 import { startMosquitto } from "./mosquitto.ts";
 import { parseExamples, runPage, runsHere } from "./page.ts";
 

@@ -12,8 +12,8 @@ import { startIrohHub } from "../../servers/iroh/iroh_hub.ts";
 import { ollie, Running, startServer } from "../../support/ollie.ts";
 import { freePort } from "../../support/ports.ts";
 import { exists, temporaryDirectory } from "../../support/temporary.ts";
-import { NatsServer } from "../nats/nats_server.ts";
-import { TestRedis } from "../redis/redis_server.ts";
+import { NatsServer } from "../backends/nats/nats_server.ts";
+import { TestRedis } from "../backends/redis/redis_server.ts";
 
 const ROOT = new URL("../../../", import.meta.url).pathname;
 

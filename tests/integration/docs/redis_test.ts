@@ -1,7 +1,7 @@
 /** The commands of docs/reference/redis.md: they run, and print what their comments say. */
 import assert from "node:assert/strict";
 import { shell } from "../../support/ollie.ts";
-import { CLIENT, TestRedis } from "../redis/redis_server.ts";
+import { CLIENT, TestRedis } from "../backends/redis/redis_server.ts";
 
 const DOCUMENT = Deno.readTextFileSync(new URL("../../../docs/reference/redis.md", import.meta.url));
 

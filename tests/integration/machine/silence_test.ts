@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { OPCODE, RawWebSocket } from "../../servers/hub/raw_websocket.ts";
 import { ollie, shell, succeed } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { NatsServer } from "../nats/nats_server.ts";
-import { TestRedis } from "../redis/redis_server.ts";
+import { NatsServer } from "../backends/nats/nats_server.ts";
+import { TestRedis } from "../backends/redis/redis_server.ts";
 import { parsePort, startServers } from "./servers.ts";
 
 /**

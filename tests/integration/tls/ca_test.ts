@@ -6,11 +6,11 @@ import { exportJWK, generateKeyPair, SignJWT } from "jose";
 import { explainCertificateError } from "../../../lib/platform/network/certificates.ts";
 import { serveHub } from "../../../lib/servers/hub/mod.ts";
 import { Spoke } from "../../../lib/spoke/mod.ts";
-import { check } from "../cli/commands/hub_check.ts";
 import { HubProcess } from "../../servers/hub/hub_process.ts";
 import { OLLIE, ollie, OLLIE_IN_SHELL, Running, shell } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { WebServer } from "../hub/web_server.ts";
+import { check } from "../cli/commands/hub_check.ts";
+import { WebServer } from "../servers/hub/web_server.ts";
 import { UNKNOWN_ISSUER } from "./certificate.ts";
 
 /** Makes the certificate of a CA, `ca.pem`, and those of servers, which all have the key `key.pem`. */

@@ -1,4 +1,4 @@
-/** The rule for proxies. `tests/integration/hub/forward_proxy_test.ts` runs the subcommands through real ones. */
+/** The rule for proxies. `tests/integration/servers/hub/forward_proxy_test.ts` runs the subcommands through real ones. */
 import assert from "node:assert/strict";
 import { parseUrlCredentials, type ProxyVariables, selectProxy } from "../../../lib/platform/network/proxy.ts";
 

@@ -7,7 +7,7 @@ import { cpSync, globSync } from "node:fs";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { Spoke } from "../../../lib/spoke/mod.ts";
 import { BUNDLE, getBundleArguments, IMPORT_MAP, ROOT } from "../../../tools/release/program.ts";
-import { TestRedis } from "../../integration/redis/redis_server.ts";
+import { TestRedis } from "../../integration/backends/redis/redis_server.ts";
 import { end, ollie, Running, subcommandNames } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { ATTEMPT_COUNT } from "./attack.ts";

@@ -1,0 +1,160 @@
+/** `ollie link` from and to NATS: a stream receives each event once, even if processes are killed. */
+import assert from "node:assert/strict";
+import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { NatsBus } from "../../../../lib/backends/nats/nats_bus.ts";
+import { readPayloads } from "../../../backends/directory/bus_files.ts";
+import { until, within } from "../../../support/deadline.ts";
+import { ollie, Running } from "../../../support/ollie.ts";
+import { take } from "../../../support/reading.ts";
+import { temporaryDirectory } from "../../../support/temporary.ts";
+import { NatsServer, type NatsServerOptions } from "./nats_server.ts";
+
+function testOnNats(
+  name: string,
+  options: NatsServerOptions,
+  run: (server: NatsServer, directory: string) => Promise<void>,
+): void {
+  Deno.test({
+    name,
+    fn: async () => {
+      using directory = temporaryDirectory();
+      await using server = await NatsServer.start(options);
+      await run(server, directory.path);
+    },
+  });
+}
+
+/** Returns the number of events in a stream. */
+async function countMessages(server: NatsServer, stream: string): Promise<number> {
+  let count = 0;
+  await server.administer(async ({ streams }) => {
+    count = (await streams.info(stream).catch(() => undefined))?.state.messages ?? 0;
+  });
+  return count;
+}
+
+/** Returns the payloads of the events in a stream. */
+async function fetchPayloads(server: NatsServer, stream: string, count: number): Promise<string[]> {
+  await using bus = new NatsBus(server.url(), { stream });
+  await using events = bus.subscribe(">", { from: "start" });
+  return (await take(events, count)).map(({ payload }) => new TextDecoder().decode(payload));
+}
+
+const TO_STREAM = ["--stream", "EVENTS", "--create-stream"];
+
+testOnNats(
+  "a stream has each event once, in order, when the link is killed again and again",
+  { jetStream: true },
+  async (server, directory) => {
+    const a = `${directory}/a`;
+    await using bus = new DirectoryBus(a);
+    const count = 3000;
+    for (let i = 0; i < count; i++) await bus.publish("n", `${i}`);
+    const args = ["--cursor", `${directory}/cursor`, ...TO_STREAM, a, server.url()];
+    for (let run = 0; run < 5; run++) {
+      await using link = await Running.link(...args);
+      const before = await countMessages(server, "EVENTS");
+      await until("some more", async () => await countMessages(server, "EVENTS") > Math.min(count - 1, before + 100));
+      link.signal("SIGKILL");
+    }
+    await using link = await Running.link(...args);
+    await until("all of them", async () => await countMessages(server, "EVENTS") >= count);
+    await bus.publish("n", "last");
+    await until("the last one", async () => await countMessages(server, "EVENTS") > count);
+    assert.equal(await countMessages(server, "EVENTS"), count + 1);
+    link.signal("SIGTERM");
+    assert.equal((await within(link.status, "the end")).code, 0);
+    const all = [...Array.from({ length: count }, (_, i) => `${i}`), "last"];
+    assert.deepEqual(await fetchPayloads(server, "EVENTS", count + 1), all);
+  },
+);
+
+testOnNats(
+  "a stream has each event once when its server is killed and restarted",
+  { jetStream: true },
+  async (server, directory) => {
+    const a = `${directory}/a`;
+    await using bus = new DirectoryBus(a);
+    await using link = await Running.link("--cursor", `${directory}/cursor`, ...TO_STREAM, a, server.url());
+    await bus.publish("n", "0");
+    await until("the first", async () => await countMessages(server, "EVENTS") === 1);
+    await server.kill();
+    for (let i = 1; i < 50; i++) await bus.publish("n", `${i}`);
+    assert.equal(await link.stderr.next(), `ollie link: ${server.url()} does not answer; events wait until it does`);
+    await server.restart();
+    assert.equal(await link.stderr.next(), `ollie link: ${server.url()} is back`);
+    await until("all of them", async () => await countMessages(server, "EVENTS") >= 50);
+    assert.deepEqual(await fetchPayloads(server, "EVENTS", 50), Array.from({ length: 50 }, (_, i) => `${i}`));
+  },
+);
+
+testOnNats(
+  "links in a circle through a stream, or through a server without one, copy each event once",
+  { jetStream: true },
+  async (server, directory) => {
+    const args = [TO_STREAM, []];
+    for (const [i, options] of args.entries()) {
+      const a = `${directory}/${i}`;
+      const address = server.url(`circle${i}`);
+      await using there = await Running.link(...options, a, address);
+      await using back = await Running.link(...options, address, a);
+      await using bus = new DirectoryBus(a);
+      await using nats = new NatsBus(address, { stream: options.at(1) });
+      await using events = nats.subscribe(">");
+      await events.ready;
+      for (let n = 0; n < 50; n++) await Promise.all([bus.publish("n", `a ${n}`), nats.publish("n", `nats ${n}`)]);
+      await bus.publish("n", "last");
+      const seen = (await take(events, 101)).map(({ payload }) => new TextDecoder().decode(payload));
+      await nats.publish("n", "the very last");
+      await until("the very last", () => readPayloads(a).includes("the very last"));
+      for (const link of [there, back]) {
+        link.signal("SIGTERM");
+        await link.status;
+        assert.deepEqual((await link.stderr.rest()).filter((line) => !line.includes("keeps no events")), []);
+      }
+      const expected = Array.from({ length: 50 }, (_, n) => [`a ${n}`, `nats ${n}`]).flat();
+      assert.deepEqual(seen.sort(), [...expected, "last"].sort());
+      assert.deepEqual(readPayloads(a).sort(), [...expected, "last", "the very last"].sort());
+      // This event was published after the others, so those have arrived.
+      const { value } = await events.next();
+      assert.equal(new TextDecoder().decode(value?.payload), "the very last");
+    }
+  },
+);
+
+testOnNats("a link between two streams copies each event once", { jetStream: true }, async (server, directory) => {
+  await ollie(["pub", "-d", "red", ...TO_STREAM, server.url("a"), "color"]);
+  const args = ["--stream", "COPY", "--create-stream", server.url("a"), server.url("ollie")];
+  await using link = await Running.link("--cursor", `${directory}/cursor`, ...args);
+  await until("the event", async () => await countMessages(server, "COPY") === 1);
+  assert.deepEqual(await fetchPayloads(server, "COPY", 1), ["red"]);
+  link.signal("SIGTERM");
+  assert.equal((await link.status).code, 0);
+});
+
+testOnNats(
+  "a link from a NATS server without a stream refuses a cursor, and one to NATS reports events that are too long",
+  {
+    config: "max_payload: 2000",
+  },
+  async (server, directory) => {
+    const cursor = ["--cursor", `${directory}/cursor`];
+    const { code, stderr } = await ollie(["link", ...cursor, server.url(), `${directory}/b`]);
+    assert.equal(code, 1);
+    assert.match(stderr, /^ollie link: [^\n]*keeps no events[^\n]*\n$/);
+    const a = `${directory}/a`;
+    await using bus = new DirectoryBus(a);
+    await using link = await Running.link(...cursor, a, server.url());
+    await using nats = new NatsBus(server.url());
+    await using events = nats.subscribe(">");
+    await events.ready;
+    await bus.publish("n", "x".repeat(3000));
+    await bus.publish("n", "short");
+    assert.equal((await take(events, 1))[0].payload.length, 5);
+    assert.match(await link.stderr.next() ?? "", /keeps no events/);
+    assert.match(
+      await link.stderr.next() ?? "",
+      /is not copied: the event has 3000 bytes: nats:\S+ takes at most 2000/,
+    );
+  },
+);

@@ -1,0 +1,155 @@
+/** Runs a real `nats-server` on a free port. It can be killed and restarted with its data. */
+import { jetstreamManager, type NatsConnection } from "../../../../lib/backends/nats/library.ts";
+import { connect, DenoTransport } from "../../../../lib/backends/nats/transport.ts";
+import { until } from "../../../support/deadline.ts";
+import { freePort } from "../../../support/ports.ts";
+import { ServerProcess } from "../../../support/server_process.ts";
+
+/** Options of a server. */
+export interface NatsServerOptions {
+  /** Whether to enable JetStream. `@default {false}` */
+  readonly jetStream?: boolean;
+  /** Lines for its configuration. */
+  readonly config?: string;
+}
+
+/** A client's connection, as a server reports it. */
+export interface ClientConnection {
+  /** The name that the client has given itself. */
+  readonly name?: string;
+  /** The language that its transport reports. */
+  readonly lang: string;
+  /** Bytes of the events that it was sent. */
+  readonly out_bytes: number;
+  /** Number of its subscriptions. */
+  readonly subscriptions: number;
+}
+
+/** A server. */
+export class NatsServer extends ServerProcess {
+  /** The program to run. `.ci/install` builds this one, the current release. */
+  static program = "nats-server-current";
+  /** Its port at 127.0.0.1. */
+  readonly port: number;
+  /** The URL of its monitoring endpoints. */
+  readonly monitorUrl: string;
+  readonly #arguments: readonly string[];
+
+  private constructor(port: number, monitorPort: number, { jetStream = false, config = "" }: NatsServerOptions) {
+    super();
+    const { path } = this.directory;
+    Deno.writeTextFileSync(`${path}/config`, config);
+    this.port = port;
+    this.monitorUrl = `http://127.0.0.1:${monitorPort}`;
+    this.#arguments = [
+      ...["-c", `${path}/config`, "-a", "127.0.0.1", "-p", `${port}`, "-m", `${monitorPort}`, "-l", this.logFile],
+      ...jetStream ? ["-js", "-sd", `${path}/streams`] : [],
+    ];
+  }
+
+  /** Whether the program has message schedules, which delayed events need. */
+  static get hasSchedules(): boolean {
+    return NatsServer.program === "nats-server-current";
+  }
+
+  /** Starts a server. */
+  static async start(options: NatsServerOptions = {}): Promise<NatsServer> {
+    const server = new NatsServer(await freePort(), await freePort(), options);
+    await server.restart();
+    return server;
+  }
+
+  /** Returns the address of a bus on this server. */
+  url(prefix = "ollie"): string {
+    return `nats://127.0.0.1:${this.port}/${prefix}`;
+  }
+
+  /** Connects a client that is not Ollie's. */
+  connect(): Promise<NatsConnection> {
+    return connect({ servers: `127.0.0.1:${this.port}` }, () => new DenoTransport());
+  }
+
+  /** Runs a function that changes its streams. */
+  async administer(
+    work: (manager: Awaited<ReturnType<typeof jetstreamManager>>) => Promise<unknown>,
+  ): Promise<void> {
+    const nats = await this.connect();
+    try {
+      await work(await jetstreamManager(nats));
+    } finally {
+      await nats.close();
+    }
+  }
+
+  /** Starts two servers that are a cluster. */
+  static async startCluster(): Promise<NatsServer[]> {
+    const route = `127.0.0.1:${await freePort()}`;
+    const first = await NatsServer.start({ config: `cluster { name: test, listen: '${route}' }` });
+    const second = await NatsServer.start({
+      config: `cluster { name: test, listen: '127.0.0.1:-1', routes: ['nats://${route}'] }`,
+    });
+    return [first, second];
+  }
+
+  /** Starts three servers with JetStream that are a cluster, and waits until each knows the leader. */
+  static async startJetStreamCluster(): Promise<readonly NatsServer[] & AsyncDisposable> {
+    const ports = await Array.fromAsync({ length: 3 }, () => freePort());
+    const routes = JSON.stringify(ports.map((port) => `nats://127.0.0.1:${port}`));
+    const nodes = await Promise.all(ports.map((port, index) => {
+      const cluster = `cluster { name: test, listen: '127.0.0.1:${port}', routes: ${routes} }`;
+      return NatsServer.start({ jetStream: true, config: `server_name: node${index}\n${cluster}` });
+    }));
+    await using starting = new AsyncDisposableStack();
+    for (const node of nodes) starting.use(node);
+    for (const node of nodes) await until("a leader of JetStream", () => node.#knowsLeader());
+    const running = starting.move();
+    return Object.assign(nodes, { [Symbol.asyncDispose]: () => running.disposeAsync() });
+  }
+
+  async #knowsLeader(): Promise<boolean> {
+    const response = await fetch(`${this.monitorUrl}/jsz`);
+    return Boolean((await response.json()).meta_cluster?.leader);
+  }
+
+  /**
+   * Waits until each node of a cluster has an entry in the Raft log of each replicated stream and consumer. The vote of
+   * a node that restarts with an empty log counts only if all nodes vote, so two of three could elect no leader.
+   */
+  static async awaitReplicas(nodes: readonly NatsServer[]): Promise<void> {
+    await until("the replicas", async () => {
+      const groupsByNode = await Promise.all(nodes.map((node) => node.#fetchRaftGroups()));
+      const names = groupsByNode.flatMap((groups) => Object.keys(groups));
+      return groupsByNode.every((groups) => names.every((name) => groups[name]?.committed));
+    });
+  }
+
+  async #fetchRaftGroups(): Promise<Partial<Record<string, { readonly committed: number }>>> {
+    const response = await fetch(`${this.monitorUrl}/raftz?acc=$G`);
+    return (await response.json()).$G ?? {};
+  }
+
+  /** Returns the connections of all clients, the oldest first. */
+  async connections(): Promise<ClientConnection[]> {
+    const response = await fetch(`${this.monitorUrl}/connz`);
+    return (await response.json()).connections;
+  }
+
+  /** Returns those of Ollie's clients. */
+  async clients(): Promise<ClientConnection[]> {
+    return (await this.connections()).filter(({ name }) => name === "ollie");
+  }
+
+  override async restart(): Promise<void> {
+    await this.launch(NatsServer.program, this.#arguments, () => answers(this.port));
+  }
+}
+
+async function answers(port: number): Promise<boolean> {
+  try {
+    using connection = await Deno.connect({ hostname: "127.0.0.1", port });
+    const buffer = new Uint8Array(8);
+    return await connection.read(buffer) !== null;
+  } catch {
+    return false;
+  }
+}

@@ -1,0 +1,115 @@
+/** `--retention` as the limits of a stream, and `ollie prune` as its purge. */
+import assert from "node:assert/strict";
+import { NatsBus } from "../../../../lib/backends/nats/mod.ts";
+import { until } from "../../../support/deadline.ts";
+import { OLLIE, ollie, Running } from "../../../support/ollie.ts";
+import { storedTexts, takeJob } from "../../../support/reading.ts";
+import { NatsServer } from "./nats_server.ts";
+import { testOnNats } from "./test_on_nats.ts";
+
+const STREAM = { stream: "EVENTS", createStream: true };
+
+async function publishSix(bus: NatsBus): Promise<void> {
+  for (const text of ["a1", "b1", "a2", "b2", "a3", "b3"]) await bus.publish(text[0], text);
+}
+
+testOnNats("prune purges the events of a stream beyond each limit", STREAM, async (bus, server) => {
+  await publishSix(bus);
+  assert.equal((await bus.prune({ olderThanMs: 3_600_000 })).events, 0);
+  assert.equal((await bus.prune({ keep: 1, dryRun: true })).events, 5);
+  const { stdout, stderr } = await ollie(["prune", "--stream", "EVENTS", "-e", "b", "--keep", "1", server.url()]);
+  assert.deepEqual([stdout, stderr], ["removed 2 events (4 bytes)\n", ""]);
+  assert.deepEqual(await storedTexts(bus), ["a1", "a2", "a3", "b3"]);
+  await bus.prune({ maxBytes: 5 });
+  assert.deepEqual(await storedTexts(bus), ["a3", "b3"]);
+  await bus.prune({ olderThanMs: 1 });
+  assert.deepEqual(await storedTexts(bus), []);
+});
+
+testOnNats("prune spares the unfinished jobs of a stream unless it is forced", STREAM, async (bus) => {
+  await publishSix(bus);
+  await using jobs = bus.work("g");
+  await jobs.next();
+  const { events, unfinished } = await bus.prune({ keep: 2 });
+  assert.deepEqual([events, unfinished], [0, 4]);
+  assert.equal((await bus.prune({ keep: 2, force: true })).events, 4);
+});
+
+testOnNats("prune still spares an unfinished job after it has removed a finished one", STREAM, async (bus) => {
+  await publishSix(bus);
+  await using jobs = bus.work("g");
+  await (await takeJob(jobs)).ack();
+  await (await takeJob(jobs)).fail();
+  assert.equal((await bus.prune({ keep: 0 })).events, 1);
+  assert.equal((await bus.prune({ keep: 0 })).events, 0);
+});
+
+testOnNats("a group that begins with new events counts each as a waiting job", STREAM, async (bus) => {
+  for (const topic of ["a", "b"]) await bus.publish(topic, "");
+  const jobs = bus.work("g", ">", { from: "now" });
+  await jobs.ready;
+  await jobs.return();
+  for (const topic of ["b", "c", "b"]) await bus.publish(topic, "");
+  assert.equal((await bus.groups?.list())?.[0].jobs.waiting, 3);
+});
+
+const GROUP_FILTERS = {
+  "an exact subject": ["a.order:1"],
+  "a filter on ids": ["a.order:*"],
+  "overlapping filters": ["*.order:1", "b.*"],
+  "many filters": Array.from({ length: 20 }, (_, i) => `a.order:${i}`),
+};
+
+for (const [kind, filters] of Object.entries(GROUP_FILTERS)) {
+  testOnNats(`other events do not count as the jobs of a group with ${kind}`, STREAM, async (bus) => {
+    {
+      await using jobs = bus.work("g", filters);
+      await jobs.ready;
+    }
+    const readBacklog = async () => {
+      const [{ jobs, oldest }] = await bus.groups?.list() ?? [];
+      const { events, unfinished } = await bus.prune({ keep: 0, dryRun: true });
+      return { waiting: jobs.waiting, oldest, events, unfinished };
+    };
+    await Promise.all(Array.from({ length: 100 }, () => bus.publish("a.sensor", "")));
+    assert.deepEqual(await readBacklog(), { waiting: 0, oldest: undefined, events: 100, unfinished: 0 });
+    const { time } = await bus.publish("a.order:1", "job");
+    assert.deepEqual(await readBacklog(), { waiting: 1, oldest: time, events: 100, unfinished: 1 });
+    await bus.prune({ keep: 0 });
+    assert.deepEqual(await storedTexts(bus), ["job"]);
+  });
+}
+
+testOnNats("a server's retention sets the limits of a stream", STREAM, async (bus, server) => {
+  await publishSix(bus);
+  const rule = "keep=2,older-than=100s,max-bytes=100000";
+  await using _ = new Running([...OLLIE, "hub", "--listen", "127.0.0.1:0", "--retention", rule, server.url()]);
+  await server.administer(async ({ streams }) => {
+    await until("the limit", async () => (await streams.info("EVENTS")).state.messages === 2);
+    const { config } = await streams.info("EVENTS");
+    assert.deepEqual([config.max_msgs, config.max_age, config.max_bytes], [2, 100e9, 100_000]);
+  });
+});
+
+testOnNats("a stream refuses by name the rules that it cannot express", STREAM, async (bus, server) => {
+  await assert.rejects(bus.setRetention({ filter: "a", keep: 1 }), /cannot express topic=/);
+  await assert.rejects(bus.setRetention({ keep: 1, keepLatest: true }), /cannot express keep-latest/);
+  await assert.rejects(bus.setRetention({ keep: 0 }), /keep=0/);
+  await assert.rejects(bus.prune({ keep: 1, keepLatest: true }), /cannot express keep-latest/);
+  await assert.rejects(bus.prune({ filter: "a:*", keep: 1 }), /cannot express the filter "a:\*"/);
+  await using part = new NatsBus(server.url("ollie.part"), STREAM);
+  await assert.rejects(part.setRetention({ keep: 1 }), /also stores other subjects/);
+});
+
+if (NatsServer.hasSchedules) {
+  testOnNats("schedules take no place in a stream, and outlast its limits and purges", STREAM, async (bus) => {
+    const { id } = await bus.publish("n", "far", { due: "2999-12-24" });
+    assert.match((await bus.publish("n", "first")).id, /^1-/);
+    await bus.setRetention({ keep: 1 });
+    await publishSix(bus);
+    await bus.prune({ keep: 0 });
+    await bus.publish("n", "soon", { due: new Date(Date.now() + 100).toISOString() });
+    await until("the event", async () => (await storedTexts(bus)).includes("soon"));
+    assert.deepEqual((await bus.later?.list())?.map(({ id }) => id), [id]);
+  });
+}

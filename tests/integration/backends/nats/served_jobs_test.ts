@@ -1,0 +1,15 @@
+/** The jobs of servers on NATS. */
+import { NatsBus } from "../../../../lib/backends/nats/nats_bus.ts";
+import { testServedJobs } from "../store/work/served_jobs.ts";
+import { NatsServer } from "./nats_server.ts";
+
+testServedJobs("NATS", async () => {
+  await using stack = new AsyncDisposableStack();
+  const server = stack.use(await NatsServer.start({ jetStream: true }));
+  const bus = stack.use(new NatsBus(server.url(), { stream: "EVENTS", createStream: true }));
+  // The jobs of a killed hub wait for the consumer's ack-wait.
+  await using jobs = bus.work("g");
+  await jobs.ready;
+  await server.administer(({ consumers }) => consumers.update("EVENTS", "work-g", { ack_wait: 3e9 }));
+  return Object.assign(stack.move(), { bus, args: ["--stream", "EVENTS", server.url()] });
+});

@@ -1,0 +1,122 @@
+/** What a publisher on Redis promises while the server is away: a limit of bytes and of time, and a clear error. */
+import assert from "node:assert/strict";
+import { parseRedisAddress } from "../../../../lib/backends/redis/address.ts";
+import { ChannelPublisher } from "../../../../lib/backends/redis/channels/publisher.ts";
+import { RedisBus } from "../../../../lib/backends/redis/mod.ts";
+import { RedisServer } from "../../../../lib/backends/redis/redis_server.ts";
+import { StreamKeys } from "../../../../lib/backends/redis/stream/keys.ts";
+import { RedisPublisher } from "../../../../lib/backends/redis/stream/publisher.ts";
+import { Topology } from "../../../../lib/backends/redis/topology.ts";
+import { BusError } from "../../../../mod.ts";
+import { until, within } from "../../../support/deadline.ts";
+import { takeTexts } from "../../../support/reading.ts";
+import { TestRedis } from "./redis_server.ts";
+
+const NOT_ACKNOWLEDGED = /has not acknowledged the event: .+; the server may or may not have received it/;
+
+/** How long a publisher waits for an acknowledgement in these tests, in milliseconds. */
+const PATIENCE_MS = 500;
+
+const PUBLISHERS: Readonly<Record<string, (server: RedisServer) => ChannelPublisher | RedisPublisher>> = {
+  channels: (server) => new ChannelPublisher(server, Infinity, PATIENCE_MS),
+  "a stream": (server) => {
+    const options = { maxBytes: Infinity, channels: false, retention: undefined, ackTimeoutMs: PATIENCE_MS };
+    return new RedisPublisher(server, new StreamKeys("a"), options);
+  },
+};
+
+for (const [name, open] of Object.entries(PUBLISHERS)) {
+  Deno.test(`all events that wait too long for ${name} fail with the reason`, async () => {
+    await using redis = await TestRedis.start();
+    const server = new RedisServer(new Topology(parseRedisAddress(redis.url(""))));
+    const publisher = open(server);
+    // To connect may take longer than an event waits.
+    const acknowledged = () => publisher.publish("n", Uint8Array.of(1)).then(() => true, () => false);
+    await until("an acknowledgement", acknowledged);
+    await redis.kill();
+    // For a stream, these are twenty batches. If each waited for its own attempt to connect, they would take a minute.
+    const published = Array.from({ length: 10_000 }, () => publisher.publish("n", Uint8Array.of(2)));
+    const results = await within(Promise.allSettled(published), "the errors", 30_000);
+    for (const result of results) {
+      assert(result.status === "rejected" && result.reason instanceof BusError);
+      assert.match(result.reason.message, NOT_ACKNOWLEDGED);
+    }
+    await redis.restart();
+    await until("another acknowledgement", acknowledged);
+    server.close();
+  });
+}
+
+Deno.test("a publisher waits long enough for a server that takes no events", async () => {
+  await using redis = await TestRedis.start();
+  const server = new RedisServer(new Topology(parseRedisAddress(redis.url(""))));
+  const publisher = PUBLISHERS["a stream"](server);
+  await redis.run("CONFIG", "SET", "min-replicas-to-write", "1");
+  // While other commands succeed, there is little time between the attempts.
+  const pings = setInterval(() => server.runWithRetry((connection) => connection.send(["PING"])).catch(() => {}), 5);
+  const waited: Promise<number>[] = [];
+  for (let count = 0; count < 50; count++) {
+    const began = performance.now();
+    waited.push(publisher.publish("n", Uint8Array.of(2)).then(() => 0, () => performance.now() - began));
+    await new Promise((resolve) => setTimeout(resolve, PATIENCE_MS / 20));
+  }
+  const shortest = Math.min(...await within(Promise.all(waited), "the errors"));
+  clearInterval(pings);
+  server.close();
+  assert(shortest >= PATIENCE_MS, `an event failed after ${shortest} ms`);
+});
+
+for (const key of ["", "a"]) {
+  const name = key === "" ? "channels" : "a stream";
+  Deno.test(`the queue for ${name} is limited while Redis is away, and loses no event that it has accepted`, async () => {
+    await using redis = await TestRedis.start();
+    await using bus = new RedisBus(redis.url(key), { maxQueueBytes: 10_000 });
+    await using subscriber = new RedisBus(redis.url(key));
+    let gaps = 0;
+    await using events = subscriber.subscribe("n", { onGap: () => gaps++ });
+    await events.ready;
+    await bus.publish("n", "first");
+    assert.deepEqual(await takeTexts(events, 1), ["first"]);
+    const next = takeTexts(events, 1);
+    await redis.kill();
+    const published = Array.from({ length: 20 }, (_, i) => bus.publish("n", `${i}`.padEnd(744)));
+    const failed = Promise.allSettled(published.slice(10));
+    for (const result of await within(failed, "the errors")) {
+      assert(result.status === "rejected" && result.reason instanceof BusError);
+      assert.match(result.reason.message, /the queue is full \(10 events, 10000 bytes unacknowledged\)/);
+    }
+    await redis.restart();
+    await within(Promise.all(published.slice(0, 10)), "the acknowledgements");
+    // Channels lose the events that are published before the gap is reported.
+    if (key === "") await until("the gap", () => gaps === 1);
+    await bus.publish("n", "last");
+    const texts = await next;
+    while (texts.at(-1) !== "last") texts.push(...await takeTexts(events, 1));
+    if (key !== "") assert.deepEqual(texts.map((text) => text?.trim()), [..."0123456789", "last"]);
+  });
+}
+
+Deno.test("events for channels still arrive when their bus is closed right away", async () => {
+  await using redis = await TestRedis.start();
+  await using subscriber = new RedisBus(redis.url(""));
+  await using events = subscriber.subscribe("n");
+  await events.ready;
+  const bus = new RedisBus(redis.url(""));
+  const published = ["1", "2", "3"].map((text) => bus.publish("n", text));
+  await bus.close();
+  await Promise.all(published);
+  assert.deepEqual(await takeTexts(events, 3), ["1", "2", "3"]);
+});
+
+Deno.test("a stream remembers each deduplication id of a batch for its own window", async () => {
+  await using redis = await TestRedis.start();
+  await using bus = new RedisBus(redis.url("a"), { channels: true });
+  const days = { deduplicationId: "long", deduplicationWindow: "days" } as const;
+  const all = [days, {}, { deduplicationId: "short" }, days, { headers: { a: "b" } }];
+  await Promise.all(all.map((options, at) => bus.publish("n", `${at}`, options)));
+  assert.deepEqual(await takeTexts(bus.subscribe("n", { from: "start" }), 4), ["0", "1", "2", "4"]);
+  const readSeconds = async (id: string) =>
+    Number(await redis.run("TTL", `${new StreamKeys("a").deduplicationPrefix}${id}`));
+  assert.equal(Math.round(await readSeconds("long") / 3600), 96);
+  assert(await readSeconds("short") <= 120);
+});

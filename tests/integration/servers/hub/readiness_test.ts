@@ -1,0 +1,130 @@
+/** A hub reports an outage of each backend, and its end. The cases run at once, since they mostly wait for timeouts. */
+import assert from "node:assert/strict";
+import { openBus } from "../../../../lib/backends/open.ts";
+import { serveHub } from "../../../../lib/servers/hub/serve.ts";
+import { HubProcess } from "../../../servers/hub/hub_process.ts";
+import { startHub } from "../../../servers/hub/running_hub.ts";
+import { until } from "../../../support/deadline.ts";
+import { ollie, type Running, startServer } from "../../../support/ollie.ts";
+import { freePort } from "../../../support/ports.ts";
+import type { ServerProcess } from "../../../support/server_process.ts";
+import { temporaryDirectory } from "../../../support/temporary.ts";
+import { NatsServer } from "../../backends/nats/nats_server.ts";
+import { TestRedis } from "../../backends/redis/redis_server.ts";
+
+interface Outage {
+  begin(): unknown;
+  end(): unknown;
+  /** Whether the backend holds a published event until the outage ends. */
+  readonly holdsEvents?: boolean;
+}
+
+function kill(server: ServerProcess): Outage {
+  return { begin: () => server.kill(), end: () => server.restart(), holdsEvents: true };
+}
+
+function pause(server: ServerProcess): Outage {
+  return { begin: () => server.stop(), end: () => server.goOn(), holdsEvents: true };
+}
+
+function move(path: string): Outage {
+  return { begin: () => Deno.rename(path, `${path}.moved`), end: () => Deno.rename(`${path}.moved`, path) };
+}
+
+async function ask(url: string, method = "GET"): Promise<string> {
+  const response = await fetch(url, { method });
+  return `${response.status} ${await response.text()}`;
+}
+
+/** Serves a bus through one outage after another. */
+async function checkOutages(address: string, outages: readonly Outage[], createStream?: true): Promise<void> {
+  await using bus = await openBus(address, { createStream });
+  await bus.publish("n", "first");
+  const logged: string[] = [];
+  await using served = await serveHub(bus, { port: 0, publishTimeoutMs: 1000, log: (line) => logged.push(line) });
+  const { url, hub } = served;
+  const publish = () => ask(`${url}/pub/n`, "POST");
+  for (const { begin, end, holdsEvents } of outages) {
+    logged.length = 0;
+    await begin();
+    await until(`the outage of ${address}`, () => hub.outage !== undefined);
+    const refusal = await ask(`${url}/readyz`);
+    assert.match(refusal, /^503 the hub is not ready: /);
+    assert.doesNotMatch(refusal, /127\.0\.0\.1|\//);
+    assert.equal(await ask(`${url}/healthz`), "200 ok\n");
+    if (holdsEvents) {
+      assert.match(await publish(), /^503 .* may or may not be stored/);
+      assert.match(await publish(), /^503 .* is not stored/);
+    }
+    await end();
+    await until(`the return of ${address}`, () => hub.outage === undefined);
+    assert.equal(await ask(`${url}/readyz`), "200 ok\n");
+    assert.deepEqual(logged.flatMap((line) => line.match(/^not ready|^ready again/) ?? []), [
+      "not ready",
+      "ready again",
+    ]);
+    await until(`an event on ${address}`, async () => (await publish()).startsWith("201"));
+  }
+}
+
+/** Checks a hub whose bus is another server of Ollie. That server is paused, loses its own bus, and is killed. */
+async function checkUpstream(address: string, path: string, start: () => Promise<{ running: Running }>) {
+  let { running } = await start();
+  try {
+    await checkOutages(address, [
+      { begin: () => running.signal("SIGSTOP"), end: () => running.signal("SIGCONT"), holdsEvents: true },
+      move(path),
+      {
+        begin: () => running[Symbol.asyncDispose](),
+        end: async () => ({ running } = await start()),
+        holdsEvents: true,
+      },
+    ]);
+  } finally {
+    await running[Symbol.asyncDispose]();
+  }
+}
+
+Deno.test("a hub is not ready during an outage of its bus, on each backend", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  const port = await freePort();
+  const socket = `unix:${path}/socket`;
+  const results = await Promise.allSettled([
+    checkOutages(`${path}/bus`, [move(`${path}/bus`)]),
+    checkOutages(`sqlite:${path}/bus.db`, [move(`${path}/bus.db`)]),
+    checkUpstream(`ws://127.0.0.1:${port}`, `${path}/hub`, () => startHub(`${path}/hub`, { port })),
+    checkUpstream(socket, `${path}/9p`, () => startServer("--listen", socket, `${path}/9p`)),
+    ...[true, false].map(async (jetStream) => {
+      await using server = await NatsServer.start({ jetStream });
+      await checkOutages(server.url(), [pause(server), kill(server)], jetStream || undefined);
+    }),
+    ...["ollie", ""].map(async (key) => {
+      await using server = await TestRedis.start();
+      await checkOutages(server.url(key), [pause(server), kill(server)]);
+    }),
+  ]);
+  assert.deepEqual(results.filter(({ status }) => status === "rejected"), []);
+});
+
+Deno.test("a hub is ready on memory, and on a directory that has yet to be created", async () => {
+  using directory = temporaryDirectory();
+  for (const address of ["mem:", `${directory.path}/new`]) {
+    await using bus = await openBus(address);
+    await using served = await serveHub(bus, { port: 0 });
+    assert.equal(await ask(`${served.url}/readyz`), "200 ok\n");
+  }
+});
+
+Deno.test("the metrics and ollie doctor report a hub that is not ready", async () => {
+  using directory = temporaryDirectory();
+  await using hub = await HubProcess.start(`${directory.path}/bus`);
+  const outage = move(`${directory.path}/bus`);
+  await outage.begin();
+  await hub.untilMetric("ready", 0);
+  const { code, stdout } = await ollie(["doctor", `ws://127.0.0.1:${hub.port}`]);
+  assert.match(stdout, /the hub is not ready: cannot use the bus: its directory is gone/);
+  assert.equal(code, 1);
+  await outage.end();
+  await hub.untilMetric("ready", 1);
+});

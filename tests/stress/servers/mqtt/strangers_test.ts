@@ -1,0 +1,475 @@
+/**
+ * MQTT clients that break the rules, never finish a packet, or do not read. The server keeps running, and its memory
+ * stays limited.
+ */
+import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
+import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { yieldToEventLoop } from "../../../../lib/platform/async/event_loop.ts";
+import { ReadBuffer } from "../../../../lib/platform/network/byte_stream.ts";
+import { MemoryBudget } from "../../../../lib/platform/runtime/memory_budget.ts";
+import { type ConnectionHost, MqttConnection } from "../../../../lib/servers/mqtt/connection.ts";
+import { SharedFeeds } from "../../../../lib/servers/mqtt/feed.ts";
+import { serveMqtt, Tokens } from "../../../../lib/servers/mqtt/mod.ts";
+import { PacketStream } from "../../../../lib/servers/mqtt/packet_stream.ts";
+import { Sessions } from "../../../../lib/servers/mqtt/sessions.ts";
+import { FilterQuota } from "../../../../lib/servers/shared/filter_quota.ts";
+import { MemoryBus } from "../../../../mod.ts";
+import { TestClient } from "../../../servers/mqtt/mqtt_client.ts";
+import { CONNECT, ending, open, read } from "../../../servers/mqtt/raw_client.ts";
+import { createStream } from "../../../support/byte_stream.ts";
+import { within } from "../../../support/deadline.ts";
+import { startListening } from "../../../support/ollie.ts";
+import { takeTexts } from "../../../support/reading.ts";
+import { temporaryDirectory } from "../../../support/temporary.ts";
+import { steppedClock, TurnCounter, turnsDuring } from "../../../support/turns.ts";
+import mqtt from "mqtt-packet";
+
+Deno.test("a server closes the connection of a client that breaks a rule or a limit", async () => {
+  await using bus = new MemoryBus();
+  await using served = await serveMqtt(bus, { port: 0, maxMessageBytes: 1000 });
+  const publish = mqtt.generate({
+    cmd: "publish",
+    topic: "a",
+    payload: "x".repeat(2000),
+    qos: 0,
+    dup: false,
+    retain: false,
+  });
+  const connack = [0x20, 2, 0, 0];
+  const conversations: readonly (readonly [packets: readonly Uint8Array[], answer: readonly number[]])[] = [
+    [[Uint8Array.of(0x10, 0xff, 0xff, 0xff, 0xff, 1)], []],
+    [[Uint8Array.of(0x10, 0xff, 0xff, 0xff, 0x7f)], []],
+    [[mqtt.generate({ cmd: "connect", clientId: "x", clean: true, protocolId: "MQIsdp", protocolVersion: 3 })], [
+      0x20,
+      2,
+      0,
+      1,
+    ]],
+    [[CONNECT, CONNECT], connack],
+    // The length alone is enough.
+    [[CONNECT, publish.subarray(0, 4)], connack],
+    [[CONNECT, Uint8Array.of(0xf0, 0)], connack],
+  ];
+  for (const [packets, answer] of conversations) {
+    using connection = await open(served.url, ...packets);
+    assert.deepEqual(await ending(connection), answer);
+  }
+});
+
+Deno.test("a new client replaces the one that has waited longest without a CONNECT", async () => {
+  await using bus = new MemoryBus();
+  await using served = await serveMqtt(bus, { port: 0, maxConnections: 2 });
+  using silent = await open(served.url);
+  using slow = await open(served.url, CONNECT.subarray(0, 5));
+  await using client = await TestClient.connect(served.url);
+  assert.deepEqual(await ending(silent), []);
+  await using _other = await TestClient.connect(served.url);
+  assert.deepEqual(await ending(slow), []);
+  using late = await open(served.url, CONNECT);
+  assert.deepEqual(await ending(late), []);
+  await client.client.publishAsync("a", "still connected", { qos: 1 });
+});
+
+/** Returns a server for single connections. */
+function createHost(bus: MemoryBus, filters: FilterQuota): ConnectionHost {
+  return {
+    bus,
+    capabilities: { hasRetained: false, hasHeaders: true, canResume: false },
+    sessions: new Sessions(10),
+    sharedFeeds: new SharedFeeds(),
+    memory: new MemoryBudget(10_000),
+    preAuthMemory: new MemoryBudget(10_000),
+    unread: new MemoryBudget(1_000_000),
+    maxPacketBytes: 1000,
+    maxSubscriptions: 10,
+    filters,
+    logIn: () => Promise.resolve({ access: undefined, watchAccess: () => () => {} }),
+    onAuthenticated: () => {},
+    warn: () => {},
+    report: () => {},
+    logDrop: () => {},
+  };
+}
+
+Deno.test("connections that exceed a time limit are closed", async () => {
+  await using bus = new MemoryBus();
+  const host = createHost(bus, new FilterQuota(10, () => []));
+  using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+  const start = async (...packets: readonly Uint8Array[]) => {
+    const [client, accepted] = await Promise.all([
+      open(`:${listener.addr.port}`, ...packets),
+      listener.accept(),
+    ]);
+    const connection = new MqttConnection(accepted, host);
+    return { client, connection, running: connection.run() };
+  };
+  const keepalive = mqtt.generate({ cmd: "connect", clientId: "raw", clean: true, protocolVersion: 4, keepalive: 20 });
+  const now = performance.now();
+  for (
+    const [packets, answer, openMs, closedMs] of [[[], [], 9000, 11_000], [
+      [keepalive],
+      [0x20, 2, 0, 0],
+      29_000,
+      31_000,
+    ]] as const
+  ) {
+    const { client, connection, running } = await start(...packets);
+    using _ = client;
+    const begun = new Uint8Array(4);
+    if (answer.length > 0) await client.read(begun);
+    connection.checkTimeouts(now + openMs);
+    assert.deepEqual([...begun].slice(0, answer.length), answer);
+    connection.checkTimeouts(performance.now() + closedMs);
+    await within(running, "the end of the connection");
+    assert.deepEqual(await ending(client), []);
+  }
+});
+
+Deno.test("a subscriber that does not read delays no other, and gets all events later", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  await using served = await serveMqtt(bus, { port: 0 });
+  const subscribe = mqtt.generate({ cmd: "subscribe", messageId: 1, subscriptions: [{ topic: "big", qos: 0 }] });
+  using slow = await open(served.url, CONNECT, subscribe);
+  assert.deepEqual(await read(slow, 9), [0x20, 2, 0, 0, 0x90, 3, 0, 1, 0]);
+  // More than the system keeps for a connection.
+  const payload = new Uint8Array(2 * 1024 * 1024);
+  const count = 20;
+  for (let i = 0; i < count; i++) await bus.publish("big", payload);
+  // Others are served meanwhile.
+  await using client = await TestClient.connect(served.url);
+  await client.client.subscribeAsync("a");
+  await client.client.publishAsync("a", "x", { qos: 1 });
+  assert.deepEqual(await client.take(1), ["a x"]);
+
+  const buffer = new Uint8Array(1024 * 1024);
+  for (let received = 0; received < count * payload.length;) {
+    received += await within(slow.read(buffer), "an event") ?? NaN;
+  }
+});
+
+Deno.test("clients that announce large packets and never send them do not block the server", async () => {
+  // In a process of its own, since a server that is blocked would block the test, too.
+  const { running, address } = await startListening("mqtt", ["--listen", "127.0.0.1:0", "mem:"]);
+  await using _server = running;
+  const connections = new DisposableStack();
+  using _ = connections;
+  // The first bytes of a packet of a million bytes. For the incomplete packets of clients that have not logged in, the
+  // server reserves 64 MiB.
+  const head = Uint8Array.of(0x10, 0xc0, 0x84, 0x3d);
+  const first = connections.use(await open(address, head));
+  for (let i = 1; i < 270; i++) connections.use(await open(address, head));
+  assert.deepEqual(await ending(first), []);
+  await using client = await TestClient.connect(address);
+  await client.client.publishAsync("a", "x", { qos: 1 });
+});
+
+Deno.test("a client whose token is revoked publishes no will", async () => {
+  await using bus = new MemoryBus();
+  const served = await serveMqtt(bus, { port: 0, tokens: await Tokens.parse("s3cret sensor\nother admin\n") });
+  await using events = bus.subscribe("left");
+  await events.ready;
+  const will = { topic: "left", payload: Buffer.from("will"), qos: 0, retain: false } as const;
+  const client = await TestClient.connect(served.url, { protocolVersion: 5, password: "s3cret", username: "a", will });
+  const closed = new Promise((resolve) => client.client.once("disconnect", resolve));
+  await served.changeTokens(await Tokens.parse("other admin\n"));
+  await within(closed, "a DISCONNECT");
+  await client[Symbol.asyncDispose]();
+  await served[Symbol.asyncDispose]();
+  await bus.publish("left", "end");
+  assert.deepEqual(await takeTexts(events, 1), ["end"]);
+});
+
+/** Sends the first half of an event. Returns a function that sends the rest, and checks that the bus gets the event. */
+async function beginPublishing(bus: MemoryBus, url: string): Promise<() => Promise<void>> {
+  const events = bus.subscribe("a");
+  await events.ready;
+  const payload = "x".repeat(20_000);
+  const publish = mqtt.generate({ cmd: "publish", topic: "a", payload, qos: 0, dup: false, retain: false });
+  const client = await open(url, CONNECT, publish.subarray(0, 10_000));
+  assert.deepEqual(await read(client, 4), [0x20, 2, 0, 0]);
+  return async () => {
+    await client.write(publish.subarray(10_000));
+    assert.deepEqual(await takeTexts(events, 1), [payload]);
+    client.close();
+    await events.return();
+  };
+}
+
+Deno.test("the incomplete packets of strangers disconnect no client that has logged in", async () => {
+  await using bus = new MemoryBus();
+  await using served = await serveMqtt(bus, { port: 0 });
+  const complete = await beginPublishing(bus, served.url);
+  using strangers = new DisposableStack();
+  // Most of a CONNECT of 390,000 bytes. The incomplete packets of all strangers share 64 MiB.
+  const part = new Uint8Array(300_000);
+  part.set([0x10, 0xf0, 0xe6, 0x17]);
+  const first = strangers.use(await open(served.url, part));
+  for (let i = 1; i < 270; i++) strangers.use(await open(served.url, part));
+  assert.deepEqual(await ending(first), []);
+  await complete();
+});
+
+Deno.test("clients that announce large packets and never send them disconnect no other", async () => {
+  await using bus = new MemoryBus();
+  await using served = await serveMqtt(bus, { port: 0 });
+  const complete = await beginPublishing(bus, served.url);
+  // All incomplete packets share 256 MiB. Each of these clients announces a million bytes.
+  using others = new DisposableStack();
+  for (let i = 0; i < 300; i++) {
+    const connect = mqtt.generate({ cmd: "connect", clientId: `${i}`, clean: true, protocolVersion: 4 });
+    const other = others.use(await open(served.url, connect, Uint8Array.of(0x30, 0xc0, 0x84, 0x3d)));
+    assert.deepEqual(await read(other, 4), [0x20, 2, 0, 0]);
+  }
+  await complete();
+});
+
+Deno.test("a packet has limits for its filters and its properties", async () => {
+  await using bus = new MemoryBus();
+  await using served = await serveMqtt(bus, { port: 0 });
+  await using client = await TestClient.connect(served.url, { protocolVersion: 5 });
+  const filters = Array.from({ length: 1001 }, (_, i) => `${i}`);
+  const closed = new Promise((resolve) => client.client.once("disconnect", ({ reasonCode }) => resolve(reasonCode)));
+  client.client.subscribe(filters);
+  assert.equal(await within(closed, "a DISCONNECT"), 0x97);
+
+  await using other = await TestClient.connect(served.url, { protocolVersion: 5 });
+  const refused = new Promise((resolve) => other.client.once("disconnect", ({ reasonCode }) => resolve(reasonCode)));
+  other.client.publish("a", "x", { properties: { userProperties: { a: "x".repeat(40_000), b: "x".repeat(40_000) } } });
+  assert.equal(await within(refused, "a DISCONNECT"), 0x95);
+
+  using stranger = await open(served.url, connectWith({ a: Array.from({ length: 1001 }, () => "") }));
+  assert.deepEqual(await ending(stranger), []);
+});
+
+/** Returns a CONNECT with some user properties. */
+function connectWith(userProperties: Record<string, string | string[]>): Uint8Array {
+  return mqtt.generate({
+    cmd: "connect",
+    clientId: "x",
+    clean: true,
+    protocolVersion: 5,
+    properties: { userProperties },
+  });
+}
+
+/** The first byte of a PINGREQ. The second is 0. */
+const PINGREQ = 0xc0;
+
+const LIMITS = {
+  maxPacketBytes: 1_048_576,
+  maxSubscriptions: 1000,
+  preAuthMemory: new MemoryBudget(1_048_576),
+  unread: new MemoryBudget(1_048_576),
+};
+
+Deno.test("other connections have their turn while a client has many packets waiting", async () => {
+  const count = 200_000;
+  const packets = new PacketStream(
+    createStream(Uint8Array.from({ length: 2 * count }, (_, i) => i % 2 === 0 ? PINGREQ : 0)),
+    LIMITS,
+  );
+  using _clock = steppedClock(0.001);
+  let turns = 0;
+  const timer = setInterval(() => turns++, 0);
+  let read = 0;
+  while (await packets.read() !== undefined) read++;
+  clearInterval(timer);
+  assert.equal(read, count);
+  assert(turns > 0);
+  await yieldToEventLoop();
+});
+
+Deno.test("other connections have their turn while a hundred strangers complete a long CONNECT at once", async () => {
+  const connect = connectWith(Object.fromEntries(Array.from({ length: 1000 }, (_, i) => [`name ${i}`, "x"])));
+  const strangers = Array.from({ length: 100 }, () => new PacketStream(createStream(connect), LIMITS));
+  using _clock = steppedClock(1);
+  const turns = await turnsDuring(Promise.all(strangers.map((stranger) => stranger.readConnect())));
+  assert(turns >= 50, `there were ${turns} turns`);
+  await yieldToEventLoop();
+});
+
+Deno.test("a client that leaves a byte after a large packet keeps no large buffer", async () => {
+  let capacity = 0;
+  const read = (into: Uint8Array) => Promise.resolve(capacity = into.length);
+  const input = new ReadBuffer({ read, write: ({ length }) => Promise.resolve(length), close: () => {} });
+  while (input.size < 1_000_000) await input.fill();
+  input.consume(input.size - 1);
+  await input.fill();
+  assert(capacity < 10_000, `${capacity} bytes`);
+});
+
+Deno.test("one byte is enough for the server to refuse a first packet that is not a CONNECT, also over WebSocket", async () => {
+  // It would otherwise wait for the megabyte that the length announces.
+  const packets = new PacketStream(createStream(Uint8Array.of(0x82)), LIMITS);
+  await assert.rejects(packets.readConnect(), /^Error: the first packet is not a CONNECT$/);
+  const connect = new PacketStream(createStream(Uint8Array.of(0x10, 0x80, 0x80, 0x20)), LIMITS);
+  await assert.rejects(connect.readConnect(), /^Error: a packet has 524288 bytes, and this server accepts 393216$/);
+});
+
+/** A directory that counts how many searches for retained events go on at once. */
+class CountingBus extends DirectoryBus {
+  most = 0;
+  #now = 0;
+
+  override subscribe(
+    ...[filter, options]: Parameters<DirectoryBus["subscribe"]>
+  ): ReturnType<DirectoryBus["subscribe"]> {
+    const subscription = super.subscribe(filter, options);
+    if (options?.from !== "retained") return subscription;
+    this.most = Math.max(this.most, ++this.#now);
+    const next = subscription.next.bind(subscription);
+    subscription.next = async () => {
+      const result = await next();
+      if (result.done) this.#now--;
+      return result;
+    };
+    return subscription;
+  }
+}
+
+Deno.test("the server searches the bus for only a few subscriptions of a client at the same time", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new CountingBus(directory.path);
+  const topics = Array.from({ length: 100 }, (_, i) => `t/${i}`);
+  for (const topic of topics) await bus.publish(topic.replace("/", "."), "x", { headers: { retain: "true" } });
+  await using served = await serveMqtt(bus, { port: 0 });
+  await using client = await TestClient.connect(served.url);
+  await client.client.subscribeAsync(topics);
+  assert.deepEqual((await client.take(100)).sort(), topics.map((topic) => `${topic} x`).sort());
+  assert(bus.most <= 8, `${bus.most} searches`);
+});
+
+Deno.test("the subscriptions of a client that leaves without reading do not block the server", async () => {
+  await using bus = new MemoryBus();
+  await using served = await serveMqtt(bus, { port: 0 });
+  const subscriptions = Array.from({ length: 50 }, (_, i) => ({ topic: `a/+/${"b/".repeat(i)}#`, qos: 0 as const }));
+  const slow = await open(served.url, CONNECT, mqtt.generate({ cmd: "subscribe", messageId: 1, subscriptions }));
+  assert.deepEqual(await read(slow, 4), [0x20, 2, 0, 0]);
+  for (let i = 0; i < 4; i++) await bus.publish(`a.x${".b".repeat(50)}`, new Uint8Array(1_000_000));
+  slow.close();
+  await using client = await within(TestClient.connect(served.url), "a connection");
+  await client.client.publishAsync("c", "x", { qos: 1 });
+});
+
+Deno.test("if clients leave too much unread, the one that has read nothing for longest is disconnected", async () => {
+  const closed: number[] = [];
+  const clients = [0, 1, 2].map((client) => {
+    const end = Promise.withResolvers<number>();
+    const close = () => {
+      closed.push(client);
+      end.reject(new Error("closed"));
+    };
+    return new PacketStream({ read: () => Promise.resolve(null), write: () => end.promise, close }, LIMITS);
+  });
+  const writes = Promise.allSettled(clients.map((client) => client.write(new Uint8Array(500_000))));
+  assert.deepEqual(closed, [0]);
+  clients.forEach((client) => client.close());
+  await writes;
+});
+
+/** A bus that counts how many subscriptions begin or end in one turn of the event loop. */
+class TurnCountingBus extends MemoryBus {
+  changes = new TurnCounter();
+
+  get most(): number {
+    return Math.max(0, ...this.changes.turns);
+  }
+
+  override subscribe(...[filter, options]: Parameters<MemoryBus["subscribe"]>): ReturnType<MemoryBus["subscribe"]> {
+    this.changes.count();
+    const subscription = super.subscribe(filter, options);
+    const end = subscription.return.bind(subscription);
+    subscription.return = () => {
+      this.changes.count();
+      return end();
+    };
+    return subscription;
+  }
+}
+
+Deno.test("other clients have their turn while a client subscribes to many topics or leaves", async () => {
+  await using bus = new TurnCountingBus();
+  const count = 10_000;
+  const served = await serveMqtt(bus, { port: 0, maxSubscriptions: count });
+  const client = await TestClient.connect(served.url);
+  using _clock = steppedClock(0.01);
+  await client.client.subscribeAsync(Array.from({ length: count }, (_, i) => `${i}`));
+  assert(bus.most < count / 2, `${bus.most} subscriptions began in one turn`);
+  bus.changes = new TurnCounter();
+  await client[Symbol.asyncDispose]();
+  await served.close();
+  assert(bus.most > 0 && bus.most < count / 2, `${bus.most} subscriptions ended in one turn`);
+});
+
+Deno.test("if all clients together have too many subscriptions, the one with the most is disconnected", async () => {
+  await using bus = new MemoryBus();
+  const connections: MqttConnection[] = [];
+  const host = createHost(bus, new FilterQuota(5, () => connections));
+  using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+  const subscribe = async (clientId: string, topics: readonly string[]) => {
+    const subscriptions = topics.map((topic) => ({ topic, qos: 0 as const }));
+    const [client, accepted] = await Promise.all([
+      open(
+        `:${listener.addr.port}`,
+        mqtt.generate({ cmd: "connect", clientId, clean: true, protocolVersion: 4 }),
+        mqtt.generate({ cmd: "subscribe", messageId: 1, subscriptions }),
+      ),
+      listener.accept(),
+    ]);
+    const connection = new MqttConnection(accepted, host);
+    connections.push(connection);
+    const running = connection.run();
+    assert.deepEqual(await read(client, 8 + topics.length), [
+      0x20,
+      2,
+      0,
+      0,
+      0x90,
+      2 + topics.length,
+      0,
+      1,
+      ...topics.map(() => 0),
+    ]);
+    return { client, connection, running };
+  };
+  const greedy = await subscribe("greedy", ["a", "b", "c", "d"]);
+  const modest = await subscribe("modest", ["a", "b"]);
+  assert.deepEqual(await ending(greedy.client), []);
+  greedy.client.close();
+  assert.equal(modest.connection.filters, 2);
+  modest.client.close();
+  await Promise.all([greedy.running, modest.running]);
+});
+
+Deno.test("the subscriptions of a slow client queue one large event at a time", async () => {
+  await using bus = new MemoryBus();
+  const host = createHost(bus, new FilterQuota(10, () => []));
+  const subscriptions = Array.from({ length: 10 }, (_, i) => ({ topic: `a/${"+/".repeat(i)}#`, qos: 0 as const }));
+  const { read, close } = createStream(
+    Buffer.concat([CONNECT, mqtt.generate({ cmd: "subscribe", messageId: 1, subscriptions })]),
+  );
+  const payload = new Uint8Array(300_000);
+  let [written, most] = [0, 0];
+  const all = Promise.withResolvers<void>();
+  const end = Promise.withResolvers<null>();
+  const connection = new MqttConnection({
+    read: async (into) => await read(into) ?? await end.promise,
+    write: async ({ length }) => {
+      most = Math.max(most, length);
+      await yieldToEventLoop();
+      written += length;
+      // The SUBACK is the first packet that is longer than ten bytes.
+      if (length > 10 && length < 100) await bus.publish(`a${".b".repeat(10)}`, payload);
+      if (written > subscriptions.length * payload.length) all.resolve();
+      return length;
+    },
+    close,
+  }, host);
+  const running = connection.run();
+  await within(all.promise, "all messages");
+  end.resolve(null);
+  await running;
+  assert(most < 2 * payload.length, `${most} bytes at once`);
+});
