@@ -40,9 +40,9 @@ function loadedWith(entry: string, imports: ReadonlyMap<string, readonly string[
   return loaded;
 }
 
-/** Returns the folder in lib/ that a module is in; `undefined` for those beside the folders. A protocol counts as its server. */
+/** Returns the folder in lib/ that a module is in; `undefined` for those beside the folders. */
 function findFolder(path: string): string | undefined {
-  return /^lib\/((?:(?:backends|servers|protocols)\/)?[^/]+)\//.exec(path)?.[1].replace("protocols/", "servers/");
+  return /^lib\/((?:(?:backends|servers)\/)?[^/]+)\//.exec(path)?.[1];
 }
 
 const { exports, version }: { exports: Readonly<Record<string, string>>; version: string } = JSON.parse(

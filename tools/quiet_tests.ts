@@ -16,7 +16,8 @@ const PASSED = / \.\.\. ok \(\S+\)$/;
 const FAILED = / \.\.\. (FAILED|cancelled)/;
 const TOTALS = /^ok \| \d+ passed/;
 
-const ignored = ["dist", ...SLOW_PATHS, ...listBatchedFiles()];
+// Arguments may name folders, whose files must then run by themselves.
+const ignored = ["dist", ...SLOW_PATHS, ...Deno.args.length > 0 ? ["tests/batches"] : listBatchedFiles()];
 const tests = new Deno.Command(Deno.execPath(), {
   args: ["task", "--quiet", "test:only", "--doc", `--ignore=${ignored}`, ...Deno.args],
   stdout: "piped",

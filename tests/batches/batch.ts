@@ -9,12 +9,13 @@ const ROOT = new URL("../../", import.meta.url);
 /** The folders of each batch. `NAME_test.ts` runs it. */
 const BATCHES = {
   backends: ["backends"],
+  cli: ["cli"],
   servers: ["servers"],
-  others: ["core", "dashboard", "platform", "protocols", "spoke"],
+  others: ["conformance", "core", "dashboard", "docs", "platform", "protocols", "spoke", "tools"],
 };
 
 /** A file that changes a clock needs its own isolate, since modules of lib remember the latest time. */
-const CHANGES_CLOCK = /\b(Date|performance)\.now = |\b(disableWriterThread|secondsLater)\(/;
+const CHANGES_CLOCK = /\b(Date|performance)\.now = |\b(disableWriterThread|secondsLater|steppedClock|skipTime)\(/;
 
 /** Lists the test files that batches import, relative to the repository. A run of the batches must ignore them. */
 export function listBatchedFiles(folders = Object.values(BATCHES).flat()): string[] {

@@ -1,5 +1,5 @@
 /**
- * The parts of the NATS client that Ollie uses. Only this module names the release of the client, and only a NATS bus
+ * The parts of the NATS client that Ollie uses. In lib, only this module names its release, and only a NATS bus
  * loads it. The release is exact, since `transport.ts` replaces a private method of the client.
  *
  * @module

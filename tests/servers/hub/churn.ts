@@ -76,7 +76,7 @@ export class ChurnClient {
   /**
    * @param connect connects to a hub
    * @param topics the topic of each published number
-   * @param seed of the random choices
+   * @param seed The same seed repeats the random choices.
    */
   constructor(connect: () => Promise<RawWebSocket>, topics: readonly string[], seed: number) {
     this.#connect = connect;

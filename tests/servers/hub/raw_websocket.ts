@@ -112,7 +112,7 @@ export class RawWebSocket implements Disposable {
   /**
    * Connects.
    *
-   * @param port of a hub on 127.0.0.1
+   * @param port A hub must listen there, on 127.0.0.1.
    * @param handshake its options
    * @throws {Error} If the server refuses the handshake; the message has the status line and the body.
    */

@@ -1,4 +1,4 @@
-/** The transport of the hubs that a test file starts. Each test file has its own copy of this module. */
+/** The transport of the hubs that a test file starts. Each isolate has its own copy of this module. */
 import type { HubTransport } from "../../../lib/servers/hub/mod.ts";
 
 let chosen: HubTransport | undefined;

@@ -6,8 +6,7 @@ import { NatsServer } from "./nats_server.ts";
 /**
  * Runs a test on a new server.
  *
- * @param name of the test
- * @param options of the bus; with a `stream`, the server has JetStream
+ * @param options With a `stream`, the server has JetStream.
  * @param run the test
  */
 export function testOnNats(

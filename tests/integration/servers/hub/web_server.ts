@@ -72,7 +72,7 @@ export class WebServer implements AsyncDisposable {
    * Starts a web server and waits until it listens.
    *
    * @param name its program
-   * @param directory for its files
+   * @param directory The server keeps its files there.
    * @param tls the paths of a certificate and of its key, to speak TLS
    */
   static async start(name: WebServerName, directory: string, tls?: Tls): Promise<WebServer> {

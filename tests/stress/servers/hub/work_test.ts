@@ -14,7 +14,6 @@ class Client {
   readonly socket: HubSocket;
 
   /**
-   * @param hub to connect to
    * @param options whether the client reads, and a callback for `__pong`
    */
   constructor(hub: Hub, { isReading = true, pong = () => {} }: { isReading?: boolean; pong?: () => void } = {}) {
