@@ -29,7 +29,7 @@ export const jsonValue: fc.Arbitrary<unknown> = fc.oneof(
  * Sends payloads from a founding client and from a Spoke, and checks what both kinds of client receive.
  *
  * @param source the bus of the publishers' hub
- * @param target that of the subscribers' hub, with the same events
+ * @param target the bus of the subscribers' hub, with the same events
  */
 export async function checkJsonPayloads(source: Bus, target: Bus): Promise<void> {
   await using stack = new AsyncDisposableStack();

@@ -49,9 +49,7 @@ export class SocketFile implements Disposable {
     }
     try {
       const staleIno = await findStaleInode(path);
-      const directory = `${path.slice(0, path.lastIndexOf("/") + 1)}.${crypto.randomUUID().slice(0, 4)}`;
-      Deno.mkdirSync(directory, { mode: 0o700 });
-      return new SocketFile(path, mode, directory, staleIno);
+      return new SocketFile(path, mode, createSiblingDirectory(path), staleIno);
     } catch (error) {
       throw toListenError(path, error);
     }
@@ -109,6 +107,19 @@ export class SocketFile implements Disposable {
 
   #removeDirectory(): void {
     ignoreNotFound(() => Deno.removeSync(this.#directory, { recursive: true }));
+  }
+}
+
+/** Creates a private directory. Its name must be short to fit a socket's path, so another server may have it. */
+function createSiblingDirectory(path: string): string {
+  for (let attempt = 1;; attempt++) {
+    const directory = `${path.slice(0, path.lastIndexOf("/") + 1)}.${crypto.randomUUID().slice(0, 4)}`;
+    try {
+      Deno.mkdirSync(directory, { mode: 0o700 });
+      return directory;
+    } catch (error) {
+      if (!(error instanceof Deno.errors.AlreadyExists) || attempt === 10) throw error;
+    }
   }
 }
 
