@@ -122,12 +122,12 @@ export class StampChecker {
         ids.add(stamp.parent).add(stamp.id);
         cookies.add(stamp.schemaCookie);
       }
+      if (ids.has(state.id) && (beginsWithForeignCommit || cookies.has(state.schemaCookie))) return true;
       if (pageCount === 0) continue;
       // After VACUUM or `.restore`, the WAL has each page, and so fits any file.
       if (pages.size >= pageCount && Array.from({ length: pageCount }).every((_, at) => pages.has(at + 1))) return true;
       // Another program raises the cookie when it adds views, and does not record the old one.
       beginsWithForeignCommit ||= ids.size === 0;
-      if (ids.has(state.id) && (beginsWithForeignCommit || cookies.has(state.schemaCookie))) return true;
     }
     return ids.size === 0;
   }
