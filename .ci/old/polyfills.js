@@ -2,11 +2,17 @@
 
 Uint8Array.fromBase64 = (text) => Uint8Array.from(atob(text), (character) => character.charCodeAt(0));
 
-// In the smoke test, only a shared lock is held for long. So this blocks, but refuses to make such a lock exclusive.
-const sharedFiles = new WeakSet();
+// In the smoke test, only the shared lock of a database is held for long. So this blocks, but never takes that one
+// exclusively.
+const databaseLocks = new WeakSet();
+const { openSync } = Deno;
+Deno.openSync = (path, options) => {
+  const file = openSync(path, options);
+  if (String(path).endsWith("-run/lock")) databaseLocks.add(file);
+  return file;
+};
 Deno.FsFile.prototype.tryLockSync = function (exclusive) {
-  if (exclusive && sharedFiles.has(this)) return false;
-  if (!exclusive) sharedFiles.add(this);
+  if (exclusive && databaseLocks.has(this)) return false;
   this.lockSync(exclusive);
   return true;
 };

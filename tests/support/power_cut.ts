@@ -32,8 +32,6 @@ export class CuttableDisk implements Disposable {
     Deno.mkdirSync(this.path);
     // Lazy initialization would later punch holes into the image, where the inodes are.
     assert(run("mkfs.ext4", "-q", "-b", "4096", "-N", "60000", "-E", "lazy_itable_init=0", this.#image, "256M"));
-    // The journal and the inodes keep their space, so that the file system outlives a failed write.
-    if (thin) assert(run("fallocate", "--length", "256M", this.#image));
     this.#mount();
   }
 
@@ -45,6 +43,8 @@ export class CuttableDisk implements Disposable {
     assert(this.#isThin, "only a thin disk can fail");
     const filler = `${this.#directory.path}/filler`;
     Deno.mkdirSync(filler);
+    // Each block in use gets its space, also one that is not written yet. A failed write of metadata would stop ext4.
+    assert(run("fallocate", "--length", "256M", this.#image));
     assert(run("fstrim", this.path));
     fillRest(filler);
     return { [Symbol.dispose]: () => Deno.removeSync(filler, { recursive: true }) };
