@@ -31,7 +31,9 @@ export class CuttableDisk implements Disposable {
     this.path = `${this.#directory.path}/disk`;
     Deno.mkdirSync(this.path);
     // Lazy initialization would later punch holes into the image, where the inodes are.
-    assert(run("mkfs.ext4", "-q", "-b", "4096", "-N", "60000", "-E", "lazy_itable_init=0", this.#image, "256M"));
+    const options = ["-b", "4096", "-N", "60000", "-E", "lazy_itable_init=0"];
+    // A full journal would write new blocks of directories while syncs fail.
+    assert(run("mkfs.ext4", "-q", ...options, ...thin ? ["-J", "size=64"] : [], this.#image, "256M"));
     this.#mount();
   }
 

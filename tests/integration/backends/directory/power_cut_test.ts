@@ -120,10 +120,11 @@ async function cutUnderLoad(disk: CuttableDisk, round: number, ledger: Ledger, s
     // The disk may still have a few blocks that it has used before.
     await assert.rejects(async () => {
       for (;;) await postNew("job");
-    }, /no space left|input\/output error/);
+    }, /no space left|input\/output error|read-only file system/);
   }
 
-  let isCut = false;
+  // If a block of a directory has failed, ext4 has stopped. The programs then fail before the cut.
+  let isCut = round % ROUNDS_PER_FAILURE === 1 && await disk.commitJournal().then(() => false, () => true);
   const repeat = async (step: () => Promise<void>) => {
     try {
       for (;;) await step();
@@ -137,7 +138,7 @@ async function cutUnderLoad(disk: CuttableDisk, round: number, ledger: Ledger, s
     ...topics.map((topic) => repeat(() => postNew(topic))),
   ]);
   const wanted = ledger.sent.length + 10 + Math.random() * 50;
-  await Promise.race([load, until("the webhooks", () => ledger.sent.length > wanted)]);
+  await Promise.race([load, until("the webhooks", () => isCut || ledger.sent.length > wanted)]);
   isCut = true;
   await disk.cut(hub.pid, ...[subscriber, worker, ...scripts].map(({ pid }) => -pid));
   await load;
