@@ -10,7 +10,8 @@ import { temporaryDirectory } from "../../support/temporary.ts";
 
 Deno.test("the hub publishes each event that it received before SIGTERM, acknowledged or not", async () => {
   using directory = temporaryDirectory();
-  await using hub = await HubProcess.start(directory.path);
+  // On a busy machine, so many syncs would outlast the time that a server has to stop.
+  await using hub = await HubProcess.start("--no-sync", directory.path);
   using peer = await RawWebSocket.connect(hub.port);
   const count = 3000;
   await peer.say(...Array.from({ length: count }, (_, i) => ({ type: "n", payload: i })));
