@@ -225,9 +225,8 @@ const CASES: Readonly<Record<string, Case>> = {
   },
   "equal copies without a deduplication id, whatever their headers": async (bus, topic) => {
     await bus.ping();
-    const publish = bus.pipeline ?? bus.publish.bind(bus);
     for (const headers of [undefined, undefined, { a: "b" }]) {
-      await publish(topic, "1", { time: ORIGINAL_TIME, headers });
+      await bus.publish(topic, "1", { time: ORIGINAL_TIME, headers });
     }
     const expected = bus.capabilities.backdating ? "1" : "1 1 1";
     assert.equal(await readAllTexts(bus, topic, { from: "start", until: "now" }), expected);

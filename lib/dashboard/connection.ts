@@ -5,16 +5,18 @@
  * @module
  */
 import { type HubAddress, parseHubAddress } from "../backends/hub/address.ts";
-import { fetchAccessStatus } from "../backends/hub/connect_error.ts";
 import { sendHubRequest } from "../backends/hub/http_request.ts";
 import { HubClient } from "../backends/hub/hub_client.ts";
 import { HubDelayedEvents } from "../backends/hub/hub_delayed_events.ts";
 import { HubGroups } from "../backends/hub/hub_groups.ts";
+import type { ClientSubscription } from "../backends/hub/subscription.ts";
 import { createUrlTransport } from "../backends/hub/transport.ts";
 import type { Published, SubscribeOptions } from "../core/bus/bus.ts";
+import { GapError } from "../core/event/errors.ts";
 import { checkTopic } from "../core/event/topic.ts";
 import { filterCovers } from "../core/filter/filter.ts";
 import { BusError } from "../platform/errors/bus_error.ts";
+import { errorMessage } from "../platform/runtime/errors.ts";
 import { formatEnvelope } from "../protocols/hub/envelope.ts";
 import { CLOSE_UNAUTHORIZED } from "../protocols/hub/subprotocols.ts";
 import type { PageEvent } from "./events/ring.ts";
@@ -74,24 +76,23 @@ export class Connection {
   #client: HubClient;
   /** Whether the last attempt to connect failed, or the connection has closed. */
   #isDisconnected = false;
-  /** Whether the hub waits for another token. */
-  #isRefused = false;
+  /** Settles when the page has subscribed, or may not. */
+  #subscribing: Promise<void> = Promise.resolve();
   /** Ids of the latest events: a new client may replay events that an earlier one has delivered. */
   #recentIds: string[] = [];
 
   /** @param listener callbacks, never called before the constructor has returned */
   constructor(listener: ConnectionListener) {
     this.#listener = listener;
-    this.#client = this.#connect({ last: INITIAL_REPLAY_EVENTS });
+    this.#client = this.#connect();
     addEventListener("online", () => this.connectNow());
   }
 
   /** Connects without waiting for the next attempt. */
   connectNow(): void {
-    if (this.#client.isOpen || this.#isRefused) return;
+    if (this.#client.connection !== undefined || this.#client.failure !== undefined) return;
     this.#listener.onStateChange({ is: "connecting" });
-    this.#client.pause();
-    this.#client.resume();
+    this.#client.reconnectNow();
   }
 
   /**
@@ -105,7 +106,8 @@ export class Connection {
     if (status === 401) return this.#listener.onStateChange({ is: "refused", hadToken: true });
     this.#listener.onStateChange({ is: "connecting" });
     this.#filters = MATCH_ALL;
-    this.#reconnect({ last: INITIAL_REPLAY_EVENTS });
+    this.#client.close();
+    this.#client = this.#connect();
   }
 
   /**
@@ -138,84 +140,92 @@ export class Connection {
     checkTopic(topic);
     if (this.#isDisconnected) throw new BusError("unavailable", "There is no connection to the hub now.");
     // An event that is published before the page has subscribed would not appear in it.
-    let client;
-    do {
-      client = this.#client;
-      await client.waitUntilSubscribed().catch(() => {});
-    } while (client !== this.#client);
-    return await client.publish(topic, formatEnvelope({ topic, payload: utf8.encode(payload) }));
+    await this.#subscribing;
+    return await this.#client.events.publish(topic, formatEnvelope({ topic, payload: utf8.encode(payload) }));
   }
 
-  #reconnect(from: SubscribeOptions["from"]): void {
-    this.#client.close();
-    this.#client = this.#connect(from);
-  }
-
-  #connect(from: SubscribeOptions["from"]): HubClient {
+  #connect(): HubClient {
     const listener = this.#listener;
-    this.#isRefused = false;
-    let hasSubscribed = false;
-    const delivered = new Set(this.#recentIds);
-    const handleSubscribed = () => {
-      listener.onStateChange({ is: "connected" });
-      if (!hasSubscribed) listener.onSubscribed();
-      hasSubscribed = true;
-    };
-    const client: HubClient = new HubClient({ ...createUrlTransport(HUB_ADDRESS), name: "the hub" }, {
-      onOpen: () => {
+    const client = new HubClient({ ...createUrlTransport(HUB_ADDRESS), name: "the hub" });
+    let hadToken = false;
+    client.observers.add({
+      onOpen: async (connection) => {
         this.#isDisconnected = false;
         listener.onStateChange({ is: "joining" });
-        client.waitUntilSubscribed().then(handleSubscribed, () => {});
+        await Promise.allSettled([this.#subscribing, ...Array.from(client.subscriptions, ({ ready }) => ready)]);
+        if (connection.isOpen) listener.onStateChange({ is: "connected" });
       },
-      onEvent: (topic, { at, time }, line) => {
-        if (at !== undefined) {
-          if (delivered.has(at)) return;
-          this.#recentIds.push(at);
-          // Removes many at once, since the others have to be copied.
-          if (this.#recentIds.length === 2 * DEDUPLICATION_WINDOW_EVENTS) {
-            this.#recentIds = this.#recentIds.slice(DEDUPLICATION_WINDOW_EVENTS);
-          }
-        }
-        listener.onEvent({ id: at, topic, time: time ?? new Date().toISOString(), line }, client.isLive);
-      },
-      onClose: async ({ opened, code, reason }, retryMs = 0) => {
-        const until = Date.now() + retryMs;
-        // A browser does not report that the hub refused a WebSocket for its token.
-        const isRefused = code === CLOSE_UNAUTHORIZED ||
-          (!opened && await fetchAccessStatus(HUB_ADDRESS).catch(() => undefined) === 401);
-        if (client !== this.#client || client.isOpen) return;
+      onDisconnect: ({ code, reason }, retryMs) => {
         this.#isDisconnected = true;
-        this.#isRefused = isRefused;
-        if (isRefused) client.pause();
+        hadToken = code === CLOSE_UNAUTHORIZED;
         const outage = code === CLOSE_TRY_AGAIN_LATER ? reason : undefined;
-        listener.onStateChange(
-          isRefused ? { is: "refused", hadToken: code === CLOSE_UNAUTHORIZED } : { is: "waiting", until, outage },
-        );
+        if (retryMs !== undefined) listener.onStateChange({ is: "waiting", until: Date.now() + retryMs, outage });
       },
-      onRefused: async (_filters, reason) => {
-        const filters = await fetchAccessInfo().then(({ subscribe }) => subscribe, () => MATCH_ALL);
-        if (client !== this.#client) return;
-        const isRestricted = !filters.includes(">") && this.#filters === MATCH_ALL;
-        if (isRestricted) this.#filters = filters;
-        if (filters.length === 0 || (from === "now" && !isRestricted)) {
-          handleSubscribed();
-          return listener.onForbidden(reason);
-        }
-        // If the user may read every event, the hub has refused because its bus keeps none to replay.
-        if (!isRestricted) listener.onNoStorage();
-        this.#reconnect(isRestricted ? from : "now");
+      onEnd({ code }) {
+        if (code === "forbidden") listener.onStateChange({ is: "refused", hadToken });
       },
-      onResumeFailure: () => {
-        // A bus that stores no events counts its ids from the start when the hub is restarted.
-        this.#recentIds = [];
-        delivered.clear();
-        listener.onResumeFailure();
-      },
-      onGap: ({ until }) => listener.onGap(until.time),
-      error: (reason) => listener.onError(reason),
-    }, { from });
-    for (const filter of this.#filters) client.subscribe(filter);
+    });
+    this.#subscribing = this.#subscribe(client, { last: INITIAL_REPLAY_EVENTS });
     return client;
+  }
+
+  /** Subscribes to as much as the user may read, and the bus can replay. */
+  async #subscribe(client: HubClient, from: SubscribeOptions["from"]): Promise<void> {
+    try {
+      await this.#follow(client, from).ready;
+      this.#listener.onSubscribed();
+    } catch (error) {
+      if (client.failure !== undefined) return;
+      const filters = await fetchAccessInfo().then(({ subscribe }) => subscribe, () => MATCH_ALL);
+      if (client.failure !== undefined) return;
+      const isRestricted = !filters.includes(">") && this.#filters === MATCH_ALL;
+      if (isRestricted) this.#filters = filters;
+      if (filters.length === 0 || (from === "now" && !isRestricted)) {
+        this.#listener.onSubscribed();
+        return this.#listener.onForbidden(errorMessage(error));
+      }
+      // If the user may read every event, the hub has refused because its bus keeps none to replay.
+      if (!isRestricted) this.#listener.onNoStorage();
+      await this.#subscribe(client, isRestricted ? from : "now");
+    }
+  }
+
+  #follow(client: HubClient, from: SubscribeOptions["from"]): ClientSubscription {
+    const listener = this.#listener;
+    const delivered = new Set(this.#recentIds);
+    const reportResumeFailure = () => {
+      // A bus that stores no events counts its ids from the start when the hub is restarted.
+      this.#recentIds = [];
+      delivered.clear();
+      listener.onResumeFailure();
+    };
+    let wasConfirmed = false;
+    const subscription: ClientSubscription = client.subscriptions.add({
+      filters: this.#filters,
+      from,
+      onEvent: ({ topic, envelope: { at = "", time = "" }, text }) => {
+        if (delivered.has(at)) return;
+        // Removes many at once, since the others have to be copied.
+        if (this.#recentIds.push(at) === 2 * DEDUPLICATION_WINDOW_EVENTS) {
+          this.#recentIds = this.#recentIds.slice(DEDUPLICATION_WINDOW_EVENTS);
+        }
+        listener.onEvent({ id: at, topic, time, line: text }, subscription.isConfirmed);
+      },
+      onLoss(error, position) {
+        if (!(error instanceof GapError)) listener.onError(error.message);
+        else if (position === undefined) reportResumeFailure();
+        else listener.onGap(error.until.time);
+      },
+      onFailure: ({ code }) => {
+        if (!wasConfirmed || client.failure !== undefined) return;
+        // The hub has come back with another bus, or with other permissions.
+        if (code !== "forbidden") reportResumeFailure();
+        this.#filters = MATCH_ALL;
+        this.#subscribing = this.#subscribe(client, code === "forbidden" ? from : "now");
+      },
+    });
+    subscription.ready.then(() => wasConfirmed = true, () => {});
+    return subscription;
   }
 }
 

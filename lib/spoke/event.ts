@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { ReceivedEnvelope } from "../backends/hub/received_envelope.ts";
+import type { ReceivedEnvelope, ReceivedEvent } from "../backends/hub/incoming.ts";
 import { PUBLISHED_BY } from "../core/event/headers.ts";
 import { readPayload } from "../core/event/readable_payload.ts";
 import { topicToTypeAndId, type TypeAndId } from "../core/event/type_and_id.ts";
@@ -69,10 +69,11 @@ export class SpokeEvent<Detail = unknown> extends CustomEvent<Detail> {
   }
 }
 
-/** Returns the event of an envelope, for a receiver that has subscribed by the name `type`. */
-export function toSpokeEvent(type: string, topic: string, received: ReceivedEnvelope): SpokeEvent {
-  const { at, time, headers } = received;
-  return new SpokeEvent(type, { detail: readDetail(received), topic, id: at, time, headers });
+/** Returns the event of an envelope, for a receiver that has subscribed by a name. */
+export function toSpokeEvent(name: string | TypeAndId, { topic, envelope }: ReceivedEvent): SpokeEvent {
+  const { at, time, headers } = envelope;
+  const type = typeof name === "string" ? name : `${name.type}:${name.id}`;
+  return new SpokeEvent(type, { detail: readDetail(envelope), topic, id: at, time, headers });
 }
 
 /** Returns the value that was published. Only `payload_base64` has JSON that a strict parser would refuse. */

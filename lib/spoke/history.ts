@@ -4,11 +4,10 @@
  * @module
  */
 import type { HubClient } from "../backends/hub/hub_client.ts";
-import { toReceivedEnvelope } from "../backends/hub/received_envelope.ts";
-import { typeAndIdToTopic } from "../core/event/type_and_id.ts";
+import { toReceivedEnvelope, toReceivedEvent } from "../backends/hub/incoming.ts";
+import type { TypeAndId } from "../core/event/type_and_id.ts";
 import { eventNameToFilter } from "../core/event/typed_events.ts";
 import { BusError } from "../platform/errors/bus_error.ts";
-import { toRecord } from "../protocols/hub/envelope.ts";
 import { type SpokeEvent, toSpokeEvent } from "./event.ts";
 
 /** Options of {@linkcode Spoke.history}. */
@@ -44,17 +43,14 @@ export interface SpokeHistoryPage<Detail = unknown> {
 /** Reads a page, as {@linkcode Spoke.history} describes it. */
 export async function fetchHistoryPage(
   client: HubClient,
-  name: string,
+  name: string | TypeAndId,
   { before, limit, signal }: SpokeHistoryOptions,
 ): Promise<SpokeHistoryPage> {
   const request = { topic: eventNameToFilter(name), before: typeof before === "object" ? before.id : before, limit };
-  const { events, has_more } = toRecord(await client.history.request(request, signal));
-  const envelopes = Array.isArray(events) ? events.map(toReceivedEnvelope) : undefined;
-  if (!envelopes?.every((envelope) => envelope !== undefined)) {
+  const page = await client.request("__history", request, signal);
+  const events = page.events.map((envelope) => toReceivedEvent(toReceivedEnvelope(envelope), ""));
+  if (!events.every((event) => event !== undefined)) {
     throw new BusError("failed", `${client.name} sent a page without envelopes, so it is not a hub`);
   }
-  return {
-    events: envelopes.map((envelope) => toSpokeEvent(name, typeAndIdToTopic(envelope), envelope)),
-    hasMore: has_more === true,
-  };
+  return { events: events.map((event) => toSpokeEvent(name, event)), hasMore: page.has_more };
 }

@@ -2,21 +2,34 @@
  * One connection to a hub for several clients, such as the tabs of a page. An event crosses the network once, however
  * many of them subscribed to it.
  *
+ * A `Hub` on a `HubBus` cannot do this. It reads every topic, which a user's token does not allow, and has a presence
+ * of its own.
+ *
  * @module
  */
-import { isForbidden } from "../backends/hub/connect_error.ts";
-import type { HubClient } from "../backends/hub/hub_client.ts";
-import type { PresenceWatcher } from "../backends/hub/presence.ts";
-import { parseReceivedEnvelope, type ReceivedEnvelope } from "../backends/hub/received_envelope.ts";
+import { HubClient } from "../backends/hub/hub_client.ts";
+import type { ReceivedEvent } from "../backends/hub/incoming.ts";
+import { ClientPresence, type PresenceWatcher } from "../backends/hub/presence.ts";
+import type { ClientSubscription } from "../backends/hub/subscription.ts";
 import { toTransport } from "../backends/hub/transport.ts";
+import type { Position, StartPosition } from "../core/bus/position/position.ts";
+import { parsePeriod } from "../core/bus/subscription/period.ts";
+import { GapError, type UnreadableEventError } from "../core/event/errors.ts";
 import { typeAndIdToTopic } from "../core/event/type_and_id.ts";
-import { checkFilter, FilterTree } from "../core/filter/filter.ts";
-import { RefusedEventError } from "../platform/errors/bus_error.ts";
-import { type ErrorCode, toErrorCode } from "../platform/errors/error_code.ts";
+import { toFilterList } from "../core/filter/filter.ts";
+import { BusError, RefusedEventError } from "../platform/errors/bus_error.ts";
+import { toErrorCode } from "../platform/errors/error_code.ts";
+import { closePort, listenToPort, type Port } from "../platform/network/port.ts";
 import { errorMessage } from "../platform/runtime/errors.ts";
-import { appendMembers, EnvelopeError, isControl, toRecord } from "../protocols/hub/envelope.ts";
-import { parsePresenceTopic } from "../protocols/hub/presence.ts";
-import { connect } from "./connect.ts";
+import { appendMembers, type Envelope, isControl } from "../protocols/hub/envelope.ts";
+import { EXTENSIONS_OFFER } from "../protocols/hub/founding.ts";
+import {
+  type ClientMessage,
+  type ClientPayload,
+  formatHubMessage,
+  type HubMessageType,
+  type HubPayload,
+} from "../protocols/hub/message.ts";
 import type { SpokeOptions } from "./spoke.ts";
 
 /**
@@ -63,13 +76,9 @@ import type { SpokeOptions } from "./spoke.ts";
  */
 export class SpokeRelay {
   readonly #client: HubClient;
-  /** The filters of each port that has any. When a tab closes, it unsubscribes, and the relay forgets its port. */
-  readonly #filtersByPort = new Map<MessagePort, Set<string>>();
-  readonly #subscribers = new FilterTree<MessagePort>();
-  /** The topics that each port has entered. */
-  readonly #watchersByPort = new WeakMap<MessagePort, Map<string, PresenceWatcher>>();
-  /** The filters that the hub has accepted. */
-  readonly #acceptedFilters = new Set<string>();
+  readonly #presence: ClientPresence;
+  /** The tabs that have subscriptions. A browser does not report a closed port, but its tab unsubscribes first. */
+  readonly #subscribers = new Set<Tab>();
 
   /**
    * Starts to connect.
@@ -79,28 +88,14 @@ export class SpokeRelay {
    * @throws {BusError} If the URL is not a hub's, or the token cannot be sent.
    */
   constructor(url: string | URL, options: SpokeOptions = {}) {
-    const transport = toTransport(url, options);
-    this.#client = connect(transport, {
-      onEvent: (topic, { ref }, text) => {
-        // To the clients, the events of the relay's own replays are live. JSON takes the last `ref` of two.
-        const live = ref === undefined ? text : appendMembers(text, '{"ref":null}');
-        for (const port of this.#subscribers.match(topic)) port.postMessage(live);
-      },
-      onClose: (closeInfo) => {
-        const reason = `the connection to ${transport.name} ended: ${closeInfo.reason}`;
-        this.#broadcastControl("__error", { code: "unavailable", reason });
-        if (isForbidden(closeInfo)) this.#revokeFilters([...this.#acceptedFilters], reason, "forbidden");
-      },
-      onTokenError: ({ code, message }) => this.#broadcastControl("__error", { code, reason: message }),
-      onResumeFailure: (reason) =>
-        this.#broadcastControl("__gap", { after: null, at: "", time: new Date().toISOString(), reason }),
-      onGap: ({ after, until: { id, time }, topics, reason }) => {
-        const ports = topics?.flatMap((topic) => [...this.#subscribers.match(topic)]) ?? this.#filtersByPort.keys();
-        for (const port of new Set(ports)) sendControl(port, "__gap", { after, at: id, time, topics, reason });
-      },
-      error: (reason, _ref, _isRefused, code) => this.#broadcastControl("__error", { code, reason }),
-      onRefused: (filters, reason, code) => this.#revokeFilters(filters, reason, code),
-    }, { maxQueueBytes: options.maxQueueBytes });
+    this.#client = new HubClient(toTransport(url, options), { maxQueueBytes: options.maxQueueBytes });
+    this.#presence = new ClientPresence(this.#client);
+    const broadcast = (error: BusError) => this.#subscribers.forEach((tab) => tab.sendError(error));
+    this.#client.observers.add({
+      onDisconnect: ({ reason }) =>
+        broadcast(new BusError("unavailable", `the connection to ${this.#client.name} ended: ${reason}`)),
+      onTokenError: broadcast,
+    });
   }
 
   /**
@@ -109,14 +104,8 @@ export class SpokeRelay {
    *
    * @param port one end of a `MessageChannel`, or the port of a `connect` event
    */
-  addConnection(port: MessagePort): void {
-    port.addEventListener("message", ({ data }) => this.#receive(port, data));
-    // Node reports this. Deno and the SharedWorkers of browsers do not.
-    port.addEventListener("close", () => {
-      this.#unsubscribe(port, [...this.#filtersByPort.get(port) ?? []]);
-      for (const topic of this.#watchersByPort.get(port)?.keys() ?? []) this.#exit(port, topic);
-    });
-    port.start();
+  addConnection(port: Port): void {
+    new Tab(port, this.#client, this.#presence, this.#subscribers);
   }
 
   /**
@@ -125,142 +114,157 @@ export class SpokeRelay {
    * @returns when the connection has closed
    */
   close(): Promise<void> {
-    for (const port of this.#filtersByPort.keys()) port.close();
+    for (const tab of this.#subscribers) tab.close();
     return this.#client.close();
   }
+}
 
-  #receive(port: MessagePort, data: unknown): void {
-    const received = typeof data === "string" ? parseReceivedEnvelope(data, JSON.parse) : undefined;
-    if (typeof data !== "string" || received === undefined) {
-      return sendControl(port, "__error", { code: "invalid", reason: "the frame is not an envelope" });
-    }
-    const { type, payload, ref } = received;
+/** Serves the `Spoke` at one port. Each of its requests becomes one of the relay's client. */
+class Tab {
+  readonly #port: Port;
+  readonly #client: HubClient;
+  readonly #presence: ClientPresence;
+  readonly #subscribers: Set<Tab>;
+  /** The subscription for each filter, by the `ref` of its request. */
+  readonly #streams = new Map<unknown, Map<string, ClientSubscription>>();
+  readonly #watchers = new Map<string, PresenceWatcher>();
+
+  constructor(port: Port, client: HubClient, presence: ClientPresence, subscribers: Set<Tab>) {
+    this.#port = port;
+    this.#client = client;
+    this.#presence = presence;
+    this.#subscribers = subscribers;
+    listenToPort(port, (data) => this.#receive(String(data)), () => this.close());
+  }
+
+  close(): void {
+    for (const ref of this.#streams.keys()) this.#cancel(ref);
+    for (const topic of this.#watchers.keys()) this.#exit(topic);
+    this.#send("__closed", { code: 1001, reason: "the relay has closed" });
+    closePort(this.#port);
+  }
+
+  sendError(error: unknown, ref?: unknown, topic?: string): void {
+    const refused = error instanceof RefusedEventError;
+    this.#send("__error", { code: toErrorCode(error), reason: errorMessage(error), ref, topic, refused });
+  }
+
+  #send<Type extends HubMessageType>(type: Type, payload: HubPayload<Type>): void {
+    this.#port.postMessage(formatHubMessage(type, payload));
+  }
+
+  async #receive(text: string): Promise<void> {
+    if (text === EXTENSIONS_OFFER) return this.#send("__agreed", null);
+    let ref;
     try {
-      if (!isControl(received)) this.#publish(port, received, data);
-      else if (type === "__subscribe") this.#subscribe(port, payload, ref);
-      else if (type === "__unsubscribe") {
-        this.#unsubscribe(port, "request" in toRecord(payload) ? [] : parseFilters(payload));
-      } else if (type === "__ping") sendControl(port, "__pong", payload);
-      else if (type === "__history") this.#forwardHistory(port, payload, ref);
-      else if (type === "__enter") this.#enter(port, parsePresenceTopic(payload), ref);
-      else if (type === "__exit") this.#exit(port, parsePresenceTopic(payload));
-      else throw new EnvelopeError(`a relay does not support ${type}`);
+      // A tab is trusted, since it runs code of the same site. The hub checks all that is passed on.
+      const message = JSON.parse(text);
+      ref = message.ref;
+      await (isControl(message) ? this.#handleControl(message, ref) : this.#publish(message, text));
     } catch (error) {
-      const topic = type === "__subscribe" || type === "__enter" ? toRecord(payload).topic : undefined;
-      sendError(port, error, { topic, ref });
+      this.sendError(error, ref);
     }
   }
 
-  async #publish(port: MessagePort, received: ReceivedEnvelope, text: string): Promise<void> {
-    const { ref } = received;
-    try {
-      // `HubClient` appends its own `ref`. Of two members with one name, JSON takes the last.
-      const { id, time } = await this.#client.publish(typeAndIdToTopic(received), text.trimEnd());
-      if (ref !== undefined) sendControl(port, "__published", { ref, at: id, time });
-    } catch (error) {
-      sendError(port, error, { ref, refused: error instanceof RefusedEventError });
+  async #publish(event: Envelope, text: string): Promise<void> {
+    // The event has the tab's idempotency key. Of its two members `ref`, JSON takes the last.
+    const { id, time } = await this.#client.events.publish(typeAndIdToTopic(event), text, { deduplicationId: null });
+    this.#send("__published", { ref: event.ref, at: id, time });
+  }
+
+  async #handleControl({ type, payload }: ClientMessage, ref: unknown): Promise<void> {
+    switch (type) {
+      case "__ping":
+        return this.#send("__pong", payload);
+      case "__subscribe":
+        return this.#subscribe(toFilterList(payload.topic), parseStart(payload), ref);
+      case "__unsubscribe":
+        if (payload.request !== undefined) return this.#cancel(payload.request);
+        return [...this.#streams.keys()].forEach((ref) => this.#cancel(ref, toFilterList(payload.topic)));
+      case "__history":
+        return this.#send("__page", { ...await this.#client.request(type, payload), ref });
+      case "__enter":
+        return this.#enter(payload.topic, ref);
+      case "__exit":
+        return this.#exit(payload.topic);
+      default:
+        throw new BusError("unsupported", `a relay does not support ${type}; connect to the hub`);
     }
   }
 
-  #subscribe(port: MessagePort, payload: unknown, ref: unknown): void {
-    const { topic, after, replay = 0, since, until } = toRecord(payload);
-    if (after !== undefined || replay !== 0 || since !== undefined || until !== undefined) {
-      throw new EnvelopeError("a relay cannot replay events or end a subscription: connect to the hub");
-    }
-    const filters = parseFilters(payload);
-    const portFilters = this.#filtersByPort.get(port) ?? new Set();
-    this.#filtersByPort.set(port, portFilters);
+  /** The tab receives a replay that never becomes live. Each filter has a subscription, so that it can end alone. */
+  #subscribe(filters: readonly string[], from: StartPosition | undefined, ref: unknown): void {
+    const stream = new Map<string, ClientSubscription>();
+    const isFirst = (filter: string) => stream.keys().next().value === filter;
+    let hasStarted = false;
+    let lastEvent: ReceivedEvent | undefined;
     for (const filter of filters) {
-      portFilters.add(filter);
-      this.#subscribers.add(filter, port);
-      this.#client.subscribe(filter);
+      const subscription = this.#client.subscriptions.add({
+        filters: [filter],
+        from,
+        onPosition: (position) => {
+          if (hasStarted || [...stream.values()].some((other) => !other.hasStarted)) return;
+          hasStarted = true;
+          this.#send("__position", { ref, position });
+        },
+        onEvent: (event) => {
+          if (event !== lastEvent) this.#port.postMessage(appendMembers(event.text.trim(), JSON.stringify({ ref })));
+          lastEvent = event;
+        },
+        onLoss: (error, position) => {
+          if (!(error instanceof GapError) || error.topics || isFirst(filter)) this.#sendLoss(error, position, ref);
+        },
+        onFailure: (error) => {
+          if (hasStarted) return this.#send("__revoked", { code: error.code, reason: error.message, topic: filter });
+          this.#cancel(ref);
+          this.sendError(error, ref, filter);
+        },
+      });
+      stream.set(filter, subscription);
     }
-    this.#client.waitUntilSubscribed(filters).then(() => {
-      for (const filter of filters) if (portFilters.has(filter)) this.#acceptedFilters.add(filter);
-      sendControl(port, "__subscribed", { topic, ref });
-    }, (error) => {
-      const refused = filters.filter((filter) => this.#client.hasRefused(filter));
-      this.#unsubscribe(port, refused);
-      // The client asks again for all but the one that is named.
-      const [refusedFilter] = refused.length < filters.length ? refused : [];
-      sendError(port, error, { topic: refusedFilter ?? topic, ref });
-    });
+    this.#streams.set(ref, stream);
+    this.#subscribers.add(this);
+    Promise.allSettled(Array.from(stream.values(), ({ ready }) => ready))
+      .then(() => this.#send("__subscribed", { ref, topic: filters }));
   }
 
-  #unsubscribe(port: MessagePort, filters: readonly string[]): void {
-    const portFilters = this.#filtersByPort.get(port);
-    for (const filter of filters) {
-      portFilters?.delete(filter);
-      if (portFilters?.size === 0) this.#filtersByPort.delete(port);
-      this.#subscribers.delete(filter, port);
-      if (Array.from(this.#filtersByPort.values()).some((others) => others.has(filter))) continue;
-      this.#acceptedFilters.delete(filter);
-      this.#client.unsubscribe(filter);
-    }
+  #sendLoss(error: GapError | UnreadableEventError, position: Position | undefined, ref: unknown): void {
+    if (!(error instanceof GapError)) return this.sendError(error, ref);
+    const { message, after, until: { id, time }, topics } = error;
+    this.#send("__gap", { ref, reason: message, after, at: id, time, topics, position });
   }
 
-  /** Cancels accepted filters. For a new one, the client gets the refusal as the answer to its `__subscribe`. */
-  #revokeFilters(filters: readonly string[], reason: string, code: ErrorCode): void {
-    for (const filter of filters.filter((filter) => this.#acceptedFilters.has(filter))) {
-      for (const [port, portFilters] of this.#filtersByPort) {
-        if (!portFilters.has(filter)) continue;
-        sendControl(port, "__revoked", { code, reason, topic: filter });
-        this.#unsubscribe(port, [filter]);
-      }
+  /** Cancels some filters of a request; by default, all. */
+  #cancel(ref: unknown, filters?: readonly string[]): void {
+    const stream = this.#streams.get(ref) ?? new Map<string, ClientSubscription>();
+    for (const [filter, subscription] of stream) {
+      if (filters?.includes(filter) === false) continue;
+      this.#client.subscriptions.remove(subscription);
+      stream.delete(filter);
     }
+    if (stream.size === 0) this.#streams.delete(ref);
+    if (this.#streams.size === 0) this.#subscribers.delete(this);
   }
 
-  async #forwardHistory(port: MessagePort, payload: unknown, ref: unknown): Promise<void> {
-    try {
-      sendControl(port, "__page", { ...toRecord(await this.#client.history.request(payload)), ref });
-    } catch (error) {
-      sendError(port, error, { ref });
-    }
-  }
-
-  #enter(port: MessagePort, topic: string, ref: unknown): void {
-    this.#exit(port, topic);
+  #enter(topic: string, ref: unknown): void {
+    this.#exit(topic);
     const watcher: PresenceWatcher = {
       topic,
-      onMembers: (members) => sendControl(port, "__presence", { topic, members }),
-      onFailure: (error) => sendError(port, error, { topic, ref }),
+      onMembers: (members) => this.#send("__presence", { topic, members }),
+      onFailure: (error) => this.sendError(error, ref, topic),
     };
-    this.#watchersByPort.set(port, (this.#watchersByPort.get(port) ?? new Map()).set(topic, watcher));
-    this.#client.presence.add(watcher);
+    this.#watchers.set(topic, watcher);
+    this.#presence.add(watcher);
   }
 
-  #exit(port: MessagePort, topic: string): void {
-    const watchers = this.#watchersByPort.get(port);
-    const watcher = watchers?.get(topic);
-    if (watcher !== undefined) this.#client.presence.remove(watcher);
-    watchers?.delete(topic);
-  }
-
-  #broadcastControl(type: string, payload: unknown): void {
-    for (const port of this.#filtersByPort.keys()) sendControl(port, type, payload);
+  #exit(topic: string): void {
+    const watcher = this.#watchers.get(topic);
+    if (watcher !== undefined) this.#presence.remove(watcher);
+    this.#watchers.delete(topic);
   }
 }
 
-function sendError(port: MessagePort, error: unknown, members: object): void {
-  sendControl(port, "__error", { code: toErrorCode(error), reason: errorMessage(error), ...members });
-}
-
-function sendControl(port: MessagePort, type: string, payload: unknown): void {
-  port.postMessage(JSON.stringify({ type, id: "", payload }));
-}
-
-/**
- * Reads the filters of a `__subscribe` or an `__unsubscribe`.
- *
- * @throws {EnvelopeError} If there are none.
- * @throws {FilterError} If one of them is not a filter.
- */
-function parseFilters(payload: unknown): readonly string[] {
-  const { topic } = toRecord(payload);
-  const filters: readonly unknown[] = Array.isArray(topic) ? topic : [topic];
-  return filters.map((filter) => {
-    if (typeof filter !== "string") throw new EnvelopeError('"topic" takes a filter or a list of filters');
-    checkFilter(filter);
-    return filter;
-  });
+function parseStart(request: ClientPayload<"__subscribe">): StartPosition | undefined {
+  return parsePeriod({ get: (name) => request[name]?.toString(), refuse: (reason) => new BusError("invalid", reason) })
+    .from;
 }

@@ -6,13 +6,15 @@
  *
  * @module
  */
-import type { CloseInfo } from "../backends/hub/connect_error.ts";
-import type { HubClient } from "../backends/hub/hub_client.ts";
-import { startHubWorker } from "../backends/hub/hub_worker.ts";
-import type { Subscriber } from "../backends/hub/options.ts";
+import { BufferedSubscription } from "../backends/hub/buffered_subscription.ts";
+import { HubClient } from "../backends/hub/hub_client.ts";
+import { ClientPresence } from "../backends/hub/presence.ts";
+import type { ClientSubscription } from "../backends/hub/subscription.ts";
 import type { TokenProvider } from "../backends/hub/token_source.ts";
 import { createSocketTransport, toTransport, type Transport } from "../backends/hub/transport.ts";
-import type { Published } from "../core/bus/bus.ts";
+import type { Published, PublishOptions, RequestOptions } from "../core/bus/bus.ts";
+import { normalizePublishOptions } from "../core/bus/publish/options.ts";
+import { request } from "../core/bus/request.ts";
 import { RESERVED_PREFIX } from "../core/event/topic.ts";
 import type { TypeAndId } from "../core/event/type_and_id.ts";
 import {
@@ -20,25 +22,20 @@ import {
   type DeclaredName,
   type EventMap,
   eventNameToFilter,
-  type ExtractPayload,
-  type OutgoingEvent,
   parsePublishArguments,
-  parseSubscribeArguments,
   type PayloadByName,
-  type SubscribeArguments,
+  type UndeclaredFilter,
   type UndeclaredName,
 } from "../core/event/typed_events.ts";
-import { toFilterList } from "../core/filter/filter.ts";
-import { checkGroupName, type Jobs, type WorkOptions } from "../core/work/work.ts";
-import { BusError } from "../platform/errors/bus_error.ts";
-import { appendMembers, generateRetryId } from "../protocols/hub/envelope.ts";
+import type { BusError } from "../platform/errors/bus_error.ts";
+import type { Port } from "../platform/network/port.ts";
+import { appendMembers } from "../protocols/hub/envelope.ts";
 import { formatJsonEnvelope } from "../protocols/hub/founding.ts";
-import { connect } from "./connect.ts";
 import { type SpokeEvent, type SpokeListener, type SpokeStatus, toSpokeEvent } from "./event.ts";
 import { fetchHistoryPage, type SpokeHistoryOptions, type SpokeHistoryPage } from "./history.ts";
 import { type SpokePresence, type SpokePresenceOptions, TopicPresence } from "./presence.ts";
 import { SpokeState } from "./state.ts";
-import { QueuedSubscription, type SpokeSubscribeOptions, type SpokeSubscription } from "./subscription.ts";
+import type { SpokeSubscribeOptions, SpokeSubscription } from "./subscription.ts";
 
 /**
  * The channel between a {@linkcode Spoke} and its hub.
@@ -48,17 +45,10 @@ import { QueuedSubscription, type SpokeSubscribeOptions, type SpokeSubscription 
  * | a URL, or in a page a path | `ollie hub`, or another server with a `Hub` | the `Spoke` reconnects |
  * | a {@linkcode Transport}, such as that of `irohTransport` | the same | the `Spoke` reconnects, if the transport can |
  * | a `WebSocket` | the same | the `Spoke` is closed |
- * | a `MessagePort` or a `Worker` | a `Hub` or a {@linkcode SpokeRelay} to which it was added | the `Spoke` is closed |
+ * | a `MessagePort`, a `Worker`, or `self` in one | another `Spoke`, a `Hub` or a {@linkcode SpokeRelay} | the `Spoke` is closed |
  * | a `SharedWorker`, or any object with a `port` | the same | the `Spoke` is closed |
  */
-export type SpokeTransport =
-  | string
-  | URL
-  | Transport
-  | WebSocket
-  | MessagePort
-  | Worker
-  | { readonly port: MessagePort };
+export type SpokeTransport = string | URL | Transport | WebSocket | Port | { readonly port: Port };
 
 /** Options of a {@linkcode Spoke}. */
 export interface SpokeOptions {
@@ -72,15 +62,13 @@ export interface SpokeOptions {
   /**
    * Maximum bytes of published events that the hub has not acknowledged.
    *
-   * @default {1_048_576}
+   * @default {16_777_216}
    */
   readonly maxQueueBytes?: number;
 }
 
 /** Options of {@linkcode Spoke.publish}. */
-export interface SpokePublishOptions {
-  /** Metadata of the payload, such as its `content-type`. */
-  readonly headers?: Readonly<Record<string, string>>;
+export interface SpokePublishOptions extends Pick<PublishOptions, "headers" | "due" | "cron" | "timeZone"> {
   /**
    * An idempotency key, with which the bus stores the event once. `null` sends none: that is faster, but a reconnect
    * may then store the event twice.
@@ -110,6 +98,10 @@ interface Registration {
   readonly onAbort: () => void;
 }
 
+/** The client of each `Spoke`, and the signal that is aborted when it closes. Optional features such as `work` use them. */
+export const spokeInternals: WeakMap<object, { readonly client: HubClient; readonly signal: AbortSignal }> =
+  new WeakMap();
+
 /**
  * A client of a hub, as an `EventTarget`.
  *
@@ -117,17 +109,18 @@ interface Registration {
  *   a {@linkcode SpokeEvent}, once for each name with a listener that matches it.
  * - {@linkcode Spoke.subscribe} returns events for a loop, and can begin with stored ones.
  * - {@linkcode Spoke.history} returns older events, and {@linkcode Spoke.presence} the users in a topic.
+ * - {@linkcode Spoke.request} waits for the answer of `reply(spoke, …)`, and `work(spoke, …)` takes jobs.
  * - {@linkcode Spoke.publish} and `dispatchEvent(new CustomEvent(name, { detail }))` publish. The event is not
  *   dispatched locally: the hub sends it to every subscriber, this `Spoke` included if it has subscribed.
  *
  * A name is `type` or `type:id`. The id begins after the first colon, and may be any text. To a subscriber, a name with
- * a wildcard is a filter, such as `message.*` or `room:*`. An id that is passed as an argument of its own is never a
- * wildcard.
+ * a wildcard is a filter, such as `message.*` or `room:*`. The methods also take a name as `{ type, id }`, whose id
+ * is never a wildcard; only those of `EventTarget` need a string.
  *
  * With a URL, the `Spoke` connects at once and reconnects whenever the connection closes. Then its subscriptions
  * resume. If the bus stores its events, none is missed, and none is received twice. Events that are published without a
  * connection are queued, up to `maxQueueBytes`. An event that the hub had not acknowledged is sent again. It is never
- * lost, and one of `publish` is stored once if the bus still remembers its idempotency key.
+ * lost, and is stored once if the bus still remembers its idempotency key.
  *
  * If the hub refuses a fixed token, the `Spoke` is closed, and `ready` rejects with the reason. If that token expires
  * or is revoked, the hub closes the connection with code 4401, and the `Spoke` is closed.
@@ -138,6 +131,7 @@ interface Registration {
  *
  * With an open socket, a port or a worker ({@linkcode SpokeTransport}) there is one connection. When that closes, the
  * `Spoke` dispatches `__disconnected` and is closed: `ready` rejects, and publishing throws a {@linkcode BusError}.
+ * Two `Spoke`s at the ends of a port or a worker exchange live events without a hub.
  *
  * Status events are `CustomEvent`s with a {@linkcode SpokeStatus}:
  *
@@ -145,7 +139,7 @@ interface Registration {
  * | --- | --- |
  * | `__connected` | a connection has opened |
  * | `__disconnected` | the connection has closed; with a URL, the `Spoke` reconnects, unless its login has ended |
- * | `__missed` | events were removed before they could be received, or may have been missed, since the bus stores none |
+ * | `__missed` | events were removed or cannot be read, or may have been missed, since the bus stores none |
  * | `__error` | a connection could not be made, or the hub refused a request |
  *
  * @typeParam Events the arguments of `publish` for each type, as {@linkcode EventMap} shows. Payloads are not checked
@@ -180,12 +174,14 @@ interface Registration {
  * ```
  */
 export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTarget {
-  readonly #transport: Transport;
   readonly #client: HubClient;
+  readonly #presence: ClientPresence;
   readonly #listeners = new Map<string, Registration[]>();
-  /** The subscriber for the listeners of each name. Two names can have one filter: `color` and `color:`. */
-  readonly #subscribers = new Map<string, Subscriber>();
-  /** Cancels the subscriptions, states and workers of this `Spoke`. */
+  /** The subscription for the listeners of each name. */
+  readonly #subscriptions = new Map<string, ClientSubscription>();
+  /** The names that the hub has refused. The next connection may have other permissions. */
+  readonly #refusedNames = new Set<string>();
+  /** Cancels the presences and workers of this `Spoke`. */
   readonly #closeController = new AbortController();
 
   /**
@@ -197,23 +193,31 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
    */
   constructor(transport: SpokeTransport, options: SpokeOptions = {}) {
     super();
-    this.#transport = resolveTransport(transport, options);
-    const { name } = this.#transport;
-    this.#client = connect(this.#transport, {
-      onOpen: () => this.#dispatchStatus("__connected", { reason: `connected to ${name}` }),
-      onClose: (closeInfo) => this.#handleDisconnect(closeInfo),
-      onRefused: (filters, reason, code) => {
-        const error = new BusError(code, reason);
-        for (const topic of filters) this.#dispatchStatus("__error", { reason, topic, error });
+    const client = new HubClient(resolveTransport(transport, options), { maxQueueBytes: options.maxQueueBytes });
+    this.#client = client;
+    this.#presence = new ClientPresence(client);
+    spokeInternals.set(this, { client, signal: this.#closeController.signal });
+    client.observers.add({
+      onOpen: () => {
+        for (const name of [...this.#refusedNames]) this.#subscribeListeners(name);
+        this.#dispatchStatus("__connected", { reason: `connected to ${client.name}` });
       },
-      onTokenError: (error) => this.#dispatchStatus("__error", { reason: error.message, error }),
-      onResumeFailure: (reason) => this.#dispatchStatus("__missed", { reason }),
-      onGap: ({ reason }) => this.#dispatchStatus("__missed", { reason }),
-      error: (reason) => this.#dispatchStatus("__error", { reason }),
-    }, { maxQueueBytes: options.maxQueueBytes });
+      onDisconnect: ({ opened, reason, code }) => {
+        if (opened) this.#dispatchStatus("__disconnected", { reason, code });
+        else this.#dispatchStatus("__error", { reason: `cannot connect to ${client.name}: ${reason}` });
+      },
+      onMessage: (message) => {
+        if (message.type === "__error") this.#dispatchStatus("__error", { reason: message.payload.reason });
+      },
+      onGap: (reason) => this.#dispatchStatus("__missed", { reason }),
+      onTokenError: (error) => this.#reportError(error),
+      onEnd: (error) => {
+        if (error.code !== "closed") this.#reportError(error);
+      },
+    });
     // A port does not report that the page at its other end has closed. So the page unsubscribes, unless the user may
     // come back to it.
-    if (!this.#transport.canReconnect && "onpagehide" in globalThis) {
+    if (!client.transport.canReconnect && "onpagehide" in globalThis) {
       addEventListener("pagehide", (event) => {
         if (!("persisted" in event && event.persisted)) this.close();
       });
@@ -225,12 +229,12 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
    * socket, a port or a worker.
    */
   get url(): string {
-    return this.#transport.canReconnect ? this.#transport.name : "";
+    return this.#client.transport.canReconnect ? this.#client.name : "";
   }
 
   /** Whether it is connected. */
   get connected(): boolean {
-    return this.#client.isOpen;
+    return this.#client.connection !== undefined;
   }
 
   /**
@@ -239,7 +243,13 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
    * filters, or the `Spoke` is closed.
    */
   get ready(): Promise<void> {
-    return this.#client.waitUntilSubscribed();
+    return this.#waitUntilReady();
+  }
+
+  async #waitUntilReady(): Promise<void> {
+    if (!this.connected || this.#client.failure !== undefined) await this.#client.waitUntilOpen();
+    const live = [...this.#client.subscriptions].filter(({ subscriber: { from = "now" } }) => from === "now");
+    await Promise.all([...this.#subscriptions.values(), ...live].map(({ ready }) => ready));
   }
 
   /**
@@ -257,7 +267,7 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
    *
    * @param type `type` or `type:id`; `type:*` for every id
    */
-  override addEventListener<Name extends DeclaredName<Events>>(
+  override addEventListener<Name extends DeclaredName<Events> & string>(
     type: Name,
     listener: SpokeListener<SpokeEvent<PayloadByName<Events, Name>>> | null,
     options?: AddEventListenerOptions | boolean,
@@ -269,7 +279,7 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
    * @throws {FilterError} If it is neither.
    */
   override addEventListener<Detail = unknown>(
-    type: UndeclaredName<Events>,
+    type: UndeclaredFilter<Events> & string,
     listener: SpokeListener<SpokeEvent<Detail>> | null,
     options?: AddEventListenerOptions | boolean,
   ): void;
@@ -283,7 +293,7 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
       ? { capture: options }
       : options ?? {};
     if (signal?.aborted) return;
-    const filter = isStatusType(type) ? undefined : eventNameToFilter(type);
+    if (!isStatusType(type) && !this.#subscriptions.has(type)) this.#subscribeListeners(type);
     if (this.#findRegistration(type, listener, capture) !== undefined) return;
 
     const remove = () => this.removeEventListener(type, listener, { capture });
@@ -297,12 +307,8 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
     };
     signal?.addEventListener("abort", remove, { once: true });
     const others = this.#listeners.get(type);
-    if (others !== undefined) {
-      others.push(registration);
-    } else {
-      this.#listeners.set(type, [registration]);
-      if (filter !== undefined) this.#subscribeListeners(type, filter);
-    }
+    if (others === undefined) this.#listeners.set(type, [registration]);
+    else others.push(registration);
     super.addEventListener(type, asListener(registration.installedListener), { capture, passive });
   }
 
@@ -328,9 +334,9 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
       return;
     }
     this.#listeners.delete(type);
-    const subscriber = this.#subscribers.get(type);
-    if (subscriber !== undefined) this.#client.unsubscribe(subscriber);
-    this.#subscribers.delete(type);
+    // A listener that is replaced at once, as one with `once` may replace itself, must miss no event.
+    if (this.#refusedNames.has(type)) this.#unsubscribeListeners(type);
+    else queueMicrotask(() => this.#unsubscribeListeners(type));
   }
 
   /**
@@ -344,10 +350,8 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
    * @throws {TypeError} If the detail is not a JSON value, such as bytes or a `Map`. Values inside it are not checked.
    */
   override dispatchEvent(event: Event): boolean {
-    const outgoing = parsePublishArguments(event.type, ["detail" in event ? event.detail : null]);
-    this.#send(outgoing, { deduplicationId: null }).catch((error: BusError) => {
-      this.#dispatchStatus("__error", { reason: error.message, topic: event.type });
-    });
+    this.#publish(event.type, "detail" in event ? event.detail : null, {})
+      .catch((error: BusError) => this.#reportError(error, event.type));
     return true;
   }
 
@@ -368,46 +372,64 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
       : [payload: PayloadByName<Events, Name>, options?: SpokePublishOptions]
   ): Promise<Published>;
   /**
-   * Publishes an event, on a `Spoke` whose events are not declared.
+   * Publishes an event that is not declared.
    *
    * @param name `type`, `type:id`, or the `name` of a received event
    * @param payload a JSON value
    */
   publish(
-    name: string extends keyof Events ? string | TypeAndId : never,
+    name: UndeclaredName<Events>,
     payload?: unknown,
     options?: SpokePublishOptions,
   ): Promise<Published>;
   async publish(name: string | TypeAndId, payload?: unknown, options: SpokePublishOptions = {}): Promise<Published> {
-    const event = typeof name === "string"
-      ? parsePublishArguments(name, [payload])
-      : parsePublishArguments(name.type, [name.id, payload]);
-    const { headers, deduplicationId, ...unknown } = options;
-    if (typeof options !== "object" || Object.keys(unknown).length > 0) {
-      throw new TypeError(
-        `cannot publish ${JSON.stringify(event.topic)}: the options of a Spoke are headers and deduplicationId; ` +
-          'with an id, write publish("type:id", payload)',
-      );
-    }
-    return await this.#send(event, { headers, deduplicationId });
+    checkOptions("publish", name, options, ["headers", "deduplicationId", "due", "cron", "timeZone"]);
+    return await this.#publish(name, payload, options);
   }
 
   /**
-   * Subscribes to the events of a type and an id, for a `for await` loop. All subscriptions share the connection of
-   * the `Spoke`. Those that begin with stored events receive them one subscription after another.
+   * Publishes a request and waits for its first answer, which `reply` publishes.
    *
-   * @param type type of the events; a name or a filter if no id follows
-   * @param args their id, if the type has one, and options such as `{ from: { last: 50 } }`
-   * @throws {FilterError} If the filter is invalid.
+   * @param name `type` or `type:id`
+   * @throws {RequestError} If no answer comes in time, or the answer is an error.
+   * @throws {BusError} If the hub refuses the request, or the subscription to its answer.
+   *
+   * @example
+   * ```ts
+   * import { reply, Spoke } from "@ollie/ollie/spoke";
+   * import assert from "node:assert/strict";
+   *
+   * const { port1, port2 } = new MessageChannel();
+   * await using client = new Spoke(port1);
+   * await using service = new Spoke(port2);
+   * service.addEventListener<number>("double", (event) => reply(service, event, 2 * event.detail));
+   * assert.equal((await client.request("double", 21)).detail, 42);
+   * ```
    */
-  subscribe<Type extends keyof Events & string>(
-    type: Type,
-    ...args: SubscribeArguments<Events[Type], SpokeSubscribeOptions>
-  ): SpokeSubscription<ExtractPayload<Events[Type]>>;
+  request<Name extends DeclaredName<Events>>(
+    name: Name,
+    payload: PayloadByName<Events, Name>,
+    options?: RequestOptions,
+  ): Promise<SpokeEvent>;
+  /** Publishes a request that is not declared. The payload of its answer is not checked. */
+  request<Answer = unknown>(
+    name: UndeclaredName<Events>,
+    payload?: unknown,
+    options?: RequestOptions,
+  ): Promise<SpokeEvent<Answer>>;
+  async request(name: string | TypeAndId, payload?: unknown, options: RequestOptions = {}): Promise<SpokeEvent> {
+    checkOptions("request", name, options, ["headers", "timeoutMs", "signal"]);
+    const requester = { publish: this.#publish.bind(this), subscribe: this.#subscribe.bind(this) };
+    return await request(requester, name, payload, options);
+  }
+
   /**
-   * Subscribes to declared events by their name.
+   * Subscribes to events, for a `for await` loop. All subscriptions share the connection of the `Spoke`. If the bus
+   * keeps its events, a slow loop loses none, has some MiB in memory at most, and delays no other.
    *
-   * @param name `type:id`; `type:*` for every id
+   * @param name `type` or `type:id`; `type:*` for every id
+   * @param options For example, `{ from: { last: 50 } }`.
+   * @throws {FilterError} If the filter is invalid.
    */
   subscribe<Name extends DeclaredName<Events>>(
     name: Name,
@@ -419,15 +441,12 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
    * @param filter For example, `message.*` or `>`.
    */
   subscribe<Detail = unknown>(
-    filter: UndeclaredName<Events>,
+    filter: UndeclaredFilter<Events>,
     options?: SpokeSubscribeOptions,
   ): SpokeSubscription<Detail>;
-  subscribe(
-    name: string,
-    ...args: [(string | number | SpokeSubscribeOptions)?, SpokeSubscribeOptions?]
-  ): SpokeSubscription {
-    const { filter, options = {} } = parseSubscribeArguments(name, args);
-    return new QueuedSubscription(this.#client, this.#closeController.signal, name, filter, options);
+  subscribe(name: string | TypeAndId, options: SpokeSubscribeOptions = {}): SpokeSubscription {
+    checkOptions("subscribe", name, options, ["from", "signal", "onGap"]);
+    return this.#subscribe(name, options);
   }
 
   /**
@@ -461,11 +480,12 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
    * @param options where the page ends, and its size
    */
   history<Detail = unknown>(
-    filter: UndeclaredName<Events>,
+    filter: UndeclaredFilter<Events>,
     options?: SpokeHistoryOptions,
   ): Promise<SpokeHistoryPage<Detail>>;
-  history(name: string, options: SpokeHistoryOptions = {}): Promise<SpokeHistoryPage> {
-    return fetchHistoryPage(this.#client, name, options);
+  async history(name: string | TypeAndId, options: SpokeHistoryOptions = {}): Promise<SpokeHistoryPage> {
+    checkOptions("history", name, options, ["before", "limit", "signal"]);
+    return await fetchHistoryPage(this.#client, name, options);
   }
 
   /**
@@ -485,51 +505,33 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
    * }
    * ```
    */
-  presence(name: string, { signal }: SpokePresenceOptions = {}): SpokePresence {
-    const signals = [this.#closeController.signal, signal];
+  presence<Name extends DeclaredName<Events> | UndeclaredName<Events>>(
+    name: Name,
+    options?: SpokePresenceOptions,
+  ): SpokePresence;
+  presence(name: string | TypeAndId, options: SpokePresenceOptions = {}): SpokePresence {
+    checkOptions("presence", name, options, ["signal"]);
+    const signals = [this.#closeController.signal, options.signal];
     // An `EventTarget` is typed for listeners that take any `Event`.
-    return new TopicPresence(this.#client.presence, eventNameToFilter(name), signals) as SpokePresence;
+    return new TopicPresence(this.#presence, eventNameToFilter(name), signals) as SpokePresence;
   }
 
   /**
    * Follows the last event of each topic that matches a filter. The state shares the connection of the `Spoke`, and
    * closes with it.
    *
-   * @param filter a name or a filter, such as `light.>`
-   * @throws {FilterError} If it is neither.
+   * @param name `type` or `type:id`; `type:*` for every id
+   * @throws {FilterError} If the filter is invalid.
    */
-  state<Detail = unknown>(filter: string): SpokeState<Detail> {
-    return new SpokeState(this.#client, filter, { signal: this.#closeController.signal });
-  }
-
+  state<Name extends DeclaredName<Events>>(name: Name): SpokeState<PayloadByName<Events, Name>>;
   /**
-   * Handles events as a worker of a group: each event is a job for one worker. The worker has a connection of its own,
-   * which closes with the `Spoke`. If that is lost, the worker connects and joins the group again, and the `signal` of
-   * each job that it had is aborted.
+   * Follows the last events of several types.
    *
-   * @param group name of the group, which is created if it is missing: letters, digits, `-` and `_`
-   * @param filter the events of the group, the same for all its workers
-   * `@default those that the group has, and ">" if it is new`
-   * @throws {FilterError} If one of the filters is invalid.
-   * @throws {BusError} If the name of the group is invalid, or the `Spoke` cannot reconnect.
+   * @param filter For example, `light.>`.
    */
-  work(group: string, filter?: string | readonly string[], options: WorkOptions = {}): Jobs {
-    checkGroupName(group);
-    if (this.url === "") {
-      throw new BusError(
-        "unsupported",
-        `cannot work on the group ${group} over ${this.#transport.name}: it is a single connection; ` +
-          "make a Spoke with the URL of the hub",
-      );
-    }
-    const filters = filter === undefined ? undefined : toFilterList(filter);
-    const { signal } = this.#closeController;
-    const cancel = () => void jobs.return();
-    const target = { transport: this.#transport, group, filters };
-    const jobs = startHubWorker(target, options, () => signal.removeEventListener("abort", cancel));
-    signal.addEventListener("abort", cancel, { once: true });
-    if (signal.aborted) cancel();
-    return jobs;
+  state<Detail = unknown>(filter: UndeclaredFilter<Events>): SpokeState<Detail>;
+  state(name: string | TypeAndId): SpokeState {
+    return new SpokeState(this.#client, eventNameToFilter(name));
   }
 
   /**
@@ -560,27 +562,52 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
     );
   }
 
-  #send({ topic, json }: OutgoingEvent, { headers, deduplicationId }: SpokePublishOptions): Promise<Published> {
-    const retryId = deduplicationId === undefined ? generateRetryId() : undefined;
-    const members = JSON.stringify({ headers, deduplication_id: deduplicationId ?? undefined, retry_id: retryId });
-    return this.#client.publish(topic, appendMembers(formatJsonEnvelope(topic, json), members));
+  #publish(name: string | TypeAndId, payload: unknown, options: SpokePublishOptions): Promise<Published> {
+    const { topic, json } = parsePublishArguments(name, [payload]);
+    const { deduplicationId } = options;
+    const checked = normalizePublishOptions(topic, { ...options, deduplicationId: deduplicationId ?? undefined });
+    const envelope = appendMembers(formatJsonEnvelope(topic, json), JSON.stringify({ headers: checked.headers }));
+    return this.#client.events.publish(topic, envelope, { ...checked, deduplicationId });
   }
 
-  #subscribeListeners(type: string, filter: string): void {
-    const subscriber: Subscriber = {
-      filter,
-      onEvent: (topic, received) => super.dispatchEvent(toSpokeEvent(type, topic, received)),
-    };
-    this.#subscribers.set(type, subscriber);
-    this.#client.subscribe(subscriber);
+  #subscribe(name: string | TypeAndId, options: SpokeSubscribeOptions): SpokeSubscription {
+    return new BufferedSubscription<SpokeEvent>(this.#client, {
+      ...options,
+      onUnreadable: options.onGap,
+      filters: [eventNameToFilter(name)],
+      decode: (event) => toSpokeEvent(name, event),
+    });
   }
 
-  #handleDisconnect({ opened, reason, code, error }: CloseInfo): void {
-    if (opened) this.#dispatchStatus("__disconnected", { reason, code });
-    if (error !== undefined) this.#dispatchStatus("__error", { reason, error });
-    else if (!opened) {
-      this.#dispatchStatus("__error", { reason: `cannot connect to ${this.#transport.name}: ${reason}` });
-    }
+  #subscribeListeners(name: string): void {
+    const filter = eventNameToFilter(name);
+    const subscription = this.#client.subscriptions.add({
+      filters: [filter],
+      onEvent: (event) => super.dispatchEvent(toSpokeEvent(name, event)),
+      onFailure: (error) => {
+        if (error.code === "gap") {
+          this.#subscribeListeners(name);
+          this.#dispatchStatus("__missed", { reason: error.message, topic: filter });
+        } else if (error !== this.#client.failure) {
+          this.#refusedNames.add(name);
+          this.#reportError(error, filter);
+        }
+      },
+    });
+    this.#refusedNames.delete(name);
+    this.#subscriptions.set(name, subscription);
+  }
+
+  #unsubscribeListeners(name: string): void {
+    const subscription = this.#subscriptions.get(name);
+    if (subscription === undefined || this.#listeners.has(name)) return;
+    this.#client.subscriptions.remove(subscription);
+    this.#subscriptions.delete(name);
+    this.#refusedNames.delete(name);
+  }
+
+  #reportError(error: BusError, topic?: string): void {
+    this.#dispatchStatus("__error", { reason: error.message, topic, error });
   }
 
   #dispatchStatus(type: SpokeStatusType, detail: SpokeStatus): void {
@@ -589,10 +616,24 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
 }
 
 function resolveTransport(transport: SpokeTransport, options: SpokeOptions): Transport {
-  if (typeof transport === "string" || transport instanceof URL || "connect" in transport) {
+  if (typeof transport === "string" || transport instanceof URL || "canReconnect" in transport) {
     return toTransport(transport, options);
   }
-  return createSocketTransport("port" in transport ? transport.port : transport);
+  return createSocketTransport("postMessage" in transport || "send" in transport ? transport : transport.port);
+}
+
+/** Refuses unknown options. In JavaScript, they are the only sign of an id that was passed as an argument of its own. */
+function checkOptions<Options extends object>(
+  method: string,
+  name: string | TypeAndId,
+  options: Options,
+  known: readonly (keyof Options)[],
+): void {
+  if (typeof options === "object" && Object.keys(options).every((key) => known.some((one) => one === key))) return;
+  throw new TypeError(
+    `cannot call ${method} for ${JSON.stringify(name)}: its options are ${known.join(", ")}; ` +
+      'an id belongs in the name, as in "type:id" or { type, id }',
+  );
 }
 
 /** Whether it is the type of a status event. */

@@ -3,30 +3,15 @@
  *
  * @module
  */
-import { TokenRevokedError } from "../backends/hub/connect_error.ts";
-import { HubClient } from "../backends/hub/hub_client.ts";
-import type { Subscriber } from "../backends/hub/options.ts";
-import type { ReceivedEnvelope } from "../backends/hub/received_envelope.ts";
-import type { TokenProvider } from "../backends/hub/token_source.ts";
-import { toTransport, type Transport } from "../backends/hub/transport.ts";
+import type { HubClient } from "../backends/hub/hub_client.ts";
+import type { ReceivedEvent } from "../backends/hub/incoming.ts";
+import type { ClientSubscription } from "../backends/hub/subscription.ts";
 import { isNewer } from "../core/event/event.ts";
-import { eventNameToFilter } from "../core/event/typed_events.ts";
 import { BusError } from "../platform/errors/bus_error.ts";
-import { connect } from "./connect.ts";
 import { type SpokeEvent, type SpokeListener, type SpokeStatus, toSpokeEvent } from "./event.ts";
 
-/** Options of a {@linkcode SpokeState}. */
-export interface SpokeStateOptions {
-  /** Token for the hub, if the URL has none, or a function that renews it. */
-  readonly token?: string | TokenProvider;
-  /** Further certificates to trust, PEM: that of the hub, or that of its issuer. Only Deno has this option. */
-  readonly ca?: string;
-  /** Closes the state when it is aborted. */
-  readonly signal?: AbortSignal;
-}
-
 /**
- * The last event of each topic that matches a filter, by topics, kept up to date. `Spoke.state` makes one, too.
+ * The last event of each topic that matches a filter, by topics, kept up to date. `Spoke.state` makes one.
  *
  * It dispatches a `change` for each event that becomes the last one of its topic: first for those that the bus has
  * stored, then for those that follow. It reconnects whenever its connection closes, and then dispatches a `change` for
@@ -40,14 +25,15 @@ export interface SpokeStateOptions {
  * ```ts
  * import { DirectoryBus } from "@ollie/ollie/directory";
  * import { serveHub } from "@ollie/ollie/hub";
- * import { SpokeState } from "@ollie/ollie/spoke";
+ * import { Spoke } from "@ollie/ollie/spoke";
  * import assert from "node:assert/strict";
  *
  * const bus = new DirectoryBus(Deno.makeTempDirSync());
  * for (const color of ["red", "green"]) await bus.publish("light.north", color);
  * const hub = await serveHub(bus, { port: 0 });
  *
- * const lights = new SpokeState<string>(hub.url, "light.>");
+ * const spoke = new Spoke(hub.url);
+ * const lights = spoke.state<string>("light.>");
  * await lights.ready;
  * assert.equal(lights.get("light.north")?.detail, "green");
  *
@@ -55,53 +41,31 @@ export interface SpokeStateOptions {
  * await bus.publish("light.south", "red");
  * assert.equal(await changed, "light.south");
  *
- * await lights.close();
+ * await spoke.close();
  * await hub.close();
  * await bus.close();
  * ```
  */
 export class SpokeState<Detail = unknown> extends EventTarget
-  implements Iterable<[topic: string, last: SpokeEvent<Detail>]>, AsyncDisposable {
+  implements Iterable<[topic: string, last: SpokeEvent<Detail>]>, Disposable {
   readonly #lastEventByTopic = new Map<string, SpokeEvent<Detail>>();
   readonly #client: HubClient;
-  /** Whether the client is that of a `Spoke`. */
-  readonly #isClientShared: boolean;
-  readonly #subscriber: Subscriber;
-  readonly #signal: AbortSignal | undefined;
-  readonly #abort = () => void this.close();
-  #isClosed = false;
+  readonly #subscription: ClientSubscription;
 
-  /**
-   * Starts to connect.
-   *
-   * @param hub URL of the hub, `ws://HOST:PORT/` or `wss://HOST/`, with a token as in `ws://:TOKEN@HOST/`; or a
-   * transport that can reconnect
-   * @param filter a name such as `light:Living Room`, or a filter such as `light.>`
-   * @throws {FilterError} If it is neither.
-   * @throws {BusError} If the URL is not a hub's, or the token cannot be sent.
-   */
-  constructor(hub: string | URL | Transport, filter: string, options?: SpokeStateOptions);
-  /** @ignore A `Spoke` passes its client. */
-  constructor(client: HubClient, filter: string, options?: SpokeStateOptions);
-  constructor(hub: string | URL | Transport | HubClient, filter: string, options: SpokeStateOptions = {}) {
+  /** @ignore Only a `Spoke` has a client. */
+  constructor(client: HubClient, filter: string) {
     super();
-    const { signal } = options;
-    this.#subscriber = {
-      filter: eventNameToFilter(filter),
+    this.#client = client;
+    this.#subscription = client.subscriptions.add({
+      filters: [filter],
       from: "latest",
       restartsOnReconnect: true,
-      onEvent: (topic, received) => this.#receive(topic, received),
+      onEvent: (event) => this.#receive(event),
       onFailure: (error) => {
-        const detail = error instanceof TokenRevokedError ? error.status : { reason: error.message, topic: filter };
-        this.dispatchEvent(new CustomEvent<SpokeStatus>("error", { detail }));
+        const detail = { reason: error.message, topic: filter, error };
+        if (error.code !== "closed") this.dispatchEvent(new CustomEvent<SpokeStatus>("error", { detail }));
       },
-    };
-    this.#isClientShared = hub instanceof HubClient;
-    this.#client = hub instanceof HubClient ? hub : connect(toTransport(hub, options), {}, {});
-    this.#client.subscribe(this.#subscriber);
-    this.#signal = signal;
-    signal?.addEventListener("abort", this.#abort, { once: true });
-    if (signal?.aborted) this.close();
+    });
   }
 
   /** Number of topics. */
@@ -114,8 +78,7 @@ export class SpokeState<Detail = unknown> extends EventTarget
    * follow. Rejects with a {@linkcode BusError} if the hub refuses the filter, or the state is closed.
    */
   get ready(): Promise<void> {
-    if (!this.#isClosed) return this.#client.waitUntilSubscribed([this.#subscriber]);
-    return Promise.reject(new BusError("closed", `the state of ${JSON.stringify(this.#subscriber.filter)} was closed`));
+    return this.#subscription.ready;
   }
 
   /** Returns the last event of a topic, if there is one. */
@@ -154,32 +117,25 @@ export class SpokeState<Detail = unknown> extends EventTarget
     super.addEventListener(type, listener as EventListenerOrEventListenerObject | null, options);
   }
 
-  /**
-   * Unsubscribes, and closes the connection unless it is that of a `Spoke`. The events that have been received stay.
-   *
-   * @returns when the connection has closed
-   */
-  async close(): Promise<void> {
-    this.#isClosed = true;
-    this.#signal?.removeEventListener("abort", this.#abort);
-    this.#client.unsubscribe(this.#subscriber);
-    if (!this.#isClientShared) await this.#client.close();
+  /** Unsubscribes. The events that have been received stay. */
+  close(): void {
+    this.#client.subscriptions.remove(this.#subscription, new BusError("closed", "the state was closed"));
   }
 
   /** As {@linkcode SpokeState.close}. */
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.close();
+  [Symbol.dispose](): void {
+    this.close();
   }
 
-  #receive(topic: string, received: ReceivedEnvelope): void {
-    const { at: id = "", time = "" } = received;
+  #receive(received: ReceivedEvent): void {
+    const { topic, envelope: { at: id = "", time = "" } } = received;
     const last = this.#lastEventByTopic.get(topic);
     // After a reconnect, the hub sends the last events again.
     if (id === last?.id) return;
     // A slow publisher's event can arrive after a later one.
     if (isOrderedByTime(id, time) && last !== undefined && !isNewer({ id, time }, last)) return;
     // The caller has declared the type of the payloads.
-    const event = toSpokeEvent("change", topic, received) as SpokeEvent<Detail>;
+    const event = toSpokeEvent("change", received) as SpokeEvent<Detail>;
     this.#lastEventByTopic.set(topic, event);
     this.dispatchEvent(event);
   }

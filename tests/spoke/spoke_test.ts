@@ -145,7 +145,7 @@ Deno.test("a Spoke rejects invalid topics, filters and details with a reason", a
   }
   for (const filter of ["*", "a.>", "a.*"]) assert.throws(() => publish(filter), TopicError);
   assert.throws(() => publish("n", "x".repeat(2000)), /cannot publish "n" to ws:.*: it has 20\d\d bytes/);
-  for (let i = 0; i < 9; i++) publish("n", "x".repeat(60));
+  for (let i = 0; i < 6; i++) publish("n", "x".repeat(60));
   assert.throws(
     () => publish("n", "x".repeat(200)),
     (error) => error instanceof BusError && /the queue is full/.test(error.message),
@@ -157,7 +157,7 @@ Deno.test("a Spoke rejects invalid topics, filters and details with a reason", a
   const { ref } = await peer.next();
   peer.send({ type: "__error", payload: { reason: "you may not", topic: "n", ref } });
   assert.match(await told, /^ws:.*: you may not$/);
-  for (let i = 0; i < 8; i++) await peer.publish();
+  for (let i = 0; i < 5; i++) await peer.publish();
 });
 
 Deno.test("a Spoke dispatches status events when it connects, disconnects and misses events", async () => {
@@ -183,7 +183,7 @@ Deno.test("a Spoke dispatches status events when it connects, disconnects and mi
   await awaitPortRelease(port);
   await using back = new ScriptedHub({ port });
   await (await back.next()).accept();
-  assert.equal(await missed, "the hub reports no positions, since its bus keeps no events");
+  assert.equal(await missed, "the connection was lost, and the bus keeps no events, so events may have been missed");
 });
 
 Deno.test("ready resolves for the present listeners, and rejects if the hub refuses one", async () => {
@@ -201,8 +201,8 @@ Deno.test("ready resolves for the present listeners, and rejects if the hub refu
   await within(first, "readiness");
   await peer.refuse("you may not subscribe to that");
   assert.match((await second).message, /you may not subscribe to that$/);
-  const reason = "you may not subscribe to that";
-  assert.deepEqual(await told, { reason, topic: "secret", error: new BusError("failed", reason) });
+  const reason = `${hub.url}: you may not subscribe to that`;
+  assert.deepEqual(await told, { reason, topic: "secret", error: new BusError("refused", reason) });
   await spoke.close();
   await assert.rejects(spoke.ready, /was closed/);
 });
@@ -256,30 +256,43 @@ Deno.test("a Spoke accepts an empty object, and an empty Map with toJSON", async
   }
 });
 
-Deno.test("a subscriber resumes after its event if the connection closes before the hub has answered", async () => {
+Deno.test("listeners begin again from now when the hub refuses their position", async () => {
   await using hub = new ScriptedHub();
   await using spoke = new Spoke(hub.url);
-  const peer = await hub.next();
-  spoke.addEventListener(">", () => {});
-  await peer.accept("p0");
-  await spoke.subscribe(">").ready;
-  const events = spoke.subscribe("n");
-  await peer.expect("__subscribe");
-  peer.events(1);
-  assert.equal((await within(events.next(), "the event")).value?.detail, 1);
-  peer.close();
-  assert.deepEqual(await (await hub.next()).accept("p1"), { topic: [">", "n"], after: "p1" });
+  const heard = new Promise((resolve) => spoke.addEventListener("n", ({ detail }) => resolve(detail)));
+  const missed = announced(spoke, "__missed");
+  const first = await hub.next();
+  await first.accept("p2");
+  first.close();
+  const second = await hub.next();
+  assert.deepEqual(await second.refuse("this bus keeps no events"), { topic: ["n"], after: "p2" });
+  assert.deepEqual(await second.accept(), { topic: ["n"], replay: 0 });
+  second.events(1);
+  assert.match(await missed, /this bus keeps no events; events may have been missed$/);
+  assert.equal(await within(heard, "the event"), 1);
 });
 
-Deno.test("a subscriber gets a gap if the connection closes among retained events that cannot be resumed", async () => {
+Deno.test("a Spoke asks for a refused listener again on the next connection", async () => {
   await using hub = new ScriptedHub();
   await using spoke = new Spoke(hub.url);
+  spoke.addEventListener("secret", () => {});
+  const first = await hub.next();
+  await first.refuse("you may not");
+  await assert.rejects(spoke.ready, /you may not$/);
+  first.close();
+  assert.deepEqual(await (await hub.next()).accept(), { topic: ["secret"], replay: 0 });
+  await within(spoke.ready, "readiness");
+});
+
+Deno.test("a listener with `once` that adds itself again misses no event", async () => {
+  await using hub = new ScriptedHub();
+  await using spoke = new Spoke(hub.url);
+  const heard: unknown[] = [];
+  const listen = (): void => spoke.addEventListener("n", ({ detail }) => (heard.push(detail), listen()), { once: true });
+  listen();
   const peer = await hub.next();
-  const events = spoke.subscribe("n", { from: "retained" });
-  const { ref } = await peer.expect("__subscribe");
-  peer.send({ type: "n", payload: 1, at: "1", time: getTime(1), ref });
-  assert.equal((await within(events.next(), "the event")).value?.detail, 1);
-  peer.close();
-  await (await hub.next()).accept();
-  await assert.rejects(within(events.next(), "the gap"), /cannot receive every event of "n"/);
+  await peer.accept("p0");
+  peer.events(1, 2, 3);
+  await delivered(spoke, peer);
+  assert.deepEqual(heard, [1, 2, 3]);
 });

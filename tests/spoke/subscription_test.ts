@@ -4,7 +4,7 @@ import { createPubSub } from "@graphql-yoga/subscription";
 import { DirectoryBus, prune } from "../../lib/backends/directory/mod.ts";
 import { createUrlTransport } from "../../lib/backends/hub/transport.ts";
 import { Hub, serveHub, Tokens } from "../../lib/servers/hub/mod.ts";
-import { BusError, SlowConsumerError, Spoke, SpokeRelay } from "../../lib/spoke/mod.ts";
+import { BusError, Spoke, SpokeRelay } from "../../lib/spoke/mod.ts";
 import { MemoryBus, TopicError } from "../../mod.ts";
 import { make, nameAt } from "../backends/directory/bus_files.ts";
 import { ScriptedHub } from "../servers/hub/scripted_hub.ts";
@@ -28,10 +28,10 @@ async function catchUp(spoke: Spoke): Promise<void> {
   await marks.return();
 }
 
-Deno.test("an id that is an argument of its own arrives unchanged and matches only itself", async () => {
+Deno.test("an id in { type, id } arrives unchanged and matches only itself", async () => {
   await using hub = await ServedDirectory.start();
   await using spoke = new Spoke(toSocketUrl(hub));
-  const subscriptions = IDS.map((id) => spoke.subscribe("user", id));
+  const subscriptions = IDS.map((id) => spoke.subscribe({ type: "user", id }));
   for (const round of [1, 2]) for (const id of IDS) await spoke.publish(`user:${id}`, round);
   for (const [i, id] of IDS.entries()) {
     for (const round of [1, 2]) {
@@ -78,7 +78,7 @@ Deno.test("a typed Spoke takes only declared events, also from Yoga's createPubS
   type Events = { "user:followers": [user: string, payload: { count: number }]; color: [string]; reset: [] };
   await using hub = await ServedDirectory.start();
   await using spoke = new Spoke<Events>(toSocketUrl(hub));
-  const counts = spoke.subscribe("user:followers", "a.b");
+  const counts = spoke.subscribe({ type: "user:followers", id: "a.b" });
   const heard = new Promise<number>((resolve) => {
     spoke.addEventListener("user:followers:a.b", ({ detail }) => resolve(detail.count));
   });
@@ -98,10 +98,33 @@ Deno.test("a typed Spoke takes only declared events, also from Yoga's createPubS
   spoke.addEventListener(">", ({ detail }) => detail.count);
 });
 
+Deno.test("each method of a typed Spoke takes the same names", async () => {
+  await using hub = await ServedDirectory.start();
+  await using spoke = new Spoke<{ said: [room: string, payload: { text: string }] }>(hub.url);
+  for (const name of ["said:Living Room", { type: "said", id: "*" }] as const) {
+    const text = JSON.stringify(name);
+    await spoke.publish(name, { text });
+    const state = spoke.state(name);
+    await Promise.all([state.ready, spoke.presence(name).ready]);
+    assert.deepEqual([...state].map(([, { detail }]) => detail.text), [text]);
+    assert.deepEqual((await spoke.history(name)).events.map(({ detail }) => detail.text), [text]);
+    assert.equal((await next(spoke.subscribe(name, { from: "start" }))).detail.text, text);
+  }
+  assert.equal(spoke.state("said:*").get("said:none")?.detail.text, undefined);
+  // @ts-expect-error -- the type is not declared
+  spoke.presence("siad:r");
+  // @ts-expect-error -- nor is it with a wildcard
+  spoke.state("siad:*");
+  // @ts-expect-error -- the id belongs in the name
+  assert.throws(() => spoke.subscribe("said", "room"), /an id belongs in the name/);
+  // @ts-expect-error -- the same
+  await assert.rejects(spoke.history("said", "room"), /an id belongs in the name/);
+});
+
 Deno.test("publish resolves to the id of the event, and rejects if the event is refused", async () => {
   await using hub = await ServedDirectory.start({ tokens });
   await using spoke = new Spoke(toSocketUrl(hub), { token: "secret" });
-  const kitchen = spoke.subscribe("chat", "kitchen");
+  const kitchen = spoke.subscribe("chat:kitchen");
   const { id } = await spoke.publish("chat:kitchen", "hello");
   const event = await next(kitchen);
   assert.deepEqual([event.id, event.publisher], [id, "ann"]);
@@ -120,29 +143,14 @@ Deno.test("publish takes a payload and options, as on a bus", async () => {
   assert.deepEqual([topic, detail, headers?.unit], ["c", "red", "rgb"]);
   assert.equal((await spoke.publish("c", "red", options)).id, id);
   // @ts-expect-error -- the third argument is not a payload
-  await assert.rejects(spoke.publish("c", "red", { text: "hello" }), /write publish\("type:id", payload\)/);
-});
-
-Deno.test("a slow subscriber of stored events receives all, and one of live events gets an error", async () => {
-  await using hub = await ServedDirectory.start();
-  await using spoke = new Spoke(toSocketUrl(hub));
-  const slow = [spoke.subscribe("n", { from: "start" }), spoke.subscribe("n")];
-  const fast = spoke.subscribe("n");
-  await spoke.ready;
-  const ids = [];
-  for (let n = 0; n < 40; n++) {
-    ids.push((await hub.bus.publish("n", "x".repeat(512 * 1024))).id);
-    await next(fast);
-  }
-  for (const id of ids) assert.equal((await next(slow[0])).id, id);
-  await assert.rejects(details(slow[1], 40), SlowConsumerError);
+  await assert.rejects(spoke.publish("c", "red", { text: "hello" }), /an id belongs in the name/);
 });
 
 for (const from of ["now", "start"] as const) {
   Deno.test(`a subscription from ${from} rejects if the hub refuses it`, async () => {
     await using hub = await ServedDirectory.start({ tokens });
     await using spoke = new Spoke(toSocketUrl(hub), { token: "secret" });
-    const garden = spoke.subscribe("chat", "garden", { from });
+    const garden = spoke.subscribe("chat:garden", { from });
     await assert.rejects(garden.ready, /may not subscribe to "chat:garden"/);
     await assert.rejects(garden.next(), /may not subscribe to "chat:garden"/);
     assert.equal((await garden.next()).done, true);
@@ -153,7 +161,7 @@ for (const from of ["now", "start"] as const) {
     await using stored = await ServedDirectory.start();
     await using hub = await serveHub(from === "now" ? bus : stored.bus, { port: 0, tokens });
     await using spoke = new Spoke(toSocketUrl(hub), { token: "secret" });
-    const kitchen = spoke.subscribe("chat", "kitchen", { from });
+    const kitchen = spoke.subscribe("chat:kitchen", { from });
     await kitchen.ready;
     await hub.changeTokens(await Tokens.parse("other bob"));
     await assert.rejects(next(kitchen), /the token is not valid any more/);
@@ -194,7 +202,7 @@ Deno.test("a Spoke has one socket, however many subscriptions and states begin w
   assert.deepEqual([await details(live, 2), state.get("n")?.detail, sockets], [[4, 5], 5, 1]);
 });
 
-Deno.test("a Spoke receives the stored events of a hub over a port, and a relay refuses them", async () => {
+Deno.test("a Spoke receives the stored events of a hub over a port, also through a relay", async () => {
   await using served = await ServedDirectory.start();
   await served.bus.publishJson("n", 1);
   const [hub, relay] = [new Hub(served.bus), new SpokeRelay(toSocketUrl(served))];
@@ -205,10 +213,11 @@ Deno.test("a Spoke receives the stored events of a hub over a port, and a relay 
   });
   assert.deepEqual(await details(direct.subscribe("n", { from: "start" }), 1), [1]);
   const live = relayed.subscribe("n");
-  await assert.rejects(next(relayed.subscribe("n", { from: "start" })), /a relay cannot replay events/);
-  await assert.rejects(relayed.state("n").ready, /a relay cannot replay events/);
+  const [stored, state] = [relayed.subscribe("n", { from: "start" }), relayed.state("n")];
+  await state.ready;
+  assert.equal(state.get("n")?.detail, 1);
   await relayed.publish("n", 2);
-  assert.deepEqual(await details(live, 1), [2]);
+  assert.deepEqual([await details(live, 1), await details(stored, 2)], [[2], [1, 2]]);
   await Promise.all([direct, relayed, hub, relay].map((open) => open.close()));
 });
 

@@ -10,6 +10,6 @@ Deno.test("the verdict on a cluster reports each promise that a history breaks",
   history.positions.push("2-x", "1-x");
   history.gaps.push("removed");
   const all = [history];
-  const violations = findViolations({ stored: [first, second, copy], publishers: all, keyed: all, subscribers: all });
+  const violations = findViolations({ stored: [first, second, copy], publishers: all, subscribers: all });
   for (const [promise, found] of Object.entries(violations)) assert.equal(found.length, 1, promise);
 });

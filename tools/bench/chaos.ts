@@ -34,9 +34,9 @@ const { values: options } = parseArgs({
 });
 
 const orders = new History("post");
-const pipelined = new History("pipelined");
-const unkeyed = new History("unkeyed");
-const publishers = [orders, pipelined, unkeyed];
+const busPublisher = new History("bus");
+const spokePublisher = new History("spoke");
+const publishers = [orders, busPublisher, spokePublisher];
 const spokes = [1, 2, 3].map((n) => new History(`spoke${n}`));
 const streams = [1, 2, 3].map((n) => new History(`sse${n}`));
 /** Bypasses the proxy, so that it also resumes at hubs that are not ready. */
@@ -64,8 +64,8 @@ async function main(): Promise<number> {
   const spoke = new Spoke(url);
   const publishing = Promise.all([
     postEvents(orders, `http://${PROXY}/pub/order.new`, token, stop.signal),
-    pipelineEvents(pipelined, (payload) => hub.publish("tick", payload, { deduplicationId: payload }), stop.signal),
-    pipelineEvents(unkeyed, (payload) => spoke.publish("tock", payload, { deduplicationId: null }), stop.signal),
+    pipelineEvents(busPublisher, (payload) => hub.publish("tick", payload), stop.signal),
+    pipelineEvents(spokePublisher, (payload) => spoke.publish("tock", payload), stop.signal),
   ]);
   const hangs: string[] = [];
   await injectFaults(cluster).catch((error) => hangs.push(`${error}`));
@@ -80,7 +80,7 @@ async function main(): Promise<number> {
     findLostJobs().length === 0 && subscribers.every((subscriber) => subscriber.has(stored[stored.length - 1]));
   await until("the last delivery or job", isComplete).catch((error) => hangs.push(`${error}`));
   return report({
-    ...findViolations({ stored, publishers, keyed: [orders, pipelined], subscribers }),
+    ...findViolations({ stored, publishers, subscribers }),
     "jobs lost": findLostJobs(),
     "programs exited": cluster.processes.filter(({ exits }) => exits > 0)
       .map(({ name, errorLines }) => `${name}: ${errorLines.join("\n")}`),
@@ -115,7 +115,7 @@ async function waitForProgress(): Promise<void> {
   // The next acknowledgement may be in flight already.
   const index = orders.events.length + 1;
   await until("an acknowledgement of a POST", () => orders.events.length > index);
-  for (const client of [pipelined, unkeyed, jobs]) {
+  for (const client of [busPublisher, spokePublisher, jobs]) {
     await until(`progress of ${client.name}`, () => (client.times.at(-1) ?? 0) > orders.times[index]);
   }
   for (const client of subscribers) await until(`an event for ${client.name}`, () => client.has(orders.events[index]));

@@ -23,24 +23,29 @@ const disconnected = new Set<number>();
 async function connect(index: number): Promise<void> {
   const received = Promise.withResolvers<void>();
   if (markerTopic === undefined) received.resolve();
-  const client: HubClient = new HubClient(transport, {
-    onEvent: (topic) => {
+  const client = new HubClient(transport, { timing: TIMING });
+  const subscription = client.subscriptions.add({
+    filters: markerTopic === undefined ? [`user:${index}`] : [`user:${index}`, markerTopic],
+    onEvent({ topic }) {
       if (topic === markerTopic) received.resolve();
     },
-    onResumeFailure: (reason) => {
-      console.error(`a client did not resume: ${reason}`);
-      Deno.exit(1);
-    },
-    onClose: () => {
+    onLoss: exitWithError,
+    onFailure: exitWithError,
+  });
+  client.observers.add({
+    onDisconnect() {
       if (disconnected.has(index)) return;
       everDisconnected.add(index);
       disconnected.add(index);
-      Promise.all([client.waitUntilSubscribed(), received.promise]).then(() => onReconnected(index));
+      Promise.all([subscription.ready, received.promise]).then(() => onReconnected(index));
     },
-  }, { timing: TIMING });
-  client.subscribe(`user:${index}`);
-  if (markerTopic !== undefined) client.subscribe(markerTopic);
-  await client.waitUntilSubscribed();
+  });
+  await subscription.ready;
+}
+
+function exitWithError({ message }: Error): never {
+  console.error(`a client did not resume: ${message}`);
+  Deno.exit(1);
 }
 
 function onReconnected(index: number): void {

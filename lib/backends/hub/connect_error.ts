@@ -4,12 +4,9 @@
  *
  * @module
  */
-import { BusError } from "../../platform/errors/bus_error.ts";
-import { classifyHttpStatus } from "../../platform/errors/error_code.ts";
 import { isTimeout, NO_RESPONSE_REASON } from "../../platform/network/response_timeout.ts";
 import { errorMessage, explainPermissionError, formatRootCause } from "../../platform/runtime/errors.ts";
 import { TOKEN_REFUSAL_PREFIX } from "../../protocols/credentials.ts";
-import { CLOSE_UNAUTHORIZED } from "../../protocols/hub/subprotocols.ts";
 import type { HubAddress } from "./address.ts";
 import { denoNetwork } from "./deno_network.ts";
 import { sendHubRequest, TOKEN_REMEDY } from "./http_request.ts";
@@ -32,57 +29,6 @@ export interface CloseInfo {
   readonly code?: number;
   /** The HTTP status with which the hub refused the connection, where the platform reports it. */
   readonly status?: number;
-  /** Whether the hub has refused the token, and the client retries with another one. */
-  readonly renewsToken?: boolean;
-  /** The error of a client whose user has logged out or changed. The client is closed. */
-  readonly error?: BusError;
-}
-
-/** Whether the hub refused this client, so that another attempt would fail, too. */
-export function isForbidden({ status, code, renewsToken, error }: Partial<CloseInfo>): boolean {
-  if (error !== undefined) return true;
-  if (renewsToken) return false;
-  return status === 401 || status === 403 || code === CLOSE_UNAUTHORIZED;
-}
-
-/** A hub has closed a connection with {@linkcode CLOSE_UNAUTHORIZED}. */
-export class TokenRevokedError extends BusError {
-  /** The code and the reason that the hub has given. */
-  readonly status: { readonly reason: string; readonly code: number };
-
-  constructor(hub: string, reason: string) {
-    super("forbidden", `${hub} has closed the connection: ${reason}; ask its operator for another token`);
-    this.status = { reason, code: CLOSE_UNAUTHORIZED };
-  }
-}
-
-/** The server that a client could not connect to. */
-interface UnreachableServer {
-  /** Its name in errors. */
-  readonly name: string;
-  /** Determines the reason, as {@linkcode explainConnectFailure} does. */
-  readonly explain?: (reason: string, status: number | undefined) => Promise<string>;
-}
-
-/**
- * Determines why a client could not connect. The client makes no further attempt meanwhile.
- *
- * @param closeInfo how the attempt ended
- */
-export async function diagnoseConnectError(
-  hub: UnreachableServer,
-  client: { pause(): void },
-  closeInfo: CloseInfo,
-): Promise<BusError> {
-  client.pause();
-  const { opened, reason, status, code, error } = closeInfo;
-  if (error !== undefined) return error;
-  if (code === CLOSE_UNAUTHORIZED) return new TokenRevokedError(hub.name, reason);
-  const explanation = opened ? undefined : await hub.explain?.(reason, status);
-  return new BusError(
-    status === undefined ? "unavailable" : classifyHttpStatus(status),
-    `cannot connect to ${hub.name}: ${explanation ?? reason}`,
-  );
 }
 
 /**

@@ -2,11 +2,13 @@
  * One connection to a hub, from the attempt to connect until it closes. It reports the end once, for any cause: the
  * hub, the network, or silence. A broken network reports nothing, so an idle connection is checked with a `__ping`.
  *
+ * It matches the answers to the requests. Events, subscriptions, presence and jobs all use its one `request`.
+ *
  * A connection opens once it is clear which protocol the server speaks:
  *
  * | the server | is |
  * | --- | --- |
- * | has selected `ollie.batch.v1`, or is behind a port or a worker | a hub |
+ * | has selected `ollie.batch.v1`, or has answered over a port | a hub |
  * | answers the offer that the client sends to any other | a hub |
  * | does not answer it in time | a server without extensions, until it answers |
  *
@@ -15,10 +17,16 @@
 import { waitAtMost } from "../../platform/async/timers.ts";
 import { errorMessage } from "../../platform/runtime/errors.ts";
 import type { Timer } from "../../platform/time/clock.ts";
+import { toRecord } from "../../protocols/hub/envelope.ts";
 import { EXTENSIONS_AGREEMENT, EXTENSIONS_OFFER } from "../../protocols/hub/founding.ts";
+import { MessageAssembler, splitMessage } from "../../protocols/hub/fragments.ts";
+import { type ClientMessageType, type ClientPayload, formatClientMessage } from "../../protocols/hub/message.ts";
 import { BATCH_PROTOCOL } from "../../protocols/hub/subprotocols.ts";
 import type { CloseInfo } from "./connect_error.ts";
-import type { ClientSocket, OtherWebSocket, Transport } from "./transport.ts";
+import { type Incoming, parseIncoming } from "./incoming.ts";
+import { PortSocket } from "./port_socket.ts";
+import type { ClientSocket, Transport } from "./transport.ts";
+import { parseFoundingEvent } from "./without_extensions.ts";
 
 /** Timeouts of a connection, in milliseconds. */
 export interface ConnectionTimeouts {
@@ -32,57 +40,58 @@ export interface ConnectionTimeouts {
   readonly pongMs: number;
 }
 
-/** Callbacks of a connection. */
+/** Callbacks of a connection. None is called before its constructor has returned. */
 export interface ConnectionHandlers {
-  /** The connection has opened. */
+  /** The connection has opened. It is called again if the server agrees to the extensions after the timeout. */
   onOpen(): void;
-  /** The server has agreed to the extensions after the negotiation timed out. */
-  onLateAgreement(): void;
-  /** An envelope has been received. */
-  onMessage(text: string): void;
-  /**
-   * The connection has closed or could not be made. Called once, last, and not after
-   * {@linkcode ClientConnection.close}.
-   */
+  /** A message has come that belongs to no request. */
+  onMessage(message: Incoming): void;
+  /** The connection has closed or could not be made. Called once, last. */
   onClose(closeInfo: CloseInfo): void;
 }
+
+/** A message about a request, or the end of its connection. */
+export type Reply = Incoming | { readonly type: "disconnect" };
 
 /** Maximum time for the hub to close its end, too, in milliseconds. */
 const CLOSE_TIMEOUT_MS = 2000;
 /** Polling interval of the socket's `bufferedAmount`, in milliseconds. */
 const DRAIN_POLL_INTERVAL_MS = 1;
+/** Maximum characters of a message. The longest payload takes 60 Mi as JSON. */
+const MAX_MESSAGE_LENGTH = 64 * 1024 * 1024;
 const NORMAL_CLOSURE = 1000;
 const CONNECTING = 0;
 const OPEN = 1;
 
 /** One connection of a client. */
 export class ClientConnection {
+  /** Whether the server has sent anything but errors. */
+  hasAnswered = false;
   readonly #handlers: ConnectionHandlers;
   readonly #timeouts: ConnectionTimeouts;
-  readonly #closed = Promise.withResolvers<void>();
-  readonly #startedAt = performance.now();
   readonly #requiresExtensions: boolean;
   readonly #proxy: string | undefined;
+  readonly #startedAt = performance.now();
+  readonly #socketClosed = Promise.withResolvers<void>();
+  readonly #endController = new AbortController();
+  readonly #assembler = new MessageAssembler(MAX_MESSAGE_LENGTH);
+  readonly #replyHandlers = new Map<unknown, (reply: Reply) => void>();
+  readonly #drainCallbacks: (() => void)[] = [];
+  #state: "connecting" | "founding" | "extended" | "closed" = "connecting";
   /** Makes another attempt if the handshake fails. */
-  #fallbackConnect: (() => ClientSocket) | undefined;
+  #fallbackConnect: Transport["connectWithoutSubprotocol"];
   #socket: ClientSocket | undefined;
   /** Limits the wait for the handshake, then for the agreement, then for any frame. */
-  #timer: Timer;
+  #timer: Timer | undefined;
   #pollTimer: Timer | undefined;
-  /** Callbacks of {@linkcode whenDrained}. */
-  readonly #drainCallbacks: (() => void)[] = [];
-  #hasOpened = false;
-  #lacksExtensions = false;
-  #hasEnded = false;
-  #lastFrameAt = 0;
-  /** Number of pings since the last frame. */
+  #lastRef = 0;
+  #lastSentAt = 0;
+  #lastReceivedAt = 0;
   #unansweredPings = 0;
 
   /**
    * Starts to connect.
    *
-   * @param transport where the socket comes from
-   * @param handlers the callbacks, never called before the constructor has returned
    * @param requiresExtensions whether the server has been a hub before, so that the client must not fall back to the
    * founding protocol
    */
@@ -97,26 +106,55 @@ export class ClientConnection {
     this.#requiresExtensions = requiresExtensions;
     this.#proxy = transport.proxy;
     this.#fallbackConnect = transport.connectWithoutSubprotocol?.bind(transport);
-    this.#timer = setTimeout(() => this.fail(`it did not answer within ${timeouts.connectMs} ms`), timeouts.connectMs);
+    this.#timer = setTimeout(() => this.#end(`it did not answer within ${timeouts.connectMs} ms`), timeouts.connectMs);
     this.#connect(() => transport.connect());
   }
 
   /** Whether it is open to a server that has not agreed to the extensions. */
   get lacksExtensions(): boolean {
-    return this.isOpen && this.#lacksExtensions;
+    return this.#state === "founding";
   }
 
   /** Whether it is open. */
   get isOpen(): boolean {
-    return this.#hasOpened && !this.#hasEnded;
+    return this.#state === "founding" || this.#state === "extended";
   }
 
-  /** Sends a frame. Drops it if the socket is closing: `onClose` is about to be called. */
-  send(text: string): void {
+  /** Aborted when it closes. */
+  get signal(): AbortSignal {
+    return this.#endController.signal;
+  }
+
+  /** Sends a message that needs no answer. */
+  send<Type extends ClientMessageType>(type: Type, payload: ClientPayload<Type>): void {
+    this.sendEnvelope(formatClientMessage(type, payload));
+  }
+
+  /** Sends an envelope. Drops it if the socket is closing: `onClose` is about to be called. */
+  sendEnvelope(text: string): void {
     const socket = this.#socket;
-    if (!this.isOpen || socket === undefined) return;
-    if (!("send" in socket)) socket.postMessage(text);
-    else if (socket.readyState === OPEN) socket.send(text);
+    if (!this.isOpen || socket?.readyState !== OPEN) return;
+    this.#lastSentAt = performance.now();
+    if (this.lacksExtensions || socket instanceof PortSocket) socket.send(text);
+    else for (const fragment of splitMessage(text)) socket.send(fragment);
+  }
+
+  /**
+   * Sends an event or a control message with a new `ref`, and returns that.
+   *
+   * @param onReply receives each message with this `ref`, in its place among all others, until {@linkcode endRequest}
+   */
+  request(envelope: string, onReply: (reply: Reply) => void): number {
+    const ref = ++this.#lastRef;
+    this.#replyHandlers.set(ref, onReply);
+    // The `ref` comes last. There a hub finds it even in an envelope that is too large to parse.
+    this.sendEnvelope(`${envelope.slice(0, -1)},"ref":${ref}}`);
+    return ref;
+  }
+
+  /** Drops all further messages about a request. */
+  endRequest(ref: number | undefined): void {
+    this.#replyHandlers.delete(ref);
   }
 
   /** Calls back once the socket has handed all frames to the network; never, if the connection closes before. */
@@ -127,61 +165,57 @@ export class ClientConnection {
   /** A WebSocket has no event for an empty buffer. */
   #pollBufferedAmount(): void {
     this.#pollTimer = setTimeout(() => {
-      const socket = this.#socket;
-      const isSending = socket && "bufferedAmount" in socket &&
-        (socket.bufferedAmount > 0 || socket.readyState !== OPEN);
-      if (isSending) return this.#pollBufferedAmount();
+      if (this.#socket?.bufferedAmount || this.#socket?.readyState !== OPEN) return this.#pollBufferedAmount();
       for (const callback of this.#drainCallbacks.splice(0)) callback();
     }, DRAIN_POLL_INTERVAL_MS);
   }
 
   /** Closes it. Resolves when the hub has closed its end, too, after two seconds at most. */
   async close(): Promise<void> {
-    const isOpen = this.isOpen;
-    this.#closeSocket();
-    if (isOpen) await waitAtMost(CLOSE_TIMEOUT_MS, this.#closed.promise);
+    const wasOpen = this.isOpen;
+    this.#end("the client has closed it");
+    if (wasOpen) await waitAtMost(CLOSE_TIMEOUT_MS, this.#socketClosed.promise);
   }
 
-  #connect(connect: () => ClientSocket): void {
+  // Opening.
+
+  async #connect(connect: Transport["connect"]): Promise<void> {
+    this.#socket = undefined;
+    let socket: ClientSocket;
     try {
-      this.#socket = connect();
+      socket = this.#socket = await connect();
     } catch (error) {
       // Such as a missing permission.
-      return queueMicrotask(() => this.fail(errorMessage(error)));
+      return queueMicrotask(() => this.#end(errorMessage(error)));
     }
-    this.#listen(this.#socket);
-  }
-
-  #listen(socket: ClientSocket): void {
-    // Each kind of socket has its own overloads, which cannot be called on their union.
-    const target: Pick<OtherWebSocket, "addEventListener"> = socket;
-    target.addEventListener("open", () => this.#negotiate(socket));
-    target.addEventListener("message", (event) => this.#receive("data" in event ? event.data : undefined));
+    socket.addEventListener("open", () => this.#negotiate(socket));
+    socket.addEventListener("message", (event) => this.#receive("data" in event ? event.data : undefined));
     // On some platforms, no "close" follows an "error".
-    target.addEventListener("error", (event) => this.#handleSocketClose(socket, ...parseErrorEvent(event)));
-    target.addEventListener("close", (event) => this.#handleSocketClose(socket, ...parseCloseEvent(event)));
-    if ("start" in socket) socket.start();
-    const state = "send" in socket ? socket.readyState : OPEN;
-    if (state === CONNECTING) return;
-    queueMicrotask(() => state === OPEN ? this.#negotiate(socket) : this.fail("it is closed"));
+    socket.addEventListener("error", (event) => this.#handleSocketClose(socket, ...parseErrorEvent(event)));
+    socket.addEventListener("close", (event) => this.#handleSocketClose(socket, ...parseCloseEvent(event)));
+    // A worker may take any time to load, and there is no second attempt.
+    if (socket instanceof PortSocket) clearTimeout(this.#timer);
+    if (this.#state === "closed") closeSocket(socket);
+    else if (socket.readyState === OPEN) this.#negotiate(socket);
+    else if (socket.readyState !== CONNECTING) this.#end("it is closed");
   }
 
-  /** Retries a failed handshake once without subprotocols; otherwise fails the connection. */
+  /** Retries a failed handshake once without subprotocols; otherwise ends the connection. */
   #handleSocketClose(socket: ClientSocket, reason: string, details: Pick<CloseInfo, "code" | "status">): void {
     if (socket !== this.#socket) return;
-    const fallback = this.#fallbackConnect;
+    const fallback = this.#state === "connecting" ? this.#fallbackConnect : undefined;
     this.#fallbackConnect = undefined;
     // A browser does not report why a handshake has failed.
-    if (fallback !== undefined && !this.#hasEnded && details.status === undefined) return this.#connect(fallback);
-    this.#closed.resolve();
-    this.fail(reason, details);
+    if (fallback !== undefined && details.status === undefined) return void this.#connect(fallback);
+    this.#socketClosed.resolve();
+    this.#end(reason, details);
   }
 
   /** Offers the extensions, unless the subprotocol or the kind of socket implies them. */
   #negotiate(socket: ClientSocket): void {
-    if (this.#hasEnded) return;
+    if (this.#state === "closed") return;
     this.#fallbackConnect = undefined;
-    if (!("send" in socket) || socket.protocol === BATCH_PROTOCOL) return this.#enableExtensions();
+    if (socket instanceof PortSocket || socket.protocol === BATCH_PROTOCOL) return this.#enableExtensions();
     socket.send(EXTENSIONS_OFFER);
     if (this.#requiresExtensions) return;
     clearTimeout(this.#timer);
@@ -190,86 +224,95 @@ export class ClientConnection {
     this.#timer = setTimeout(() => this.#timer = setTimeout(() => this.#openWithoutExtensions(), halfMs), halfMs);
   }
 
-  /** A server without extensions answers no `__ping`, so it gets no heartbeat. */
+  /** A server without extensions answers nothing, so it gets no heartbeat, and its handshake counts as an answer. */
   #openWithoutExtensions(): void {
-    this.#hasOpened = this.#lacksExtensions = true;
+    this.#state = "founding";
+    this.hasAnswered = true;
     this.#handlers.onOpen();
   }
 
   #enableExtensions(): void {
-    const isLate = this.#lacksExtensions;
-    if (this.#hasOpened && !isLate) return;
-    this.#hasOpened = true;
-    this.#lacksExtensions = false;
+    if (this.#state === "extended") return;
+    this.#state = "extended";
     clearTimeout(this.#timer);
-    this.#lastFrameAt = performance.now();
+    this.#lastReceivedAt = performance.now();
     this.#scheduleHeartbeat(this.#timeouts.idleMs);
-    if (isLate) this.#handlers.onLateAgreement();
-    else this.#handlers.onOpen();
+    if (!(this.#socket instanceof PortSocket)) this.send("__accept", { fragments: true });
+    this.#handlers.onOpen();
   }
 
+  // Receiving.
+
   #receive(data: unknown): void {
-    if (this.#hasEnded) return;
+    if (this.#state === "closed") return;
     if (data === EXTENSIONS_AGREEMENT) return this.#enableExtensions();
-    this.#lastFrameAt = performance.now();
+    if (typeof data !== "string") return this.#end("it sent a frame that is not text, so it is not a hub");
+    if (this.lacksExtensions) return this.#dispatch(parseFoundingEvent(data));
+    this.#lastReceivedAt = performance.now();
     this.#unansweredPings = 0;
-    if (typeof data !== "string") return this.fail("it sent a frame that is not text, so it is not a hub");
-    const socket = this.#socket;
-    const isBatch = socket !== undefined && "protocol" in socket && socket.protocol === BATCH_PROTOCOL;
-    if (!isBatch) return this.#handlers.onMessage(data);
-    for (const line of data.split("\n")) {
+    // On a slow link, the hub's own ping waits behind its events. It would take this client for dead.
+    if (this.#lastReceivedAt - this.#lastSentAt > this.#timeouts.idleMs) this.send("__ping", null);
+    const text = this.#assembler.isFragment(data) ? this.#assembler.add(data, data.length)?.text : data;
+    for (const line of text?.split("\n") ?? []) {
       // A line may have closed the connection. After a reconnect, the hub sends the remaining lines again.
-      if (this.#hasEnded) return;
-      this.#handlers.onMessage(line);
+      if (!this.signal.aborted) this.#dispatch(parseIncoming(line));
     }
   }
 
-  /** Pings an idle connection, and fails it after two unanswered pings. */
+  #dispatch(message: Incoming | undefined): void {
+    if (message === undefined) {
+      const reason = "it sent a frame that is not an envelope";
+      if (!this.hasAnswered) return this.#end(`${reason}, so it is not a hub`);
+      // Reconnecting would not help: the server may send the same again.
+      return this.#handlers.onMessage({ type: "__error", payload: { code: "unreadable", reason }, text: "" });
+    }
+    if (message.type === "unknown") return;
+    this.hasAnswered ||= message.type !== "__error";
+    const { ref } = message.type === "event" ? message.envelope : toRecord(message.payload);
+    if (ref === undefined) this.#handlers.onMessage(message);
+    else this.#replyHandlers.get(ref)?.(message);
+  }
+
+  /** Pings an idle connection, and ends it after two unanswered pings. */
   #scheduleHeartbeat(ms: number): void {
     this.#timer = setTimeout(() => {
       const { idleMs, pongMs } = this.#timeouts;
-      const quietMs = performance.now() - this.#lastFrameAt;
+      const quietMs = performance.now() - this.#lastReceivedAt;
       // After a pause of the process, as in a debugger, this runs before the answer is read. So one ping is not enough.
-      if (this.#unansweredPings === 2) return this.fail(`nothing has come from it for ${Math.round(quietMs)} ms`);
+      if (this.#unansweredPings === 2) return this.#end(`nothing has come from it for ${Math.round(quietMs)} ms`);
       if (quietMs < idleMs) return this.#scheduleHeartbeat(idleMs - quietMs);
       this.#unansweredPings++;
-      this.send('{"type":"__ping","id":"","payload":null}');
+      this.send("__ping", null);
       this.#scheduleHeartbeat(pongMs / 2);
     }, ms);
   }
 
-  /** Closes it, and reports the reason to `onClose`. */
-  fail(reason: string, details: Pick<CloseInfo, "code" | "status"> = {}): void {
-    if (this.#hasEnded) return;
-    const opened = this.#hasOpened;
-    this.#closeSocket();
-    const proxySuffix = this.#proxy === undefined ? "" : `, through ${this.#proxy}`;
-    this.#handlers.onClose({ opened, reason: `${reason}${proxySuffix}`, ...details });
-  }
-
   /** Closes the socket and ignores what it still reports: with a dead peer, that may come minutes later. */
-  #closeSocket(): void {
-    if (this.#hasEnded) return;
-    this.#hasEnded = true;
+  #end(reason: string, details: Pick<CloseInfo, "code" | "status"> = {}): void {
+    if (this.#state === "closed") return;
+    const opened = this.isOpen;
+    this.#state = "closed";
+    this.#endController.abort();
     clearTimeout(this.#timer);
     clearTimeout(this.#pollTimer);
-    const socket = this.#socket;
-    if (socket === undefined) return;
-    if (!("send" in socket)) {
-      // A port reports only that its other end has closed. A worker is the program's to terminate.
-      if ("close" in socket) socket.close();
-      return this.#closed.resolve();
-    }
-    try {
-      if (socket.readyState === CONNECTING) socket.close();
-      else socket.close(NORMAL_CLOSURE);
-    } catch {
-      // It has closed by itself.
-    }
+    if (this.#socket !== undefined) closeSocket(this.#socket);
+    const proxySuffix = this.#proxy === undefined ? "" : `, through ${this.#proxy}`;
+    this.#handlers.onClose({ opened, reason: `${reason}${proxySuffix}`, ...details });
+    for (const onReply of this.#replyHandlers.values()) onReply({ type: "disconnect" });
+    this.#replyHandlers.clear();
   }
 }
 
-/** Reads a `close` event. A port's has no members. */
+function closeSocket(socket: ClientSocket): void {
+  try {
+    if (socket.readyState === CONNECTING) socket.close();
+    else socket.close(NORMAL_CLOSURE);
+  } catch {
+    // It has closed by itself.
+  }
+}
+
+/** Reads a `close` event. */
 function parseCloseEvent(event: object): [reason: string, more: Pick<CloseInfo, "code">] {
   const reason = "reason" in event && typeof event.reason === "string" ? event.reason : "";
   const code = "code" in event && typeof event.code === "number" ? { code: event.code } : {};

@@ -3,14 +3,12 @@
  *
  * @module
  */
-import { BusError } from "../../platform/errors/bus_error.ts";
-import { toRecord } from "../../protocols/hub/envelope.ts";
-import { parseMembers, type PresenceMember, subtractMembers } from "../../protocols/hub/presence.ts";
-import type { SubscriptionsClient } from "./subscriptions.ts";
-import { formatMissingExtension } from "./without_extensions.ts";
-
-/** The `ref` of each `__enter`. */
-export const PRESENCE_REF = "presence";
+import type { BusError } from "../../platform/errors/bus_error.ts";
+import { formatClientMessage } from "../../protocols/hub/message.ts";
+import { type PresenceMember, subtractMembers } from "../../protocols/hub/presence.ts";
+import type { ClientObserver, HubClient } from "./hub_client.ts";
+import { type Incoming, toBusError } from "./incoming.ts";
+import { createRequestRefusal } from "./without_extensions.ts";
 
 /** A receiver of the members of a topic. */
 export interface PresenceWatcher {
@@ -25,28 +23,27 @@ interface EnteredTopic {
   readonly watchers: Set<PresenceWatcher>;
   /** `undefined` until the hub has listed them. */
   members?: readonly PresenceMember[];
+  /** `ref` of the `__enter`, with which the hub may refuse it at any time. */
+  ref?: number;
 }
 
 /** The presence of one client. It is in a topic while that has a watcher. */
-export class ClientPresence {
-  readonly #client: SubscriptionsClient;
-  readonly #topics = new Map<unknown, EnteredTopic>();
-  #failure: BusError | undefined;
+export class ClientPresence implements ClientObserver {
+  readonly #client: HubClient;
+  readonly #topics = new Map<string, EnteredTopic>();
 
-  constructor(client: SubscriptionsClient) {
+  constructor(client: HubClient) {
     this.#client = client;
+    client.observers.add(this);
   }
 
   /** Adds a watcher, and enters its topic. It may call the watcher at once. */
   add(watcher: PresenceWatcher): void {
-    if (this.#failure !== undefined) return watcher.onFailure(this.#failure);
-    const entered = this.#topics.get(watcher.topic);
-    if (entered === undefined) {
-      this.#topics.set(watcher.topic, { watchers: new Set([watcher]) });
-      return this.#sendEnter(watcher.topic);
-    }
-    entered.watchers.add(watcher);
-    if (entered.members !== undefined) watcher.onMembers(entered.members);
+    if (this.#client.failure !== undefined) return watcher.onFailure(this.#client.failure);
+    const entered: EnteredTopic = this.#topics.get(watcher.topic) ?? { watchers: new Set() };
+    this.#topics.set(watcher.topic, entered);
+    if (entered.watchers.add(watcher).size === 1) this.#enter(watcher.topic, entered);
+    else if (entered.members !== undefined) watcher.onMembers(entered.members);
   }
 
   /** Removes a watcher, and exits its topic if it was the last. */
@@ -54,43 +51,49 @@ export class ClientPresence {
     const { topic } = watcher;
     const watchers = this.#topics.get(topic)?.watchers;
     if (!watchers?.delete(watcher) || watchers.size > 0) return;
-    this.#topics.delete(topic);
-    if (this.#client.isOpen) this.#client.sendControl("__exit", { topic });
+    this.#deleteTopic(topic);
+    this.#client.connection?.send("__exit", { topic });
   }
 
-  /** Enters all topics on a new connection. */
-  handleOpen(): void {
-    for (const topic of this.#topics.keys()) this.#sendEnter(topic);
+  onOpen(): void {
+    for (const [topic, entered] of this.#topics) this.#enter(topic, entered);
   }
 
-  /** Handles `__presence`. */
-  handleReport(payload: unknown): void {
-    const { topic, members, joined, left } = toRecord(payload);
+  onDisconnect(): void {
+    for (const entered of this.#topics.values()) entered.ref = undefined;
+  }
+
+  onMessage(message: Incoming): void {
+    if (message.type !== "__presence") return;
+    const { topic, members, joined = [], left = [] } = message.payload;
     const entered = this.#topics.get(topic);
     // Changes that precede the list belong to an earlier `__enter`.
-    const known = members === undefined ? entered?.members : parseMembers(members);
+    const known = members ?? entered?.members;
     if (entered === undefined || known === undefined) return;
-    entered.members = [...subtractMembers(known, parseMembers(left)), ...parseMembers(joined)];
+    entered.members = [...subtractMembers(known, left), ...joined];
     for (const watcher of entered.watchers) watcher.onMembers(entered.members);
   }
 
-  /** Ends the watchers of a topic with an error. */
-  failTopic(topic: unknown, error: BusError): void {
+  onEnd(error: BusError): void {
+    for (const topic of this.#topics.keys()) this.#failTopic(topic, error);
+  }
+
+  #enter(topic: string, entered: EnteredTopic): void {
+    const { connection, name } = this.#client;
+    if (connection?.lacksExtensions) return this.#failTopic(topic, createRequestRefusal(name, "__enter"));
+    entered.ref = connection?.request(formatClientMessage("__enter", { topic }), (reply) => {
+      if (reply.type === "__error") this.#failTopic(topic, toBusError(name, reply.payload));
+    });
+  }
+
+  #failTopic(topic: string, error: BusError): void {
     const watchers = this.#topics.get(topic)?.watchers ?? [];
-    this.#topics.delete(topic);
+    this.#deleteTopic(topic);
     for (const watcher of watchers) watcher.onFailure(error);
   }
 
-  /** Ends all watchers with an error, also later ones. */
-  fail(error: BusError): void {
-    this.#failure = error;
-    for (const topic of this.#topics.keys()) this.failTopic(topic, error);
-  }
-
-  #sendEnter(topic: unknown): void {
-    if (!this.#client.isOpen) return;
-    if (!this.#client.lacksExtensions) return this.#client.sendControl("__enter", { topic }, PRESENCE_REF);
-    const message = `cannot enter ${JSON.stringify(topic)}: ${formatMissingExtension("presence")}`;
-    this.failTopic(topic, new BusError("unsupported", message));
+  #deleteTopic(topic: string): void {
+    this.#client.connection?.endRequest(this.#topics.get(topic)?.ref);
+    this.#topics.delete(topic);
   }
 }

@@ -1,51 +1,76 @@
 /**
- * The events that a client has published and the hub has not acknowledged. The client sends them again if the
- * connection closes.
+ * The events that a client has published and the hub has not acknowledged. They are sent in order, and again after a
+ * reconnect. Each has an idempotency key, so a bus that can deduplicate stores it once.
+ *
+ * A server without extensions acknowledges nothing. It gets each event once, which then has an empty id and time.
  *
  * @module
  */
-import type { Published } from "../../core/bus/bus.ts";
+import type { Published, PublishOptions } from "../../core/bus/bus.ts";
+import { generateIdentity } from "../../core/bus/identity.ts";
+import { resolveRecurrence } from "../../core/bus/publish/recurrence.ts";
+import { Queue } from "../../platform/async/queue.ts";
+import { measureUtf8 } from "../../platform/encoding/bytes.ts";
 import { BusError, RefusedEventError, toUnacknowledgedError } from "../../platform/errors/bus_error.ts";
+import { appendMembers } from "../../protocols/hub/envelope.ts";
+import type { CloseInfo } from "./connect_error.ts";
+import type { ClientConnection, Reply } from "./connection.ts";
+import { toBusError } from "./incoming.ts";
+import { toFoundingFrame } from "./without_extensions.ts";
+
+/** The default can be large: a caller that waits for the result of `publish` does not get far ahead of the hub. */
+const DEFAULT_MAX_QUEUE_BYTES = 16 * 1024 * 1024;
 
 /** Maximum bytes in flight. They bound the `bufferedAmount` of the socket, and the load of a hub whose bus is slow. */
 const MAX_IN_FLIGHT_BYTES = 256 * 1024;
 
-const utf8 = new TextEncoder();
+/** Close code of a server that received a frame larger than it accepts. */
+const CLOSE_MESSAGE_TOO_BIG = 1009;
 
-/** An event in the queue. */
-interface PendingEvent {
-  readonly topic: string;
-  readonly frame: string;
-  readonly bytes: number;
-  readonly isChained: boolean;
-  resolve(published: Published): void;
-  reject(error: BusError): void;
+/** Options of a queued event, as `normalizePublishOptions` returns them. Its envelope has the headers. */
+export interface QueuedEventOptions extends Omit<PublishOptions, "deduplicationId"> {
+  /** `null` sends no idempotency key. */
+  readonly deduplicationId?: string | null;
+  /** The event fails if an earlier one of the same series does. */
+  readonly series?: object;
 }
 
-/** A queue of published events. */
+interface PendingEvent extends Omit<PromiseWithResolvers<Published>, "promise"> {
+  readonly topic: string;
+  readonly envelope: string;
+  readonly bytes: number;
+  readonly series: object | undefined;
+  /** Whether it has been sent on any connection. */
+  wasSent?: true;
+  /** Its `ref` on the last of those; `undefined` at a server without extensions. */
+  ref?: number;
+}
+
+/** The unacknowledged events of one client. */
 export class PublishQueue {
   readonly #hubName: string;
+  readonly #beforeSend: () => void;
   readonly #maxBytes: number;
-  /** By their numbers, in order. The number is the `ref` of the envelope. */
-  readonly #events = new Map<number, PendingEvent>();
-  #lastRef = 0;
-  /** Number of the first event that has not been sent on this connection. */
-  #nextUnsentRef = 1;
-  /** Number of the last event that has been sent on any connection. */
-  #lastSentRef = 0;
-  /** Number of the last chained event that has been sent on this connection. */
-  #lastChained = 0;
+  /** All events, in order. */
+  readonly #events = new Set<PendingEvent>();
+  /** Those that this connection has yet to send. One that has failed meanwhile is skipped. */
+  readonly #unsent = new Queue<PendingEvent>();
+  readonly #inFlight = new Set<PendingEvent>();
+  /** Keys with one prefix and a counter lie together in the index of a database. */
+  readonly #keyPrefix = generateIdentity();
+  #keyCount = 0;
+  #connection: ClientConnection | undefined;
+  /** The last event of any series that has been sent. The hub follows one series of a connection at a time. */
+  #lastOfSeries: PendingEvent | undefined;
   #bytes = 0;
   #inFlightBytes = 0;
-  #sendsOneAtATime = false;
-  #drained: PromiseWithResolvers<void> | undefined;
+  #closedError: BusError | undefined;
+  #onDrained: (() => void) | undefined;
 
-  /**
-   * @param hub name of the hub in errors
-   * @param maxBytes maximum bytes of the frames
-   */
-  constructor(hub: string, maxBytes: number) {
-    this.#hubName = hub;
+  /** @param beforeSend sends the messages that must precede the events */
+  constructor(hubName: string, beforeSend: () => void, maxBytes = DEFAULT_MAX_QUEUE_BYTES) {
+    this.#hubName = hubName;
+    this.#beforeSend = beforeSend;
     this.#maxBytes = maxBytes;
   }
 
@@ -54,150 +79,158 @@ export class PublishQueue {
     return this.#events.size;
   }
 
-  /** Resolves when the queue is empty. */
-  get drained(): Promise<void> {
-    if (this.size === 0) return Promise.resolve();
-    this.#drained ??= Promise.withResolvers();
-    return this.#drained.promise;
-  }
-
   /**
-   * Adds an event.
+   * Publishes an event.
    *
-   * @param topic topic of the event, for errors
-   * @param isChained whether it fails if an earlier chained event does
+   * @param event its envelope, with the payload and the headers
    * @returns id and time of the event, once the hub has acknowledged it
-   * @throws {BusError} If the queue is full.
+   * @throws {BusError} At once, if the queue is full or the client has ended.
    */
-  add(topic: string, envelope: string, isChained = false): Promise<Published> {
-    const ref = this.#lastRef + 1;
-    // The `ref` comes last. There a hub finds it even in an envelope that is too large to parse.
-    const frame = `${envelope.slice(0, -1)},"ref":${ref}}`;
-    const bytes = utf8.encode(frame).length;
+  publish(topic: string, event: string, options: QueuedEventOptions = {}): Promise<Published> {
+    if (this.#closedError !== undefined) throw this.#closedError;
+    const envelope = appendMembers(event, this.#formatOptions(topic, options));
+    const bytes = measureUtf8(envelope);
     if (bytes > this.#maxBytes) {
-      const prefix = this.#formatErrorPrefix(topic);
-      throw new RefusedEventError(
-        `${prefix}: it has ${bytes} bytes, and the queue holds ${this.#maxBytes}; raise maxQueueBytes`,
-      );
+      const reason = `it has ${bytes} bytes, and the queue holds ${this.#maxBytes}; raise maxQueueBytes`;
+      throw new RefusedEventError(this.#formatError(topic, reason));
     }
     if (this.#bytes + bytes > this.#maxBytes) {
-      const prefix = this.#formatErrorPrefix(topic);
-      throw new BusError(
-        "overloaded",
-        `${prefix}: the queue is full (${this.size} events, ${this.#bytes} bytes unacknowledged); ` +
-          "publish more slowly or raise maxQueueBytes",
-      );
+      const reason = `the queue is full (${this.size} events, ${this.#bytes} bytes unacknowledged); ` +
+        "publish more slowly or raise maxQueueBytes";
+      throw new BusError("overloaded", this.#formatError(topic, reason));
     }
-    this.#lastRef = ref;
-    this.#bytes += bytes;
     const { promise, resolve, reject } = Promise.withResolvers<Published>();
-    this.#events.set(ref, { topic, frame, bytes, isChained, resolve, reject });
+    const pending = { topic, envelope, bytes, series: options.series, resolve, reject };
+    this.#bytes += bytes;
+    this.#events.add(pending);
+    this.#unsent.push(pending);
+    this.#flush();
     return promise;
   }
 
-  /** Sends events until the maximum is in flight. */
-  flush(send: (frame: string, topic: string, ref: number) => void): void {
-    for (; this.#nextUnsentRef <= this.#lastRef; this.#nextUnsentRef++) {
-      const event = this.#events.get(this.#nextUnsentRef);
-      if (event === undefined) continue;
-      if (
-        this.#inFlightBytes > 0 && (this.#sendsOneAtATime || this.#inFlightBytes + event.bytes > MAX_IN_FLIGHT_BYTES)
-      ) return;
-      this.#inFlightBytes += event.bytes;
-      this.#lastSentRef = Math.max(this.#lastSentRef, this.#nextUnsentRef);
-      send(event.isChained ? this.#chainFrame(event.frame) : event.frame, event.topic, this.#nextUnsentRef);
-    }
+  #formatOptions(topic: string, { via, time, due, cron, timeZone, deduplicationId }: QueuedEventOptions): string {
+    const recurrence = resolveRecurrence(topic, { time, due, cron, timeZone });
+    const key = deduplicationId === undefined
+      ? { retry_id: this.#keyPrefix + (this.#keyCount++).toString(36).padStart(8, "0") }
+      : { deduplication_id: deduplicationId ?? undefined };
+    return JSON.stringify({ via, time, due, cron: recurrence?.cron, tz: recurrence?.timeZone, ...key });
   }
 
-  /**
-   * Settles the promise of an event with the hub's acknowledgement or error.
-   *
-   * @param ref `ref` of the request
-   * @param result id and time of the event, or the reason for which the hub refused it
-   * @returns whether the request was an event of this queue
-   */
-  settle(ref: unknown, result: Published | BusError): boolean {
-    if (typeof ref !== "number" || ref >= this.#nextUnsentRef) return false;
-    const event = this.#events.get(ref);
-    if (event === undefined) return false;
-    this.#inFlightBytes -= event.bytes;
-    this.#remove(ref, event);
-    if (result instanceof BusError) this.#reject(ref, event, result);
-    else event.resolve(result);
-    return true;
+  /** Refuses further events. Resolves when the queue is empty; `undefined` if it is. */
+  drain(error: BusError): Promise<void> | undefined {
+    this.#closedError = error;
+    return this.size === 0 ? undefined : new Promise((resolve) => this.#onDrained = resolve);
   }
 
-  /**
-   * Marks all events for retransmission after a disconnect.
-   *
-   * @param wasTooLarge whether the hub closed it for a frame that is too large. To find the event, the queue then sends
-   * one at a time
-   */
-  reset(wasTooLarge: boolean): void {
-    const [first] = this.#events.keys();
-    const event = this.#events.get(first);
-    if (event !== undefined && wasTooLarge && this.#inFlightBytes === event.bytes) {
-      this.#remove(first, event);
-      const reason = `its ${event.bytes} bytes are more than the hub accepts`;
-      this.#reject(first, event, new RefusedEventError(`${this.#formatErrorPrefix(event.topic)}: ${reason}`));
-    }
-    this.#lastChained = 0;
-    this.#sendsOneAtATime ||= wasTooLarge;
-    this.#inFlightBytes = 0;
-    const [next = this.#lastRef + 1] = this.#events.keys();
-    this.#nextUnsentRef = next;
-  }
-
-  /**
-   * Rejects the events in flight, so that they are not sent again.
-   *
-   * @param reason why they may not have arrived, and the remedy
-   */
-  rejectInFlight(reason: string): void {
-    for (const [ref, { topic }] of this.#events) {
-      if (ref < this.#nextUnsentRef) {
-        this.settle(ref, new BusError("unknown-outcome", `${this.#formatErrorPrefix(topic)}: ${reason}`));
-      }
-    }
-  }
-
-  /** Rejects all events. */
+  /** Rejects all events, also later ones. */
   fail(error: BusError): void {
-    for (const [ref, event] of this.#events) {
-      this.#remove(ref, event);
-      event.reject(ref <= this.#lastSentRef ? toUnacknowledgedError(error) : error);
+    this.#closedError = error;
+    for (const event of this.#events) {
+      this.#remove(event);
+      event.reject(event.wasSent ? toUnacknowledgedError(error) : error);
     }
   }
 
-  /** Adds `follows` to the frame that is sent next. */
-  #chainFrame(frame: string): string {
-    const follows = this.#events.has(this.#lastChained) ? this.#lastChained : null;
-    this.#lastChained = this.#nextUnsentRef;
-    return `{"follows":${follows},${frame.slice(1)}`;
+  /** Sends the events on a new connection. */
+  handleOpen(connection: ClientConnection): void {
+    this.#connection = connection;
+    this.#flush();
   }
 
-  /** Rejects an event that has been removed, and the events that are chained to it. */
-  #reject(failedRef: number, failed: PendingEvent, error: BusError): void {
-    failed.reject(error);
-    if (!failed.isChained) return;
-    for (const [ref, event] of this.#events) {
-      if (ref < failedRef || !event.isChained) continue;
-      if (ref < this.#nextUnsentRef) this.#inFlightBytes -= event.bytes;
-      this.#remove(ref, event);
+  /** Prepares the events in flight to be sent again. */
+  handleDisconnect({ code }: CloseInfo): void {
+    if (code === CLOSE_MESSAGE_TOO_BIG && this.#inFlight.size > 0) {
+      // If any of them is too large, the largest one is.
+      const largest = [...this.#inFlight].reduce((a, b) => b.bytes > a.bytes ? b : a);
+      const reason = `its ${largest.bytes} bytes are more than the hub accepts`;
+      this.#reject(largest, new RefusedEventError(this.#formatError(largest.topic, reason)));
+    }
+    for (const event of this.#inFlight) {
+      if (event.ref !== undefined) continue;
+      const reason = "the connection closed while it was sent; it may have arrived";
+      this.#reject(event, new BusError("unknown-outcome", this.#formatError(event.topic, reason)));
+    }
+    this.#inFlight.clear();
+    this.#inFlightBytes = 0;
+    this.#lastOfSeries = undefined;
+    this.#unsent.clear();
+    for (const event of this.#events) this.#unsent.push(event);
+  }
+
+  /** Sends events until the maximum is in flight. */
+  #flush(): void {
+    this.#beforeSend();
+    const connection = this.#connection;
+    for (let event; connection?.isOpen && (event = this.#unsent.first) !== undefined; this.#unsent.shift()) {
+      if (!this.#events.has(event)) continue;
+      if (!this.#maySend(event)) return;
+      this.#inFlight.add(event);
+      this.#inFlightBytes += event.bytes;
+      event.wasSent = true;
+      if (connection.lacksExtensions) this.#sendWithoutExtensions(connection, event);
+      else this.#send(connection, event);
+    }
+  }
+
+  #maySend({ bytes, series }: PendingEvent): boolean {
+    if (this.#inFlight.size > 0 && this.#inFlightBytes + bytes > MAX_IN_FLIGHT_BYTES) return false;
+    if (series === undefined || series === this.#lastOfSeries?.series) return true;
+    // Another series has come in between, so the hub could not stop this event if its predecessor failed.
+    return ![...this.#inFlight].some((other) => other.series === series);
+  }
+
+  #send(connection: ClientConnection, event: PendingEvent): void {
+    let { envelope } = event;
+    if (event.series !== undefined) {
+      const last = this.#lastOfSeries;
+      const follows = last?.series === event.series && this.#inFlight.has(last) ? last.ref : null;
+      envelope = appendMembers(envelope, JSON.stringify({ follows }));
+      this.#lastOfSeries = event;
+    }
+    event.ref = connection.request(envelope, (reply) => this.#handleReply(event, reply));
+  }
+
+  #sendWithoutExtensions(connection: ClientConnection, event: PendingEvent): void {
+    const frame = toFoundingFrame(this.#hubName, event.topic, event.envelope);
+    if (typeof frame !== "string") return this.#reject(event, frame);
+    connection.sendEnvelope(frame);
+    connection.whenDrained(() => {
+      this.#remove(event);
+      event.resolve({ id: "", time: "" });
+      this.#flush();
+    });
+  }
+
+  #handleReply(event: PendingEvent, reply: Reply): void {
+    if (reply.type === "__published") {
+      this.#remove(event);
+      event.resolve({ id: reply.payload.at, time: reply.payload.time });
+    } else if (reply.type === "__error") {
+      const error = toBusError(this.#hubName, reply.payload);
+      this.#reject(event, reply.payload.refused ? new RefusedEventError(error.message, { code: error.code }) : error);
+    }
+    this.#flush();
+  }
+
+  /** Rejects an event, and the later ones of its series. */
+  #reject(failed: PendingEvent, error: BusError): void {
+    const series = failed.series ? [...this.#events].filter(({ series }) => series === failed.series) : [failed];
+    for (const event of series.slice(series.indexOf(failed))) {
+      this.#remove(event);
       event.reject(error);
     }
   }
 
-  #formatErrorPrefix(topic: string): string {
-    return `cannot publish ${JSON.stringify(topic)} to ${this.#hubName}`;
+  #remove(event: PendingEvent): void {
+    if (this.#events.delete(event)) this.#bytes -= event.bytes;
+    if (this.#inFlight.delete(event)) {
+      this.#inFlightBytes -= event.bytes;
+      this.#connection?.endRequest(event.ref);
+    }
+    if (this.size === 0) this.#onDrained?.();
   }
 
-  #remove(ref: number, event: PendingEvent): void {
-    this.#events.delete(ref);
-    this.#bytes -= event.bytes;
-    if (this.size > 0) return;
-    this.#sendsOneAtATime = false;
-    this.#drained?.resolve();
-    this.#drained = undefined;
+  #formatError(topic: string, reason: string): string {
+    return `cannot publish ${JSON.stringify(topic)} to ${this.#hubName}: ${reason}`;
   }
 }

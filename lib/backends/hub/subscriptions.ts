@@ -1,492 +1,382 @@
 /**
- * The subscriptions of a client, which outlive its connections.
+ * Multiplexes the subscriptions of a client over its one connection.
  *
- * Each subscriber is on a stream. The subscribers of a stream share one request, and then one position. The hub marks
- * the events of a replay with the `ref` of its request, so any number of streams share one connection. When the hub
- * makes their filters live, the subscribers change to the live stream.
+ * Each `__subscribe` opens a stream, whose messages have its `ref`. Once the hub has made its filters live, its
+ * subscriptions move to the live stream, whose messages have none. There an event crosses the network once, however many
+ * subscriptions match it.
  *
- * After a reconnect, each stream resumes after its position: no event is missed, and none is received twice. If the hub
- * cannot resume, the stream begins again from now, and the client reports that events may have been missed.
- *
- * A server without extensions takes one topic in a request, and does not answer. There a filter is live once it is
- * sent.
+ * Subscriptions that begin now, or after the same position, share a request. So after a reconnect, all that were live
+ * cost the hub one replay, and their events keep one order.
  *
  * @module
  */
-import type { Position, StartPosition } from "../../core/bus/position/position.ts";
-import { formatStart } from "../../core/bus/subscription/period.ts";
-import { FilterTree, isLiteral } from "../../core/filter/filter.ts";
+import type { Position } from "../../core/bus/position/position.ts";
+import { GapError, UnreadableEventError } from "../../core/event/errors.ts";
+import { sanitizeTopic } from "../../core/event/topic.ts";
+import { FilterTree, isLiteral, MAX_FILTER_CHARACTERS } from "../../core/filter/filter.ts";
+import { sleep } from "../../platform/async/timers.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
-import type { ErrorCode } from "../../platform/errors/error_code.ts";
+import { formatEpochMs } from "../../platform/time/clock.ts";
 import { formatTypeAndId } from "../../protocols/hub/founding.ts";
-import type { HubClientHandlers, HubClientOptions, Subscriber } from "./options.ts";
-import type { ControlPayload, ReceivedEnvelope } from "./received_envelope.ts";
+import { formatClientMessage, type HubPayload } from "../../protocols/hub/message.ts";
+import type { ClientConnection, Reply } from "./connection.ts";
+import { type Incoming, toBusError } from "./incoming.ts";
+import { ClientSubscription, type Stream, type Subscriber } from "./subscription.ts";
 import { findFilterRefusal } from "./without_extensions.ts";
 
-/** The client as its {@linkcode ClientSubscriptions} see it. */
-export interface SubscriptionsClient {
-  /** Name of the hub in errors. */
-  readonly name: string;
-  /** Whether the client is connected. */
-  readonly isOpen: boolean;
-  /** Whether it is connected to a server without extensions. */
-  readonly lacksExtensions: boolean;
-  /** Sends a control envelope. */
-  sendControl(type: string, payload: unknown, ref?: string): void;
-  /** Sends the published events that have waited until their client's filters were requested. */
-  flush(): void;
-}
+/** Time until a replay that has failed at the hub is requested again, in milliseconds. */
+const REPLAY_RETRY_DELAY_MS = 500;
 
-/** A subscriber with callbacks, or a filter whose events go to the handlers of the client. */
-export type StreamMember = Subscriber | string;
-
-/** Subscribers whose events come in one order. */
-interface Stream {
-  /** Progress of its `__subscribe`: `__subscribed` makes it answered, and `__error` refused. One stream is live. */
-  state: "unsent" | "sent" | "answered" | "live" | "refused";
-  /** Where it begins while it has no position. */
-  readonly from: StartPosition;
-  /** The position after its last event. */
-  position?: Position;
-  /** The end of the stored events when it began, if the hub has reported it. */
-  end?: Position;
-  /** Whether it has had an event or a `__position`, even before the answer. No event may be missed from then on. */
-  hasStarted?: boolean;
-  /** The retained events that it has received. They have no positions, so they come again after a reconnect. */
-  retainedKeys?: Set<string>;
-  /** Why it could not resume, or why the hub has refused it. */
-  readonly reason?: string;
-  /** The error of a refused track. */
-  readonly error?: BusError;
-}
-
-/** A `__subscribe` whose filters are not live yet. */
-interface PendingSubscribe {
-  readonly stream: Stream;
-  readonly filters: readonly string[];
-  readonly isResumed: boolean;
-}
-
-/** A caller of {@linkcode ClientSubscriptions.waitUntilSubscribed}. */
-interface Waiter {
-  readonly members: readonly StreamMember[];
-  resolve(): void;
-  reject(error: BusError): void;
-}
-
-/** The beginning of the `ref` of each `__subscribe`. */
-export const SUBSCRIBE_REF_PREFIX = "subscribe ";
-
-const NO_POSITIONS_REASON = "the hub reports no positions, since its bus keeps no events";
-
-/** Size of each of the two generations of event keys that detect duplicates. */
-const DEDUPLICATION_WINDOW_EVENTS = 5000;
+const NO_POSITIONS_REASON = "the connection was lost, and the bus keeps no events, so events may have been missed";
 
 /** The subscriptions of one client. */
 export class ClientSubscriptions {
-  readonly #client: SubscriptionsClient;
-  readonly #handlers: HubClientHandlers;
-  readonly #options: HubClientOptions;
-  readonly #streamByMember = new Map<StreamMember, Stream>();
-  readonly #subscribers = new FilterTree<Subscriber>();
-  readonly #waiters = new Set<Waiter>();
-  /** The requests on this connection, by their `ref`. */
-  readonly #requests = new Map<unknown, PendingSubscribe>();
-  /** The filters that have been requested on this connection, each with whether it is live. */
-  readonly #requestedFilters = new Map<string, boolean>();
-  #liveStream: Stream = { state: "live", from: "now" };
-  /** The stream of the members that have been added since the last request. */
-  #newMembersStream: Stream | undefined;
-  /** Keys of the last events and of those before them, while an event can come for several streams. */
-  #recentEventKeys: [Set<string>, Set<string>] | undefined;
-  #lastRef = 0;
-  #isSyncScheduled = false;
-  /** Whether a request for live events waits for the one in flight. */
-  #hasDeferredRequest = false;
+  readonly #hubName: string;
+  readonly #onGap: (reason: string) => void;
+  readonly #all = new Set<ClientSubscription>();
+  readonly #byFilter = new FilterTree<ClientSubscription>();
+  /** Those that wait to be requested. A subscription that is neither here nor on a stream is paused. */
+  readonly #unsent = new Set<ClientSubscription>();
+  readonly #liveStream: Stream = { subscriptions: new Set() };
+  /** For each filter at the hub, the number of subscriptions that need it. */
+  readonly #filterCounts = new Map<string, number>();
+  /** The filters that the hub has yet to cancel. */
+  readonly #unusedFilters = new Set<string>();
+  #connection: ClientConnection | undefined;
+  #hasChanges = false;
+  #closedError: BusError | undefined;
 
-  /** @param options which events it asks for */
-  constructor(client: SubscriptionsClient, handlers: HubClientHandlers, options: HubClientOptions) {
-    this.#client = client;
-    this.#handlers = handlers;
-    this.#options = options;
+  /** @param onGap is called once for each gap, however many subscriptions it concerns */
+  constructor(hubName: string, onGap: (reason: string) => void) {
+    this.#hubName = hubName;
+    this.#onGap = onGap;
   }
 
-  /** Whether every filter has been requested, so that events published from now on match them. */
-  get areRequested(): boolean {
-    return !this.#isSyncScheduled && !this.#hasDeferredRequest;
+  /** Number of subscriptions. */
+  get size(): number {
+    return this.#all.size;
   }
 
-  /** Whether every filter is active. */
-  get areActive(): boolean {
-    return [...this.#streamByMember.values()].every(isActive);
+  [Symbol.iterator](): Iterator<ClientSubscription> {
+    return this.#all.values();
   }
 
-  /** Whether the hub has refused a filter on this connection. */
-  hasRefused(filter: string): boolean {
-    return this.#streamByMember.get(filter)?.state === "refused";
+  /** Subscribes. */
+  add(subscriber: Subscriber): ClientSubscription {
+    const subscription = new ClientSubscription(subscriber);
+    this.#all.add(subscription);
+    for (const filter of sanitizeFilters(subscriber)) this.#byFilter.add(filter, subscription);
+    if (this.#closedError === undefined) this.resume(subscription);
+    else queueMicrotask(() => this.remove(subscription, this.#closedError));
+    return subscription;
   }
 
-  // The members.
-
-  /** Subscribes, unless the member is there already. Members that are added synchronously share a request. */
-  add(member: StreamMember): void {
-    if (this.#streamByMember.has(member)) return;
-    if (typeof member !== "string") this.#subscribers.add(member.filter, member);
-    this.#restart(member);
-    this.#scheduleSync();
+  /** Unsubscribes. With an error, the subscription fails. */
+  remove(subscription: ClientSubscription, error?: BusError): void {
+    if (!this.#all.delete(subscription)) return;
+    for (const filter of sanitizeFilters(subscription.subscriber)) this.#byFilter.delete(filter, subscription);
+    this.pause(subscription);
+    subscription.end(error);
   }
 
-  /** Unsubscribes. */
-  remove(member: StreamMember): void {
-    if (typeof member !== "string") this.#subscribers.delete(member.filter, member);
-    if (this.#streamByMember.delete(member)) this.#scheduleSync();
-  }
-
-  /**
-   * Waits until the client is connected and members are active.
-   *
-   * @param members The default is all members without a start position of their own.
-   * @throws {BusError} If the hub refuses one of them, or {@linkcode fail} is called.
-   */
-  waitUntilSubscribed(
-    members: readonly StreamMember[] = [...this.#streamByMember.keys()].filter((member) => !hasStartPosition(member)),
-  ): Promise<void> {
-    this.#scheduleSync();
-    return new Promise((resolve, reject) => this.#waiters.add({ members, resolve, reject }));
-  }
-
-  /** Unsubscribes all members, and reports an error to them and to the callers of {@linkcode waitUntilSubscribed}. */
-  fail(error: BusError): void {
-    for (const { reject } of this.#waiters) reject(error);
-    this.#waiters.clear();
-    for (const member of this.#streamByMember.keys()) {
-      this.remove(member);
-      if (typeof member !== "string") member.onFailure?.(error);
+  /** Unsubscribes at the hub until {@linkcode resume}. Backpressure on the socket would stall all other subscriptions. */
+  pause(subscription: ClientSubscription): void {
+    const { stream, subscriber: { filters } } = subscription;
+    this.#unsent.delete(subscription);
+    if (stream === undefined) return;
+    subscription.suspend();
+    for (const filter of filters) this.#countFilter(filter, -1);
+    if (stream.ref !== undefined && stream.subscriptions.size === 0) {
+      this.#connection?.endRequest(stream.ref);
+      // Other subscriptions keep these filters, so only this replay ends.
+      const shared = filters.filter((filter) => this.#filterCounts.has(filter));
+      if (shared.length > 0) this.#connection?.send("__unsubscribe", { topic: shared, request: stream.ref });
     }
+    this.#scheduleFlush();
   }
 
-  /** Puts a member on a stream that begins at its start position. */
-  #restart(member: StreamMember): void {
-    if (hasStartPosition(member)) return void this.#streamByMember.set(member, { state: "unsent", from: member.from });
-    if (this.#newMembersStream?.state !== "unsent") {
-      this.#newMembersStream = { state: "unsent", from: this.#options.from ?? "now" };
-    }
-    this.#streamByMember.set(member, this.#newMembersStream);
+  /** Requests a subscription, if it is paused. */
+  resume(subscription: ClientSubscription): void {
+    if (!this.#all.has(subscription) || subscription.stream !== undefined) return;
+    this.#unsent.add(subscription);
+    this.#scheduleFlush();
   }
 
-  #listMembers(stream: Stream): StreamMember[] {
-    return [...this.#streamByMember.keys()].filter((member) => this.#streamByMember.get(member) === stream);
+  /** Ends all subscriptions with an error, also later ones. */
+  close(error: BusError): void {
+    this.#closedError = error;
+    for (const subscription of [...this.#all]) this.remove(subscription, error);
+    // The other end of a port may not notice that it has closed.
+    this.flush();
   }
 
-  #move(members: readonly StreamMember[], stream: Stream): void {
-    for (const member of members) this.#streamByMember.set(member, stream);
+  // Requests.
+
+  /** Requests the subscriptions on a new connection. */
+  handleOpen(connection: ClientConnection): void {
+    this.#connection = connection;
+    if (this.#liveStream.subscriptions.size > 0) this.#upgradeLiveFilters(connection);
+    this.#hasChanges = true;
+    this.flush();
   }
 
-  /** Whether a stream receives the live events, or will without a replay. */
-  #isFromNow({ state, from, position }: Stream): boolean {
-    if (state === "live" || state === "refused") return state === "live";
-    return from === "now" && position === undefined && this.#options.until === undefined;
-  }
-
-  /** Whether a stream can ask for its retained events again, and miss no live event. */
-  #resumesRetained({ from, end }: Stream): boolean {
-    return from === "retained" && (end !== undefined || this.#options.until === "now");
-  }
-
-  /** Whether the replay of a stream has begun, and would miss events if it were requested again. */
-  #cannotResume(stream: Stream): boolean {
-    if (stream.state !== "answered" && !stream.hasStarted) return false;
-    if (stream.from === "retained") return !this.#resumesRetained(stream);
-    return stream.from === "now" && stream.position === undefined && typeof this.#options.until === "object";
-  }
-
-  // The connection.
-
-  /** Prepares the streams to resume, once the connection has closed. */
+  /** Prepares the subscriptions to resume. */
   handleDisconnect(): void {
-    this.#suspendLive();
-    for (const { stream } of this.#requests.values()) this.#suspendRequested(stream);
-    for (const [member, { state }] of this.#streamByMember) {
-      if (state === "refused" || (hasStartPosition(member) && member.restartsOnReconnect)) this.#restart(member);
+    for (const subscription of this.#all) {
+      if (subscription.stream === undefined) continue;
+      subscription.suspend();
+      this.#unsent.add(subscription);
     }
-    this.#newMembersStream = undefined;
-    this.#requests.clear();
-    this.#requestedFilters.clear();
+    this.#filterCounts.clear();
+    this.#unusedFilters.clear();
   }
 
-  /** Moves the members that receive live events to one stream, which resumes after the last of those. */
-  #suspendLive(): void {
-    const { position } = this.#liveStream;
-    const reason = position === undefined ? NO_POSITIONS_REASON : undefined;
-    const resuming: Stream = { state: "unsent", from: "now", position, reason };
-    for (const [member, stream] of this.#streamByMember) {
-      if (stream === this.#liveStream || (stream.hasStarted && this.#isFromNow(stream))) {
-        this.#streamByMember.set(member, resuming);
+  /** Sends the changes to the hub. */
+  flush(): void {
+    const connection = this.#connection;
+    if (!this.#hasChanges || !connection?.isOpen) return;
+    this.#hasChanges = false;
+    const unused = [...this.#unusedFilters];
+    const unsent = [...this.#unsent];
+    this.#unusedFilters.clear();
+    this.#unsent.clear();
+    if (connection.lacksExtensions) {
+      for (const filter of unused) connection.send("__unsubscribe", { topic: formatTypeAndId(filter) });
+      return this.#subscribeWithoutExtensions(connection, unsent);
+    }
+    if (unused.length > 0) connection.send("__unsubscribe", { topic: unused });
+    for (const group of groupByPeriod(unsent)) this.#request(connection, group);
+  }
+
+  /** Changes that are made synchronously share their requests. */
+  #scheduleFlush(): void {
+    if (!this.#hasChanges) queueMicrotask(() => this.flush());
+    this.#hasChanges = true;
+  }
+
+  #request(connection: ClientConnection, subscriptions: readonly ClientSubscription[]): void {
+    const stream = this.#openStream(subscriptions);
+    const { period } = subscriptions[0];
+    const topic = [...new Set(subscriptions.flatMap(({ subscriber }) => subscriber.filters))];
+    if (topic.length === 0) return period.until === undefined ? this.#makeLive(stream) : this.#complete(stream);
+    let isReplay = !isFromNow(period);
+    stream.ref = connection.request(formatClientMessage("__subscribe", { topic, ...period }), (reply) => {
+      // A relay serves each request as a replay, and so begins each with a `__position`.
+      isReplay ||= reply.type === "__position";
+      switch (reply.type) {
+        case "__subscribed":
+          return isReplay ? this.#confirm(stream) : this.#makeLive(stream, reply.payload);
+        case "__live":
+          return this.#makeLive(stream, reply.payload);
+        case "__ended":
+          return this.#complete(stream);
+        case "__error":
+          if (!isUnreadableEvent(reply.payload)) return this.#handleRefusal(connection, stream, reply.payload);
       }
-    }
-    this.#liveStream.position = undefined;
-  }
-
-  /** Prepares a stream to be requested again. If it cannot resume, its members begin again from now. */
-  #suspendRequested(stream: Stream): void {
-    const lost = this.#cannotResume(stream) ? this.#listMembers(stream) : [];
-    this.#move(lost, { state: "unsent", from: "now", reason: NO_POSITIONS_REASON });
-    // This period is empty. After a position, it would have the events of the outage.
-    if (stream.from === "now" && this.#options.until === "now") stream.position = undefined;
-    stream.state = "unsent";
-  }
-
-  /** Requests all filters again, now with positions: the server has agreed to the extensions after the timeout. */
-  handleLateAgreement(): void {
-    for (const filter of this.#requestedFilters.keys()) {
-      // The hub may have taken an id such as * for a wildcard.
-      if (!isLiteral(formatTypeAndId(filter))) {
-        this.#client.sendControl("__unsubscribe", { topic: formatTypeAndId(filter) });
-      }
-      this.#requestedFilters.set(filter, false);
-    }
-    for (const member of this.#streamByMember.keys()) this.#restart(member);
-    this.sync();
-  }
-
-  #scheduleSync(): void {
-    if (this.#isSyncScheduled) return;
-    this.#isSyncScheduled = true;
-    queueMicrotask(() => {
-      this.#isSyncScheduled = false;
-      this.sync();
+      this.#handleStreamMessage(stream, reply);
     });
   }
 
-  /** Brings the subscriptions at the hub up to date. Called when a connection opens and after each change. */
-  sync(): void {
-    if (!this.#client.isOpen) return;
-    const filtersByStream = this.#groupFilters();
-    this.#unsubscribeUnused(filtersByStream);
-    this.#recentEventKeys = filtersByStream.size > 1 ? this.#recentEventKeys ?? [new Set(), new Set()] : undefined;
-    this.#hasDeferredRequest = false;
-    for (const [stream, filters] of filtersByStream) {
-      if (stream.state === "unsent" && this.#client.lacksExtensions) this.#subscribeWithoutExtensions(stream, filters);
-      else if (stream.state === "unsent") this.#sendSubscribe(stream, [...filters]);
-      if (stream.state !== "sent" && stream.state !== "answered") continue;
-      for (const filter of filters) this.#requestedFilters.set(filter, this.#requestedFilters.get(filter) ?? false);
+  /** Such a server takes one topic in a request, and does not answer. A filter is live once it is sent. */
+  #subscribeWithoutExtensions(connection: ClientConnection, subscriptions: readonly ClientSubscription[]): void {
+    for (const subscription of subscriptions) {
+      const { subscriber: { filters }, period } = subscription;
+      const reason = filters.map((filter) => findFilterRefusal(filter, isFromNow(period))).find(Boolean);
+      if (reason !== undefined) this.remove(subscription, new BusError("unsupported", `${this.#hubName}: ${reason}`));
     }
-    this.#settleWaiters();
-    this.#client.flush();
+    const accepted = subscriptions.filter((subscription) => this.#all.has(subscription));
+    for (const filter of new Set(accepted.flatMap(({ subscriber }) => subscriber.filters))) {
+      if (!this.#filterCounts.has(filter)) connection.send("__subscribe", { topic: formatTypeAndId(filter) });
+    }
+    this.#makeLive(this.#openStream(accepted));
   }
 
-  /** Returns the filters of each stream. A new member whose filter is live needs no request, and is live at once. */
-  #groupFilters(): Map<Stream, Set<string>> {
-    const filtersByStream = new Map<Stream, Set<string>>();
-    for (let [member, stream] of this.#streamByMember) {
-      const filter = toFilter(member);
-      const isNew = stream === this.#newMembersStream && stream.state === "unsent" && this.#isFromNow(stream);
-      if (isNew && this.#requestedFilters.get(filter)) this.#streamByMember.set(member, stream = this.#liveStream);
-      if (stream.state === "refused") continue;
-      filtersByStream.set(stream, (filtersByStream.get(stream) ?? new Set<string>()).add(filter));
-    }
-    return filtersByStream;
+  /** Asks for positions, since the server has agreed to the extensions after the timeout. */
+  #upgradeLiveFilters(connection: ClientConnection): void {
+    const filters = [...this.#filterCounts.keys()];
+    // The hub may have taken an id such as * for a wildcard.
+    const wildcards = filters.map(formatTypeAndId).filter((topic) => !isLiteral(topic));
+    for (const topic of wildcards) connection.send("__unsubscribe", { topic });
+    connection.send("__subscribe", { topic: filters, replay: 0, via: true });
   }
 
-  #unsubscribeUnused(filtersByStream: ReadonlyMap<Stream, ReadonlySet<string>>): void {
-    const used = new Set([...filtersByStream.values()].flatMap((filters) => [...filters]));
-    const unused = [...this.#requestedFilters.keys()].filter((filter) => !used.has(filter));
-    for (const filter of unused) this.#requestedFilters.delete(filter);
-    if (this.#client.lacksExtensions) {
-      unused.map(formatTypeAndId).forEach((topic) => this.#client.sendControl("__unsubscribe", { topic }));
-    } else if (unused.length > 0) this.#client.sendControl("__unsubscribe", { topic: unused });
-    for (const [request, { stream, filters }] of this.#requests) {
-      if (filtersByStream.has(stream)) continue;
-      this.#requests.delete(request);
-      // Other members keep the filter, so only this replay ends.
-      if (filters.some((filter) => used.has(filter))) {
-        this.#client.sendControl("__unsubscribe", { topic: filters, request });
+  #openStream(subscriptions: readonly ClientSubscription[]): Stream {
+    const stream = { subscriptions: new Set(subscriptions) };
+    for (const subscription of subscriptions) {
+      subscription.stream = stream;
+      for (const filter of subscription.subscriber.filters) this.#countFilter(filter, 1);
+    }
+    return stream;
+  }
+
+  #countFilter(filter: string, change: 1 | -1): void {
+    const count = (this.#filterCounts.get(filter) ?? 0) + change;
+    if (count > 0) {
+      this.#filterCounts.set(filter, count);
+      this.#unusedFilters.delete(filter);
+    } else {
+      this.#filterCounts.delete(filter);
+      this.#unusedFilters.add(filter);
+    }
+  }
+
+  // Answers.
+
+  #confirm(stream: Stream): void {
+    this.#start(stream.subscriptions);
+    for (const subscription of stream.subscriptions) subscription.confirm();
+  }
+
+  #makeLive(stream: Stream, { position }: Pick<Stream, "position"> = this.#liveStream): void {
+    this.#connection?.endRequest(stream.ref);
+    this.#liveStream.position = position;
+    for (const subscription of stream.subscriptions) {
+      subscription.endReplay();
+      subscription.confirm();
+      subscription.stream = this.#liveStream;
+      this.#liveStream.subscriptions.add(subscription);
+    }
+    this.#start(stream.subscriptions, position);
+  }
+
+  /** A gap is reported only now, so that a subscriber that then reloads its state misses nothing more. */
+  #start(subscriptions: ReadonlySet<ClientSubscription>, position?: Position, end?: Position): void {
+    const interrupted = [...subscriptions].filter(({ hasMissedEvents }) => hasMissedEvents);
+    for (const subscription of interrupted) {
+      subscription.hasMissedEvents = false;
+      const time = formatEpochMs(Date.now());
+      subscription.subscriber.onLoss?.(this.#toGapError({ reason: NO_POSITIONS_REASON, at: "", time }));
+    }
+    for (const subscription of subscriptions) subscription.start(position, end);
+    if (interrupted.length > 0) this.#onGap(NO_POSITIONS_REASON);
+  }
+
+  #complete(stream: Stream): void {
+    this.#confirm(stream);
+    for (const subscription of this.#closeStream(stream)) {
+      this.remove(subscription);
+      subscription.subscriber.onComplete?.();
+    }
+  }
+
+  /** Pauses the subscriptions of a request that the hub has ended, and returns them. */
+  #closeStream(stream: Stream): ClientSubscription[] {
+    const subscriptions = [...stream.subscriptions];
+    this.#connection?.endRequest(stream.ref);
+    stream.ref = undefined;
+    for (const subscription of subscriptions) this.pause(subscription);
+    return subscriptions;
+  }
+
+  #handleRefusal(connection: ClientConnection, stream: Stream, refusal: HubPayload<"__error">): void {
+    const error = toBusError(this.#hubName, refusal);
+    const [{ isConfirmed, hasStarted }] = stream.subscriptions;
+    const subscriptions = this.#closeStream(stream);
+    const culprits = subscriptions.filter(({ subscriber }) => subscriber.filters.some((one) => one === refusal.topic));
+    const isForbidden = error.code === "forbidden";
+
+    if (hasStarted && (error.retryable || error.code === "closed" || (isConfirmed && !isForbidden))) {
+      sleep(REPLAY_RETRY_DELAY_MS, connection.signal).then(() => subscriptions.forEach((one) => this.resume(one)));
+    } else if (culprits.length > 0) {
+      for (const culprit of culprits) this.remove(culprit, error);
+      for (const subscription of subscriptions) this.resume(subscription);
+    } else if (subscriptions.length > 1 && error.code !== "unsupported") {
+      // One of them may be the cause, or their number. Bisection finds that out with few further refusals.
+      this.#request(connection, subscriptions.splice(0, subscriptions.length / 2));
+      this.#request(connection, subscriptions);
+    } else {
+      const message = `cannot resume a subscription at ${error.message}; events may have been missed`;
+      const failure = hasStarted && refusal.refused && !isForbidden ? new BusError("gap", message) : error;
+      for (const subscription of subscriptions) this.remove(subscription, failure);
+    }
+  }
+
+  // Events.
+
+  /** Handles a message that belongs to no request. */
+  handleLiveMessage(message: Incoming): void {
+    if (message.type !== "__revoked") return this.#handleStreamMessage(this.#liveStream, message);
+    for (const subscription of [...this.#all]) {
+      const isRevoked = subscription.subscriber.filters.includes(message.payload.topic);
+      if (isRevoked) this.remove(subscription, toBusError(this.#hubName, message.payload));
+    }
+  }
+
+  #handleStreamMessage(stream: Stream, message: Reply): void {
+    switch (message.type) {
+      case "event":
+        stream.position = message.envelope.position ?? stream.position;
+        for (const subscription of this.#byFilter.match(message.topic)) {
+          if (subscription.stream === stream) subscription.deliver(message);
+        }
+        return;
+      case "__position":
+        stream.position = message.payload.position ?? stream.position;
+        return this.#start(stream.subscriptions, message.payload.position, message.payload.end);
+      case "__gap": {
+        const gap = message.payload;
+        stream.position = gap.position ?? stream.position;
+        for (const [{ subscriber }, topics] of this.#matchTopics(stream, gap.topics)) {
+          subscriber.onLoss?.(this.#toGapError({ ...gap, topics }), gap.position);
+        }
+        return this.#onGap(gap.reason);
+      }
+      case "__error":
+        if (!isUnreadableEvent(message.payload)) return;
+        for (const [{ subscriber }] of this.#matchTopics(stream, message.payload.topics)) {
+          subscriber.onLoss?.(new UnreadableEventError(`${this.#hubName}: ${message.payload.reason}`));
+        }
+        return this.#onGap(message.payload.reason);
+      case "__searched":
+        for (const { subscriber } of stream.subscriptions) subscriber.onSearched?.(message.payload.time);
+    }
+  }
+
+  /** Returns the subscriptions of a stream, each with the topics that it matches; all, if the topics are unknown. */
+  #matchTopics(stream: Stream, topics: readonly string[] | undefined): Map<ClientSubscription, string[] | undefined> {
+    if (topics === undefined) return new Map(Array.from(stream.subscriptions, (one) => [one, undefined]));
+    const matches = new Map<ClientSubscription, string[]>();
+    for (const topic of topics) {
+      for (const subscription of this.#byFilter.match(sanitizeTopic(topic))) {
+        if (subscription.stream === stream) matches.set(subscription, [...matches.get(subscription) ?? [], topic]);
       }
     }
+    return matches;
   }
 
-  #sendSubscribe(stream: Stream, filters: readonly string[]): void {
-    // One request for live events is in flight at a time, so that many new filters take few requests.
-    if (this.#isFromNow(stream) && [...this.#requests.values()].some((other) => this.#isFromNow(other.stream))) {
-      this.#hasDeferredRequest = true;
-      return;
-    }
-    const { from, position, end } = stream;
-    const { until, via, texts } = this.#options;
-    const ref = `${SUBSCRIBE_REF_PREFIX}${++this.#lastRef}`;
-    stream.state = "sent";
-    this.#requests.set(ref, { stream, filters, isResumed: position !== undefined });
-    this.#client.sendControl("__subscribe", {
-      topic: filters,
-      ...position === undefined ? formatStart(from) : { after: position },
-      end,
-      via,
-      until: typeof until === "object" ? until.before : until,
-      text: texts,
-    }, ref);
-  }
-
-  #subscribeWithoutExtensions(stream: Stream, filters: ReadonlySet<string>): void {
-    for (const filter of filters) {
-      const reason = findFilterRefusal(filter, this.#isFromNow(stream));
-      if (reason !== undefined) this.#refuse(stream, [filter], reason, "unsupported");
-      else this.#client.sendControl("__subscribe", { topic: formatTypeAndId(filter) });
-    }
-    if (this.#listMembers(stream).length === 0) return;
-    if (stream.reason !== undefined) this.#reportMissed(stream, "the server keeps no events");
-    this.#makeLive(stream, undefined);
-    this.#handlers.onSubscribed?.();
-  }
-
-  #settleWaiters(): void {
-    for (const waiter of this.#waiters) {
-      const streams = waiter.members.flatMap((member) => this.#streamByMember.get(member) ?? []);
-      const refused = streams.find(({ state }) => state === "refused");
-      if (refused?.error !== undefined) waiter.reject(refused.error);
-      else if (streams.every(isActive)) waiter.resolve();
-      else continue;
-      this.#waiters.delete(waiter);
-    }
-  }
-
-  // Messages of the hub.
-
-  /** Handles `__subscribed`. */
-  handleSubscribed({ ref, position }: ControlPayload): void {
-    const stream = this.#requests.get(ref)?.stream;
-    if (stream === undefined) return;
-    stream.state = "answered";
-    if (stream.reason !== undefined) this.#reportMissed(stream, stream.reason);
-    this.#handlers.onSubscribed?.();
-    if (this.#isFromNow(stream)) this.handleLive({ ref, position });
-    else this.sync();
-  }
-
-  /** Handles `__live`. */
-  handleLive({ ref, position }: Pick<ControlPayload, "ref" | "position">): void {
-    const stream = this.#requests.get(ref)?.stream;
-    if (stream === undefined) return;
-    this.#requests.delete(ref);
-    this.#makeLive(stream, position);
-    this.sync();
-  }
-
-  #makeLive(stream: Stream, position: Position | undefined): void {
-    const members = this.#listMembers(stream);
-    for (const member of members) this.#requestedFilters.set(toFilter(member), true);
-    this.#move(members, this.#liveStream);
-    this.#liveStream.position = position;
-  }
-
-  /** Records the position in a message: that of a replay, or without a `ref`, that of the live stream. */
-  updatePosition({ ref, position, end }: Partial<Pick<ControlPayload, "ref" | "position" | "end">>): void {
-    const stream = ref === undefined ? this.#liveStream : this.#requests.get(ref)?.stream;
-    if (stream === undefined) return;
-    stream.hasStarted = true;
-    stream.position = position ?? stream.position;
-    stream.end = end ?? stream.end;
-  }
-
-  /** Passes an event on to the subscribers that it is for, and once to the handler of the client. */
-  deliver(topic: string, received: ReceivedEnvelope, text: string): void {
-    this.updatePosition(received);
-    const stream = this.#requests.get(received.ref)?.stream;
-    if (received.position === undefined && stream !== undefined && this.#resumesRetained(stream)) {
-      if (stream.retainedKeys?.has(toEventKey(received))) return;
-      (stream.retainedKeys ??= new Set()).add(toEventKey(received));
-    }
-    for (const subscriber of this.#subscribers.match(topic)) {
-      const subscriberStream = this.#streamByMember.get(subscriber);
-      if (subscriberStream === undefined || !this.#isRecipient(subscriber, received.ref)) continue;
-      subscriberStream.hasStarted = true;
-      subscriber.onEvent(topic, received, text);
-    }
-    if (this.#handlers.onEvent !== undefined && this.#isNew(received)) this.#handlers.onEvent(topic, received, text);
-  }
-
-  /** Reports lost events to the subscribers that would have received them. */
-  reportGap({ ref, topics, reason }: Pick<ControlPayload, "ref" | "topics" | "reason">): void {
-    const matching = topics?.flatMap((topic) => [...this.#subscribers.match(topic)]) ?? this.#streamByMember.keys();
-    for (const member of new Set<StreamMember>(matching)) {
-      if (typeof member !== "string" && this.#isRecipient(member, ref)) member.onGap?.(reason);
-    }
-  }
-
-  #isRecipient(subscriber: Subscriber, ref: unknown): boolean {
-    const stream = this.#streamByMember.get(subscriber);
-    if (stream === undefined) return false;
-    return ref === undefined ? this.#isFromNow(stream) : stream === this.#requests.get(ref)?.stream;
-  }
-
-  #isNew(received: ReceivedEnvelope): boolean {
-    if (this.#recentEventKeys === undefined || received.position === undefined) return true;
-    const key = toEventKey(received);
-    if (this.#recentEventKeys.some((keys) => keys.has(key))) return false;
-    const [recent] = this.#recentEventKeys;
-    if (recent.add(key).size === DEDUPLICATION_WINDOW_EVENTS) this.#recentEventKeys = [new Set(), recent];
-    return true;
-  }
-
-  /**
-   * Handles an `__error` about the filters of a request.
-   *
-   * @returns whether the hub had accepted the request before, so that a replay has failed
-   */
-  handleSubscribeError({ ref, topic, reason, code }: ControlPayload): boolean {
-    const request = this.#requests.get(ref);
-    if (request?.stream.state !== "sent") return request !== undefined;
-    const { stream, filters, isResumed } = request;
-    this.#requests.delete(ref);
-    stream.state = "unsent";
-    for (const filter of filters) if (!this.#requestedFilters.get(filter)) this.#requestedFilters.delete(filter);
-    const refusedFilters = filters.length > 1 ? filters.filter((filter) => filter === topic) : [];
-    if (refusedFilters.length > 0) this.#refuse(stream, refusedFilters, reason, code);
-    else if (isResumed) this.#move(this.#listMembers(stream), { state: "unsent", from: "now", reason });
-    else this.#refuse(stream, filters, reason, code);
-    this.sync();
-    return false;
-  }
-
-  /** Handles `__revoked`: the hub has cancelled a filter, on every stream. */
-  handleRevoked({ topic, reason, code }: ControlPayload): void {
-    if (typeof topic !== "string") return;
-    this.#requestedFilters.delete(topic);
-    this.#refuse("all", [topic], reason, code);
-    this.#scheduleSync();
-  }
-
-  #refuse(stream: Stream | "all", filters: readonly string[], reason: string, code: ErrorCode): void {
-    const refused = new Set(filters);
-    const candidates = stream === "all" ? [...this.#streamByMember.keys()] : this.#listMembers(stream);
-    const members = candidates.filter((member) => refused.has(toFilter(member)));
-    const error = new BusError(code, `${this.#client.name}: ${reason}`);
-    this.#move(members, { state: "refused", from: "now", reason, error });
-    // The callbacks may remove the members, after which their callers would wait for nothing.
-    this.#settleWaiters();
-    for (const member of members) if (typeof member !== "string") member.onFailure?.(error);
-    this.#handlers.onRefused?.(filters, reason, code);
-  }
-
-  #reportMissed(stream: Stream, reason: string): void {
-    for (const member of this.#listMembers(stream)) if (typeof member !== "string") member.onGap?.(reason);
-    this.#handlers.onResumeFailure?.(reason);
+  #toGapError({ after, at, time, topics, reason }: HubPayload<"__gap">): GapError {
+    const error = new GapError(this.#hubName, { after: after ?? undefined, until: { id: at, time }, topics });
+    // A gap that names no event may have another cause than removed events.
+    if (at === "") error.message = `${this.#hubName}: ${reason}`;
+    return error;
   }
 }
 
-/** The id alone would not do: a stream that is created anew counts its ids from the start. */
-function toEventKey({ at, time }: ReceivedEnvelope): string {
-  return `${at} ${time}`;
+/** Groups the subscriptions that can share a request. Other periods, such as the last 50, depend on the filters. */
+function groupByPeriod(subscriptions: readonly ClientSubscription[]): Iterable<ClientSubscription[]> {
+  const groups = new Map<unknown, ClientSubscription[]>();
+  for (const subscription of subscriptions) {
+    const { period, hasStarted } = subscription;
+    const isShared = isFromNow(period) || (period.after !== undefined && period.until === undefined);
+    const key = isShared ? JSON.stringify([period, hasStarted]) : subscription;
+    const group = groups.get(key) ?? [];
+    group.push(subscription);
+    groups.set(key, group);
+  }
+  return groups.values();
 }
 
-function toFilter(member: StreamMember): string {
-  return typeof member === "string" ? member : member.filter;
+/** The hub sends a topic that breaks a rule in its sanitized form, so the filters need that form, too. */
+function sanitizeFilters({ filters }: Subscriber): string[] {
+  return filters.map(sanitizeTopic).filter(({ length }) => length <= MAX_FILTER_CHARACTERS);
 }
 
-/** Whether a member begins with stored events of its own. */
-function hasStartPosition(member: StreamMember): member is Subscriber & { readonly from: StartPosition } {
-  return typeof member !== "string" && (member.from ?? "now") !== "now";
+/** Whether a request needs no replay, so that its `__subscribed` makes it live. */
+function isFromNow({ replay, until }: ClientSubscription["period"]): boolean {
+  return replay === 0 && until === undefined;
 }
 
-function isActive({ state }: Stream): boolean {
-  return state === "answered" || state === "live";
+/** Whether an error stands in the place of one event, and ends no request. */
+function isUnreadableEvent({ code, topic }: HubPayload<"__error">): boolean {
+  return code === "unreadable" && topic === undefined;
 }

@@ -19,7 +19,7 @@ export interface TokenSource {
   /** The last token, if there has been one. */
   readonly current: string | undefined;
   /** The name in the first token, as the hub has reported it. The hub closes a connection that has another one. */
-  user?: unknown;
+  user?: string;
   /**
    * Gets the next token. Concurrent callers share one call of the provider.
    *

@@ -5,28 +5,26 @@
  * @module
  */
 import { BusError } from "../../platform/errors/bus_error.ts";
+import type { Port } from "../../platform/network/port.ts";
 import { TOKEN_PROTOCOL_PREFIX } from "../../protocols/credentials.ts";
 import { BATCH_PROTOCOL, PLAIN_PROTOCOL } from "../../protocols/hub/subprotocols.ts";
 import { type HubAddress, parseHubAddress } from "./address.ts";
-import { explainConnectFailure, explainRequestFailure } from "./connect_error.ts";
+import { explainConnectFailure, explainRequestFailure, fetchAccessStatus } from "./connect_error.ts";
 import { denoNetwork } from "./deno_network.ts";
 import { type HubResponse, sendHubRequest } from "./http_request.ts";
+import { PortSocket } from "./port_socket.ts";
 import { createTokenSource, type TokenProvider, type TokenSource } from "./token_source.ts";
 
-/** A socket between a client and a hub. */
-export type ClientSocket = WebSocket | OtherWebSocket | MessagePort | Worker;
-
-/**
- * A client's end of a WebSocket that is not the platform's own. It dispatches `open`, `message`, `error` and `close`,
- * as any does.
- */
-export interface OtherWebSocket {
+/** A client's end of a WebSocket, which need not be the platform's own. */
+export interface ClientSocket {
   /** Adds a listener. */
   addEventListener(type: "open" | "message" | "error" | "close", listener: (event: object) => void): void;
   /** 0 while it connects, 1 while it is open, 2 while it closes, 3 once it has closed. */
   readonly readyState: number;
   /** The subprotocol that the hub has chosen. */
   readonly protocol: string;
+  /** Bytes that it holds and has not sent. */
+  readonly bufferedAmount?: number;
   /** Sends one frame. */
   send(text: string): void;
   /** Closes the connection. */
@@ -48,12 +46,12 @@ export interface Transport {
    *
    * @throws If the platform refuses to connect.
    */
-  connect(): ClientSocket;
+  connect(): ClientSocket | Promise<ClientSocket>;
   /**
    * Does the same without offering a subprotocol. Browsers and Node fail a handshake in which the server selects none
    * of those that they have offered.
    */
-  connectWithoutSubprotocol?(): ClientSocket;
+  connectWithoutSubprotocol?(): ClientSocket | Promise<ClientSocket>;
   /**
    * Determines why a connection could not be made.
    *
@@ -62,6 +60,8 @@ export interface Transport {
    * @returns the reason, as a clause for an error message
    */
   explain?(reason: string, status: number | undefined): Promise<string>;
+  /** Asks with which HTTP status the hub answers this client. The `WebSocket` of browsers and of Node hides that. */
+  fetchStatus?(): Promise<number>;
   /**
    * Sends an HTTP request to the hub. This is how a client manages work groups.
    *
@@ -113,6 +113,7 @@ export function createUrlTransport(
     // Without its token, the client might be let in as an anonymous one.
     connectWithoutSubprotocol: token === undefined ? () => open(url + query, []) : undefined,
     explain: (reason, status) => explainConnectFailure(address, reason, status),
+    fetchStatus: () => fetchAccessStatus(address),
     request: (method, path, body) => sendHubRequest(address, method, path, body),
     // Other runtimes do not report enough, and a browser would log each further attempt as an error.
     explainRequest: denoNetwork && ((error) => explainRequestFailure(address, error)),
@@ -140,12 +141,9 @@ export function toTransport(
   return { ...createUrlTransport(address), tokens, connectWithoutSubprotocol: undefined };
 }
 
-/** Uses a socket that the program has opened, once. */
-export function createSocketTransport(socket: ClientSocket): Transport {
-  return { name: describeSocket(socket), canReconnect: false, connect: () => socket };
-}
-
-function describeSocket(socket: ClientSocket): string {
-  if ("send" in socket) return "the given WebSocket";
-  return "terminate" in socket ? "the given Worker" : "the given MessagePort";
+/** Uses a socket or a port that the program has opened, once. */
+export function createSocketTransport(socket: ClientSocket | Port): Transport {
+  if (!("postMessage" in socket)) return { name: "the given WebSocket", canReconnect: false, connect: () => socket };
+  const name = "terminate" in socket ? "the given Worker" : "the given port";
+  return { name, canReconnect: false, connect: () => new PortSocket(socket) };
 }

@@ -6,13 +6,20 @@
  */
 import { eventNameToTopic, topicToTypeAndId, typeAndIdToTopic } from "../../core/event/type_and_id.ts";
 import { isLiteral } from "../../core/filter/filter.ts";
-import { ExactJson } from "../../platform/encoding/json.ts";
-import { RefusedEventError } from "../../platform/errors/bus_error.ts";
-import { decodeEnvelopePayload, toRecord } from "../../protocols/hub/envelope.ts";
+import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
+import { tryOrUndefined } from "../../platform/runtime/errors.ts";
+import { isControl, toRecord } from "../../protocols/hub/envelope.ts";
 import { formatFoundingEnvelope } from "../../protocols/hub/founding.ts";
-import { type ReceivedEnvelope, toReceivedEnvelope } from "./received_envelope.ts";
+import type { ClientMessageType } from "../../protocols/hub/message.ts";
+import { decodeExactPayload, type Incoming, toReceivedEnvelope, toReceivedEvent } from "./incoming.ts";
 
-const utf8 = new TextEncoder();
+/** The extension that a request needs, by its name in errors. */
+const REQUEST_EXTENSIONS: { readonly [Type in ClientMessageType]?: string } = {
+  __identify: "identity",
+  __history: "stored events",
+  __enter: "presence",
+  __work: "work groups",
+};
 
 /** The members of an envelope that must not be left out, with their names in errors. */
 const EXTENSION_MEMBERS = {
@@ -30,9 +37,14 @@ const EXTENSION_MEMBERS = {
  * @param extension For example, `headers`.
  * @param remedy The error suggests it besides another server.
  */
-export function formatMissingExtension(extension: string, remedy?: string): string {
+function formatMissingExtension(extension: string, remedy?: string): string {
   return `the server has not agreed to Ollie's extensions, so it has no ${extension}; ` +
     `${remedy === undefined ? "" : `${remedy}, or `}use ollie hub`;
+}
+
+/** Returns the error for a request, none of which such a server answers. */
+export function createRequestRefusal(server: string, type: ClientMessageType): BusError {
+  return new BusError("unsupported", `${server}: ${formatMissingExtension(REQUEST_EXTENSIONS[type] ?? type)}`);
 }
 
 /** Returns why a client cannot subscribe to a filter; `undefined` if it can. */
@@ -63,44 +75,27 @@ export function toFoundingFrame(server: string, topic: string, envelope: string)
   for (const [member, extension] of Object.entries(EXTENSION_MEMBERS)) {
     if (member in members) return createRefusal(extension);
   }
-  const payload = decodeExactPayload(envelope);
+  const event = toReceivedEvent(toReceivedEnvelope(members), envelope);
+  const payload = event && tryOrUndefined(() => decodeExactPayload(event));
   return (payload && formatFoundingEnvelope({ topic, payload })) ?? createRefusal("binary or deeply nested payloads");
-}
-
-/** Returns the payload of an envelope, with its numbers as they were written; `undefined` if it cannot be read. */
-function decodeExactPayload(envelope: string): Uint8Array | undefined {
-  try {
-    const json = new ExactJson(envelope);
-    const received = toReceivedEnvelope(json.value);
-    const payload = received &&
-      decodeEnvelopePayload({ ...received, payload: json.getExactMember(received.payload, "payload") });
-    return typeof payload === "string" ? utf8.encode(payload) : payload;
-  } catch {
-    return undefined;
-  }
 }
 
 /**
  * Reads an event. Further members of its envelope belong to the application, even if Ollie uses their names.
  *
  * @param text a frame
- * @param parse parses JSON
  * @returns `undefined` if the frame is not an envelope
  */
-export function parseFoundingEvent(
-  text: string,
-  parse: (text: string) => unknown,
-): { readonly topic: string; readonly received: ReceivedEnvelope } | undefined {
+export function parseFoundingEvent(text: string): Incoming | undefined {
   try {
-    const { type, id, payload } = toRecord(parse(text));
-    const received = toReceivedEnvelope({ type, id: typeof id === "number" ? String(id) : id, payload });
-    if (received === undefined) return undefined;
+    const { type, id, payload } = toRecord(JSON.parse(text));
+    const envelope = toReceivedEnvelope({ type, id: typeof id === "number" ? String(id) : id, payload });
+    if (envelope === undefined) return undefined;
+    if (isControl(envelope)) return { type: "unknown" };
     // The server compares the joined text. So the type `chat:room` with the id `7` is for subscribers of `chat:room:7`.
-    const hasId = topicToTypeAndId(received.type).id !== "";
-    return {
-      topic: hasId ? eventNameToTopic(`${received.type}:${received.id}`) : typeAndIdToTopic(received),
-      received,
-    };
+    const hasId = topicToTypeAndId(envelope.type).id !== "";
+    const topic = hasId ? eventNameToTopic(`${envelope.type}:${envelope.id}`) : typeAndIdToTopic(envelope);
+    return { type: "event", topic, envelope, text };
   } catch {
     return undefined;
   }

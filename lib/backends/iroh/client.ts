@@ -14,7 +14,7 @@ import { ws } from "../../platform/network/ws.ts";
 import { BATCH_PROTOCOL } from "../../protocols/hub/subprotocols.ts";
 import { explainUpgradeStatus } from "../hub/connect_error.ts";
 import type { HubResponse } from "../hub/http_request.ts";
-import type { OtherWebSocket, Transport } from "../hub/transport.ts";
+import type { ClientSocket, Transport } from "../hub/transport.ts";
 import { type IrohAddress, parseIrohAddress } from "./address.ts";
 import { ALPN_PROTOCOL, bindEndpoint, formatIrohError, IrohStream, isLoopbackAddress } from "./endpoint.ts";
 import { type Endpoint, type IrohLibrary, loadIroh } from "./library.ts";
@@ -36,7 +36,7 @@ const endpoints = new Map<string, SharedEndpoint>();
 let closing = Promise.resolve();
 
 /**
- * Returns a transport with which a `Spoke`, a `SpokeState` or a `HubBus` connects to a hub over Iroh.
+ * Returns a transport with which a `Spoke` or a `HubBus` connects to a hub over Iroh.
  *
  * @param address `ollie hub --iroh` prints it as `iroh://SECRET@ENDPOINT`. With a token, write
  * `iroh://SECRET:TOKEN@ENDPOINT`.
@@ -78,7 +78,7 @@ export function irohTransport(address: string): Transport {
   };
 }
 
-function openWebSocket(address: IrohAddress): OtherWebSocket {
+function openWebSocket(address: IrohAddress): ClientSocket {
   const closed = new AbortController();
   const socket = new ws.WebSocket("ws://localhost/", BATCH_PROTOCOL, createRequestOptions(address, closed.signal));
   return socket.on("close", () => closed.abort());

@@ -7,7 +7,7 @@ import type { SubscribeOptions } from "../../core/bus/bus.ts";
 import type { Position, StartPosition } from "../../core/bus/position/position.ts";
 import { formatStart } from "../../core/bus/subscription/period.ts";
 import { RemoteSubscription } from "../../core/bus/subscription/remote.ts";
-import type { EventOrError } from "../../core/bus/subscription/subscription.ts";
+import { estimateQueuedBytes, type EventOrError } from "../../core/bus/subscription/subscription.ts";
 import { GapError, UnreadableEventError } from "../../core/event/errors.ts";
 import { enforcePayloadLimit } from "../../core/event/payload.ts";
 import { concatBytes } from "../../platform/encoding/bytes.ts";
@@ -210,7 +210,7 @@ export class NinepSubscription extends RemoteSubscription {
 
   #enqueueArrival(arrival: EventOrError, position: Position | undefined): void {
     this.#receivedPosition = position ?? this.#receivedPosition;
-    this.enqueue(arrival, position);
+    this.enqueue(arrival, position, estimateQueuedBytes(arrival));
   }
 
   protected override onDequeued(): void {

@@ -30,17 +30,13 @@ export interface Publisher extends AsyncDisposable {
   publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published>;
 
   /**
-   * Publishes one event, for a caller that has several in flight and must stop at its first error. It throws at once
-   * if it refuses the event. If an event cannot be stored, the enqueued ones that wait behind it fail, too.
-   * `undefined` if the bus cannot promise that.
+   * Publishes one event, for a caller that has several in flight and must stop at its first error. It throws at once,
+   * or the enqueued events that wait behind a failed one fail, too. `undefined` if the bus cannot promise that.
+   *
+   * @param series any object, the same for the events of one caller. A hub refuses events only later, and then fails
+   * just the rest of their series. Without it, an event fails alone there
    */
-  enqueue?(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published>;
-
-  /**
-   * As `enqueue`, where a server decides: a refusal can come later, and then fails the events behind it, too.
-   * `undefined` if the bus has `enqueue`, or cannot promise that.
-   */
-  readonly pipeline?: Publisher["publish"];
+  enqueue?(topic: string, payload: Uint8Array | string, options?: PublishOptions, series?: object): Promise<Published>;
 
   /** Releases what the publisher holds. Published events stay. */
   close(): Promise<void>;

@@ -7,8 +7,9 @@
 import { waitAtMost } from "../../platform/async/timers.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { MAX_TIMER_MS } from "../../platform/time/clock.ts";
-import type { BusEvent, EventParts } from "../event/event.ts";
-import type { Bus, RequestOptions } from "./bus.ts";
+import type { EventHeaders, EventParts } from "../event/event.ts";
+import type { RequestOptions } from "./bus.ts";
+import { generateIdentity } from "./identity.ts";
 import { REJECT_ON_LOSS } from "./subscription/subscription.ts";
 
 /** Header of a request: the topic where its answer is published. It begins with `reply.`. */
@@ -45,26 +46,36 @@ export class RequestError extends BusError {
   }
 }
 
+/** The part of a bus, or of a `Spoke`, that a request needs. */
+interface Requester<Topic, Payload, Answer> {
+  publish(topic: Topic, payload: Payload, options: { readonly headers: EventHeaders }): Promise<unknown>;
+  subscribe(topic: string, options: { readonly signal?: AbortSignal; onGap(gap: BusError): void }): {
+    readonly ready: Promise<void>;
+    next(): Promise<IteratorResult<Answer, undefined>>;
+    return(): Promise<unknown>;
+  };
+}
+
 /**
  * Publishes a request and waits for its first answer. {@linkcode Bus.request} calls it.
  *
  * @returns the answer
  * @throws {RequestError} If no answer comes in time, or the answer is an error.
  */
-export async function request(
-  bus: Pick<Bus, "publish" | "subscribe">,
-  topic: string,
-  payload: Uint8Array | string,
+export async function request<Topic, Payload, Answer extends Pick<EventParts, "headers">>(
+  bus: Requester<Topic, Payload, Answer>,
+  topic: Topic,
+  payload: Payload,
   { timeoutMs = DEFAULT_TIMEOUT_MS, signal, headers }: RequestOptions,
-): Promise<BusEvent> {
+): Promise<Answer> {
   signal?.throwIfAborted();
-  const replyTo = `${REPLY_PREFIX}${crypto.randomUUID().replaceAll("-", "")}`;
+  const replyTo = `${REPLY_PREFIX}${generateIdentity()}`;
   // An answer that was removed or is too long must not look like none.
   const replies = bus.subscribe(replyTo, { signal, ...REJECT_ON_LOSS });
   const { promise: aborted, resolve: abort } = Promise.withResolvers<void>();
   const onAbort = () => abort();
   signal?.addEventListener("abort", onAbort);
-  let response: BusEvent | undefined;
+  let response: Answer | undefined;
   const sendAndReceive = async () => {
     await replies.ready;
     await bus.publish(topic, payload, { headers: { ...headers, [REPLY_TO]: replyTo } });
@@ -96,7 +107,7 @@ export async function request(
 /**
  * Answers a request.
  *
- * @param bus where the request was published
+ * @param bus the bus or the `Spoke` that has received the request
  * @param event the request; an event without a {@linkcode REPLY_TO} that begins with `reply.` gets no answer
  * @param payload the answer
  * @param error why there is none, if the request has failed
@@ -115,17 +126,21 @@ export async function request(
  * assert.equal(answer.text(), "42");
  * ```
  */
-export async function reply(
-  bus: Pick<Bus, "publish">,
+export async function reply<Payload>(
+  bus: { publish(topic: `reply.${string}`, payload: Payload, options: { headers?: EventHeaders }): Promise<unknown> },
   event: Pick<EventParts, "headers">,
-  payload: Uint8Array | string,
+  payload: NoInfer<Payload>,
   error?: string,
 ): Promise<boolean> {
   const topic = event.headers?.[REPLY_TO];
-  if (!topic?.startsWith(REPLY_PREFIX)) return false;
+  if (!isReplyTopic(topic)) return false;
   // A header takes no control characters, and no spaces at its ends.
   // deno-lint-ignore no-control-regex
   const reason = error?.replace(/[\0-\x1f\x7f]+/g, " ").slice(0, MAX_REASON_LENGTH).toWellFormed().trim();
   await bus.publish(topic, payload, reason === undefined ? {} : { headers: { [REPLY_ERROR]: reason } });
   return true;
+}
+
+function isReplyTopic(topic: string | undefined): topic is `reply.${string}` {
+  return topic?.startsWith(REPLY_PREFIX) ?? false;
 }

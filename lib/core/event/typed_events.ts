@@ -6,7 +6,7 @@
  */
 import { checkFilter, isLiteral } from "../filter/filter.ts";
 import { checkTopic } from "./topic.ts";
-import { eventNameToTopic, topicToTypeAndId, typeAndIdToTopic } from "./type_and_id.ts";
+import { eventNameToTopic, topicToTypeAndId, type TypeAndId, typeAndIdToTopic } from "./type_and_id.ts";
 
 /** The arguments of `publish` after the type. */
 export type EventArguments = [] | [payload: unknown] | [id: string | number, payload: unknown];
@@ -30,13 +30,17 @@ export type AnyEvents = Record<string, EventArguments>;
 /** The payload among {@linkcode EventArguments}; `null` if there is none. */
 export type ExtractPayload<Arguments> = Arguments extends [...unknown[], infer Payload] ? Payload : null;
 
-/** The arguments of `subscribe` after the type: the id, if the type has one, and options. */
+/** The arguments of Yoga's `subscribe` after the type: the id, if the type has one, and options. */
 export type SubscribeArguments<Arguments, Options> = Arguments extends [infer Id, unknown] ? [id: Id, options?: Options]
   : [options?: Options];
 
-/** The names of declared events: `type:id`, or `type` if it has no id. There are none for {@linkcode AnyEvents}. */
+/**
+ * The names of declared events: `type:id`, or `type` if it has no id. In the form `{ type, id }`, the id is never a
+ * wildcard. There are none for {@linkcode AnyEvents}.
+ */
 export type DeclaredName<Events, Type extends keyof Events = keyof Events> = string extends Type ? never
-  : Type extends string ? (Events[Type] extends [unknown, unknown] ? `${Type}:${string}` : Type)
+  : Type extends string
+    ? (Events[Type] extends [infer Id, unknown] ? `${Type}:${string}` | { readonly type: Type; readonly id: Id } : Type)
   : never;
 
 /** The payload of the declared events that have a name. */
@@ -44,9 +48,14 @@ export type PayloadByName<Events, Name> = {
   [Type in keyof Events]: Name extends DeclaredName<Events, Type> ? ExtractPayload<Events[Type]> : never;
 }[keyof Events];
 
-/** The names whose payloads are not declared: filters, or every name for {@linkcode AnyEvents}. */
-export type UndeclaredName<Events> = string extends keyof Events ? string
-  : `${string}*${string}` | `${string}>`;
+/** The names that need no declaration: those of answers, or every name for {@linkcode AnyEvents}. */
+export type UndeclaredName<Events> = string extends keyof Events ? string | TypeAndId : `reply.${string}`;
+
+/** The same, and the filters that match several types. */
+export type UndeclaredFilter<Events> =
+  | UndeclaredName<Events>
+  | `${"" | `${string}.`}${"*" | ">"}`
+  | `${string}*.${string}`;
 
 /** An event that an application publishes. */
 export interface OutgoingEvent {
@@ -64,7 +73,8 @@ export interface OutgoingEvent {
  * @throws {TopicError} If the topic breaks a rule.
  * @throws {TypeError} If the payload is not a JSON value, such as bytes or a `Map`. Values inside it are not checked.
  */
-export function parsePublishArguments(name: string, args: readonly unknown[]): OutgoingEvent {
+export function parsePublishArguments(name: string | TypeAndId, args: readonly unknown[]): OutgoingEvent {
+  if (typeof name !== "string") return parsePublishArguments(name.type, [name.id, args[0]]);
   const topic = args.length > 1 ? buildTopic(name, args[0]) : eventNameToTopic(name);
   checkTopic(topic);
   const payload = args.at(-1) ?? null;
@@ -80,32 +90,31 @@ export function parsePublishArguments(name: string, args: readonly unknown[]): O
 /**
  * Returns the filter for a name that an application subscribes to.
  *
- * @param name a type, `type:id`, or a filter with a wildcard
+ * @param name a type, `type:id`, `{ type, id }`, or a filter with a wildcard
  * @throws {FilterError} If the filter is invalid.
  */
-export function eventNameToFilter(name: string): string {
-  const filter = isLiteral(name) ? eventNameToTopic(name) : name;
+export function eventNameToFilter(name: string | TypeAndId): string {
+  const filter = typeof name !== "string"
+    ? buildTopic(name.type, name.id)
+    : isLiteral(name)
+    ? eventNameToTopic(name)
+    : name;
   checkFilter(filter);
   return filter;
 }
 
 /**
- * Reads the arguments of `subscribe`.
+ * Reads the arguments of Yoga's `subscribe`.
  *
  * @param name the type; as for {@linkcode eventNameToFilter} if the arguments have no id
  * @param args the id, which is never a wildcard, and the options
- * @throws {FilterError} If the filter is invalid.
  */
 export function parseSubscribeArguments<Options extends object>(
   name: string,
   [first, second]: readonly [(string | number | Options)?, Options?],
-): { readonly filter: string; readonly options: Options | undefined } {
-  if (first === undefined || (typeof first === "object" && first !== null)) {
-    return { filter: eventNameToFilter(name), options: first ?? second };
-  }
-  const filter = buildTopic(name, first);
-  checkFilter(filter);
-  return { filter, options: second };
+): { readonly name: string | TypeAndId; readonly options: Options | undefined } {
+  if (first === undefined || (typeof first === "object" && first !== null)) return { name, options: first ?? second };
+  return { name: topicToTypeAndId(buildTopic(name, first)), options: second };
 }
 
 function buildTopic(type: string, id: unknown): string {

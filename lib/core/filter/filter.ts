@@ -20,7 +20,7 @@ export { FilterError };
  * Maximum length of a filter in characters: longer than any topic, and short enough for functions that recurse
  * for each segment.
  */
-const MAX_FILTER_CHARACTERS = 1000;
+export const MAX_FILTER_CHARACTERS = 1000;
 
 /**
  * Matches nearly every valid filter. To split a filter into segments takes ten times as long, and a client may send

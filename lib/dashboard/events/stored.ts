@@ -5,10 +5,8 @@
  */
 import type { HubAddress } from "../../backends/hub/address.ts";
 import { HubClient } from "../../backends/hub/hub_client.ts";
-import { parseControlPayload } from "../../backends/hub/received_envelope.ts";
 import { createUrlTransport } from "../../backends/hub/transport.ts";
 import type { SubscribeOptions } from "../../core/bus/bus.ts";
-import { BusError } from "../../platform/errors/bus_error.ts";
 import type { PageEvent } from "./ring.ts";
 
 /** Some events of a bus. */
@@ -59,26 +57,24 @@ export async function readStored(
 ): Promise<boolean> {
   if (filters.length === 0) return true;
   const { promise, resolve, reject } = Promise.withResolvers<boolean>();
-  const client = new HubClient({ ...createUrlTransport(address), name: "the hub" }, {
-    onEvent: (topic, { at, time = "" }, line) => {
-      if (onEvent({ id: at, topic, time, line })) return;
+  const client = new HubClient({ ...createUrlTransport(address), name: "the hub" });
+  client.subscriptions.add({
+    filters,
+    from,
+    until: before === undefined ? "now" : { before },
+    texts: texts.length > 0 ? texts : undefined,
+    onEvent({ topic, envelope: { at, time = "" }, text }) {
+      if (onEvent({ id: at, topic, time, line: text })) return;
+      resolve(false);
       // Closes the client at once, since more events may be in flight.
       client.close();
-      resolve(false);
     },
+    onSearched: onProgress,
     onComplete: () => resolve(true),
-    onControl: (type, payload) => {
-      const { time } = parseControlPayload(payload);
-      if (type === "__searched" && time !== undefined) onProgress?.(time);
-    },
-    onRefused: (_filters, reason, code) => reject(new BusError(code, reason)),
-    onClose: ({ reason }, retryMs) => {
-      if (retryMs === undefined) reject(new BusError("unavailable", reason));
-    },
-  }, { from, until: before === undefined ? "now" : { before }, texts: texts.length > 0 ? texts : undefined });
+    onFailure: reject,
+  });
   const stop = () => resolve(false);
   signal.addEventListener("abort", stop);
-  for (const filter of filters) client.subscribe(filter);
   try {
     return signal.aborted ? false : await promise;
   } finally {

@@ -7,6 +7,11 @@ import { tryOrUndefined } from "../runtime/errors.ts";
 
 const strictUtf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
+/** Returns the length of a text in bytes of UTF-8. */
+export function measureUtf8(text: string): number {
+  return /^[\0-\x7f]*$/.test(text) ? text.length : new TextEncoder().encode(text).length;
+}
+
 /** Decodes UTF-8, and keeps a byte order mark. Returns `undefined` if the bytes are not UTF-8. */
 export function tryDecodeUtf8(bytes: Uint8Array): string | undefined {
   return tryOrUndefined(() => strictUtf8.decode(bytes));

@@ -32,6 +32,8 @@ export class NodeStream extends Duplex {
   bytesRead = 0;
   /** Number of bytes that the kernel has accepted. */
   bytesSent = 0;
+  /** The same, when the last write had ended. */
+  #bytesSentBeforeWrite = 0;
   readonly #sendBudget: SendBufferBudget | undefined;
   #readBuffer = new Uint8Array(MIN_READ_BYTES);
   #readPause: Promise<unknown> | undefined;
@@ -46,6 +48,11 @@ export class NodeStream extends Duplex {
     super({ readableHighWaterMark: MAX_READ_BYTES, writableHighWaterMark: LARGE_CHUNK_BYTES });
     this.connection = connection;
     this.#sendBudget = sendBudget;
+  }
+
+  /** Number of bytes that the kernel has yet to accept. Unlike `writableLength`, it falls during a long write. */
+  get unsentBytes(): number {
+    return Math.max(0, this.writableLength - (this.bytesSent - this.#bytesSentBeforeWrite));
   }
 
   /** Whether {@linkcode suspendReads} keeps the stream from reading. */
@@ -122,6 +129,7 @@ export class NodeStream extends Duplex {
     } catch (error) {
       return done(new Error(errorMessage(error), { cause: error }));
     }
+    this.#bytesSentBeforeWrite = this.bytesSent;
     done();
   }
 

@@ -12,7 +12,6 @@
  *
  * @module
  */
-import type { PublishOptions } from "../../core/bus/bus.ts";
 import { isVia, MAX_HOPS } from "../../core/bus/identity.ts";
 import { isDeduplicationId, MAX_DEDUPLICATION_CHARACTERS } from "../../core/bus/publish/options.ts";
 import type { BusEvent, EventHeaders } from "../../core/event/event.ts";
@@ -229,25 +228,6 @@ export function formatEnvelope(
  */
 export function appendMembers(envelope: string, members: string): string {
   return members === "{}" ? envelope : `${envelope.slice(0, -1)},${members.slice(1)}`;
-}
-
-/**
- * Adds the options of a published event to its envelope.
- *
- * @param envelope a result of {@linkcode formatEnvelope}
- * @param options See {@linkcode Publisher.publish}.
- */
-export function appendPublishOptions(
-  envelope: string,
-  options: Omit<PublishOptions, "sync" | "headers"> & { readonly retryId?: string },
-): string {
-  const { via, time, deduplicationId: deduplication_id, retryId: retry_id, due, cron, timeZone: tz } = options;
-  return appendMembers(envelope, JSON.stringify({ via, time, deduplication_id, retry_id, due, cron, tz }));
-}
-
-/** Returns a `retry_id` that no other event has. A page without TLS has no `crypto.randomUUID`. */
-export function generateRetryId(): string {
-  return crypto.getRandomValues(new Uint32Array(4)).join("-");
 }
 
 /** Whether {@linkcode decodeEnvelopePayload} returns a JSON payload unchanged. */

@@ -11,18 +11,19 @@ import { toSingleLineJson } from "../../core/event/json.ts";
 import { readPayload } from "../../core/event/readable_payload.ts";
 import { sanitizeTopic } from "../../core/event/topic.ts";
 import { topicToTypeAndId } from "../../core/event/type_and_id.ts";
+import { formatClientMessage, formatHubMessage } from "./message.ts";
 
 /**
  * The frame by which a client asks for the extensions, if the handshake has not settled that. To a server without
  * extensions it is a subscription to a topic without events.
  */
-export const EXTENSIONS_OFFER = '{"type":"__subscribe","id":"","payload":{"topic":"__ollie:v1"}}';
+export const EXTENSIONS_OFFER: string = formatClientMessage("__subscribe", { topic: "__ollie:v1" });
 
 /**
  * A hub's answer to {@linkcode EXTENSIONS_OFFER}. A server without extensions cannot forward it: the client has not
  * subscribed to it.
  */
-export const EXTENSIONS_AGREEMENT = '{"type":"__agreed","id":"","payload":null}';
+export const EXTENSIONS_AGREEMENT: string = formatHubMessage("__agreed", null);
 
 /**
  * Returns the `type:id` by which a server without extensions knows a topic.

@@ -5,7 +5,8 @@
  */
 import { checkTopic } from "../../core/event/topic.ts";
 import { isLiteral } from "../../core/filter/filter.ts";
-import { EnvelopeError, toRecord } from "./envelope.ts";
+import { EnvelopeError } from "./envelope.ts";
+import { readMembers } from "./message.ts";
 
 /** A user that is present in a topic, on any number of connections. */
 export interface PresenceMember {
@@ -22,18 +23,12 @@ export interface PresenceMember {
  * @throws {TopicError} If it breaks a rule of topics.
  */
 export function parsePresenceTopic(payload: unknown): string {
-  const { topic } = toRecord(payload);
+  const { topic } = readMembers<"__enter" | "__exit">(payload);
   if (typeof topic !== "string" || !isLiteral(topic)) {
     throw new EnvelopeError('presence needs one "topic", without a wildcard');
   }
   checkTopic(topic);
   return topic;
-}
-
-/** Reads a list of members. Any other JSON value has none. */
-export function parseMembers(list: unknown): PresenceMember[] {
-  if (!Array.isArray(list)) return [];
-  return list.map(toRecord).map(({ id, name }) => ({ id: String(id), name: String(name) }));
 }
 
 /** Returns the members of a list that another one lacks. */

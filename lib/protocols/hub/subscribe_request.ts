@@ -9,7 +9,8 @@ import { parsePeriod } from "../../core/bus/subscription/period.ts";
 import { eventNameToTopic, typeAndIdToTopic } from "../../core/event/type_and_id.ts";
 import { checkFilter, FilterError, isLiteral } from "../../core/filter/filter.ts";
 import type { SlicedTask } from "../../platform/async/event_loop.ts";
-import { type Envelope, EnvelopeError, MAX_SEARCH_TERM_LENGTH, MAX_SEARCH_TERMS, toRecord } from "./envelope.ts";
+import { type Envelope, EnvelopeError, MAX_SEARCH_TERM_LENGTH, MAX_SEARCH_TERMS } from "./envelope.ts";
+import { readMembers } from "./message.ts";
 
 /**
  * Maximum characters of an `after` or an `end`, as JSON. The hub keeps it until the replay is done, and a client
@@ -47,7 +48,7 @@ export interface SubscribeRequest {
  */
 export function* parseSubscribe(payload: unknown, ref: unknown, isFounding = false): SlicedTask<SubscribeRequest> {
   const filters = yield* parseTopic(payload, isFounding);
-  const { topic, after, before, replay, since, until, end, text, via = false } = toRecord(payload);
+  const { topic, after, before, replay, since, until, end, text, via = false } = readMembers<"__subscribe">(payload);
   if (typeof via !== "boolean") throw new EnvelopeError('"via" takes true or false');
   // A list may name a filter a hundred thousand times.
   const echoedTopic = typeof topic === "string" ? topic : filters;
@@ -106,7 +107,7 @@ function parsePosition(member: "after" | "before" | "end", value: unknown): Posi
 
 /** Whether a `__subscribe` or an `__unsubscribe` has exactly the form of the founding protocol. */
 export function hasFoundingForm({ isFounding, payload }: Envelope): boolean {
-  const members = toRecord(payload);
+  const members = readMembers<"__subscribe" | "__unsubscribe">(payload);
   const { topic } = members;
   return isFounding === true && typeof topic === "string" && topic.indexOf(":") > 0 &&
     Object.keys(members).length === 1;
@@ -122,7 +123,7 @@ export function hasFoundingForm({ isFounding, payload }: Envelope): boolean {
  * @throws {TopicError} If an id is too long.
  */
 export function parseTopic(payload: unknown, isFounding: boolean): SlicedTask<readonly string[]> {
-  const { topic } = toRecord(payload);
+  const { topic } = readMembers<"__subscribe" | "__unsubscribe">(payload);
   return parseFilters(typeof topic === "string" ? toFilter(topic, isFounding) : topic);
 }
 

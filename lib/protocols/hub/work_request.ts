@@ -14,6 +14,7 @@ import type { JobAction } from "../../core/work/job.ts";
 import { checkGroupName, type WorkRequest } from "../../core/work/work.ts";
 import type { SlicedTask } from "../../platform/async/event_loop.ts";
 import { EnvelopeError, toRecord } from "./envelope.ts";
+import { readMembers } from "./message.ts";
 import { parseFilters } from "./subscribe_request.ts";
 
 /** The number of jobs that a client wants to have at once in one group. */
@@ -26,7 +27,7 @@ const CAPACITY_FIELD = createIntegerSyntax(0, 1000);
  * @throws {BusError} If the name of the group is invalid.
  */
 export function* parseWork(payload: unknown): SlicedTask<{ request: WorkRequest; capacity: number }> {
-  const { topic } = toRecord(payload);
+  const { topic } = readMembers<"__work">(payload);
   const fields = toFields(payload);
   const group = parseGroup(payload);
   const filters = topic === undefined ? undefined : yield* parseFilters(topic);
@@ -41,7 +42,7 @@ export function* parseWork(payload: unknown): SlicedTask<{ request: WorkRequest;
  * @throws {BusError} If the name is invalid.
  */
 export function parseGroup(payload: unknown): string {
-  const { group } = toRecord(payload);
+  const { group } = readMembers<"__work" | "__leave">(payload);
   if (typeof group !== "string") throw new EnvelopeError('its payload needs a "group", which is a string');
   checkGroupName(group);
   return group;
@@ -56,7 +57,7 @@ export function parseAction(
   type: JobAction["type"],
   payload: unknown,
 ): { name: string; action: JobAction; capacity: number | undefined } {
-  const { job: name } = toRecord(payload);
+  const { job: name } = readMembers<`__${JobAction["type"]}`>(payload);
   if (typeof name !== "string") throw new EnvelopeError('its payload needs a "job", which is a string');
   const fields = toFields(payload);
   return { name, action: parseJobAction(type, fields), capacity: parseField(fields, "jobs", CAPACITY_FIELD) };

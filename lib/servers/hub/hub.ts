@@ -27,6 +27,7 @@ import type { Position } from "../../core/bus/position/position.ts";
 import type { GapError, UnreadableEventError } from "../../core/event/errors.ts";
 import { SlicedTaskRunner } from "../../platform/async/event_loop.ts";
 import { computeBackoffMs, waitAtMost } from "../../platform/async/timers.ts";
+import { measureUtf8 } from "../../platform/encoding/bytes.ts";
 import { createDropLog } from "../../platform/network/drop_log.ts";
 import { Quota, WriteBudget } from "../../platform/runtime/memory_budget.ts";
 import { BATCH_PROTOCOL, CLOSE_UNAUTHORIZED, PLAIN_PROTOCOL } from "../../protocols/hub/subprotocols.ts";
@@ -37,7 +38,7 @@ import { LatencyHistogram } from "../shared/latency_histogram.ts";
 import { BusMonitor } from "./bus_monitor.ts";
 import type { HubContext } from "./context.ts";
 import { FanOut } from "./delivery/fan_out.ts";
-import { BatchCache, FrameCache, measureUtf8 } from "./delivery/frames.ts";
+import { BatchCache, FrameCache } from "./delivery/frames.ts";
 import { Scheduler } from "./delivery/scheduler.ts";
 import { BacklogBudget } from "./delivery/send_queue.ts";
 import { invokeCallback } from "./invoke_callback.ts";
@@ -146,9 +147,9 @@ export class Hub {
   }
 
   /**
-   * Adds a connection. The hub receives its messages and removes it when it has closed, if the socket has
-   * `addEventListener`. For others (Bun's, Hono's), call {@linkcode Hub.receive} and {@linkcode Hub.removeConnection}
-   * from their handlers.
+   * Adds a connection. The hub receives its messages and removes it when it has closed, if it is a port, a
+   * worker, or a socket with `addEventListener`. For others (Bun's, Hono's), call {@linkcode Hub.receive} and
+   * {@linkcode Hub.removeConnection} from their handlers.
    *
    * The caller decides which clients to accept. A browser lets a page of any site connect, also to a hub on its user's
    * own machine. The `Origin` of the request names that site.

@@ -7,9 +7,10 @@ import type { SlicedTask, SlicedTaskRunner } from "../../platform/async/event_lo
 import type { ErrorCode } from "../../platform/errors/error_code.ts";
 import type { Timer } from "../../platform/time/clock.ts";
 import { EnvelopeError } from "../../protocols/hub/envelope.ts";
+import { formatHubMessage } from "../../protocols/hub/message.ts";
 import { type PresenceMember, subtractMembers } from "../../protocols/hub/presence.ts";
 import type { Access } from "../auth/access.ts";
-import { createControlFrame, type Frame } from "./delivery/frames.ts";
+import { createFrame, type Frame } from "./delivery/frames.ts";
 
 /**
  * Milliseconds for which changes are coalesced. Otherwise N clients that reconnect would cost N² messages, and a client
@@ -129,9 +130,9 @@ function sendReports(room: Room): void {
   for (const [session, report] of sessions) {
     if (report === "members") {
       sessions.set(session, "changes");
-      session.sendFrame(membersFrame ??= createControlFrame("__presence", { topic, members }));
+      session.sendFrame(membersFrame ??= createFrame(formatHubMessage("__presence", { topic, members })));
     } else if (joined.length + left.length > 0) {
-      session.sendFrame(changesFrame ??= createControlFrame("__presence", { topic, joined, left }));
+      session.sendFrame(changesFrame ??= createFrame(formatHubMessage("__presence", { topic, joined, left })));
     }
   }
 }

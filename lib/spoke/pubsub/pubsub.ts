@@ -15,6 +15,7 @@ import {
   type AnyEvents,
   type EventArguments,
   type EventMap,
+  eventNameToFilter,
   type ExtractPayload,
   parsePublishArguments,
   parseSubscribeArguments,
@@ -102,9 +103,10 @@ export function createPubSub(source: Spoke | Bus): Record<keyof PubSub, unknown>
     },
 
     subscribe(type: string, ...args: SubscribeArguments<EventArguments, SpokeSubscribeOptions>): Payloads<unknown> {
-      const { filter, options } = parseSubscribeArguments<SpokeSubscribeOptions>(type, args);
-      if (!("publishJson" in source)) return createPayloadRepeater(() => source.subscribe(type, ...args));
+      const { name, options } = parseSubscribeArguments<SpokeSubscribeOptions>(type, args);
+      const filter = eventNameToFilter(name);
       const onGap = options?.onGap ?? throwError;
+      if (!("publishJson" in source)) return createPayloadRepeater(() => source.subscribe(name, { ...options, onGap }));
       return createPayloadRepeater(() => source.subscribe(filter, { ...options, onGap, onUnreadable: onGap }));
     },
   };
@@ -138,6 +140,8 @@ function createPayloadRepeater(subscribe: () => SourceSubscription): Payloads<un
     try {
       for await (const event of ensureSubscribed()) await push("detail" in event ? event.detail : decodeValue(event));
     } finally {
+      // A loop does not cancel a subscription whose `next()` has rejected.
+      subscription?.return();
       stop();
     }
   });

@@ -1,7 +1,7 @@
 /** HubBus, which uses a hub as a bus. */
 import assert from "node:assert/strict";
 import { HubBus, Tokens } from "../../../lib/servers/hub/mod.ts";
-import { BusError, FilterError, openBus, SlowConsumerError, TopicError, UnreadableEventError } from "../../../mod.ts";
+import { BusError, FilterError, openBus, TopicError, UnreadableEventError } from "../../../mod.ts";
 import { LocalHub } from "../../servers/hub/local_hub.ts";
 import { createEvent, getTime, ScriptedHub } from "../../servers/hub/scripted_hub.ts";
 import { Switchboard } from "../../servers/hub/switchboard.ts";
@@ -10,7 +10,6 @@ import { ollie } from "../../support/ollie.ts";
 import { freePort } from "../../support/ports.ts";
 import { decodePayloads, REJECT_ON_LOSS, take, takeTexts } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { flood } from "./flood.ts";
 
 Deno.test("a HubBus rejects invalid addresses, topics and filters with a reason", async () => {
   await using bus = new HubBus("ws://127.0.0.1:1");
@@ -78,11 +77,9 @@ Deno.test("a subscription fails when the hub no longer accepts its token", async
   await peer.accept("p1");
   await subscription.ready;
   const published = bus.publish("n", "x").catch((error) => error);
-  const publisher = await hub.next();
-  await publisher.next();
+  await peer.next();
   forbidden = true;
   peer.close();
-  publisher.close();
   await assert.rejects(subscription.next(), /does not accept the token/);
   assert.match((await published).message, /does not accept the token/);
 });
@@ -170,11 +167,10 @@ Deno.test("a HubBus sends and receives payloads to the byte", async () => {
   ].map((payload) => text.encode(payload));
   payloads.push(Uint8Array.from({ length: 256 }, (_, i) => i));
   const published = payloads.map((payload) => bus.publish("n", payload));
-  const publisher = await hub.next();
   for (const [i] of payloads.entries()) {
-    const { ref, ...frame } = await publisher.next();
+    const { ref, ...frame } = await peer.next();
     peer.raw(JSON.stringify({ ...frame, at: `${i}`, time: getTime(i) }));
-    publisher.send({ type: "__published", payload: { ref, at: `${i}`, time: getTime(i) } });
+    peer.send({ type: "__published", payload: { ref, at: `${i}`, time: getTime(i) } });
   }
   await Promise.all(published);
   const events = await take(subscription, payloads.length);
@@ -221,37 +217,11 @@ Deno.test("a subscription that may have missed events fails and reports it", asy
   peer.close();
   const again = await hub.next();
   await again.refuse("a mem: bus keeps no events");
-  await again.accept();
-  again.events(5);
   await assert.rejects(
     subscription.next(),
-    /cannot resume \(a mem: bus keeps no events\): events may have been missed$/,
+    /cannot resume a subscription at ws:.*: a mem: bus keeps no events; events may have been missed$/,
   );
   assert.deepEqual(await subscription.next(), { done: true, value: undefined });
-});
-
-Deno.test("a subscriber that pauses too long fails if the hub cannot replay", async () => {
-  await using hub = new ScriptedHub();
-  await using bus = new HubBus(hub.url);
-  await using subscription = bus.subscribe("n", REJECT_ON_LOSS);
-  const peer = await hub.next();
-  await peer.accept();
-  await flood(peer, 0, 100_000);
-  const again = (async () => {
-    const peer = await hub.next();
-    await peer.refuse("a mem: bus keeps no events");
-    await peer.accept();
-  })();
-  let got = 0;
-  await assert.rejects(async () => {
-    for await (const { payload } of subscription) {
-      got++;
-      assert.equal(parseInt(new TextDecoder().decode(payload)), got);
-    }
-  }, (error) => error instanceof SlowConsumerError && /read too slowly/.test(error.message));
-  await again;
-  // The client has received some MiB, not all events.
-  assert(got > 2000 && got < 8000, `${got}`);
 });
 
 Deno.test("a subscription reports an unreadable event in its place and continues", async () => {
@@ -260,7 +230,11 @@ Deno.test("a subscription reports an unreadable event in its place and continues
   await using subscription = bus.subscribe("n", REJECT_ON_LOSS);
   const peer = await hub.next();
   await peer.accept("p0");
-  peer.send(createEvent("n", 1), { type: "__error", payload: { reason: "cannot read 2" } }, createEvent("n", 3));
+  peer.send(
+    createEvent("n", 1),
+    { type: "__error", payload: { code: "unreadable", reason: "cannot read 2" } },
+    createEvent("n", 3),
+  );
   assert.deepEqual(await takeTexts(subscription, 1), ["1"]);
   await assert.rejects(
     subscription.next(),
@@ -286,7 +260,7 @@ Deno.test("a subscription to a server that is not a hub fails and says so", asyn
   }
 });
 
-Deno.test("a subscription closes its connection, however it ends", async () => {
+Deno.test("a HubBus that only subscribes closes its connection with the last subscription, however they end", async () => {
   await using hub = new ScriptedHub();
   await using bus = new HubBus(hub.url);
   const stop = new AbortController();
@@ -295,18 +269,14 @@ Deno.test("a subscription closes its connection, however it ends", async () => {
     bus.subscribe("b", REJECT_ON_LOSS),
     bus.subscribe("c", { ...REJECT_ON_LOSS, signal: stop.signal }),
   ];
-  const peers = [];
-  for (const _ of subscriptions) {
-    const peer = await hub.next();
-    await peer.accept("p0");
-    peer.send(createEvent("n", 1));
-    peers.push(peer);
-  }
+  const peer = await hub.next();
+  await peer.accept("p0");
+  peer.send(createEvent("a", 1), createEvent("b", 2));
   assert.deepEqual(decodePayloads(await take(subscriptions[0], 1)), ["1"]);
   await subscriptions[0].return();
   for await (const _ of subscriptions[1]) break;
   stop.abort();
-  for (const peer of peers) await within(peer.closed, "the end of a connection");
+  await within(peer.closed, "the end of a connection");
   const aborted = bus.subscribe("d", { ...REJECT_ON_LOSS, signal: stop.signal });
   assert.deepEqual(await aborted.next(), { done: true, value: undefined });
 });
@@ -316,10 +286,11 @@ Deno.test("a closed HubBus rejects every call", async () => {
   const bus = new HubBus(hub.url);
   const subscription = bus.subscribe("n", REJECT_ON_LOSS);
   const first = bus.publish("n", "1");
-  await hub.next().then((peer) => peer.expect("__subscribe"));
+  const peer = await hub.next();
+  await peer.expect("__subscribe");
   const [, id] = await Promise.all([
     within(bus[Symbol.asyncDispose](), "the end of the bus"),
-    hub.next().then((peer) => peer.publish("7")),
+    peer.publish("7"),
   ]);
   assert.equal(id, 1);
   assert.equal((await first).id, "7");

@@ -1,7 +1,7 @@
 /** Workers and operators at a hub on a directory, and a worker whose network is cut. */
 import assert from "node:assert/strict";
 import { parseHubAddress } from "../../../lib/backends/hub/address.ts";
-import { DEFAULT_TIMING } from "../../../lib/backends/hub/options.ts";
+import { DEFAULT_TIMING } from "../../../lib/backends/hub/hub_client.ts";
 import { createUrlTransport } from "../../../lib/backends/hub/transport.ts";
 import { isLost } from "../../../lib/core/work/job.ts";
 import { sleep } from "../../../lib/platform/async/timers.ts";

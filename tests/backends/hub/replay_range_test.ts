@@ -58,7 +58,7 @@ Deno.test("a subscription that reconnects during a replay resumes after the last
     const second = await again.expect("__subscribe");
     assert.deepEqual(second.payload, { topic: ["n"], after: "p2", end: "p3", via: true, until: "now" });
     again.replay(second, 3);
-    again.send({ type: "__ended", payload: { topic: ["n"] } });
+    again.send({ type: "__ended", payload: { topic: ["n"], ref: second.ref } });
     assert.deepEqual(await takeTexts(subscription, 1), ["3"]);
     assert.deepEqual(await subscription.next(), { done: true, value: undefined });
     await within(again.closed, "the end of the connection");
@@ -128,7 +128,7 @@ Deno.test("a subscription from now until now asks for no events when it reconnec
   assert.deepEqual((await (await hub.next()).expect("__subscribe")).payload, payload);
 });
 
-Deno.test("a subscription fails when it is cut off among the retained events of a hub without positions", async () => {
+Deno.test("a subscription has a gap when it is cut off among the retained events of a hub without positions", async () => {
   await using hub = new ScriptedHub();
   await using bus = new HubBus(hub.url);
   await using subscription = bus.subscribe("n", { ...REJECT_ON_LOSS, from: "retained" });

@@ -55,7 +55,9 @@ Deno.test("a Spoke with an open WebSocket is closed when the socket closes", asy
   spoke.addEventListener("n", () => {});
   await peer.accept("p0");
   await within(spoke.ready, "readiness");
-  const refused = new Promise((resolve) => spoke.addEventListener("__error", ({ detail }) => resolve(detail)));
+  const refused = new Promise((resolve) =>
+    spoke.addEventListener("__error", ({ detail: { reason, topic } }) => topic && resolve({ reason, topic }))
+  );
   const disconnected = new Promise((resolve) =>
     spoke.addEventListener("__disconnected", ({ detail }) => resolve(detail))
   );
@@ -63,7 +65,7 @@ Deno.test("a Spoke with an open WebSocket is closed when the socket closes", asy
   await peer.next();
   peer.close(1001, "the hub is ending");
   assert.deepEqual(await within(disconnected, "the end"), { reason: "the hub is ending", code: 1001 });
-  const message = "cannot reach the hub over the given WebSocket: the hub is ending; open another connection";
+  const message = "cannot use the given WebSocket any more: the hub is ending; open another connection";
   assert.deepEqual(await within(refused, "the event that was not acknowledged"), {
     reason: `${message}; the event may or may not be stored`,
     topic: "n",

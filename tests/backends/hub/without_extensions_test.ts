@@ -1,8 +1,7 @@
 /** Ollie's clients at a server that knows only the founding protocol, and how they tell it from a hub. */
 import assert from "node:assert/strict";
 import { parseHubAddress } from "../../../lib/backends/hub/address.ts";
-import { HubClient } from "../../../lib/backends/hub/hub_client.ts";
-import type { ClientTiming } from "../../../lib/backends/hub/options.ts";
+import type { ClientTiming } from "../../../lib/backends/hub/hub_client.ts";
 import { createUrlTransport, type Transport } from "../../../lib/backends/hub/transport.ts";
 import { Hub, HubBus } from "../../../lib/servers/hub/mod.ts";
 import { Spoke } from "../../../lib/spoke/mod.ts";
@@ -11,20 +10,13 @@ import { BareServer } from "../../servers/hub/bare_server.ts";
 import { DEADLINE_MS, until, within } from "../../support/deadline.ts";
 import { OLLIE, ollie, Running } from "../../support/ollie.ts";
 import { REJECT_ON_LOSS, take } from "../../support/reading.ts";
+import { Recorder } from "./recorder.ts";
 
 const EVENT = '{"type":"n","id":"","payload":1}';
 
 /** Connects a client that records its callbacks, and does not wait long for an agreement. */
 function record(hub: string | Transport, timing: Partial<ClientTiming> = {}) {
-  const told: string[] = [];
-  const client = new HubClient(typeof hub === "string" ? createUrlTransport(parseHubAddress(hub)) : hub, {
-    onEvent: (topic, { payload }) => told.push(`${topic} ${JSON.stringify(payload)}`),
-    onClose: () => told.push("ended"),
-    onResumeFailure: () => told.push("missed"),
-    error: (reason) => told.push(reason),
-  }, { timing: { negotiateMs: 1, retryMs: 1, ...timing } });
-  const hears = (line: string) => until(line, () => told.includes(line));
-  return { client, told, hears, [Symbol.asyncDispose]: () => client.close() };
+  return new Recorder(hub, { timing: { negotiateMs: 1, ...timing } });
 }
 
 /** A hub in a server that selects no subprotocol. It reads no message while the test holds them back. */
@@ -63,10 +55,10 @@ for (const [selection, echoes] of [["no subprotocol", false], ["the first subpro
     await using server = new BareServer({ echoes });
     await using recorder = record(server.url);
     const { client } = recorder;
-    for (const filter of ["n", "key:%2A"]) client.subscribe(filter);
-    assert.deepEqual(await client.publish("n", EVENT), { id: "", time: "" });
-    await recorder.hears("n 1");
-    client.unsubscribe("key:%2A");
+    for (const filter of ["n", "key:%2A"]) recorder.subscribe(filter);
+    assert.deepEqual(await client.events.publish("n", EVENT), { id: "", time: "" });
+    await recorder.until("n 1");
+    recorder.unsubscribe("key:%2A");
     await until("the end of the subscription", () => server.received.length === 4);
     assert.deepEqual(server.received, [
       { type: "__subscribe", id: "", payload: { topic: "n:" } },
@@ -81,37 +73,38 @@ Deno.test("a client neither pings a bare server nor leaves it for its silence", 
   await using server = new BareServer();
   await using recorder = record(server.url, { idleMs: 0, pongMs: 0 });
   // Each of them waits for a timer, which is due later than that for a ping.
-  for (let i = 0; i < 10; i++) await recorder.client.publish("n", EVENT);
+  for (let i = 0; i < 10; i++) await recorder.client.events.publish("n", EVENT);
   await until("the events", () => server.received.length >= 10);
   assert.deepEqual(server.received, Array(10).fill(JSON.parse(EVENT)));
-  assert.deepEqual(recorder.told, []);
+  assert.deepEqual(recorder.told, ["opened"]);
 });
 
 Deno.test("a client subscribes again after a reconnect to a bare server, and repeats no event", async () => {
   await using server = new BareServer();
   await using recorder = record(server.url);
-  recorder.client.subscribe("n");
-  await recorder.client.publish("n", EVENT);
-  await recorder.hears("n 1");
+  recorder.subscribe("n");
+  await recorder.client.events.publish("n", EVENT);
+  await recorder.until("n 1");
   server.disconnect();
-  await recorder.hears("missed");
-  await recorder.client.publish("n", EVENT.replace("1", "2"));
-  await recorder.hears("n 2");
-  assert.deepEqual(recorder.told, ["n 1", "ended", "missed", "n 2"]);
+  await recorder.until("missed");
+  await recorder.client.events.publish("n", EVENT.replace("1", "2"));
+  await recorder.until("n 2");
+  assert.deepEqual(recorder.events, ["n 1", "n 2"]);
 });
 
 Deno.test("a client stays connected whatever text a bare server forwards", async () => {
   await using server = new BareServer();
   await using recorder = record(server.url);
-  recorder.client.subscribe("chat:room:7");
+  recorder.subscribe("chat:room:7");
   await server.subscribed("chat:room:7");
   server.forward("chat:room:7", "nonsense");
   server.forward("chat:room:7", '{"type":"chat:room","id":"7","payload":1,"at":"home","time":5}');
   server.forward("chat:room:7", '{"type":"chat","id":"room:7","payload":2,"at":"home"}');
   server.forward("chat:room:7", '{"type":"chat:room","id":7,"payload":3}');
-  await recorder.hears("chat:room:7 3");
+  await recorder.until("chat:room:7 3");
   assert.deepEqual(recorder.told, [
-    "the server sent a frame that is not an envelope",
+    "opened",
+    "missed: it sent a frame that is not an envelope",
     "chat:room:7 1",
     "chat:room:7 2",
     "chat:room:7 3",
@@ -186,37 +179,38 @@ Deno.test("a bus that closes has sent all its events to a bare server", async ()
 Deno.test("a client uses the extensions with a hub whose server selects no subprotocol", async () => {
   await using hub = embeddedHub();
   await using recorder = record(hub.url, { negotiateMs: DEADLINE_MS });
-  recorder.client.subscribe(">");
-  assert.notEqual((await recorder.client.publish("n", EVENT)).id, "");
-  await recorder.hears("n 1");
+  recorder.subscribe(">");
+  assert.notEqual((await recorder.client.events.publish("n", EVENT)).id, "");
+  await recorder.until("n 1");
 });
 
 Deno.test("a client turns to the extensions when a hub agrees late", async () => {
   await using hub = embeddedHub();
   const release = hub.hold();
   await using recorder = record(hub.url);
-  for (const filter of ["n", "m.*"]) recorder.client.subscribe(filter);
-  await assert.rejects(recorder.client.waitUntilSubscribed(), /no wildcards/);
+  for (const filter of ["n", "m.*"]) recorder.subscribe(filter);
+  await assert.rejects(recorder.waitUntilSubscribed(), /no wildcards/);
   release();
-  await until("the agreement", () => !recorder.client.lacksExtensions);
-  assert.notEqual((await recorder.client.publish("m.a", EVENT.replace('"n"', '"m.a"'))).id, "");
-  await recorder.client.publish("n", EVENT);
-  await recorder.hears("n 1");
-  assert.deepEqual(recorder.told, ["m.a 1", "n 1"]);
+  await until("the agreement", () => recorder.client.connection?.lacksExtensions === false);
+  recorder.subscribe("m.*");
+  assert.notEqual((await recorder.client.events.publish("m.a", EVENT.replace('"n"', '"m.a"'))).id, "");
+  await recorder.client.events.publish("n", EVENT);
+  await recorder.until("n 1");
+  assert.deepEqual(recorder.events, ["m.a 1", "n 1"]);
 });
 
 Deno.test("a client does not take a silent server for a bare one if it has been a hub", async () => {
   await using hub = embeddedHub();
   await using recorder = record(hub.url);
   const { client } = recorder;
-  await until("the agreement", () => client.isOpen && !client.lacksExtensions);
+  await until("the agreement", () => client.connection?.lacksExtensions === false);
   const release = hub.hold();
   hub.sockets[0].close();
   await until("another connection", () => hub.sockets.length === 2);
-  const published = client.publish("n", EVENT);
+  const published = client.events.publish("n", EVENT);
   // A client that connects later gives up its wait later.
   await using other = record(hub.url);
-  await until("the end of the wait", () => other.client.lacksExtensions);
+  await until("the end of the wait", () => other.client.connection?.lacksExtensions === true);
   release();
   assert.notEqual((await published).id, "");
 });
@@ -232,6 +226,6 @@ Deno.test("a client keeps the extensions if its handshake with subprotocols has 
     connect: () => new WebSocket("ws://127.0.0.1:1"),
   };
   await using recorder = record(transport, { negotiateMs: DEADLINE_MS });
-  assert.notEqual((await recorder.client.publish("n", EVENT)).id, "");
-  assert.deepEqual(recorder.told, []);
+  assert.notEqual((await recorder.client.events.publish("n", EVENT)).id, "");
+  assert.deepEqual(recorder.told, ["opened"]);
 });

@@ -109,7 +109,10 @@ export class Peer {
   constructor(socket: WebSocket, protocols: readonly string[]) {
     this.#socket = socket;
     this.protocols = protocols;
-    socket.addEventListener("message", ({ data }) => this.#asked.push(JSON.parse(data)));
+    socket.addEventListener("message", ({ data }) => {
+      const asked = JSON.parse(data);
+      if (asked.type !== "__accept") this.#asked.push(asked);
+    });
     this.closed = new Promise((resolve) => socket.addEventListener("close", resolve));
   }
 
@@ -118,9 +121,10 @@ export class Peer {
     return this.#asked.next("a frame of the client");
   }
 
-  /** Returns the next frame, which must have this type. */
+  /** Returns the next frame, which must have this type. It skips an `__unsubscribe` before a `__subscribe`. */
   async expect(type: string): Promise<Asked> {
     const asked = await this.next();
+    if (asked.type === "__unsubscribe" && type === "__subscribe") return await this.expect(type);
     assert.equal(asked.type, type);
     return asked;
   }
@@ -147,7 +151,7 @@ export class Peer {
   /** Refuses a `__subscribe`. */
   async refuse(reason: string, topic?: string): Promise<unknown> {
     const { payload, ref } = await this.expect("__subscribe");
-    this.send({ type: "__error", payload: { reason, topic: topic ?? readTopic(payload), ref } });
+    this.send({ type: "__error", payload: { reason, topic: topic ?? readTopic(payload), ref, refused: true } });
     return payload;
   }
 

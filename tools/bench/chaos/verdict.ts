@@ -6,13 +6,11 @@ import type { History, RecordedEvent } from "./clients.ts";
 export interface Observations {
   readonly stored: readonly RecordedEvent[];
   readonly publishers: readonly History[];
-  /** The publishers that give each event a key. */
-  readonly keyed: readonly History[];
   readonly subscribers: readonly History[];
 }
 
 /** Returns the violations of each guarantee. */
-export function findViolations({ stored, publishers, keyed, subscribers }: Observations): Record<string, string[]> {
+export function findViolations({ stored, publishers, subscribers }: Observations): Record<string, string[]> {
   const payloads = new Map(stored.map(({ id, payload }) => [id, payload]));
   const copies = Map.groupBy(stored, ({ payload }) => payload);
   return {
@@ -21,10 +19,7 @@ export function findViolations({ stored, publishers, keyed, subscribers }: Obser
       ({ events }) => events.filter(({ id, payload }) => payloads.get(id) !== payload),
     ),
     "acknowledged events reordered": collectViolations(publishers, findOutOfOrder),
-    "keys stored twice": collectViolations(
-      keyed,
-      ({ events }) => events.flatMap(({ payload }) => copies.get(payload)?.slice(1) ?? []),
-    ),
+    "events stored twice": [...copies].filter(([, { length }]) => length > 1).map(([payload]) => payload),
     "deliveries missed": collectViolations(subscribers, ({ events }) => {
       const received = new Map(events.map(({ id, payload }) => [id, payload]));
       return stored.filter(({ id, payload }) => received.get(id) !== payload);

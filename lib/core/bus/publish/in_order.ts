@@ -26,20 +26,20 @@ export interface SeriesEvent extends PublishOptions {
  * @param events may throw, which counts as an error of the next event
  */
 export async function* publishInOrder(
-  publisher: Pick<Publisher, "publish" | "enqueue" | "pipeline">,
+  publisher: Pick<Publisher, "publish" | "enqueue">,
   events: Iterable<SeriesEvent>,
 ): AsyncGenerator<Published> {
   const inFlight: Promise<Published>[] = [];
+  const series = {};
   try {
     for (const { topic, payload, ...options } of events) {
-      const enqueue = publisher.enqueue ?? publisher.pipeline;
       // A delayed event is stored apart from the others, so its failure would not stop them.
-      if (enqueue === undefined || (options.due ?? options.cron) !== undefined) {
+      if (publisher.enqueue === undefined || (options.due ?? options.cron) !== undefined) {
         yield* inFlight.splice(0);
         yield await publisher.publish(topic, payload, options);
         continue;
       }
-      const publishing = enqueue.call(publisher, topic, payload, options);
+      const publishing = publisher.enqueue(topic, payload, options, series);
       // Only the first error is awaited.
       publishing.catch(() => {});
       // Await the whole batch: a sliding window could add an event after an unreported failure.

@@ -5,18 +5,20 @@
  * @module
  */
 import { Queue } from "../../../platform/async/queue.ts";
-import type { BusEvent } from "../../event/event.ts";
+import type { GapError, UnreadableEventError } from "../../event/errors.ts";
+import type { BusEvent, EventKey } from "../../event/event.ts";
 import type { Position } from "../position/position.ts";
-import { estimateQueuedBytes, type EventOrError, PullSubscription } from "./subscription.ts";
+import { PullSubscription } from "./subscription.ts";
 
-interface BufferedDelivery {
-  readonly delivery: EventOrError;
+interface BufferedDelivery<Event> {
+  readonly delivery: Event | GapError | UnreadableEventError;
+  readonly bytes: number;
   position: Position | undefined;
 }
 
 /** A queue of the events that a server has sent. */
-export abstract class RemoteSubscription extends PullSubscription {
-  readonly #buffer = new Queue<BufferedDelivery>();
+export abstract class RemoteSubscription<Event extends EventKey = BusEvent> extends PullSubscription<Event> {
+  readonly #buffer = new Queue<BufferedDelivery<Event>>();
   /** Whether the server has sent the last event. */
   #isComplete = false;
   #bufferedBytes = 0;
@@ -41,9 +43,13 @@ export abstract class RemoteSubscription extends PullSubscription {
    *
    * @param position the position after it; without one, the position before it still holds
    */
-  protected enqueue(delivery: EventOrError, position?: Position): void {
-    this.#bufferedBytes += estimateQueuedBytes(delivery);
-    this.#buffer.push({ delivery, position });
+  protected enqueue(
+    delivery: BufferedDelivery<Event>["delivery"],
+    position: Position | undefined,
+    bytes: number,
+  ): void {
+    this.#bufferedBytes += bytes;
+    this.#buffer.push({ delivery, position, bytes });
     this.wake();
   }
 
@@ -64,15 +70,15 @@ export abstract class RemoteSubscription extends PullSubscription {
     return false;
   }
 
-  protected take(): BusEvent | undefined {
+  protected take(): Event | undefined {
     const next = this.#buffer.shift();
     if (next === undefined) {
       if (this.#isComplete) this.end();
       return undefined;
     }
-    const { delivery, position } = next;
+    const { delivery, position, bytes } = next;
     this.#position = position ?? this.#position;
-    this.#bufferedBytes -= estimateQueuedBytes(delivery);
+    this.#bufferedBytes -= bytes;
     this.onDequeued();
     if (delivery instanceof Error) throw delivery;
     return delivery;

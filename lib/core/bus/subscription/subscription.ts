@@ -9,7 +9,7 @@ import { warn } from "../../../platform/runtime/errors.ts";
 import { formatTime, MAX_TIMER_MS, parseEpochMs, systemClock, type Timer } from "../../../platform/time/clock.ts";
 import { GapError, UnreadableEventError } from "../../event/errors.ts";
 import type { BusEvent, EventKey } from "../../event/event.ts";
-import type { SubscribeOptions, Subscription } from "../bus.ts";
+import type { SubscribeOptions } from "../bus.ts";
 import type { Position } from "../position/position.ts";
 
 /** An event, or the error that is reported in its place. */
@@ -27,8 +27,8 @@ export function estimateQueuedBytes(delivery: EventOrError): number {
   return (delivery instanceof Error ? 0 : delivery.payload.length) + EVENT_OVERHEAD_BYTES;
 }
 
-interface PendingRead {
-  resolve(result: IteratorResult<BusEvent, undefined>): void;
+interface PendingRead<Event> {
+  resolve(result: IteratorResult<Event, undefined>): void;
   reject(error: unknown): void;
 }
 
@@ -36,7 +36,7 @@ interface PendingRead {
 export type ReaderOptions = Pick<SubscribeOptions, "signal" | "onGap" | "onUnreadable" | "until">;
 
 /** Callbacks that make `next()` reject with each gap and each unreadable event. The next call continues after it. */
-export const REJECT_ON_LOSS: Required<Pick<ReaderOptions, "onGap" | "onUnreadable">> = {
+export const REJECT_ON_LOSS: Readonly<Record<"onGap" | "onUnreadable", (error: BusError) => never>> = {
   onGap: rethrow,
   onUnreadable: rethrow,
 };
@@ -46,12 +46,12 @@ function rethrow(error: BusError): never {
 }
 
 /** A subscription that is read by pulling: it takes an event from the backend when a subscriber asks for one. */
-export abstract class PullSubscription implements Subscription {
+export abstract class PullSubscription<Event extends EventKey = BusEvent> {
   /** Whether the subscription has begun or failed to; `undefined` until then. */
   #startResult: "begun" | { readonly error: unknown } | undefined;
   /** Made when it is first read: there may be tens of thousands of subscriptions, and few callers read it. */
   #ready: PromiseWithResolvers<void> | undefined;
-  #pendingReads: PendingRead[] = [];
+  #pendingReads: PendingRead<Event>[] = [];
   /** Whether the waiting calls will be answered in a later time slice. */
   #isWakeScheduled = false;
   #ended = false;
@@ -101,7 +101,7 @@ export abstract class PullSubscription implements Subscription {
    * @throws {GapError} In place of removed events. Another call continues after them.
    * @throws {UnreadableEventError} In place of one event. Another call continues after it.
    */
-  protected abstract take(): BusEvent | undefined;
+  protected abstract take(): Event | undefined;
 
   /**
    * Whether the subscription returns only events that were stored when it began. Then {@linkcode take} returns no live
@@ -125,7 +125,7 @@ export abstract class PullSubscription implements Subscription {
   }
 
   /** Takes the next event. Gaps and unreadable events go to the callbacks. */
-  #takeNext(): BusEvent | undefined {
+  #takeNext(): Event | undefined {
     for (;;) {
       try {
         const event = this.take();
@@ -175,7 +175,7 @@ export abstract class PullSubscription implements Subscription {
     return undefined;
   }
 
-  next(): Promise<IteratorResult<BusEvent, undefined>> {
+  next(): Promise<IteratorResult<Event, undefined>> {
     // Fast path: with a backlog, the call need not be queued.
     if (this.#pendingReads.length === 0 && !this.#ended) {
       try {
@@ -252,7 +252,7 @@ export abstract class PullSubscription implements Subscription {
     return Promise.resolve();
   }
 
-  return(): Promise<IteratorResult<BusEvent, undefined>> {
+  return(): Promise<IteratorResult<Event, undefined>> {
     this.end();
     return Promise.resolve({ done: true, value: undefined });
   }

@@ -32,6 +32,8 @@ export function isTransferTooSlow(elapsedMs: number, bytes: number): boolean {
 /** A text to send as one frame. Pass the same object for each socket, so that it is encoded once. */
 export interface TextMessage {
   readonly text: string;
+  /** The frames to send in its place, if there are any. */
+  readonly fragments?: readonly string[];
 }
 
 /** Answers the handshakes of one server. */
@@ -118,7 +120,7 @@ export class WsSocket implements MemoryOwner {
   }
 
   get bufferedAmount(): number {
-    return this.stream.writableLength;
+    return this.stream.unsentBytes;
   }
 
   /** Adds a listener. The `data` of a message is a string or a `Uint8Array`. */
@@ -218,7 +220,8 @@ class FrameCache {
   #encodeFrame(message: TextMessage): Buffer {
     let frame = this.#frames.get(message);
     if (frame === undefined) {
-      frame = Buffer.concat(ws.Sender.frame(Buffer.from(message.text), { opcode: 1, fin: true }));
+      const texts = message.fragments ?? [message.text];
+      frame = Buffer.concat(texts.flatMap((text) => ws.Sender.frame(Buffer.from(text), { opcode: 1, fin: true })));
       this.#frames.set(message, frame);
     }
     return frame;

@@ -5,7 +5,8 @@
  */
 import type { Position } from "../../../core/bus/position/position.ts";
 import type { BusEvent } from "../../../core/event/event.ts";
-import { formatPortableJson, stringifyJson } from "../../../platform/encoding/json.ts";
+import { measureUtf8 } from "../../../platform/encoding/bytes.ts";
+import { stringifyJson } from "../../../platform/encoding/json.ts";
 import { appendMembers, formatEnvelope } from "../../../protocols/hub/envelope.ts";
 
 /**
@@ -32,19 +33,6 @@ export interface FrameList {
   readonly bytes: number;
 }
 
-const utf8 = new TextEncoder();
-
-const ASCII = /^[\0-\x7f]*$/;
-
-/**
- * Measures a text.
- *
- * @returns its length in bytes of UTF-8
- */
-export function measureUtf8(text: string): number {
-  return ASCII.test(text) ? text.length : utf8.encode(text).length;
-}
-
 /**
  * Makes a frame of a text.
  *
@@ -53,16 +41,6 @@ export function measureUtf8(text: string): number {
  */
 export function createFrame(text: string, time?: string): Frame {
   return { text, bytes: measureUtf8(text), time, queues: 0 };
-}
-
-/**
- * Makes the frame of a control message.
- *
- * @param type For example, `__error`.
- * @param payload a JSON value
- */
-export function createControlFrame(type: string, payload: unknown): Frame {
-  return createFrame(`{"type":${JSON.stringify(type)},"id":"","payload":${formatPortableJson(payload)}}`);
 }
 
 /**

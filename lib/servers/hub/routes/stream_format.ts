@@ -10,6 +10,7 @@ import { encodeEventJson, encodeTerminalSafeJson, type PayloadEncoding } from ".
 import { concatBytes } from "../../../platform/encoding/bytes.ts";
 import { formatPortableJson } from "../../../platform/encoding/json.ts";
 import { appendMembers, formatEnvelope } from "../../../protocols/hub/envelope.ts";
+import type { HubMessageType, HubPayload } from "../../../protocols/hub/message.ts";
 import type { StreamFormat } from "../../http/event_stream.ts";
 import { toGapReport } from "../../shared/redaction.ts";
 import { encodeCloudEvent } from "./cloud_event.ts";
@@ -49,7 +50,11 @@ const SERVER_SENT_EVENTS: Omit<StreamFormat, "event"> = {
   error: (code, reason, _event, position) => encodeControlEvent("__error", { code, reason }, position),
 };
 
-function encodeControlEvent(type: string, data: unknown, position?: Position): Uint8Array {
+function encodeControlEvent<Type extends HubMessageType>(
+  type: Type,
+  data: HubPayload<Type>,
+  position?: Position,
+): Uint8Array {
   return utf8.encode(`${formatIdField(position)}event: ${type}\ndata: ${formatPortableJson(data)}\n\n`);
 }
 

@@ -6,11 +6,19 @@
 import type { Published, Publisher } from "../../../core/bus/bus.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 
+interface ChainedEvent {
+  readonly ref: unknown;
+  readonly result: Promise<Published>;
+  readonly isEnqueued: boolean;
+  /** The same object for all events of its chain. */
+  readonly series: object;
+}
+
 /** The chained events of one connection. */
 export class EventChain {
   readonly #bus: Publisher;
   /** The last event that got as far as the bus. One that was refused on its way never becomes the last. */
-  #last: { readonly ref: unknown; readonly result: Promise<Published>; readonly isEnqueued: boolean } | undefined;
+  #last: ChainedEvent | undefined;
 
   /** @param bus stores the events */
   constructor(bus: Publisher) {
@@ -24,7 +32,7 @@ export class EventChain {
    * @param follows `ref` of its predecessor; `null` starts a chain
    */
   publish(ref: unknown, follows: number | null, ...event: Parameters<Publisher["publish"]>): Promise<Published> {
-    const [topic, , options] = event;
+    const [topic, payload, options] = event;
     const fail = (): never => {
       throw new BusError("failed", `cannot publish ${JSON.stringify(topic)}: the event that it follows has failed`);
     };
@@ -33,11 +41,14 @@ export class EventChain {
 
     // A delayed event is stored apart from the others, so its failure would not stop them.
     const mayEnqueue = (previous?.isEnqueued ?? true) && (options?.due ?? options?.cron) === undefined;
-    const enqueued = mayEnqueue ? this.#bus.enqueue?.(...event) : undefined;
+    const series = previous?.series ?? {};
+    const enqueued = mayEnqueue ? this.#bus.enqueue?.(topic, payload, options, series) : undefined;
     const publish = () => this.#bus.publish(...event);
     const result = enqueued ?? previous?.result.then(publish, fail) ?? publish();
-    this.#last = { ref, result, isEnqueued: enqueued !== undefined };
-    result.catch(() => this.#last = undefined);
+    this.#last = { ref, result, isEnqueued: enqueued !== undefined, series };
+    result.catch(() => {
+      if (this.#last?.series === series) this.#last = undefined;
+    });
     return result;
   }
 }

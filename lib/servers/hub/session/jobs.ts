@@ -18,6 +18,7 @@ import { toErrorCode } from "../../../platform/errors/error_code.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
 import { errorMessage } from "../../../platform/runtime/errors.ts";
 import { EnvelopeError } from "../../../protocols/hub/envelope.ts";
+import type { HubMessageType, HubPayload } from "../../../protocols/hub/message.ts";
 import { parseAction, parseGroup, parseWork } from "../../../protocols/hub/work_request.ts";
 import type { Access } from "../../auth/access.ts";
 import { findJoinRefusal, JobSession } from "../../shared/job_session.ts";
@@ -161,8 +162,9 @@ export class SessionJobs {
    *
    * @throws {EnvelopeError} If the action is invalid.
    */
-  handleAction(type: JobAction["type"], payload: unknown, ref: unknown): void {
-    const { name, action, capacity } = parseAction(type, payload);
+  handleAction(type: `__${JobAction["type"]}`, payload: unknown, ref: unknown): void {
+    // TypeScript cannot follow a slice of a literal type.
+    const { name, action, capacity } = parseAction(type.slice("__".length) as JobAction["type"], payload);
     const worker = [...this.#workers.values()].find(({ jobs }) => jobs.has(name));
     // Not counted as a refusal: after a reconnect, a client may send many such answers.
     const reportLoss = () => {
@@ -178,7 +180,7 @@ export class SessionJobs {
     if (worker === undefined) return reportLoss();
     worker.capacity = capacity ?? worker.capacity;
     worker.jobs.settle(name, action).then(
-      (outcome) => outcome === "lost" ? reportLoss() : this.#confirm("__answered", ref, { job: name }),
+      (outcome) => outcome === "lost" ? reportLoss() : this.#confirm("__answered", { ref, job: name }),
       (error) => this.#session.sendError(toErrorCode(error), formatPublicError(error), undefined, ref),
     ).finally(() => worker.wakeup.notify());
   }
@@ -191,7 +193,7 @@ export class SessionJobs {
   leave(payload: unknown, ref: unknown): void {
     const group = parseGroup(payload);
     this.#leave(group, "close").then(
-      () => this.#confirm("__left", ref, { group }),
+      () => this.#confirm("__left", { ref, group }),
       (error) => this.#session.sendError(toErrorCode(error), formatPublicError(error), undefined, ref),
     );
   }
@@ -224,11 +226,11 @@ export class SessionJobs {
 
   /** Confirms a `__work`. The client needs the limit to split the output of its jobs. */
   #confirmWork(group: string, ref: unknown): void {
-    this.#confirm("__working", ref, { group, max_message_bytes: this.#context.limits.maxMessageBytes });
+    this.#confirm("__working", { ref, group, max_message_bytes: this.#context.limits.maxMessageBytes });
   }
 
   /** Confirms a request, if the client has asked for that by a `ref`. */
-  #confirm(type: string, ref: unknown, members: Readonly<Record<string, string | number>>): void {
-    if (ref !== undefined) this.#session.sendControl(type, { ref, ...members });
+  #confirm<Type extends HubMessageType>(type: Type, payload: HubPayload<Type> & { readonly ref: unknown }): void {
+    if (payload.ref !== undefined) this.#session.sendControl<Type>(type, payload);
   }
 }

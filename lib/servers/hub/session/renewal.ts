@@ -6,7 +6,8 @@
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { toErrorCode } from "../../../platform/errors/error_code.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
-import { EnvelopeError, toRecord } from "../../../protocols/hub/envelope.ts";
+import { EnvelopeError } from "../../../protocols/hub/envelope.ts";
+import { readMembers } from "../../../protocols/hub/message.ts";
 import { CLOSE_OTHER_NAME } from "../../../protocols/hub/subprotocols.ts";
 import type { Access } from "../../auth/access.ts";
 import type { AddConnectionOptions } from "../options.ts";
@@ -42,7 +43,7 @@ export class SessionRenewal {
    * @throws {BusError} If the connection cannot renew its token now.
    */
   handleAuthenticate(payload: unknown, ref: unknown): void {
-    const { token, name = this.#session.name } = toRecord(payload);
+    const { token, name = this.#session.name } = readMembers<"__authenticate">(payload);
     // This check is synchronous, so the hub handles no further message of the wrong user.
     if (name !== this.#session.name) return this.#session.close(CLOSE_OTHER_NAME, OTHER_NAME_REASON);
     if (typeof token !== "string") throw new EnvelopeError('cannot renew the token: "token" is not a string');

@@ -1,6 +1,6 @@
 /**
- * The replays of one client. They run in sequence: the next one begins when the client has the stored events of the
- * last.
+ * The replays of one client. Those with a `ref` are independent streams, and several run at once. Others run in
+ * sequence: the next one begins when the client has the stored events of the last.
  *
  * @module
  */
@@ -13,6 +13,9 @@ import type { ClientSession } from "./session.ts";
 /** Maximum number of replays with an end that a client has at once. Each reads the bus by itself until its end. */
 const MAX_BOUNDED_REPLAYS = 100;
 
+/** Maximum number of replays that send stored events at once. Each holds a page of the bus in memory. */
+const MAX_CONCURRENT_REPLAYS = 8;
+
 /** The replays of one client, running or waiting. */
 export class SessionReplays {
   /** Number of their filters. A filter of several replays counts for each. */
@@ -23,7 +26,8 @@ export class SessionReplays {
   readonly #byFilter = new Map<string, Set<Replay>>();
   readonly #waiting = new Set<Replay>();
   readonly #running = new Set<Replay>();
-  #isDrainingQueue = false;
+  /** The running replays that have yet to send all stored events. */
+  readonly #catchingUp = new Set<Replay>();
 
   /** @param fanOut source of live events */
   constructor(session: ClientSession, fanOut: FanOut) {
@@ -52,7 +56,7 @@ export class SessionReplays {
     // A request for the events from now until some time would miss events while it waits.
     if ((replay.request.from ?? "now") === "now") return void this.#run(replay);
     this.#waiting.add(replay);
-    if (!this.#isDrainingQueue) this.#drainQueue();
+    this.#startWaiting();
   }
 
   /**
@@ -78,14 +82,17 @@ export class SessionReplays {
     for (const replay of this.#running) replay.end();
   }
 
-  async #drainQueue(): Promise<void> {
-    this.#isDrainingQueue = true;
+  #startWaiting(): void {
     for (const replay of this.#waiting) {
+      if (this.#catchingUp.size >= (replay.request.ref === undefined ? 1 : MAX_CONCURRENT_REPLAYS)) return;
       this.#waiting.delete(replay);
+      this.#catchingUp.add(replay);
       this.#run(replay);
-      await replay.confirmed;
+      replay.confirmed.then(() => {
+        this.#catchingUp.delete(replay);
+        this.#startWaiting();
+      });
     }
-    this.#isDrainingQueue = false;
   }
 
   async #run(replay: Replay): Promise<void> {

@@ -34,6 +34,8 @@ import {
   toRecord,
 } from "../../../protocols/hub/envelope.ts";
 import { EXTENSIONS_AGREEMENT, EXTENSIONS_OFFER } from "../../../protocols/hub/founding.ts";
+import { MessageAssembler } from "../../../protocols/hub/fragments.ts";
+import { isClientMessageType, listClientMessageTypes, readMembers } from "../../../protocols/hub/message.ts";
 import { parsePresenceTopic } from "../../../protocols/hub/presence.ts";
 import { CLOSE_UNAUTHORIZED } from "../../../protocols/hub/subprotocols.ts";
 import { hasFoundingForm, parseSubscribe, parseTopic } from "../../../protocols/hub/subscribe_request.ts";
@@ -51,9 +53,6 @@ import { ClientPublisher } from "./publisher.ts";
 import { SessionRenewal } from "./renewal.ts";
 import type { ClientSession } from "./session.ts";
 import { SessionSubscriptions } from "./subscriptions.ts";
-
-/** The actions on a job. The type of a message has two underscores before the name. */
-const JOB_ACTIONS = ["done", "retry", "fail", "release", "abandon", "lease", "extend", "log"] as const;
 
 /** Options of {@linkcode ClientRequests}. */
 export interface ClientRequestsOptions extends Pick<AddConnectionOptions, "renewToken"> {
@@ -80,6 +79,7 @@ export class ClientRequests implements FilterOwner {
   readonly #renewal: SessionRenewal;
   /** Exists once the client has asked for a page. */
   #history: SessionHistory | undefined;
+  readonly #assembler: MessageAssembler;
   readonly #inboundQueue = new Queue<{ readonly data: unknown; readonly bytes: number }>();
   /** Bytes of these messages. Each counts {@linkcode EVENT_OVERHEAD_BYTES} more than its length. */
   #queuedBytes = 0;
@@ -100,6 +100,7 @@ export class ClientRequests implements FilterOwner {
     this.session = session;
     this.#publisher = new ClientPublisher(session, fanOut, context);
     this.#context = context;
+    this.#assembler = new MessageAssembler(context.limits.maxMessageBytes);
     this.#mayLinkOverride = link;
     this.#subscriptions = new SessionSubscriptions(session, fanOut, context);
     this.#jobs = new SessionJobs(session, context);
@@ -167,7 +168,7 @@ export class ClientRequests implements FilterOwner {
 
   /** Bytes of its messages that wait for the hub or the bus. */
   get pendingBytes(): number {
-    return this.#queuedBytes + this.#publisher.bytes;
+    return this.#assembler.length + this.#queuedBytes + this.#publisher.bytes;
   }
 
   /** Closes the connection, since all clients together have too many filters. */
@@ -206,6 +207,7 @@ export class ClientRequests implements FilterOwner {
    */
   close(): void {
     if (!this.session.isClosedByClient) this.#clearQueue();
+    this.#assembler.clear();
     this.#subscriptions.close();
     this.#history?.close();
     this.#context.presence.exitAll(this.session);
@@ -219,11 +221,20 @@ export class ClientRequests implements FilterOwner {
   }
 
   /**
-   * Handles a message.
+   * Handles a message, or a fragment of one.
    *
    * @param data text, or its bytes
    */
   receive(data: unknown, bytes: number): void {
+    if (typeof data !== "string" || !this.#assembler.isFragment(data)) return this.#receiveMessage(data, bytes);
+    const message = this.#assembler.add(data, bytes);
+    if (message !== undefined) return this.#receiveMessage(message.text, message.size);
+    this.#context.messageQuota.add(bytes);
+    // The client's own ping would wait behind the rest of its message. Any queued frame is a sign of life, too.
+    if (this.session.queuedBytes === 0) this.session.sendControl("__pong", null);
+  }
+
+  #receiveMessage(data: unknown, bytes: number): void {
     if (this.#isDraining) {
       // A client that gets no answer sends its event again. One that waits for none would lose it, so stop that client.
       if (parseTrailingRef(data) !== undefined) return;
@@ -305,14 +316,16 @@ export class ClientRequests implements FilterOwner {
     // Distribute pending events first, so that the request affects only later events.
     this.#context.scheduler.distribute();
     try {
-      const action = JOB_ACTIONS.find((name) => type === `__${name}`);
-      if (action !== undefined) return this.#jobs.handleAction(action, payload, ref);
+      if (!isClientMessageType(type)) {
+        const types = listClientMessageTypes().join(", ");
+        throw new EnvelopeError(`the type ${JSON.stringify(type)} is reserved: a client sends ${types}, and events`);
+      }
       switch (type) {
         case "__subscribe":
           return yield* this.#subscribe(payload, ref, this.#isFounding(envelope));
         case "__unsubscribe": {
           const filters = yield* parseTopic(payload, this.#isFounding(envelope));
-          return yield* this.#subscriptions.cancel(filters, toRecord(payload).request);
+          return yield* this.#subscriptions.cancel(filters, readMembers<typeof type>(payload).request);
         }
         case "__history":
           this.#history ??= new SessionHistory(this.session, this.#context);
@@ -334,11 +347,11 @@ export class ClientRequests implements FilterOwner {
         case "__identify":
           this.#identify(ref);
           return;
+        case "__accept":
+          if (readMembers<typeof type>(payload).fragments === true) this.session.useFragments();
+          return;
         default:
-          throw new EnvelopeError(
-            `the type ${JSON.stringify(type)} is reserved: a client sends __subscribe, __unsubscribe, __ping, ` +
-              "__authenticate, __identify, __history, __enter, __exit, __work, __leave, answers to jobs, and events",
-          );
+          return this.#jobs.handleAction(type, payload, ref);
       }
     } catch (error) {
       this.#refuse(error, envelope, ref);

@@ -10,7 +10,13 @@ import type { Job } from "../../../core/work/job.ts";
 import type { ErrorCode } from "../../../platform/errors/error_code.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
 import { formatEpochMs } from "../../../platform/time/clock.ts";
-import { appendMembers, EnvelopeError } from "../../../protocols/hub/envelope.ts";
+import { EnvelopeError } from "../../../protocols/hub/envelope.ts";
+import {
+  formatHubMessage,
+  formatHubMessageWithJson,
+  type HubMessageType,
+  type HubPayload,
+} from "../../../protocols/hub/message.ts";
 import type { SubscribeRequest } from "../../../protocols/hub/subscribe_request.ts";
 import type { Access } from "../../auth/access.ts";
 import { getAgeMs } from "../../shared/connection_status.ts";
@@ -19,7 +25,6 @@ import { REDACTED_UNREADABLE_REASON, toGapReport } from "../../shared/redaction.
 import type { HubContext } from "../context.ts";
 import {
   type BatchCache,
-  createControlFrame,
   createFrame,
   type DeliveryGroup,
   type Frame,
@@ -201,8 +206,7 @@ export class ClientSession implements HubConnection {
   deliverJob(name: string, job: Job): void {
     const { text } = this.#context.frameCache.event(job).frame("via");
     const { group, attempt } = job;
-    const head = JSON.stringify({ group, job: name, attempt }).slice(0, -1);
-    const frame = createFrame(`{"type":"__job","id":"","payload":${head},"event":${text}}}`);
+    const frame = createFrame(formatHubMessageWithJson("__job", { group, job: name, attempt }, ["event", text]));
     this.sendFrame(this.#countFrame(frame));
   }
 
@@ -212,8 +216,8 @@ export class ClientSession implements HubConnection {
     const envelopes = events.map((event) =>
       this.#countFrame(this.#context.frameCache.event(event).frame("position")).text
     );
-    const payload = appendMembers(JSON.stringify({ ref, has_more: hasMore }), `{"events":[${envelopes.join()}]}`);
-    this.#push(createFrame(`{"type":"__page","id":"","payload":${payload}}`));
+    const page = formatHubMessageWithJson("__page", { ref, has_more: hasMore }, ["events", `[${envelopes.join()}]`]);
+    this.#push(createFrame(page));
   }
 
   /**
@@ -294,6 +298,7 @@ export class ClientSession implements HubConnection {
     this.isClosedByClient = code === undefined;
     this.#queue.close();
     this.#context.scheduler.delete(this.#queue);
+    this.#adapter.stopListening();
     if (code !== undefined) this.#adapter.close(code, reason);
     if (code !== undefined && code !== CLOSE_GOING_AWAY) this.#context.logDrop(this, reason);
     this.#onClose();
@@ -304,11 +309,16 @@ export class ClientSession implements HubConnection {
     this.#adapter.close(code, reason);
   }
 
+  /** Sends long messages in fragments from now on. */
+  useFragments(): void {
+    this.#adapter.usesFragments = true;
+  }
+
   // Control messages.
 
   /** Sends a control message, after the events that came before it. */
-  sendControl(type: string, payload: unknown): void {
-    this.sendFrame(createControlFrame(type, payload));
+  sendControl<Type extends HubMessageType>(type: Type, payload: HubPayload<Type>): void {
+    this.sendFrame(createFrame(formatHubMessage(type, payload)));
   }
 
   /** Sends an encoded frame, after the events that came before it. */
@@ -344,12 +354,17 @@ export class ClientSession implements HubConnection {
     const reason = event === undefined && this.access !== undefined
       ? REDACTED_UNREADABLE_REASON
       : formatPublicError(error);
-    this.sendError(error.code, reason, undefined, ref);
+    this.#context.counters.errors++;
+    this.sendControl("__error", { code: error.code, reason, ref, topics: event && [event.topic] });
     if (position !== undefined && this.metadataLevel !== "none") this.sendControl("__position", { ref, position });
   }
 
   /** Reports a gap, unless the client may receive none of its topics. */
-  sendGap(gap: GapError, matched: readonly string[] | undefined, members: object): void {
+  sendGap(
+    gap: GapError,
+    matched: readonly string[] | undefined,
+    members: Pick<HubPayload<"__gap">, "position" | "topic" | "ref">,
+  ): void {
     const topics = matched?.filter((topic) => this.mayReceive({ topic, payload: "lost" }));
     if (topics?.length === 0) return;
     const listedTopics = topics !== undefined && topics.length <= MAX_GAP_TOPICS ? topics : undefined;

@@ -1,16 +1,28 @@
 /**
  * The sockets that a hub accepts: a `WebSocket` of Deno, Node, a browser or npm `ws`, a `ServerWebSocket` of Bun, the
- * `WSContext` of Hono, or a `MessagePort`.
+ * `WSContext` of Hono, a `MessagePort`, or a worker.
  *
  * @module
  */
+import { closePort, listenToPort, type Port } from "../../../platform/network/port.ts";
+import { MAX_SOCKET_BYTES } from "../../../platform/runtime/memory_budget.ts";
+import { splitMessage } from "../../../protocols/hub/fragments.ts";
+import { formatHubMessage } from "../../../protocols/hub/message.ts";
+
+/** A message to send. Other sockets may get the same object. */
+export interface SocketMessage {
+  /** Its text. */
+  readonly text: string;
+  /** The frames to send in its place, if it is long and the client accepts that. */
+  readonly fragments?: readonly string[];
+}
 
 /** A socket that sends text. */
 export interface TextSocket {
   /** Sends one frame. */
   send(text: string): unknown;
   /** Sends several frames in one write, where the socket can. Other sockets may get the same list. */
-  sendAll?(messages: readonly { readonly text: string }[]): unknown;
+  sendAll?(messages: readonly SocketMessage[]): unknown;
   /** Reads no further messages until a promise resolves, where the socket can. */
   hold?(until: Promise<unknown>): unknown;
   /** Closes the connection. */
@@ -27,23 +39,8 @@ export interface TextSocket {
   addEventListener?: AddEventListener;
 }
 
-/**
- * A port of a `MessageChannel`. It does not report what it has yet to send, so the hub does not notice a slow reader at
- * its other end.
- */
-export interface MessagePortSocket {
-  /** Sends one frame. */
-  postMessage(text: string): unknown;
-  /** Closes the connection. */
-  close?(): unknown;
-  /** Starts to receive messages. */
-  start?(): unknown;
-  /** Adds a listener. */
-  addEventListener: AddEventListener;
-}
-
-/** Any socket that a hub accepts. */
-export type HubSocket = TextSocket | MessagePortSocket;
+/** Any socket that a hub accepts. A port does not report unsent bytes, so the hub notices no slow reader there. */
+export type HubSocket = TextSocket | Port;
 
 /** The type of `addEventListener` on all platforms. */
 // deno-lint-ignore no-explicit-any -- each platform has its own type of event, and a listener for one of them takes no other
@@ -59,6 +56,10 @@ const MAX_REASON_BYTES = 123;
  * closed.
  */
 export class SocketAdapter {
+  /** Whether the client accepts a long message in fragments. */
+  usesFragments = false;
+  /** Removes the listeners of a port, which may outlive its connection. */
+  stopListening = (): void => {};
   readonly #socket: HubSocket;
 
   constructor(socket: HubSocket) {
@@ -82,9 +83,11 @@ export class SocketAdapter {
   }
 
   /** Sends frames in a row. Drops them if the socket is closing. */
-  sendAll(messages: readonly { readonly text: string }[]): void {
-    if ("sendAll" in this.#socket) this.#socket.sendAll?.(messages);
-    else for (const { text } of messages) this.#send(text);
+  sendAll(messages: readonly SocketMessage[]): void {
+    // A message beyond the write budget is always sent alone.
+    if (this.usesFragments && messages[0].text.length > MAX_SOCKET_BYTES) messages = messages.map(addFragments);
+    if ("sendAll" in this.#socket) return void this.#socket.sendAll?.(messages);
+    for (const { text, fragments = [text] } of messages) fragments.forEach((frame) => this.#send(frame));
   }
 
   /** Bytes that it holds and has not sent; 0 if it does not report them. */
@@ -103,8 +106,9 @@ export class SocketAdapter {
   close(code: number, reason: string): void {
     const socket = this.#socket;
     try {
-      if ("postMessage" in socket) socket.close?.();
-      else socket.close(code, truncateCloseReason(reason));
+      if (!("postMessage" in socket)) return void socket.close(code, truncateCloseReason(reason));
+      socket.postMessage(formatHubMessage("__closed", { code, reason }));
+      closePort(socket);
     } catch {
       // The socket had not opened, or has closed.
     }
@@ -124,6 +128,10 @@ export class SocketAdapter {
     getBackpressure: () => Promise<unknown> | undefined,
   ): void {
     const socket = this.#socket;
+    if ("postMessage" in socket) {
+      this.stopListening = listenToPort(socket, onMessage, onClose);
+      return;
+    }
     if ("binaryType" in socket) socket.binaryType = "arraybuffer";
     socket.addEventListener?.("message", (event: { readonly data: unknown }) => {
       onMessage(event.data);
@@ -132,8 +140,16 @@ export class SocketAdapter {
     });
     socket.addEventListener?.("close", onClose);
     socket.addEventListener?.("error", onClose);
-    if ("postMessage" in socket) socket.start?.();
   }
+}
+
+/** Each message is split once, so that its receivers share the memory of the frames. */
+const fragmentedMessages = new WeakMap<SocketMessage, SocketMessage>();
+
+function addFragments(message: SocketMessage): SocketMessage {
+  const fragmented = fragmentedMessages.get(message) ?? { text: message.text, fragments: splitMessage(message.text) };
+  fragmentedMessages.set(message, fragmented);
+  return fragmented;
 }
 
 function truncateCloseReason(reason: string): string {

@@ -186,7 +186,8 @@ export class EventTree {
 
   /** Returns the bus as a publisher whose events `topics/` shows at once. */
   #wrapPublisher(): Pick<Bus, "publish" | "enqueue"> {
-    const wrap = (publish: Bus["publish"]): Bus["publish"] => (topic, payload, options) => {
+    type Enqueue = NonNullable<Bus["enqueue"]>;
+    const wrap = (publish: Enqueue): Enqueue => (topic, payload, options, series) => {
       const bytes = typeof payload === "string" ? utf8.encode(payload).length : payload.length;
       const refuse = (error: unknown): never => {
         const isTooLong = error instanceof RefusedEventError && bytes > MAX_PAYLOAD_BYTES;
@@ -201,13 +202,16 @@ export class EventTree {
         return published;
       };
       try {
-        return publish(topic, payload, options).then(record, refuse);
+        return publish(topic, payload, options, series).then(record, refuse);
       } catch (error) {
         return refuse(error);
       }
     };
     const bus = this.#bus;
-    return { publish: wrap((...event) => bus.publish(...event)), enqueue: bus.enqueue && wrap(bus.enqueue.bind(bus)) };
+    return {
+      publish: wrap((topic, payload, options) => bus.publish(topic, payload, options)),
+      enqueue: bus.enqueue && wrap(bus.enqueue.bind(bus)),
+    };
   }
 
   #openEvents(format: EventFormat, openMode: OpenMode, writeOnlyMessage: string): OpenFile | Promise<OpenFile> {

@@ -4,7 +4,7 @@ import { encodeHeaders, toMsgHdrs } from "../../../../lib/backends/nats/headers.
 import { NatsBus } from "../../../../lib/backends/nats/nats_bus.ts";
 import { formatTime } from "../../../../lib/platform/time/clock.ts";
 import { HubBus, serveHub } from "../../../../lib/servers/hub/mod.ts";
-import { SpokeState } from "../../../../lib/spoke/mod.ts";
+import { Spoke } from "../../../../lib/spoke/mod.ts";
 import { Switchboard } from "../../../servers/hub/switchboard.ts";
 import { until } from "../../../support/deadline.ts";
 import { decodePayloads, take, takeTexts } from "../../../support/reading.ts";
@@ -65,7 +65,8 @@ Deno.test("a state holds the last event of a stream, even if an earlier one has 
   await using bus = new NatsBus(server.url(), { stream: "EVENTS", createStream: true });
   await bus.publish("light", JSON.stringify("on"));
   await using hub = await serveHub(bus, { port: 0 });
-  await using state = new SpokeState(hub.url.replace("http", "ws"), "light");
+  await using spoke = new Spoke(hub.url);
+  const state = spoke.state("light");
   await state.ready;
   assert.equal(state.get("light")?.detail, "on");
   await publishBehind(server, "light", JSON.stringify("off"));

@@ -44,8 +44,7 @@ for (const kind of ["memory", "directory"]) {
       via: payload === "bad" ? [""] : undefined,
     }));
     await assert.rejects(Array.fromAsync(publishInOrder(client, series)), /"via" takes/);
-    assert.ok(client.pipeline);
-    await client.pipeline("n", "end");
+    await client.enqueue("n", "end", {}, {});
     assert.deepEqual((await take(events, 3)).map((event) => event.text()), ["a", "b", "end"]);
   });
 }

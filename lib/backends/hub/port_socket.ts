@@ -1,0 +1,120 @@
+/**
+ * A port or a worker as the socket of a client. The other end is a hub, a relay, or a peer: another client.
+ *
+ * The client sends its offer of the extensions until the other end answers, since a worker drops the messages that come
+ * before it listens. A client that receives an offer has found a peer.
+ *
+ * Peers need no hub. Each sends all its events, and the other one acknowledges and filters them. The socket answers
+ * its own client's requests as a hub on `mem:` would. So no heartbeat reaches a peer, which may compute for minutes.
+ *
+ * @module
+ */
+import { generateIdentity } from "../../core/bus/identity.ts";
+import { closePort, listenToPort, type Port } from "../../platform/network/port.ts";
+import { formatEpochMs, type Timer } from "../../platform/time/clock.ts";
+import { type Envelope, isControl } from "../../protocols/hub/envelope.ts";
+import { EXTENSIONS_OFFER } from "../../protocols/hub/founding.ts";
+import { formatHubMessage, isClientMessageType, readMembers } from "../../protocols/hub/message.ts";
+import { parseIncoming } from "./incoming.ts";
+
+const OFFER_INTERVAL_MS = 250;
+const CONNECTING = 0;
+const OPEN = 1;
+const CLOSED = 3;
+
+type EventType = "open" | "message" | "error" | "close";
+
+/** A port with the interface of a `WebSocket`, for one listener of each type. */
+export class PortSocket {
+  readonly protocol = "";
+  readyState = CONNECTING;
+  readonly #port: Port;
+  readonly #listeners: { [Type in EventType]?: (event: object) => void } = {};
+  readonly #stopListening: () => void;
+  readonly #offerTimer: Timer;
+  readonly #idPrefix = generateIdentity();
+  #hasPeer = false;
+
+  constructor(port: Port) {
+    this.#port = port;
+    this.#stopListening = listenToPort(port, (data) => this.#receive(data), (reason) => this.#end({ reason }));
+    this.#offerTimer = setInterval(() => port.postMessage(EXTENSIONS_OFFER), OFFER_INTERVAL_MS);
+    port.postMessage(EXTENSIONS_OFFER);
+  }
+
+  addEventListener(type: EventType, listener: (event: object) => void): void {
+    this.#listeners[type] = listener;
+  }
+
+  send(text: string): void {
+    if (!this.#hasPeer) return void this.#port.postMessage(text);
+    const envelope: Envelope = JSON.parse(text);
+    if (isControl(envelope)) this.#answerRequest(envelope);
+    else this.#publishToPeer(envelope);
+  }
+
+  close(code = 1000): void {
+    if (this.readyState === CLOSED) return;
+    if (this.#hasPeer) this.#port.postMessage(formatHubMessage("__closed", { code, reason: "the peer has closed" }));
+    this.#end({ code });
+  }
+
+  #receive(data: unknown): void {
+    if (typeof data !== "string") return;
+    if (data === EXTENSIONS_OFFER) {
+      this.#port.postMessage(formatHubMessage("__peer", null));
+      return this.#open(true);
+    }
+    const message = parseIncoming(data);
+    if (message?.type === "__agreed" || message?.type === "__peer") return this.#open(message.type === "__peer");
+    if (message === undefined || this.readyState !== OPEN) return;
+    if (message.type === "__closed") return this.#end(message.payload);
+    if (message.type !== "event" || !this.#hasPeer) return this.#deliver(data);
+    const { ref, at = "", time = "" } = message.envelope;
+    this.#port.postMessage(formatHubMessage("__published", { ref, at, time }));
+    this.#deliver(JSON.stringify({ ...message.envelope, ref: undefined }));
+  }
+
+  #open(hasPeer: boolean): void {
+    if (this.readyState !== CONNECTING) return;
+    clearInterval(this.#offerTimer);
+    this.readyState = OPEN;
+    this.#hasPeer = hasPeer;
+    this.#listeners.open?.({});
+  }
+
+  #publishToPeer({ ref, ...envelope }: Envelope): void {
+    if ((envelope.due ?? envelope.cron ?? envelope.deduplication_id) !== undefined) {
+      return this.#refuse(ref, "delayed events or deduplication");
+    }
+    const event = { ...envelope, at: `${this.#idPrefix}-${ref}`, time: formatEpochMs(Date.now()) };
+    this.#port.postMessage(JSON.stringify({ ...event, ref }));
+    this.#deliver(JSON.stringify(event));
+  }
+
+  #answerRequest({ type, payload, ref }: Envelope): void {
+    if (!isClientMessageType(type)) return;
+    const { topic, replay } = readMembers<"__subscribe">(payload);
+    if (type === "__ping") this.#deliver(formatHubMessage("__pong", payload));
+    else if (type === "__subscribe" && replay === 0) this.#deliver(formatHubMessage("__subscribed", { ref, topic }));
+    else if (ref !== undefined) this.#refuse(ref, "stored events, presence or jobs");
+  }
+
+  #refuse(ref: unknown, features: string): void {
+    const reason = `the other end is a Spoke, so it has no ${features}; use a Hub there`;
+    this.#deliver(formatHubMessage("__error", { ref, code: "unsupported", reason, refused: true }));
+  }
+
+  /** A socket never calls its client from within `send`. All messages take this path, so they keep their order. */
+  #deliver(data: string): void {
+    queueMicrotask(() => this.#listeners.message?.({ data }));
+  }
+
+  #end(event: { readonly code?: number; readonly reason?: string }): void {
+    this.readyState = CLOSED;
+    clearInterval(this.#offerTimer);
+    this.#stopListening();
+    closePort(this.#port);
+    queueMicrotask(() => this.#listeners.close?.(event));
+  }
+}

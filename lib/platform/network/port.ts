@@ -1,0 +1,71 @@
+/**
+ * The channels between threads, behind one interface: a `MessagePort`, a `Worker` of the web or of Node, and the global
+ * scope of a worker.
+ *
+ * @module
+ */
+
+/** One end of a channel between threads. */
+export type Port = WebPort | NodeWorker;
+
+/** A `MessagePort`, a `Worker` of the web, or `self` in such a worker. */
+export interface WebPort {
+  /** Sends one message. */
+  postMessage(text: string): unknown;
+  /** Adds a listener. */
+  addEventListener(type: string, listener: (event: object) => void): unknown;
+  /** Removes a listener. */
+  removeEventListener(type: string, listener: (event: object) => void): unknown;
+  /** Starts to receive messages. Only a `MessagePort` has it. */
+  start?(): unknown;
+  /** Closes a `MessagePort`. */
+  close?(): unknown;
+}
+
+/** A `Worker` of `node:worker_threads`. */
+export interface NodeWorker {
+  /** Sends one message. */
+  postMessage(text: string): unknown;
+  /** Adds a listener. */
+  on(type: string, listener: (value: unknown) => void): unknown;
+  /** Removes a listener. */
+  off(type: string, listener: (value: unknown) => void): unknown;
+}
+
+/**
+ * Receives the messages of a port that are text or bytes. Others belong to the program, which may use the port, too.
+ *
+ * @param onClose is called if the platform reports that the other end has closed or failed. Few platforms do
+ * @returns a function that stops listening
+ */
+export function listenToPort(
+  port: Port,
+  onMessage: (data: unknown) => void,
+  onClose: (reason: string) => void,
+): () => void {
+  const receive = (data: unknown) => {
+    if (typeof data === "string" || data instanceof ArrayBuffer || ArrayBuffer.isView(data)) onMessage(data);
+  };
+  if (!("addEventListener" in port)) {
+    const listeners = Object.entries({ message: receive, exit: () => onClose("the worker has exited") });
+    for (const [type, listener] of listeners) port.on(type, listener);
+    return () => listeners.forEach(([type, listener]) => port.off(type, listener));
+  }
+  const listeners = Object.entries({
+    message: (event: object) => receive("data" in event ? event.data : undefined),
+    close: () => onClose("the connection ended"),
+    error(event: object) {
+      // In a browser, a worker outlives an uncaught exception. An error without a message means that it did not load.
+      if (!("message" in event)) onClose("the worker did not load");
+      else if ("Deno" in globalThis && "terminate" in port) onClose(`the worker has failed: ${event.message}`);
+    },
+  });
+  for (const [type, listener] of listeners) port.addEventListener(type, listener);
+  port.start?.();
+  return () => listeners.forEach(([type, listener]) => port.removeEventListener(type, listener));
+}
+
+/** Closes a `MessagePort`. A worker is the program's to terminate, and the `close` of its scope would do that. */
+export function closePort(port: Port): void {
+  if ("start" in port) port.close?.();
+}

@@ -1,0 +1,77 @@
+/**
+ * Splits a long message into several WebSocket messages, and joins them again.
+ *
+ * A `WebSocket` reports nothing until a whole message has arrived. On a slow link, a long one would look like silence,
+ * and the heartbeat would close the connection at each attempt. Fragments show the progress.
+ *
+ * Each fragment is a marker and a part of the text: `+` if another one follows, and `.` for the last.
+ *
+ * @module
+ */
+
+/** Characters of a fragment. They take two seconds at 128 kbit/s, or up to six if they are not ASCII. */
+const FRAGMENT_LENGTH = 32 * 1024;
+
+/** Minimum characters of a fragment that is not the last. Each takes memory besides its text. */
+const MIN_FRAGMENT_LENGTH = 1024;
+
+/** Characters that are kept of an oversized message. Its end has the `ref` for the refusal. */
+const TAIL_LENGTH = 100;
+
+/** Returns the fragments of a message, or the message itself if it is short. */
+export function splitMessage(text: string): string[] {
+  if (text.length <= FRAGMENT_LENGTH) return [text];
+  const parts = splitText(text, FRAGMENT_LENGTH);
+  return parts.map((part, index) => (index < parts.length - 1 ? "+" : ".") + part);
+}
+
+/** Splits a text into parts of `length` characters at most, which must be 2 or more. Surrogate pairs stay whole. */
+export function splitText(text: string, length: number): string[] {
+  const parts = [];
+  for (let start = 0, end; start < text.length; start = end) {
+    end = start + length;
+    if (/[\udc00-\udfff]/.test(text.charAt(end))) end--;
+    parts.push(text.slice(start, end));
+  }
+  return parts;
+}
+
+/** Joins the fragments that one connection receives. */
+export class MessageAssembler {
+  readonly #maxSize: number;
+  #text = "";
+  #size = 0;
+
+  /** @param maxSize Of a larger message, it keeps only the size and the end. */
+  constructor(maxSize: number) {
+    this.#maxSize = maxSize;
+  }
+
+  /** Characters that it holds of the incomplete message. */
+  get length(): number {
+    return this.#text.length;
+  }
+
+  /** Whether a WebSocket message is the next fragment. */
+  isFragment(data: string): boolean {
+    return data[0] === "+" ? data.length > MIN_FRAGMENT_LENGTH : data[0] === "." && this.#size > 0;
+  }
+
+  /** Adds a fragment, whose size is in the unit of `maxSize`. Returns the message once it is complete. */
+  add(fragment: string, size: number): { readonly text: string; readonly size: number } | undefined {
+    this.#text += fragment.slice(1);
+    this.#size += size - 1;
+    // A slice alone would keep the whole text in memory.
+    if (this.#size > this.#maxSize) this.#text = [...this.#text.slice(-TAIL_LENGTH)].join("");
+    if (fragment[0] === "+") return undefined;
+    const message = { text: this.#text, size: this.#size };
+    this.clear();
+    return message;
+  }
+
+  /** Drops the incomplete message. */
+  clear(): void {
+    this.#text = "";
+    this.#size = 0;
+  }
+}

@@ -1,0 +1,41 @@
+/**
+ * The client without `work`, as a hub serves it in `/spoke.js`. A page that takes no jobs does not load their code.
+ *
+ * @module
+ */
+export type { Published, PublishOptions, RequestOptions } from "../core/bus/bus.ts";
+export { BusError, RefusedEventError, SlowConsumerError } from "../platform/errors/bus_error.ts";
+export type { ErrorCode } from "../platform/errors/error_code.ts";
+export { reply, RequestError } from "../core/bus/request.ts";
+export type { NodeWorker, Port, WebPort } from "../platform/network/port.ts";
+export { TopicError } from "../core/event/topic.ts";
+export type { TypeAndId } from "../core/event/type_and_id.ts";
+export type {
+  AnyEvents,
+  DeclaredName,
+  EventArguments,
+  EventMap,
+  ExtractPayload,
+  PayloadByName,
+  SubscribeArguments,
+  UndeclaredFilter,
+  UndeclaredName,
+} from "../core/event/typed_events.ts";
+export { FilterError } from "../core/filter/filter.ts";
+export {
+  Spoke,
+  type SpokeOptions,
+  type SpokePublishOptions,
+  type SpokeStatusType,
+  type SpokeTransport,
+} from "./spoke.ts";
+export type { ClientSocket, Transport } from "../backends/hub/transport.ts";
+export type { TokenProvider, TokenSource } from "../backends/hub/token_source.ts";
+export type { HubResponse } from "../backends/hub/http_request.ts";
+export { SpokeEvent, type SpokeEventInit, type SpokeListener, type SpokeStatus } from "./event.ts";
+export { SpokeState } from "./state.ts";
+export type { SpokeSubscribeOptions, SpokeSubscription } from "./subscription.ts";
+export { SpokeRelay } from "./relay.ts";
+export type { SpokeHistoryOptions, SpokeHistoryPage } from "./history.ts";
+export type { SpokePresence, SpokePresenceEvents, SpokePresenceOptions } from "./presence.ts";
+export type { PresenceMember } from "../protocols/hub/presence.ts";
