@@ -288,7 +288,8 @@ Deno.test("a listener with `once` that adds itself again misses no event", async
   await using hub = new ScriptedHub();
   await using spoke = new Spoke(hub.url);
   const heard: unknown[] = [];
-  const listen = (): void => spoke.addEventListener("n", ({ detail }) => (heard.push(detail), listen()), { once: true });
+  const listen = (): void =>
+    spoke.addEventListener("n", ({ detail }) => (heard.push(detail), listen()), { once: true });
   listen();
   const peer = await hub.next();
   await peer.accept("p0");

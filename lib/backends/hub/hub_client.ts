@@ -85,7 +85,7 @@ export interface ClientObserver {
 /** A client of a hub. It connects at once. */
 export class HubClient {
   readonly transport: Transport;
-  readonly observers = new Set<ClientObserver>();
+  readonly observers: Set<ClientObserver> = new Set();
   readonly subscriptions: ClientSubscriptions;
   readonly events: PublishQueue;
   readonly #timing: ClientTiming;

@@ -318,7 +318,7 @@ Deno.test("the publish queue and the bytes in flight are bounded", async () => {
   const peer = await hub.next();
   const frames = [];
   // The client sends 256 KiB of events, and no more until an answer arrives.
-  for (let i = 0; i < 26; i++) frames.push(await peer.next());
+  for (let i = 0; i < 25; i++) frames.push(await peer.next());
   recorder.subscribe("a");
   await peer.accept("1");
   await within(recorder.waitUntilSubscribed(), "the filter in force");

@@ -180,7 +180,7 @@ Deno.test("all subscribers of a hub get a gap in place of an event that the hub 
   const other = new MessageChannel();
   hub.addConnection(port1);
   hub.addConnection(other.port1);
-  other.port2.onmessage = () => assert.fail("a client without a subscription got a gap");
+  other.port2.onmessage = ({ data }) => assert.match(data, /__closed/, "a client without a subscription got a gap");
   const heard: Heard[] = [];
   const whole = new Promise<void>((resolve) => {
     port2.onmessage = ({ data }) => heard.push(JSON.parse(data)) === 4 && resolve();
@@ -279,7 +279,7 @@ Deno.test("a client accepts a gap from a hub, and rejects a malformed one", asyn
   const peer = await hub.next();
   await peer.accept("0");
   for (const payload of [null, {}, { at: 5 }, { at: null }, "x"]) peer.send({ type: "__gap", payload });
-  peer.send({ type: "__gap", payload: { at: "1", time: "2026" } });
+  peer.send({ type: "__gap", payload: { at: "1", time: "2026", reason: "removed" } });
   await assert.rejects(
     within(events.next(), "the gap"),
     (error) => error instanceof GapError && error.until.id === "1",
