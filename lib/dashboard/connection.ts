@@ -17,7 +17,7 @@ import { checkTopic } from "../core/event/topic.ts";
 import { filterCovers } from "../core/filter/filter.ts";
 import { BusError } from "../platform/errors/bus_error.ts";
 import { errorMessage } from "../platform/runtime/errors.ts";
-import { formatEnvelope } from "../protocols/hub/envelope.ts";
+import { formatJsonEnvelope } from "../protocols/hub/founding.ts";
 import { CLOSE_UNAUTHORIZED } from "../protocols/hub/subprotocols.ts";
 import type { PageEvent } from "./events/ring.ts";
 import { type ReadStored, readStored } from "./events/stored.ts";
@@ -28,8 +28,6 @@ const INITIAL_REPLAY_EVENTS = 50;
 const DEDUPLICATION_WINDOW_EVENTS = 10_000;
 
 const MATCH_ALL: readonly string[] = [">"];
-
-const utf8 = new TextEncoder();
 
 /** The browser adds the cookie with the token. */
 const HUB_ADDRESS = resolveHubAddress();
@@ -133,15 +131,16 @@ export class Connection {
   /**
    * Publishes an event.
    *
+   * @param json The value of its payload, on one line.
    * @throws {TopicError} If the topic breaks a rule.
    * @throws {BusError} If there is no connection, or the hub refuses the event.
    */
-  async publish(topic: string, payload: string): Promise<Published> {
+  async publish(topic: string, json: string): Promise<Published> {
     checkTopic(topic);
     if (this.#isDisconnected) throw new BusError("unavailable", "There is no connection to the hub now.");
     // An event that is published before the page has subscribed would not appear in it.
     await this.#subscribing;
-    return await this.#client.events.publish(topic, formatEnvelope({ topic, payload: utf8.encode(payload) }));
+    return await this.#client.events.publish(topic, formatJsonEnvelope(topic, json));
   }
 
   #connect(): HubClient {

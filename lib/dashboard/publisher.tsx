@@ -5,8 +5,7 @@
  * @module
  */
 import { useSignal } from "@preact/signals";
-import { jsonToPayload } from "../core/event/readable_payload.ts";
-import { parseExactJson } from "../platform/encoding/json.ts";
+import { parseExactJson, stringifyJson } from "../platform/encoding/json.ts";
 import { errorMessage } from "../platform/runtime/errors.ts";
 import { formatEventTime } from "./format.ts";
 import { connection, isConnected } from "./state.ts";
@@ -27,8 +26,8 @@ export function PublishForm() {
     event.preventDefault();
     outcome.value = { text: "Publishing…", class: "note" };
     try {
-      const text = kind.value === "json" ? compactJson(payload.value) : payload.value;
-      const { time } = await connection.publish(topic.value.trim(), text);
+      const json = kind.value === "json" ? compactJson(payload.value) : JSON.stringify(payload.value);
+      const { time } = await connection.publish(topic.value.trim(), json);
       outcome.value = { text: `Published at ${formatEventTime(time)}`, class: "good" };
     } catch (error) {
       outcome.value = { text: errorMessage(error), class: "bad" };
@@ -68,7 +67,7 @@ export function PublishForm() {
  */
 function compactJson(text: string): string {
   try {
-    return jsonToPayload(parseExactJson(text));
+    return stringifyJson(parseExactJson(text));
   } catch (error) {
     throw new Error(`This is not JSON: ${errorMessage(error)}`);
   }

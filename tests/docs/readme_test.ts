@@ -8,7 +8,7 @@ import { runPage } from "../integration/docs/page.ts";
 const CURL = `curl() {
   [[ $# = 3 && $1 = -d ]] && '${Deno.execPath()}' eval '
     const [body, url] = Deno.args;
-    Deno.exit((await fetch(url, { method: "POST", body })).ok ? 0 : 1);' "$2" "$3"
+    Deno.exit((await fetch(url, { method: "POST", body: new Blob([body]) })).ok ? 0 : 1);' "$2" "$3"
 }
 `;
 

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { removeTextMark } from "../../core/event/text_mark.ts";
 import { eventNameToTopic, topicToTypeAndId, typeAndIdToTopic } from "../../core/event/type_and_id.ts";
 import { isLiteral } from "../../core/filter/filter.ts";
 import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
@@ -71,13 +72,16 @@ export function toFoundingFrame(server: string, topic: string, envelope: string)
         code: "unsupported",
       },
     );
-  const members = toRecord(JSON.parse(envelope));
+  const sent = toRecord(JSON.parse(envelope));
+  const event = toReceivedEvent(toReceivedEnvelope(sent), envelope);
+  const headers = event?.envelope.headers;
+  // The quotes of a string in the frame replace the text mark.
+  const members: Record<string, unknown> = { ...sent, headers: headers && removeTextMark(headers) };
   for (const [member, extension] of Object.entries(EXTENSION_MEMBERS)) {
-    if (member in members) return createRefusal(extension);
+    if (members[member] !== undefined) return createRefusal(extension);
   }
-  const event = toReceivedEvent(toReceivedEnvelope(members), envelope);
   const payload = event && tryOrUndefined(() => decodeExactPayload(event));
-  return (payload && formatFoundingEnvelope({ topic, payload })) ?? createRefusal("binary or deeply nested payloads");
+  return (payload && formatFoundingEnvelope({ topic, payload, headers })) ?? createRefusal("binary or deeply nested payloads");
 }
 
 /**

@@ -4,7 +4,8 @@
  * @module
  */
 import { BusError } from "../../platform/errors/bus_error.ts";
-import { type EventHead, type EventKey, MAX_PAYLOAD_BYTES } from "./event.ts";
+import type { EventHead, EventKey } from "./event.ts";
+import { MAX_PAYLOAD_BYTES } from "./limits.ts";
 
 /** A subscription cannot read one event. It continues with the next one. */
 export class UnreadableEventError extends BusError {

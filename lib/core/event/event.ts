@@ -4,15 +4,9 @@
  * @module
  */
 import { isInFuture } from "../../platform/time/clock.ts";
+import { readPayload } from "./readable_payload.ts";
 
-/**
- * Maximum bytes of a payload that a bus takes and delivers: 10 MiB.
- *
- * JSON may need six characters for one byte. A payload of this size, as JSON, still fits in a WebSocket frame of
- * 64 MiB, the longest that Deno's client takes. Parsing it takes 2 s of a processor and 0.9 GB at worst. A payload of
- * 64 MiB would take 14 s and 3.7 GB.
- */
-export const MAX_PAYLOAD_BYTES = 10 * 1024 * 1024;
+export { MAX_PAYLOAD_BYTES } from "./limits.ts";
 
 /** The parts of an event. */
 export interface EventParts {
@@ -54,6 +48,7 @@ const utf8 = new TextDecoder();
  * const event = new BusEvent({ id: "1", time: "2026-05-08T12:34:56.123456789Z", topic: "crossing", payload });
  * assert.equal(event.text(), '{"light":"red"}');
  * assert.equal(event.json<{ light: string }>().light, "red");
+ * assert.deepEqual(event.value(), { light: "red" });
  * ```
  */
 export class BusEvent implements EventParts {
@@ -93,6 +88,19 @@ export class BusEvent implements EventParts {
    */
   json<Value = unknown>(): Value {
     return JSON.parse(this.text());
+  }
+
+  /**
+   * Returns the value that was published, as `SpokeEvent.detail` has it. Unlike {@linkcode BusEvent.json}, it follows
+   * the `content-type`, and never throws.
+   *
+   * @returns a JSON value or a string; `null` for bytes that are not UTF-8, and for JSON that is too complex. Whether
+   * it is a `Value` is not checked
+   */
+  value<Value = unknown>(): Value {
+    const readable = readPayload(this.payload, this.headers);
+    // Only the caller knows the type of its events.
+    return (readable?.json === undefined ? readable?.text ?? null : readable.json.value) as Value;
   }
 
   /**

@@ -8,6 +8,7 @@ import { tryDecodeUtf8 } from "../../platform/encoding/bytes.ts";
 import { fitsParserLimits, replaceLoneSurrogates } from "../../platform/encoding/json.ts";
 import type { BusEvent, EventHeaders } from "./event.ts";
 import { isJsonMediaType, jsonToPayload, readPayload } from "./readable_payload.ts";
+import { markText } from "./text_mark.ts";
 
 const DEL = 0x7f;
 /**
@@ -113,7 +114,9 @@ export function formatPayloadMembers(
   const { value } = json;
   const wellFormed = replaceLoneSurrogates(text);
   const member = `"payload":${toSingleLineJson(wellFormed)}`;
-  const isRestorable = typeof value === "string" ? jsonToPayload(value, headers) === text : isLossless(text, value);
+  const isRestorable = typeof value === "string"
+    ? jsonToPayload(value, markText(value, headers)) === text
+    : isLossless(text, value);
   return wellFormed === text && isRestorable ? member : `${member},${formatBase64Member(payload)}`;
 }
 

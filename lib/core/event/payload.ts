@@ -5,7 +5,8 @@
  */
 import { RefusedEventError } from "../../platform/errors/bus_error.ts";
 import { OversizedEventError } from "./errors.ts";
-import { type BusEvent, MAX_PAYLOAD_BYTES } from "./event.ts";
+import type { BusEvent } from "./event.ts";
+import { MAX_PAYLOAD_BYTES } from "./limits.ts";
 
 const utf8 = new TextEncoder();
 

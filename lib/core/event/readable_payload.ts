@@ -1,18 +1,15 @@
 /**
- * Converts between a payload and its JSON value, for every interface. The event's `content-type` decides:
- *
- * | `content-type`               | the payload `42` is | the string `"42"` is stored as | and `"red"` as |
- * | ---------------------------- | ------------------- | ------------------------------ | -------------- |
- * | `application/json`, `…+json` | a number            | `"42"`                         | `"red"`        |
- * | any other                    | a string            | `42`                           | `red`          |
- * | none                         | a number            | `"42"`                         | `red`          |
+ * Converts between a payload and its JSON value, for every interface. "Payload types" in `docs/reference/http.md` has
+ * the rule.
  *
  * @module
  */
 import { tryDecodeUtf8 } from "../../platform/encoding/bytes.ts";
 import { isTooComplex, JsonText, MAX_VALUE_DEPTH } from "../../platform/encoding/json.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
-import type { EventHeaders } from "./event.ts";
+
+/** The header of an event that decides how its payload is read. */
+type TypeHeader = { readonly "content-type"?: string };
 
 /** A payload that is text. */
 export interface ReadablePayload {
@@ -35,7 +32,7 @@ export function isJsonMediaType(type: string): boolean {
  *
  * @returns `undefined` if the payload is not UTF-8, or looks like JSON that is too complex
  */
-export function readPayload(payload: Uint8Array, headers?: EventHeaders): ReadablePayload | undefined {
+export function readPayload(payload: Uint8Array, headers?: TypeHeader): ReadablePayload | undefined {
   const text = tryDecodeUtf8(payload);
   if (text === undefined) return undefined;
   const type = headers?.["content-type"];
@@ -45,19 +42,23 @@ export function readPayload(payload: Uint8Array, headers?: EventHeaders): Readab
 }
 
 /**
- * Converts a JSON value to a payload. A string follows the table above; any other value becomes its JSON text.
+ * Converts a JSON value to a payload. A string stays as it is, unless it would then be read as another value: a
+ * publisher prevents that with `markText`. Any other value becomes its JSON text.
  *
  * @param value a JSON value, or a {@linkcode JsonText}
  */
-export function jsonToPayload(value: unknown, headers?: EventHeaders): string {
+export function jsonToPayload(value: unknown, headers?: TypeHeader): string {
   if (value instanceof JsonText) return value.text;
   if (typeof value !== "string") return JSON.stringify(value);
   const type = headers?.["content-type"];
   if (type) return isJsonMediaType(type) ? JSON.stringify(value) : value;
   // Half of a surrogate pair can be written in JSON, but not in UTF-8.
-  const isJson = !value.isWellFormed() ||
-    (JSON_START_PATTERN.test(value) && (isTooComplex(value, MAX_VALUE_DEPTH) || tryParseJson(value) !== undefined));
-  return isJson ? JSON.stringify(value) : value;
+  return !value.isWellFormed() || looksLikeJson(value) ? JSON.stringify(value) : value;
+}
+
+/** Whether a text without a `content-type` is read as something other than itself. */
+export function looksLikeJson(text: string): boolean {
+  return JSON_START_PATTERN.test(text) && (isTooComplex(text, MAX_VALUE_DEPTH) || tryParseJson(text) !== undefined);
 }
 
 function tryParseJson(text: string): { readonly value: unknown } | undefined {

@@ -58,5 +58,5 @@ async function readEvent(id: string) {
   const event = await connection.later.read(id);
   if (event === undefined) return "gone";
   const { topic, payload, time, headers } = event;
-  return { time, headers, payload: formatFullPayload(formatEnvelope({ topic, payload })) };
+  return { time, headers, payload: formatFullPayload(formatEnvelope({ topic, payload, headers })) };
 }

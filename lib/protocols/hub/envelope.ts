@@ -7,7 +7,7 @@
  *
  * `lib/core/event/type_and_id.ts` converts between an event's topic and its `type` and `id`.
  *
- * A payload is a JSON value. {@linkcode decodeEnvelopePayload} makes bytes of it and {@linkcode formatEnvelope} reads
+ * A payload is a JSON value. {@linkcode decodeEnvelopeContent} makes bytes of it and {@linkcode formatEnvelope} reads
  * them, so that every JSON value and every byte string passes every interface unchanged.
  *
  * @module
@@ -18,6 +18,7 @@ import type { BusEvent, EventHeaders } from "../../core/event/event.ts";
 import { isHeaders, MAX_HEADER_CHARACTERS } from "../../core/event/headers.ts";
 import { formatHeadersMember, formatPayloadMembers, type PayloadEncoding } from "../../core/event/json.ts";
 import { jsonToPayload } from "../../core/event/readable_payload.ts";
+import { type EventContent, markText } from "../../core/event/text_mark.ts";
 import { RESERVED_PREFIX, sanitizeTopic } from "../../core/event/topic.ts";
 import { topicToTypeAndId } from "../../core/event/type_and_id.ts";
 import { parseBase64 } from "../../platform/encoding/base64.ts";
@@ -192,7 +193,22 @@ export function isControl({ type }: Envelope): boolean {
 }
 
 /**
- * Returns the payload of an envelope for the bus, as {@linkcode jsonToPayload} converts it.
+ * Returns the payload and the headers that a hub stores for an envelope.
+ *
+ * @throws {EnvelopeError} If its `payload_base64` is not base64.
+ */
+export function decodeEnvelopeContent(envelope: Envelope): EventContent {
+  const headers = envelope.payload_base64 === undefined
+    ? markText(envelope.payload, envelope.headers)
+    : envelope.headers;
+  return {
+    payload: decodeEnvelopePayload(headers === envelope.headers ? envelope : { ...envelope, headers }),
+    headers,
+  };
+}
+
+/**
+ * Returns the payload that goes with the headers of an envelope, as {@linkcode jsonToPayload} converts it.
  *
  * @throws {EnvelopeError} If its `payload_base64` is not base64.
  */
@@ -205,7 +221,7 @@ export function decodeEnvelopePayload({ payload, payload_base64, headers }: Enve
 
 /**
  * Formats the envelope of an event. Its payload is the JSON value of the bytes, else a string. Where
- * {@linkcode decodeEnvelopePayload} would not return the same bytes, `payload_base64` has them as well. That is so for
+ * {@linkcode decodeEnvelopeContent} would not return the same bytes, `payload_base64` has them as well. That is so for
  * bytes that are not UTF-8, and for JSON that the hub would write in another way, such as with other white space.
  *
  * @param encoding It applies to the payload. `@default {"auto"}`

@@ -40,8 +40,10 @@ export function formatTypeAndId(topic: string): string {
  *
  * @returns `undefined` if no JSON value stands for the payload
  */
-export function formatFoundingEnvelope({ topic, payload }: Pick<BusEvent, "topic" | "payload">): string | undefined {
-  const decoded = readPayload(payload);
+export function formatFoundingEnvelope(
+  { topic, payload, headers }: Pick<BusEvent, "topic" | "payload" | "headers">,
+): string | undefined {
+  const decoded = readPayload(payload, headers);
   if (decoded === undefined) return undefined;
   const json = decoded.json === undefined ? JSON.stringify(decoded.text) : toSingleLineJson(decoded.text);
   return formatJsonEnvelope(sanitizeTopic(topic), json);

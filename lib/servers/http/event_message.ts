@@ -8,6 +8,7 @@
 import { Buffer } from "node:buffer";
 import type { EventHeaders } from "../../core/event/event.ts";
 import { readPayload } from "../../core/event/readable_payload.ts";
+import { TEXT_MARK } from "../../core/event/text_mark.ts";
 import { LARGE_MESSAGE_BYTES, yieldForLongStep } from "../../platform/async/event_loop.ts";
 import { tryDecodeUtf8 } from "../../platform/encoding/bytes.ts";
 import { HttpError } from "../../platform/network/http_error.ts";
@@ -21,7 +22,7 @@ const HEADER_PREFIX = "ollie-header-";
 const UNPREFIXED_HEADERS = /^(?:content-type|traceparent|tracestate|ce-.*)$/;
 
 /** Content types that `curl -d` and `fetch` add to any body. To set one on an event, a client prefixes the header. */
-const CLIENT_DEFAULT_CONTENT_TYPES = ["application/x-www-form-urlencoded", "text/plain;charset=UTF-8"];
+const CLIENT_DEFAULT_CONTENT_TYPES = ["application/x-www-form-urlencoded", TEXT_MARK];
 
 /** A header of an HTTP message, with its name in lower case. */
 export type HttpHeader = readonly [name: string, value: string];

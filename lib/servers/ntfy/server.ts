@@ -4,8 +4,10 @@
  * @module
  */
 import type { Bus, Published } from "../../core/bus/bus.ts";
+import { markText } from "../../core/event/text_mark.ts";
 import { compileFilters, toFilterList } from "../../core/filter/filter.ts";
 import { Semaphore } from "../../platform/async/semaphore.ts";
+import { tryDecodeUtf8 } from "../../platform/encoding/bytes.ts";
 import { formatPortableJson } from "../../platform/encoding/json.ts";
 import { throttleLog } from "../../platform/network/accept.ts";
 import { HttpError } from "../../platform/network/http_error.ts";
@@ -191,7 +193,10 @@ export class NtfyServer {
     // The permissions may have changed while the body arrived.
     const access = await this.#access.authenticate(authRequest);
     checkMayPublish(access, event.topic);
-    const headers = setPublisherHeader(event.headers, access, this.#options.bus);
+    const { bus } = this.#options;
+    // A message is text. On a bus without headers it stays unmarked, since ntfy's clients would show the quotes.
+    const marked = bus.capabilities.headers ? markText(tryDecodeUtf8(event.payload), event.headers) : event.headers;
+    const headers = setPublisherHeader(marked, access, bus);
     const { id, time } = await this.#publish({ ...event, headers }, access);
     return createJsonResponse(toNtfyMessage({ ...event, headers, id, time: event.due ?? time }));
   }

@@ -9,7 +9,8 @@
  */
 import type { Bus, Published } from "../../core/bus/bus.ts";
 import type { BusEvent } from "../../core/event/event.ts";
-import { jsonToPayload, readPayload } from "../../core/event/readable_payload.ts";
+import { jsonToPayload } from "../../core/event/readable_payload.ts";
+import { markText } from "../../core/event/text_mark.ts";
 import { topicToTypeAndId } from "../../core/event/type_and_id.ts";
 import {
   type AnyEvents,
@@ -98,8 +99,10 @@ export function createPubSub(source: Spoke | Bus): Record<keyof PubSub, unknown>
     async publish(type: string, ...args: EventArguments): Promise<Published> {
       const { topic, json } = parsePublishArguments(type, args);
       if (!("publishJson" in source)) return await source.publish(topicToTypeAndId(topic), args.at(-1));
-      // The bytes are those that a hub stores for the same payload.
-      return await source.publish(topic, jsonToPayload(JSON.parse(json)));
+      // The event is the one that a hub stores for the same payload.
+      const value: unknown = JSON.parse(json);
+      const headers = source.capabilities.headers ? markText(value) : undefined;
+      return await source.publish(topic, jsonToPayload(value, headers), { headers });
     },
 
     subscribe(type: string, ...args: SubscribeArguments<EventArguments, SpokeSubscribeOptions>): Payloads<unknown> {
@@ -138,17 +141,11 @@ function createPayloadRepeater(subscribe: () => SourceSubscription): Payloads<un
     }
   }(async (push, stop) => {
     try {
-      for await (const event of ensureSubscribed()) await push("detail" in event ? event.detail : decodeValue(event));
+      for await (const event of ensureSubscribed()) await push("detail" in event ? event.detail : event.value());
     } finally {
       // A loop does not cancel a subscription whose `next()` has rejected.
       subscription?.return();
       stop();
     }
   });
-}
-
-/** Reads a payload as a hub does for its clients. */
-function decodeValue({ payload, headers }: BusEvent): unknown {
-  const decoded = readPayload(payload, headers);
-  return decoded?.json === undefined ? decoded?.text ?? null : decoded.json.value;
 }

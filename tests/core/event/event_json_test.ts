@@ -33,7 +33,7 @@ Deno.test("an event as JSON has its payload as a JSON value or a string, and as 
     ["\x1b\x7f\x9b\u061c\u202e\u2066", '"payload":"\\u001b\\u007f\\u009b\\u061c\\u202e\\u2066"'],
     ['{"\x9b": "\\\\"}', '"payload":{"\\u009b": "\\\\"},"payload_base64":"eyLCmyI6ICJcXCJ9"'],
     ['"red"', '"payload":"red","payload_base64":"InJlZCI="'],
-    ['"12"', '"payload":"12"'],
+    ['"12"', '"payload":"12","payload_base64":"IjEyIg=="'],
     ["\ufeff1", '"payload":"\ufeff1"'],
     ["{", '"payload":"{"'],
     [Uint8Array.of(0xff, 0x00, 0x0a), '"payload":null,"payload_base64":"/wAK"'],

@@ -25,5 +25,5 @@ Deno.test("a page with eight EventSources can still publish, over HTTP/2", async
     const [navigation] = performance.getEntriesByType("navigation");
     return { payloads: await Promise.all(payloads), protocol: navigation.toJSON().nextHopProtocol };
   });
-  assert.deepEqual(heard, { payloads: [0, 1, 2, 3, 4, 5, 6, 7], protocol: "h2" });
+  assert.deepEqual(heard, { payloads: [..."01234567"], protocol: "h2" });
 });

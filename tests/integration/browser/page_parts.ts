@@ -6,7 +6,10 @@ import { until } from "../../support/deadline.ts";
 
 /** Publishes an event as `curl` would. */
 export async function publish(url: string, topic: string, payload: string | Uint8Array<ArrayBuffer>): Promise<void> {
-  const response = await fetch(`${url}/pub/${encodeURIComponent(topic)}`, { method: "POST", body: payload });
+  const response = await fetch(`${url}/pub/${encodeURIComponent(topic)}`, {
+    method: "POST",
+    body: new Blob([payload]),
+  });
   assert.equal(response.status, 201, await response.text());
 }
 

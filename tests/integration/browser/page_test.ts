@@ -56,8 +56,8 @@ Deno.test({ name: "the dashboard" }, async (t) => {
     await page.locator("#publish-button").click();
     await says(page, "#publish-outcome", /^Published/);
     let text = "";
-    while (!text.includes("payload_base64")) text += (await received.read()).value;
-    assert.equal(atob(/"payload_base64":"([^"]*)"/.exec(text)![1]), "1e3 ");
+    while (!/"payload".*\n/.test(text)) text += (await received.read()).value ?? assert.fail("the stream ended");
+    assert.match(text, /"payload":"1e3 ","headers":\{"content-type":"text\/plain;charset=UTF-8"\}/);
     await received.cancel();
 
     await page.locator("#publish-topic").fill("two words");

@@ -3,6 +3,7 @@ import fc from "fast-check";
 import { BusEvent } from "../../../lib/core/event/event.ts";
 import {
   appendMembers,
+  decodeEnvelopeContent,
   decodeEnvelopePayload,
   EnvelopeError,
   formatEnvelope,
@@ -70,8 +71,8 @@ Deno.test("a payload is a JSON value, a string, or base64", () => {
   assert.equal(envelope('{"a":1.0}'), '{"type":"message.sent","id":"conv-1","payload":{"a":1.0}}');
   assert.equal(envelope("red"), '{"type":"message.sent","id":"conv-1","payload":"red"}');
   assert.equal(envelope("red\n"), '{"type":"message.sent","id":"conv-1","payload":"red\\n"}');
-  assert.equal(envelope('"5"'), '{"type":"message.sent","id":"conv-1","payload":"5"}');
   // Bytes that could not be restored from their JSON value.
+  assert.equal(envelope('"5"'), '{"type":"message.sent","id":"conv-1","payload":"5","payload_base64":"IjUi"}');
   assert.equal(envelope("5\n"), '{"type":"message.sent","id":"conv-1","payload":5,"payload_base64":"NQo="}');
   assert.equal(envelope('"red"'), '{"type":"message.sent","id":"conv-1","payload":"red","payload_base64":"InJlZCI="}');
   assert.equal(
@@ -90,9 +91,9 @@ Deno.test("property: an envelope keeps every JSON value, and the digits of every
   fc.assert(
     fc.property(fc.jsonValue({ stringUnit: "binary" }), (value) => {
       const text = JSON.stringify({ type: "a", id: "", payload: value });
-      const payload = bytes(decodeEnvelopePayload(parseEnvelope(text)));
-      const received = JSON.parse(formatEnvelope(event("a", payload)));
-      assert.deepEqual(received, JSON.parse(text));
+      const { payload, headers } = decodeEnvelopeContent(parseEnvelope(text));
+      const received = JSON.parse(formatEnvelope({ topic: "a", payload: bytes(payload), headers }));
+      assert.deepEqual(received, { ...JSON.parse(text), ...headers && { headers } });
     }),
     { numRuns: 2000 },
   );
@@ -136,6 +137,8 @@ Deno.test("property: an envelope keeps every byte string", () => {
     fc.property(fc.oneof(fc.uint8Array(), json, padded, text), (payload) => {
       const envelope = parseEnvelope(formatEnvelope(event("a", payload)));
       assert.deepEqual(bytes(decodeEnvelopePayload(envelope)), payload);
+      const stored = decodeEnvelopeContent(envelope);
+      assert.deepEqual([bytes(stored.payload), stored.headers], [payload, undefined]);
     }),
     { numRuns: 5000 },
   );

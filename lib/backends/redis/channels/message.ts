@@ -4,16 +4,16 @@
  * @see https://the-guild.dev/graphql/yoga-server/docs/features/subscriptions
  * @module
  */
-import { MAX_PAYLOAD_BYTES } from "../../../core/event/event.ts";
+import { type EventHeaders, MAX_PAYLOAD_BYTES } from "../../../core/event/event.ts";
 import { jsonToPayload, readPayload } from "../../../core/event/readable_payload.ts";
 
 /**
- * Returns a payload as JSON: itself if it is JSON, and other text as a string.
+ * Returns a payload as JSON: itself if it is read as JSON, and other text as a string.
  *
  * @returns `undefined` if it is not text, or is JSON that is too complex
  */
-export function encodeChannelMessage(payload: Uint8Array): string | undefined {
-  const parsed = readPayload(payload);
+export function encodeChannelMessage(payload: Uint8Array, headers?: EventHeaders): string | undefined {
+  const parsed = readPayload(payload, headers);
   return parsed === undefined || parsed.json !== undefined ? parsed?.text : JSON.stringify(parsed.text);
 }
 

@@ -153,7 +153,10 @@ export class RedisPublisher {
     const command = [topic, payload, deduplicationId, fields.length, ...fields];
     if (this.#options.channels) {
       // The stream has the bytes themselves.
-      command.push(topicToChannel(topic), encodeChannelMessage(payload) ?? JSON.stringify(payload.toBase64()));
+      command.push(
+        topicToChannel(topic),
+        encodeChannelMessage(payload, options.headers) ?? JSON.stringify(payload.toBase64()),
+      );
     }
     if (deduplicationId !== "") command.push(DEDUPLICATION_WINDOW_SECONDS[deduplicationWindow]);
     this.#dropExpired();

@@ -6,6 +6,7 @@
 import type { Bus, Published, Publisher } from "../../../core/bus/bus.ts";
 import { publishInOrder, type SeriesEvent } from "../../../core/bus/publish/in_order.ts";
 import { EventLineError, parseEventLine } from "../../../core/bus/publish/json_line.ts";
+import { adaptTextMark } from "../../../core/event/text_mark.ts";
 import { TopicError } from "../../../core/event/topic.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { toErrorCode } from "../../../platform/errors/error_code.ts";
@@ -65,7 +66,10 @@ export async function createJsonParser(bus: Bus | undefined): Promise<(line: Uin
   // Ping to get the capabilities. Ignore a failure, which publishing the first line reports.
   await bus?.ping().catch(() => {});
   if (bus === undefined || bus.capabilities.headers) return parseJsonLine;
-  return (line) => ({ ...parseJsonLine(line), time: undefined });
+  return (line) => {
+    const event = parseJsonLine(line);
+    return { ...event, ...adaptTextMark(event, bus.capabilities), time: undefined };
+  };
 }
 
 /**

@@ -6,7 +6,8 @@
  */
 import { DirectoryPublisher } from "../../../backends/directory/publish/publisher.ts";
 import type { Published, Publisher, PublishOptions } from "../../../core/bus/bus.ts";
-import { type EventHeaders, MAX_PAYLOAD_BYTES } from "../../../core/event/event.ts";
+import type { EventHeaders } from "../../../core/event/event.ts";
+import { MAX_PAYLOAD_BYTES } from "../../../core/event/limits.ts";
 import { RETAIN_HEADER } from "../../../core/event/retained.ts";
 import { checkTopic } from "../../../core/event/topic.ts";
 import { writeAllSync } from "../../../platform/encoding/bytes.ts";

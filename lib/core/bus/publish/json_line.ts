@@ -11,6 +11,7 @@ import { normalizeTime, parseDue } from "../../../platform/time/parse.ts";
 import type { EventHeaders } from "../../event/event.ts";
 import { isHeaders } from "../../event/headers.ts";
 import { jsonToPayload } from "../../event/readable_payload.ts";
+import { type EventContent, markText } from "../../event/text_mark.ts";
 import type { PublishOptions } from "../bus.ts";
 import { isVia, MAX_HOPS } from "../identity.ts";
 import { isDeduplicationId, MAX_DEDUPLICATION_CHARACTERS } from "./options.ts";
@@ -56,11 +57,12 @@ export function parseEventLine(line: string): EventLine {
   if (deduplication_id !== undefined && !isDeduplicationId(deduplication_id)) {
     throw new EventLineError(`deduplication_id takes a text of 1 to ${MAX_DEDUPLICATION_CHARACTERS} characters`);
   }
+  const content = extractLineContent(line, members, headers);
   return {
     topic,
-    payload: extractLinePayload(line, members, headers),
+    payload: content.payload,
     ...via === undefined ? {} : { via },
-    ...headers === undefined ? {} : { headers },
+    ...content.headers === undefined ? {} : { headers: content.headers },
     ...original_time === undefined
       ? {}
       : { time: parseTimeMember(original_time, original_time === time ? "time" : "original_time") },
@@ -78,23 +80,27 @@ export function parseEventLine(line: string): EventLine {
  * @param line the JSON of an object
  * @param members the parsed line
  * @param headers They may declare the payload's type.
+ * @returns the payload, and the headers with the text mark if `payload` needs it
  * @throws {EventLineError} If the payload is missing or malformed.
  */
-export function extractLinePayload(
+export function extractLineContent(
   line: string,
   { payload, payload_text, payload_base64 }: Readonly<Record<string, unknown>>,
   headers: EventHeaders | undefined,
-): Uint8Array | string {
+): EventContent {
   if (payload_base64 !== undefined) {
     const bytes = parseBase64(payload_base64);
     if (bytes === undefined) throw new EventLineError("payload_base64 is not base64");
-    return bytes;
+    return { payload: bytes, headers };
   }
-  if (payload_text !== undefined) return parseStringMember(payload_text, "payload_text", "1.10");
-  if (typeof payload === "string") return jsonToPayload(payload, headers);
+  if (payload_text !== undefined) return { payload: parseStringMember(payload_text, "payload_text", "1.10"), headers };
+  if (typeof payload === "string") {
+    const marked = markText(payload, headers);
+    return { payload: jsonToPayload(payload, marked), headers: marked };
+  }
   const json = extractRawMember(line, "payload");
   if (json === undefined) throw new EventLineError(`the payload is missing: ${FORMAT_HINT}`);
-  return json;
+  return { payload: json, headers };
 }
 
 function parseTimeMember(text: unknown, name: string): string {

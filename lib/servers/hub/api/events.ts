@@ -175,7 +175,7 @@ export const PUBLISH = {
   summary: "Publish an event",
   description: "The event keeps the headers `Content-Type`, `Traceparent`, `Tracestate` and `CE-*`, and each " +
     "`Ollie-Header-NAME` as `NAME`. It does not keep the content types that `curl -d` and `fetch` add by " +
-    "themselves. A webhook keeps more headers.\n\n" +
+    "themselves, except that of `fetch` for a text that looks like JSON. A webhook keeps more headers.\n\n" +
     "In an outage, the request waits up to 30 seconds for the bus. After the error `unknown-outcome`, the event may " +
     "be stored. So send an `Idempotency-Key` if you will retry.",
   security: "publisher",

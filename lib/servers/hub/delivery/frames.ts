@@ -5,9 +5,12 @@
  */
 import type { Position } from "../../../core/bus/position/position.ts";
 import type { BusEvent } from "../../../core/event/event.ts";
+import { needsTextMark, removeTextMark, TEXT_MARK } from "../../../core/event/text_mark.ts";
+import { sanitizeTopic } from "../../../core/event/topic.ts";
 import { measureUtf8 } from "../../../platform/encoding/bytes.ts";
-import { stringifyJson } from "../../../platform/encoding/json.ts";
+import { QUOTE, stringifyJson } from "../../../platform/encoding/json.ts";
 import { appendMembers, formatEnvelope } from "../../../protocols/hub/envelope.ts";
+import { formatJsonEnvelope } from "../../../protocols/hub/founding.ts";
 
 /**
  * A text with its length.
@@ -66,6 +69,8 @@ class EncodedEvent {
   readonly plain: Frame;
   /** When it was published, to measure the delivery latency. `undefined` for a copy, since its link has delayed it. */
   readonly #time: string | undefined;
+  /** Its frame for clients that have asked for no details. */
+  #foundingFrame: Frame | undefined;
   /** The last frame with details. Clients that resume together ask for the same one. */
   #lastMetadataFrame: { readonly members: string; readonly frame: Frame } | undefined;
 
@@ -83,7 +88,7 @@ class EncodedEvent {
    * @param ref `ref` of the request, if a replay has returned the event
    */
   frame(metadataLevel: MetadataLevel, position?: Position, ref?: unknown): Frame {
-    if (metadataLevel === "none") return this.plain;
+    if (metadataLevel === "none") return this.#foundingFrame ??= this.#createStringFrame() ?? this.plain;
     const { id: index, time, via, originalTime: original_time } = this.event;
     const members = stringifyJson({
       at: index,
@@ -99,6 +104,20 @@ class EncodedEvent {
       this.#lastMetadataFrame = { members, frame: { text, bytes, time: this.#time, queues: 0 } };
     }
     return this.#lastMetadataFrame.frame;
+  }
+
+  /**
+   * Returns the frame of a string that looks like JSON; `undefined` for any other payload. A founding client receives
+   * the members that its peer sent, without the mark or the `payload_base64` that show how the string is stored.
+   */
+  #createStringFrame(): Frame | undefined {
+    const { topic, payload, headers } = this.event;
+    const type = headers?.["content-type"];
+    if (type ? type !== TEXT_MARK : payload[0] !== QUOTE) return undefined;
+    const value = this.event.value();
+    if (!needsTextMark(value)) return undefined;
+    const envelope = formatJsonEnvelope(sanitizeTopic(topic), JSON.stringify(value));
+    return createFrame(appendMembers(envelope, JSON.stringify({ headers: removeTextMark(headers) })), this.#time);
   }
 }
 

@@ -10,7 +10,9 @@ import { limitDeduplication } from "../../../core/bus/publish/options.ts";
 import { loadCronSchedule, resolveRecurrence } from "../../../core/bus/publish/recurrence.ts";
 import type { EventHeaders } from "../../../core/event/event.ts";
 import { normalizeHeaders } from "../../../core/event/headers.ts";
+import { markText, TEXT_MARK } from "../../../core/event/text_mark.ts";
 import { checkTopic, TopicError } from "../../../core/event/topic.ts";
+import { tryDecodeUtf8 } from "../../../platform/encoding/bytes.ts";
 import { HttpError } from "../../../platform/network/http_error.ts";
 import { readHeaderToken, readUrlToken } from "../../../protocols/credentials.ts";
 import type { Access } from "../../auth/access.ts";
@@ -63,7 +65,8 @@ export async function readPublishRequest(
   const { params, query: { due, cron, tz }, headers: { "Idempotency-Key": idempotencyKey } } = parseInput();
   // Refuse at once a topic that no signature would allow.
   if (params !== undefined) checkMayPublish(initialAccess, params.topic, true);
-  const isStructured = isCloudEvent(request.headers.get("content-type") ?? "");
+  const contentType = request.headers.get("content-type") ?? "";
+  const isStructured = isCloudEvent(contentType);
   let verifiedScheme: WebhookScheme | undefined;
   const body = await readBody(request, options, async (sent) => {
     const access = await options.getCurrentAccess();
@@ -91,7 +94,8 @@ export async function readPublishRequest(
   if (recurrence !== undefined && (deliveryId ?? verifiedScheme) !== undefined) {
     throw new HttpError(400, "cannot repeat a webhook: each delivery is published once; remove cron=");
   }
-  const validHeaders = normalizeHeaders(resolvedTopic, headers);
+  const marked = contentType === TEXT_MARK ? markText(tryDecodeUtf8(body), headers) : headers;
+  const validHeaders = normalizeHeaders(resolvedTopic, marked);
   const requested = { headers: validHeaders, ...deduplication, ...recurrence, due };
   // The sender of a webhook cannot leave out its id.
   const supported = isWebhook ? limitDeduplication(requested, options.capabilities) : requested;

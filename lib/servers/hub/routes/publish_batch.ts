@@ -7,7 +7,7 @@
  * @module
  */
 import type { Published } from "../../../core/bus/bus.ts";
-import { EventLineError, extractLinePayload } from "../../../core/bus/publish/json_line.ts";
+import { EventLineError, extractLineContent } from "../../../core/bus/publish/json_line.ts";
 import { loadCronSchedule, resolveRecurrence } from "../../../core/bus/publish/recurrence.ts";
 import { EVENT_OVERHEAD_BYTES } from "../../../core/bus/subscription/subscription.ts";
 import { normalizeHeaders } from "../../../core/event/headers.ts";
@@ -138,8 +138,9 @@ async function readLine(line: string, defaults: LineDefaults, options: BatchOpti
     checkTopic(topic);
     const access = await options.getCurrentAccess();
     checkMayPublish(access, topic);
-    const headers = normalizeHeaders(topic, { ...defaults.headers, ...members.headers });
-    const payload = toPayloadBytes(topic, extractLinePayload(line, members, headers));
+    const declared = normalizeHeaders(topic, { ...defaults.headers, ...members.headers });
+    const { payload: content, headers } = extractLineContent(line, members, declared);
+    const payload = toPayloadBytes(topic, content);
     if (payload.length > options.maxBytes) throw createTooLargeError(options.maxBytes);
     const recurrence = resolveRecurrence(topic, { cron, timeZone: tz, due });
     if (recurrence !== undefined) await loadCronSchedule(topic, recurrence);

@@ -5,6 +5,7 @@
  * @module
  */
 import type { Bus, Published } from "../../../core/bus/bus.ts";
+import { adaptTextMark } from "../../../core/event/text_mark.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
 import { SingleFlight } from "../../../platform/async/single_flight.ts";
 import { sleep } from "../../../platform/async/timers.ts";
@@ -294,8 +295,9 @@ export class HubServer {
 
   #publishEvent({ topic, payload, options, access }: PublishRequest): Promise<Published> {
     const deduplicationId = scopeDeduplicationId(access, options.deduplicationId);
-    const headers = setPublisherHeader(options.headers, access, this.#bus);
-    return this.hub.publish(topic, payload, { ...options, headers, deduplicationId });
+    const content = adaptTextMark({ payload, headers: options.headers }, this.#bus.capabilities);
+    const headers = setPublisherHeader(content.headers, access, this.#bus);
+    return this.hub.publish(topic, content.payload, { ...options, headers, deduplicationId });
   }
 
   async #withReservation<Result>(bytes: number, publish: () => Promise<Result>): Promise<Result> {

@@ -6,6 +6,7 @@
  */
 import { listCapabilities } from "../../../core/bus/capabilities.ts";
 import { EVENT_OVERHEAD_BYTES } from "../../../core/bus/subscription/subscription.ts";
+import { adaptTextMark } from "../../../core/event/text_mark.ts";
 import { checkTopic, TopicError } from "../../../core/event/topic.ts";
 import { typeAndIdToTopic } from "../../../core/event/type_and_id.ts";
 import { FilterError } from "../../../core/filter/filter.ts";
@@ -26,7 +27,7 @@ import { formatPublicError } from "../../../platform/errors/public_error.ts";
 import { errorStack } from "../../../platform/runtime/errors.ts";
 import { normalizeTime } from "../../../platform/time/parse.ts";
 import {
-  decodeEnvelopePayload,
+  decodeEnvelopeContent,
   type Envelope,
   EnvelopeError,
   isControl,
@@ -395,7 +396,7 @@ export class ClientRequests implements FilterOwner {
   #publish(envelope: Envelope, bytes: number): void {
     const topic = typeAndIdToTopic(envelope);
     checkTopic(topic);
-    const payload = decodeEnvelopePayload(envelope);
+    const content = adaptTextMark(decodeEnvelopeContent(envelope), this.#context.bus.capabilities);
     const { ref, via, deduplication_id, due, cron, tz } = envelope;
     if (this.session.access?.mayPublish(topic) === false) {
       throw new EnvelopeError(`${this.#clientName} may not publish ${JSON.stringify(topic)}`, { code: "forbidden" });
@@ -416,10 +417,10 @@ export class ClientRequests implements FilterOwner {
     const isBackdated = backdating && originalTime !== undefined;
     const retryId = deduplication && !isBackdated && (due ?? cron) === undefined ? envelope.retry_id : undefined;
     const deduplicationId = scopeDeduplicationId(this.session.access, deduplication_id ?? retryId);
-    const headers = setPublisherHeader(envelope.headers, this.session.access, this.#context.bus);
+    const headers = setPublisherHeader(content.headers, this.session.access, this.#context.bus);
     this.#publisher.publish({
       topic,
-      payload,
+      payload: content.payload,
       options: { via, headers, time: originalTime, deduplicationId, due, cron, timeZone: tz },
       follows: envelope.follows,
       ref,

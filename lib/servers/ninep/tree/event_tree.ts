@@ -146,7 +146,8 @@ export class EventTree {
       }],
       "pub.json": [0o666, (openMode) => {
         if (!openMode.write) throw createStandardError("permission");
-        return new LinePublisher(publisher, parseJsonLine, openMode, this.counters, partialLineMemory);
+        const parse = (line: Uint8Array) => parseJsonLine(line, bus.capabilities);
+        return new LinePublisher(publisher, parse, openMode, this.counters, partialLineMemory);
       }],
       "stats": createReadOnlyEntry(() => new FixedContent(this.#formatStats(options.stats?.()))),
       "id": createReadOnlyEntry(async () => {

@@ -4,8 +4,10 @@
  * @module
  */
 import type { Bus, Published } from "../../../core/bus/bus.ts";
+import type { Capabilities } from "../../../core/bus/capabilities.ts";
 import { publishInOrder } from "../../../core/bus/publish/in_order.ts";
 import { type EventLine, EventLineError, parseEventLine } from "../../../core/bus/publish/json_line.ts";
+import { adaptTextMark } from "../../../core/event/text_mark.ts";
 import { checkTopic } from "../../../core/event/topic.ts";
 import { isTimeSliceOver, yieldForLongStep, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
 import { Queue } from "../../../platform/async/queue.ts";
@@ -265,14 +267,15 @@ export class PublishResults implements MemoryOwner {
 }
 
 /**
- * Parses a line.
+ * Parses a line into an event for a bus with these capabilities.
  *
  * @param line JSON in UTF-8
  * @throws {NinepError} If it is not an event, or too complex.
  */
-export function parseJsonLine(line: Uint8Array): EventLine {
+export function parseJsonLine(line: Uint8Array, capabilities: Capabilities): EventLine {
   try {
-    return parseEventLine(decodeClientText(line, "the line"));
+    const event = parseEventLine(decodeClientText(line, "the line"));
+    return { ...event, ...adaptTextMark(event, capabilities) };
   } catch (error) {
     throw error instanceof EventLineError ? new NinepError(error.message, Errno.EINVAL) : error;
   }

@@ -4,6 +4,7 @@ import { createRedisEventTarget } from "@graphql-yoga/redis-event-target";
 import { Redis } from "ioredis";
 import { decodeChannelMessage } from "../../../../lib/backends/redis/channels/message.ts";
 import { RedisBus } from "../../../../lib/backends/redis/mod.ts";
+import { createPubSub } from "../../../../lib/spoke/pubsub/pubsub.ts";
 import { BusError, RefusedEventError } from "../../../../mod.ts";
 import { writeAll } from "../../../servers/hub/bytes_reader.ts";
 import { until, within } from "../../../support/deadline.ts";
@@ -20,14 +21,15 @@ Deno.test("GraphQL Yoga receives the events of a stream, and channels deliver th
   const { promise: whole, resolve } = Promise.withResolvers<void>();
   target.addEventListener("message.sent:conv-1", ({ detail }) => {
     details.push(detail);
-    if (details.length === 4) resolve();
+    if (details.length === 5) resolve();
   });
   await until("the subscription", async () => /conv-1/.test(await server.run("PUBSUB", "CHANNELS")));
   await using stream = new RedisBus(server.url(), { channels: true });
   const payloads = ['{"text":"hi"}', "plain", "", Uint8Array.of(255)];
   for (const payload of payloads) await stream.publish("message.sent:conv-1", payload);
+  await createPubSub(stream).publish("message.sent", "conv-1", "12");
   await within(whole, "the events");
-  assert.deepEqual(details, [{ text: "hi" }, "plain", "", "/w=="]);
+  assert.deepEqual(details, [{ text: "hi" }, "plain", "", "/w==", "12"]);
 
   await using channels = new RedisBus(server.url(""));
   await using events = channels.subscribe("message.sent:*");

@@ -217,7 +217,7 @@ Deno.test("a hub that was behind reports a gap only to the clients that would ha
     return open.subscribe([filter, "end"], { onGap: ({ topics }) => items.push(topics) });
   });
   await using spoke = new Spoke(url, { token: "all" });
-  const [missed, whole] = ["a", "b"].map((topic) => spoke.subscribe(topic));
+  const [missed, whole] = ["a", "b"].map((topic) => spoke.subscribe(topic, { onGap: REJECT_ON_LOSS.onGap }));
   await Promise.all([...subscriptions, missed, whole].map(({ ready }) => ready));
 
   const release = await bus.hold();

@@ -78,10 +78,10 @@ Deno.test("a topic and a filter may be percent-encoded", async () => {
     ]
   ) {
     await using stream = await EventStream.open(`${hub.url}/sub/${path}`);
-    assert.equal((await ask(`${hub.url}/pub/${path}?ignored=1`, { method: "POST", body: "1" })).status, 201, path);
+    assert.equal((await ask(`${hub.url}/pub/${path}?ignored=1`, { method: "POST", body: "x" })).status, 201, path);
     const { type, id } = await peer.hear();
     assert.equal(id === "" ? type : `${type}:${id}`, topic, path);
-    assert.deepEqual(parseStreamedEnvelope(await stream.event()), { type, id, payload: 1 });
+    assert.deepEqual(parseStreamedEnvelope(await stream.event()), { type, id, payload: "x" });
   }
   for (const filter of ["%3E", ">", "*", "%2A", "n.*", "n.%2a", "n.>"]) {
     await using stream = await EventStream.open(`${hub.url}/sub/${filter}`);
@@ -271,7 +271,7 @@ Deno.test("/metrics has Prometheus' text format, and correct counts after known 
   for (const payload of sent) await one.send({ opcode: 1, payload });
   assert.deepEqual((await one.take(2)).map(({ type }) => type).sort(), ["__error", "color"]);
   assert.deepEqual((await two.take(2)).map(({ type }) => type), ["color", "no.subscriber"]);
-  await ask(`${hub.url}/pub/number`, { method: "POST", body: "5" });
+  await ask(`${hub.url}/pub/number`, { method: "POST", body: new Blob(["5"]) });
   await one.hear();
   await two.hear();
   await stream.event();

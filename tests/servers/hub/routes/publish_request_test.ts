@@ -17,7 +17,7 @@ import { RecordingBus } from "./recording_bus.ts";
 async function optionsFor(headers: Record<string, string>): Promise<PublishOptions | undefined> {
   await using bus = new RecordingBus();
   await using hub = await serveHub(bus, { port: 0, dashboard: false });
-  const response = await fetch(`${hub.url}/pub/n`, { method: "POST", headers, body: "1" });
+  const response = await fetch(`${hub.url}/pub/n`, { method: "POST", headers, body: "red" });
   assert.equal(response.status, 201, await response.text());
   return bus.options[0];
 }

@@ -276,7 +276,7 @@ const ADDED = {
 
 Deno.test("the headers of browsers and proxies do not turn a request into a webhook", async () => {
   await using hub = await served();
-  await hub.post("/pub/a", { ...ADDED, ...bearer("all-t0ken"), "ollie-header-reply-to": "b" });
+  await hub.post("/pub/a", { ...ADDED, ...bearer("all-t0ken"), "ollie-header-reply-to": "b" }, "red");
   assert.deepEqual(await hub.headersOfLast(), { "reply-to": "b", "published-by": "alice" });
 });
 

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { jsonToPayload } from "../../../../lib/core/event/readable_payload.ts";
 import { decodeEnvelopePayload, parseEnvelope } from "../../../../lib/protocols/hub/envelope.ts";
 import { until } from "../../../support/deadline.ts";
 import { OLLIE, Running, shell, startServer } from "../../../support/ollie.ts";
@@ -130,13 +131,9 @@ Deno.test("property: a JSON value that a WebSocket publishes arrives unchanged o
       const expected = JSON.parse(JSON.stringify(value));
       for (const [name, came] of Object.entries(await faces.out())) {
         const text = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(came);
-        let found: unknown = text;
-        try {
-          found = JSON.parse(text);
-        } catch {
-          // A string that is not JSON is published as it is.
-        }
-        assert.deepEqual(found, expected, `out by ${name}`);
+        // A founding client gets no text mark, so its string is decoded with quotes if it looks like JSON.
+        if (typeof expected !== "string") assert.deepEqual(JSON.parse(text), expected, `out by ${name}`);
+        else assert.equal(text, name === "WebSocket" ? jsonToPayload(expected) : expected, `out by ${name}`);
       }
     }),
     { numRuns: 300, endOnFailure: true },

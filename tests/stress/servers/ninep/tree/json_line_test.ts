@@ -1,8 +1,9 @@
 import assert from "node:assert/strict";
+import { NO_CAPABILITIES } from "../../../../../lib/core/bus/capabilities.ts";
 import { MAX_PAYLOAD_BYTES } from "../../../../../lib/core/event/event.ts";
 import { parseJsonLine } from "../../../../../lib/servers/ninep/tree/pub.ts";
 
-const parse = (line: string) => parseJsonLine(new TextEncoder().encode(line));
+const parse = (line: string) => parseJsonLine(new TextEncoder().encode(line), NO_CAPABILITIES);
 
 Deno.test("if the payload is a string, a line of pub.json can be longer than the maximum payload", () => {
   for (
