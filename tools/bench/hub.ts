@@ -2,6 +2,7 @@
  * The hub: its throughput to many WebSockets, compared with Bun's `publish` and with nats-server, and the costs of
  * connections and topics.
  */
+import { openBus } from "../../lib/backends/open.ts";
 import type { HubTransport } from "../../lib/servers/hub/mod.ts";
 import { formatThousands, measureMs, type Row, runInterleaved } from "./measure.ts";
 import { measureAllProtocols } from "./one_process.ts";
@@ -29,6 +30,7 @@ export async function benchHub(scratch: string): Promise<Row[]> {
     await measureMemory("ws"),
     await measureMemory("deno"),
     await measureTopics(),
+    await measurePublishLatency(),
     ...await measureAllProtocols(scratch),
   ];
 }
@@ -109,6 +111,15 @@ async function measureMemory(transport: HubTransport): Promise<Row> {
   const value = (server.memory - before) * 1024 / count;
   for (const socket of sockets) socket.close();
   return { label: `\`${transport}\`: memory for each of ${formatThousands(count)} clients`, unit: "KB", value };
+}
+
+/** With Nagle's algorithm in the client, an event over 1 KB takes 40 ms. */
+async function measurePublishLatency(): Promise<Row> {
+  await using server = await startHub("ws");
+  await using bus = await openBus(`ws://127.0.0.1:${server.port}`);
+  const time = (bytes: number) => () => measureMs(() => bus.publish("color", "x".repeat(bytes)));
+  const [value, small] = await runInterleaved(1000, time(2000), time(100));
+  return { label: "`ws`: `await publish` of 2,000 bytes", unit: "ms", value, baseline: ["100 bytes", small] };
 }
 
 async function measureTopics(): Promise<Row> {

@@ -71,7 +71,9 @@ async function bundleModules(): Promise<{ files: ArchivedFile[]; dependencies: R
   const dependencies: Record<string, string> = {};
   const packages: Plugin = {
     name: "packages",
-    setup({ onResolve }) {
+    setup({ onResolve, onLoad }) {
+      // Only Deno has a use for `ws`, and uses its own WebSocket without it.
+      onLoad({ filter: /ws_loader\.ts$/ }, () => ({ contents: "export async function loadWs() {}" }));
       onResolve({ filter: /^npm:/ }, ({ path }) => {
         const [, name, range] = NPM_SPECIFIER.exec(path) ?? [];
         dependencies[name] = range;

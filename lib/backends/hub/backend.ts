@@ -5,7 +5,7 @@
  */
 import type { Backend } from "../../core/bus/backend.ts";
 import { CA_OPTION } from "../../core/bus/ca_option.ts";
-import { listRequiredHosts, selectProxy } from "../../platform/network/proxy.ts";
+import { listRequiredHosts } from "../../platform/network/proxy.ts";
 
 /** A hub as a bus, over WebSocket. */
 export const hub: Backend<{ readonly ca?: string }> = {
@@ -31,18 +31,6 @@ machine and the hosts in $NO_PROXY are reached directly.`,
   },
   async open(address, { ca }) {
     const { HubBus } = await import("./hub_bus.ts");
-    const parsed = (await import("./address.ts")).parseHubAddress(address, undefined, ca);
-    const proxy = findTunnelProxy(parsed.url);
-    if (proxy === undefined) return new HubBus(address, { ca });
-    // `tunnel.ts` imports an npm package. With a literal specifier, Deno and bundlers would always load it.
-    const url = new URL("./tunnel.ts", import.meta.url).href;
-    const { createTunnelTransport }: typeof import("./tunnel.ts") = await import(url);
-    return new HubBus(createTunnelTransport(parsed, proxy));
+    return new HubBus(address, { ca });
   },
 };
-
-/** Returns the URL of the proxy through which only `tunnel.ts` can reach an address, if there is one. */
-export function findTunnelProxy(address: string): URL | undefined {
-  const url = /^(ws|http):/i.test(address) && URL.canParse(address) ? selectProxy(new URL(address))?.url : undefined;
-  return url?.protocol.startsWith("http") ? url : undefined;
-}

@@ -6,13 +6,13 @@
  */
 import { explainCertificateError, findCaProblem, isNonTlsResponse } from "../../platform/network/certificates.ts";
 import {
-  createProxyAwareClient,
   explainHiddenProxyError,
   explainProxyError,
   fetchWithProxy,
   isProxyRefusal,
   selectProxy,
 } from "../../platform/network/proxy.ts";
+import { openWebSocket } from "../../platform/network/websocket_client.ts";
 
 /**
  * The functions that need Deno; `undefined` in another runtime. The bundles for browsers define `globalThis.Deno`, and
@@ -31,17 +31,6 @@ export const denoNetwork = (globalThis as { readonly Deno?: unknown }).Deno === 
 /** Returns the name of the proxy for a hub's URL, if it has one. */
 function proxyName(url: string): string | undefined {
   return selectProxy(new URL(url))?.name;
-}
-
-/** Opens a WebSocket through the proxy that the environment configures. It also trusts the certificates in `ca`. */
-function openWebSocket(url: string, protocols: string[], ca: string | undefined): WebSocket {
-  const client = createProxyAwareClient(new URL(url), ca);
-  try {
-    // Only Deno's types have these options.
-    return Reflect.construct(WebSocket, [url, client === undefined ? protocols : { protocols, client }]);
-  } finally {
-    client?.close();
-  }
 }
 
 /** Explains the error of a WebSocket, if it proves a fault of the certificate or a refusal by the proxy. */

@@ -90,18 +90,15 @@ export interface Transport {
 /**
  * Connects to a hub's address, each time by a new WebSocket.
  *
- * @param open returns a WebSocket to a URL that offers some subprotocols; by default, that of the platform
  * @throws {BusError} If the platform has no `WebSocket`.
  */
-export function createUrlTransport(
-  address: HubAddress,
-  open: (url: string, protocols: string[]) => ClientSocket = (url, protocols) =>
-    denoNetwork?.openWebSocket(url, protocols, address.ca) ?? new WebSocket(url, protocols),
-): Transport {
+export function createUrlTransport(address: HubAddress): Transport {
   const { url, query = "", token } = address;
   if (typeof WebSocket === "undefined") {
     throw new BusError("unsupported", `cannot connect to ${url}: this runtime has no WebSocket; use Node 22 or later`);
   }
+  const open = (url: string, protocols: string[]) =>
+    denoNetwork?.openWebSocket(url, protocols, address.ca) ?? new WebSocket(url, protocols);
   // Some servers select the first subprotocol without knowing it. Only a hub selects the second.
   const protocols = [PLAIN_PROTOCOL, BATCH_PROTOCOL];
   const listTokenProtocols = () => address.token === undefined ? [] : [`${TOKEN_PROTOCOL_PREFIX}${address.token}`];

@@ -10,6 +10,7 @@ import type { Bus } from "../../core/bus/bus.ts";
 import { CA_OPTION } from "../../core/bus/ca_option.ts";
 import { findCaProblem } from "../../platform/network/certificates.ts";
 import { freezeProxySettings } from "../../platform/network/proxy.ts";
+import { preferBuiltInWebSocket } from "../../platform/network/websocket_client.ts";
 import { disableWriterThread } from "../../platform/sqlite/writer_thread.ts";
 import { CommandError, UsageError } from "../errors.ts";
 import { listRequiredPermissions, type PermissionKind } from "../sandbox/permissions.ts";
@@ -30,6 +31,8 @@ export type ResolvedBus =
 export interface ResolveBusOptions {
   /** Whether it fails if its server is unresponsive or unreachable, instead of waiting for it. `@default {false}` */
   readonly isOneShot?: boolean;
+  /** Whether it publishes many events, so that their latency matters more than its start. `@default {false}` */
+  readonly publishesMany?: boolean;
   /** Whether its events wait for the disk of a database. `@default {true}` */
   readonly sync?: boolean;
 }
@@ -68,6 +71,7 @@ export async function resolveAnyBus(
   checkShared(address);
   // Unlike a server, such a subcommand has nothing else to do while it waits for the disk.
   disableWriterThread();
+  if (!usage.publishesMany) preferBuiltInWebSocket();
   const options = await readBusOptions(address, backendFlags);
   const permissions = listRequiredPermissions(await findBackend(address).access(address));
   const { path, database } = locateBus(address);

@@ -6,7 +6,6 @@
 import { DueScheduler } from "../../backends/directory/delayed/due_publisher.ts";
 import { ensureBusDirectory } from "../../backends/directory/presence.ts";
 import { startRetention } from "../../backends/directory/prune/retention.ts";
-import { findTunnelProxy } from "../../backends/hub/backend.ts";
 import { openBus } from "../../backends/open.ts";
 import { type BusOptions, findBackend, locateBus } from "../../backends/registry.ts";
 import type { PruneRule } from "../../backends/store/retention/rules.ts";
@@ -110,7 +109,6 @@ async function openServedBus(
   // The worker may read no modules, and modules that depend on packages are imported by computed specifiers. So write
   // the specifiers as literals here: Deno then loads the modules in advance.
   await import("../../platform/time/cron.ts");
-  if (findTunnelProxy(address) !== undefined) await import("../../backends/hub/tunnel.ts");
   if (findBackend(address).name === "nats") {
     const { NatsBus } = await import("../../backends/nats/nats_bus.ts");
     const bus = resources.use(await NatsBus.open(address, options));

@@ -55,6 +55,11 @@ export function readProxyVariables(): ProxyVariables {
   return Object.fromEntries(PROXY_VARIABLES.map((name) => [name, deno.env.get(name) || undefined]));
 }
 
+/** Whether {@linkcode selectProxy} knows the environment. */
+export function canReadProxyVariables(): boolean {
+  return Object.keys(readProxyVariables()).length > 0;
+}
+
 /** Makes this thread use variables that it may not read, or soon may not. */
 export function cacheProxyVariables(variables: ProxyVariables): void {
   cachedVariables = variables;
@@ -197,7 +202,7 @@ const UNREACHABLE_PATTERN = /tcp connect error|dns error|Proxy server unreachabl
 const INVALID_PROXY_URL_REASON = "the variable has no URL of a proxy";
 
 /** Returns the error for a status with which a proxy has answered. {@linkcode explainProxyError} explains it. */
-export function createProxyRefusalError(status: number | undefined): Error {
+export function createProxyRefusalError(status: number): Error {
   return new Error(`the proxy has answered ${status}`);
 }
 
@@ -250,7 +255,7 @@ export function explainProxyError(url: URL, error: unknown): string | undefined 
  * @returns `REASON; REMEDY`; `undefined` if no such proxy can be the cause
  */
 export function explainHiddenProxyError(url: URL, error: unknown): string | undefined {
-  const isReadable = Object.keys(readProxyVariables()).length > 0;
+  const isReadable = canReadProxyVariables();
   if (isReadable || !(UNREACHABLE_PATTERN.test(formatCauseChain(error)) || isProxyRefusal(error))) return undefined;
   const cause = formatRootCause(error);
   return `no answer comes from there, or from the proxy if HTTP_PROXY or its like is set (${cause}); ` +

@@ -13,11 +13,22 @@ export interface DenoRuntime {
     delete(name: string): void;
   };
   readonly permissions: { querySync(descriptor: { name: "env"; variable: string }): { readonly state: string } };
-  connect(options: { hostname: string; port: number }): Promise<{ close(): void }>;
+  connect(
+    options: { hostname: string; port: number; signal?: AbortSignal },
+  ): Promise<DenoConnection & { setNoDelay(): void }>;
+  startTls(connection: DenoConnection, options: { hostname: string; caCerts: string[] }): Promise<DenoConnection>;
   createHttpClient(options: {
     caCerts: string[];
     proxy?: { url: string; basicAuth?: { username: string; password: string } };
   }): { close(): void };
+}
+
+/** The parts of `Deno.Conn` that these modules use. */
+export interface DenoConnection {
+  read(buffer: Uint8Array): Promise<number | null>;
+  write(bytes: Uint8Array): Promise<number>;
+  closeWrite(): Promise<void>;
+  close(): void;
 }
 
 /** Returns Deno; `undefined` in another runtime. */

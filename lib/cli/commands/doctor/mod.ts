@@ -8,6 +8,7 @@ import { findBackend, locateBus } from "../../../backends/registry.ts";
 import { redactSecrets } from "../../../core/bus/address.ts";
 import { formatPortableJson } from "../../../platform/encoding/json.ts";
 import { toPrintable } from "../../../platform/encoding/printable.ts";
+import { preferBuiltInWebSocket } from "../../../platform/network/websocket_client.ts";
 import { errorMessage } from "../../../platform/runtime/errors.ts";
 import { UsageError } from "../../errors.ts";
 import { checkOperands, createFormatOptions, HELP_OPTION, parseArgs } from "../../options/args.ts";
@@ -92,6 +93,7 @@ async function runChecks(
   checkShared(address);
   const options = await readBusOptions(address, backendFlags);
   const permissions = listRequiredPermissions(await backend.access(address));
+  preferBuiltInWebSocket();
   // To open a bus may load modules, so it comes first. The checks report its failure.
   const bus = openBus(address, options);
   await Promise.allSettled([bus]);

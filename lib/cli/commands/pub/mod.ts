@@ -122,6 +122,7 @@ export async function run(args: readonly string[]): Promise<number> {
   checkTopic(topic);
   const resolved = await resolveBus(address, backendFlags, {
     isOneShot: !values.json && !values.lines,
+    publishesMany: values.json || values.lines,
     sync: !values["no-sync"],
   });
   const sync = parseSync(values, resolved);

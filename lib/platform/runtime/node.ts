@@ -1,0 +1,30 @@
+/**
+ * Deno's modules of Node, for code that also goes into pages. An import of `node:` would fail in their bundlers, and
+ * the types of Node conflict with those of the DOM.
+ *
+ * @module
+ */
+
+type Callback = (error?: unknown) => void;
+
+/** The parts of `Duplex` that this code uses. */
+export interface Duplex {
+  push(chunk: Uint8Array | null): void;
+  destroy(error: unknown): void;
+}
+
+interface DuplexOptions {
+  read(this: Duplex): void;
+  writev(chunks: { chunk: Uint8Array }[], done: Callback): void;
+  final(done: Callback): void;
+}
+
+interface NodeProcess {
+  env: object;
+  getBuiltinModule(name: "node:stream"): { Duplex: new (options: DuplexOptions) => Duplex };
+}
+
+/** Returns the global `process`. A browser has none. */
+export function getNodeProcess(): NodeProcess {
+  return Reflect.get<object, string>(globalThis, "process");
+}
