@@ -11,7 +11,7 @@ import { formatMissingStream } from "../../core/bus/capabilities.ts";
 import { resolveParentSegments } from "../../platform/files/paths.ts";
 import { formatUrlHostPort, isLoopback, joinHostPort } from "../../platform/network/address.ts";
 import { freezeProxySettings, listRequiredHosts } from "../../platform/network/proxy.ts";
-import { serveShutDown } from "../../platform/network/shut_down.ts";
+import { serveSocketCalls } from "../../platform/network/socket_calls.ts";
 import { raiseOpenFileLimit } from "../../platform/runtime/libc.ts";
 import { formatNinepAddress, parseNinepAddress } from "../../protocols/ninep/address.ts";
 import { SocketFile } from "../../servers/ninep/server/socket_file.ts";
@@ -192,7 +192,7 @@ export async function runServer(server: PreparedServer, runOptions: RunOptions =
   const { commandName, values, bus, keysCa } = server;
   const { debug, clients, mode = 0o600 } = runOptions;
   const managerSocket = readNotifySocket();
-  const shutDown = serveShutDown();
+  const socketCalls = serveSocketCalls();
   // If this program was loaded over the network, so is the worker.
   dropPermissionsExcept("read", "write", "net", "import");
   // Listen for signals before there are sockets to remove.
@@ -227,7 +227,7 @@ export async function runServer(server: PreparedServer, runOptions: RunOptions =
     access,
     settings: { listeners, options, files, changes: changes.port2, keysCa, verbose: values.verbose, debug, clients },
     transferred: clients === undefined ? [changes.port2] : [changes.port2, clients],
-    shutDown,
+    socketCalls,
     signal,
     async onReady({ addresses: bound, ...busInfo }) {
       for (const socket of sockets) socket.linkIntoPlace();

@@ -68,8 +68,8 @@ export interface SandboxOptions<Settings, Ready> {
   readonly settings: Settings;
   /** The ports in its settings. */
   readonly transferred: readonly MessagePort[];
-  /** The port over which it closes TLS connections. */
-  readonly shutDown?: MessagePort;
+  /** The port over which it asks for system calls on its TLS sockets. */
+  readonly socketCalls?: MessagePort;
   /** Resolves when the worker must stop. */
   readonly signal: Promise<Deno.Signal>;
   /** The format of its log. */
@@ -84,7 +84,7 @@ export interface SandboxOptions<Settings, Ready> {
  * @returns the exit status
  */
 export async function runSandboxed<Settings, Ready>(options: SandboxOptions<Settings, Ready>): Promise<number> {
-  const { commandName, module, access, settings, transferred, shutDown, signal, log, onReady } = options;
+  const { commandName, module, access, settings, transferred, socketCalls, signal, log, onReady } = options;
   const served = { ...options.served, address: await prepareBus(options.served.address) };
   const worker = createSandboxedWorker(module, await findBackend(served.address).access(served.address), ...access);
   let killTimer: Timer | undefined;
@@ -109,9 +109,9 @@ export async function runSandboxed<Settings, Ready>(options: SandboxOptions<Sett
         ended.reject(error);
       }
     };
-    worker.postMessage([commandName, served, settings, readProxyVariables(), log, shutDown], [
+    worker.postMessage([commandName, served, settings, readProxyVariables(), log, socketCalls], [
       remote,
-      ...shutDown ? [shutDown] : [],
+      ...socketCalls ? [socketCalls] : [],
       ...transferred,
     ]);
     const signalOrStatus = await Promise.race([signal, ended.promise]);

@@ -11,7 +11,7 @@ import { type BusOptions, findBackend, locateBus } from "../../backends/registry
 import type { PruneRule } from "../../backends/store/retention/rules.ts";
 import type { Bus } from "../../core/bus/bus.ts";
 import { cacheProxyVariables, type ProxyVariables } from "../../platform/network/proxy.ts";
-import { delegateShutDown } from "../../platform/network/shut_down.ts";
+import { delegateSocketCalls } from "../../platform/network/socket_calls.ts";
 import { logLine, reportFailure } from "../output/failure.ts";
 import { type LogFormat, setLogFormat } from "../output/log.ts";
 
@@ -66,8 +66,8 @@ export function serveSandboxed<Settings, Ready = void>(
   globalThis.addEventListener("message", async (event) => {
     if (!(event instanceof MessageEvent)) return;
     const [port] = event.ports;
-    const [commandName, served, settings, proxies, logFormat, shutDown]: StartMessage<Settings> = event.data;
-    if (shutDown !== undefined) delegateShutDown(shutDown);
+    const [commandName, served, settings, proxies, logFormat, socketCalls]: StartMessage<Settings> = event.data;
+    if (socketCalls !== undefined) delegateSocketCalls(socketCalls);
     cacheProxyVariables(proxies);
     setLogFormat(logFormat);
     const report = (report: SandboxReport<Ready>) => port.postMessage(report);

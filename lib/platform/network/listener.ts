@@ -5,6 +5,7 @@
  */
 import { acceptConnection } from "./accept.ts";
 import type { DuplexStream } from "./byte_stream.ts";
+import { setListenerNoDelay } from "./socket_calls.ts";
 import { TlsConnections } from "./tls_connections.ts";
 
 /** A certificate chain and its private key, both PEM. */
@@ -75,6 +76,7 @@ export class ReplaceableListener<Listener extends { readonly addr: Deno.NetAddr;
     this.#listener = bind(options);
     this.addr = this.#listener.addr;
     this.#options = { ...options, port: this.addr.port };
+    if (tls !== undefined) setListenerNoDelay(this.addr);
   }
 
   /** The current listener; `undefined` once this is closed. */
@@ -105,6 +107,7 @@ export class ReplaceableListener<Listener extends { readonly addr: Deno.NetAddr;
     this.#listener.close();
     this.#listener = next;
     this.#options = options;
+    if ("cert" in options) setListenerNoDelay(this.addr);
   }
 
   /** Accepts no more connections. */

@@ -12,7 +12,7 @@
  */
 import { MAX_CLOSING_CONNECTIONS } from "./accept.ts";
 import { closeStream, type DuplexStream } from "./byte_stream.ts";
-import { type Endpoints, shutDown } from "./shut_down.ts";
+import { type Endpoints, shutDown } from "./socket_calls.ts";
 
 /** Time for a client to read the last bytes of a closed connection, in milliseconds. It may get up to twice as long. */
 const LINGER_MS = 5000;

@@ -1,13 +1,17 @@
-/** Publishers in Deno turn off Nagle's algorithm, which would delay each event over 1 KB. strace shows the option. */
+/** Hubs and their clients turn off Nagle's algorithm, which would delay events by 40 ms. strace shows the option. */
 import assert from "node:assert/strict";
 import { HubProcess } from "../../../servers/hub/hub_process.ts";
+import { until } from "../../../support/deadline.ts";
 import { OLLIE, Running } from "../../../support/ollie.ts";
+import { freePort } from "../../../support/ports.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { certificate } from "../../tls/certificate.ts";
 
+const STRACE = ["strace", "-f", "--seccomp-bpf", "-yy", "-e", "trace=setsockopt"];
+
 /** Runs a command with one line of input. Returns the number of its connections to a port with `TCP_NODELAY`. */
 async function countNoDelayConnections(port: number, ...command: string[]): Promise<number> {
-  await using traced = new Running(["strace", "-f", "--seccomp-bpf", "-yy", "-e", "trace=setsockopt", ...command]);
+  await using traced = new Running([...STRACE, ...command]);
   await traced.write("red\n");
   await traced.closeInput();
   const lines = await traced.stderr.rest();
@@ -45,3 +49,16 @@ Deno.test("ollie pub sets TCP_NODELAY for lines, and spares one event the time t
   assert.equal(await countNoDelayConnections(hub.port, ...command, "--lines"), 1);
   assert.equal(await countNoDelayConnections(hub.port, ...command), 0);
 });
+
+for (const transport of ["ws", "deno"]) {
+  Deno.test(`a hub with TLS on ${transport} sets TCP_NODELAY on its listener, for all its connections`, async () => {
+    using directory = temporaryDirectory();
+    const [cert, key] = await certificate(directory.path, "hub");
+    const [address, trace] = [`127.0.0.1:${await freePort()}`, `${directory.path}/trace`];
+    const command = [...OLLIE, "hub", "--listen", address, "--transport", transport, "--cert", cert, "--key", key];
+    // With -D, the process that the test kills is the hub.
+    await using hub = new Running([...STRACE, "-D", "-o", trace, ...command, "mem:"]);
+    await hub.listening();
+    await until("the option", () => Deno.readTextFileSync(trace).includes(`[${address}]>, SOL_TCP, TCP_NODELAY, [1]`));
+  });
+}

@@ -1,5 +1,5 @@
 /**
- * Shuts down TCP connections that Deno keeps open. Deno does not report their file descriptors, so this module finds
+ * The system calls that Deno lacks for TLS sockets. Deno does not report their file descriptors, so this module finds
  * them by their addresses.
  *
  * @see https://man7.org/linux/man-pages/man2/shutdown.2.html
@@ -10,9 +10,13 @@ import { type Libc, O_CLOEXEC, openLibc, toCString } from "../runtime/libc.ts";
 /** The two addresses that identify a TCP connection. */
 export type Endpoints = Pick<Deno.TcpConn, "localAddr" | "remoteAddr">;
 
+type SocketCall = { readonly shutDown: readonly Endpoints[] } | { readonly noDelay: Deno.NetAddr };
+
 const AF_INET = 2;
 const AF_INET6 = 10;
 const SHUT_RDWR = 2;
+const IPPROTO_TCP = 6;
+const TCP_NODELAY = 1;
 
 /** Bytes of a `sockaddr_in6`. A `sockaddr_in` is shorter. */
 const ADDRESS_BYTES = 28;
@@ -29,29 +33,57 @@ let delegatePort: MessagePort | undefined;
  * @param connections connections of this process; closed ones are ignored
  */
 export function shutDown(connections: readonly Endpoints[]): void {
-  if (delegatePort !== undefined) return delegatePort.postMessage(connections);
+  requestCall({ shutDown: connections });
+}
+
+/**
+ * Turns off Nagle's algorithm for a listener, whose connections inherit that. Otherwise a message that follows another
+ * one waits 40 ms for the client's delayed ACK. It has the same needs as {@linkcode shutDown}.
+ */
+export function setListenerNoDelay(address: Deno.NetAddr): void {
+  requestCall({ noDelay: address });
+}
+
+function requestCall(call: SocketCall): void {
+  if (delegatePort !== undefined) return delegatePort.postMessage(call);
   const library = openLibc();
   if (library === undefined) return;
-  shutDownSockets(library.symbols, connections);
+  runCall(library.symbols, call);
   library.close();
 }
 
 /**
- * Offers {@linkcode shutDown} to a sandboxed worker. With the C library itself, an attacker who controls the worker
+ * Offers these calls to a sandboxed worker. With the C library itself, an attacker who controls the worker
  * could do anything. Call this before the process drops the permission to load a library.
  *
- * @returns the port for {@linkcode delegateShutDown}
+ * @returns the port for {@linkcode delegateSocketCalls}
  */
-export function serveShutDown(): MessagePort {
+export function serveSocketCalls(): MessagePort {
   const libc = openLibc()?.symbols;
   const { port1, port2 } = new MessageChannel();
-  port1.onmessage = ({ data }: MessageEvent<readonly Endpoints[]>) => libc && shutDownSockets(libc, data);
+  port1.onmessage = ({ data }: MessageEvent<SocketCall>) => libc && runCall(libc, data);
   return port2;
 }
 
-/** Makes this worker ask its process to shut down connections, over the port of {@linkcode serveShutDown}. */
-export function delegateShutDown(port: MessagePort): void {
+/** Makes this worker ask its process for these calls, over the port of {@linkcode serveSocketCalls}. */
+export function delegateSocketCalls(port: MessagePort): void {
   delegatePort = port;
+}
+
+function runCall(libc: Libc, call: SocketCall): void {
+  if ("shutDown" in call) shutDownSockets(libc, call.shutDown);
+  else setNoDelay(libc, call.noDelay);
+}
+
+function setNoDelay(libc: Libc, address: Deno.NetAddr): void {
+  const local = new Uint8Array(ADDRESS_BYTES);
+  const [length, isOn] = [new Uint32Array(1), Int32Array.of(1)];
+  for (let descriptor = 0, end = readDescriptorLimit(libc); descriptor < end; descriptor++) {
+    if (libc.getsockname(descriptor, local, length.fill(ADDRESS_BYTES)) !== 0) continue;
+    if (matchesAddress(libc, local, address)) {
+      libc.setsockopt(descriptor, IPPROTO_TCP, TCP_NODELAY, isOn, isOn.byteLength);
+    }
+  }
 }
 
 function shutDownSockets(libc: Libc, connections: readonly Endpoints[]): void {
