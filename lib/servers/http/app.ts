@@ -47,9 +47,9 @@ export function createApp<Socket>(options: AppOptions): App<Socket> {
   // Hono's own `getPath` decodes some characters, and `param` would then decode them a second time.
   const getPath = (request: Request) => parseRequestUrl(request)?.pathname.slice(prefix.length) || "/";
   const app = new Hono<{ Bindings: Peer<Socket> }>({ getPath });
-  app.onError((error) => {
+  app.onError((error, { req }) => {
     const failure = toHttpError(error, log);
-    const response = format(failure);
+    const response = shouldReconnect(req.raw, failure) ? toEmptyEventStream(failure) : format(failure);
     response.headers.set(ERROR_CODE_HEADER, failure.code);
     return response;
   });
@@ -123,6 +123,17 @@ export function toHttpError(error: Error, log: (message: string) => void): HttpE
   }
   log(`internal error: ${errorStack(error)}`);
   return new HttpError(500, "internal error");
+}
+
+/** Whether the request is that of an `EventSource`, and the failure is temporary. */
+function shouldReconnect({ method, headers }: Request, { status }: HttpError): boolean {
+  return method === "GET" && headers.get("accept") === "text/event-stream" && (status === 503 || status === 504);
+}
+
+/** An `EventSource` closes for good at any status but 200. It reconnects when a stream ends. */
+function toEmptyEventStream({ message, headers }: HttpError): Response {
+  const retryMs = Number(headers["retry-after"] ?? 1) * 1000;
+  return createUncachedResponse(`: ${message.replace(/[\r\n]/g, " ")}\nretry: ${retryMs}\n`, "text/event-stream");
 }
 
 function toTextResponse({ status, message, headers }: HttpError): Response {

@@ -4,7 +4,6 @@
  *
  * @module
  */
-import { Buffer } from "node:buffer";
 import { createServer, type IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
@@ -40,11 +39,6 @@ const MIN_MESSAGES_IN_BUDGET = 8;
 /** Maximum bytes of the long frames and bodies that clients have yet to read. A shared buffer counts once. */
 const SEND_BUDGET_BYTES = 1024 * 1024 * 1024;
 
-/** The response to a connection that exceeds the limit. */
-const OVERLOAD_RESPONSE = Buffer.from(
-  "HTTP/1.1 503 Service Unavailable\r\nretry-after: 5\r\ncontent-length: 0\r\nconnection: close\r\n\r\n",
-);
-
 /** Options of {@linkcode WsConnections}. */
 export interface WsOptions {
   /** Whether the clients speak TLS. */
@@ -74,9 +68,8 @@ export function serveOnWs(
     closing: () => listener.closingCount,
     evict: () => connections.evict(),
     serve: (connection) => connections.serve(connection, handle),
-    refuse: tls === undefined
-      ? (connection) => connection.write(OVERLOAD_RESPONSE).catch(() => {}).finally(() => closeStream(connection))
-      : closeStream,
+    // A 503 would close an `EventSource` for good, and the request that would identify one is still unread.
+    refuse: closeStream,
     log,
   });
   return {

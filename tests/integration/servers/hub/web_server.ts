@@ -1,4 +1,4 @@
-/** nginx or Caddy as a process, which serves a hub under a path with the configuration of docs/guides/proxy.md. */
+/** nginx, Caddy or HAProxy as a process, which serves a hub with the configuration of the guides. */
 import { until } from "../../../support/deadline.ts";
 import { Running } from "../../../support/ollie.ts";
 import { freePort, isPortListening } from "../../../support/ports.ts";
@@ -49,6 +49,12 @@ const PROGRAMS = {
     const folders = ["XDG_DATA_HOME", "XDG_CONFIG_HOME"].map((name) => `${name}=${directory}/caddy`);
     return ["env", ...folders, "caddy", "run", "--config", file, "--adapter", "caddyfile"];
   },
+  haproxy(directory, port, example) {
+    const file = `${directory}/haproxy.cfg`;
+    const local = example.replace("bind :80", `bind 127.0.0.1:${port}`).replace("10.0.0.11", "127.0.0.1");
+    Deno.writeTextFileSync(file, `${local.replace(/server hub[23] .*/g, "")}\n`);
+    return ["haproxy", "-f", file];
+  },
 } satisfies Record<string, Configure>;
 
 /** The name of a web server's program. */
@@ -76,10 +82,11 @@ export class WebServer implements AsyncDisposable {
    * @param tls the paths of a certificate and of its key, to speak TLS
    */
   static async start(name: WebServerName, directory: string, tls?: Tls): Promise<WebServer> {
-    // Neither program can choose a port itself.
+    // The programs cannot choose a port themselves.
     const port = await freePort();
     const hubPort = await freePort();
-    const example = parseExamples("docs/guides/proxy.md").find(({ language }) => language.startsWith(name))?.code ?? "";
+    const guide = name === "haproxy" ? "docs/guides/cluster.md" : "docs/guides/proxy.md";
+    const example = parseExamples(guide).find(({ language }) => language.startsWith(name))?.code ?? "";
     const running = new Running(PROGRAMS[name](directory, port, example.replace(":8080", `:${hubPort}`), tls));
     await until(name, () => isPortListening(port));
     return new WebServer(port, hubPort, running);
