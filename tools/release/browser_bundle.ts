@@ -9,13 +9,15 @@ import { fileURLToPath } from "node:url";
 import "@preact/signals";
 import "uplot";
 import project from "../../deno.json" with { type: "json" };
+import { BROWSER_TARGETS, CLIENT_SCRIPTS, POLYFILLS_PATH } from "./browsers.ts";
 import { ROOT } from "./program.ts";
 
 /** With `globalThis.Deno` defined, esbuild leaves out the code that only Deno runs. */
 const ESBUILD_FLAGS = [
   "--bundle",
   "--format=esm",
-  "--target=es2022",
+  `--target=${BROWSER_TARGETS.join()}`,
+  `--inject:${POLYFILLS_PATH}`,
   "--charset=utf8",
   "--define:globalThis.Deno=undefined",
 ];
@@ -23,7 +25,7 @@ const ESBUILD_FLAGS = [
 /** The packages in the dashboard. */
 const PACKAGES = ["preact", "@preact/signals", "@preact/signals-core", "uplot"];
 
-/** The module with the lines of each file that a hub serves, by its name. */
+/** The module with the text of each file that a hub serves, by its name. */
 const SERVED_JSON_PATH = "lib/dashboard/served.json";
 
 /**
@@ -46,23 +48,23 @@ export async function bundle(entry: string, ...flags: readonly string[]): Promis
   return new TextDecoder().decode(stdout);
 }
 
-/** Returns the lines of each file that a hub serves, by its name. */
-export async function buildServedFiles(): Promise<Record<string, string[]>> {
-  const readStaticFile = (name: string) => Deno.readTextFile(new URL(`lib/dashboard/static/${name}`, ROOT));
-  // Names stay as they are, so that users can read the scripts.
-  const bundleScript = (entry: string, ...flags: string[]) =>
-    bundle(entry, "--minify-whitespace", "--line-limit=120", ...flags);
+/** Bundles a file of `lib/dashboard` with its packages, as {@linkcode bundle} does. */
+export function bundleDashboard(entry: string, ...flags: readonly string[]): Promise<string> {
   const aliases = PACKAGES.map((name) => `--alias:${name}=${resolvePackageDirectory(name)}`);
-  const bundlePage = (entry: string) =>
-    bundleScript(`lib/dashboard/${entry}`, "--jsx=automatic", "--jsx-import-source=preact", ...aliases);
-  const texts = {
+  return bundle(`lib/dashboard/${entry}`, "--jsx=automatic", "--jsx-import-source=preact", ...aliases, ...flags);
+}
+
+/** Returns the text of each file that a hub serves, by its name. */
+export async function buildServedFiles(): Promise<Record<string, string>> {
+  const readStaticFile = (name: string) => Deno.readTextFile(new URL(`lib/dashboard/static/${name}`, ROOT));
+  const files: Record<string, string> = {
     "index.html": await readStaticFile("index.html"),
     "icon.svg": await readStaticFile("icon.svg"),
-    "page.css": readLicenseComment("uplot") + await bundlePage("static/page.css"),
-    "page.js": PACKAGES.map(readLicenseComment).join("") + await bundlePage("page.tsx"),
-    "spoke.js": await bundleScript("lib/spoke/mod.ts"),
+    "page.css": readLicenseComment("uplot") + await bundleDashboard("static/page.css", "--minify"),
+    "page.js": PACKAGES.map(readLicenseComment).join("") + await bundleDashboard("page.tsx", "--minify"),
   };
-  return Object.fromEntries(Object.entries(texts).map(([name, text]) => [name, text.split("\n")]));
+  for (const [name, entry] of Object.entries(CLIENT_SCRIPTS)) files[name] = await bundle(entry, "--minify");
+  return files;
 }
 
 /** Returns where Deno keeps a package. */

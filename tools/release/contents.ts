@@ -5,6 +5,7 @@
  */
 import served from "../../lib/dashboard/served.json" with { type: "json" };
 import type { ArchivedFile } from "./archive.ts";
+import { CLIENT_SCRIPTS } from "./browsers.ts";
 import { ENTRY, ROOT } from "./program.ts";
 
 /** Files that belong in the archives although no document links to them. */
@@ -57,12 +58,12 @@ export async function collectExtraFiles(): Promise<ArchivedFile[]> {
     content: await captureOutput(args),
     executable: false,
   }));
-  const spoke = {
-    path: "spoke.js",
-    content: new TextEncoder().encode(served["spoke.js"].join("\n")),
+  const scripts = Object.entries(served).filter(([name]) => name in CLIENT_SCRIPTS).map(([path, text]) => ({
+    path,
+    content: new TextEncoder().encode(text),
     executable: false,
-  };
-  return await Promise.all([...copied, ...generated, spoke]);
+  }));
+  return await Promise.all([...copied, ...generated, ...scripts]);
 }
 
 /** Returns the output of ollie from its source, since the executable may be for another machine. */

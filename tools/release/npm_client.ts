@@ -12,6 +12,7 @@ import { fileURLToPath } from "node:url";
 import { build, type Plugin, stop } from "esbuild";
 import { PACKAGE_METADATA } from "./about.ts";
 import { type ArchivedFile, packNpmPackage } from "./archive.ts";
+import { BROWSER_TARGETS, POLYFILLS_PATH } from "./browsers.ts";
 import { ROOT } from "./program.ts";
 
 /** The name of the package. */
@@ -21,7 +22,7 @@ const CLIENT_NAME = `${PACKAGE_METADATA.name.split("/")[0]}/client`;
 export const CLIENT_FILE = "ollie-client.tgz";
 
 /** The modules, by the names under which the package exports them. */
-const EXPORTS = { ".": "lib/spoke/mod.ts", "./pubsub": "lib/spoke/pubsub/mod.ts" };
+export const EXPORTS = { ".": "lib/spoke/mod.ts", "./pubsub": "lib/spoke/pubsub/mod.ts" };
 
 /** Deno's name for a package: its name on npm, and a range of versions. */
 const NPM_SPECIFIER = /npm:(@?[^@"]+)@([^"]+)/;
@@ -30,8 +31,8 @@ const NPM_SPECIFIER = /npm:(@?[^@"]+)@([^"]+)/;
 const RELATIVE_IMPORT = /(?<=(?:from |import\()")(\.[^"]+)\.ts(?=")/g;
 
 /** Runs first in each module. An older Node would fail later, with an error that names only a missing global. */
-const RUNTIME_CHECK = `if (!Promise.withResolvers) {
-  throw new Error("cannot load ${CLIENT_NAME}: this runtime is too old; use Node 22 or later, or a current browser");
+const RUNTIME_CHECK = `if (!Promise.withResolvers && !globalThis.WebSocket) {
+  throw new Error("cannot load ${CLIENT_NAME}: this runtime is too old; use Node 22 or later");
 }`;
 
 const root = fileURLToPath(ROOT);
@@ -90,7 +91,8 @@ async function bundleModules(): Promise<{ files: ArchivedFile[]; dependencies: R
     bundle: true,
     splitting: true,
     format: "esm",
-    target: "es2022",
+    target: BROWSER_TARGETS,
+    inject: [POLYFILLS_PATH],
     banner: { js: RUNTIME_CHECK },
     logLevel: "warning",
     plugins: [packages],

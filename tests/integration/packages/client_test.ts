@@ -7,6 +7,7 @@ import { ROOT } from "../../../tools/release/program.ts";
 import { startHub } from "../../servers/hub/running_hub.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { startBrowser } from "../browser/browser.ts";
+import { removeRecentApis } from "../browser/recent_apis.ts";
 import { parseExamples } from "../docs/page.ts";
 import { createViteProject, run, succeed, TYPESCRIPT } from "./npm_project.ts";
 
@@ -35,7 +36,7 @@ Deno.test("the package has no path of the machine that built it", () => {
   assert(!gunzipSync(tarball).includes(ROOT.pathname));
 });
 
-Deno.test("the program of the guide builds in Vite's template, and runs in a browser", async () => {
+Deno.test("the program of the guide builds in Vite's template, and runs in an old browser", async () => {
   using directory = temporaryDirectory();
   const project = await createViteProject(directory.path, "vanilla-ts", tarball);
   const types: Record<string, string> = { ".html": "text/html", ".js": "text/javascript" };
@@ -55,6 +56,7 @@ Deno.test("the program of the guide builds in Vite's template, and runs in a bro
 
   await using browser = await startBrowser();
   const tab = await browser.newPage();
+  await removeRecentApis(tab);
   const logged = tab.waitForEvent("console", (message) => message.text() === "Living Room: hello");
   await tab.goto(`${origin}/index.html`);
   await logged;

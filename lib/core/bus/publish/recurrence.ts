@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { encodeBase64 } from "../../../platform/encoding/base64.ts";
 import { RefusedEventError } from "../../../platform/errors/bus_error.ts";
 import type { ErrorCode } from "../../../platform/errors/error_code.ts";
 import type { CronSchedule } from "../../../platform/time/cron.ts";
@@ -82,7 +83,7 @@ export function deriveRecurringId(
 ): Promise<string> {
   return hashRecurringKey(
     topic,
-    deduplicationId ?? [cron, timeZone, Object.entries(headers).sort(), payload.toBase64()],
+    deduplicationId ?? [cron, timeZone, Object.entries(headers).sort(), encodeBase64(payload)],
   );
 }
 

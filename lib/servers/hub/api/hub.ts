@@ -145,16 +145,24 @@ export const GET_DOCUMENT = {
   },
 } satisfies Operation;
 
-/** The `GET` of each file for browsers. */
-export const GET_FILE = {
-  "spoke.js": defineFile("/spoke.js", "getSpoke", "text/javascript", "Load the client for pages, as a module"),
+/** The `GET` of each file of the dashboard. */
+export const GET_DASHBOARD_FILE: Readonly<Partial<Record<string, Operation>>> = {
   "index.html": defineFile("/", "getDashboard", "text/html", "Open the dashboard"),
   "icon.svg": defineFile("/page/icon.svg", "getDashboardIcon", "image/svg+xml", "Load the dashboard's icon"),
   "page.css": defineFile("/page/page.css", "getDashboardStyle", "text/css", "Load the dashboard's style sheet"),
   "page.js": defineFile("/page/page.js", "getDashboardScript", "text/javascript", "Load the dashboard's script"),
 };
 
+/** Defines the `GET` of a client script. For `spoke.js`, its id is `getSpoke`. */
+export function defineClientScript(name: string): Operation {
+  const words = name.replace(/\.js$/, "").split("-").map((word) => word[0].toUpperCase() + word.slice(1));
+  return defineFile(`/${name}`, `get${words.join("")}`, "text/javascript", "Load a client for pages, as a module");
+}
+
 function defineFile(path: string, operationId: string, type: string, summary: string): Operation {
-  const responses = { 200: { description: "The file.", content: { [type]: v.string() } } };
+  const responses = {
+    200: { description: "The file.", content: { [type]: v.string() } },
+    304: { description: "`If-None-Match` has the `ETag` of the file." },
+  };
   return { operationId, method: "GET", path, tag: "pages", summary, security: "none", responses };
 }

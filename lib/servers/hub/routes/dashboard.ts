@@ -5,8 +5,8 @@
  * @module
  */
 import FILES from "../../../dashboard/served.json" with { type: "json" };
-import { createSizedResponse } from "../../http/app.ts";
-import { GET_FILE } from "../api/hub.ts";
+import { createFileHandler } from "../../http/static_file.ts";
+import { defineClientScript, GET_DASHBOARD_FILE } from "../api/hub.ts";
 import type { Router } from "./router.ts";
 
 /** Content types by file name extension. */
@@ -34,28 +34,21 @@ const CONTENT_SECURITY_POLICY = [
 /**
  * Adds the routes of the files.
  *
- * @param hasDashboard whether to add others than `/spoke.js`
+ * @param hasDashboard If it is false, the hub serves only the client scripts.
  */
 export function addStaticRoutes(router: Router, hasDashboard: boolean): void {
-  router.addUnauthenticated(GET_FILE["spoke.js"], () => serveFile("spoke.js"));
-  if (!hasDashboard) return;
-  router.addUnauthenticated(GET_FILE["index.html"], (context) => {
-    // The page names its files relative to itself, so a prefix must end with a slash.
-    const { pathname, search } = new URL(context.req.url);
-    return pathname.endsWith("/") ? serveFile("index.html") : context.redirect(`${pathname}/${search}`, 308);
-  });
-  for (const name of ["icon.svg", "page.css", "page.js"] as const) {
-    router.addUnauthenticated(GET_FILE[name], () => serveFile(name));
-  }
-}
-
-function serveFile(name: keyof typeof FILES): Response {
-  return createSizedResponse(FILES[name].join("\n"), {
-    headers: {
+  for (const [name, text] of Object.entries(FILES)) {
+    if (!hasDashboard && name in GET_DASHBOARD_FILE) continue;
+    const serveFile = createFileHandler(text, {
       "content-type": CONTENT_TYPES[name.split(".")[1]],
       "content-security-policy": CONTENT_SECURITY_POLICY,
       "referrer-policy": "no-referrer",
-      "cache-control": "no-cache",
-    },
-  });
+    });
+    router.addUnauthenticated(GET_DASHBOARD_FILE[name] ?? defineClientScript(name), (context) => {
+      // The page names its files relative to itself, so a prefix must end with a slash.
+      const { pathname, search } = new URL(context.req.url);
+      if (name === "index.html" && !pathname.endsWith("/")) return context.redirect(`${pathname}/${search}`, 308);
+      return serveFile(context.req.raw);
+    });
+  }
 }

@@ -15,6 +15,7 @@ import { parseEpochMs } from "../../../platform/time/clock.ts";
 import { checkMaySubscribe } from "../../auth/client_access.ts";
 import { createSizedResponse } from "../../http/app.ts";
 import { detectContentType, toResponseHeaders } from "../../http/event_message.ts";
+import { matchesEntityTag } from "../../http/static_file.ts";
 import { CLOUD_EVENT_TYPE, type GET_LAST_EVENT, MAX_WAIT_SECONDS } from "../api/events.ts";
 import type { Input } from "../api/operation.ts";
 import { encodeCloudEvent, getCloudEventSource } from "./cloud_event.ts";
@@ -146,9 +147,7 @@ function encodeEtag(id: string): string {
 
 /** Whether an `If-None-Match` names the event. */
 function matchesEtag({ id }: EventKey, ifNoneMatch: string | undefined): boolean {
-  if (ifNoneMatch === undefined) return false;
-  return ifNoneMatch.trim() === "*" ||
-    Array.from(ifNoneMatch.matchAll(/"([^"]*)"/g), ([, tag]) => tag).includes(encodeEtag(id));
+  return matchesEntityTag(encodeEtag(id), ifNoneMatch);
 }
 
 /** Reads how long the client prefers to wait, in milliseconds: RFC 7240. */

@@ -1,0 +1,56 @@
+/**
+ * Serves a text that never changes while the server runs: compressed, and only if the client's copy is out of date.
+ *
+ * @module
+ */
+import { createSizedResponse } from "./app.ts";
+
+/** The content codings, the smaller one first. Without TLS, browsers accept Brotli only from their own machine. */
+const ENCODINGS = ["br", "gzip"] as const;
+
+/** Compression blocks the event loop: for 20 ms at this quality, and for 300 ms at the best, which saves 8 %. */
+const BROTLI_QUALITY = 5;
+
+/**
+ * Creates the handler of a file. It compresses the text once, at the first request.
+ *
+ * @param headers They are sent with the text, and include its `content-type`.
+ */
+export function createFileHandler(
+  text: string,
+  headers: Readonly<Record<string, string>>,
+): (request: Request) => Promise<Response> {
+  let encoded: ReturnType<typeof encodeFile> | undefined;
+  return async (request) => {
+    const { bodies, tag } = await (encoded ??= encodeFile(text));
+    // The tag is weak, since all encodings share it.
+    const caching = { "etag": `W/"${tag}"`, "cache-control": "no-cache", "vary": "accept-encoding" };
+    if (matchesEntityTag(tag, request.headers.get("if-none-match") ?? undefined)) {
+      return new Response(null, { status: 304, headers: caching });
+    }
+    const encoding = ENCODINGS.find((name) => acceptsEncoding(request, name));
+    return createSizedResponse(bodies[encoding ?? "identity"], {
+      headers: { ...headers, ...caching, ...encoding && { "content-encoding": encoding } },
+    });
+  };
+}
+
+/** Whether an `If-None-Match` names a tag, weak or strong. `tag` has no quotes. */
+export function matchesEntityTag(tag: string, ifNoneMatch = ""): boolean {
+  return ifNoneMatch.trim() === "*" || ifNoneMatch.matchAll(/"([^"]*)"/g).some(([, named]) => named === tag);
+}
+
+async function encodeFile(text: string) {
+  const { brotliCompressSync, constants, gzipSync } = await import("node:zlib");
+  const identity = new TextEncoder().encode(text);
+  const br = brotliCompressSync(identity, { params: { [constants.BROTLI_PARAM_QUALITY]: BROTLI_QUALITY } });
+  const digest = new DataView(await crypto.subtle.digest("SHA-256", identity));
+  return { bodies: { identity, br, gzip: gzipSync(identity) }, tag: digest.getBigUint64(0).toString(36) };
+}
+
+function acceptsEncoding({ headers }: Request, encoding: string): boolean {
+  return (headers.get("accept-encoding") ?? "").toLowerCase().split(",").some((coding) => {
+    const [name, weight = "q=1"] = coding.split(";").map((part) => part.trim());
+    return name === encoding && Number(weight.slice("q=".length)) > 0;
+  });
+}
