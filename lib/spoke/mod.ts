@@ -12,7 +12,8 @@
  *
  * @module
  */
-export * from "./without_jobs.ts";
+export * from "./essentials.ts";
+export { SpokeRelay } from "./relay.ts";
 export { work } from "./work.ts";
 export { BusEvent, type EventHeaders, type EventParts } from "../core/event/event.ts";
 export { Job, JobCancelledError } from "../core/work/job.ts";

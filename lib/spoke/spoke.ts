@@ -13,8 +13,8 @@ import type { ClientSubscription } from "../backends/hub/subscription.ts";
 import type { TokenProvider } from "../backends/hub/token_source.ts";
 import { createSocketTransport, toTransport, type Transport } from "../backends/hub/transport.ts";
 import type { Published, PublishOptions, RequestOptions } from "../core/bus/bus.ts";
-import { normalizePublishOptions } from "../core/bus/publish/options.ts";
 import { request } from "../core/bus/request.ts";
+import { normalizeHeaders } from "../core/event/headers.ts";
 import { RESERVED_PREFIX } from "../core/event/topic.ts";
 import type { TypeAndId } from "../core/event/type_and_id.ts";
 import {
@@ -564,10 +564,9 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
 
   #publish(name: string | TypeAndId, payload: unknown, options: SpokePublishOptions): Promise<Published> {
     const { topic, json } = parsePublishArguments(name, [payload]);
-    const { deduplicationId } = options;
-    const checked = normalizePublishOptions(topic, { ...options, deduplicationId: deduplicationId ?? undefined });
-    const envelope = appendMembers(formatJsonEnvelope(topic, json), JSON.stringify({ headers: checked.headers }));
-    return this.#client.events.publish(topic, envelope, { ...checked, deduplicationId });
+    const headers = normalizeHeaders(topic, options.headers);
+    const envelope = appendMembers(formatJsonEnvelope(topic, json), JSON.stringify({ headers }));
+    return this.#client.events.publish(topic, envelope, options);
   }
 
   #subscribe(name: string | TypeAndId, options: SpokeSubscribeOptions): SpokeSubscription {

@@ -85,3 +85,10 @@ Deno.test("/spoke.js takes at most 25 KiB on the network", async () => {
   const { body: { length } } = await download(`${hub.url}/spoke.js`, { "accept-encoding": "gzip, br" });
   assert(length <= 25 * 1024, `${length} bytes`);
 });
+
+Deno.test("only /spoke-full.js has the code of jobs", () => {
+  assert.deepEqual([served["spoke.js"], served["spoke-full.js"]].map((code) => code.includes("JobCancelled")), [
+    false,
+    true,
+  ]);
+});

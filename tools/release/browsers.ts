@@ -6,7 +6,8 @@
 
 /** The entry of each client script, by its name. A hub serves it as `/NAME`, and a release's archive has a copy. */
 export const CLIENT_SCRIPTS = {
-  "spoke.js": "lib/spoke/mod.ts",
+  "spoke.js": "lib/spoke/essentials.ts",
+  "spoke-full.js": "lib/spoke/mod.ts",
 };
 
 /** The oldest supported versions. An older Safari lacks lookbehind in regular expressions, which has no polyfill. */

@@ -7,8 +7,9 @@ import { AbstractBus } from "../../core/bus/abstract_bus.ts";
 import type { Published, PublishOptions, SubscribeOptions, Subscription } from "../../core/bus/bus.ts";
 import { type Capabilities, intersectCapabilities, NO_CAPABILITIES } from "../../core/bus/capabilities.ts";
 import type { DelayedEvents } from "../../core/bus/delayed.ts";
-import { checkCapabilities, normalizePublishOptions } from "../../core/bus/publish/options.ts";
+import { checkCapabilities } from "../../core/bus/publish/options.ts";
 import { BusEvent, createFallbackId } from "../../core/event/event.ts";
+import { normalizeHeaders } from "../../core/event/headers.ts";
 import { enforcePayloadLimit, validatePayload } from "../../core/event/payload.ts";
 import { checkTopic } from "../../core/event/topic.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../core/work/work.ts";
@@ -158,10 +159,9 @@ export class HubBus extends AbstractBus {
     // The server refuses the options that its own bus cannot honour.
     checkCapabilities(topic, options, PROTOCOL_CAPABILITIES);
     const content = validatePayload(topic, payload);
-    const checked = normalizePublishOptions(topic, options);
-    const envelope = formatEnvelope({ topic, payload: content, headers: checked.headers });
+    const envelope = formatEnvelope({ topic, payload: content, headers: normalizeHeaders(topic, options.headers) });
     this.#isSubscriberOnly = false;
-    return this.#connect().events.publish(topic, envelope, { ...checked, series });
+    return this.#connect().events.publish(topic, envelope, { ...options, series });
   }
 
   /**

@@ -8,6 +8,7 @@
  */
 import type { Published, PublishOptions } from "../../core/bus/bus.ts";
 import { generateIdentity } from "../../core/bus/identity.ts";
+import { normalizePublishOptions } from "../../core/bus/publish/options.ts";
 import { resolveRecurrence } from "../../core/bus/publish/recurrence.ts";
 import { Queue } from "../../platform/async/queue.ts";
 import { measureUtf8 } from "../../platform/encoding/bytes.ts";
@@ -27,7 +28,7 @@ const MAX_IN_FLIGHT_BYTES = 256 * 1024;
 /** Close code of a server that received a frame larger than it accepts. */
 const CLOSE_MESSAGE_TOO_BIG = 1009;
 
-/** Options of a queued event, as `normalizePublishOptions` returns them. Its envelope has the headers. */
+/** Options of a queued event. Its envelope has the headers. */
 export interface QueuedEventOptions extends Omit<PublishOptions, "deduplicationId"> {
   /** `null` sends no idempotency key. */
   readonly deduplicationId?: string | null;
@@ -84,7 +85,7 @@ export class PublishQueue {
    *
    * @param event its envelope, with the payload and the headers
    * @returns id and time of the event, once the hub has acknowledged it
-   * @throws {BusError} At once, if the queue is full or the client has ended.
+   * @throws {BusError} At once, if an option is invalid, the queue is full, or the client has ended.
    */
   publish(topic: string, event: string, options: QueuedEventOptions = {}): Promise<Published> {
     if (this.#closedError !== undefined) throw this.#closedError;
@@ -108,8 +109,10 @@ export class PublishQueue {
     return promise;
   }
 
-  #formatOptions(topic: string, { via, time, due, cron, timeZone, deduplicationId }: QueuedEventOptions): string {
-    const recurrence = resolveRecurrence(topic, { time, due, cron, timeZone });
+  #formatOptions(topic: string, { deduplicationId, ...others }: QueuedEventOptions): string {
+    const options = { ...others, headers: undefined, deduplicationId: deduplicationId ?? undefined };
+    const { via, time, due } = normalizePublishOptions(topic, options);
+    const recurrence = resolveRecurrence(topic, options);
     const key = deduplicationId === undefined
       ? { retry_id: this.#keyPrefix + (this.#keyCount++).toString(36).padStart(8, "0") }
       : { deduplication_id: deduplicationId ?? undefined };

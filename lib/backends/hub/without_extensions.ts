@@ -81,7 +81,8 @@ export function toFoundingFrame(server: string, topic: string, envelope: string)
     if (members[member] !== undefined) return createRefusal(extension);
   }
   const payload = event && tryOrUndefined(() => decodeExactPayload(event));
-  return (payload && formatFoundingEnvelope({ topic, payload, headers })) ?? createRefusal("binary or deeply nested payloads");
+  return (payload && formatFoundingEnvelope({ topic, payload, headers })) ??
+    createRefusal("binary or deeply nested payloads");
 }
 
 /**

@@ -20,11 +20,13 @@ Deno.test("the hub accepts a MessagePort as a socket", async () => {
   port2.postMessage('{"type":"__subscribe","payload":{"topic":"color"}}');
   // Bytes are read as UTF-8, as in a binary frame.
   port2.postMessage(new TextEncoder().encode('{"type":"color","payload":"é"}'));
+  // Other values belong to the program.
   port2.postMessage({ type: "color" });
+  port2.postMessage(Uint8Array.of(255));
   await until("an event and an error", () => heard.length === 2);
   heard.sort(({ type: a }, { type: b }) => a < b ? -1 : 1);
   assert.deepEqual(heard[1], { type: "color", id: "", payload: "é" });
-  assert.equal(heard[0].payload.reason, "this is not text");
+  assert.equal(heard[0].payload.reason, "this is not UTF-8");
   assert.equal(hub.stats.connections, 1);
   hub.removeConnection(port1);
   assert.deepEqual([hub.stats.connections, hub.stats.subscriptions], [0, 0]);

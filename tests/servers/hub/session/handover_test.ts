@@ -23,8 +23,10 @@ Deno.test("50 resumed clients of a hub in front of a hub share its one subscript
     await peer.say({ type: "__subscribe", payload: { topic: ["n", `user:${i}`], after: id } });
   }
   for (const peer of peers) assert.deepEqual((await peer.take(2)).map(({ type }) => type), ["__subscribed", "n"]);
-  // The other connection publishes and pings.
-  await until("two connections", async () => (await (await fetch(`${upstream.url}/connections`)).json()).length === 2);
+  await until("one connection with one filter", async () => {
+    const connections: { filters: string[] }[] = await (await fetch(`${upstream.url}/connections`)).json();
+    return JSON.stringify(connections.map(({ filters }) => filters)) === '[[">"]]';
+  });
   await upstream.bus.publish("n", "2");
   for (const peer of peers) assert.deepEqual([(await peer.hear()).payload, await peer.settled()], [2, []]);
 });

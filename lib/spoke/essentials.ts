@@ -1,5 +1,5 @@
 /**
- * The client without `work`, as a hub serves it in `/spoke.js`. A page that takes no jobs does not load their code.
+ * The client as a hub serves it in `/spoke.js`. Most pages need neither `work` nor `SpokeRelay`, and do not load them.
  *
  * @module
  */
@@ -35,7 +35,6 @@ export type { HubResponse } from "../backends/hub/http_request.ts";
 export { SpokeEvent, type SpokeEventInit, type SpokeListener, type SpokeStatus } from "./event.ts";
 export { SpokeState } from "./state.ts";
 export type { SpokeSubscribeOptions, SpokeSubscription } from "./subscription.ts";
-export { SpokeRelay } from "./relay.ts";
 export type { SpokeHistoryOptions, SpokeHistoryPage } from "./history.ts";
 export type { SpokePresence, SpokePresenceEvents, SpokePresenceOptions } from "./presence.ts";
 export type { PresenceMember } from "../protocols/hub/presence.ts";
