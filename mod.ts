@@ -56,7 +56,8 @@ export type {
 export type { Capabilities } from "./lib/core/bus/capabilities.ts";
 export type { DelayedEvent } from "./lib/core/bus/delayed.ts";
 export type { CursorStore } from "./lib/core/bus/position/cursor_store.ts";
-export { BusEvent, type EventHeaders, MAX_PAYLOAD_BYTES } from "./lib/core/event/event.ts";
+export { BusEvent, type EventHeaders } from "./lib/core/event/event.ts";
+export { MAX_PAYLOAD_BYTES } from "./lib/core/event/limits.ts";
 export { BusError, RefusedEventError, SlowConsumerError } from "./lib/platform/errors/bus_error.ts";
 export type { ErrorCode } from "./lib/platform/errors/error_code.ts";
 export { GapError, UnreadableEventError } from "./lib/core/event/errors.ts";

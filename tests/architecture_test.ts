@@ -25,7 +25,7 @@ function findImports(path: string): string[] {
 }
 
 const IMPORTS: ReadonlyMap<string, readonly string[]> = new Map(
-  globSync(["*.ts", "lib/**/*.{ts,tsx}"], { cwd: ROOT.pathname }).map((path) => [path, findImports(path)]),
+  globSync(["*.ts", "lib/**/*.{js,ts,tsx}"], { cwd: ROOT.pathname }).map((path) => [path, findImports(path)]),
 );
 
 /** Returns the imports of lib that a rule forbids. The rule gets both paths as their names below lib. */

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import type { Bus } from "../core/bus/bus.ts";
 import { reply } from "../core/bus/request.ts";
-import { MAX_PAYLOAD_BYTES } from "../core/event/event.ts";
+import { MAX_PAYLOAD_BYTES } from "../core/event/limits.ts";
 import { TopicError } from "../core/event/topic.ts";
 import { RefusedEventError } from "../platform/errors/bus_error.ts";
 import { type Backend, testOn } from "./backend.ts";

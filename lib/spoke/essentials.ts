@@ -17,7 +17,6 @@ export type {
   EventMap,
   ExtractPayload,
   PayloadByName,
-  SubscribeArguments,
   UndeclaredFilter,
   UndeclaredName,
 } from "../core/event/typed_events.ts";
@@ -33,7 +32,7 @@ export type { ClientSocket, Transport } from "../backends/hub/transport.ts";
 export type { TokenProvider, TokenSource } from "../backends/hub/token_source.ts";
 export type { HubResponse } from "../backends/hub/http_request.ts";
 export { SpokeEvent, type SpokeEventInit, type SpokeListener, type SpokeStatus } from "./event.ts";
-export { SpokeState } from "./state.ts";
+export type { SpokeState } from "./state.ts";
 export type { SpokeSubscribeOptions, SpokeSubscription } from "./subscription.ts";
 export type { SpokeHistoryOptions, SpokeHistoryPage } from "./history.ts";
 export type { SpokePresence, SpokePresenceEvents, SpokePresenceOptions } from "./presence.ts";

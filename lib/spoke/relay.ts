@@ -37,7 +37,7 @@ import type { SpokeOptions } from "./spoke.ts";
  * `SharedWorker`, which all tabs of a site can reach.
  *
  * Each `Spoke` has its own subscriptions and receives the events that match them. The relay reconnects, and the
- * subscriptions resume, as those of a `Spoke` with a URL. Its clients receive an `__error` when the connection to the
+ * subscriptions resume, as those of a `Spoke` with a URL. Subscribers receive an `__error` when the connection to the
  * hub closes, and a `__missed` after a gap.
  *
  * @example
@@ -158,9 +158,9 @@ class Tab {
     let ref;
     try {
       // A tab is trusted, since it runs code of the same site. The hub checks all that is passed on.
-      const message = JSON.parse(text);
+      const message: Envelope = JSON.parse(text);
       ref = message.ref;
-      await (isControl(message) ? this.#handleControl(message, ref) : this.#publish(message, text));
+      await (isControl(message) ? this.#handleControl(message as ClientMessage, ref) : this.#publish(message, text));
     } catch (error) {
       this.sendError(error, ref);
     }
@@ -177,7 +177,7 @@ class Tab {
       case "__ping":
         return this.#send("__pong", payload);
       case "__subscribe":
-        return this.#subscribe(toFilterList(payload.topic), parseStart(payload), ref);
+        return this.#subscribe(payload, ref);
       case "__unsubscribe":
         if (payload.request !== undefined) return this.#cancel(payload.request);
         return [...this.#streams.keys()].forEach((ref) => this.#cancel(ref, toFilterList(payload.topic)));
@@ -193,7 +193,9 @@ class Tab {
   }
 
   /** The tab receives a replay that never becomes live. Each filter has a subscription, so that it can end alone. */
-  #subscribe(filters: readonly string[], from: StartPosition | undefined, ref: unknown): void {
+  #subscribe(request: ClientPayload<"__subscribe">, ref: unknown): void {
+    const filters = toFilterList(request.topic);
+    const from = parseStart(request);
     const stream = new Map<string, ClientSubscription>();
     const isFirst = (filter: string) => stream.keys().next().value === filter;
     let hasStarted = false;
@@ -202,10 +204,11 @@ class Tab {
       const subscription = this.#client.subscriptions.add({
         filters: [filter],
         from,
-        onPosition: (position) => {
+        end: request.end,
+        onPosition: (position, end) => {
           if (hasStarted || [...stream.values()].some((other) => !other.hasStarted)) return;
           hasStarted = true;
-          this.#send("__position", { ref, position });
+          this.#send("__position", { ref, position, end });
         },
         onEvent: (event) => {
           if (event !== lastEvent) this.#port.postMessage(appendMembers(event.text.trim(), JSON.stringify({ ref })));

@@ -45,7 +45,7 @@ import type { SpokeSubscribeOptions, SpokeSubscription } from "./subscription.ts
  * | a URL, or in a page a path | `ollie hub`, or another server with a `Hub` | the `Spoke` reconnects |
  * | a {@linkcode Transport}, such as that of `irohTransport` | the same | the `Spoke` reconnects, if the transport can |
  * | a `WebSocket` | the same | the `Spoke` is closed |
- * | a `MessagePort`, a `Worker`, or `self` in one | another `Spoke`, a `Hub` or a {@linkcode SpokeRelay} | the `Spoke` is closed |
+ * | a `MessagePort`, a `Worker`, or `self` in one | another `Spoke`, a `Hub` or a `SpokeRelay` | the `Spoke` is closed |
  * | a `SharedWorker`, or any object with a `port` | the same | the `Spoke` is closed |
  */
 export type SpokeTransport = string | URL | Transport | WebSocket | Port | { readonly port: Port };
@@ -98,7 +98,7 @@ interface Registration {
   readonly onAbort: () => void;
 }
 
-/** The client of each `Spoke`, and the signal that is aborted when it closes. Optional features such as `work` use them. */
+/** The client of each `Spoke`, and the signal that is aborted when it closes. `work` uses them. */
 export const spokeInternals: WeakMap<object, { readonly client: HubClient; readonly signal: AbortSignal }> =
   new WeakMap();
 
@@ -621,7 +621,7 @@ function resolveTransport(transport: SpokeTransport, options: SpokeOptions): Tra
   return createSocketTransport("postMessage" in transport || "send" in transport ? transport : transport.port);
 }
 
-/** Refuses unknown options. In JavaScript, they are the only sign of an id that was passed as an argument of its own. */
+/** Refuses unknown options. In JavaScript, they are the only sign of an id in an argument of its own. */
 function checkOptions<Options extends object>(
   method: string,
   name: string | TypeAndId,

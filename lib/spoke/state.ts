@@ -14,7 +14,7 @@ import { type SpokeEvent, type SpokeListener, type SpokeStatus, toSpokeEvent } f
  * The last event of each topic that matches a filter, by topics, kept up to date. `Spoke.state` makes one.
  *
  * It dispatches a `change` for each event that becomes the last one of its topic: first for those that the bus has
- * stored, then for those that follow. It reconnects whenever its connection closes, and then dispatches a `change` for
+ * stored, then for those that follow. After a reconnect of the `Spoke`, it dispatches a `change` for
  * each topic that has changed meanwhile. A `CustomEvent` of the type `error` reports that the hub refuses the filter,
  * for example because its bus stores no events. It also reports that the hub does not accept the token. Then the state
  * receives no more events.

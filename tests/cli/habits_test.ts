@@ -1,7 +1,7 @@
 /** The habits of other programs: each spelling either works, or gets an error that shows the right one. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { MAX_PAYLOAD_BYTES } from "../../lib/core/event/event.ts";
+import { MAX_PAYLOAD_BYTES } from "../../lib/core/event/limits.ts";
 import { startHub } from "../servers/hub/running_hub.ts";
 import { OLLIE, ollie, Running, startServer, succeed } from "../support/ollie.ts";
 import { callOllie } from "../support/shared_process.ts";

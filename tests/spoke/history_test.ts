@@ -4,6 +4,7 @@ import type { SpokeHistoryPage } from "../../lib/spoke/mod.ts";
 import { MemoryBus, openBus } from "../../mod.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 import { startChatHub } from "./chat_hub.ts";
+import { details } from "./reading.ts";
 
 type ChatHub = Awaited<ReturnType<typeof startChatHub>>;
 
@@ -58,6 +59,14 @@ testWithHistory("a tab of a relay receives its page once the hub has restarted",
   const page = tab.history("chat:garden", { limit: 2 });
   await hub.restart();
   assert.equal(formatPage(await page), "…45");
+});
+
+testWithHistory("a stalled tab of a relay receives more retained events than it can hold", async (hub) => {
+  const options = { headers: { retain: "true" }, sync: false };
+  for (let n = 0; n < 4; n++) await hub.bus.publish(`chat:${n}`, "x".repeat(6_000_000), options);
+  const [tab] = hub.connectTabs("cat");
+  const [stalled, other] = [1, 2].map(() => tab.subscribe("chat:*", { from: "retained" }));
+  for (const events of [other, stalled]) assert.equal((await details(events, 4)).length, 4);
 });
 
 testWithHistory("a hub in front of another hub serves its pages", async ({ url }) => {

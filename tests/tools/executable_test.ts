@@ -15,7 +15,7 @@ function readCode(entry: string): string {
   let all = "";
   for (const name of names) {
     const code = Deno.readTextFileSync(`${BUNDLE}/${name}`);
-    for (const [, imported] of code.matchAll(/(?:from |import |import\()"\.\/(.+\.js)"/g)) names.add(imported);
+    for (const [, imported] of code.matchAll(/(?:from |import |import\([^"(]*)"\.\/(.+\.js)"/g)) names.add(imported);
     all += code;
   }
   return all;

@@ -14,7 +14,6 @@ import { createRequire, isBuiltin } from "node:module";
 import { dirname, join, relative, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { build, type Plugin, stop } from "esbuild";
-import { WS_PACKAGE } from "../../lib/platform/network/ws_loader.ts";
 import { BUNDLE, ENTRY, IMPORT_MAP, ROOT } from "./program.ts";
 
 const root = fileURLToPath(ROOT);
@@ -114,7 +113,7 @@ function createSourcesPlugin(entries: ReadonlySet<string>): Plugin {
       onLoad({ filter: /\.ts$/, namespace: "file" }, ({ path }) => {
         const source = Deno.readTextFileSync(path).replace(FILE_REFERENCE, (reference) => {
           return `./${toBundledName(resolve(dirname(path), reference))}${reference.endsWith("/") ? "/" : ""}`;
-        }).replace(/import\([^()]*WS_PACKAGE\)/, `import("${WS_PACKAGE}")`);
+        });
         // At the end, the import moves no line of the source map.
         return {
           loader: "ts",

@@ -9,8 +9,9 @@
  */
 import { isVia, MAX_HOPS } from "../../core/bus/identity.ts";
 import { OversizedEventError, UnreadableEventError } from "../../core/event/errors.ts";
-import { BusEvent, type EventHeaders, type EventParts, MAX_PAYLOAD_BYTES } from "../../core/event/event.ts";
+import { BusEvent, type EventHeaders, type EventParts } from "../../core/event/event.ts";
 import { isHeaders, MAX_HEADER_CHARACTERS } from "../../core/event/headers.ts";
+import { MAX_PAYLOAD_BYTES } from "../../core/event/limits.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { toErrorCode } from "../../platform/errors/error_code.ts";
 import { ignoreNotFound } from "../../platform/files/paths.ts";

@@ -25,8 +25,8 @@ const MAX_BUFFERED_BYTES = 16 * 1024 * 1024;
 export interface BufferedOptions<Event> extends SubscribeOptions, Pick<Subscriber, "filters" | "via"> {
   /** Converts an event to the form of the view. A `BusError` that it throws ends the subscription. */
   decode(event: ReceivedEvent): Event | UnreadableEventError;
-  /** Called when the subscription has ended. */
-  onRelease?(): void;
+  /** Called once, when the subscription needs the hub no more. Events may still be unread. */
+  onUnsubscribed?(): void;
 }
 
 /** The events of one subscription, in the form of its view. */
@@ -34,6 +34,7 @@ export class BufferedSubscription<Event extends EventKey> extends RemoteSubscrip
   readonly #client: HubClient;
   readonly #options: BufferedOptions<Event>;
   readonly #subscription: ClientSubscription;
+  #isSubscribed = true;
 
   constructor(client: HubClient, options: BufferedOptions<Event>) {
     super(options);
@@ -51,7 +52,10 @@ export class BufferedSubscription<Event extends EventKey> extends RemoteSubscrip
         this.markReady();
       },
       onLoss: (error, position) => this.#buffer(error, position, 0),
-      onComplete: () => this.enqueueEnd(),
+      onComplete: () => {
+        this.#unsubscribe();
+        this.enqueueEnd();
+      },
       onFailure: (error) => error === client.failure && error.code === "closed" ? this.end() : this.fail(error),
     });
     if (client.failure !== undefined) this.fail(client.failure);
@@ -88,13 +92,19 @@ export class BufferedSubscription<Event extends EventKey> extends RemoteSubscrip
 
   /** Unsubscribes at once: further events would follow a gap. */
   override fail(error: unknown): void {
-    this.#client.subscriptions.remove(this.#subscription);
+    this.#unsubscribe();
     super.fail(error);
   }
 
   protected override release(): void {
-    this.#client.subscriptions.remove(this.#subscription);
+    this.#unsubscribe();
     super.release();
-    this.#options.onRelease?.();
+  }
+
+  #unsubscribe(): void {
+    if (!this.#isSubscribed) return;
+    this.#isSubscribed = false;
+    this.#client.subscriptions.remove(this.#subscription);
+    this.#options.onUnsubscribed?.();
   }
 }

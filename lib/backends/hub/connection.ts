@@ -174,7 +174,9 @@ export class ClientConnection {
   async close(): Promise<void> {
     const wasOpen = this.isOpen;
     this.#end("the client has closed it");
-    if (wasOpen) await waitAtMost(CLOSE_TIMEOUT_MS, this.#socketClosed.promise);
+    if (!wasOpen) return;
+    await waitAtMost(CLOSE_TIMEOUT_MS, this.#socketClosed.promise);
+    this.#socket?.terminate?.();
   }
 
   // Opening.

@@ -37,6 +37,19 @@ const PROTOCOL_CAPABILITIES: Capabilities = {
   work: true,
 };
 
+/**
+ * The load of one connection. A hub limits the filters of a connection, and its subscriptions with an end. A server on
+ * this bus has those of all its users, so further subscriptions get further connections.
+ */
+interface ClientLoad {
+  subscriptions: number;
+  filters: number;
+  bounded: number;
+}
+
+/** Half of a hub's limits, since it still counts a replay for a moment after its end. */
+const MAX_LOAD = { filters: 5000, bounded: 50 };
+
 const clock = createIncreasingClock(systemClock);
 
 /** Options of a {@linkcode HubBus}. */
@@ -56,9 +69,9 @@ export interface HubBusOptions {
 /**
  * A bus at a hub, such as `ollie hub` serves.
  *
- * Its events and subscriptions share one connection, and each worker has one more. Calls fail if the first connection
- * does. Later, they wait while the hub is unreachable. An event that the hub had not acknowledged is then sent again,
- * and is stored once if the bus still remembers its idempotency key.
+ * Its events and subscriptions share one connection, as far as a hub's limits allow, and each worker has one more.
+ * Calls fail if the first connection does. Later, they wait while the hub is unreachable. An unacknowledged event is
+ * then sent again, and is stored once if the bus still remembers its idempotency key.
  *
  * A subscription resumes after a reconnect, and reports a gap if the hub's bus stores no events (`mem:`). On other
  * buses, a slow subscriber loses no event, has some MiB in memory at most, and delays no other.
@@ -101,9 +114,9 @@ export class HubBus extends AbstractBus {
   readonly groups: WorkGroups;
   /** The delayed and the recurring events of the hub's bus, as far as the token may subscribe to their topics. */
   readonly later: DelayedEvents;
-  #client: HubClient | undefined;
-  /** Whether only subscriptions have used the client. It then closes with the last one, so that a program can exit. */
-  #isSubscriberOnly = true;
+  readonly #clients = new Map<HubClient, ClientLoad>();
+  /** The one that publishes. Any other closes with its last subscription, so that a program can exit. */
+  #publisher: HubClient | undefined;
   /** The identity on this connection. The next one may lead to another bus. */
   #identity: string | undefined;
   /** Concurrent callers share one request, and so continue in the order of their calls. */
@@ -128,7 +141,7 @@ export class HubBus extends AbstractBus {
 
   /** The features of the hub's bus that the protocol carries, as of the last `ping` or `identity`. */
   override get capabilities(): Capabilities {
-    const reported = this.#client?.connection?.lacksExtensions ? [] : this.#reportedCapabilities;
+    const reported = this.#publisher?.connection?.lacksExtensions ? [] : this.#reportedCapabilities;
     return intersectCapabilities(PROTOCOL_CAPABILITIES, reported);
   }
 
@@ -160,8 +173,7 @@ export class HubBus extends AbstractBus {
     checkCapabilities(topic, options, PROTOCOL_CAPABILITIES);
     const content = validatePayload(topic, payload);
     const envelope = formatEnvelope({ topic, payload: content, headers: normalizeHeaders(topic, options.headers) });
-    this.#isSubscriberOnly = false;
-    return this.#connect().events.publish(topic, envelope, { ...options, series });
+    return this.#connectPublisher().events.publish(topic, envelope, { ...options, series });
   }
 
   /**
@@ -174,8 +186,7 @@ export class HubBus extends AbstractBus {
   }
 
   #requestIdentity(): Promise<string> {
-    this.#isSubscriberOnly = false;
-    return this.#identityRequest ??= this.#connect().request("__identify", null)
+    return this.#identityRequest ??= this.#connectPublisher().request("__identify", null)
       .finally(() => this.#identityRequest = undefined)
       .then(({ identity, capabilities }) => {
         this.#reportedCapabilities = capabilities;
@@ -183,16 +194,24 @@ export class HubBus extends AbstractBus {
       });
   }
 
-  /** Subscribes. */
+  /** Subscribes, on the shared connection. */
   protected override subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
-    const client = this.#connect();
+    const bounded = options.until === undefined ? 0 : 1;
+    const [client, load] = this.#connect(filters.length, bounded);
+    const addLoad = (sign: 1 | -1) => {
+      load.subscriptions += sign;
+      load.filters += sign * filters.length;
+      load.bounded += sign * bounded;
+    };
+    addLoad(1);
     return new BufferedSubscription<BusEvent>(client, {
       ...options,
       filters,
       via: true,
       decode: (event) => enforcePayloadLimit(client.name, new BusEvent(toEventParts(client.name, addIdAndTime(event)))),
-      onRelease: () => {
-        if (this.#isSubscriberOnly && client.subscriptions.size === 0) client.close();
+      onUnsubscribed: () => {
+        addLoad(-1);
+        if (load.subscriptions === 0 && client !== this.#publisher) client.close();
       },
     });
   }
@@ -214,24 +233,39 @@ export class HubBus extends AbstractBus {
       await this.#requestIdentity();
     } catch (error) {
       // An open connection is the only sign of life of a server without extensions.
-      if (!this.#client?.connection?.lacksExtensions) throw error;
+      if (!this.#publisher?.connection?.lacksExtensions) throw error;
     }
   }
 
   /** Closes every subscription and cancels every worker. Published events are still sent, for some seconds at most. */
   protected override async closeBackend(): Promise<void> {
     this.#isClosed = true;
-    await Promise.all([...Array.from(this.#workers, (jobs) => jobs.return()), this.#client?.close()]);
+    await Promise.all([
+      ...Array.from(this.#workers, (jobs) => jobs.return()),
+      ...Array.from(this.#clients.keys(), (client) => client.close()),
+    ]);
   }
 
-  /** Returns the client, or a new one if that has ended. That of a closed bus is closed, and refuses each call. */
-  #connect(): HubClient {
-    if (this.#client !== undefined && this.#client.failure === undefined) return this.#client;
-    const client = new HubClient(this.#transport, { maxQueueBytes: this.#maxQueueBytes, failsFast: true });
+  #connectPublisher(): HubClient {
+    if (this.#publisher !== undefined && this.#publisher.failure === undefined) return this.#publisher;
+    const [client] = this.#connect(0, 0);
     const forgetIdentity = () => this.#identity = undefined;
     client.observers.add({ onDisconnect: forgetIdentity, onEnd: forgetIdentity });
+    return this.#publisher = client;
+  }
+
+  /** Returns a client with room for a further load. That of a closed bus is closed, and refuses each call. */
+  #connect(filters: number, bounded: number): [HubClient, ClientLoad] {
+    for (const [client, load] of this.#clients) {
+      const hasRoom = load.filters + filters <= MAX_LOAD.filters && load.bounded + bounded <= MAX_LOAD.bounded;
+      if (hasRoom && client.failure === undefined) return [client, load];
+    }
+    const client = new HubClient(this.#transport, { maxQueueBytes: this.#maxQueueBytes, failsFast: true });
+    const load = { subscriptions: 0, filters: 0, bounded: 0 };
+    this.#clients.set(client, load);
+    client.closed.then(() => this.#clients.delete(client));
     if (this.#isClosed) client.close();
-    return this.#client = client;
+    return [client, load];
   }
 }
 

@@ -29,9 +29,6 @@ import type { TokenSource } from "./token_source.ts";
 import type { Transport } from "./transport.ts";
 import { createRequestRefusal } from "./without_extensions.ts";
 
-/** Close code of a hub that refused a hundred requests within a minute. */
-const CLOSE_TOO_MANY_ERRORS = 1008;
-
 /** Minimum time between two renewals, in milliseconds. A provider may return one token until that has expired. */
 const MIN_RENEWAL_INTERVAL_MS = 250;
 
@@ -90,14 +87,16 @@ export class HubClient {
   readonly events: PublishQueue;
   readonly #timing: ClientTiming;
   readonly #stopController = new AbortController();
+  readonly #closed = Promise.withResolvers<void>();
   readonly #reconnectWakeup = new Wakeup();
   #connection: ClientConnection | undefined;
+  /** The same, once the views may use it. */
+  #readyConnection: ClientConnection | undefined;
   /** Whether the server has agreed to the extensions, on any connection. */
   #isHub = false;
   /** Whether any connection has opened, and was not closed at once. */
   #hasConnected = false;
   #isProbing = false;
-  #closing: Promise<void> | undefined;
   /** The error of each further call, once the client has failed or is closing. */
   #failure: BusError | undefined;
 
@@ -119,7 +118,12 @@ export class HubClient {
 
   /** The connection, while it is open. */
   get connection(): ClientConnection | undefined {
-    return this.#connection?.isOpen ? this.#connection : undefined;
+    return this.#readyConnection?.isOpen ? this.#readyConnection : undefined;
+  }
+
+  /** Resolves when the client has ended, and its connection has closed. */
+  get closed(): Promise<void> {
+    return this.#closed.promise;
   }
 
   /** Why the client has ended; `undefined` while it runs. */
@@ -144,7 +148,6 @@ export class HubClient {
   /**
    * Sends a request, and returns the payload of its answer. It sends the request again after each reconnect.
    *
-   * @param signal rejects the call. With that of the connection, the request is sent only once
    * @throws {BusError} If the hub refuses the request, or the client has ended.
    */
   async request<Type extends keyof typeof ANSWERS>(
@@ -154,23 +157,29 @@ export class HubClient {
   ): Promise<HubPayload<typeof ANSWERS[Type]>> {
     for (;;) {
       signal?.throwIfAborted();
-      const { connection } = this;
-      if (connection === undefined) {
-        await this.waitUntilOpen(signal);
-        continue;
-      }
-      if (connection.lacksExtensions) throw createRequestRefusal(this.name, type);
-      const { promise, resolve } = Promise.withResolvers<Reply>();
-      const ref = connection.request(formatClientMessage(type, payload), resolve);
-      // The end of the connection is a reply itself.
-      const reply = await raceAbort(promise, signal === connection.signal ? undefined : signal)
-        .finally(() => connection.endRequest(ref));
-      if (reply.type === "disconnect") continue;
-      if (reply.type === "__error") throw toBusError(this.name, reply.payload);
-      // TypeScript does not narrow a union by a generic tag.
-      if (reply.type === ANSWERS[type] && "payload" in reply) return reply.payload as HubPayload<typeof ANSWERS[Type]>;
-      throw new BusError("failed", `${this.name} has answered ${type} with ${reply.type}, so it is not a hub`);
+      const answer = this.connection && await this.requestOnce(this.connection, type, payload, signal);
+      if (answer !== undefined) return answer;
+      await this.waitUntilOpen(signal);
     }
+  }
+
+  /** Does the same on one connection. Returns `undefined` if that closes first. */
+  async requestOnce<Type extends keyof typeof ANSWERS>(
+    connection: ClientConnection,
+    type: Type,
+    payload: ClientPayload<Type>,
+    signal?: AbortSignal,
+  ): Promise<HubPayload<typeof ANSWERS[Type]> | undefined> {
+    if (!connection.isOpen) return undefined;
+    if (connection.lacksExtensions) throw createRequestRefusal(this.name, type);
+    const { promise, resolve } = Promise.withResolvers<Reply>();
+    const ref = connection.request(formatClientMessage(type, payload), resolve);
+    const reply = await raceAbort(promise, signal).finally(() => connection.endRequest(ref));
+    if (reply.type === "disconnect") return undefined;
+    if (reply.type === "__error") throw toBusError(this.name, reply.payload);
+    // TypeScript does not narrow a union by a generic tag.
+    if (reply.type === ANSWERS[type] && "payload" in reply) return reply.payload as HubPayload<typeof ANSWERS[Type]>;
+    throw new BusError("failed", `${this.name} has answered ${type} with ${reply.type}, so it is not a hub`);
   }
 
   /** Connects without waiting for the next attempt. */
@@ -184,11 +193,12 @@ export class HubClient {
    * @returns when the connection has closed
    */
   close(): Promise<void> {
-    return this.#closing ??= this.#drainAndClose();
+    if (this.#failure === undefined) this.#drainAndClose();
+    return this.closed;
   }
 
   async #drainAndClose(): Promise<void> {
-    const error = this.#failure ??= new BusError("closed", `the connection to ${this.name} was closed`);
+    const error = this.#failure = new BusError("closed", `the connection to ${this.name} was closed`);
     this.subscriptions.close(error);
     const drained = this.events.drain(error);
     if (drained !== undefined) await waitAtMost(this.#timing.drainMs, drained);
@@ -205,6 +215,7 @@ export class HubClient {
     this.events.fail(error);
     for (const observer of this.observers) observer.onEnd?.(error);
     await this.#connection?.close();
+    this.#closed.resolve();
   }
 
   // The connection.
@@ -220,7 +231,6 @@ export class HubClient {
         return await this.#stop(error);
       }
       if (this.#connection?.hasAnswered) failures = 0;
-      if (closeInfo.code === CLOSE_TOO_MANY_ERRORS) failures = Infinity;
       const delayMs = computeBackoffMs(failures, this.#timing.retryMs, this.#timing.maxRetryMs);
       this.#reportDisconnect(closeInfo, delayMs);
       if (!closeInfo.opened && this.#connection !== undefined) this.#probeToken(closeInfo);
@@ -263,9 +273,15 @@ export class HubClient {
     return await closed.promise;
   }
 
-  #handleOpen(connection: ClientConnection): void {
+  async #handleOpen(connection: ClientConnection): Promise<void> {
     this.#isHub = !connection.lacksExtensions;
-    if (this.#isHub && this.transport.tokens) this.#runRenewalLoop(this.transport.tokens, connection);
+    const { tokens } = this.transport;
+    if (this.#isHub && tokens !== undefined) {
+      // The hub closes the connection of another user. Deno would drop that close frame if more messages followed.
+      this.#runRenewalLoop(tokens, connection, await this.#authenticate(tokens, connection));
+      if (!connection.isOpen) return;
+    }
+    this.#readyConnection = connection;
     this.subscriptions.handleOpen(connection);
     for (const observer of this.observers) observer.onOpen?.(connection);
     this.events.handleOpen(connection);
@@ -323,26 +339,32 @@ export class HubClient {
    * Renews the token on an open connection, so that no subscription is interrupted. The hub reports the remaining
    * lifetime of each token. So the client neither reads the token nor trusts its own clock.
    */
-  async #runRenewalLoop(tokens: TokenSource, { signal }: ClientConnection): Promise<void> {
-    let refreshError: BusError | undefined;
-    for (let failures = 0; !signal.aborted;) {
-      let delayMs;
-      try {
-        if (refreshError !== undefined) throw refreshError;
-        const answer = await this.request("__authenticate", { token: tokens.current ?? "", name: tokens.user }, signal);
-        tokens.user ??= answer.name;
-        if (answer.expires_in_ms === undefined) return;
-        failures = 0;
-        // The other half is left for retries, and for the throttled timers of a background tab.
-        delayMs = answer.expires_in_ms / 2;
-      } catch (error) {
-        // A server that cannot renew a token checks it only when the client connects.
-        if (!(error instanceof BusError) || error.code === "unsupported") return;
-        this.#reportTokenError(error);
-        delayMs = computeBackoffMs(failures++);
-      }
+  async #runRenewalLoop(tokens: TokenSource, connection: ClientConnection, lifetime: number | BusError): Promise<void> {
+    const { signal } = connection;
+    for (let failures = 0; lifetime !== Infinity && !signal.aborted;) {
+      if (lifetime instanceof BusError) this.#reportTokenError(lifetime);
+      else failures = 0;
+      // The other half is left for retries, and for the throttled timers of a background tab.
+      const delayMs = lifetime instanceof BusError ? computeBackoffMs(failures++) : lifetime / 2;
       await sleep(Math.min(Math.max(delayMs, MIN_RENEWAL_INTERVAL_MS), MAX_TIMER_MS), signal);
-      if (!signal.aborted) refreshError = await this.#refreshToken(tokens, signal);
+      if (signal.aborted) return;
+      lifetime = await this.#refreshToken(tokens, signal) ?? await this.#authenticate(tokens, connection);
+    }
+  }
+
+  /** Sends the current token. Returns its remaining lifetime in milliseconds, or the hub's refusal. */
+  async #authenticate(tokens: TokenSource, connection: ClientConnection): Promise<number | BusError> {
+    try {
+      const answer = await this.requestOnce(connection, "__authenticate", {
+        token: tokens.current ?? "",
+        name: tokens.user,
+      });
+      tokens.user ??= answer?.name;
+      return answer?.expires_in_ms ?? Infinity;
+    } catch (error) {
+      if (!(error instanceof BusError)) throw error;
+      // Such a server checks a token only when the client connects.
+      return error.code === "unsupported" ? Infinity : error;
     }
   }
 
@@ -369,6 +391,7 @@ function raceAbort<Value>(promise: Promise<Value>, signal: AbortSignal | undefin
   if (signal === undefined) return promise;
   return new Promise((resolve, reject) => {
     const abort = () => reject(signal.reason);
+    signal.throwIfAborted();
     signal.addEventListener("abort", abort, { once: true });
     promise.then(resolve, reject).then(() => signal.removeEventListener("abort", abort));
   });

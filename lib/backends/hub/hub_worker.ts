@@ -136,7 +136,7 @@ export class HubWorker implements ClientObserver {
     const { connection } = this.#client;
     if (connection !== undefined) {
       // Requests are answered in order, so the answers to jobs are recorded first.
-      const left = this.#client.request("__leave", { group: this.group }, connection.signal);
+      const left = this.#client.requestOnce(connection, "__leave", { group: this.group });
       await waitAtMost(LEAVE_TIMEOUT_MS, left.catch(() => {}));
       connection.endRequest(this.#joinRef);
     }
@@ -246,20 +246,17 @@ export class HubWorker implements ClientObserver {
 
   async #sendAction(job: HubJob, action: JobAction, capacity?: number): Promise<void> {
     const { connection, name } = this.#client;
-    if (job.lossError !== undefined || connection === undefined) throw job.lossError ?? createUnrecordedError(name);
+    if (job.lossError !== undefined) throw job.lossError;
     const fields = formatJobAction(action);
     if ("reason" in fields) fields.reason = fields.reason.slice(-this.#maxTextLength);
+    const payload = { ...fields, job: job.name, jobs: capacity };
     try {
-      await this.#client.request(`__${action.type}`, { ...fields, job: job.name, jobs: capacity }, connection.signal);
+      if (connection && await this.#client.requestOnce(connection, `__${action.type}`, payload)) return;
     } catch (error) {
-      if (!(error instanceof BusError)) throw createUnrecordedError(name);
-      if (error.code === "conflict") this.#markJobLost(job, error);
+      if (error instanceof BusError && error.code === "conflict") this.#markJobLost(job, error);
       throw error;
     }
+    const reason = `the connection to ${name} closed before the hub had recorded the answer`;
+    throw new BusError("unknown-outcome", `${reason}; another worker may get the job`);
   }
-}
-
-function createUnrecordedError(hub: string): BusError {
-  const reason = `the connection to ${hub} closed before the hub had recorded the answer`;
-  return new BusError("unknown-outcome", `${reason}; another worker may get the job`);
 }

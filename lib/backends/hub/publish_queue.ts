@@ -13,7 +13,7 @@ import { resolveRecurrence } from "../../core/bus/publish/recurrence.ts";
 import { Queue } from "../../platform/async/queue.ts";
 import { measureUtf8 } from "../../platform/encoding/bytes.ts";
 import { BusError, RefusedEventError, toUnacknowledgedError } from "../../platform/errors/bus_error.ts";
-import { appendMembers } from "../../protocols/hub/envelope.ts";
+import { appendMembers, type Envelope } from "../../protocols/hub/envelope.ts";
 import type { CloseInfo } from "./connect_error.ts";
 import type { ClientConnection, Reply } from "./connection.ts";
 import { toBusError } from "./incoming.ts";
@@ -54,7 +54,7 @@ export class PublishQueue {
   readonly #maxBytes: number;
   /** All events, in order. */
   readonly #events = new Set<PendingEvent>();
-  /** Those that this connection has yet to send. One that has failed meanwhile is skipped. */
+  /** The events that this connection has yet to send. It skips any that have failed meanwhile. */
   readonly #unsent = new Queue<PendingEvent>();
   readonly #inFlight = new Set<PendingEvent>();
   /** Keys with one prefix and a counter lie together in the index of a database. */
@@ -113,10 +113,12 @@ export class PublishQueue {
     const options = { ...others, headers: undefined, deduplicationId: deduplicationId ?? undefined };
     const { via, time, due } = normalizePublishOptions(topic, options);
     const recurrence = resolveRecurrence(topic, options);
-    const key = deduplicationId === undefined
+    const key: Partial<Envelope> = deduplicationId === undefined
       ? { retry_id: this.#keyPrefix + (this.#keyCount++).toString(36).padStart(8, "0") }
       : { deduplication_id: deduplicationId ?? undefined };
-    return JSON.stringify({ via, time, due, cron: recurrence?.cron, tz: recurrence?.timeZone, ...key });
+    return JSON.stringify(
+      { via, time, due, cron: recurrence?.cron, tz: recurrence?.timeZone, ...key } satisfies Partial<Envelope>,
+    );
   }
 
   /** Refuses further events. Resolves when the queue is empty; `undefined` if it is. */
@@ -187,7 +189,7 @@ export class PublishQueue {
     if (event.series !== undefined) {
       const last = this.#lastOfSeries;
       const follows = last?.series === event.series && this.#inFlight.has(last) ? last.ref : null;
-      envelope = appendMembers(envelope, JSON.stringify({ follows }));
+      envelope = appendMembers(envelope, JSON.stringify({ follows } satisfies Partial<Envelope>));
       this.#lastOfSeries = event;
     }
     event.ref = connection.request(envelope, (reply) => this.#handleReply(event, reply));
@@ -220,7 +222,8 @@ export class PublishQueue {
     const series = failed.series ? [...this.#events].filter(({ series }) => series === failed.series) : [failed];
     for (const event of series.slice(series.indexOf(failed))) {
       this.#remove(event);
-      event.reject(error);
+      const reason = "an earlier event of its series has failed";
+      event.reject(event === failed ? error : new BusError("failed", this.#formatError(event.topic, reason)));
     }
   }
 

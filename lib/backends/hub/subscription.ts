@@ -1,7 +1,7 @@
 /**
  * One subscription at a hub: its callbacks, and the state with which it resumes. It resumes in the same way after a
- * reconnect and after a pause for a slow subscriber, so that no event is missed or repeated. `subscriptions.ts` puts any
- * number of them on one connection.
+ * reconnect and after a pause for a slow subscriber, so that no event is missed or repeated. `subscriptions.ts` puts
+ * any number of them on one connection.
  *
  * @module
  */
@@ -19,6 +19,8 @@ export interface Subscriber extends Pick<SubscribeOptions, "from" | "until"> {
   readonly filters: readonly string[];
   /** Texts that an event must contain. They need an `until`. */
   readonly texts?: readonly string[];
+  /** The end of the stored events, if it resumes the subscription of another client. */
+  readonly end?: Position;
   /** Whether the events need their `via`. */
   readonly via?: boolean;
   /** Whether it begins again at `from` after a reconnect, instead of resuming. */
@@ -26,7 +28,7 @@ export interface Subscriber extends Pick<SubscribeOptions, "from" | "until"> {
   /** An event has been received. */
   onEvent(event: ReceivedEvent): void;
   /** The hub has reported a position without an event, or that it has none. From the first call on, none is missed. */
-  onPosition?(position: Position | undefined): void;
+  onPosition?(position: Position | undefined, end?: Position): void;
   /** Events were removed, could not be read, or may have been missed. The subscription continues. */
   onLoss?(error: GapError | UnreadableEventError, position?: Position): void;
   /** The search for `texts` has reached a time. */
@@ -69,6 +71,7 @@ export class ClientSubscription {
   constructor(subscriber: Subscriber) {
     this.subscriber = subscriber;
     this.#from = subscriber.from ?? "now";
+    this.#end = subscriber.end;
   }
 
   /** Resolves when it is confirmed on the present or the next connection, or cancelled. Rejects if it has failed. */
@@ -115,7 +118,7 @@ export class ClientSubscription {
   start(position: Position | undefined, end?: Position): void {
     this.hasStarted = true;
     this.#end = end ?? this.#end;
-    this.subscriber.onPosition?.(position);
+    this.subscriber.onPosition?.(position, end);
   }
 
   /** Records that the hub has sent the stored events. */

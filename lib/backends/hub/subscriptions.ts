@@ -2,8 +2,8 @@
  * Multiplexes the subscriptions of a client over its one connection.
  *
  * Each `__subscribe` opens a stream, whose messages have its `ref`. Once the hub has made its filters live, its
- * subscriptions move to the live stream, whose messages have none. There an event crosses the network once, however many
- * subscriptions match it.
+ * subscriptions move to the live stream, whose messages have none. There an event crosses the network once, however
+ * many subscriptions match it.
  *
  * Subscriptions that begin now, or after the same position, share a request. So after a reconnect, all that were live
  * cost the hub one replay, and their events keep one order.
@@ -35,7 +35,7 @@ export class ClientSubscriptions {
   readonly #onGap: (reason: string) => void;
   readonly #all = new Set<ClientSubscription>();
   readonly #byFilter = new FilterTree<ClientSubscription>();
-  /** Those that wait to be requested. A subscription that is neither here nor on a stream is paused. */
+  /** The subscriptions to request. One that is neither here nor on a stream is paused. */
   readonly #unsent = new Set<ClientSubscription>();
   readonly #liveStream: Stream = { subscriptions: new Set() };
   /** For each filter at the hub, the number of subscriptions that need it. */
@@ -52,16 +52,11 @@ export class ClientSubscriptions {
     this.#onGap = onGap;
   }
 
-  /** Number of subscriptions. */
-  get size(): number {
-    return this.#all.size;
-  }
-
   [Symbol.iterator](): Iterator<ClientSubscription> {
     return this.#all.values();
   }
 
-  /** Subscribes. */
+  /** Adds a subscription, which the next flush requests. */
   add(subscriber: Subscriber): ClientSubscription {
     const subscription = new ClientSubscription(subscriber);
     this.#all.add(subscription);
@@ -79,7 +74,7 @@ export class ClientSubscriptions {
     subscription.end(error);
   }
 
-  /** Unsubscribes at the hub until {@linkcode resume}. Backpressure on the socket would stall all other subscriptions. */
+  /** Unsubscribes at the hub until {@linkcode resume}. Backpressure on the socket would stall all others. */
   pause(subscription: ClientSubscription): void {
     const { stream, subscriber: { filters } } = subscription;
     this.#unsent.delete(subscription);

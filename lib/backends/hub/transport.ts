@@ -29,6 +29,8 @@ export interface ClientSocket {
   send(text: string): void;
   /** Closes the connection. */
   close(code?: number, reason?: string): void;
+  /** Closes it without waiting for the server, where the socket can. */
+  terminate?(): void;
 }
 
 /** A source of connections to one hub. */

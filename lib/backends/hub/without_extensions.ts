@@ -9,7 +9,7 @@ import { eventNameToTopic, topicToTypeAndId, typeAndIdToTopic } from "../../core
 import { isLiteral } from "../../core/filter/filter.ts";
 import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
-import { isControl, toRecord } from "../../protocols/hub/envelope.ts";
+import { type Envelope, isControl, toRecord } from "../../protocols/hub/envelope.ts";
 import { formatFoundingEnvelope } from "../../protocols/hub/founding.ts";
 import type { ClientMessageType } from "../../protocols/hub/message.ts";
 import { decodeExactPayload, type Incoming, toReceivedEnvelope, toReceivedEvent } from "./incoming.ts";
@@ -23,7 +23,7 @@ const REQUEST_EXTENSIONS: { readonly [Type in ClientMessageType]?: string } = {
 };
 
 /** The members of an envelope that must not be left out, with their names in errors. */
-const EXTENSION_MEMBERS = {
+const EXTENSION_MEMBERS: { readonly [Member in keyof Envelope]?: string } = {
   headers: "headers",
   due: "delayed events",
   cron: "recurring events",

@@ -6,8 +6,6 @@
 import { isInFuture } from "../../platform/time/clock.ts";
 import { readPayload } from "./readable_payload.ts";
 
-export { MAX_PAYLOAD_BYTES } from "./limits.ts";
-
 /** The parts of an event. */
 export interface EventParts {
   /**

@@ -253,7 +253,7 @@ async function copyEvent(event: BusEvent, source: LinkEnd, target: LinkEnd, chec
     deduplicationId: capabilities.backdating ? undefined : deriveDeduplicationId(event, from),
   }, capabilities);
   // If an event fails, those behind it must not overtake its retry.
-  await (target.bus.enqueue?.(topic, payload, options) ?? target.bus.publish(topic, payload, options));
+  await (target.bus.enqueue?.(topic, payload, options, target) ?? target.bus.publish(topic, payload, options));
 }
 
 /**

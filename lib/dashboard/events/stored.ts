@@ -56,6 +56,7 @@ export async function readStored(
   signal: AbortSignal,
 ): Promise<boolean> {
   if (filters.length === 0) return true;
+  if (signal.aborted) return false;
   const { promise, resolve, reject } = Promise.withResolvers<boolean>();
   const client = new HubClient({ ...createUrlTransport(address), name: "the hub" });
   client.subscriptions.add({
@@ -76,7 +77,7 @@ export async function readStored(
   const stop = () => resolve(false);
   signal.addEventListener("abort", stop);
   try {
-    return signal.aborted ? false : await promise;
+    return await promise;
   } finally {
     signal.removeEventListener("abort", stop);
     client.close();

@@ -39,7 +39,7 @@ export async function openWebSocket(
   const deno = getDenoRuntime();
   const needsTunnel = url.protocol === "ws:" && selectProxy(url) !== undefined;
   if (deno !== undefined && canDial(url) && (needsTunnel || !prefersBuiltIn)) {
-    // The package is missing in a compiled program that does not import it itself.
+    // The package is missing in a bundle that Deno's tools have not made.
     const ws = await loadWs().catch(() => undefined);
     if (ws !== undefined) return openWithWs(ws, deno, url, protocols, ca);
   }

@@ -16,7 +16,7 @@ interface Sender {
   frame(payload: Buffer, options: { readonly opcode: number; readonly fin: boolean }): Buffer[];
 }
 
-const loaded: unknown = await loadWs(() => import("npm:ws@^8.23.0"));
+const loaded: unknown = await loadWs();
 
 /** The exports of the package. The cast adds the one that its types lack. */
 export const ws = loaded as typeof Ws & { readonly Sender: Sender };

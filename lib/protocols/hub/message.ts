@@ -158,6 +158,7 @@ type Payload<Row> = keyof Row extends never ? unknown
 
 type Value<Kind> = Kinds[(Kind extends `${infer Required}?` ? Required : Kind) & keyof Kinds];
 
+/** The types and the payloads of each side's messages. */
 export type ClientMessageType = keyof typeof CLIENT_MESSAGES;
 export type ClientPayload<Type extends ClientMessageType> = Payload<typeof CLIENT_MESSAGES[Type]>;
 export type HubMessageType = keyof typeof HUB_MESSAGES;

@@ -1,7 +1,7 @@
 /** HubBus, which uses a hub as a bus. */
 import assert from "node:assert/strict";
-import { HubBus, Tokens } from "../../../lib/servers/hub/mod.ts";
-import { BusError, FilterError, openBus, TopicError, UnreadableEventError } from "../../../mod.ts";
+import { HubBus, serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
+import { BusError, FilterError, link, MemoryBus, openBus, TopicError, UnreadableEventError } from "../../../mod.ts";
 import { LocalHub } from "../../servers/hub/local_hub.ts";
 import { createEvent, getTime, ScriptedHub } from "../../servers/hub/scripted_hub.ts";
 import { Switchboard } from "../../servers/hub/switchboard.ts";
@@ -141,8 +141,8 @@ Deno.test("a subscription fails with the reason for which the hub refuses it", a
   const peer = await hub.next();
   await peer.refuse("a mem: bus keeps no events");
   await assert.rejects(subscription.ready, /^BusError: ws:.*: a mem: bus keeps no events$/);
-  await assert.rejects(subscription.next(), BusError);
   await within(peer.closed, "the end of its connection");
+  await assert.rejects(subscription.next(), BusError);
 });
 
 Deno.test("a HubBus sends and receives payloads to the byte", async () => {
@@ -369,4 +369,30 @@ Deno.test("ollie pub sends no request to a server without TLS at a wss: address"
     `if that is intended, use ws://${where}/\n`,
     0,
   ]);
+});
+
+Deno.test("a HubBus has more subscriptions than a hub allows on one connection", async () => {
+  await using hub = await LocalHub.start();
+  await using bus = new HubBus(hub.wsUrl);
+  const subscriptions = [
+    ...Array.from({ length: 150 }, () => bus.subscribe("n", { until: { before: "2099-01-01T00:00Z" } })),
+    bus.subscribe(["n", ...Array.from({ length: 9999 }, (_, index) => `n.${index}`)]),
+  ];
+  await Promise.all(subscriptions.map(({ ready }) => ready));
+  await bus.publish("n", "x");
+  for (const events of subscriptions) assert.deepEqual(await takeTexts(events, 1), ["x"]);
+});
+
+Deno.test("a link to a hub keeps its order when the hub's bus fails once", async () => {
+  await using source = new MemoryBus();
+  await using memory = new MemoryBus();
+  const publish = memory.publish.bind(memory);
+  let calls = 0;
+  memory.publish = (...event) => ++calls === 3 ? Promise.reject(new BusError("failed", "a fault")) : publish(...event);
+  await using hub = await serveHub(memory, { port: 0 });
+  await using target = new HubBus(hub.url);
+  await using _link = await link(source, target, { log() {} });
+  const copies = memory.subscribe("n");
+  for (const text of "012345") source.publish("n", text);
+  assert.deepEqual(await takeTexts(copies, 6), [..."012345"]);
 });

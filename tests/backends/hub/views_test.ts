@@ -135,6 +135,14 @@ testBothViews("keeps the subscriptions that share a request with a forbidden or 
   assert.deepEqual(results, ["ok", "forbidden", "ok", "invalid"]);
 });
 
+testBothViews("keeps its connection however many of its requests are refused", async (connect) => {
+  await using hub = await startHub("mem:");
+  await using client = connect(hub.transport);
+  const refused = Array.from({ length: 150 }, () => client.subscribe("n", { from: "start" }).ready);
+  await Promise.all(refused.map((ready) => assert.rejects(ready, { code: "unsupported" })));
+  assert.equal(hub.sockets.length, 1);
+});
+
 testBothViews("sends a request, and replies to one", async (connect) => {
   await using hub = await startHub("mem:");
   await using client = connect(hub.transport);

@@ -31,7 +31,8 @@ import {
   loadCronSchedule,
   type Recurrence,
 } from "../../../core/bus/publish/recurrence.ts";
-import { type EventParts, MAX_PAYLOAD_BYTES } from "../../../core/event/event.ts";
+import type { EventParts } from "../../../core/event/event.ts";
+import { MAX_PAYLOAD_BYTES } from "../../../core/event/limits.ts";
 import { checkTopic } from "../../../core/event/topic.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";

@@ -4,7 +4,8 @@
  * @see https://the-guild.dev/graphql/yoga-server/docs/features/subscriptions
  * @module
  */
-import { type EventHeaders, MAX_PAYLOAD_BYTES } from "../../../core/event/event.ts";
+import type { EventHeaders } from "../../../core/event/event.ts";
+import { MAX_PAYLOAD_BYTES } from "../../../core/event/limits.ts";
 import { jsonToPayload, readPayload } from "../../../core/event/readable_payload.ts";
 
 /**

@@ -13,7 +13,7 @@
  *
  * @module
  */
-import { MAX_PAYLOAD_BYTES } from "../../../core/event/event.ts";
+import { MAX_PAYLOAD_BYTES } from "../../../core/event/limits.ts";
 import { sanitizeTopic } from "../../../core/event/topic.ts";
 import type { Job, JobOutcome } from "../../../core/work/job.ts";
 import { computeJobBackoffMs } from "../../../core/work/work.ts";

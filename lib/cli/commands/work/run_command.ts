@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { MAX_PAYLOAD_BYTES } from "../../../core/event/event.ts";
+import { MAX_PAYLOAD_BYTES } from "../../../core/event/limits.ts";
 import { sleep, waitAtMost } from "../../../platform/async/timers.ts";
 import { concatBytes } from "../../../platform/encoding/bytes.ts";
 import { errorReason } from "../../../platform/runtime/errors.ts";

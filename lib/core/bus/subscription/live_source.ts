@@ -123,7 +123,7 @@ export abstract class LiveSource {
  *
  * @param cause what the server did
  */
-export function createOutageGap(address: string, cause = "was away"): GapError {
+function createOutageGap(address: string, cause = "was away"): GapError {
   const time = formatTime(systemClock());
   const gap = new GapError(address, { after: undefined, until: { id: createFallbackId(time), time } });
   gap.message = `${address} ${cause}, and events that were published meanwhile are lost: only a stream keeps them`;

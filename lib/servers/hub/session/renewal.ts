@@ -66,8 +66,9 @@ export class SessionRenewal {
       this.#session.sendControl("__authenticated", { ref, name, expires_in_ms: lifetimeMs });
     } catch (error) {
       const code = toErrorCode(error);
-      if (code === "forbidden") this.#session.refuse(code, formatPublicError(error), undefined, ref);
-      else this.#session.sendError(code, formatPublicError(error), undefined, ref);
+      const reason = formatPublicError(error);
+      this.#session.sendError(code, reason, undefined, ref, code === "forbidden");
+      if (code === "forbidden") this.#session.countRefusal(reason);
     } finally {
       this.#isVerifying = false;
     }

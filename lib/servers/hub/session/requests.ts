@@ -32,7 +32,6 @@ import {
   EnvelopeError,
   isControl,
   parseEnvelope,
-  toRecord,
 } from "../../../protocols/hub/envelope.ts";
 import { EXTENSIONS_AGREEMENT, EXTENSIONS_OFFER } from "../../../protocols/hub/founding.ts";
 import { MessageAssembler } from "../../../protocols/hub/fragments.ts";
@@ -446,7 +445,7 @@ function isRefusal(error: unknown): error is Error {
 /** The topic or filter of a refused message. */
 function getRequestTopic(envelope: Envelope): unknown {
   if (!isControl(envelope)) return envelope.id === "" ? envelope.type : `${envelope.type}:${envelope.id}`;
-  return toRecord(envelope.payload).topic;
+  return readMembers<"__subscribe">(envelope.payload).topic;
 }
 
 /**

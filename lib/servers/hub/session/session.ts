@@ -333,9 +333,17 @@ export class ClientSession implements HubConnection {
     this.sendControl("__error", { code, reason, topic, ref, ...refused ? { refused } : {} });
   }
 
-  /** Refuses a request that was wrong or is not allowed. Closes the session after too many. */
+  /**
+   * Refuses a request that was wrong or is not allowed. One with a `ref` does not count against the client: that reads
+   * the answer, and may be a server whose other users would lose the connection, too.
+   */
   refuse(code: ErrorCode, reason: string, topic: unknown, ref: unknown): void {
     this.sendError(code, reason, topic, ref, true);
+    if (ref === undefined) this.countRefusal(reason);
+  }
+
+  /** Closes the session after too many refusals. */
+  countRefusal(reason: string): void {
     const now = performance.now();
     this.#refusalTimes.push(now);
     if (this.#refusalTimes.length < MAX_REFUSALS) return;

@@ -93,9 +93,11 @@ testOnNats("a replay at a hub in front of a restarted hub joins the live events"
   await upstream.close();
   await awaitPortRelease(options.port);
   upstream = await serveHub(bus, options);
-  // The front hub pings on a connection of its own.
-  const hasTwoConnections = async () => (await (await fetch(`${upstream.url}/connections`)).json()).length === 2;
-  await until("the front hub", hasTwoConnections);
+  const hasOneFilter = async () => {
+    const connections: { filters: string[] }[] = await (await fetch(`${upstream.url}/connections`)).json();
+    return connections.flatMap(({ filters }) => filters).length === 1;
+  };
+  await until("the front hub", hasOneFilter);
   await client.subscribe("quiet", { from: "start" }).ready;
-  await until("the end of the replay", hasTwoConnections);
+  await until("the end of the replay", hasOneFilter);
 });

@@ -1,7 +1,7 @@
 /** `ollie hub --reuse-port`: a new hub replaces a running one, and every client gets each event once. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
-import { openBus } from "../../../../mod.ts";
+import { HubBus } from "../../../../lib/servers/hub/mod.ts";
 import { HubProcess } from "../../../servers/hub/hub_process.ts";
 import { ollie } from "../../../support/ollie.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
@@ -11,8 +11,8 @@ Deno.test("a second hub takes over the clients of the first one, and they receiv
   const path = `${directory.path}/bus`;
   await using first = await HubProcess.start("--reuse-port", path);
   const listen = `127.0.0.1:${first.port}`;
-  await using bus = await openBus(`ws://${listen}`);
-  const subscriptions = Array.from({ length: 50 }, () => bus.subscribe("n"));
+  await using clients = new AsyncDisposableStack();
+  const subscriptions = Array.from({ length: 50 }, () => clients.use(new HubBus(`ws://${listen}`)).subscribe("n"));
   await Promise.all(subscriptions.map(({ ready }) => ready));
 
   // A hub without the option does not share its port.

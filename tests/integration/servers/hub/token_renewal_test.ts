@@ -120,6 +120,7 @@ Deno.test("a client with a token function", async (t) => {
     await using spoke = new Spoke(url, { token: () => sign({ ollie }) });
     const statuses = recordStatus(spoke, "__error", "__disconnected");
     const [kept, lost] = [spoke.subscribe("garden"), spoke.subscribe("hr")];
+    spoke.addEventListener("hr", () => {});
     const [room, jobs] = [spoke.presence("hr"), work(spoke, "g", "hr")];
     const roomCode = new Promise((resolve) => room.addEventListener("error", ({ detail }) => resolve(detail.code)));
     await Promise.all([kept.ready, lost.ready, room.ready, jobs.ready]);

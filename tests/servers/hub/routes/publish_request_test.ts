@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { gzipSync } from "node:zlib";
 import type { PublishOptions } from "../../../../lib/core/bus/bus.ts";
-import { MAX_PAYLOAD_BYTES } from "../../../../lib/core/event/event.ts";
+import { MAX_PAYLOAD_BYTES } from "../../../../lib/core/event/limits.ts";
 import { yieldToEventLoop } from "../../../../lib/platform/async/event_loop.ts";
 import { MemoryBudget } from "../../../../lib/platform/runtime/memory_budget.ts";
 import { readBody } from "../../../../lib/servers/http/event_message.ts";

@@ -109,16 +109,19 @@ Deno.test("a replay reads the bus when the hub's recent events do not reach back
   assert.deepEqual(heard().slice(1), ["0 r", "1 r", "2 r", "__subscribed r", "__live r"]);
 });
 
-Deno.test("a replay begins in its turn, without the filters that were cancelled meanwhile", async () => {
+Deno.test("eight replays run at once, and the next one begins without the filters that were cancelled meanwhile", async () => {
   await using stack = new AsyncDisposableStack();
   const { bus, send, waitFor } = await startScene(stack);
-  for (const topic of [["n"], ["a", "b"], ["b"], ["b", "c"]]) send("__subscribe", { topic, replay: "all" }, `${topic}`);
-  await waitFor("__position n");
+  const running = Array.from({ length: 8 }, (_, index) => ["n", `m${index}`]);
+  for (const topic of [...running, ["a", "b"], ["b"], ["b", "c"]]) {
+    send("__subscribe", { topic, replay: "all" }, `${topic}`);
+  }
+  await waitFor("__position n,m7");
   send("__unsubscribe", { topic: ["b", "unknown"] });
-  assert.deepEqual(bus.replays, [["n"]]);
+  assert.deepEqual(bus.replays, running);
   bus.release();
   await waitFor("__live b,c");
-  assert.deepEqual(bus.replays, [["n"], ["a"], ["c"]]);
+  assert.deepEqual(bus.replays, [...running, ["a"], ["c"]]);
 });
 
 Deno.test("a client that cancels one request keeps its other subscriptions to the same filter", async () => {

@@ -1,6 +1,6 @@
 /** The values that a mount of 9P2000.L needs and a transcript cannot show: qids, times, and the numbers of failures. */
 import assert from "node:assert/strict";
-import { MAX_PAYLOAD_BYTES } from "../../../../lib/core/event/event.ts";
+import { MAX_PAYLOAD_BYTES } from "../../../../lib/core/event/limits.ts";
 import { Errno } from "../../../../lib/protocols/ninep/error.ts";
 import { type Bus, BusError, MemoryBus } from "../../../../mod.ts";
 import { Conversation, parseMessage, serve } from "../transcript.ts";
