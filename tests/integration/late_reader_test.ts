@@ -6,7 +6,7 @@ import { MemoryBus } from "../../mod.ts";
 import { Switchboard } from "../servers/hub/switchboard.ts";
 import { within } from "../support/deadline.ts";
 import { OLLIE, Running, startServer, succeed } from "../support/ollie.ts";
-import { takeTexts } from "../support/reading.ts";
+import { REJECT_ON_LOSS, takeTexts } from "../support/reading.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 
 Deno.test("a late reader of `ollie serve9p` without a directory gets the state, then the changes", async () => {
@@ -27,7 +27,7 @@ Deno.test("a late reader of `ollie serve9p` without a directory gets the state, 
 for (const [name, access] of Object.entries({ "a hub": hub, "a 9P server": ninep })) {
   for (const isChained of [false, true]) {
     const where = isChained ? `${name} in front of a hub` : name;
-    Deno.test(`a reader of retained events at ${where} on mem: fails when its connection is lost`, async () => {
+    Deno.test(`a reader of retained events at ${where} on mem: learns of a lost connection`, async () => {
       await using memory = new MemoryBus();
       await memory.publish("lamp", "on", { headers: { retain: "true" } });
       await using upstream = await serveHub(memory, { port: 0 });
@@ -36,7 +36,7 @@ for (const [name, access] of Object.entries({ "a hub": hub, "a 9P server": ninep
       await using _server = { [Symbol.asyncDispose]: async () => void await server.close() };
       await using network = new Switchboard(server.port);
       await using client = access.connect(memory, network.port);
-      const events = client.subscribe("lamp", { from: "retained" });
+      const events = client.subscribe("lamp", { ...REJECT_ON_LOSS, from: "retained" });
       assert.deepEqual(await takeTexts(events, 1), ["on"]);
       await memory.publish("lamp", "flicker");
       assert.deepEqual(await takeTexts(events, 1), ["flicker"]);

@@ -138,7 +138,7 @@ Deno.test("clients report that their token was revoked, and do not reconnect", a
   });
   const state = spoke.state("color");
   await state.ready;
-  const ended = new Promise((resolve) => state.addEventListener("error", ({ detail }) => resolve(detail)));
+  const ended = new Promise((resolve) => state.addEventListener("error", ({ detail }) => resolve(detail.reason)));
   await using bus = await openBus(address);
   await bus.publish("color", "red");
   const subscription = bus.subscribe("color");
@@ -149,9 +149,9 @@ Deno.test("clients report that their token was revoked, and do not reconnect", a
   hub.running.signal("SIGHUP");
   const reason = "the token is not valid any more";
   assert.deepEqual(await disconnected, { reason, code: 4401 });
-  assert.deepEqual(await ended, { reason, code: 4401 });
   const message =
     `ws://127.0.0.1:${hub.port}/ has closed the connection: ${reason}; ask its operator for another token`;
+  assert.equal(await ended, message);
   await assert.rejects(spoke.ready, { name: "BusError", message });
   await assert.rejects(subscription.next(), { name: "BusError", message });
   await assert.rejects(bus.publish("color", "green"), { name: "BusError", message: /token/ });

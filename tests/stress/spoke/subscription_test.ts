@@ -4,6 +4,7 @@ import { type BusError, Spoke } from "../../../lib/spoke/mod.ts";
 import { RestartedHub } from "../../servers/hub/running_hub.ts";
 import { announced } from "../../spoke/announced.ts";
 import { details } from "../../spoke/reading.ts";
+import { REJECT_ON_LOSS } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 Deno.test("a subscription has stored events, then live ones, each once, also across a restart of the hub", async () => {
@@ -25,11 +26,13 @@ Deno.test("a subscription has stored events, then live ones, each once, also acr
   assert.deepEqual(await details(live, 100), numbers);
 });
 
-Deno.test("a gap ends a subscription with an error, unless it has onGap", async () => {
+Deno.test("a subscription continues after a restart of its hub on mem:, unless its onGap throws", async () => {
   await using hub = await RestartedHub.start("mem:");
   await using spoke = new Spoke(hub.url);
   const gaps: BusError[] = [];
-  const [strict, lenient] = [spoke.subscribe("n"), spoke.subscribe("n", { onGap: (gap) => gaps.push(gap) })];
+  const [strict, lenient] = [REJECT_ON_LOSS.onGap, (gap: BusError) => gaps.push(gap)].map((onGap) =>
+    spoke.subscribe("n", { onGap })
+  );
   await spoke.publish("n", 1);
   assert.deepEqual(await details(lenient, 1), [1]);
   const missed = announced(spoke, "__missed");
@@ -38,6 +41,6 @@ Deno.test("a gap ends a subscription with an error, unless it has onGap", async 
   await missed;
   await spoke.publish("n", 2);
   assert.deepEqual(await details(strict, 1), [1]);
-  await assert.rejects(strict.next(), /^BusError: cannot receive every event of "n": /);
+  await assert.rejects(strict.next(), { code: "gap" });
   assert.deepEqual([await details(lenient, 1), gaps.length], [[2], 1]);
 });

@@ -68,9 +68,9 @@ Deno.test("a subscriber that pauses for 50 MB of events keeps some MB in memory 
   const before = reader.peakMemory;
   await using there = await openBus(bus);
   for (let i = 0; i < count; i++) await there.publish("n", `${i} ${"x".repeat(10_000)}`);
-  await until("the end of the reader's connection", async () => {
+  await until("the pause of the subscription", async () => {
     const metrics = await fetchMetrics(hub.url);
-    return metrics.ollie_connections === 0 && metrics.ollie_delivered_bytes_total > 4_000_000;
+    return metrics.ollie_subscriptions === 0 && metrics.ollie_delivered_bytes_total > 4_000_000;
   });
   const grown = reader.peakMemory - before;
   assert(grown < 40_000_000, `it took ${grown} bytes more than the ${before} before`);
