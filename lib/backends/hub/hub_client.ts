@@ -243,7 +243,8 @@ export class HubClient {
     this.#connection = undefined;
     const { tokens } = this.transport;
     const { signal } = this.#stopController;
-    const tokenError = await (tokens && this.#refreshToken(tokens, signal));
+    // Without tokens, nothing is awaited: Deno may report the failure of a worker in the next microtask.
+    const tokenError = tokens && await this.#refreshToken(tokens, signal);
     // The last token may still be valid, so only a client without one gives up this attempt.
     if (signal.aborted || (tokenError && tokens?.current === undefined)) {
       return { opened: false, reason: tokenError?.message ?? "" };

@@ -55,7 +55,10 @@ export class PortSocket {
 
   close(code = 1000): void {
     if (this.readyState === CLOSED) return;
-    if (this.#hasPeer) this.#port.postMessage(formatHubMessage("__closed", { code, reason: "the peer has closed" }));
+    // A peer may have received the offer already. A hub keeps its connection, for the next client of the same worker.
+    if (this.#hasPeer || this.readyState === CONNECTING) {
+      this.#port.postMessage(formatHubMessage("__closed", { code, reason: "the peer has closed" }));
+    }
     this.#end({ code });
   }
 
@@ -70,7 +73,9 @@ export class PortSocket {
     if (message === undefined || this.readyState !== OPEN) return;
     if (message.type === "__closed") return this.#end(message.payload);
     if (message.type !== "event" || !this.#hasPeer) return this.#deliver(data);
-    const { ref, at = "", time = "" } = message.envelope;
+    const { ref, at, time } = message.envelope;
+    // The program's own JSON may have a `type`, too.
+    if (ref === undefined || at === undefined || time === undefined) return;
     this.#port.postMessage(formatHubMessage("__published", { ref, at, time }));
     this.#deliver(JSON.stringify({ ...message.envelope, ref: undefined }));
   }
@@ -111,10 +116,13 @@ export class PortSocket {
   }
 
   #end(event: { readonly code?: number; readonly reason?: string }): void {
-    this.readyState = CLOSED;
     clearInterval(this.#offerTimer);
     this.#stopListening();
     closePort(this.#port);
-    queueMicrotask(() => this.#listeners.close?.(event));
+    // The state changes with the event, so that a client that has yet to add its listeners learns the reason.
+    queueMicrotask(() => {
+      this.readyState = CLOSED;
+      this.#listeners.close?.(event);
+    });
   }
 }

@@ -18,12 +18,12 @@ export interface WebPort {
   removeEventListener(type: string, listener: (event: object) => void): unknown;
   /** Starts to receive messages. Only a `MessagePort` has it. */
   start?(): unknown;
-  /** Closes a `MessagePort`. */
-  close?(): unknown;
 }
 
 /** A `Worker` of `node:worker_threads`. */
 export interface NodeWorker {
+  /** -1 once the worker has exited. */
+  readonly threadId: number;
   /** Sends one message. */
   postMessage(text: string): unknown;
   /** Adds a listener. */
@@ -47,7 +47,9 @@ export function listenToPort(
     if (typeof data === "string" || data instanceof ArrayBuffer || ArrayBuffer.isView(data)) onMessage(data);
   };
   if (!("addEventListener" in port)) {
-    const listeners = Object.entries({ message: receive, exit: () => onClose("the worker has exited") });
+    const exit = () => onClose("the worker has exited");
+    if (port.threadId === -1) queueMicrotask(exit);
+    const listeners = Object.entries({ message: receive, exit });
     for (const [type, listener] of listeners) port.on(type, listener);
     return () => listeners.forEach(([type, listener]) => port.off(type, listener));
   }
@@ -65,7 +67,10 @@ export function listenToPort(
   return () => listeners.forEach(([type, listener]) => port.removeEventListener(type, listener));
 }
 
-/** Closes a `MessagePort`. A worker is the program's to terminate, and the `close` of its scope would do that. */
+/** Closes a port of a `MessageChannel`. The channel between a worker and its parent stays open for the program. */
 export function closePort(port: Port): void {
-  if ("start" in port) port.close?.();
+  if (!(port instanceof MessagePort)) return;
+  // Pages check this module without the types of Node.
+  const threads = Reflect.get(globalThis, "process")?.getBuiltinModule?.("node:worker_threads");
+  if (!Object.is(port, threads?.parentPort)) port.close();
 }

@@ -12,3 +12,8 @@ spoke.addEventListener("message.*", ({ detail }) => detail.text);
 // @ts-expect-error -- a token is text
 new Spoke("wss://example.com/", { token: 1 });
 spoke.ready.catch((error: unknown) => error instanceof BusError && console.error(error.message));
+
+new Spoke(new Worker("worker.js"));
+new Spoke(new SharedWorker("worker.js"));
+new Spoke(new MessageChannel().port1);
+new Spoke(self);
