@@ -28,7 +28,7 @@ import { type Spoke, spokeInternals } from "./spoke.ts";
  *
  * async function logOrders(spoke: Spoke): Promise<void> {
  *   for await (const job of work(spoke, "log", "order.*")) {
- *     console.log(job.text());
+ *     console.log(job.value());
  *     await job.ack();
  *   }
  * }

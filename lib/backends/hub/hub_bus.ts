@@ -70,8 +70,8 @@ export interface HubBusOptions {
  * A bus at a hub, such as `ollie hub` serves.
  *
  * Its events and subscriptions share one connection, as far as a hub's limits allow, and each worker has one more.
- * Calls fail if the first connection does. Later, they wait while the hub is unreachable. An unacknowledged event is
- * then sent again, and is stored once if the bus still remembers its idempotency key.
+ * While the hub is unreachable, a new subscription fails. So does `publish` before the first connection; later, it
+ * waits. An unacknowledged event is sent again, and is stored once if the bus still remembers its idempotency key.
  *
  * A subscription resumes after a reconnect, and reports a gap if the hub's bus stores no events (`mem:`). On other
  * buses, a slow subscriber loses no event, has some MiB in memory at most, and delays no other.
@@ -204,6 +204,7 @@ export class HubBus extends AbstractBus {
       load.bounded += sign * bounded;
     };
     addLoad(1);
+    client.reconnectNow();
     return new BufferedSubscription<BusEvent>(client, {
       ...options,
       filters,
@@ -260,7 +261,8 @@ export class HubBus extends AbstractBus {
       const hasRoom = load.filters + filters <= MAX_LOAD.filters && load.bounded + bounded <= MAX_LOAD.bounded;
       if (hasRoom && client.failure === undefined) return [client, load];
     }
-    const client = new HubClient(this.#transport, { maxQueueBytes: this.#maxQueueBytes, failsFast: true });
+    const transport = this.#isClosed ? { ...this.#transport, connect: () => Promise.reject() } : this.#transport;
+    const client = new HubClient(transport, { maxQueueBytes: this.#maxQueueBytes, failsFast: true });
     const load = { subscriptions: 0, filters: 0, bounded: 0 };
     this.#clients.set(client, load);
     client.closed.then(() => this.#clients.delete(client));

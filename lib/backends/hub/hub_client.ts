@@ -57,7 +57,7 @@ export const DEFAULT_TIMING: ClientTiming = {
 export interface HubClientOptions {
   /** Maximum bytes of published events that the hub has not acknowledged. */
   readonly maxQueueBytes?: number;
-  /** Whether the client fails if its first connection does, as a command should. A page keeps trying. */
+  /** Whether a new client or subscription fails if the hub is unreachable, as a command should. A page waits. */
   readonly failsFast?: boolean;
   /** Timeouts that differ from the defaults. */
   readonly timing?: Partial<ClientTiming>;
@@ -184,7 +184,7 @@ export class HubClient {
 
   /** Connects without waiting for the next attempt. */
   reconnectNow(): void {
-    this.#reconnectWakeup.notify();
+    if (this.#connection?.signal.aborted) this.#reconnectWakeup.notify();
   }
 
   /**
@@ -233,6 +233,7 @@ export class HubClient {
       if (this.#connection?.hasAnswered) failures = 0;
       const delayMs = computeBackoffMs(failures, this.#timing.retryMs, this.#timing.maxRetryMs);
       this.#reportDisconnect(closeInfo, delayMs);
+      if (failsFast && !closeInfo.opened) this.#failNewSubscriptions(closeInfo);
       if (!closeInfo.opened && this.#connection !== undefined) this.#probeToken(closeInfo);
       await this.#reconnectWakeup.wait(delayMs);
     }
@@ -313,6 +314,13 @@ export class HubClient {
       status === undefined ? "unavailable" : classifyHttpStatus(status),
       `cannot connect to ${name}: ${explanation ?? reason}`,
     );
+  }
+
+  #failNewSubscriptions({ reason }: CloseInfo): void {
+    const error = new BusError("unavailable", `cannot connect to ${this.name}: ${reason}`);
+    for (const subscription of this.subscriptions) {
+      if (!subscription.hasStarted) this.subscriptions.remove(subscription, error);
+    }
   }
 
   #reportDisconnect(closeInfo: CloseInfo, retryMs?: number): void {

@@ -396,3 +396,18 @@ Deno.test("a link to a hub keeps its order when the hub's bus fails once", async
   for (const text of "012345") source.publish("n", text);
   assert.deepEqual(await takeTexts(copies, 6), [..."012345"]);
 });
+
+Deno.test("a new subscription fails while the hub is unreachable, and a running one waits", async () => {
+  let isDown = false;
+  await using hub = new ScriptedHub({ refuse: () => isDown ? new Response("", { status: 502 }) : undefined });
+  await using bus = new HubBus(hub.url);
+  const running = bus.subscribe("n");
+  const peer = await hub.next();
+  await peer.accept("p0");
+  await running.ready;
+  isDown = true;
+  peer.close();
+  await assert.rejects(within(bus.subscribe("m").ready, "the error"), { code: "unavailable" });
+  isDown = false;
+  assert.deepEqual(await (await hub.next()).accept("p0"), { topic: ["n"], after: "p0", via: true });
+});
