@@ -73,6 +73,7 @@ function resolveDueTime(topic: string, { due, time, deduplicationId }: PublishOp
   if (deduplicationId !== undefined) {
     throw createError("a deduplication id is remembered for two minutes only; leave out the id or the due time");
   }
+  if (typeof due !== "string") throw createError("its due time is not a string; for a Date, pass toISOString()");
   const canonical = normalizeTime(due);
   if (canonical === undefined) {
     throw createError(`${JSON.stringify(due)} is not a time; write one such as 2026-12-24T18:00Z`);
