@@ -4,7 +4,7 @@
  * @module
  */
 import { RefusedEventError } from "../../../platform/errors/bus_error.ts";
-import { formatEpochMs } from "../../../platform/time/clock.ts";
+import { formatTime, systemClock } from "../../../platform/time/clock.ts";
 import { normalizeTime } from "../../../platform/time/parse.ts";
 import { normalizeHeaders } from "../../event/headers.ts";
 import type { PublishOptions } from "../bus.ts";
@@ -78,7 +78,7 @@ function resolveDueTime(topic: string, { due, time, deduplicationId }: PublishOp
   if (canonical === undefined) {
     throw createError(`${JSON.stringify(due)} is not a time; write one such as 2026-12-24T18:00Z`);
   }
-  return canonical > formatEpochMs(Date.now()) ? canonical : undefined;
+  return canonical > formatTime(systemClock()) ? canonical : undefined;
 }
 
 /**
