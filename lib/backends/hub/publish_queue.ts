@@ -222,8 +222,8 @@ export class PublishQueue {
     const series = failed.series ? [...this.#events].filter(({ series }) => series === failed.series) : [failed];
     for (const event of series.slice(series.indexOf(failed))) {
       this.#remove(event);
-      const reason = "an earlier event of its series has failed";
-      event.reject(event === failed ? error : new BusError("failed", this.#formatError(event.topic, reason)));
+      const message = this.#formatError(event.topic, "an earlier event of its series has failed");
+      event.reject(event === failed ? error : new BusError("failed", message, { cause: error }));
     }
   }
 

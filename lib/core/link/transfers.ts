@@ -52,8 +52,8 @@ export class Transfers {
   #inFlightBytes = 0;
   /** Number of publish calls that have not settled. */
   #pendingPublishes = 0;
-  /** Whether the target takes events, does not answer, or has failed. */
-  #targetState: "healthy" | "silent" | "failing" = "healthy";
+  /** Whether the target takes events, does not answer, has failed, or has dropped the events behind a refused one. */
+  #targetState: "healthy" | "silent" | "failing" | "resending" = "healthy";
   /**
    * When the target last answered, or got an event while it had no other to answer, on the clock of
    * `performance.now()`.
@@ -130,9 +130,14 @@ export class Transfers {
   }
 
   #checkOrder(transfer: Transfer): void {
-    if (this.#targetState !== "failing") return;
-    const first = this.#transfers.find((other) => other === transfer || isWaiting(other));
-    if (first !== transfer) throw new BusError("unavailable", "an earlier event has to be published first");
+    if (this.#targetState !== "failing" && this.#targetState !== "resending") return;
+    if (this.#hasWaitingPredecessor(transfer)) {
+      throw new BusError("unavailable", "an earlier event has to be published first");
+    }
+  }
+
+  #hasWaitingPredecessor(transfer: Transfer): boolean {
+    return this.#transfers.find((other) => other === transfer || isWaiting(other)) !== transfer;
   }
 
   #handleSuccess(transfer: Transfer): void {
@@ -140,7 +145,7 @@ export class Transfers {
     this.#lastResponseAt = performance.now();
     this.#acknowledgeCompleted();
     if (this.#targetState === "healthy") return;
-    this.#options.log(`${this.#options.target} is back`);
+    if (this.#targetState !== "resending") this.#options.log(`${this.#options.target} is back`);
     this.#targetState = "healthy";
     this.#failures = 0;
     for (const waiting of this.#transfers.filter(isWaiting)) this.#startTransfer(waiting);
@@ -153,12 +158,21 @@ export class Transfers {
       return this.#handleSuccess(transfer);
     }
     if (!(error instanceof BusError)) throw error;
+    // Only the first failure shows the state of the target. The later events fail because of it.
+    const isFirstFailure = !this.#hasWaitingPredecessor(transfer);
     transfer.state = "waiting";
-    if (this.#targetState === "healthy") this.#options.log(`${error.message}; retrying until it works`);
-    this.#targetState = "failing";
+    if (isFirstFailure) this.#recordFailure(error);
     // To keep the order, retry only after all pending publish calls have settled.
     if (this.#pendingPublishes > 0) return;
-    this.#retryTimer = setTimeout(() => this.#retryFirstTransfer(), computeBackoffMs(this.#failures++));
+    const delayMs = this.#targetState === "resending" ? 0 : computeBackoffMs(this.#failures++);
+    this.#retryTimer = setTimeout(() => this.#retryFirstTransfer(), delayMs);
+  }
+
+  #recordFailure(error: BusError): void {
+    const isBehindRefusal = this.#targetState === "healthy" && error.cause instanceof RefusedEventError;
+    const isReported = this.#targetState === "silent" || this.#targetState === "failing";
+    if (!isBehindRefusal && !isReported) this.#options.log(`${error.message}; retrying until it works`);
+    this.#targetState = isBehindRefusal ? "resending" : "failing";
   }
 
   /** Tries the first event. When the target takes it, the others follow. */

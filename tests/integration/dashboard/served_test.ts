@@ -1,6 +1,6 @@
 /** The bundles for browsers, which esbuild builds again from their source. */
 import assert from "node:assert/strict";
-import { buildServedFiles, bundle } from "../../../tools/release/browser_bundle.ts";
+import { buildServedFiles } from "../../../tools/release/browser_bundle.ts";
 import served from "../../../lib/dashboard/served.json" with { type: "json" };
 
 Deno.test("the files that a hub serves are the output of `deno task page`", async () => {
@@ -10,7 +10,7 @@ Deno.test("the files that a hub serves are the output of `deno task page`", asyn
   );
 });
 
-Deno.test("the client alone is smaller than 73 KiB", async () => {
-  const { length } = await bundle("lib/spoke/mod.ts", "--minify");
+Deno.test("the client that a page loads is smaller than 73 KiB", () => {
+  const { length } = served["spoke.js"];
   assert(length < 73 * 1024, `${length} characters`);
 });
