@@ -1,6 +1,9 @@
 /** The parts of Deno 2.9 that the smoke test needs, for the base of Deno 2.4. */
 
 Uint8Array.fromBase64 = (text) => Uint8Array.from(atob(text), (character) => character.charCodeAt(0));
+Uint8Array.prototype.toHex = function () {
+  return Array.from(this, (byte) => byte.toString(16).padStart(2, "0")).join("");
+};
 
 // In the smoke test, only the shared lock of a database is held for long. So this blocks, but never takes that one
 // exclusively.
@@ -17,12 +20,17 @@ Deno.FsFile.prototype.tryLockSync = function (exclusive) {
   return true;
 };
 
-// Its SQLite blocks the event loop for 5 s while it waits for a lock, and returns no rows as arrays.
+// Its SQLite blocks the event loop for 5 s while it waits for a lock, returns no rows as arrays, and binds no `?1`.
 const { prototype } = process.getBuiltinModule("node:sqlite").DatabaseSync;
 const { prepare } = prototype;
 prototype.prepare = function (sql) {
   this.exec("PRAGMA busy_timeout = 0");
-  const statement = prepare.call(this, sql);
+  const numbers = Array.from(sql.matchAll(/\?(\d)/g), ([, number]) => Number(number));
+  const statement = prepare.call(this, sql.replace(/\?\d/g, "?"));
+  for (const method of numbers.length > 0 ? ["all", "get", "run"] : []) {
+    const execute = statement[method].bind(statement);
+    statement[method] = (...values) => execute(...numbers.map((number) => values[number - 1]));
+  }
   const all = statement.all.bind(statement);
   statement.setReturnArrays = () => statement.all = (...values) => all(...values).map(Object.values);
   return statement;

@@ -100,7 +100,7 @@ Deno.test("events wait with a warning while a stopped process holds the lock, an
   const holder = new DatabaseSync(`${bus.path}/${INDEX}`);
   holder.exec("PRAGMA busy_timeout = 60000; BEGIN IMMEDIATE");
   await succeed("pub", "-d", "2\n", bus.path, "n");
-  const published = await fetch(new URL("/pub/n", url), { method: "POST", body: "3\n" });
+  const published = await fetch(new URL("/pub/n", url), { method: "POST", body: new Blob(["3\n"]) });
   assert(published.ok, await published.text());
   const warning = /new events in .* wait: another process holds the lock of its index; .*continue or kill it/;
   for (let line; !warning.test(line = await subscriber.stderr.next() ?? "");) assert.notEqual(line, "");
