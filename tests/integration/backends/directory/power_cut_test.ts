@@ -92,10 +92,6 @@ async function cutUnderLoad(disk: CuttableDisk, round: number, ledger: Ledger, s
     "-c",
     "cat; echo",
   );
-  const scripts = Object.entries(SCRIPTS).map(([name, command]) => {
-    const loop = `for ((i = 0; ; i++)); do n=${name}.${round}.$i; ${command} || exit; echo "$n"; done`;
-    return start("bash", "-c", `ollie() { ${OLLIE_IN_SHELL} "$@"; }\n${shellFunction}\nbus=$1; ${loop}`, "-", bus);
-  });
   const { running: hub, address } = await startListening("hub", ["--listen", "127.0.0.1:0", bus]);
   processes.use(hub);
 
@@ -113,7 +109,13 @@ async function cutUnderLoad(disk: CuttableDisk, round: number, ledger: Ledger, s
   };
   await Promise.all(ledger.sent.splice(0).map(post));
   await Promise.all(Array.from({ length: 3 }, () => postNew("job")));
-  const outputs = await Promise.all([subscriber, worker, ...scripts].map(({ stdout }) => follow(stdout)));
+  const outputs = await Promise.all([subscriber, worker].map(({ stdout }) => follow(stdout)));
+  // The scripts start last. On a slow machine, they would fill the disk while the other programs recover.
+  const scripts = Object.entries(SCRIPTS).map(([name, command]) => {
+    const loop = `for ((i = 0; ; i++)); do n=${name}.${round}.$i; ${command} || exit; echo "$n"; done`;
+    return start("bash", "-c", `ollie() { ${OLLIE_IN_SHELL} "$@"; }\n${shellFunction}\nbus=$1; ${loop}`, "-", bus);
+  });
+  outputs.push(...await Promise.all(scripts.map(({ stdout }) => follow(stdout))));
 
   if (round >= FIRST_FAILING_ROUND) {
     using _failure = disk.failSyncs();
