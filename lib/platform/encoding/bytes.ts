@@ -5,11 +5,12 @@
  */
 import { tryOrUndefined } from "../runtime/errors.ts";
 
+const encoder = new TextEncoder();
 const strictUtf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 /** Returns the length of a text in bytes of UTF-8. */
 export function measureUtf8(text: string): number {
-  return /^[\0-\x7f]*$/.test(text) ? text.length : new TextEncoder().encode(text).length;
+  return /^[\0-\x7f]*$/.test(text) ? text.length : encoder.encode(text).length;
 }
 
 /** Decodes UTF-8, and keeps a byte order mark. Returns `undefined` if the bytes are not UTF-8. */
@@ -41,7 +42,7 @@ export function concatBytes(parts: readonly Uint8Array[]): Uint8Array {
  * @param content bytes, or text that is written as UTF-8
  */
 export function writeAllSync(writer: { writeSync(bytes: Uint8Array): number }, content: Uint8Array | string): void {
-  const bytes = typeof content === "string" ? new TextEncoder().encode(content) : content;
+  const bytes = typeof content === "string" ? encoder.encode(content) : content;
   for (let bytesWritten = 0; bytesWritten < bytes.length;) {
     bytesWritten += writer.writeSync(bytes.subarray(bytesWritten));
   }

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { encodeBase64 } from "../encoding/base64.ts";
 import type { DenoConnection, DenoRuntime } from "../runtime/deno.ts";
 import { tryOrUndefined } from "../runtime/errors.ts";
 import { formatUrlHostPort, isLoopback, stripBrackets } from "./address.ts";
@@ -61,8 +62,8 @@ async function requestTunnel(connection: DenoConnection, proxy: URL, target: str
   const lines = [`CONNECT ${target} HTTP/1.1`, `Host: ${target}`];
   const login = parseUrlCredentials(proxy);
   if (login !== undefined) {
-    const credentials = String.fromCharCode(...encoder.encode(`${login.username}:${login.password}`));
-    lines.push(`Proxy-Authorization: Basic ${btoa(credentials)}`);
+    const credentials = encodeBase64(encoder.encode(`${login.username}:${login.password}`));
+    lines.push(`Proxy-Authorization: Basic ${credentials}`);
   }
   await writeAll(connection, encoder.encode(`${lines.join("\r\n")}\r\n\r\n`));
   // The client speaks first in the tunnel, so these reads take no byte of the server.
