@@ -13,6 +13,7 @@ const OPTIONS: readonly [keyof Capabilities, PublishOptions][] = [
   ["headers", { time: "2026-05-08T12:34:56.123456789Z" }],
   ["deduplication", { deduplicationId: "short" }],
   ["longDeduplication", { deduplicationId: "long", deduplicationWindow: "days" }],
+  ["producers", { producer: { id: "counting", sequence: 0, oldest: 0 } }],
   ["scheduling", { due: "2100-01-01T00:00:00Z" }],
   ["scheduling", { cron: "0 3 1 1 *", timeZone: "UTC" }],
   ["sync", { sync: true }],

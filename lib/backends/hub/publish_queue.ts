@@ -1,6 +1,6 @@
 /**
  * The events that a client has published and the hub has not acknowledged. They are sent in order, and again after a
- * reconnect. Each has an idempotency key, so a bus that can deduplicate stores it once.
+ * reconnect. They are numbered, so a bus that can deduplicate stores each once.
  *
  * A server without extensions acknowledges nothing. It gets each event once, which then has an empty id and time.
  *
@@ -9,6 +9,7 @@
 import type { Published, PublishOptions } from "../../core/bus/bus.ts";
 import { generateIdentity } from "../../core/bus/identity.ts";
 import { normalizePublishOptions } from "../../core/bus/publish/options.ts";
+import { PRODUCER_WINDOW } from "../../core/bus/publish/producer.ts";
 import { resolveRecurrence } from "../../core/bus/publish/recurrence.ts";
 import { Queue } from "../../platform/async/queue.ts";
 import { measureUtf8 } from "../../platform/encoding/bytes.ts";
@@ -29,8 +30,8 @@ const MAX_IN_FLIGHT_BYTES = 256 * 1024;
 const CLOSE_MESSAGE_TOO_BIG = 1009;
 
 /** Options of a queued event. Its envelope has the headers. */
-export interface QueuedEventOptions extends Omit<PublishOptions, "deduplicationId"> {
-  /** `null` sends no idempotency key. */
+export interface QueuedEventOptions extends Omit<PublishOptions, "deduplicationId" | "producer"> {
+  /** `null` if the envelope has its own key or producer. */
   readonly deduplicationId?: string | null;
   /** The event fails if an earlier one of the same series does. */
   readonly series?: object;
@@ -41,6 +42,9 @@ interface PendingEvent extends Omit<PromiseWithResolvers<Published>, "promise"> 
   readonly envelope: string;
   readonly bytes: number;
   readonly series: object | undefined;
+  readonly sequence: number;
+  /** Whether the bus recognizes a retry without that number. */
+  readonly hasKey: boolean;
   /** Whether it has been sent on any connection. */
   wasSent?: true;
   /** Its `ref` on the last of those; `undefined` at a server without extensions. */
@@ -57,9 +61,8 @@ export class PublishQueue {
   /** The events that this connection has yet to send. It skips any that have failed meanwhile. */
   readonly #unsent = new Queue<PendingEvent>();
   readonly #inFlight = new Set<PendingEvent>();
-  /** Keys with one prefix and a counter lie together in the index of a database. */
-  readonly #keyPrefix = generateIdentity();
-  #keyCount = 0;
+  readonly #producerId = generateIdentity();
+  #nextSequence = 0;
   #connection: ClientConnection | undefined;
   /** The last event of any series that has been sent. The hub follows one series of a connection at a time. */
   #lastOfSeries: PendingEvent | undefined;
@@ -101,7 +104,8 @@ export class PublishQueue {
       throw new BusError("overloaded", this.#formatError(topic, reason));
     }
     const { promise, resolve, reject } = Promise.withResolvers<Published>();
-    const pending = { topic, envelope, bytes, series: options.series, resolve, reject };
+    const [sequence, hasKey] = [this.#nextSequence++, options.deduplicationId !== undefined];
+    const pending = { topic, envelope, bytes, series: options.series, sequence, hasKey, resolve, reject };
     this.#bytes += bytes;
     this.#events.add(pending);
     this.#unsent.push(pending);
@@ -113,11 +117,11 @@ export class PublishQueue {
     const options = { ...others, headers: undefined, deduplicationId: deduplicationId ?? undefined };
     const { via, time, due } = normalizePublishOptions(topic, options);
     const recurrence = resolveRecurrence(topic, options);
-    const key: Partial<Envelope> = deduplicationId === undefined
-      ? { retry_id: this.#keyPrefix + (this.#keyCount++).toString(36).padStart(8, "0") }
-      : { deduplication_id: deduplicationId ?? undefined };
+    const deduplication_id = options.deduplicationId;
     return JSON.stringify(
-      { via, time, due, cron: recurrence?.cron, tz: recurrence?.timeZone, ...key } satisfies Partial<Envelope>,
+      { via, time, due, cron: recurrence?.cron, tz: recurrence?.timeZone, deduplication_id } satisfies Partial<
+        Envelope
+      >,
     );
   }
 
@@ -177,7 +181,13 @@ export class PublishQueue {
     }
   }
 
-  #maySend({ bytes, series }: PendingEvent): boolean {
+  /** The number of the first event that the hub has not answered. */
+  get #oldestSequence(): number {
+    return this.#inFlight.values().next().value?.sequence ?? Infinity;
+  }
+
+  #maySend({ bytes, series, sequence }: PendingEvent): boolean {
+    if (sequence >= this.#oldestSequence + PRODUCER_WINDOW) return false;
     if (this.#inFlight.size > 0 && this.#inFlightBytes + bytes > MAX_IN_FLIGHT_BYTES) return false;
     if (series === undefined || series === this.#lastOfSeries?.series) return true;
     // Another series has come in between, so the hub could not stop this event if its predecessor failed.
@@ -186,6 +196,10 @@ export class PublishQueue {
 
   #send(connection: ClientConnection, event: PendingEvent): void {
     let { envelope } = event;
+    if (!event.hasKey) {
+      const producer = { id: this.#producerId, sequence: event.sequence, oldest: this.#oldestSequence };
+      envelope = appendMembers(envelope, JSON.stringify({ producer } satisfies Partial<Envelope>));
+    }
     if (event.series !== undefined) {
       const last = this.#lastOfSeries;
       const follows = last?.series === event.series && this.#inFlight.has(last) ? last.ref : null;

@@ -6,6 +6,7 @@
 import type { Published, PublishOptions } from "../../core/bus/bus.ts";
 import { generateDelayedId } from "../../core/bus/delayed.ts";
 import { DEDUPLICATION_WINDOW_SECONDS } from "../../core/bus/publish/options.ts";
+import type { ProducerSequence } from "../../core/bus/publish/producer.ts";
 import type { Recurrence } from "../../core/bus/publish/recurrence.ts";
 import type { EventParts } from "../../core/event/event.ts";
 import { isRetained } from "../../core/event/retained.ts";
@@ -14,6 +15,7 @@ import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
 import { formatTime, MAX_SKEW_MS, systemClock } from "../../platform/time/clock.ts";
 import { parseEpochNs } from "../../platform/time/parse.ts";
 import { formatMetadata, type Metadata, type NewRow, parseMetadata } from "../store/event_table.ts";
+import { ProducerProgress } from "../store/producer_progress.ts";
 import { DATABASE_ID_FORMAT, type DatabaseTable, formatCopyId, formatId, isCopyId } from "./schema.ts";
 
 /** How far one query searches for the end of a series of equal copies, in nanoseconds. */
@@ -26,7 +28,7 @@ export interface NewEvent extends Metadata {
 }
 
 /** The options that decide whether and when an event is stored. They have been checked. */
-type StoreOptions = Pick<PublishOptions, "due" | "time" | "deduplicationId" | "deduplicationWindow">;
+type StoreOptions = Pick<PublishOptions, "due" | "time" | "deduplicationId" | "deduplicationWindow" | "producer">;
 
 /** The times of a recurring event, as the table `delayed` has them. */
 interface RecurringTimes {
@@ -53,6 +55,7 @@ export class Batch {
   /** No stored key is higher. */
   readonly #maxKey: string;
   #addedIdempotencyKeys = 0;
+  readonly #producers = new Map<string, ProducerProgress>();
 
   constructor(table: DatabaseTable) {
     this.#table = table;
@@ -73,7 +76,8 @@ export class Batch {
 
   /** Adds an event, a delayed one, or a copy. */
   publish(event: NewEvent, options: StoreOptions = {}): Published {
-    const { due, time, deduplicationId } = options;
+    const { due, time, deduplicationId, producer } = options;
+    if (producer !== undefined) return this.#appendOnce(event, producer);
     return this.#deduplicate(options, () => {
       if (due !== undefined) return this.#addDelayed(event, due);
       return time === undefined ? this.#append(event) : this.#appendCopy(event, time, deduplicationId !== undefined);
@@ -170,8 +174,24 @@ export class Batch {
     return { id, time };
   }
 
+  #appendOnce(event: NewEvent, producer: ProducerSequence): Published {
+    let progress = this.#producers.get(producer.id);
+    if (progress === undefined) {
+      const row = this.#sql.get<{ progress: string }>("SELECT progress FROM producers WHERE id = ?", producer.id);
+      this.#producers.set(producer.id, progress = new ProducerProgress(row?.progress));
+    }
+    const id = progress.find(producer);
+    if (id !== undefined) return { id, time: DATABASE_ID_FORMAT.parseTime(id) };
+    const published = this.#append(event);
+    progress.add(producer, published.id);
+    return published;
+  }
+
   /** Stores the events. */
   finish(): void {
+    for (const [id, progress] of this.#producers) {
+      this.#sql.run("INSERT OR REPLACE INTO producers VALUES (?, ?, ?)", id, Date.now(), progress.format());
+    }
     this.#table.insert(this.#rows);
     // The first transaction of a connection always allocates a sequence number, to begin the epoch.
     this.#table.allocateSeqs((last) => this.#seq > last || this.#table.hasEpoch ? this.#seq : last + 1);

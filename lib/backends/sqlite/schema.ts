@@ -38,6 +38,9 @@ export const DATABASE_SCHEMA: readonly string[] = [
     PRIMARY KEY (name, window)) STRICT, WITHOUT ROWID`,
   "CREATE INDEX keys_by_age ON keys (window, added)",
   "CREATE INDEX keys_by_event ON keys (id)",
+  // `minute` is the start of that in which the producer last published, so most commits leave the index alone.
+  "CREATE TABLE producers (id TEXT NOT NULL UNIQUE, minute INTEGER NOT NULL, progress TEXT NOT NULL) STRICT",
+  "CREATE INDEX producers_by_age ON producers (minute)",
   // A recurring event has last occurred or was added at `last`. It is `due` at its first time after `since`.
   `CREATE TABLE delayed (id TEXT NOT NULL UNIQUE, due TEXT NOT NULL, topic TEXT NOT NULL, cron TEXT, zone TEXT,
     last INTEGER, since INTEGER, metadata TEXT, payload BLOB NOT NULL) STRICT`,

@@ -137,12 +137,12 @@ export class SqliteBus extends AbstractBus {
     const bytes = validatePayload(topic, payload);
     const recurrence = resolveRecurrence(topic, rawOptions);
     const options = normalizePublishOptions(topic, rawOptions);
-    const { headers, via, due, time, deduplicationId, deduplicationWindow, sync = this.#sync } = options;
+    const { headers, via, due, time, deduplicationId, deduplicationWindow, producer, sync = this.#sync } = options;
     // The caller may change its bytes before they are written.
     const event = { topic, payload: bytes === payload ? new Uint8Array(bytes) : bytes, headers, via };
     if (recurrence !== undefined) return this.#track(this.#delayed.addRecurring(event, { ...options, ...recurrence }));
     const needsOptions = (due ?? time ?? deduplicationId) !== undefined;
-    const storeOptions = needsOptions ? { due, time, deduplicationId, deduplicationWindow } : undefined;
+    const storeOptions = needsOptions ? { due, time, deduplicationId, deduplicationWindow } : producer && { producer };
     const published = this.#commits.run("publish", [event, storeOptions], { sync, bytes: bytes.length });
     return due === undefined ? published : published.finally(() => this.#delayed.wake());
   }

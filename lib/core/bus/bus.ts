@@ -11,6 +11,7 @@ import type { BusSummary, EventCatalog } from "./catalog.ts";
 import type { DelayedEvents } from "./delayed.ts";
 import type { CursorStore } from "./position/cursor_store.ts";
 import type { Position, StartPosition } from "./position/position.ts";
+import type { ProducerSequence } from "./publish/producer.ts";
 
 /** Where events are published. */
 export interface Publisher extends AsyncDisposable {
@@ -173,6 +174,12 @@ export interface PublishOptions {
    * @default {"minutes"}
    */
   readonly deduplicationWindow?: "minutes" | "days";
+  /**
+   * A faster form of `deduplicationId`, for a publisher that counts its events. The bus remembers a producer for at
+   * least two minutes after its last event. It refuses a `sequence` below the `oldest` of a stored event as a
+   * `conflict`. It needs the capability `producers`, and goes with none of `deduplicationId`, `time`, `due` and `cron`.
+   */
+  readonly producer?: ProducerSequence;
   /**
    * When to publish the event: ISO 8601; without a zone, it is the local time. Until then, {@linkcode Bus.later} has
    * it, under the id that `publish` returns. If the time has come already, the event is published at once. A later time

@@ -30,6 +30,8 @@ export interface Capabilities {
   readonly deduplication: boolean;
   /** Whether `publish` takes `deduplicationWindow: "days"`. */
   readonly longDeduplication: boolean;
+  /** Whether `publish` takes a `producer`. */
+  readonly producers: boolean;
   /** Whether `publish` takes `cron`, and a `due` in the future. */
   readonly scheduling: boolean;
   /** Whether `publish` takes `sync: true`. */
@@ -56,6 +58,7 @@ export const NO_CAPABILITIES: Capabilities = {
   publishedBy: false,
   deduplication: false,
   longDeduplication: false,
+  producers: false,
   scheduling: false,
   sync: false,
   work: false,
@@ -71,6 +74,7 @@ export const FILE_CAPABILITIES: Capabilities = {
   publishedBy: true,
   deduplication: true,
   longDeduplication: true,
+  producers: true,
   scheduling: true,
   sync: true,
   work: true,

@@ -9,6 +9,7 @@ export type { DelayedEvents } from "./delayed.ts";
 export { AbstractBus } from "./abstract_bus.ts";
 export { NO_CAPABILITIES } from "./capabilities.ts";
 export { checkCapabilities } from "./publish/options.ts";
+export type { ProducerSequence } from "./publish/producer.ts";
 export type { BusSummary, CatalogEntry, EventCatalog, TopicCount } from "./catalog.ts";
 export type { EventHead, EventKey, EventParts } from "../event/event.ts";
 export { OversizedEventError } from "../event/errors.ts";

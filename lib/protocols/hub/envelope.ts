@@ -14,6 +14,7 @@
  */
 import { isVia, MAX_HOPS } from "../../core/bus/identity.ts";
 import { isDeduplicationId, MAX_DEDUPLICATION_CHARACTERS } from "../../core/bus/publish/options.ts";
+import { isProducerSequence, PRODUCER_RULE, type ProducerSequence } from "../../core/bus/publish/producer.ts";
 import type { BusEvent, EventHeaders } from "../../core/event/event.ts";
 import { isHeaders, MAX_HEADER_CHARACTERS } from "../../core/event/headers.ts";
 import { formatHeadersMember, formatPayloadMembers, type PayloadEncoding } from "../../core/event/json.ts";
@@ -56,8 +57,8 @@ export interface Envelope {
   readonly time?: string;
   /** Idempotency key: the bus drops further events with the same one. */
   readonly deduplication_id?: string;
-  /** The same, but ignored instead of refused where the bus cannot deduplicate the event. */
-  readonly retry_id?: string;
+  /** Lets the bus recognize a retry. It is ignored where the bus cannot deduplicate the event. */
+  readonly producer?: ProducerSequence;
   /** When the bus is to publish the event. */
   readonly due?: string;
   /** The cron expression of a recurring event. */
@@ -148,7 +149,7 @@ export function parseEnvelope(text: string): Envelope {
   // An envelope with `at` is one that the hub sent. A client that publishes it again publishes a new event.
   if (typeof time === "string" && at === undefined) envelope.time = time;
   if (deduplication_id !== undefined) envelope.deduplication_id = requireKey("deduplication_id", deduplication_id);
-  if (members.retry_id !== undefined) envelope.retry_id = requireKey("retry_id", members.retry_id);
+  if (members.producer !== undefined) envelope.producer = requireProducer(members.producer);
   if (dueTime !== undefined) envelope.due = dueTime;
   if (members.cron !== undefined) envelope.cron = requireString("cron", members.cron);
   if (members.tz !== undefined) envelope.tz = requireString("tz", members.tz);
@@ -170,6 +171,11 @@ function parseFrameJson(text: string): ExactJson {
 function requireKey(name: string, value: unknown): string {
   if (isDeduplicationId(value)) return value;
   throw new EnvelopeError(`"${name}" takes a text of 1 to ${MAX_DEDUPLICATION_CHARACTERS} characters`);
+}
+
+function requireProducer(value: unknown): ProducerSequence {
+  if (!isProducerSequence(value)) throw new EnvelopeError(PRODUCER_RULE);
+  return { id: requireKey("producer.id", value.id), sequence: value.sequence, oldest: value.oldest };
 }
 
 function requireString(member: string, value: unknown): string {

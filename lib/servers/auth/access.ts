@@ -211,7 +211,7 @@ export class Access {
  * @param access the permissions of the client; `undefined` if the hub does not authenticate clients
  * @param id This is the id that the client has sent, if any.
  */
-export function scopeDeduplicationId(access: Access | undefined, id: string | undefined): string | undefined {
+export function scopeDeduplicationId<Id extends string | undefined>(access: Access | undefined, id: Id): Id | string {
   // The space is an unambiguous separator, since an encoded recipient has none.
   return id === undefined || access === undefined ? id : `${access.recipient ?? ""} ${id}`;
 }

@@ -10,6 +10,7 @@ import { normalizeHeaders } from "../../event/headers.ts";
 import type { PublishOptions } from "../bus.ts";
 import type { Capabilities } from "../capabilities.ts";
 import { isVia, MAX_HOPS } from "../identity.ts";
+import { isProducerSequence, PRODUCER_RULE } from "./producer.ts";
 
 /**
  * Checks the options, by the same rules for each backend.
@@ -20,8 +21,14 @@ import { isVia, MAX_HOPS } from "../identity.ts";
  * @throws {RefusedEventError} If an option is invalid.
  */
 export function normalizePublishOptions(topic: string, options: PublishOptions): PublishOptions {
-  const { headers, time, due, via, deduplicationId } = options;
+  const { headers, time, due, via, deduplicationId, producer } = options;
   if (deduplicationId === "") refuseOption(topic, "its deduplication id is empty; name the event, or leave out the id");
+  if (producer !== undefined) {
+    if (!isProducerSequence(producer)) refuseOption(topic, PRODUCER_RULE);
+    if ((deduplicationId ?? time ?? due ?? options.cron) !== undefined) {
+      refuseOption(topic, '"producer" goes with no deduplication id, time or schedule; leave out one of them');
+    }
+  }
   if ((headers ?? time ?? due ?? via) === undefined) return options;
   if (via?.length && !isVia(via)) refuseOption(topic, `"via" takes the identities of ${MAX_HOPS} buses at most`);
   const originalTime = time === undefined ? undefined : normalizeTime(time);
@@ -118,6 +125,9 @@ export function checkCapabilities(topic: string, options: PublishOptions, capabi
   }
   if (!capabilities.longDeduplication && deduplicationWindow === "days") {
     refuse("deduplication window of days", "leave it out, or use a directory, a database or a stream on Redis");
+  }
+  if (!capabilities.producers && options.producer !== undefined) {
+    refuse("records of producers", "use a deduplication id, or a directory or a database");
   }
   if (!capabilities.sync && sync) {
     refuse("control over syncs to disk", 'leave out "sync", or use a directory or a database');

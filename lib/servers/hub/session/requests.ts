@@ -4,6 +4,7 @@
  *
  * @module
  */
+import type { PublishOptions } from "../../../core/bus/bus.ts";
 import { listCapabilities } from "../../../core/bus/capabilities.ts";
 import { EVENT_OVERHEAD_BYTES } from "../../../core/bus/subscription/subscription.ts";
 import { adaptTextMark } from "../../../core/event/text_mark.ts";
@@ -396,7 +397,7 @@ export class ClientRequests implements FilterOwner {
     const topic = typeAndIdToTopic(envelope);
     checkTopic(topic);
     const content = adaptTextMark(decodeEnvelopeContent(envelope), this.#context.bus.capabilities);
-    const { ref, via, deduplication_id, due, cron, tz } = envelope;
+    const { ref, via, due, cron, tz } = envelope;
     if (this.session.access?.mayPublish(topic) === false) {
       throw new EnvelopeError(`${this.#clientName} may not publish ${JSON.stringify(topic)}`, { code: "forbidden" });
     }
@@ -411,20 +412,29 @@ export class ClientRequests implements FilterOwner {
       );
     }
     const originalTime = this.#mayLink && envelope.time !== undefined ? normalizeTime(envelope.time) : undefined;
-    const { deduplication, backdating } = this.#context.bus.capabilities;
-    // A backdated copy is recognized without an id. With one, each run of an import would store it again.
-    const isBackdated = backdating && originalTime !== undefined;
-    const retryId = deduplication && !isBackdated && (due ?? cron) === undefined ? envelope.retry_id : undefined;
-    const deduplicationId = scopeDeduplicationId(this.session.access, deduplication_id ?? retryId);
+    const { deduplicationId, producer } = this.#chooseDeduplication(envelope, originalTime !== undefined);
     const headers = setPublisherHeader(content.headers, this.session.access, this.#context.bus);
     this.#publisher.publish({
       topic,
       payload: content.payload,
-      options: { via, headers, time: originalTime, deduplicationId, due, cron, timeZone: tz },
+      options: { via, headers, time: originalTime, deduplicationId, producer, due, cron, timeZone: tz },
       follows: envelope.follows,
       ref,
       bytes,
     });
+  }
+
+  /** Returns the option by which the bus recognizes a repeat of an event, if there is one. */
+  #chooseDeduplication({ deduplication_id, producer, due, cron }: Envelope, isCopy: boolean): PublishOptions {
+    const { access } = this.session;
+    if (deduplication_id !== undefined) return { deduplicationId: scopeDeduplicationId(access, deduplication_id) };
+    const { deduplication, backdating, producers } = this.#context.bus.capabilities;
+    // A backdated copy is recognized without an id. With one, each run of an import would store it again.
+    if (producer === undefined || !deduplication || (isCopy && backdating) || (due ?? cron) !== undefined) return {};
+    const id = scopeDeduplicationId(access, producer.id);
+    if (producers && !isCopy) return { producer: { ...producer, id } };
+    // Keys with one prefix and a counter lie together in an index.
+    return { deduplicationId: `${id} ${producer.sequence.toString(36).padStart(8, "0")}` };
   }
 
   get #mayLink(): boolean {
