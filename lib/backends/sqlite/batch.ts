@@ -16,10 +16,19 @@ import { formatTime, MAX_SKEW_MS, systemClock } from "../../platform/time/clock.
 import { parseEpochNs } from "../../platform/time/parse.ts";
 import { formatMetadata, type Metadata, type NewRow, parseMetadata } from "../store/event_table.ts";
 import { ProducerProgress } from "../store/producer_progress.ts";
+import { boundSeqByKey, selectFirstKey } from "../store/topic_index.ts";
 import { DATABASE_ID_FORMAT, type DatabaseTable, formatCopyId, formatId, isCopyId } from "./schema.ts";
 
 /** How far one query searches for the end of a series of equal copies, in nanoseconds. */
 const MAX_COPY_SHIFT_NS = 999_999n;
+
+/** Finds the last key with a topic, between two texts, and with a payload. */
+const LAST_EQUAL_KEY = selectFirstKey(
+  { topics: "topic = topics.id", condition: "key BETWEEN ?2 AND ?3 AND payload = ?4", direction: "DESC" },
+  `${boundSeqByKey("ASC", "?2")} AND ${boundSeqByKey("DESC", "?3")}`,
+);
+const FIND_LAST_EQUAL = `SELECT ${LAST_EQUAL_KEY} AS found FROM topics
+  WHERE name = ?1 AND (SELECT 1 FROM log WHERE key BETWEEN ?2 AND ?3)`;
 
 /** An event whose parts have been checked. */
 export interface NewEvent extends Metadata {
@@ -150,15 +159,8 @@ export class Batch {
   #findLastEqual({ topic, payload }: NewEvent, earliest: string, latest: string): string | undefined {
     const [low, high] = [DATABASE_ID_FORMAT.toKeyPrefix(earliest), `${DATABASE_ID_FORMAT.toKeyPrefix(latest)}~`];
     if (this.#rows.some(({ key }) => key >= low && key <= high)) this.#table.insert(this.#rows.splice(0));
-    return this.#sql.get<{ key: string }>(
-      `SELECT key FROM log INDEXED BY by_topic_and_key
-       WHERE topic = (SELECT id FROM topics WHERE name = ?) AND key BETWEEN ? AND ? AND payload = ?
-       ORDER BY key DESC LIMIT 1`,
-      encodeTopic(topic),
-      low,
-      high,
-      payload,
-    )?.key;
+    const values = [encodeTopic(topic), low, high, payload];
+    return this.#sql.get<{ found: string | null }>(FIND_LAST_EQUAL, ...values)?.found ?? undefined;
   }
 
   /** Calls `publish` only for the first event with a deduplication id, and returns the first result. */
@@ -190,7 +192,10 @@ export class Batch {
   /** Stores the events. */
   finish(): void {
     for (const [id, progress] of this.#producers) {
-      this.#sql.run("INSERT OR REPLACE INTO producers VALUES (?, ?, ?)", id, Date.now(), progress.format());
+      const values = [id, toMinute(Date.now()), progress.format()];
+      if (this.#sql.run("UPDATE producers SET progress = ?3 WHERE id = ?1 AND minute = ?2", ...values) > 0) continue;
+      this.#sql.run("INSERT OR REPLACE INTO producers VALUES (?, ?, ?)", ...values);
+      this.#addedIdempotencyKeys++;
     }
     this.#table.insert(this.#rows);
     // The first transaction of a connection always allocates a sequence number, to begin the epoch.
@@ -217,11 +222,22 @@ function computeWindowBounds(window: keyof typeof DEDUPLICATION_WINDOW_SECONDS):
   return [Date.now() - DEDUPLICATION_WINDOW_SECONDS[window] * 1000, Date.now() + MAX_SKEW_MS];
 }
 
-/** Removes some expired idempotency keys, in a transaction. Returns whether there were any. */
+function toMinute(epochMs: number): number {
+  return Math.floor(epochMs / 60_000);
+}
+
+/** Removes some expired idempotency keys and producers, in a transaction. Returns whether there were any. */
 export function removeExpiredKeys(sql: Sqlite, limit: number): boolean {
   const expired = `SELECT name FROM keys WHERE window = ?1 AND added < ?2
     UNION ALL SELECT name FROM keys WHERE window = ?1 AND added > ?3 LIMIT ?4 + 0`;
-  const remove = `DELETE FROM keys WHERE +window = ?1 AND name IN (${expired}) RETURNING 1`;
-  const windows = ["minutes", "days"] as const;
-  return windows.flatMap((window) => sql.all(remove, window, ...computeWindowBounds(window), limit)).length > 0;
+  const remove = `DELETE FROM keys WHERE +window = ?1 AND name IN (${expired})`;
+  let count = sql.run(
+    "DELETE FROM producers WHERE rowid IN (SELECT rowid FROM producers WHERE minute < ? OR minute > ? LIMIT ? + 0)",
+    ...computeWindowBounds("minutes").map(toMinute),
+    limit,
+  );
+  for (const window of ["minutes", "days"] as const) {
+    count += sql.run(remove, window, ...computeWindowBounds(window), limit);
+  }
+  return count > 0;
 }

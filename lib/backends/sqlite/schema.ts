@@ -38,7 +38,7 @@ export const DATABASE_SCHEMA: readonly string[] = [
     PRIMARY KEY (name, window)) STRICT, WITHOUT ROWID`,
   "CREATE INDEX keys_by_age ON keys (window, added)",
   "CREATE INDEX keys_by_event ON keys (id)",
-  // `minute` is the start of that in which the producer last published, so most commits leave the index alone.
+  // `minute` is when the producer last published, in minutes since 1970. So most commits leave the index alone.
   "CREATE TABLE producers (id TEXT NOT NULL UNIQUE, minute INTEGER NOT NULL, progress TEXT NOT NULL) STRICT",
   "CREATE INDEX producers_by_age ON producers (minute)",
   // A recurring event has last occurred or was added at `last`. It is `due` at its first time after `since`.
@@ -57,7 +57,7 @@ export const DATABASE_SCHEMA: readonly string[] = [
 
 const ID_PATTERN = /^\d{23}Z(?:-[0-9a-z]{8,11})?$/;
 
-/** An id is the digits of its time and a Z, and is its own key. The table has each key three times, so it is short. */
+/** An id is the digits of its time and a Z, and is its own key. The table has each key twice, so it is short. */
 export const DATABASE_ID_FORMAT: IdFormat = {
   store: "a database",
   example: "20260508123456123456789Z",

@@ -21,21 +21,37 @@ import { decodeTopic, encodeTopic } from "../../core/event/topic.ts";
 import { isLiteral } from "../../core/filter/filter.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import { CorruptDatabaseError, type Sqlite } from "../../platform/sqlite/sqlite.ts";
+import {
+  boundSeqByKey,
+  type Direction,
+  FOLLOWS,
+  HAS_UNMERGED_ROWS,
+  IS_INDEX_COMPLETE,
+  LAST_MERGED_SEQ,
+  MAX_RECENT_ROWS,
+  MERGE_TIERS,
+  RECENT_COUNTS,
+  selectByArrival,
+  selectByDate,
+  selectFirstKey,
+  TOPIC_INDEX_SCHEMA,
+  UNCOUNTED_ROWS,
+} from "./topic_index.ts";
 
 /**
  * The tables. `removed` is 0 for a stored event. The topic 0 stands for all topics. `skewed` is the last sequence
  * number that was assigned while the topic had an event dated in the future, which then began after the key `future`.
+ * `topic_index.ts` explains `merged` and `late`.
  */
 export const LOG_SCHEMA: readonly string[] = [
-  "CREATE TABLE state (id INTEGER PRIMARY KEY, last INTEGER NOT NULL) STRICT",
+  "CREATE TABLE state (id INTEGER PRIMARY KEY, last INTEGER NOT NULL, merged INTEGER NOT NULL) STRICT",
   "CREATE TABLE epochs (first INTEGER PRIMARY KEY, id TEXT NOT NULL UNIQUE) STRICT",
   "CREATE TABLE topics (id INTEGER PRIMARY KEY, name TEXT NOT NULL UNIQUE, events INTEGER NOT NULL, bytes INTEGER NOT NULL, skewed INTEGER NOT NULL, future TEXT NOT NULL) STRICT",
-  "CREATE TABLE log (seq INTEGER PRIMARY KEY, key TEXT NOT NULL, topic INTEGER NOT NULL, bytes INTEGER NOT NULL, retained INTEGER NOT NULL, removed INTEGER NOT NULL, stamp INTEGER, metadata TEXT, payload BLOB) STRICT",
+  "CREATE TABLE log (seq INTEGER PRIMARY KEY, key TEXT NOT NULL, topic INTEGER NOT NULL, bytes INTEGER NOT NULL, retained INTEGER NOT NULL, removed INTEGER NOT NULL, late INTEGER NOT NULL, stamp INTEGER, metadata TEXT, payload BLOB) STRICT",
   "CREATE UNIQUE INDEX by_key ON log (key, removed)",
-  "CREATE INDEX by_topic ON log (topic)",
-  "CREATE INDEX by_topic_and_key ON log (topic, key, removed)",
   "CREATE INDEX retained ON log (topic, key) WHERE retained AND removed = 0",
   "CREATE INDEX tombstones ON log (topic) WHERE removed > 0",
+  ...TOPIC_INDEX_SCHEMA,
 ];
 
 /** With more filters or topics than this, it is faster to read all rows than to look each topic up. */
@@ -54,14 +70,34 @@ export const MAX_INLINE_BYTES = 512;
 
 /** Rows in one INSERT statement. Batching halves the time per row. */
 const ROWS_PER_INSERT = 10;
-const VALUES_PER_ROW = 8;
-const INSERT_ONE = "INSERT OR FAIL INTO log VALUES (?, ?, ?, ?, ?, 0, ?, ?, ?)";
-const INSERT_MANY = INSERT_ONE + ", (?, ?, ?, ?, ?, 0, ?, ?, ?)".repeat(ROWS_PER_INSERT - 1);
+const VALUES_PER_ROW = 9;
+const INSERT_ONE = "INSERT OR FAIL INTO log VALUES (?, ?, ?, ?, ?, 0, ?, ?, ?, ?)";
+const INSERT_MANY = INSERT_ONE + ", (?, ?, ?, ?, ?, 0, ?, ?, ?, ?)".repeat(ROWS_PER_INSERT - 1);
 
 const COLUMNS = "seq, key, (SELECT name FROM topics WHERE topics.id = topic) AS name, bytes, retained, removed";
 const IS_INLINE = `max(bytes, ifnull(octet_length(metadata), 0)) <= ${MAX_INLINE_BYTES}`;
 const COLUMNS_WITH_CONTENT = `${COLUMNS}, stamp, iif(${IS_INLINE}, metadata, NULL) AS metadata,
   iif(${IS_INLINE}, payload, NULL) AS payload`;
+
+const IS_EMPTY_TOPIC = `events = 0 AND id NOT IN (SELECT topic FROM ${UNCOUNTED_ROWS})`;
+
+/** The keys of the first and the last stored event of a row of `topics`. */
+const [FIRST_KEY, LAST_KEY] = (["ASC", "DESC"] as const).map((direction) =>
+  selectFirstKey({ topics: "topic = topics.id", condition: "removed = 0", direction })
+);
+
+/** The statements that read a page, by order. */
+const PAGE_QUERIES = {
+  afterSeq: buildPageQueries("seq", "ASC"),
+  beforeSeq: buildPageQueries("seq", "DESC"),
+  afterKey: buildPageQueries("key", "ASC"),
+  beforeKey: buildPageQueries("key", "DESC"),
+};
+
+/** Whether all events of a topic count, or only the retained ones. */
+type Scope = "all" | "retained";
+
+const NEWEST_QUERIES = { all: buildNewestQueries("all"), retained: buildNewestQueries("retained") };
 
 /** The ids of a store's events, and their keys. A key is a text that orders events by date. */
 export interface IdFormat {
@@ -192,7 +228,8 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     const [check] = this.database.all<{ integrity_check: string }>("PRAGMA integrity_check(1)");
     return check.integrity_check === "ok" && this.database.get(
           `SELECT 1 WHERE (SELECT max(seq) FROM log) > (SELECT total(last) FROM state)
-       OR (SELECT count(*) FROM log WHERE removed = 0) != (SELECT total(events) FROM topics)`,
+       OR (SELECT count(*) FROM log WHERE removed = 0 AND seq <= ${LAST_MERGED_SEQ}) != (SELECT total(events) FROM topics)
+       OR NOT (${IS_INDEX_COMPLETE})`,
         ) === undefined;
   }
 
@@ -209,38 +246,32 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     const last = change(before);
     if (last === before) return;
     this.database.run("INSERT OR IGNORE INTO epochs VALUES (?, ?)", before + 1, this.#epoch);
-    this.database.run("INSERT OR REPLACE INTO state VALUES (1, ?)", last);
+    this.database.run("INSERT INTO state VALUES (1, ?, 0) ON CONFLICT DO UPDATE SET last = excluded.last", last);
   }
 
   /** Adds events with new numbers, in their order. */
   insert(rows: readonly NewRow[]): void {
     if (rows.length === 0) return;
-    const topics = new Map<string, { id: number; events: number; bytes: number }>();
+    let { maxKey = "", recentRows = 0 } = this.database.get<{ maxKey: string; recentRows: number }>(
+      "SELECT (SELECT ifnull(max(key), '') FROM log) AS maxKey, (SELECT total(last - merged) FROM state) AS recentRows",
+    ) ?? {};
+    if (recentRows >= MAX_RECENT_ROWS) this.database.exec(MERGE_TIERS);
+    const topics = this.#internTopics(rows.map(({ topic }) => topic));
     const values: SQLInputValue[] = [];
-    for (const { seq, key, topic, bytes, isRetained, stamp = null, metadata = null, payload = null } of rows) {
-      let count = topics.get(topic);
-      if (count === undefined) topics.set(topic, count = { id: this.internTopic(topic), events: 0, bytes: 0 });
-      count.events++;
-      count.bytes += bytes;
-      values.push(seq, key, count.id, bytes, Number(isRetained), stamp, metadata, payload);
+    for (const [at, { seq, key, bytes, isRetained, stamp = null, metadata = null, payload = null }] of rows.entries()) {
+      const isLate = !isKeyAfter(key, maxKey);
+      if (!isLate) maxKey = key;
+      values.push(seq, key, topics[at], bytes, Number(isRetained), Number(isLate), stamp, metadata, payload);
       if (values.length === VALUES_PER_ROW * ROWS_PER_INSERT) this.database.run(INSERT_MANY, ...values.splice(0));
     }
     while (values.length > 0) this.database.run(INSERT_ONE, ...values.splice(0, VALUES_PER_ROW));
-    for (const { id, events, bytes } of topics.values()) this.#adjustTopicCounts(id, events, bytes);
-    this.#recordSkew(Array.from(topics.values(), ({ id }) => id), rows[rows.length - 1].seq);
-  }
-
-  /** Marks those of some topics that have an event dated in the future. */
-  #recordSkew(topics: readonly number[], last: number): void {
     const future = this.findFutureKey();
-    if (this.database.get("SELECT 1 FROM log WHERE key > ? AND removed = 0", future) === undefined) return;
+    if (maxKey <= future) return;
     this.database.run(
-      `UPDATE topics SET skewed = ?, future = ? WHERE id IN (SELECT value FROM json_each(?))
-       AND EXISTS (SELECT 1 FROM log INDEXED BY by_topic_and_key WHERE topic = id AND key > ? AND removed = 0)`,
-      last,
+      `UPDATE topics SET skewed = ?1, future = ?2 WHERE id IN (SELECT value FROM json_each(?3)) AND ${LAST_KEY} > ?2`,
+      rows[rows.length - 1].seq,
       future,
       JSON.stringify(topics),
-      future,
     );
   }
 
@@ -250,51 +281,76 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
    * @param removalSeq a new number
    */
   markRemoved(ids: readonly string[], removalSeq: number): number[] {
-    const rows = this.database.all<{ seq: number; topic: number; bytes: number }>(
-      `UPDATE log SET removed = ?, metadata = NULL, payload = NULL
-       WHERE key IN (SELECT value FROM json_each(?)) AND removed = 0 RETURNING seq, topic, bytes`,
-      removalSeq,
+    const rows = this.database.allArrays<[seq: number, topic: number, bytes: number, isCounted: number]>(
+      `SELECT seq, topic, bytes, seq <= ${LAST_MERGED_SEQ} FROM log
+       WHERE key IN (SELECT value FROM json_each(?)) AND removed = 0 ORDER BY +seq`,
       JSON.stringify(ids.map(this.ids.toKey)),
     );
-    for (const [topic, topicRows] of Map.groupBy(rows, ({ topic }) => topic)) {
-      this.#adjustTopicCounts(topic, -topicRows.length, -topicRows.reduce((sum, { bytes }) => sum + bytes, 0));
-      const last = Math.max(...topicRows.map(({ seq }) => seq));
-      this.database.run(
-        "DELETE FROM log INDEXED BY tombstones WHERE topic = ? AND seq < ? AND removed > 0",
-        topic,
-        last,
-      );
-    }
-    return rows.map(({ bytes }) => bytes);
+    const lastSeqs = new Map(rows.map(([seq, topic]) => [topic, seq]));
+    const select = (isSelected: (row: typeof rows[number]) => unknown) =>
+      JSON.stringify(rows.filter(isSelected).map(([seq]) => seq));
+    const last = JSON.stringify([...lastSeqs.values()]);
+    this.database.run(
+      `UPDATE topics SET events = events - gone.count, bytes = bytes - gone.size
+       FROM (SELECT topic, count(*) AS count, sum(bytes) AS size FROM json_each(?) CROSS JOIN log ON seq = value
+         GROUP BY topic) AS gone
+       WHERE id = gone.topic`,
+      select(([, , , isCounted]) => isCounted),
+    );
+    this.database.run(
+      `DELETE FROM log WHERE seq IN (SELECT value FROM json_each(?) UNION ALL
+         SELECT older.seq FROM json_each(?) CROSS JOIN log AS own ON own.seq = value
+         CROSS JOIN log AS older INDEXED BY tombstones ON older.topic = own.topic AND older.seq < own.seq
+         WHERE older.removed > 0)`,
+      select(([seq, topic]) => seq !== lastSeqs.get(topic)),
+      last,
+    );
+    this.database.run(
+      "UPDATE OR FAIL log SET removed = ?, metadata = NULL, payload = NULL WHERE seq IN (SELECT value FROM json_each(?))",
+      removalSeq,
+      last,
+    );
+    return rows.map(([, , bytes]) => bytes);
+  }
+
+  /**
+   * Adds the tombstone of an event that never had a row, in place of the earlier ones of its topic.
+   *
+   * @param topic `undefined` stands for all topics
+   */
+  protected addTombstone(seq: number, key: string, topic: string | undefined): void {
+    const [id] = topic === undefined ? [0] : this.#internTopics([topic]);
+    this.database.run("DELETE FROM log INDEXED BY tombstones WHERE topic = ? AND removed > 0", id);
+    // Any row may count as late.
+    this.database.run("INSERT INTO log VALUES (?1, ?2, ?3, 0, 0, ?1, true, NULL, NULL, NULL)", seq, key, id);
   }
 
   /** Whether too many topics have only a tombstone. It needs no transaction. */
   get hasTooManyEmptyTopics(): boolean {
-    const sql = `SELECT 1 FROM topics WHERE events = 0 LIMIT 1 OFFSET ${MAX_EMPTY_TOPICS + TOPIC_MERGE_BATCH_SIZE - 1}`;
-    return this.database.get(sql) !== undefined;
+    const offset = MAX_EMPTY_TOPICS + TOPIC_MERGE_BATCH_SIZE - 1;
+    return this.database.get(`SELECT 1 FROM topics WHERE ${IS_EMPTY_TOPIC} LIMIT 1 OFFSET ${offset}`) !== undefined;
   }
 
   /** Merges the tombstones of some of these topics. */
   mergeEmptyTopics(): void {
     // The merged tombstone is a gap for all subscribers before it, so it should be as early as possible.
-    const oldestEmptyTopicsSql = `SELECT id FROM topics WHERE events = 0
-      ORDER BY (SELECT max(seq) FROM log WHERE topic = id) LIMIT ${TOPIC_MERGE_BATCH_SIZE}`;
+    const oldestEmptyTopicsSql = `SELECT id FROM topics WHERE ${IS_EMPTY_TOPIC}
+      ORDER BY (SELECT max(seq) FROM log WHERE topic = id AND removed > 0) LIMIT ${TOPIC_MERGE_BATCH_SIZE}`;
     this.database.exec(`
-      UPDATE log SET topic = 0 WHERE topic IN (${oldestEmptyTopicsSql});
+      UPDATE log SET topic = 0 WHERE removed > 0 AND topic IN (${oldestEmptyTopicsSql});
       DELETE FROM topics WHERE id IN (${oldestEmptyTopicsSql});
-      DELETE FROM log WHERE topic = 0 AND seq < (SELECT max(seq) FROM log WHERE topic = 0)`);
+      DELETE FROM log WHERE topic = 0 AND removed > 0
+        AND seq < (SELECT max(seq) FROM log WHERE topic = 0 AND removed > 0)`);
   }
 
-  /** Returns the id of a topic, which is added if it is new. */
-  protected internTopic(decoded: string): number {
-    const topic = encodeTopic(decoded);
-    const row = this.database.get<{ id: number }>("SELECT id FROM topics WHERE name = ?", topic) ??
-      this.database.get<{ id: number }>("INSERT INTO topics VALUES (NULL, ?, 0, 0, 0, '') RETURNING id", topic);
-    return row?.id ?? 0;
-  }
-
-  #adjustTopicCounts(topic: number, events: number, bytes: number): void {
-    this.database.run("UPDATE topics SET events = events + ?, bytes = bytes + ? WHERE id = ?", events, bytes, topic);
+  /** Returns the ids of some topics, and adds the new ones. */
+  #internTopics(topics: readonly string[]): number[] {
+    const names = JSON.stringify(topics.map(encodeTopic));
+    const select = "SELECT topics.id FROM json_each(?) CROSS JOIN topics ON name = value";
+    const ids = this.database.allArrays<[number]>(select, names);
+    if (ids.length === topics.length) return ids.map(([id]) => id);
+    this.database.run("INSERT OR IGNORE INTO topics SELECT NULL, value, 0, 0, 0, '' FROM json_each(?)", names);
+    return this.database.allArrays<[number]>(select, names).map(([id]) => id);
   }
 
   // Queries.
@@ -330,45 +386,32 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
 
   /** Returns the rows after a number, in order of arrival. */
   readAfterSeq(seq: number, query: RowQuery): Row[] {
-    return this.#queryRows(query, "by_topic", "seq > ?", seq, "seq");
+    return this.#queryRows(query, "afterSeq", seq);
   }
 
   /** Returns the rows before a number, the last to arrive first. */
   readBeforeSeq(seq: number, query: RowQuery): Row[] {
-    return this.#queryRows(query, "by_topic", "seq < ?", seq, "seq DESC");
+    return this.#queryRows(query, "beforeSeq", seq);
   }
 
   /** Returns the rows after a key, by date. */
   readAfterKey(key: string, query: RowQuery): Row[] {
-    return this.#queryRows(query, "by_topic_and_key", "key > ?", key, "key");
+    return this.#queryRows(query, "afterKey", key);
   }
 
   /** Returns the rows before a key, the newest first. */
   readBeforeKey(key: string, query: RowQuery): Row[] {
-    return this.#queryRows(query, "by_topic_and_key", "key < ?", key, "key DESC");
+    return this.#queryRows(query, "beforeKey", key);
   }
 
-  #queryRows(query: RowQuery, index: string, condition: string, value: string | number, order: string): Row[] {
+  #queryRows(query: RowQuery, order: keyof typeof PAGE_QUERIES, start: string | number): Row[] {
     this.verify();
     const topics = query.topics ?? this.#findTopics(query.filters);
-    // The plus keeps SQLite from searching by number where the order is by date.
-    const range = `${condition} AND ${order.startsWith("seq") ? "" : "+"}seq <= ? AND (removed = 0 OR removed > ? + 0)`;
-    const values = [value, query.upTo, query.removedAfter];
-    // Without `+ 0`, SQLite would plan by the value of a parameter, and so compile the statement for each call.
-    const columns = query.withContent ? COLUMNS_WITH_CONTENT : COLUMNS;
+    const { allTopics, someTopics } = PAGE_QUERIES[order][query.withContent ? "withContent" : "plain"];
+    const values = [start, query.upTo, query.removedAfter, query.limit];
     const rows = topics === undefined
-      ? this.database.allArrays<StoredRow>(
-        `SELECT ${columns} FROM log WHERE ${range} ORDER BY ${order} LIMIT ? + 0`,
-        ...values,
-        query.limit,
-      )
-      : this.database.allArrays<StoredRow>(
-        `SELECT ${columns} FROM log INDEXED BY ${index}
-         WHERE ${range} AND topic IN (SELECT value FROM json_each(?)) ORDER BY ${order} LIMIT ? + 0`,
-        ...values,
-        JSON.stringify([0, ...topics]),
-        query.limit,
-      );
+      ? this.database.allArrays<StoredRow>(allTopics, ...values)
+      : this.database.allArrays<StoredRow>(someTopics, ...values, JSON.stringify([0, ...topics]));
     return rows.map(this.#toRow);
   }
 
@@ -390,17 +433,13 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
   }
 
   /** Returns the newest stored event of each topic that may match, or the newest retained one, in pages. */
-  *readLatest(
-    { filters, upTo, limit }: Omit<RowQuery, "removedAfter">,
-    scope: "all" | "retained" = "all",
-  ): Generator<Row[]> {
-    const sql = `SELECT ${COLUMNS} FROM log WHERE seq IN
-      (SELECT ${buildNewestSeqSql(scope, "own.id", "bound.last")}
-       FROM (SELECT ? AS last) AS bound, (SELECT value AS id FROM json_each(?)) AS own)`;
+  *readLatest({ filters, upTo, limit }: Omit<RowQuery, "removedAfter">, scope: Scope = "all"): Generator<Row[]> {
     this.verify();
     const topics = this.#findTopics(filters);
     const pages = topics === undefined ? this.countTopics(limit).map((page) => page.map(({ id }) => id)) : [topics];
-    for (const ids of pages) yield this.database.allArrays<StoredRow>(sql, upTo, JSON.stringify(ids)).map(this.#toRow);
+    for (const ids of pages) {
+      yield this.database.allArrays<StoredRow>(NEWEST_QUERIES[scope].rows, upTo, JSON.stringify(ids)).map(this.#toRow);
+    }
   }
 
   /** Counts the stored events by topic. */
@@ -411,12 +450,11 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
   }
 
   #listTopics(): TopicCount[] {
-    const first = `SELECT key FROM log INDEXED BY by_topic_and_key
-      WHERE topic = id AND removed = 0 ORDER BY key LIMIT 1`;
-    const last = `SELECT key FROM log WHERE seq = ${buildNewestSeqSql("all", "topics.id", "(SELECT last FROM state)")}`;
     return this.database.all<{ name: string; events: number; bytes: number; first: string; last: string }>(
-      `SELECT name, events, bytes, (${first}) AS first, (${last}) AS last FROM topics
-       WHERE events > 0 AND first NOT NULL`,
+      `SELECT name, topics.events + ifnull(recent.events, 0) AS events, topics.bytes + ifnull(recent.bytes, 0) AS bytes,
+         ${FIRST_KEY} AS first, ${selectNewestKey("all", "(SELECT last FROM state)")} AS last
+       FROM topics LEFT JOIN ${RECENT_COUNTS} AS recent ON recent.topic = id
+       WHERE (topics.events > 0 OR recent.events > 0) AND first NOT NULL`,
     ).map(({ name, events, bytes, first, last }) => {
       return {
         topic: decodeTopic(name),
@@ -428,16 +466,22 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     });
   }
 
-  /** Returns the id and the counts of each topic that has stored events, in pages. */
+  /** Returns the id and the counts of each topic that has stored events, in pages. Exact counts need a snapshot. */
   *countTopics(limit: number): Generator<{ id: number; topic: string; events: number; bytes: number }[]> {
+    type Counts = { topic: number; events: number; bytes: number };
+    const recent = new Map(this.database.all<Counts>(`SELECT * FROM ${RECENT_COUNTS}`).map((row) => [row.topic, row]));
     for (let after: number | undefined = 0; after !== undefined;) {
       this.verify();
       const rows: { id: number; name: string; events: number; bytes: number }[] = this.database.all(
-        "SELECT * FROM topics WHERE id > ? AND events > 0 ORDER BY id LIMIT ?",
+        `SELECT id, name, events, bytes FROM topics
+         WHERE id > ? AND (events > 0 OR ${HAS_UNMERGED_ROWS}) ORDER BY id LIMIT ? + 0`,
         after,
         limit,
       );
-      yield rows.map(({ id, name, events, bytes }) => ({ id, topic: decodeTopic(name), events, bytes }));
+      yield rows.map((row) => {
+        const { events = 0, bytes = 0 } = recent.get(row.id) ?? {};
+        return { id: row.id, topic: decodeTopic(row.name), events: row.events + events, bytes: row.bytes + bytes };
+      }).filter(({ events }) => events > 0);
       after = rows[limit - 1]?.id;
     }
   }
@@ -446,14 +490,14 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
   readTotals(): { readonly events: number; readonly bytes: number; readonly upTo: number } {
     this.verify();
     return this.database.get(
-      "SELECT total(events) AS events, total(bytes) AS bytes, (SELECT total(last) FROM state) AS upTo FROM topics",
+      `SELECT total(events) AS events, total(bytes) AS bytes, (SELECT total(last) FROM state) AS upTo
+       FROM (SELECT events, bytes FROM topics UNION ALL SELECT 1, bytes FROM ${UNCOUNTED_ROWS})`,
     ) ?? { events: 0, bytes: 0, upTo: 0 };
   }
 
   /** Whether an event is the newest one of its topic, or the newest retained one. */
-  isLatest({ seq }: Row, scope: "all" | "retained" = "all"): boolean {
-    const newest = buildNewestSeqSql(scope, "own.topic", "(SELECT last FROM state)");
-    return this.database.get(`SELECT 1 FROM log AS own WHERE seq = ? AND seq = ${newest}`, seq) !== undefined;
+  isLatest({ seq }: Row, scope: Scope = "all"): boolean {
+    return this.database.get(NEWEST_QUERIES[scope].isNewest, seq) !== undefined;
   }
 
   /** Whether a retained event still counts: it is the newest one. An empty one counts only while it hides another. */
@@ -487,21 +531,58 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
   }
 }
 
+/** Whether SQLite orders a key after another. It compares UTF-8, so JavaScript may disagree where a topic decides. */
+function isKeyAfter(key: string, other: string): boolean {
+  let at = 0;
+  while (at < key.length && key.charCodeAt(at) === other.charCodeAt(at)) at++;
+  return (key.codePointAt(at) ?? -1) > (other.codePointAt(at) ?? -1);
+}
+
+/** Builds the statements of one order. Their parameters are the start, `upTo`, `removedAfter`, `limit` and `topics`. */
+function buildPageQueries(column: "seq" | "key", direction: Direction) {
+  // Without `+ 0`, SQLite would plan by the value of a parameter, and so compile the statement for each call.
+  const [isVisible, limit] = ["(removed = 0 OR removed > ?3 + 0)", "?4 + 0"];
+  const topics = "topic IN (SELECT value FROM json_each(?5))";
+  // The plus keeps SQLite from searching by number where the order is by date.
+  const range = `${column} ${FOLLOWS[direction]} ?1 AND ${column === "seq" ? "" : "+"}seq <= ?2`;
+  const condition = `${range} AND ${isVisible}`;
+  const seqs = column === "seq"
+    ? selectByArrival({ topics, condition: isVisible, direction }, range, limit)
+    : selectByDate({ topics, condition, direction }, `${boundSeqByKey(direction, "?1")} AND +seq <= ?2`, limit);
+  const order = `ORDER BY ${column} ${direction} LIMIT ${limit}`;
+  const build = (columns: string) => ({
+    allTopics: `SELECT ${columns} FROM log WHERE ${condition} ${order}`,
+    someTopics: `SELECT ${columns} FROM log NOT INDEXED WHERE seq IN (${seqs}) ${order}`,
+  });
+  return { plain: build(COLUMNS), withContent: build(COLUMNS_WITH_CONTENT) };
+}
+
+/** Builds the statements for the newest rows up to a number in a list of topics, and for whether a number is such. */
+function buildNewestQueries(scope: Scope) {
+  return {
+    rows: `SELECT ${COLUMNS} FROM log WHERE removed = 0
+      AND key IN (SELECT ${selectNewestKey(scope, "?1")} FROM topics WHERE id IN (SELECT value FROM json_each(?2)))`,
+    isNewest: `SELECT 1 FROM log AS own CROSS JOIN topics ON id = own.topic
+      WHERE seq = ? AND removed = 0 AND key = ${selectNewestKey(scope, "(SELECT last FROM state)")}`,
+  };
+}
+
 /**
- * Returns the SQL for the number of the newest stored event of a topic.
+ * Returns the SQL for the key of the newest stored event of a row of `topics`.
  *
- * @param topic the SQL for the id of the topic
  * @param upTo the SQL for the last number that counts
  */
-function buildNewestSeqSql(scope: "all" | "retained", topic: string, upTo: string): string {
-  const stored = `topic = ${topic} AND removed = 0 AND +seq <= ${upTo}${scope === "all" ? "" : " AND retained"}`;
-  const byDate = `FROM log INDEXED BY ${scope === "all" ? "by_topic_and_key" : "retained"} WHERE ${stored}`;
-  const future = `(SELECT future FROM topics AS marked WHERE marked.id = ${topic})`;
-  const lastUnskewed = `(SELECT seq ${byDate} AND key <= ${future} ORDER BY key DESC LIMIT 1)`;
-  const afterSkew = `(SELECT iif(key > ${future}, seq, ${lastUnskewed})
-    FROM log INDEXED BY by_topic WHERE ${stored} ORDER BY seq DESC LIMIT 1)`;
-  return `(SELECT iif(seq > (SELECT skewed FROM topics AS marked WHERE marked.id = ${topic}), seq, ${afterSkew})
-    ${byDate} ORDER BY key DESC LIMIT 1)`;
+function selectNewestKey(scope: Scope, upTo: string): string {
+  const topics = "topic = topics.id";
+  const stored = `removed = 0 AND +seq <= ${upTo}${scope === "all" ? "" : " AND retained"}`;
+  const selectLastKey = (condition: string, range?: string) =>
+    scope === "all"
+      ? selectFirstKey({ topics, condition, direction: "DESC" }, range)
+      : `(SELECT key FROM log INDEXED BY retained WHERE ${topics} AND ${condition} ORDER BY key DESC)`;
+  const lastUnskewed = selectLastKey(`${stored} AND key < future`, boundSeqByKey("DESC", "future"));
+  const lastArrived = selectByArrival({ topics, condition: stored, direction: "DESC" }, "true", "1");
+  const afterSkew = `(SELECT iif(key > future, key, ${lastUnskewed}) FROM log WHERE seq = (${lastArrived}))`;
+  return `(SELECT iif(seq > skewed, key, ${afterSkew}) FROM log WHERE key = ${selectLastKey(stored)} AND removed = 0)`;
 }
 
 /** The content of the column `metadata`. */

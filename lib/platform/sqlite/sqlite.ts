@@ -140,9 +140,9 @@ export class Sqlite {
     this.#connection.exec(sql);
   }
 
-  /** Runs a statement that changes rows. */
-  run(sql: string, ...values: SQLInputValue[]): void {
-    this.#prepareCached(sql).run(...values);
+  /** Runs a statement that changes rows, and returns their number. */
+  run(sql: string, ...values: SQLInputValue[]): number {
+    return Number(this.#prepareCached(sql).run(...values).changes);
   }
 
   /** Returns the first row of a query. */

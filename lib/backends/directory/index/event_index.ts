@@ -176,15 +176,7 @@ export class EventIndex extends EventTable<IndexDatabase> {
   #addTombstones(last: number, names: readonly PrunedName[]): number {
     const missed = names.filter(({ name }) => this.findSeq(name) === undefined);
     for (const { name, topic } of missed.sort((a, b) => toSortKey(a.name) < toSortKey(b.name) ? -1 : 1)) {
-      const id = topic === undefined ? 0 : this.internTopic(topic);
-      this.database.run("DELETE FROM log INDEXED BY tombstones WHERE topic = ? AND removed > 0", id);
-      this.database.run(
-        "INSERT INTO log VALUES (?, ?, ?, 0, 0, ?, NULL, NULL, NULL)",
-        ++last,
-        toSortKey(name),
-        id,
-        last,
-      );
+      this.addTombstone(++last, toSortKey(name), topic);
     }
     for (const { name } of names) this.database.run("INSERT OR IGNORE INTO pruned VALUES (?)", name);
     return last;
