@@ -56,6 +56,7 @@ export interface Occurrence extends RecurringTimes {
 export class Batch {
   readonly #sql: Sqlite;
   readonly #table: DatabaseTable;
+  readonly #hasEpoch: boolean;
   /** The rows that have yet to be inserted. */
   readonly #rows: NewRow[] = [];
   #seq: number;
@@ -66,7 +67,8 @@ export class Batch {
   #addedIdempotencyKeys = 0;
   readonly #producers = new Map<string, ProducerProgress>();
 
-  constructor(table: DatabaseTable) {
+  constructor(table: DatabaseTable, hasEpoch: boolean) {
+    this.#hasEpoch = hasEpoch;
     this.#table = table;
     this.#sql = table.database;
     const { seq, maxKey, lastKey } =
@@ -189,6 +191,11 @@ export class Batch {
     return published;
   }
 
+  /** Returns the number before the new rows, if there are so many of them, and they begin no epoch. */
+  findStart(count: number): number | undefined {
+    return this.#rows.length === count && this.#hasEpoch ? this.#seq - count : undefined;
+  }
+
   /** Stores the events. */
   finish(): void {
     for (const [id, progress] of this.#producers) {
@@ -199,7 +206,7 @@ export class Batch {
     }
     this.#table.insert(this.#rows);
     // The first transaction of a connection always allocates a sequence number, to begin the epoch.
-    this.#table.allocateSeqs((last) => this.#seq > last || this.#table.hasEpoch ? this.#seq : last + 1);
+    this.#table.allocateSeqs((last) => this.#seq > last || this.#hasEpoch ? this.#seq : last + 1);
     if (this.#addedIdempotencyKeys > 0) removeExpiredKeys(this.#sql, 2 * this.#addedIdempotencyKeys);
   }
 

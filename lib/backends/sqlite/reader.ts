@@ -52,6 +52,15 @@ export class DatabaseReader implements TableReader {
     this.#tail?.wakeup.notify();
   }
 
+  /** Hands the tail the events that this process has committed after a number, unless it must read others first. */
+  append(after: unknown, listEvents: () => BusEvent[]): void {
+    const { epoch, seq } = this.head;
+    if (this.#tail === undefined || after !== seq) return this.wake();
+    const entries = listEvents().map((content, at) => ({ offset: { epoch, seq: seq + at + 1 }, content }));
+    this.head = { epoch, seq: seq + entries.length };
+    this.#tail.listener.append({ entries, reached: this.head });
+  }
+
   readonly load: LoadEvent = (row) => {
     try {
       return row.payload ? this.#connection.table.load(row) ?? "gone" : this.#largeEvents.load(row);

@@ -13,13 +13,13 @@ import { isIdentity } from "../../core/bus/identity.ts";
 import { normalizePublishOptions } from "../../core/bus/publish/options.ts";
 import { resolveRecurrence } from "../../core/bus/publish/recurrence.ts";
 import { LogSubscription } from "../../core/bus/subscription/log_subscription.ts";
-import type { BusEvent, EventHead } from "../../core/event/event.ts";
+import { BusEvent, type EventHead } from "../../core/event/event.ts";
 import { validatePayload } from "../../core/event/payload.ts";
 import { checkTopic } from "../../core/event/topic.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../core/work/work.ts";
 import type { BusError } from "../../platform/errors/bus_error.ts";
 import { warn } from "../../platform/runtime/errors.ts";
-import { CommitQueue, type Outcome, type Transaction } from "../../platform/sqlite/group_commit.ts";
+import { type Command, CommitQueue, type Outcome, type Transaction } from "../../platform/sqlite/group_commit.ts";
 import { CorruptDatabaseError, isCorrupt } from "../../platform/sqlite/sqlite.ts";
 import type { Timer } from "../../platform/time/clock.ts";
 import { TableLog } from "../store/log.ts";
@@ -28,7 +28,7 @@ import type { GroupHost } from "../store/work/group_host.ts";
 import { StoredGroups } from "../store/work/groups.ts";
 import { TableHost } from "../store/work/table_host.ts";
 import { Workers } from "../store/work/workers.ts";
-import type { Batch } from "./batch.ts";
+import type { Batch, NewEvent } from "./batch.ts";
 import { Connection, ReplacedFilesError } from "./connection.ts";
 import { DatabaseDelayedEvents } from "./delayed_events.ts";
 import { describeError, toBusError } from "./files.ts";
@@ -147,11 +147,16 @@ export class SqliteBus extends AbstractBus {
     return due === undefined ? published : published.finally(() => this.#delayed.wake());
   }
 
-  async #commit(transaction: Transaction): Promise<Outcome[]> {
+  async #commit({ commands, sync }: Transaction): Promise<Outcome[]> {
     try {
       const connection = await this.#connect();
-      const outcomes = await connection.commit("publish", transaction);
-      this.#reader?.wake();
+      const findStart = ["findStart" satisfies keyof Batch, commands.length] as const;
+      const outcomes = await connection.commit("publish", { commands: [...commands, findStart], sync });
+      const start = outcomes.pop();
+      // Usually each command has added its event, and the subscribers need not read those back.
+      if (start && "result" in start && commands.every(([method]) => method === "publish")) {
+        this.#reader?.append(start.result, () => commands.map((command, at) => toEvent(command, outcomes[at])));
+      } else this.#reader?.wake();
       return outcomes;
     } catch (error) {
       throw toBusError(`publish to ${this.#name}`, error);
@@ -273,6 +278,13 @@ export class SqliteBus extends AbstractBus {
     this.#connection = this.#reader = undefined;
     await (await connection?.catch(() => undefined))?.[Symbol.asyncDispose]();
   }
+}
+
+/** Returns the event that a command `publish` has added. Commands and their outcomes have no types. */
+function toEvent([, event]: Command, outcome: Outcome): BusEvent {
+  const { topic, payload, headers, via } = event as NewEvent;
+  const { id, time } = (outcome as { result: Published }).result;
+  return new BusEvent({ id, time, topic, payload, headers, via });
 }
 
 /** A database as the host of work groups. Their tables are in the same file as the events. */

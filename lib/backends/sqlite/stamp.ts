@@ -20,8 +20,9 @@ const STAMP_PAGE = 3;
 const MAX_STAMP_BYTES = 256;
 
 const FILE_HEADER = { bytes: 100, writeVersion: 18, schemaCookie: 40 } as const;
-const WAL_HEADER = { bytes: 32, checksum: 24 } as const;
+const WAL_HEADER = { bytes: 32, salt: 16, checksum: 24 } as const;
 const FRAME_HEADER = { bytes: 24, pageCount: 4, salt: 8, checksum: 16 } as const;
+const FRAME_BYTES = FRAME_HEADER.bytes + PAGE_BYTES;
 
 /** The identities of a file and its WAL. A WAL has a new one once it is copied or moved. */
 export interface Inodes {
@@ -91,7 +92,9 @@ export class StampChecker {
       if (isSameState(state, this.#verified)) return true;
       using wal = openRegularFile(`${this.#path}-wal`);
       const header = readAt(wal, 0, WAL_HEADER.bytes);
-      if (!this.#hasRegressed(state) && this.#matchesFrames(state, readFrames(wal, header))) {
+      const matches = () =>
+        this.#isCheckpointed(state, wal, header) || this.#matchesFrames(state, readFrames(wal, header));
+      if (!this.#hasRegressed(state) && matches()) {
         this.#verified = state;
         return true;
       }
@@ -105,6 +108,12 @@ export class StampChecker {
   #hasRegressed({ id, usesWal }: FileState): boolean {
     const before = this.#verified;
     return before !== undefined && (parseInt(id) < parseInt(before.id) || (before.usesWal && !usesWal));
+  }
+
+  /** Whether a checkpoint has just copied a full WAL. To read that from its start would stall a server for 30 ms. */
+  #isCheckpointed({ id, schemaCookie }: FileState, wal: Deno.FsFile, header: Uint8Array): boolean {
+    const last = this.#verified && readLastStamp(wal, header);
+    return last?.id === id && last.schemaCookie === schemaCookie && last.file === this.#inodes.file;
   }
 
   #matchesFrames(state: FileState, frames: Iterable<Frame>): boolean {
@@ -157,9 +166,8 @@ function isSameState(state: FileState, other: FileState | undefined): boolean {
 const decoder = new TextDecoder();
 
 function parseStamp(page: Uint8Array): Stamp | undefined {
-  const text = decoder.decode(page.subarray(-MAX_STAMP_BYTES));
-  const start = text.lastIndexOf("{");
-  return start === -1 ? undefined : tryOrUndefined(() => JSON.parse(text.slice(start)));
+  const start = page.lastIndexOf("{".charCodeAt(0));
+  return start === -1 ? undefined : tryOrUndefined(() => JSON.parse(decoder.decode(page.subarray(start))));
 }
 
 interface Frame {
@@ -171,10 +179,9 @@ interface Frame {
 
 /** Yields the frames of a WAL, up to the first that is torn or older than its header. */
 function* readFrames(wal: Deno.FsFile, header: Uint8Array): Generator<Frame> {
-  const frameBytes = FRAME_HEADER.bytes + PAGE_BYTES;
   let [first, second] = [readUint32(header, WAL_HEADER.checksum), readUint32(header, WAL_HEADER.checksum + 4)];
-  for (let offset: number = WAL_HEADER.bytes;; offset += frameBytes) {
-    const frame = readAt(wal, offset, frameBytes);
+  for (let offset: number = WAL_HEADER.bytes;; offset += FRAME_BYTES) {
+    const frame = readAt(wal, offset, FRAME_BYTES);
     // The checksum covers neither the salt nor itself. Its words have the byte order of the machine.
     const words = new Uint32Array(frame.buffer);
     for (const part of [words.subarray(0, FRAME_HEADER.salt / 4), words.subarray(FRAME_HEADER.bytes / 4)]) {
@@ -192,6 +199,15 @@ function* readFrames(wal: Deno.FsFile, header: Uint8Array): Generator<Frame> {
       page: frame.subarray(FRAME_HEADER.bytes),
       pageCount: readUint32(frame, FRAME_HEADER.pageCount),
     };
+  }
+}
+
+/** Returns the last stamp of a WAL whose frames reach the end of its file. */
+function readLastStamp(wal: Deno.FsFile, header: Uint8Array): Stamp | undefined {
+  for (let offset = wal.statSync().size - FRAME_BYTES; offset >= WAL_HEADER.bytes; offset -= FRAME_BYTES) {
+    const frame = readAt(wal, offset, FRAME_HEADER.bytes);
+    if (readUint32(frame, FRAME_HEADER.salt) !== readUint32(header, WAL_HEADER.salt)) return undefined;
+    if (readUint32(frame, 0) === STAMP_PAGE) return parseStamp(readAt(wal, offset, FRAME_BYTES));
   }
 }
 

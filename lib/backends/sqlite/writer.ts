@@ -108,8 +108,8 @@ export class DatabaseWriter implements Disposable {
     const sql = this.#sql;
     const beginsEpoch = kind !== "work" && !this.#table.hasEpoch;
     const outcomes = sql.commit(() => {
-      const changesBefore = sql.countChanges();
-      const outcomes = this.#apply(kind, commands);
+      const changesBefore = kind === "work" ? sql.countChanges() : undefined;
+      const outcomes = this.#apply(kind, commands, beginsEpoch);
       // An idle worker must not write. A repeated event must, so that SQLite syncs an original that had `sync: false`.
       if (kind === "work" && sql.countChanges() === changesBefore) return outcomes;
       writeStamp(sql, this.#inodes);
@@ -124,10 +124,10 @@ export class DatabaseWriter implements Disposable {
     return outcomes;
   }
 
-  #apply(kind: TransactionKind, commands: readonly Command[]): Outcome[] {
+  #apply(kind: TransactionKind, commands: readonly Command[], beginsEpoch: boolean): Outcome[] {
     if (kind === "work") return this.#jobs.apply(commands);
     if (kind === "remove") return applyCommands(new Removals(this.#table), commands);
-    const batch = new Batch(this.#table);
+    const batch = new Batch(this.#table, !beginsEpoch);
     const outcomes = applyCommands(batch, commands);
     batch.finish();
     return outcomes;
