@@ -23,6 +23,10 @@ import type { Removals } from "./removals.ts";
 /** Maximum bytes that one transaction removes. SQLite reads each page that it frees. */
 const MAX_REMOVED_BYTES = 8 * 1024 * 1024;
 
+/** Bounds of the events that one transaction removes. The publishers of a server wait for it. */
+const MIN_BATCH_ROWS = 512;
+const MAX_BATCH_ROWS = 4096;
+
 /** Number of pages that one transaction frees, and the number that fits into the reserve of a full disk. */
 const VACUUM_PAGES = 512;
 const FULL_DISK_VACUUM_PAGES = 32;
@@ -124,8 +128,7 @@ class DatabaseTarget implements RetentionTarget {
 
 /** One run over one database. */
 class DatabasePruning extends Pruner {
-  /** More than a publisher's transaction adds, since the two alternate in holding the lock. */
-  protected override readonly maxBatchRows = 4096;
+  protected override maxBatchRows = this.options.isQuick ? MIN_BATCH_ROWS : MAX_BATCH_ROWS;
   readonly #connection: Connection;
   /** When the time slice ends, on the clock of `performance.now()`. */
   #timeSliceEnd = 0;
@@ -160,10 +163,14 @@ class DatabasePruning extends Pruner {
     if (isLarge && slice.length > 1) return await removeHalves();
     const remove = () => this.#write("removeEvents", slice.map(({ id }) => id));
     try {
+      const before = table.head().seq;
       for (const bytes of this.options.dryRun ? slice.map(({ bytes }) => bytes) : await remove()) {
         this.removed.events++;
         this.removed.bytes += bytes;
       }
+      // Prune and the publishers alternate in holding the lock, so it must remove more at once than they add.
+      const added = table.head().seq - before;
+      this.maxBatchRows = Math.min(MAX_BATCH_ROWS, Math.max(this.maxBatchRows, 4 * added));
       this.options.onProgress?.({ phase: "removing", done: this.removed.events, total });
     } catch (error) {
       if (!isOutOfSpaceError(error) || slice.length === 1) throw error;

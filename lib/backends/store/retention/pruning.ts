@@ -102,7 +102,7 @@ export abstract class Pruner implements PruneRun {
   /** Time spent on orphans and on removing, in milliseconds. */
   protected removalMs = 0;
   /** Maximum number of events that are removed at once. */
-  protected readonly maxBatchRows: number = PRUNE_BATCH_SIZE;
+  protected maxBatchRows: number = PRUNE_BATCH_SIZE;
   #steps = 0;
 
   constructor(options: RunOptions) {
