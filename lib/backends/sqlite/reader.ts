@@ -31,6 +31,13 @@ const POLL_INTERVAL_MS = 500;
 /** Time before a watch begins, in milliseconds. It would receive nothing while Deno releases a previous one. */
 const WATCH_DELAY_MS = 20;
 
+/** The events of one commit, which have consecutive numbers in a known epoch. */
+export interface AddedEvents {
+  /** The number before the first one. */
+  readonly after: number;
+  readonly events: readonly BusEvent[];
+}
+
 /** Reads through one connection. */
 export class DatabaseReader implements TableReader {
   readonly name: string;
@@ -41,22 +48,23 @@ export class DatabaseReader implements TableReader {
   readonly #connection: Connection;
   readonly #largeEvents = new SharedEventCache((row) => this.#connection.table.load(row) ?? "gone");
   #tail: { readonly listener: TailListener<Offset>; readonly wakeup: Wakeup } | undefined;
+  #ownCommit: Promise<unknown> = Promise.resolve();
 
   constructor(name: string, connection: Connection) {
     this.name = name;
     this.#connection = connection;
   }
 
-  /** Wakes the tail after a commit of this process. */
-  wake(): void {
-    this.#tail?.wakeup.notify();
-  }
-
-  /** Hands the tail the events that this process has committed after a number, unless it must read others first. */
-  append(after: unknown, listEvents: () => BusEvent[]): void {
+  /**
+   * Hands the events of a commit of this process to the tail, which then need not read them back.
+   *
+   * @param commit resolves to `undefined` if its events are unknown
+   */
+  async followCommit(commit: Promise<AddedEvents | undefined>): Promise<void> {
+    const added = await (this.#ownCommit = commit.catch(() => undefined));
     const { epoch, seq } = this.head;
-    if (this.#tail === undefined || after !== seq) return this.wake();
-    const entries = listEvents().map((content, at) => ({ offset: { epoch, seq: seq + at + 1 }, content }));
+    if (this.#tail === undefined || added?.after !== seq) return this.#tail?.wakeup.notify();
+    const entries = added.events.map((content, at) => ({ offset: { epoch, seq: seq + at + 1 }, content }));
     this.head = { epoch, seq: seq + entries.length };
     this.#tail.listener.append({ entries, reached: this.head });
   }
@@ -106,8 +114,8 @@ export class DatabaseReader implements TableReader {
     });
     listener.start(this.head);
     const pollTimer = setInterval(() => wakeup.notify(), POLL_INTERVAL_MS);
-    // Without a watch, the polls remain.
-    watchCommits(this.#connection.path, wakeup, signal).catch(() => {});
+    // A watch event may overtake the result of this process's own commit. Without a watch, the polls remain.
+    watchCommits(this.#connection.path, () => this.#ownCommit.then(() => wakeup.notify()), signal).catch(() => {});
     try {
       for (let checkedAt = 0; !signal.aborted; await wakeup.wait()) {
         await this.update({ signal });
@@ -122,13 +130,13 @@ export class DatabaseReader implements TableReader {
 }
 
 /** Reports the commits of all processes. Deno opens each file that changes, so it must not watch those of SQLite. */
-async function watchCommits(path: string, wakeup: Wakeup, signal: AbortSignal): Promise<void> {
+async function watchCommits(path: string, onCommit: () => void, signal: AbortSignal): Promise<void> {
   await sleep(WATCH_DELAY_MS, signal);
   if (signal.aborted) return;
   const { watcher } = watchDirectory(`${path}-run`);
   signal.addEventListener("abort", () => tryOrUndefined(() => watcher.close()));
-  wakeup.notify();
-  for await (const _ of watcher) wakeup.notify();
+  onCommit();
+  for await (const _ of watcher) onCommit();
 }
 
 /** The events of a database by day and by name. A name is `TIME_TOPIC_ID`. */

@@ -32,7 +32,7 @@ import type { Batch, NewEvent } from "./batch.ts";
 import { Connection, ReplacedFilesError } from "./connection.ts";
 import { DatabaseDelayedEvents } from "./delayed_events.ts";
 import { describeError, toBusError } from "./files.ts";
-import { DatabaseCatalog, DatabaseReader } from "./reader.ts";
+import { type AddedEvents, DatabaseCatalog, DatabaseReader } from "./reader.ts";
 import { DATABASE_ID_FORMAT, type DatabaseTable } from "./schema.ts";
 
 /** Time between two checks of a served database, in milliseconds. */
@@ -151,13 +151,9 @@ export class SqliteBus extends AbstractBus {
     try {
       const connection = await this.#connect();
       const findStart = ["findStart" satisfies keyof Batch, commands.length] as const;
-      const outcomes = await connection.commit("publish", { commands: [...commands, findStart], sync });
-      const start = outcomes.pop();
-      // Usually each command has added its event, and the subscribers need not read those back.
-      if (start && "result" in start && commands.every(([method]) => method === "publish")) {
-        this.#reader?.append(start.result, () => commands.map((command, at) => toEvent(command, outcomes[at])));
-      } else this.#reader?.wake();
-      return outcomes;
+      const commit = connection.commit("publish", { commands: [...commands, findStart], sync });
+      await this.#reader?.followCommit(commit.then((outcomes) => listAddedEvents(commands, outcomes)));
+      return (await commit).slice(0, -1);
     } catch (error) {
       throw toBusError(`publish to ${this.#name}`, error);
     }
@@ -280,11 +276,17 @@ export class SqliteBus extends AbstractBus {
   }
 }
 
-/** Returns the event that a command `publish` has added. Commands and their outcomes have no types. */
-function toEvent([, event]: Command, outcome: Outcome): BusEvent {
-  const { topic, payload, headers, via } = event as NewEvent;
-  const { id, time } = (outcome as { result: Published }).result;
-  return new BusEvent({ id, time, topic, payload, headers, via });
+/** Returns the events of a transaction that ends with `findStart`, if each other command has added its own event. */
+function listAddedEvents(commands: readonly Command[], outcomes: readonly Outcome[]): AddedEvents | undefined {
+  const results = outcomes.map((outcome) => "result" in outcome ? outcome.result : undefined);
+  const after = results.pop();
+  if (typeof after !== "number" || commands.some(([method]) => method !== "publish")) return undefined;
+  const events = commands.map(([, event], at) => {
+    // Commands and their results have no types. These are those of `Batch.publish`.
+    const [{ topic, payload, headers, via }, { id, time }] = [event as NewEvent, results[at] as Published];
+    return new BusEvent({ id, time, topic, payload, headers, via });
+  });
+  return { after, events };
 }
 
 /** A database as the host of work groups. Their tables are in the same file as the events. */

@@ -134,3 +134,15 @@ test("a time whose zone moves it past the year 9999 is refused", async (bus) => 
   await assert.rejects(bus.publish("a", "", { time: "9999-12-31T23:59:59-10:00" }), /is not a time/);
   assert.deepEqual(await readTexts(bus), []);
 });
+
+test("a subscriber receives what is stored, also where its own bus commits repeats and delayed events", async (bus) => {
+  await bus.publish("a", "old", { deduplicationId: "key" });
+  await using events = bus.subscribe("a", { resumable: true });
+  await events.ready;
+  await bus.publish("a", "1");
+  await Promise.all([bus.publish("a", "repeat", { deduplicationId: "key" }), bus.publish("a", "2")]);
+  await Promise.all([bus.publish("a", "later", { due: "2999-01-01T00:00Z" }), bus.publish("a", "3")]);
+  await Promise.all([bus.publish("a", "4"), bus.publish("a", "5")]);
+  assert.deepEqual(await takeTexts(events, 4), ["1", "2", "3", "4"]);
+  assert.deepEqual(await readTexts(bus, { from: { after: events.position ?? "" } }), ["5"]);
+});

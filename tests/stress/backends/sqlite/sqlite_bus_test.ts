@@ -31,3 +31,17 @@ test("retention shrinks the files", async (bus, path) => {
   await until("small files", () => files.reduce((sum, ending) => sum + Deno.statSync(path + ending).size, 0) < 2 * MIB);
   assert.equal((await readTexts(bus)).length, 10);
 });
+
+Deno.test("a commit to many topics writes far less than a page for each event", async () => {
+  using database = temporaryDatabase();
+  await using bus = new SqliteBus(database.path);
+  let count = 0;
+  const commit = (length: number) =>
+    Promise.all(Array.from({ length }, () => bus.publish(`a.${count++ * 617 % 1000}`, "x".repeat(300))));
+  await commit(30_000);
+  // That empties the WAL.
+  await bus.close();
+  for (let commits = 0; commits < 50; commits++) await commit(100);
+  const bytes = Deno.statSync(`${database.path}-wal`).size / 5000;
+  assert.ok(bytes < 2000, `${bytes} bytes for each event`);
+});
