@@ -32,9 +32,7 @@ test("retention shrinks the files", async (bus, path) => {
   assert.equal((await readTexts(bus)).length, 10);
 });
 
-Deno.test("a commit to many topics writes far less than a page for each event", async () => {
-  using database = temporaryDatabase();
-  await using bus = new SqliteBus(database.path);
+test("a commit to many topics writes far less than a page for each event", async (bus, path) => {
   let count = 0;
   const commit = (length: number) =>
     Promise.all(Array.from({ length }, () => bus.publish(`a.${count++ * 617 % 1000}`, "x".repeat(300))));
@@ -42,6 +40,6 @@ Deno.test("a commit to many topics writes far less than a page for each event", 
   // That empties the WAL.
   await bus.close();
   for (let commits = 0; commits < 50; commits++) await commit(100);
-  const bytes = Deno.statSync(`${database.path}-wal`).size / 5000;
+  const bytes = Deno.statSync(`${path}-wal`).size / 5000;
   assert.ok(bytes < 2000, `${bytes} bytes for each event`);
 });
