@@ -2,7 +2,7 @@
 import { freePort } from "../../tests/support/ports.ts";
 import { NATS_SERVER } from "./peers.ts";
 import { readCpuMs, readMemoryMb } from "./process.ts";
-import { LOAD_CORE, pinToCore } from "./server.ts";
+import { type Cores, LOAD_CORE, pinToCore } from "./server.ts";
 
 const CLUSTER_SIZE = 3;
 
@@ -29,11 +29,11 @@ export class NatsServer implements AsyncDisposable {
    * @param directory the directory for its streams
    * @param extraArgs further arguments
    */
-  static async start(directory: string, extraArgs: readonly string[] = []): Promise<NatsServer> {
+  static async start(directory: string, extraArgs: readonly string[] = [], cores?: Cores): Promise<NatsServer> {
     Deno.mkdirSync(directory, { recursive: true });
     const args = ["-a", "127.0.0.1", "-p", "-1", "-m", "-1", "--ports_file_dir", directory];
     args.push("-js", "-sd", `${directory}/streams`);
-    const [program, ...rest] = pinToCore(LOAD_CORE, [NATS_SERVER, ...args, ...extraArgs]);
+    const [program, ...rest] = pinToCore(LOAD_CORE, [NATS_SERVER, ...args, ...extraArgs], cores);
     const child = new Deno.Command(program, { args: rest, stdout: "null", stderr: "null" }).spawn();
     for (;;) {
       await new Promise((resolve) => setTimeout(resolve, STARTUP_POLL_INTERVAL_MS));
@@ -63,6 +63,11 @@ export class NatsServer implements AsyncDisposable {
         ...["--routes", routes.join(",")],
       ])
     ));
+  }
+
+  /** Its process id. */
+  get pid(): number {
+    return this.#child.pid;
   }
 
   /** Its processor time so far, in milliseconds. */

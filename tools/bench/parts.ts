@@ -2,6 +2,7 @@
  * The parts of the benchmarks, one for each table of docs/benchmarks.md. As a program, `parts.ts NAME DIRECTORY` runs
  * one part and prints its table.
  */
+import { benchApplication } from "./application/mod.ts";
 import { benchDashboard } from "./dashboard.ts";
 import { benchDirectory } from "./directory.ts";
 import { benchDurable } from "./durable.ts";
@@ -20,6 +21,7 @@ import { benchWork } from "./work.ts";
 
 /** The parts by name. Each receives an empty directory for its files, which the caller removes. */
 export const PARTS: Readonly<Record<string, (scratch: string) => Promise<Row[]>>> = {
+  application: benchApplication,
   directory: benchDirectory,
   durable: benchDurable,
   sqlite: benchSqlite,

@@ -1,4 +1,4 @@
-/** The processor time and the memory of a running process, from Linux. */
+/** The processor time, the memory and the writes of a running process, from Linux. */
 import { measureMs } from "./measure.ts";
 
 /** Length of a tick of the kernel's counters in milliseconds. It is the same on every platform that Deno supports. */
@@ -46,4 +46,9 @@ export function readMemoryMb(pid: number): number {
 export function readPeakMemoryMb(pid: number): number {
   const status = Deno.readTextFileSync(`/proc/${pid}/status`);
   return Number(/VmHWM:\s+(\d+)/.exec(status)?.[1]) / 1024;
+}
+
+/** Returns the bytes that a running process has sent to the disk. The kernel counts whole pages. */
+export function readWrittenBytes(pid: number): number {
+  return Number(/^write_bytes: (\d+)/m.exec(Deno.readTextFileSync(`/proc/${pid}/io`))?.[1]);
 }

@@ -18,7 +18,7 @@ import {
 } from "./backend.ts";
 import { measureMs, type Row, runInterleaved } from "./measure.ts";
 import { installNpmPackages, PEERS_DIRECTORY, requirePrograms } from "./peers.ts";
-import { LOAD_CORE, pinToCore, Server } from "./server.ts";
+import { type Cores, LOAD_CORE, pinToCore, Server } from "./server.ts";
 import { buildWsload, HUB_LOAD, type LoadOptions, type Wsload } from "./wsload.ts";
 
 /** The messages of the load to a Socket.IO server, which greets each subscriber with two frames. */
@@ -46,14 +46,18 @@ export async function benchRedis(scratch: string): Promise<Row[]> {
 }
 
 /** Starts a server that logs its changes to a directory. It runs until the end of the block. */
-export async function startRedis(directory: string): Promise<AsyncDisposable & { readonly port: number }> {
+export async function startRedis(
+  directory: string,
+  cores?: Cores,
+): Promise<AsyncDisposable & Pick<Server, "port" | "pid">> {
   requirePrograms("redis-server");
   const port = await freePort();
   const options = ["--port", `${port}`, "--bind", "127.0.0.1", "--dir", directory, "--save", "", "--appendonly", "yes"];
-  const [program, ...args] = pinToCore(LOAD_CORE, ["redis-server", ...options]);
+  const [program, ...args] = pinToCore(LOAD_CORE, ["redis-server", ...options], cores);
   const server = new Deno.Command(program, { args, stdout: "null" }).spawn();
   return {
     port,
+    pid: server.pid,
     async [Symbol.asyncDispose]() {
       server.kill("SIGKILL");
       await server.status;

@@ -11,14 +11,17 @@ const SERVER_CORE = 0;
 /** The core for the programs that load them. */
 export const LOAD_CORE = 1;
 
+/** Whether a server is pinned to a core. */
+export type Cores = "one core" | "any core";
+
 /** Returns whether a program exists. */
 export function hasProgram(program: string): boolean {
   return new Deno.Command("sh", { args: ["-c", `command -v ${program}`], stdout: "null" }).outputSync().success;
 }
 
 /** Returns a command that runs on one core, if `taskset` exists. */
-export function pinToCore(core: number, command: readonly string[]): string[] {
-  return navigator.hardwareConcurrency > 1 && hasProgram("taskset")
+export function pinToCore(core: number, command: readonly string[], cores: Cores = "one core"): string[] {
+  return cores === "one core" && navigator.hardwareConcurrency > 1 && hasProgram("taskset")
     ? ["taskset", "-c", `${core}`, ...command]
     : [...command];
 }
@@ -45,9 +48,9 @@ export class Server implements AsyncDisposable {
     command: readonly string[],
     logStream: "stdout" | "stderr",
     env = {},
-    cores: "one core" | "any core" = "one core",
+    cores: Cores = "one core",
   ): Promise<Server> {
-    const [program, ...args] = cores === "one core" ? pinToCore(SERVER_CORE, command) : command;
+    const [program, ...args] = pinToCore(SERVER_CORE, command, cores);
     const child = new Deno.Command(program, {
       args,
       env,
