@@ -17,12 +17,14 @@
 import { waitAtMost } from "../../platform/async/timers.ts";
 import { errorMessage } from "../../platform/runtime/errors.ts";
 import type { Timer } from "../../platform/time/clock.ts";
+import { MessageBatch } from "../../protocols/hub/batches.ts";
 import { toRecord } from "../../protocols/hub/envelope.ts";
 import { EXTENSIONS_AGREEMENT, EXTENSIONS_OFFER } from "../../protocols/hub/founding.ts";
 import { MessageAssembler, splitMessage } from "../../protocols/hub/fragments.ts";
 import { type ClientMessageType, type ClientPayload, formatClientMessage } from "../../protocols/hub/message.ts";
 import { BATCH_PROTOCOL } from "../../protocols/hub/subprotocols.ts";
 import type { CloseInfo } from "./connect_error.ts";
+import { denoNetwork } from "./deno_network.ts";
 import { type Incoming, parseIncoming } from "./incoming.ts";
 import { PortSocket } from "./port_socket.ts";
 import type { ClientSocket, Transport } from "./transport.ts";
@@ -67,6 +69,8 @@ const OPEN = 1;
 export class ClientConnection {
   /** Whether the server has sent anything but errors. */
   hasAnswered = false;
+  /** Whether it has sent several messages in one frame. */
+  hasSentBatch = false;
   readonly #handlers: ConnectionHandlers;
   readonly #timeouts: ConnectionTimeouts;
   readonly #requiresExtensions: boolean;
@@ -75,6 +79,7 @@ export class ClientConnection {
   readonly #socketClosed = Promise.withResolvers<void>();
   readonly #endController = new AbortController();
   readonly #assembler = new MessageAssembler(MAX_MESSAGE_LENGTH);
+  readonly #batch = new MessageBatch();
   readonly #replyHandlers = new Map<unknown, (reply: Reply) => void>();
   readonly #drainCallbacks: (() => void)[] = [];
   #state: "connecting" | "founding" | "extended" | "closed" = "connecting";
@@ -84,6 +89,7 @@ export class ClientConnection {
   /** Limits the wait for the handshake, then for the agreement, then for any frame. */
   #timer: Timer | undefined;
   #pollTimer: Timer | undefined;
+  #usesBatches = false;
   #lastRef = 0;
   #lastSentAt = 0;
   #lastReceivedAt = 0;
@@ -125,14 +131,30 @@ export class ClientConnection {
     return this.#endController.signal;
   }
 
+  /** From now on, sends the messages of one turn of the event loop together. The server must be a hub. */
+  useBatches(): void {
+    // Deno's own client delays a frame over 1 KB by 40 ms.
+    this.#usesBatches = !(denoNetwork && this.#socket instanceof WebSocket);
+  }
+
   /** Sends a message that needs no answer. */
   send<Type extends ClientMessageType>(type: Type, payload: ClientPayload<Type>): void {
     this.sendEnvelope(formatClientMessage(type, payload));
   }
 
-  /** Sends an envelope. Drops it if the socket is closing: `onClose` is about to be called. */
+  /** Sends an envelope, at the latest in a microtask. */
   sendEnvelope(text: string): void {
-    const socket = this.#socket;
+    if (!this.#batch.hasRoomFor(text)) this.#flush();
+    this.#batch.add(text);
+    if (!this.#usesBatches) this.#flush();
+    else if (this.#batch.size === 1) queueMicrotask(() => this.#flush());
+  }
+
+  /** Drops the messages if the socket is closing: `onClose` is about to be called. */
+  #flush(): void {
+    if (this.#batch.size === 0) return;
+    this.hasSentBatch ||= this.#batch.size > 1;
+    const [socket, text] = [this.#socket, this.#batch.take()];
     if (!this.isOpen || socket?.readyState !== OPEN) return;
     this.#lastSentAt = performance.now();
     if (this.lacksExtensions || socket instanceof PortSocket) socket.send(text);
@@ -292,6 +314,7 @@ export class ClientConnection {
   /** Closes the socket and ignores what it still reports: with a dead peer, that may come minutes later. */
   #end(reason: string, details: Pick<CloseInfo, "code" | "status"> = {}): void {
     if (this.#state === "closed") return;
+    this.#flush();
     const opened = this.isOpen;
     this.#state = "closed";
     this.#endController.abort();

@@ -19,7 +19,7 @@ import { classifyHttpStatus } from "../../platform/errors/error_code.ts";
 import { RESPONSE_TIMEOUT_MS } from "../../platform/network/response_timeout.ts";
 import { MAX_TIMER_MS } from "../../platform/time/clock.ts";
 import { ANSWERS, type ClientPayload, formatClientMessage, type HubPayload } from "../../protocols/hub/message.ts";
-import { CLOSE_OTHER_NAME, CLOSE_UNAUTHORIZED } from "../../protocols/hub/subprotocols.ts";
+import { CLOSE_MESSAGE_TOO_BIG, CLOSE_OTHER_NAME, CLOSE_UNAUTHORIZED } from "../../protocols/hub/subprotocols.ts";
 import type { CloseInfo } from "./connect_error.ts";
 import { ClientConnection, type ConnectionTimeouts, type Reply } from "./connection.ts";
 import { type Incoming, toBusError } from "./incoming.ts";
@@ -97,11 +97,14 @@ export class HubClient {
   /** Whether any connection has opened, and was not closed at once. */
   #hasConnected = false;
   #isProbing = false;
+  #mayBatch: boolean;
   /** The error of each further call, once the client has failed or is closing. */
   #failure: BusError | undefined;
 
   constructor(transport: Transport, options: HubClientOptions = {}) {
     this.transport = transport;
+    // An application may close a socket of its own right after a message. A port may lead to another client.
+    this.#mayBatch = transport.canReconnect;
     this.#timing = { ...DEFAULT_TIMING, idleMs: transport.idleMs ?? DEFAULT_TIMING.idleMs, ...options.timing };
     this.subscriptions = new ClientSubscriptions(transport.name, (reason) => {
       for (const observer of this.observers) observer.onGap?.(reason);
@@ -264,7 +267,10 @@ export class HubClient {
         onClose: (closeInfo) => {
           this.#hasConnected ||= connection.hasAnswered || (closeInfo.opened && this.events.size > 0);
           this.subscriptions.handleDisconnect();
-          this.events.handleDisconnect(closeInfo);
+          // The server of an embedded hub may take each event, but not a batch of them.
+          const wasTooLarge = closeInfo.code === CLOSE_MESSAGE_TOO_BIG;
+          if (wasTooLarge) this.#mayBatch = false;
+          this.events.handleDisconnect(wasTooLarge && !connection.hasSentBatch);
           closed.resolve(closeInfo);
         },
       },
@@ -283,6 +289,7 @@ export class HubClient {
       this.#runRenewalLoop(tokens, connection, await this.#authenticate(tokens, connection));
       if (!connection.isOpen) return;
     }
+    if (this.#isHub && this.#mayBatch) connection.useBatches();
     this.#readyConnection = connection;
     this.subscriptions.handleOpen(connection);
     for (const observer of this.observers) observer.onOpen?.(connection);

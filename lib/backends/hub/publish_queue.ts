@@ -15,7 +15,6 @@ import { Queue } from "../../platform/async/queue.ts";
 import { measureUtf8 } from "../../platform/encoding/bytes.ts";
 import { BusError, RefusedEventError, toUnacknowledgedError } from "../../platform/errors/bus_error.ts";
 import { appendMembers, type Envelope } from "../../protocols/hub/envelope.ts";
-import type { CloseInfo } from "./connect_error.ts";
 import type { ClientConnection, Reply } from "./connection.ts";
 import { toBusError } from "./incoming.ts";
 import { toFoundingFrame } from "./without_extensions.ts";
@@ -25,9 +24,6 @@ const DEFAULT_MAX_QUEUE_BYTES = 16 * 1024 * 1024;
 
 /** Maximum bytes in flight. They bound the `bufferedAmount` of the socket, and the load of a hub whose bus is slow. */
 const MAX_IN_FLIGHT_BYTES = 256 * 1024;
-
-/** Close code of a server that received a frame larger than it accepts. */
-const CLOSE_MESSAGE_TOO_BIG = 1009;
 
 /** Options of a queued event. Its envelope has the headers. */
 export interface QueuedEventOptions extends Omit<PublishOptions, "deduplicationId" | "producer"> {
@@ -146,9 +142,13 @@ export class PublishQueue {
     this.#flush();
   }
 
-  /** Prepares the events in flight to be sent again. */
-  handleDisconnect({ code }: CloseInfo): void {
-    if (code === CLOSE_MESSAGE_TOO_BIG && this.#inFlight.size > 0) {
+  /**
+   * Prepares the events in flight to be sent again.
+   *
+   * @param wasTooLarge whether the server has closed the connection for the size of a single message
+   */
+  handleDisconnect(wasTooLarge: boolean): void {
+    if (wasTooLarge && this.#inFlight.size > 0) {
       // If any of them is too large, the largest one is.
       const largest = [...this.#inFlight].reduce((a, b) => b.bytes > a.bytes ? b : a);
       const reason = `its ${largest.bytes} bytes are more than the hub accepts`;
@@ -195,17 +195,16 @@ export class PublishQueue {
   }
 
   #send(connection: ClientConnection, event: PendingEvent): void {
-    let { envelope } = event;
+    const members: { -readonly [Name in keyof Envelope]?: Envelope[Name] } = {};
     if (!event.hasKey) {
-      const producer = { id: this.#producerId, sequence: event.sequence, oldest: this.#oldestSequence };
-      envelope = appendMembers(envelope, JSON.stringify({ producer } satisfies Partial<Envelope>));
+      members.producer = { id: this.#producerId, sequence: event.sequence, oldest: this.#oldestSequence };
     }
     if (event.series !== undefined) {
       const last = this.#lastOfSeries;
-      const follows = last?.series === event.series && this.#inFlight.has(last) ? last.ref : null;
-      envelope = appendMembers(envelope, JSON.stringify({ follows } satisfies Partial<Envelope>));
+      members.follows = last?.series === event.series && this.#inFlight.has(last) ? last.ref : null;
       this.#lastOfSeries = event;
     }
+    const envelope = appendMembers(event.envelope, JSON.stringify(members));
     event.ref = connection.request(envelope, (reply) => this.#handleReply(event, reply));
   }
 

@@ -14,6 +14,9 @@ export const BATCH_PROTOCOL = "ollie.batch.v1";
  */
 export const PLAIN_PROTOCOL = "ollie.v1";
 
+/** Close code of a server that received a frame larger than it accepts. */
+export const CLOSE_MESSAGE_TOO_BIG = 1009;
+
 /**
  * Close code for a client whose token does not allow the connection any more. It has to reconnect with another token,
  * if at all.

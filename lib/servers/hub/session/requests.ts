@@ -22,11 +22,13 @@ import {
   yieldToEventLoop,
 } from "../../../platform/async/event_loop.ts";
 import { Queue } from "../../../platform/async/queue.ts";
+import { measureUtf8 } from "../../../platform/encoding/bytes.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { toErrorCode } from "../../../platform/errors/error_code.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
 import { errorStack } from "../../../platform/runtime/errors.ts";
 import { normalizeTime } from "../../../platform/time/parse.ts";
+import { splitBatch } from "../../../protocols/hub/batches.ts";
 import {
   decodeEnvelopeContent,
   type Envelope,
@@ -222,13 +224,24 @@ export class ClientRequests implements FilterOwner {
   }
 
   /**
-   * Handles a message, or a fragment of one.
+   * Handles a message, a batch of them, or a fragment of one.
    *
    * @param data text, or its bytes
    */
   receive(data: unknown, bytes: number): void {
-    if (typeof data !== "string" || !this.#assembler.isFragment(data)) return this.#receiveMessage(data, bytes);
-    const message = this.#assembler.add(data, bytes);
+    if (typeof data !== "string") return this.#receiveMessage(data, bytes);
+    if (this.#assembler.isFragment(data)) return this.#receiveFragment(data, bytes);
+    const messages = splitBatch(data);
+    if (messages === undefined) return this.#receiveMessage(data, bytes);
+    const isAscii = bytes === data.length;
+    for (const message of messages) {
+      // An earlier message may have made the hub close the connection.
+      if (this.session.isOpen) this.#receiveMessage(message, isAscii ? message.length : measureUtf8(message));
+    }
+  }
+
+  #receiveFragment(fragment: string, bytes: number): void {
+    const message = this.#assembler.add(fragment, bytes);
     if (message !== undefined) return this.#receiveMessage(message.text, message.size);
     this.#context.messageQuota.add(bytes);
     // The client's own ping would wait behind the rest of its message. Any queued frame is a sign of life, too.
