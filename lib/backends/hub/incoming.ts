@@ -53,7 +53,7 @@ export function parseIncoming(text: string): Incoming | undefined {
   const envelope = toReceivedEnvelope(tryOrUndefined(() => JSON.parse(text)));
   if (envelope === undefined || !isControl(envelope)) return toReceivedEvent(envelope, text);
   const message = parseHubMessage(envelope.type, envelope.payload);
-  return message === undefined ? { type: "unknown" } : { ...message, text };
+  return message === undefined ? { type: "unknown" } : Object.assign(message, { text });
 }
 
 /** Returns the event of an envelope; `undefined` if it has no topic. */
@@ -88,10 +88,10 @@ export function toReceivedEnvelope(value: unknown): ReceivedEnvelope | undefined
     at,
     time,
     ref: ref ?? undefined,
-    ...typeof position === "string" ? { position } : {},
-    ...typeof original_time === "string" ? { original_time } : {},
-    ...isVia(via) ? { via } : {},
-    ...isHeaders(headers) ? { headers } : {},
+    position: typeof position === "string" ? position : undefined,
+    original_time: typeof original_time === "string" ? original_time : undefined,
+    via: isVia(via) ? via : undefined,
+    headers: isHeaders(headers) ? headers : undefined,
   };
 }
 

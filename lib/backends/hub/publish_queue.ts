@@ -88,7 +88,9 @@ export class PublishQueue {
    */
   publish(topic: string, event: string, options: QueuedEventOptions = {}): Promise<Published> {
     if (this.#closedError !== undefined) throw this.#closedError;
-    const envelope = appendMembers(event, this.#formatOptions(topic, options));
+    const envelope = Object.keys(options).length === 0
+      ? event
+      : appendMembers(event, this.#formatOptions(topic, options));
     const bytes = measureUtf8(envelope);
     if (bytes > this.#maxBytes) {
       const reason = `it has ${bytes} bytes, and the queue holds ${this.#maxBytes}; raise maxQueueBytes`;

@@ -28,12 +28,15 @@ const VALUE_PATTERN = /^(?![ ])[^\0-\x1f\x7f]*(?<![ ])$/;
  */
 export function normalizeHeaders(topic: string, headers: EventHeaders | undefined): EventHeaders | undefined {
   if (headers === undefined) return undefined;
+  // Most headers are normal already, such as those that a server has checked.
+  const copy = { ...headers };
+  if (findViolation(copy) === undefined) return Object.keys(copy).length === 0 ? undefined : copy;
   const normalized = Object.fromEntries(Object.entries(headers).map(([name, value]) => [name.toLowerCase(), value]));
   const reason = findViolation(normalized);
   if (reason !== undefined) {
     throw new RefusedEventError(`cannot publish ${JSON.stringify(topic)}: ${reason}`, { code: "invalid" });
   }
-  return Object.keys(normalized).length === 0 ? undefined : normalized;
+  return normalized;
 }
 
 /**

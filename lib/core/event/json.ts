@@ -132,8 +132,8 @@ function isLosslessAsJsonLine(text: string): boolean {
  * @param json any JSON text
  */
 export function toSingleLineJson(json: string): string {
-  // In JSON, a newline only occurs between tokens, where a space means the same.
-  return json.trim().replace(/[\r\n]+/g, " ");
+  // In JSON, a newline only occurs between tokens, where a space means the same. `includes` is the faster search.
+  return json.includes("\n") || json.includes("\r") ? json.trim().replace(/[\r\n]+/g, " ") : json.trim();
 }
 
 /** Formats a payload as the member that holds each of its bytes. */

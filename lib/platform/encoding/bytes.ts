@@ -5,7 +5,11 @@
  */
 import { tryOrUndefined } from "../runtime/errors.ts";
 
+/** Maximum bytes that are decoded twice if they are not UTF-8. */
+const SHORT_TEXT_BYTES = 1024;
+
 const encoder = new TextEncoder();
+const lenientUtf8 = new TextDecoder("utf-8", { ignoreBOM: true });
 const strictUtf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 /** Returns the length of a text in bytes of UTF-8. */
@@ -15,7 +19,9 @@ export function measureUtf8(text: string): number {
 
 /** Decodes UTF-8, and keeps a byte order mark. Returns `undefined` if the bytes are not UTF-8. */
 export function tryDecodeUtf8(bytes: Uint8Array): string | undefined {
-  return tryOrUndefined(() => strictUtf8.decode(bytes));
+  // In Deno, the strict decoder takes three times as long for a short text.
+  const text = bytes.length <= SHORT_TEXT_BYTES ? lenientUtf8.decode(bytes) : undefined;
+  return text?.includes("\ufffd") === false ? text : tryOrUndefined(() => strictUtf8.decode(bytes));
 }
 
 /**

@@ -150,6 +150,18 @@ const KIND_CHECKS: Readonly<Record<string, (value: unknown) => boolean>> = {
   time: (value) => isText(value) && !Number.isNaN(Date.parse(value)),
 } satisfies Record<keyof Kinds, (value: unknown) => boolean>;
 
+/** The checks of each message of a hub. They are prepared once, since a client reads an answer for each event. */
+const HUB_MESSAGE_CHECKS = new Map(
+  Object.entries<Readonly<Record<string, keyof Kinds | `${keyof Kinds}?`>>>(HUB_MESSAGES).map(([type, row]) => [
+    type,
+    Object.entries(row).map(([name, kind]) => ({
+      name,
+      isValid: KIND_CHECKS[kind.replace("?", "")],
+      isOptional: kind.endsWith("?"),
+    })),
+  ]),
+);
+
 /** The payload that a row of the table describes. */
 type Payload<Row> = keyof Row extends never ? unknown
   :
@@ -216,13 +228,13 @@ export function readMembers<Type extends ClientMessageType>(
  * @returns `undefined` for an unknown type; an `__error` with the same `ref` if a required member is invalid
  */
 export function parseHubMessage(type: string, json: unknown): HubMessage | undefined {
-  const rows: Readonly<Record<string, Readonly<Record<string, keyof Kinds | `${keyof Kinds}?`>>>> = HUB_MESSAGES;
-  if (!Object.hasOwn(rows, type)) return undefined;
+  const checks = HUB_MESSAGE_CHECKS.get(type);
+  if (checks === undefined) return undefined;
   const members = toRecord(json);
   const payload: Record<string, unknown> = {};
-  for (const [name, kind] of Object.entries(rows[type])) {
-    if (KIND_CHECKS[kind.replace("?", "")](members[name])) payload[name] = members[name];
-    else if (!kind.endsWith("?")) {
+  for (const { name, isValid, isOptional } of checks) {
+    if (isValid(members[name])) payload[name] = members[name];
+    else if (!isOptional) {
       const reason = `it sent ${type} without a valid "${name}", so it is not a hub`;
       return { type: "__error", payload: { ref: members.ref, reason } };
     }

@@ -26,8 +26,8 @@ export function setPublisherHeader(
   bus: Pick<Bus, "capabilities">,
 ): EventHeaders | undefined {
   const name = bus.capabilities.publishedBy ? access?.name : undefined;
-  if (headers === undefined && name === undefined) return undefined;
-  const entries = Object.entries(headers ?? {}).filter(([header]) => header.toLowerCase() !== PUBLISHED_BY);
+  if (headers === undefined) return name === undefined ? undefined : { [PUBLISHED_BY]: name };
+  const entries = Object.entries(headers).filter(([header]) => header.toLowerCase() !== PUBLISHED_BY);
   if (name !== undefined) entries.push([PUBLISHED_BY, name]);
   return entries.length === 0 ? undefined : Object.fromEntries(entries);
 }

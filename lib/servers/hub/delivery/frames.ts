@@ -89,14 +89,10 @@ class EncodedEvent {
    */
   frame(metadataLevel: MetadataLevel, position?: Position, ref?: unknown): Frame {
     if (metadataLevel === "none") return this.#foundingFrame ??= this.#createStringFrame() ?? this.plain;
-    const { id: index, time, via, originalTime: original_time } = this.event;
-    const members = stringifyJson({
-      at: index,
-      time,
-      position,
-      ref,
-      ...metadataLevel === "via" ? { via, original_time } : {},
-    });
+    const { id: at, time, via, originalTime: original_time } = this.event;
+    const members = stringifyJson(
+      metadataLevel === "via" ? { at, time, position, ref, via, original_time } : { at, time, position, ref },
+    );
     if (this.#lastMetadataFrame?.members !== members) {
       const text = appendMembers(this.plain.text, members);
       // One comma replaces two braces.
