@@ -15,6 +15,7 @@
  * @module
  */
 import { waitAtMost } from "../../platform/async/timers.ts";
+import { measureUtf8 } from "../../platform/encoding/bytes.ts";
 import { errorMessage } from "../../platform/runtime/errors.ts";
 import type { Timer } from "../../platform/time/clock.ts";
 import { MessageBatch } from "../../protocols/hub/batches.ts";
@@ -69,8 +70,8 @@ const OPEN = 1;
 export class ClientConnection {
   /** Whether the server has sent anything but errors. */
   hasAnswered = false;
-  /** Whether it has sent several messages in one frame. */
-  hasSentBatch = false;
+  /** The size of the largest batch that it has sent, in bytes. */
+  largestBatchBytes = 0;
   readonly #handlers: ConnectionHandlers;
   readonly #timeouts: ConnectionTimeouts;
   readonly #requiresExtensions: boolean;
@@ -153,8 +154,8 @@ export class ClientConnection {
   /** Drops the messages if the socket is closing: `onClose` is about to be called. */
   #flush(): void {
     if (this.#batch.size === 0) return;
-    this.hasSentBatch ||= this.#batch.size > 1;
-    const [socket, text] = [this.#socket, this.#batch.take()];
+    const [socket, isBatch, text] = [this.#socket, this.#batch.size > 1, this.#batch.take()];
+    if (isBatch) this.largestBatchBytes = Math.max(this.largestBatchBytes, measureUtf8(text));
     if (!this.isOpen || socket?.readyState !== OPEN) return;
     this.#lastSentAt = performance.now();
     if (this.lacksExtensions || socket instanceof PortSocket) socket.send(text);

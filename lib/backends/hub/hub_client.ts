@@ -267,10 +267,11 @@ export class HubClient {
         onClose: (closeInfo) => {
           this.#hasConnected ||= connection.hasAnswered || (closeInfo.opened && this.events.size > 0);
           this.subscriptions.handleDisconnect();
-          // The server of an embedded hub may take each event, but not a batch of them.
-          const wasTooLarge = closeInfo.code === CLOSE_MESSAGE_TOO_BIG;
-          if (wasTooLarge) this.#mayBatch = false;
-          this.events.handleDisconnect(wasTooLarge && !connection.hasSentBatch);
+          if (closeInfo.code === CLOSE_MESSAGE_TOO_BIG && !this.events.rejectLargest(connection.largestBatchBytes)) {
+            // The server of an embedded hub may take each event, but not a batch of them.
+            this.#mayBatch = false;
+          }
+          this.events.handleDisconnect();
           closed.resolve(closeInfo);
         },
       },

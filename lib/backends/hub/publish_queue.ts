@@ -145,17 +145,21 @@ export class PublishQueue {
   }
 
   /**
-   * Prepares the events in flight to be sent again.
+   * Rejects the largest event in flight, after the server has refused the size of a frame.
    *
-   * @param wasTooLarge whether the server has closed the connection for the size of a single message
+   * @param batchBytes A batch of this size was sent, too. It may be at fault unless the event is larger.
+   * @returns whether an event was at fault
    */
-  handleDisconnect(wasTooLarge: boolean): void {
-    if (wasTooLarge && this.#inFlight.size > 0) {
-      // If any of them is too large, the largest one is.
-      const largest = [...this.#inFlight].reduce((a, b) => b.bytes > a.bytes ? b : a);
-      const reason = `its ${largest.bytes} bytes are more than the hub accepts`;
-      this.#reject(largest, new RefusedEventError(this.#formatError(largest.topic, reason)));
-    }
+  rejectLargest(batchBytes: number): boolean {
+    const [largest] = [...this.#inFlight].sort((a, b) => b.bytes - a.bytes);
+    if (largest === undefined || largest.bytes < batchBytes) return false;
+    const reason = `its ${largest.bytes} bytes are more than the hub accepts`;
+    this.#reject(largest, new RefusedEventError(this.#formatError(largest.topic, reason)));
+    return true;
+  }
+
+  /** Prepares the events in flight to be sent again. */
+  handleDisconnect(): void {
     for (const event of this.#inFlight) {
       if (event.ref !== undefined) continue;
       const reason = "the connection closed while it was sent; it may have arrived";
