@@ -70,10 +70,8 @@ export interface SpokeOptions {
 /** Options of {@linkcode Spoke.publish}. */
 export interface SpokePublishOptions extends Pick<PublishOptions, "headers" | "due" | "cron" | "timeZone"> {
   /**
-   * An idempotency key, with which the bus stores the event once. `null` sends none: that is faster, but a reconnect
-   * may then store the event twice.
-   *
-   * @default a unique key, if the bus can deduplicate
+   * An idempotency key, with which the bus stores the event once. Without one, the bus recognizes only the retries of
+   * this `Spoke`. `null` turns that off, too, so a reconnect may store the event twice.
    */
   readonly deduplicationId?: string | null;
 }
@@ -120,7 +118,7 @@ export const spokeInternals: WeakMap<object, { readonly client: HubClient; reado
  * With a URL, the `Spoke` connects at once and reconnects whenever the connection closes. Then its subscriptions
  * resume. If the bus stores its events, none is missed, and none is received twice. Events that are published without a
  * connection are queued, up to `maxQueueBytes`. An event that the hub had not acknowledged is sent again. It is never
- * lost, and is stored once if the bus still remembers its idempotency key.
+ * lost, and is stored once if the bus still remembers it.
  *
  * If the hub refuses a fixed token, the `Spoke` is closed, and `ready` rejects with the reason. If that token expires
  * or is revoked, the hub closes the connection with code 4401, and the `Spoke` is closed.

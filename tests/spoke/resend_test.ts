@@ -3,9 +3,10 @@ import assert from "node:assert/strict";
 import { HubBus, serveHub } from "../../lib/servers/hub/mod.ts";
 import { Spoke } from "../../lib/spoke/mod.ts";
 import { MemoryBus, openBus } from "../../mod.ts";
+import { type Asked, ScriptedHub } from "../servers/hub/scripted_hub.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 
-Deno.test("a resent event is stored once, unless its publisher declines the key", async () => {
+Deno.test("a resent event is stored once, unless its publisher declines that", async () => {
   using directory = temporaryDirectory();
   await using bus = await openBus(`sqlite:${directory.path}/bus`);
   await bus.publish("start", "");
@@ -39,4 +40,20 @@ Deno.test("a hub that has just started takes an event although its upstream hub 
   const events = memory.subscribe("n");
   await spoke.publish("n", 1);
   assert.equal((await events.next()).value?.text(), "1");
+});
+
+Deno.test("a Spoke sends no event 4096 beyond the oldest unanswered one", async () => {
+  await using hub = new ScriptedHub();
+  await using spoke = new Spoke(hub.url);
+  const published = Array.from({ length: 4097 }, (_, n) => spoke.publish("n", n));
+  const peer = await hub.next();
+  const acknowledge = ({ ref }: Asked) => peer.send({ type: "__published", payload: { ref, at: "1", time: "" } });
+  const first = await peer.next();
+  for (let n = 1; n < 4096; n++) await peer.publish();
+  await published[4095];
+  acknowledge(first);
+  const last = await peer.next();
+  acknowledge(last);
+  assert.deepEqual(last.producer, { ...first.producer, sequence: 4096, oldest: 4096 });
+  await Promise.all(published);
 });

@@ -145,7 +145,7 @@ Deno.test("a Spoke rejects invalid topics, filters and details with a reason", a
   }
   for (const filter of ["*", "a.>", "a.*"]) assert.throws(() => publish(filter), TopicError);
   assert.throws(() => publish("n", "x".repeat(2000)), /cannot publish "n" to ws:.*: it has 20\d\d bytes/);
-  for (let i = 0; i < 6; i++) publish("n", "x".repeat(60));
+  for (let i = 0; i < 6; i++) publish("n", "x".repeat(110));
   assert.throws(
     () => publish("n", "x".repeat(200)),
     (error) => error instanceof BusError && /the queue is full/.test(error.message),

@@ -111,7 +111,7 @@ export async function connectWebSocket({ port, token }: Omit<Hub, "mqttPort">): 
   };
 }
 
-/** Unlike the other clients, it sends an idempotency key with each event. */
+/** Unlike the other clients, it numbers its events, so that the bus recognizes a retry. */
 export function connectSpoke({ port, token }: Omit<Hub, "mqttPort">): Promise<Client> {
   const spoke = new Spoke(`ws://127.0.0.1:${port}/`, { token });
   return Promise.resolve({

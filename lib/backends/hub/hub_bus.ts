@@ -71,7 +71,7 @@ export interface HubBusOptions {
  *
  * Its events and subscriptions share one connection, as far as a hub's limits allow, and each worker has one more.
  * While the hub is unreachable, a new subscription fails. So does `publish` before the first connection; later, it
- * waits. An unacknowledged event is sent again, and is stored once if the bus still remembers its idempotency key.
+ * waits. An unacknowledged event is sent again, and is stored once if the bus still remembers it.
  *
  * A subscription resumes after a reconnect, and reports a gap if the hub's bus stores no events (`mem:`). On other
  * buses, a slow subscriber loses no event, has some MiB in memory at most, and delays no other.

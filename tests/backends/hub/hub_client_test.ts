@@ -295,7 +295,7 @@ Deno.test("the publish queue and the bytes in flight are bounded", async () => {
   await using hub = new ScriptedHub();
   await using recorder = new Recorder(hub.url, { maxQueueBytes: 2_000_000 });
   const { client } = recorder;
-  const text = "x".repeat(10_000);
+  const text = "x".repeat(10_050);
   const published = [];
   for (;;) {
     try {
@@ -342,7 +342,8 @@ Deno.test("a client drops an event that is too large for the hub and sends the o
   await using recorder = new Recorder(hub.url);
   const { client } = recorder;
   const first = await hub.next();
-  const published = ["a", "large", "b"].map((payload) => client.events.publish("n", envelope(payload)));
+  // The large event just fits a frame, so it is in no batch.
+  const published = ["a", "x".repeat(32_600), "b"].map((payload) => client.events.publish("n", envelope(payload)));
   published[1].catch(() => {});
   await first.next();
   first.close(1009);

@@ -100,6 +100,8 @@ for (const [from, stored] of STARTS) {
     await scene.stop();
     await scene.publish("b", "late", 2000);
     await scene.start();
+    // An attempt to connect from before the start would fail a new subscription.
+    assert.deepEqual(await takeTexts(events, 1), ["late"]);
     for (const [index, after = ""] of positions.entries()) {
       const rest = await Array.fromAsync(
         bus.subscribe(["a", "b"], { ...REJECT_ON_LOSS, from: { after }, until: "now" }),

@@ -4,6 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { Queue } from "../../../lib/platform/async/queue.ts";
+import { splitBatch } from "../../../lib/protocols/hub/batches.ts";
 import { toRecord } from "../../../lib/protocols/hub/envelope.ts";
 import { BATCH_PROTOCOL } from "../../../lib/protocols/hub/subprotocols.ts";
 import { within } from "../../support/deadline.ts";
@@ -14,6 +15,7 @@ export interface Asked {
   readonly id: string;
   readonly payload: unknown;
   readonly payload_base64?: string;
+  readonly producer?: object;
   readonly ref?: unknown;
 }
 
@@ -102,6 +104,8 @@ export class Peer {
   readonly protocols: readonly string[];
   /** The close event of the connection. */
   readonly closed: Promise<CloseEvent>;
+  /** The most messages that the client has sent in one frame. */
+  largestBatch = 0;
   readonly #socket: WebSocket;
   readonly #asked = new Coming<Asked>();
 
@@ -110,18 +114,19 @@ export class Peer {
     this.#socket = socket;
     this.protocols = protocols;
     socket.addEventListener("message", ({ data }) => {
-      const asked = JSON.parse(data);
-      if (asked.type !== "__accept") this.#asked.push(asked);
+      const messages = (splitBatch(data) ?? [data]).map((text) => JSON.parse(text));
+      this.largestBatch = Math.max(this.largestBatch, messages.length);
+      for (const asked of messages) if (asked.type !== "__accept") this.#asked.push(asked);
     });
     this.closed = new Promise((resolve) => socket.addEventListener("close", resolve));
   }
 
-  /** Returns the next frame of the client. */
+  /** Returns the next message of the client. */
   next(): Promise<Asked> {
     return this.#asked.next("a frame of the client");
   }
 
-  /** Returns the next frame, which must have this type. It skips an `__unsubscribe` before a `__subscribe`. */
+  /** Returns the next message, which must have this type. It skips an `__unsubscribe` before a `__subscribe`. */
   async expect(type: string): Promise<Asked> {
     const asked = await this.next();
     if (asked.type === "__unsubscribe" && type === "__subscribe") return await this.expect(type);
@@ -129,7 +134,7 @@ export class Peer {
     return asked;
   }
 
-  /** Number of received frames that the test has not read. */
+  /** Number of received messages that the test has not read. */
   get waiting(): number {
     return this.#asked.size;
   }

@@ -1,0 +1,72 @@
+/** Frames in which a client sends several messages. */
+import assert from "node:assert/strict";
+import { Spoke } from "../../../../lib/spoke/mod.ts";
+import { LocalHub } from "../local_hub.ts";
+import { OPCODE, RawWebSocket, type SentFrame } from "../raw_websocket.ts";
+import { ScriptedHub } from "../scripted_hub.ts";
+
+function createBatch(...messages: readonly unknown[]): SentFrame {
+  return {
+    opcode: OPCODE.text,
+    payload: messages.map((message) => `\x1e${JSON.stringify(message, null, 1)}`).join(""),
+  };
+}
+
+Deno.test("a hub checks each message of a batch by itself", async () => {
+  await using hub = await LocalHub.start("mem:", { maxMessageBytes: 200 });
+  using client = await RawWebSocket.connect(hub.port);
+  const events = ["x".repeat(100), "é".repeat(100), undefined, "é"].map((payload, ref) => ({
+    type: "n",
+    payload,
+    ref,
+  }));
+  await client.send(createBatch(...events));
+  const answers = (await client.take(4)).map(({ type, payload }) => `${payload.ref} ${payload.code ?? type}`);
+  assert.deepEqual(answers.sort(), ["0 __published", "1 refused", "2 invalid", "3 __published"]);
+});
+
+Deno.test("a hub refuses a batch that has too many messages or characters", async () => {
+  await using hub = await LocalHub.start();
+  using client = await RawWebSocket.connect(hub.port);
+  for (const [count, payload] of [[65, ""], [2, "x".repeat(16_384)]] as const) {
+    await client.send(createBatch(...Array(count).fill({ type: "n", payload })));
+    assert.deepEqual((await client.settled()).map(({ payload }) => payload.code), ["invalid"]);
+  }
+});
+
+Deno.test("a hub drops the rest of a batch once it has closed the connection", async () => {
+  await using hub = await LocalHub.start();
+  using client = await RawWebSocket.connect(hub.port);
+  using other = await RawWebSocket.connect(hub.port);
+  await other.subscribe("n");
+  const invalid = Array(50).fill(null);
+  await client.send(createBatch(...invalid), createBatch(...invalid, { type: "n", payload: "dropped" }));
+  assert.equal((await client.ending())?.code, 1008);
+  await other.say({ type: "n", payload: "next" });
+  assert.equal((await other.hear()).payload, "next");
+});
+
+Deno.test("a burst of short and long events arrives in order", async () => {
+  await using hub = await LocalHub.start();
+  await using spoke = new Spoke(hub.wsUrl);
+  const events = spoke.subscribe("n");
+  await events.ready;
+  const lengths = [...Array(200).keys(), 100_000, ...Array.from({ length: 150 }, (_, i) => [1, 32_450 + i]).flat()];
+  const payloads = lengths.map((length) => "\x1e\n".padEnd(length, "x"));
+  await Promise.all(payloads.map((payload) => spoke.publish("n", payload)));
+  for (const payload of payloads) assert.equal((await events.next()).value?.detail, payload);
+});
+
+Deno.test("a client sends waiting events in one frame, until the server refuses its size", async () => {
+  await using hub = new ScriptedHub();
+  await using spoke = new Spoke(hub.url);
+  const published = Promise.all([1, 2, 3].map((n) => spoke.publish("n", n)));
+  const first = await hub.next();
+  await first.next();
+  assert.equal(first.largestBatch, 3);
+  first.close(1009);
+  const second = await hub.next();
+  for (const n of [1, 2, 3]) assert.equal(await second.publish(), n);
+  assert.equal(second.largestBatch, 1);
+  await published;
+});

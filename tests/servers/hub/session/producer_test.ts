@@ -1,0 +1,69 @@
+/** The member `producer`, by which a hub recognizes the retries of a client. */
+import assert from "node:assert/strict";
+import { Tokens } from "../../../../lib/servers/hub/mod.ts";
+import { temporaryDirectory } from "../../../support/temporary.ts";
+import { LocalHub } from "../local_hub.ts";
+import { type Heard, RawWebSocket } from "../raw_websocket.ts";
+
+const FIRST = { id: "p", sequence: 0, oldest: 0 };
+
+/** Publishes an event on a new connection, and returns the payload of the answer. */
+async function publish(hub: LocalHub, members: object, token?: string): Promise<Heard> {
+  using client = await RawWebSocket.connect(hub.port, { headers: { Authorization: token ? `Bearer ${token}` : null } });
+  await client.say({ type: "n", payload: 1, ...members, ref: 1 });
+  return (await client.hear()).payload;
+}
+
+for (const bus of ["a database", "a bus that has only keys"]) {
+  Deno.test(`a hub on ${bus} stores one event for each token, producer and sequence`, async () => {
+    using directory = temporaryDirectory();
+    const database = `sqlite:${directory.path}/bus`;
+    await using upstream = bus === "a database" ? undefined : await LocalHub.start(database);
+    const tokens = await Tokens.parse("1 alice\n2 bob");
+    await using hub = await LocalHub.start(upstream?.wsUrl ?? database, { tokens, anonymous: true });
+    const ids = new Set<string>();
+    for (const token of ["1", "2", undefined]) {
+      for (const producer of [FIRST, { ...FIRST, sequence: 4095 }, { ...FIRST, id: "alice p" }]) {
+        const answer = await publish(hub, { producer }, token);
+        assert.deepEqual(await publish(hub, { producer }, token), answer);
+        ids.add(answer.at ?? assert.fail(answer.reason));
+      }
+    }
+    assert.equal(ids.size, 9);
+  });
+}
+
+Deno.test("a hub refuses an invalid producer", async () => {
+  await using hub = await LocalHub.start();
+  const changes = [
+    ...["", 5, "x".repeat(1001), "\ud83d"].map((id) => ({ id })),
+    ...["0", 0.5, 4096].map((sequence) => ({ sequence })),
+    ...[-1, 1, undefined].map((oldest) => ({ oldest })),
+  ];
+  for (const producer of [null, "p", ...changes.map((change) => ({ ...FIRST, ...change }))]) {
+    const { code, reason } = await publish(hub, { producer });
+    assert.equal(code, "invalid", JSON.stringify(producer));
+    assert.match(reason, /^"producer(\.id)?" takes/);
+  }
+});
+
+Deno.test("a hub refuses an event whose producer no longer awaits it", async () => {
+  using directory = temporaryDirectory();
+  await using hub = await LocalHub.start(`sqlite:${directory.path}/bus`);
+  await publish(hub, { producer: { ...FIRST, sequence: 1, oldest: 1 } });
+  assert.equal((await publish(hub, { producer: FIRST })).code, "conflict");
+});
+
+Deno.test("a hub ignores a producer beside a key or a delay, and on a bus without deduplication", async () => {
+  using directory = temporaryDirectory();
+  await using database = await LocalHub.start(`sqlite:${directory.path}/bus`);
+  await using memory = await LocalHub.start();
+  const ids = new Set<string>();
+  for (const deduplication_id of ["a", "b"]) {
+    for (const [hub, members] of [[database, { deduplication_id }], [database, { due: "1h" }], [memory, {}]] as const) {
+      const { at, reason } = await publish(hub, { producer: FIRST, ...members });
+      ids.add(at ?? assert.fail(reason));
+    }
+  }
+  assert.equal(ids.size, 6);
+});
