@@ -1,5 +1,4 @@
 /** A hub on SQLite as an application uses it, against Redis and JetStream with the same workload. */
-import { measureRate } from "../durable.ts";
 import { execute, median, quantile, type Row, runInterleaved, type Unit } from "../measure.ts";
 import { NATS_SERVER, requirePrograms } from "../peers.ts";
 import { readPeakMemoryMb } from "../process.ts";
@@ -27,7 +26,8 @@ const MEASURES: readonly [label: string, Unit, (round: Round) => number][] = [
   ["peak memory", "MB", ({ peakMemoryMb }) => peakMemoryMb],
 ];
 
-const PAYLOAD_SIZES = [["100 bytes", 100, 1000], ["2 KB", 2000, 1000], ["100 KB", 100_000, 200]] as const;
+const PAYLOAD_SIZES = [["100 bytes", 100], ["2 KB", 2000], ["100 KB", 100_000]] as const;
+const SINGLE_PUBLISHER_MS = 1000;
 
 /** Runs the benchmarks of an application. */
 export async function benchApplication(scratch: string): Promise<Row[]> {
@@ -69,11 +69,14 @@ async function compareSinglePublishers(scratch: string): Promise<Row[]> {
   await using hub = await startHubBroker(Deno.makeTempDirSync({ dir: scratch }));
   await using redis = await startRedisBroker(Deno.makeTempDirSync({ dir: scratch }));
   const rows: Row[] = [];
-  for (const [size, bytes, events] of PAYLOAD_SIZES) {
+  for (const [size, bytes] of PAYLOAD_SIZES) {
     const message = createMessage(0, bytes);
     const rate = (broker: Broker) => async () => {
       const publish = await broker.connectPublisher();
-      return await measureRate(() => publish(0, 0, message), 1, events);
+      const startedAt = performance.now();
+      let events = 0;
+      for (; performance.now() - startedAt < SINGLE_PUBLISHER_MS; events++) await publish(0, 0, message);
+      return events / (performance.now() - startedAt) * 1000;
     };
     const [value, theirs] = await runInterleaved(ROUNDS, rate(hub), rate(redis));
     rows.push({ label: `a single publisher, ${size}`, unit: "/s", value, baseline: ["Redis", theirs] });
