@@ -196,7 +196,8 @@ class GroupEvents implements BudgetedQueue {
       { length: Math.min(PAGE_SIZE, this.#lastSequence - position) },
       (_, at) => position + 1 + at,
     );
-    const events = sequences.flatMap((sequence) => this.#bySequence.get(sequence) ?? []).map(toEventHead);
+    const events = sequences.flatMap((sequence) => this.#bySequence.get(sequence) ?? [])
+      .map((event) => ({ ...toEventHead(event), bytes: event.payload.length }));
     return { events, removed: [], position: `${position + sequences.length}` };
   }
 

@@ -30,7 +30,13 @@ export interface JobSource {
 /** Hands jobs to the calls of `next()`, in the order of the calls. */
 export class WorkerJobs implements Jobs {
   readonly ready: Promise<void>;
+  /**
+   * Returns the number of jobs that the caller would take right after its one pending `next()`. A server sets this, so
+   * that a group can claim them together. Unlike more calls of `next()`, this demand can fall again.
+   */
+  countSpareCapacity: (() => number) | undefined;
   readonly #source: JobSource;
+  readonly #prefetched: Job[] = [];
   readonly #pendingReads: PendingRead[] = [];
   readonly #cancelled = new AbortController();
   /** Aborted when the worker is cancelled or has failed. */
@@ -61,6 +67,16 @@ export class WorkerJobs implements Jobs {
     return this.#pendingReads.length;
   }
 
+  /** Whether jobs wait for `next()`. The caller must take them, since no other worker can. */
+  get hasPrefetched(): boolean {
+    return this.#prefetched.length > 0;
+  }
+
+  /** Keeps a job for a later `next()`. Call it in the same task as the `deliver` that has met the demand. */
+  addPrefetched(job: Job): void {
+    if (!this.signal.aborted) this.#prefetched.push(job);
+  }
+
   /** Hands a job to the oldest pending `next()`. Without one, it releases the job. */
   deliver(job: Job): void {
     // The group releases the jobs of a worker that leaves.
@@ -86,6 +102,8 @@ export class WorkerJobs implements Jobs {
       return Promise.reject(error);
     }
     if (this.#leaving !== undefined) return Promise.resolve(DONE);
+    const job = this.#prefetched.shift();
+    if (job !== undefined) return Promise.resolve({ done: false, value: job });
     return new Promise((resolve, reject) => {
       this.#pendingReads.push({ resolve, reject });
       this.#source.onDemand();
@@ -101,6 +119,7 @@ export class WorkerJobs implements Jobs {
   async #leave(): Promise<void> {
     this.#callerSignal?.removeEventListener("abort", this.#cancel);
     for (const pendingRead of this.#pendingReads.splice(0)) pendingRead.resolve(DONE);
+    this.#prefetched.length = 0;
     this.#cancelled.abort();
     await this.#source.leave();
   }

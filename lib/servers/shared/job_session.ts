@@ -16,6 +16,7 @@ import type { Bus } from "../../core/bus/bus.ts";
 import { isAnswer, isLost, type Job, type JobAction, type JobLease, type SettleResult } from "../../core/work/job.ts";
 import { WORKER_LOST_REASON } from "../../core/work/outcomes.ts";
 import type { Jobs, WorkRequest } from "../../core/work/work.ts";
+import { WorkerJobs } from "../../core/work/worker_jobs.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import type { Access } from "../auth/access.ts";
 import { formatClientName } from "../auth/client_access.ts";
@@ -34,6 +35,8 @@ export interface JobClient {
   readonly address?: string;
   /** Returns the client's present permissions; `undefined` stands for all. */
   access?(): Access | undefined;
+  /** Returns the number of jobs that the client wants to have at once. The bus may prefetch up to that many. */
+  capacity?(): number;
 }
 
 /** A job, and its name in the session. */
@@ -49,6 +52,8 @@ export class JobSession {
   readonly #jobs: Jobs;
   /** The unanswered jobs by name, without their payloads. A client can keep thousands for as long as it likes. */
   readonly #activeJobs = new Map<string, Job>();
+  /** The names of the jobs whose answers the bus has yet to record. */
+  readonly #answeredNames = new Set<string>();
   /** Prefix of the names. A client that reconnects must not answer a new job by the name of an old one. */
   readonly #namePrefix = crypto.randomUUID().slice(0, 8);
   #takenCount = 0;
@@ -68,6 +73,8 @@ export class JobSession {
     const worker = [client?.access?.()?.name, options.worker ?? client?.name].filter(Boolean).join(" ");
     const proxyOptions = client && { worker, address: client.address, proxy: true };
     this.#jobs = bus.work(group, filters, { ...options, ...proxyOptions });
+    const capacity = client?.capacity;
+    if (capacity && this.#jobs instanceof WorkerJobs) this.#jobs.countSpareCapacity = () => capacity() - this.size - 1;
   }
 
   /** Resolves once the group exists. Rejects if the worker could not join. */
@@ -82,7 +89,12 @@ export class JobSession {
 
   /** Number of unanswered jobs. */
   get size(): number {
-    return this.#activeJobs.size;
+    return this.#activeJobs.size - this.#answeredNames.size;
+  }
+
+  /** Whether the bus has claimed jobs that wait for {@linkcode take}. */
+  get hasPrefetched(): boolean {
+    return this.#jobs instanceof WorkerJobs && this.#jobs.hasPrefetched;
   }
 
   /** Whether the session holds a job. */
@@ -131,8 +143,13 @@ export class JobSession {
   #registerJob(job: Job): string {
     const name = `${this.#namePrefix}-${++this.#takenCount}`;
     this.#activeJobs.set(name, job);
-    job.signal.addEventListener("abort", () => isLost(job) && this.#activeJobs.delete(name));
+    job.signal.addEventListener("abort", () => isLost(job) && this.#forgetJob(name));
     return name;
+  }
+
+  #forgetJob(name: string): void {
+    this.#activeJobs.delete(name);
+    this.#answeredNames.delete(name);
   }
 
   /**
@@ -143,15 +160,17 @@ export class JobSession {
   async settle(name: string, action: JobAction): Promise<SettleResult> {
     const job = this.#activeJobs.get(name);
     if (job === undefined) return "lost";
+    if (isAnswer(action)) this.#answeredNames.add(name);
     try {
       await job.perform(action);
     } catch (error) {
+      if (isAnswer(action)) this.#answeredNames.delete(name);
       // The signal of a cancelled job cannot report a loss any more.
       if (!job.signal.aborted) throw error;
-      this.#activeJobs.delete(name);
+      this.#forgetJob(name);
       return "lost";
     }
-    if (isAnswer(action)) this.#activeJobs.delete(name);
+    if (isAnswer(action)) this.#forgetJob(name);
     else if (job.signal.aborted) return isLost(job) ? "lost" : "cancelled";
     return "ok";
   }
@@ -159,6 +178,7 @@ export class JobSession {
   /** Leaves the group, and gives the jobs back without counting their attempts. */
   async close(): Promise<void> {
     this.#activeJobs.clear();
+    this.#answeredNames.clear();
     await this.#jobs.return();
   }
 

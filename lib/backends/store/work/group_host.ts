@@ -26,9 +26,15 @@ export interface GroupCursor {
   readonly position: string;
 }
 
+/** An event that may become a job. */
+export interface BacklogEvent extends EventHead {
+  /** The size of its payload, if the host knows it. */
+  readonly bytes?: number;
+}
+
 /** Some events after a position. Their topics may not match, and they may have become jobs before. */
 export interface EventPage {
-  readonly events: readonly EventHead[];
+  readonly events: readonly BacklogEvent[];
   /** The events that were removed before they became jobs. */
   readonly removed: readonly EventHead[];
   /** The position after both. */

@@ -152,7 +152,7 @@ export class StoredGroups implements WorkGroups {
       if (states.includes("waiting")) {
         await this.#host.update();
         for await (const events of this.#readBacklog(client, group)) {
-          for (const event of events) jobs.set(event.id, { ...event, state: "waiting", failures: 0 });
+          for (const { id, time, topic } of events) jobs.set(id, { id, time, topic, state: "waiting", failures: 0 });
         }
       }
       for (const state of new Set(states.flatMap((state) => STORED_STATES[state]))) {

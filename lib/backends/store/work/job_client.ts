@@ -66,6 +66,13 @@ export class JobClient {
     return group && { after: group.position, page: this.#host.readNextPage(group) };
   }
 
+  /** Whether only a new event could give a claim anything to do. */
+  isDrained(name: string): boolean {
+    const sql = `SELECT 1 FROM groups WHERE name = ? AND clock <= ? AND NOT EXISTS (
+      SELECT 1 FROM jobs WHERE name = groups.name AND state IN ('waiting', 'retrying', 'blocked'))`;
+    return this.sql.get(sql, name, Date.now() + MAX_SKEW_MS) !== undefined;
+  }
+
   /** Returns the groups in which a worker might get a job now, apart from new events. */
   listReadyGroups(): string[] {
     const now = Date.now();

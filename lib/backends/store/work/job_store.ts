@@ -54,7 +54,7 @@ import { BusError } from "../../../platform/errors/bus_error.ts";
 import { applyCommands, type Command, type Outcome } from "../../../platform/sqlite/group_commit.ts";
 import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
 import { formatEpochMs, MAX_SKEW_MS } from "../../../platform/time/clock.ts";
-import type { EventPage, GroupCursor, GroupHost } from "./group_host.ts";
+import type { BacklogEvent, EventPage, GroupCursor, GroupHost } from "./group_host.ts";
 
 const GROUP_COLUMN = "name TEXT NOT NULL REFERENCES groups ON DELETE CASCADE";
 
@@ -74,7 +74,7 @@ export const JOB_SCHEMA: readonly string[] = [
   `CREATE TABLE jobs (number INTEGER PRIMARY KEY AUTOINCREMENT, ${GROUP_COLUMN}, id TEXT NOT NULL, time TEXT NOT NULL,
     topic TEXT NOT NULL, state TEXT NOT NULL, lane TEXT, at INTEGER NOT NULL DEFAULT 0, worker INTEGER,
     attempts INTEGER NOT NULL DEFAULT 0, failures INTEGER NOT NULL DEFAULT 0, reason TEXT NOT NULL DEFAULT '',
-    UNIQUE (name, id)) STRICT`,
+    bytes INTEGER, UNIQUE (name, id)) STRICT`,
   "CREATE INDEX by_state ON jobs (name, state, at)",
   "CREATE INDEX by_lane ON jobs (name, lane) WHERE lane NOT NULL",
   // A running attempt has a row only once it has output.
@@ -91,6 +91,10 @@ export const JOB_SCHEMA: readonly string[] = [
 
 /** Number of attempts that a job remembers. */
 const MAX_STORED_ATTEMPTS = 25;
+
+/** A claim stops prefetching at this many jobs, or bytes for one worker. A slow client keeps its jobs from others. */
+const MAX_PREFETCH_JOBS = 128;
+const MAX_PREFETCH_BYTES = 256 * 1024;
 
 /** Number of forgotten events that one sweep step checks against the bus. */
 const SWEEP_BATCH_SIZE = 16;
@@ -143,6 +147,8 @@ export interface JobRow extends EventHead {
   readonly attempts: number;
   readonly failures: number;
   readonly reason: string;
+  /** The size of its payload, if that is known. */
+  readonly bytes: number | null;
 }
 
 /** Why a worker gets no job: the group is empty until an event arrives, or its jobs must wait. */
@@ -174,6 +180,14 @@ export interface Backlog {
   readonly after: string;
   /** `undefined` if there were none. */
   readonly page: EventPage | undefined;
+}
+
+/** The jobs that a worker wants. */
+export interface Demand {
+  readonly worker: number;
+  readonly jobs: number;
+  /** Number of further jobs that it takes while their payloads are small. */
+  readonly prefetch: number;
 }
 
 /** The result of a claim. */
@@ -402,12 +416,12 @@ export class JobStore {
     return true;
   }
 
-  #addJobs(group: Group, events: readonly EventHead[]): void {
-    for (const { id, time, topic: decoded } of selectNewEvents(this.#sql, group, events)) {
+  #addJobs(group: Group, events: readonly BacklogEvent[]): void {
+    for (const { id, time, topic: decoded, bytes = null } of selectNewEvents(this.#sql, group, events)) {
       const topic = encodeTopic(decoded);
       const { state, lane } = this.#chooseQueueState(group, topic);
-      const sql = "INSERT INTO jobs (name, id, time, topic, state, lane) VALUES (?, ?, ?, ?, ?, ?)";
-      this.#sql.run(sql, group.name, id, time, topic, state, lane);
+      const sql = "INSERT INTO jobs (name, id, time, topic, state, lane, bytes) VALUES (?, ?, ?, ?, ?, ?, ?)";
+      this.#sql.run(sql, group.name, id, time, topic, state, lane, bytes);
     }
   }
 
@@ -420,17 +434,20 @@ export class JobStore {
 
   // Attempts.
 
-  /**
-   * Begins attempts of the next jobs of a group.
-   *
-   * @param workers The number of a worker appears once for each job that it wants.
-   */
-  claim(name: string, workers: readonly number[], backlog: Backlog | undefined): Claim {
+  /** Begins attempts of the next jobs of a group. Workers prefetch in turn, once all other demand is met. */
+  claim(name: string, demands: readonly Demand[], backlog: Backlog | undefined): Claim {
     const claim: Claim = { jobs: [] };
-    for (const worker of workers) {
-      const next = this.#claimNextJob(name, worker, (group) => this.#enqueueNextPage(group, backlog, claim));
-      if (next.type !== "job") return { ...claim, noJob: next };
-      claim.jobs.push(next.job);
+    const turns = demands.map((demand) => ({ ...demand, bytes: 0 }));
+    for (const turn of turns) {
+      for (let count = 0; count < turn.jobs; count++) {
+        const next = this.#claimNextJob(name, turn.worker, (group) => this.#enqueueNextPage(group, backlog, claim));
+        if (next.type !== "job") return { ...claim, noJob: next };
+        claim.jobs.push(next.job);
+        turn.bytes += next.job.bytes ?? Infinity;
+      }
+      if (turn.prefetch > 0 && turn.bytes < MAX_PREFETCH_BYTES && claim.jobs.length < MAX_PREFETCH_JOBS) {
+        turns.push({ ...turn, jobs: 1, prefetch: turn.prefetch - 1 });
+      }
     }
     return claim;
   }
@@ -715,9 +732,9 @@ export function countWorkers(sql: Sqlite, name: string): number {
 export function selectNewEvents(
   sql: Sqlite,
   group: GroupCursor,
-  events: readonly EventHead[],
+  events: readonly BacklogEvent[],
   upTo = Number.MAX_SAFE_INTEGER,
-): EventHead[] {
+): BacklogEvent[] {
   const isSelected = compileSelector(group);
   const selected = events.filter(({ topic }) => isSelected(topic));
   return sql.all<{ key: number }>(

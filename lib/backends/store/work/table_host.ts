@@ -17,7 +17,7 @@ import { createFile, createLockFile, inheritPermissions } from "../../../platfor
 import { isDiskFull } from "../../../platform/runtime/errors.ts";
 import { formatTime, systemClock } from "../../../platform/time/clock.ts";
 import { type EventTable, type IdFormat, ROWS_PER_PAGE } from "../event_table.ts";
-import type { EventPage, GroupCursor, GroupListener, ProcessLock } from "./group_host.ts";
+import type { BacklogEvent, EventPage, GroupCursor, GroupListener, ProcessLock } from "./group_host.ts";
 import { GroupPosition } from "./group_position.ts";
 
 /** Age at which the file of a lock is touched, in milliseconds. Programs that clean `/tmp` remove old files. */
@@ -63,10 +63,10 @@ export abstract class TableHost {
         limit: ROWS_PER_PAGE,
       });
       if (rows.length === 0) return undefined;
-      const page = { events: new Array<EventHead>(), removed: new Array<EventHead>() };
-      for (const { id, seq, removed, topic = this.#ids.parseTopic?.(id) ?? "" } of rows) {
+      const page = { events: new Array<BacklogEvent>(), removed: new Array<BacklogEvent>() };
+      for (const { id, seq, removed, bytes, topic = this.#ids.parseTopic?.(id) ?? "" } of rows) {
         if (position.excludes(id, seq)) continue;
-        page[removed > 0 ? "removed" : "events"].push({ id, time: this.#ids.parseTime(id), topic });
+        page[removed > 0 ? "removed" : "events"].push({ id, time: this.#ids.parseTime(id), topic, bytes });
       }
       return {
         ...page,

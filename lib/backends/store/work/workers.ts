@@ -247,7 +247,7 @@ export class Workers {
           const { claimed, noJob } = await this.#claimJobs(group, client);
           for (const job of claimed) {
             // A thousand workers may wait, and it takes 5 ms to read 10 MiB.
-            if (isTimeSliceOver()) await yieldToEventLoop();
+            if (job.worker.jobs.demand > 0 && isTimeSliceOver()) await yieldToEventLoop();
             this.#deliver(job, client);
           }
           if (noJob?.type === "wait") waitMs = Math.min(noJob.until - Date.now(), POLL_INTERVAL_MS);
@@ -260,26 +260,34 @@ export class Workers {
     }
   }
 
-  /** Claims a job for each pending `next()`. `noJob` is the reason if there are too few. */
+  /** Claims a job for each pending `next()`, and returns them worker by worker. `noJob` is the reason if there are too few. */
   async #claimJobs(
     { name, workers }: LocalGroup,
     client: JobClient,
   ): Promise<{ claimed: ClaimedJob[]; noJob?: NoJob }> {
+    // A claim would take the write lock from the publishers, even if it found nothing.
+    const backlog = client.isDrained(name) ? client.readBacklog(name, 1) : undefined;
+    if (backlog !== undefined && backlog.page === undefined) return { claimed: [] };
     const takers: Omit<ClaimedJob, "row">[] = [];
     const sync = workers.values().some(({ syncs }) => syncs);
     // Count the demand as late as possible, so that one transaction serves all of it.
     const { jobs, noJob, missedId } = await client.changes.run("claim", () => {
       for (const worker of workers) {
         const { member, jobs, isReady } = worker;
-        if (!isReady || member === undefined) continue;
-        for (let demand = jobs.demand; demand > 0; demand--) takers.push({ worker, member });
+        if (isReady && member !== undefined && jobs.demand > 0) takers.push({ worker, member });
       }
-      return [name, takers.map(({ member }) => member.number), client.readBacklog(name, takers.length)];
+      const demands = takers.map(({ worker: { jobs }, member }) => (
+        { worker: member.number, jobs: jobs.demand, prefetch: Math.max(0, jobs.countSpareCapacity?.() ?? 0) }
+      ));
+      const total = demands.reduce((sum, { jobs, prefetch }) => sum + jobs + prefetch, 0);
+      return [name, demands, backlog ?? client.readBacklog(name, total)];
     }, { sync });
     if (missedId !== undefined) {
       warn({ message: `${this.#host.name}: events up to ${missedId} were removed before the group ${name} took them` });
     }
-    return { claimed: jobs.map((row, at) => ({ ...takers[at], row })), noJob };
+    const rows = Map.groupBy(jobs, ({ worker }) => worker);
+    const claimed = takers.flatMap((taker) => rows.get(taker.member.number)?.map((row) => ({ ...taker, row })) ?? []);
+    return { claimed, noJob };
   }
 
   #deliver({ worker, member, row }: ClaimedJob, client: JobClient): void {
@@ -296,6 +304,8 @@ export class Workers {
       // The end of a job may let another one begin.
       group.wakeup.notify();
       await recorded.catch(this.#throwGroupError);
+      // Before the commit, the group may have looked drained.
+      if (answer.type !== "done") group.wakeup.notify();
       if (this.#runningJobs.get(row.number) === running) this.#runningJobs.delete(row.number);
     };
     const running = { id: row.id, worker, stop: new AbortController() };
@@ -305,16 +315,16 @@ export class Workers {
       answer(event).catch((error) => jobs.fail(error));
       return;
     }
-    jobs.deliver(
-      new Job(event, {
-        group: group.name,
-        attempt: row.failures + 1,
-        signal: running.stop.signal,
-        answer,
-        extend: () => Promise.resolve(),
-        log: (output) => client.changes.run("log", [row, output, member.options], { sync }),
-      }),
-    );
+    const job = new Job(event, {
+      group: group.name,
+      attempt: row.failures + 1,
+      signal: running.stop.signal,
+      answer,
+      extend: () => Promise.resolve(),
+      log: (output) => client.changes.run("log", [row, output, member.options], { sync }),
+    });
+    if (jobs.demand > 0) jobs.deliver(job);
+    else jobs.addPrefetched(job);
   }
 
   /** Returns the event of a job, or the answer if it cannot be read. */

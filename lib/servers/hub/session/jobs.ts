@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { isLost, type JobAction } from "../../../core/work/job.ts";
+import { isAnswer, isLost, type JobAction } from "../../../core/work/job.ts";
 import {
   endExpiredSlice,
   isTimeSliceOver,
@@ -38,6 +38,8 @@ interface Worker {
   capacity: number;
   /** Wakes the loop that sends its jobs, if that waits for capacity. */
   readonly wakeup: Wakeup;
+  /** Resolves once the hub has replied to the client's latest answer. */
+  lastReply?: Promise<void>;
 }
 
 /** The jobs of one client. */
@@ -97,8 +99,10 @@ export class SessionJobs {
       name: `connection ${this.#session.id}`,
       address: this.#session.address,
       access: () => this.#session.access,
+      capacity: () => worker.capacity,
     };
-    const worker = { jobs: new JobSession(this.#context.bus, request, client), ref, capacity, wakeup: new Wakeup() };
+    const jobs = new JobSession(this.#context.bus, request, client);
+    const worker: Worker = { jobs, ref, capacity, wakeup: new Wakeup() };
     this.#workers.set(group, worker);
     this.#sendJobs(group, worker);
   }
@@ -109,7 +113,7 @@ export class SessionJobs {
       await worker.jobs.ready;
       this.#confirmWork(group, worker.ref);
       while (this.#isActive(worker)) {
-        if (worker.jobs.size < worker.capacity) await this.#sendJob(worker);
+        if (worker.jobs.size < worker.capacity || worker.jobs.hasPrefetched) await this.#sendJob(worker);
         else await worker.wakeup.wait();
         // A client can give its jobs back as fast as it gets them, and the bus reads each job again.
         if (isTimeSliceOver()) await yieldToEventLoop();
@@ -129,11 +133,14 @@ export class SessionJobs {
 
   async #sendJob(worker: Worker): Promise<void> {
     const { jobs } = worker;
+    const lastReply = jobs.hasPrefetched ? undefined : worker.lastReply;
     // Jobs wait for a slow client, as stored events do.
     await this.#session.waitForCapacity();
     const taken = await jobs.take();
     if (taken === undefined) throw new BusError("closed", `the work group ${jobs.request.group} was closed`);
     const { name, job } = taken;
+    // If the answer that has made room fails, the client still has that job.
+    await lastReply;
     // Live events and the jobs of other groups may have filled the queue meanwhile.
     for (let wait; (wait = this.#session.waitForCapacity() ?? yieldBeforeEncoding(job.payload.length)) !== undefined;) {
       await wait;
@@ -179,10 +186,13 @@ export class SessionJobs {
     };
     if (worker === undefined) return reportLoss();
     worker.capacity = capacity ?? worker.capacity;
-    worker.jobs.settle(name, action).then(
+    const reply = worker.jobs.settle(name, action).then(
       (outcome) => outcome === "lost" ? reportLoss() : this.#confirm("__answered", { ref, job: name }),
       (error) => this.#session.sendError(toErrorCode(error), formatPublicError(error), undefined, ref),
     ).finally(() => worker.wakeup.notify());
+    if (isAnswer(action)) worker.lastReply = reply;
+    // The claim of the next job shares the commit of this answer.
+    worker.wakeup.notify();
   }
 
   /**

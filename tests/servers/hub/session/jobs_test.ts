@@ -347,6 +347,30 @@ Deno.test("the hub queues few jobs for a client that reads slowly, so that other
   assert.equal(slowConsumers, 0);
 });
 
+Deno.test("the hub claims all small jobs that a client has room for at once", async () => {
+  await using hub = await Served.start();
+  const peer = await hub.connect();
+  await join(peer, { jobs: 0 });
+  const payloads = Array.from({ length: 110 }, (_, n) => `job ${n}`);
+  await hub.publish(...payloads);
+  await join(peer, { jobs: 100 });
+  assert.deepEqual((await peer.take(100)).map(({ payload }) => payload.event.payload), payloads.slice(0, 100));
+  const starts = (await hub.bus.groups.jobs("g", ["running"])).map(({ since }) => since);
+  assert.deepEqual(starts, Array(100).fill(starts[0]));
+});
+
+Deno.test("the hub claims few large jobs ahead for a client that does not read", async () => {
+  await using hub = await Served.start();
+  const slow = await hub.connect();
+  await join(slow, { jobs: 0 });
+  await hub.publish(...Array(100).fill("x".repeat(200_000)));
+  await join(slow, { jobs: 1000 });
+  await slow.hear();
+  assert.notEqual((await hub.counts())?.waiting, 0);
+  await using jobs = hub.bus.work("g");
+  await take(jobs);
+});
+
 Deno.test("a client that works in several groups receives large jobs of all of them", async () => {
   await using served = await Served.start();
   const peer = await served.connect();
