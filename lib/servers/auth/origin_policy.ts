@@ -48,8 +48,8 @@ export class OriginPolicy {
    *
    * @returns the reason to refuse it; `undefined` if the page may use the hub
    */
-  findViolation(request: Request): string | undefined {
-    const { protocol, host, hostname, origin: ownOrigin } = new URL(request.url);
+  findViolation(request: Request, url: URL): string | undefined {
+    const { protocol, host, hostname } = url;
     if (this.#loopback && !isLoopback(hostname) && !this.#allowedHosts.has(host)) {
       return `this hub is not ${JSON.stringify(host)}: connect to localhost; behind a tunnel or a proxy, ` +
         `start the hub with --allow-origin https://${host}, and with --tokens FILE to keep strangers out`;
@@ -62,7 +62,7 @@ export class OriginPolicy {
     if (origin === "null") {
       return "a page that is opened as a file has no origin, and may not talk to this hub: serve it by HTTP";
     }
-    if (origin !== null && origin !== ownOrigin && !this.#allowedOrigins.has(origin)) {
+    if (origin !== null && origin !== url.origin && !this.#allowedOrigins.has(origin)) {
       return `pages from ${JSON.stringify(origin)} may not talk to this hub, unless --allow-origin names it`;
     }
     return undefined;

@@ -242,6 +242,5 @@ function validateFilter(kind: string, filter: string): string {
  */
 export function hashToken(token: string): string {
   // Not `crypto.subtle`: if a client leaves while a handler waits, `Deno.serve` never closes its WebSocket.
-  const { createHash } = globalThis.process.getBuiltinModule("node:crypto");
-  return createHash("sha256").update(token).digest("hex");
+  return globalThis.process.getBuiltinModule("node:crypto").hash("sha256", token);
 }

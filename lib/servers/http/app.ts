@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { Buffer } from "node:buffer";
 import { TopicError } from "../../core/event/topic.ts";
 import { FilterError } from "../../core/filter/filter.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
@@ -60,7 +61,7 @@ export function createApp<Socket>(options: AppOptions): App<Socket> {
     if (!`${url.pathname}/`.startsWith(`${prefix}/`)) {
       throw new HttpError(404, `there is no ${url.pathname} here: each path begins with ${prefix}/`);
     }
-    const refusal = originPolicy.findViolation(request);
+    const refusal = originPolicy.findViolation(request, url);
     if (refusal !== undefined) {
       onRefused?.(refusal);
       throw new HttpError(403, refusal);
@@ -73,13 +74,13 @@ export function createApp<Socket>(options: AppOptions): App<Socket> {
     headers.set("x-frame-options", "sameorigin");
     // The response may have a `Vary` already, so add to it.
     for (const [name, value] of Object.entries(originPolicy.corsHeaders(request))) headers.append(name, value);
-  }, async ({ req }, next) => {
+  }, ({ req }, next) => {
     try {
       decodeURIComponent(req.path);
     } catch {
       throw new HttpError(400, "the path is not UTF-8 in percent-encoding; write a % as %25");
     }
-    await next();
+    return next();
   });
   return app;
 }
@@ -146,16 +147,20 @@ function toTextResponse({ status, message, headers }: HttpError): Response {
 /** Minimum bytes of a body that many responses share. The constructor of `Response` would copy it. */
 const MIN_SHARED_BODY_BYTES = 256 * 1024;
 
-const utf8 = new TextEncoder();
-
 /** Makes a response with a `Content-Length`, so that its body is not chunked. */
 export function createSizedResponse(
   body: string | Uint8Array,
   init: { readonly status?: number; readonly headers: Readonly<Record<string, string>> },
 ): Response {
-  const bytes = typeof body === "string" ? utf8.encode(body) : body;
-  const content = bytes.length < MIN_SHARED_BODY_BYTES ? new Uint8Array(bytes) : ReadableStream.from([bytes]);
-  return new Response(content, { ...init, headers: { ...init.headers, "content-length": String(bytes.length) } });
+  const length = Buffer.byteLength(body);
+  const headers = { ...init.headers, "content-length": String(length) };
+  // Deno takes a text in half the time of its bytes.
+  const content = typeof body === "string"
+    ? body
+    : length < MIN_SHARED_BODY_BYTES
+    ? new Uint8Array(body)
+    : ReadableStream.from([body]);
+  return new Response(content, { status: init.status, headers });
 }
 
 /** Returns a response that no cache may store. `type` is its media type. */

@@ -14,6 +14,7 @@ import { tryDecodeUtf8 } from "../../platform/encoding/bytes.ts";
 import { HttpError } from "../../platform/network/http_error.ts";
 import { errorMessage } from "../../platform/runtime/errors.ts";
 import { type MemoryBudget, ReassemblyBuffer } from "../../platform/runtime/memory_budget.ts";
+import { SMALL_BODY_BYTES } from "./transports/transport.ts";
 
 /** Begins the name of a header that is only for the event: `ollie-header-NAME`. */
 const HEADER_PREFIX = "ollie-header-";
@@ -137,7 +138,16 @@ export function createTooLargeError(maxBytes: number): HttpError {
 async function readBytes(request: Request, { maxBytes, memory }: BodyLimits): Promise<Uint8Array> {
   const createOverloadError = () =>
     new HttpError(503, "too much is being received at once: send it again later", { "retry-after": "5" });
-  if (Number(request.headers.get("content-length")) > maxBytes) throw createTooLargeError(maxBytes);
+  const createTruncationError = () => new HttpError(400, "the connection closed before the end of the body");
+  const length = Number(request.headers.get("content-length") ?? NaN);
+  if (length > maxBytes) throw createTooLargeError(maxBytes);
+  if (length <= SMALL_BODY_BYTES && !request.headers.has("transfer-encoding")) {
+    // This creates no stream, which is the most expensive part of a small request.
+    const bytes = await request.bytes().catch(() => Promise.reject(createTruncationError()));
+    // A middleware may have replaced the body, and kept the header.
+    if (bytes.length > maxBytes) throw createTooLargeError(maxBytes);
+    return bytes;
+  }
   const body = new ReassemblyBuffer(maxBytes, memory);
   // `for await` would release the reader, which creates two errors with their stacks: 5 % of the time of a POST.
   const reader = request.body?.getReader();
@@ -153,8 +163,7 @@ async function readBytes(request: Request, { maxBytes, memory }: BodyLimits): Pr
     return body.take();
   } catch (error) {
     await reader?.cancel().catch(() => {});
-    if (error instanceof HttpError) throw error;
-    throw new HttpError(400, "the connection closed before the end of the body");
+    throw error instanceof HttpError ? error : createTruncationError();
   } finally {
     body.clear();
   }

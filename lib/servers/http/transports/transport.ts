@@ -49,6 +49,9 @@ export interface HttpServer {
 /** How long the client of a WebSocket may send nothing, in milliseconds. It is pinged before. */
 export const IDLE_TIMEOUT_MS = 30_000;
 
+/** Maximum `Content-Length` of a body that a transport delivers in one piece. It needs no memory budget. */
+export const SMALL_BODY_BYTES = 8 * 1024;
+
 /** The reason for closing a WebSocket after that time. */
 export const PING_TIMEOUT_REASON = "the client did not answer a ping";
 

@@ -15,7 +15,14 @@ import { NodeStream } from "../../../platform/network/node_stream.ts";
 import { errorStack, hasCode } from "../../../platform/runtime/errors.ts";
 import { MemoryBudget, SendBufferBudget } from "../../../platform/runtime/memory_budget.ts";
 import { createSizedResponse } from "../app.ts";
-import { type Handler, type HttpServer, type HttpServerOptions, isWebSocketUpgrade, type Peer } from "./transport.ts";
+import {
+  type Handler,
+  type HttpServer,
+  type HttpServerOptions,
+  isWebSocketUpgrade,
+  type Peer,
+  SMALL_BODY_BYTES,
+} from "./transport.ts";
 import { CLIENT_TIMEOUT_MS, isTransferTooSlow, type WsSocket, WsUpgrader } from "./ws_socket.ts";
 
 /** How long a connection stays open for another request, and how long its client may read nothing, in milliseconds. */
@@ -308,15 +315,31 @@ function toRequest(incoming: IncomingMessage, isSecure: boolean, signal: AbortSi
       headers: rawHeaders.flatMap((name, index): [string, string][] =>
         index % 2 === 0 ? [[name, rawHeaders[index + 1]]] : []
       ),
-      // A handler that cancels the body may still respond.
-      body: method === "GET" || method === "HEAD"
-        ? undefined
-        : ReadableStream.from(incoming.iterator({ destroyOnReturn: false })),
+      body: method === "GET" || method === "HEAD" ? undefined : toBody(incoming),
       signal,
     });
   } catch {
     return undefined;
   }
+}
+
+function toBody(incoming: IncomingMessage): BodyInit {
+  const length = Number(incoming.headers["content-length"] ?? Infinity);
+  if (length <= SMALL_BODY_BYTES && incoming.complete) return incoming.read() ?? new Uint8Array();
+  // A handler that cancels the body may still respond.
+  const chunks = incoming.iterator({ destroyOnReturn: false });
+  return ReadableStream.from(length <= SMALL_BODY_BYTES ? joinChunks(chunks, length) : chunks);
+}
+
+/** A client can send each byte by itself, and a list of such chunks would take hundreds of times their size. */
+async function* joinChunks(chunks: AsyncIterable<Uint8Array>, length: number): AsyncGenerator<Uint8Array> {
+  const body = new Uint8Array(length);
+  let offset = 0;
+  for await (const chunk of chunks) {
+    body.set(chunk, offset);
+    offset += chunk.length;
+  }
+  yield body.subarray(0, offset);
 }
 
 /** Makes the response to a request for a WebSocket that the handler refuses. It is the last one of its connection. */

@@ -52,6 +52,11 @@ class Scene implements AsyncDisposable {
       const text = await request.text().catch(() => undefined);
       return createSizedResponse(`got ${text}\n`, { status: text === undefined ? 400 : 200, headers: {} });
     }
+    if (pathname === "/chunks") {
+      this.asked.resolve();
+      const chunks = await Array.fromAsync(request.body ?? [], ({ length }) => length);
+      return createSizedResponse(`got ${chunks}\n`, { headers: {} });
+    }
     if (pathname === "/late") {
       this.asked.resolve();
       await new Promise((resolve) => request.signal.addEventListener("abort", resolve));
@@ -143,4 +148,12 @@ Deno.test("ws refuses a head of more than 32 KiB, and the first bytes of TLS or 
   await using scene = new Scene(serveOnWs);
   assert.match(await scene.ask(`GET /${"x".repeat(32_800)}`), /^HTTP\/1\.1 431 /);
   for (const start of ["\x16\x03\x01", "\x13\0\0\0"]) assert.match(await scene.ask(start), /^HTTP\/1\.1 400 /);
+});
+
+Deno.test("the transport ws joins the pieces of a small body, which has no memory budget", async () => {
+  await using scene = new Scene(serveOnWs);
+  const { connection, reader } = await scene.connect(`${post("/chunks", "Content-Length: 3", "Connection: close")}r`);
+  await scene.asked.promise;
+  await writeAll(connection, utf8.encode("ed"));
+  assert.match(new TextDecoder().decode(await reader.rest()), /got 3\n$/);
 });
