@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { quoteAddress } from "../core/bus/address.ts";
+import { parseDatabasePath, quoteAddress } from "../core/bus/address.ts";
 import type { Backend } from "../core/bus/backend.ts";
 import { BusError } from "../platform/errors/bus_error.ts";
 import { directory, type DirectoryOptions, parseDirectoryPath } from "./directory/backend.ts";
@@ -15,7 +15,7 @@ import type { NatsOptions } from "./nats/options.ts";
 import { ninep } from "./ninep/backend.ts";
 import { redis } from "./redis/backend.ts";
 import type { RedisOptions } from "./redis/options.ts";
-import { parseDatabasePath, sqlite } from "./sqlite/backend.ts";
+import { sqlite } from "./sqlite/backend.ts";
 
 /** Options of a bus that are not in its address. Each backend uses its own and ignores the others. */
 export type BusOptions = DirectoryOptions & NatsOptions & RedisOptions;

@@ -3,9 +3,8 @@
  *
  * @module
  */
-import { quoteAddress } from "../../core/bus/address.ts";
+import { parseDatabasePath } from "../../core/bus/address.ts";
 import type { Backend } from "../../core/bus/backend.ts";
-import { BusError } from "../../platform/errors/bus_error.ts";
 
 /** A SQLite database as a bus. */
 export const sqlite: Backend<{ readonly sync?: boolean }> = {
@@ -33,23 +32,3 @@ It keeps all events until ollie prune or the --retention of a server removes the
   open: async (address, { sync }) =>
     new (await import("./sqlite_bus.ts")).SqliteBus(parseDatabasePath(address), { sync }),
 };
-
-/**
- * Returns the path of a database.
- *
- * @param address `sqlite:FILE`
- * @throws {BusError} If it names no file.
- */
-export function parseDatabasePath(address: string): string {
-  const path = address.slice("sqlite:".length);
-  const createAddressError = (remedy: string) =>
-    new BusError("invalid", `${quoteAddress(address)} is not the address of a database: ${remedy}`);
-  if (path === ":memory:") throw createAddressError("for a bus in memory, write mem:");
-  if (path.startsWith("~/")) throw createAddressError("the shell leaves ~ as it is there; write $HOME in its place");
-  if (/\?\w+=/.test(path)) throw createAddressError("it takes no options; write sqlite:FILE alone");
-  // Other programs disagree on whether sqlite:///bus.db is in the root.
-  if (path === "" || path.startsWith("//")) {
-    throw createAddressError("write sqlite:bus.db, or sqlite:/var/lib/ollie/bus.db");
-  }
-  return path;
-}

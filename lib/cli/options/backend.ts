@@ -11,6 +11,7 @@ import { CA_OPTION } from "../../core/bus/ca_option.ts";
 import { findCaProblem } from "../../platform/network/certificates.ts";
 import { freezeProxySettings } from "../../platform/network/proxy.ts";
 import { preferBuiltInWebSocket } from "../../platform/network/websocket_client.ts";
+import { provideSqlite } from "../../platform/sqlite/sqlite.ts";
 import { disableWriterThread } from "../../platform/sqlite/writer_thread.ts";
 import { CommandError, UsageError } from "../errors.ts";
 import { listRequiredPermissions, type PermissionKind } from "../sandbox/permissions.ts";
@@ -76,6 +77,7 @@ export async function resolveAnyBus(
   const permissions = listRequiredPermissions(await findBackend(address).access(address));
   const { path, database } = locateBus(address);
   if (path !== undefined) return { permissions, path };
+  if (database !== undefined) provideSqlite(await import("node:sqlite"));
   const open = () => openBus(address, { ...options, sync: usage.sync });
   const bus = await open();
   return {

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { BusError } from "../../platform/errors/bus_error.ts";
 
 /**
  * Whether an address is certainly a path, because it does not begin like a scheme. Others can be paths, too: only the
@@ -46,4 +47,24 @@ function redactAfterScheme(rest: string): string {
   if (queryStart < 0) return rest.slice(loginEnd + 1);
   // Either the login has a question mark, or the query has an @. So each part may be a secret.
   return queryStart < loginEnd ? "…" : `${rest.slice(loginEnd + 1, queryStart + 1)}…`;
+}
+
+/**
+ * Returns the path of a database.
+ *
+ * @param address `sqlite:FILE`
+ * @throws {BusError} If it names no file.
+ */
+export function parseDatabasePath(address: string): string {
+  const path = address.slice("sqlite:".length);
+  const createAddressError = (remedy: string) =>
+    new BusError("invalid", `${quoteAddress(address)} is not the address of a database: ${remedy}`);
+  if (path === ":memory:") throw createAddressError("for a bus in memory, write mem:");
+  if (path.startsWith("~/")) throw createAddressError("the shell leaves ~ as it is there; write $HOME in its place");
+  if (/\?\w+=/.test(path)) throw createAddressError("it takes no options; write sqlite:FILE alone");
+  // Other programs disagree on whether sqlite:///bus.db is in the root.
+  if (path === "" || path.startsWith("//")) {
+    throw createAddressError("write sqlite:bus.db, or sqlite:/var/lib/ollie/bus.db");
+  }
+  return path;
 }

@@ -92,6 +92,14 @@ export function isCorrupt(error: unknown): boolean {
     matchesSqliteError(error, /malformed|not a database|unsupported file|constraint failed/);
 }
 
+/** `node:sqlite`. A bundler would move an import to the top of a page's script, which a browser then refuses. */
+let sqlite: { readonly DatabaseSync: typeof DatabaseSync } | undefined;
+
+/** Takes `node:sqlite` from a program that can import it. The other way, by the global `process`, takes 20 ms more. */
+export function provideSqlite(module: typeof sqlite): void {
+  sqlite = module;
+}
+
 /** An open database. Each statement is prepared once. No method waits for a lock: see {@linkcode isLocked}. */
 export class Sqlite {
   readonly #connection: DatabaseSync;
@@ -102,8 +110,7 @@ export class Sqlite {
    * @throws {Error} If this runtime has no SQLite.
    */
   constructor(location: string, { readOnly = false } = {}) {
-    // A bundler would move an import to the top of a page's script, which a browser then refuses.
-    const sqlite = globalThis.process?.getBuiltinModule?.("node:sqlite");
+    sqlite ??= globalThis.process?.getBuiltinModule?.("node:sqlite");
     if (sqlite === undefined) throw new Error("this runtime has no node:sqlite; use Deno, Bun, or Node 22.13 or later");
     this.#connection = new sqlite.DatabaseSync(location, { readOnly });
   }

@@ -159,6 +159,24 @@ Deno.test("a server loads only the interfaces that its command line names", asyn
   }
 });
 
+Deno.test("ollie pub loads neither a bus nor the global process for one event in a database", async () => {
+  using bundle = temporaryDirectory();
+  cpSync(BUNDLE, bundle.path, { recursive: true });
+  for (const path of globSync(`${bundle.path}/*.js`)) {
+    Deno.writeTextFileSync(
+      path,
+      Deno.readTextFileSync(path).replace(/^var AbstractBus =/m, 'console.log("bus"); $&')
+        .replace(/globalThis\.process(?=.*"node:sqlite")/, '(console.log("process"), $&)'),
+    );
+  }
+  for (const [option, loaded] of [["--data=red", []], ["--lines", ["bus"]]] as const) {
+    const args = [...getBundleArguments(bundle.path), "pub", option, `sqlite:${bundle.path}/bus.db`];
+    await using publisher = new Running([Deno.execPath(), "run", "--quiet", ...args]);
+    await publisher.closeInput();
+    assert.deepEqual([await publisher.stdout.rest(), (await publisher.status).code], [loaded, 0]);
+  }
+});
+
 Deno.test("a blocked server exits on a signal and removes its socket", async () => {
   using directory = temporaryDirectory();
   const path = `${directory.path}/s`;

@@ -120,30 +120,36 @@ export async function run(args: readonly string[]): Promise<number> {
   const address = parseTargetAddress("ollie pub", operands, values);
   const topic = operands[1] ?? values.topic ?? "event";
   checkTopic(topic);
-  const resolved = await resolveBus(address, backendFlags, {
-    isOneShot: !values.json && !values.lines,
-    publishesMany: values.json || values.lines,
-    sync: !values["no-sync"],
-  });
-  const sync = parseSync(values, resolved);
+  const publishesMany = values.json || values.lines;
+  const sync = !values["no-sync"];
+  const needsBus = publishesMany || values.cron !== undefined || Object.keys(backendFlags).length > 0;
+  const resolved = address.startsWith("sqlite:") && !needsBus
+    ? undefined
+    : await resolveBus(address, backendFlags, { isOneShot: !publishesMany, publishesMany, sync });
+  if (resolved !== undefined) parseSync(values, resolved);
+  const bus = resolved?.path === undefined ? resolved?.bus : undefined;
   if (values.json || (values.at ?? values.cron) !== undefined) (await loadTimeZone()).initTimeZone();
   const getTimingOptions = (values.in ?? values.at ?? values.cron) === undefined
     ? undefined
     : await loadTiming(topic, values);
   const isPlainEvent = headers === undefined && values.id === undefined && !values.json &&
     getTimingOptions === undefined;
-  const publisher = resolved.path === undefined ? resolved.bus : await openDirectory(resolved.path, isPlainEvent, sync);
-  const lines = values.json || values.lines ? await loadLines() : undefined;
-  const escapeId = values.verbose && resolved.path === undefined && Deno.stdout.isTerminal()
+  const publisher = resolved === undefined
+    ? await (await loadOptional()).openDatabase(address, sync)
+    : resolved.path === undefined
+    ? resolved.bus
+    : await openDirectory(resolved.path, isPlainEvent, sync);
+  const lines = publishesMany ? await (await loadOptional()).loadLines() : undefined;
+  const escapeId = values.verbose && resolved?.path === undefined && Deno.stdout.isTerminal()
     // A server chose the id, and could put control characters into it.
     ? (await import("../../../platform/encoding/printable.ts")).toPrintable
     : (id: string) => id;
-  dropPermissionsExcept(...resolved.permissions);
+  dropPermissionsExcept(...resolved?.permissions ?? ["read", "write"]);
 
   if (values.data === undefined) printStdinHint("ollie pub");
   let isFirst = true;
   const report = async (published: Published, payload: Uint8Array | string) => {
-    const missing = isFirst && resolved.path === undefined ? resolved.bus.capabilities.missingStream : undefined;
+    const missing = isFirst ? bus?.capabilities.missingStream : undefined;
     if (missing !== undefined) await warn(`published, but ${missing.address} keeps no events, since ${missing.reason}`);
     isFirst = false;
     if (payload.length > MAX_PAYLOAD_BYTES) {
@@ -162,7 +168,7 @@ export async function run(args: readonly string[]): Promise<number> {
     return 0;
   }
   const parse = values.json
-    ? await lines.createJsonParser(resolved.path === undefined ? resolved.bus : undefined)
+    ? await lines.createJsonParser(bus)
     : (payload: Uint8Array) => ({ topic, payload, headers, ...getTimingOptions?.() });
   await lines.publishLines(publisher, parse, report);
   // The publisher may still hold the last events.
@@ -285,8 +291,8 @@ async function loadTiming(topic: string, values: OptionValues<typeof options>): 
   return await parseTiming(topic, values);
 }
 
-function loadLines(): Promise<typeof import("./lines.ts")> {
-  return import(new URL("./lines.ts", import.meta.url).href);
+function loadOptional(): Promise<typeof import("./optional.ts")> {
+  return import(new URL("./optional.ts", import.meta.url).href);
 }
 
 async function warn(message: string): Promise<void> {
