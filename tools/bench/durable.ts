@@ -32,8 +32,7 @@ const CLIENTS = { WebSocket: connectWebSocket, POST: connectHttp, MQTT: connectM
 
 /** Runs the benchmarks of a hub on a disk. */
 export async function benchDurable(scratch: string): Promise<Row[]> {
-  const tokens = `${scratch}/tokens`;
-  const token = (await execute([...OLLIE, "token", "add", tokens, "bench"], { stderr: "null" })).trim();
+  const { tokens, token } = await createToken(scratch);
   const rows: Row[] = [];
   for (const [protocol, connect] of Object.entries(CLIENTS)) {
     for (const hasToken of [false, true]) {
@@ -56,6 +55,12 @@ export async function benchDurable(scratch: string): Promise<Row[]> {
     () => measure(Deno.makeTempDirSync({ dir: scratch }), connectWebSocket, [], undefined),
   );
   return [...rows, { label: "`Spoke`", unit: "/s", value, baseline: ["WebSocket", bare] }];
+}
+
+/** Creates a file of tokens in a directory. Its one token may do everything. */
+export async function createToken(directory: string): Promise<{ tokens: string; token: string }> {
+  const tokens = `${directory}/tokens`;
+  return { tokens, token: (await execute([...OLLIE, "token", "add", tokens, "bench"], { stderr: "null" })).trim() };
 }
 
 async function measure(
@@ -120,18 +125,28 @@ export function connectSpoke({ port, token }: Omit<Hub, "mqttPort">): Promise<Cl
   });
 }
 
+/** Opens a connection for each request in flight. `fetch` would take as much processor time as the hub. */
 export function connectHttp({ port, token }: Omit<Hub, "mqttPort">): Promise<Client> {
-  const client = Deno.createHttpClient({ poolMaxIdlePerHost: IN_FLIGHT });
-  const headers = token === undefined ? undefined : { authorization: `Bearer ${token}` };
-  // A text would get a content type, which is a header of the event.
-  const body = new TextEncoder().encode(PAYLOAD);
+  const authorization = token === undefined ? "" : `authorization: Bearer ${token}\r\n`;
+  const request = new TextEncoder().encode(
+    `POST /pub/color HTTP/1.1\r\nhost: localhost\r\n${authorization}content-length: ${PAYLOAD.length}\r\n\r\n${PAYLOAD}`,
+  );
+  const decoder = new TextDecoder();
+  const idle: { socket: Deno.Conn; buffer: Uint8Array }[] = [];
   return Promise.resolve({
     async publish() {
-      const response = await fetch(`http://127.0.0.1:${port}/pub/color`, { method: "POST", body, headers, client });
-      const answer = await response.text();
-      if (!response.ok) throw new Error(`cannot publish: the hub answered ${answer}`);
+      const { socket, buffer } = idle.pop() ?? { socket: await Deno.connect({ port }), buffer: new Uint8Array(1024) };
+      await socket.write(request);
+      for (let response = ""; !response.endsWith("}\n");) {
+        const count = await socket.read(buffer) ?? 0;
+        response += decoder.decode(buffer.subarray(0, count));
+        if (count === 0 || !response.startsWith("HTTP/1.1 201")) {
+          throw new Error(`cannot publish: the hub answered ${response}`);
+        }
+      }
+      idle.push({ socket, buffer });
     },
-    [Symbol.dispose]: () => client.close(),
+    [Symbol.dispose]: () => idle.forEach(({ socket }) => socket.close()),
   });
 }
 

@@ -6,9 +6,18 @@ import { createClient } from "@redis/client";
 import { SqliteBus } from "../../lib/backends/sqlite/mod.ts";
 import type { SubscribeOptions } from "../../mod.ts";
 import { OLLIE, Running } from "../../tests/support/ollie.ts";
-import { connectHttp, connectSpoke, connectWebSocket, measureRate } from "./durable.ts";
+import { connectHttp, connectSpoke, connectWebSocket, createToken, measureRate } from "./durable.ts";
 import { sleep } from "./interrupt.ts";
-import { execute, formatThousands, measureMs, measurePerSecond, median, type Row, runInterleaved } from "./measure.ts";
+import {
+  DENO_RUN,
+  execute,
+  formatThousands,
+  measureMs,
+  measurePerSecond,
+  median,
+  type Row,
+  runInterleaved,
+} from "./measure.ts";
 import { HONKER, installPythonPackage, NATS_SERVER, PEERS_DIRECTORY, requirePrograms } from "./peers.ts";
 import { readCpuMs } from "./process.ts";
 import { fillBus, LINE, TOPIC } from "./publisher.ts";
@@ -33,6 +42,7 @@ export async function benchSqlite(scratch: string): Promise<Row[]> {
     ...await compareServers(scratch),
     ...await compareLatency(scratch, honker),
     ...await comparePrograms(scratch, honker),
+    await compareStart(scratch),
   ];
 }
 
@@ -45,7 +55,7 @@ async function compareServers(disk: string): Promise<Row[]> {
     () => measureJetStream(createDirectory(), "always", 1, 100),
     () => measureJetStream(createDirectory(), "2m", 1, 100),
     () => measureRedis(createDirectory()),
-    () => measureHub(createDirectory(), connectHttp, 8, 30_000),
+    () => measureHub(createDirectory(), connectHttp, 8, 30_000, true),
     () => measureJetStream(createDirectory(), "always", 8, 8),
   );
   const row = { label: "a hub acknowledges over WebSocket, 100 in flight", unit: "/s", value: webSocket } as const;
@@ -55,18 +65,30 @@ async function compareServers(disk: string): Promise<Row[]> {
     { ...row, baseline: ["JetStream, a sync in two minutes", periodicSync] },
     { ...row, baseline: ["Redis, `appendfsync always`", redis] },
     { label: "the same from a `Spoke`", unit: "/s", value: spoke, baseline: ["WebSocket", webSocket] },
-    { label: "by POST, 8 connections", unit: "/s", value: post, baseline: [synced, syncAlwaysEightClients] },
+    {
+      label: "by POST with a token, 8 connections",
+      unit: "/s",
+      value: post,
+      baseline: [synced, syncAlwaysEightClients],
+    },
   ];
 }
 
-async function measureHub(directory: string, open: typeof connectHttp, inFlight: number, events: number) {
+async function measureHub(
+  directory: string,
+  open: typeof connectHttp,
+  inFlight: number,
+  events: number,
+  hasToken = false,
+) {
+  const { tokens, token } = await createToken(directory);
   await using hub = await Server.start(
-    [...OLLIE, "hub", "-l", "0", `sqlite:${directory}/bus.db`],
+    [...OLLIE, "hub", "-l", "0", ...hasToken ? ["--tokens", tokens] : [], `sqlite:${directory}/bus.db`],
     "stderr",
     {},
     "any core",
   );
-  using client = await open(hub);
+  using client = await open({ port: hub.port, token: hasToken ? token : undefined });
   return await measureRate(client.publish, inFlight, events);
 }
 
@@ -142,6 +164,16 @@ async function comparePrograms(disk: string, honker: readonly string[]): Promise
       baseline: ["a directory", await measureDisk(directory)],
     },
   ];
+}
+
+async function compareStart(disk: string): Promise<Row> {
+  const time = (...command: string[]) => () => measureMs(() => execute(command));
+  const [value, empty] = await runInterleaved(
+    51,
+    time(...OLLIE, "pub", "-d", "red", `sqlite:${disk}/single.db`, TOPIC),
+    time(...DENO_RUN, "--no-config", new URL("empty.ts", import.meta.url).pathname),
+  );
+  return { label: "`ollie pub`, one event", unit: "ms", value, baseline: ["empty Deno program", empty] };
 }
 
 /** Inserts rows with indexes on topic and time, with a sync for each hundred. */

@@ -1,13 +1,17 @@
 /**
- * Work groups in a directory: jobs a second through the API, beside huey and BullMQ; commands a second, beside `xargs`;
- * and the time until a worker receives a job. Each queue is filled first, and its jobs do nothing.
+ * Work groups: jobs a second in a directory and through a hub, beside huey and BullMQ; commands a second, beside
+ * `xargs`; and the time until a worker receives a job. Each queue is filled first and syncs, and its jobs do nothing.
  */
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import { Spoke, work } from "../../lib/spoke/mod.ts";
+import type { Jobs } from "../../mod.ts";
 import { OLLIE } from "../../tests/support/ollie.ts";
+import { createToken } from "./durable.ts";
 import { execute, measurePerSecond, median, quantile, type Row, runInterleaved } from "./measure.ts";
 import { HUEY, installNpmPackages, installPythonPackage, PEERS_DIRECTORY } from "./peers.ts";
 import { fillBus, TOPIC } from "./publisher.ts";
 import { startRedis } from "./redis.ts";
+import { Server } from "./server.ts";
 
 const JOBS = 5000;
 const COMMANDS = 1500;
@@ -31,24 +35,41 @@ async function compareWithQueues(scratch: string): Promise<Row[]> {
   await using redis = await startRedis(scratch);
   await fillBus(`${scratch}/bus`, JOBS);
   await using bus = new DirectoryBus(`${scratch}/bus`);
-  const rows: Row[] = [];
-  for (const concurrency of [1, 8]) {
+  const database = `sqlite:${scratch}/bus.db`;
+  await fillBus(database, JOBS);
+  const { tokens, token } = await createToken(scratch);
+  await using hub = await Server.start(
+    [...OLLIE, "hub", "-l", "0", "--tokens", tokens, database],
+    "stderr",
+    {},
+    "any core",
+  );
+  await using spoke = new Spoke(`ws://127.0.0.1:${hub.port}/`, { token });
+  const [hubRows, directoryRows]: Row[][] = [[], []];
+  for (const concurrency of [1, 8, 64]) {
     const peer = async (...command: string[]) =>
       Number(await execute([...command, `${JOBS}`, `${concurrency}`], { env }));
-    const [value, huey, bullmq] = await runInterleaved(
+    const onDirectory = concurrency > 8 ? [] : [
+      (round: number) => measureJobRate(bus.work(`${concurrency}-${round}`, TOPIC), concurrency),
+      (round: number) => peer("python3", `${PEERS_DIRECTORY}/huey_jobs.py`, `${scratch}/${concurrency}-${round}`),
+    ];
+    const [served, bullmq, value, huey] = await runInterleaved(
       ROUNDS,
-      (round) => measureJobRate(bus, `${concurrency}-${round}`, concurrency),
-      (round) => peer("python3", `${PEERS_DIRECTORY}/huey_jobs.py`, `${scratch}/${concurrency}-${round}`),
+      (round) => measureJobRate(work(spoke, `${concurrency}-${round}`, TOPIC), concurrency),
       () => peer("node", `${PEERS_DIRECTORY}/bullmq.mjs`, packages, `${redis.port}`),
+      ...onDirectory,
     );
+    const baseline = ["BullMQ on Redis", bullmq] as const;
+    hubRows.push({ label: `jobs through a hub, ${concurrency} at a time`, unit: "/s", value: served, baseline });
+    if (onDirectory.length === 0) continue;
     const ours = { label: `jobs through the API, ${concurrency} at a time`, unit: "/s", value } as const;
-    rows.push({ ...ours, baseline: ["huey on SQLite", huey] }, { ...ours, baseline: ["BullMQ on Redis", bullmq] });
+    directoryRows.push({ ...ours, baseline: ["huey on SQLite", huey] }, { ...ours, baseline });
   }
-  return rows;
+  return [...hubRows, ...directoryRows];
 }
 
-async function measureJobRate(bus: DirectoryBus, group: string, concurrency: number): Promise<number> {
-  await using jobs = bus.work(group, TOPIC);
+async function measureJobRate(worker: Jobs, concurrency: number): Promise<number> {
+  await using jobs = worker;
   await jobs.ready;
   let started = 0;
   const handleJobs = async () => {

@@ -3,8 +3,11 @@ import { createRequire } from "node:module";
 import process from "node:process";
 
 const [packages, port, count, concurrency] = process.argv.slice(2);
-const { Queue, Worker } = createRequire(`${packages}/`)("bullmq");
+const require = createRequire(`${packages}/`);
+const { Queue, Worker } = require("bullmq");
+const Redis = require("ioredis");
 const connection = { host: "127.0.0.1", port: Number(port) };
+await new Redis(connection).config("SET", "appendfsync", "always");
 const name = crypto.randomUUID();
 // Ollie keeps the last thousand jobs, too.
 const opts = { removeOnComplete: 1000 };

@@ -8,7 +8,7 @@ import time
 from huey import SqliteHuey
 
 path, count, workers = sys.argv[1], int(sys.argv[2]), int(sys.argv[3])
-huey = SqliteHuey(filename=path)
+huey = SqliteHuey(filename=path, fsync=True)
 numbers = itertools.count(1)
 finished = threading.Event()
 
