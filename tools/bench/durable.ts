@@ -49,12 +49,14 @@ export async function benchDurable(scratch: string): Promise<Row[]> {
       rows.push({ label, unit: "/s", value, baseline: ["`--no-sync`", unsynced] });
     }
   }
-  const [value, bare] = await runInterleaved(
-    ROUNDS,
-    () => measure(Deno.makeTempDirSync({ dir: scratch }), connectSpoke, [], undefined),
-    () => measure(Deno.makeTempDirSync({ dir: scratch }), connectWebSocket, [], undefined),
-  );
-  return [...rows, { label: "`Spoke`", unit: "/s", value, baseline: ["WebSocket", bare] }];
+  for (const [label, clients, secret] of [["`Spoke`", 1], ["`Spoke`, with a token", 1, token], ["200 `Spoke`s", 200]] as const) {
+    const options = secret === undefined ? [] : ["--tokens", tokens];
+    const rate = (connect: typeof connectSpoke) => () =>
+      measure(Deno.makeTempDirSync({ dir: scratch }), connect, options, secret, clients);
+    const [value, bare] = await runInterleaved(ROUNDS, rate(connectSpoke), rate(connectWebSocket));
+    rows.push({ label, unit: "/s", value, baseline: ["WebSocket", bare] });
+  }
+  return rows;
 }
 
 /** Creates a file of tokens in a directory. Its one token may do everything. */
@@ -68,14 +70,17 @@ async function measure(
   connect: (hub: Hub) => Promise<Client>,
   options: readonly string[],
   token: string | undefined,
+  clientCount = 1,
 ): Promise<number> {
   // The writes of the last round would slow the syncs of this one.
   await execute(["sync", "-f", bus]);
   const mqttPort = await freePort();
   const command = [...OLLIE, "hub", "--listen", "127.0.0.1:0", "--mqtt", `${mqttPort}`, ...options, bus];
   await using server = await Server.start(command, "stderr", {}, "any core");
-  using client = await connect({ port: server.port, mqttPort, token });
-  return await measureRate(client.publish, IN_FLIGHT, EVENTS);
+  using connections = new DisposableStack();
+  const clients: Client[] = [];
+  while (clients.length < clientCount) clients.push(connections.use(await connect({ port: server.port, mqttPort, token })));
+  return await measureRate((slot) => clients[slot % clientCount].publish(), Math.max(IN_FLIGHT, clientCount), EVENTS);
 }
 
 /** Returns the events a second that are acknowledged with a number of them in flight, after a warm-up. */

@@ -9,7 +9,7 @@
  * DIR/id        the identity of the bus
  * DIR/via/      the buses that an event has been on, if a link has copied it
  * DIR/headers/  the headers of an event, if it has some
- * DIR/keys/     the deduplication ids of the last minutes; `deliveries/` has those that last for days
+ * DIR/keys/     the producers and deduplication ids of the last minutes; `deliveries/` has ids that last for days
  * DIR/later/    the delayed and the recurring events
  * DIR/work/     the work groups
  * DIR/cursors/  the paths of the subscribers' cursors

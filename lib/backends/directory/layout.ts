@@ -100,3 +100,8 @@ export function isNameInUse(busPath: string, name: string): boolean {
     ignoreNotFound(() => Deno.lstatSync(`${busPath}/${subdirectory}/${name}`)) !== undefined
   );
 }
+
+/** Returns the metadata of an event's file, if it is in `events/`. */
+export function statEvent(busPath: string, name: string): Deno.FileInfo | undefined {
+  return ignoreNotFound(() => Deno.lstatSync(`${busPath}/events/${name}`));
+}

@@ -1,5 +1,5 @@
 /**
- * The record of one producer in a directory or a database. A store writes it once for each group commit.
+ * The record of one producer in a database, which writes it once for each group commit.
  *
  * It lists each stored event, since the highest number would not do: an earlier event may have failed.
  *
@@ -27,12 +27,8 @@ export class ProducerProgress {
    * @throws {BusError} If the producer no longer awaits its result. It has then been delayed on an earlier connection.
    */
   find({ sequence }: ProducerSequence): string | undefined {
-    if (sequence >= this.#oldest) return this.#ids.get(sequence);
-    throw new BusError(
-      "conflict",
-      `cannot publish event ${sequence} of a producer that has finished all before ${this.#oldest}; ` +
-        "use a new id when the count begins again",
-    );
+    checkAwaited(sequence, this.#oldest);
+    return this.#ids.get(sequence);
   }
 
   /** Records the id of a new event. */
@@ -45,4 +41,14 @@ export class ProducerProgress {
   format(): string {
     return JSON.stringify([this.#oldest, ...this.#ids.entries().filter(([sequence]) => sequence >= this.#oldest)]);
   }
+}
+
+/** @throws {BusError} With the code `conflict`, if an event is before the oldest one that its producer awaits. */
+export function checkAwaited(sequence: number, oldest: number): void {
+  if (sequence >= oldest) return;
+  throw new BusError(
+    "conflict",
+    `cannot publish event ${sequence} of a producer that has finished all before ${oldest}; ` +
+      "use a new id when the count begins again",
+  );
 }

@@ -38,9 +38,10 @@ import type { EventIndex } from "../index/event_index.ts";
 import { recordPruned, type Removal } from "../index/last_pruned.ts";
 import { refreshIndex, writeWhenUnlocked } from "../index/listing.ts";
 import { createMemoryIndex, findSharedIndexPath, tryOpenSharedIndex } from "../index/open.ts";
-import { checkSubdirectory, isNameInUse, type Subdirectory } from "../layout.ts";
+import { checkSubdirectory, isNameInUse, statEvent, type Subdirectory } from "../layout.ts";
 import { mayBeCopiedByLink, mayHaveHeaders } from "../name.ts";
-import { type DeduplicationWindow, removeStaleKeys } from "../publish/idempotency_key.ts";
+import type { DeduplicationWindow } from "../publish/key_file.ts";
+import { removeStaleKeys } from "../publish/stale_keys.ts";
 import { DirectoryGroupDatabase } from "../work/group_database.ts";
 
 /** Pause for each removed file, in milliseconds. A watch takes as long to handle the removal. */
@@ -164,7 +165,7 @@ class DirectoryPruning extends Pruner {
     await this.#removeOrphanFiles("recurring", (name) => name.startsWith(TEMPORARY_FILE_PREFIX));
     for (const subdirectory of ["via", "headers"] as const) {
       await this.#removeOrphanFiles(subdirectory, (name) => {
-        return ignoreNotFound(() => Deno.lstatSync(`${this.#busPath}/events/${name}`)) === undefined;
+        return statEvent(this.#busPath, name) === undefined;
       });
     }
     this.removalMs += this.timeSlice.busyMs - workedMsBefore;
@@ -301,7 +302,7 @@ class DirectoryPruning extends Pruner {
     }
     const workedMsBefore = this.timeSlice.busyMs;
     const removals = this.options.dryRun ? [] : slice.flatMap(({ id: name, seq }) => {
-      const info = ignoreNotFound(() => Deno.lstatSync(`${this.#busPath}/events/${name}`));
+      const info = statEvent(this.#busPath, name);
       return info === undefined ? [] : { name, seq, time: info.ctime?.getTime() ?? 0 };
     });
     const recordFailure = await this.#recordPruned(removals, index);

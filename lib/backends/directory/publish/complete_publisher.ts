@@ -1,5 +1,5 @@
 /**
- * Publishes into a directory with all options of an event: headers, the time of a copy, and a deduplication id.
+ * Publishes into a directory with all options of an event: headers, the time of a copy, a deduplication id, a producer.
  * `ollie pub` loads it only for these.
  *
  * @module
@@ -10,29 +10,32 @@ import { resolveRecurrence } from "../../../core/bus/publish/recurrence.ts";
 import { toPayloadBytes, validatePayload } from "../../../core/event/payload.ts";
 import { checkTopic } from "../../../core/event/topic.ts";
 import { isTimeSliceOver } from "../../../platform/async/event_loop.ts";
-import { Semaphore } from "../../../platform/async/semaphore.ts";
 import { ignoreNotFound } from "../../../platform/files/paths.ts";
-import { openRegularFile, readRegularFile } from "../../../platform/files/regular_file.ts";
+import { formatFileId, openRegularFile, readRegularFile } from "../../../platform/files/regular_file.ts";
 import { isOutOfDescriptors } from "../../../platform/runtime/errors.ts";
+import { formatTime } from "../../../platform/time/clock.ts";
 import { parseEpochNs } from "../../../platform/time/parse.ts";
 import { DirectoryDelayedEvents } from "../delayed/delayed_events.ts";
+import { statEvent } from "../layout.ts";
 import { formatName, ORIGINS } from "../name.ts";
 import { ABANDONED_FILE_AGE_MS, findOrigin, type NewEvent } from "./event_writer.ts";
-import { IdempotencyKey, removeStaleKeysIfDue } from "./idempotency_key.ts";
+import { KeyFile } from "./key_file.ts";
 import { DirectoryPublisher, type DirectoryPublisherOptions, type WriteOptions } from "./publisher.ts";
+import { removeStaleKeysIfDue } from "./stale_keys.ts";
 
 /** Maximum time to wait for a process that is alive and writes the same event, in milliseconds. It may be stopped. */
 const OTHER_WRITER_TIMEOUT_MS = 10_000;
 
-/** Maximum number of idempotency keys that are open at once. */
-const MAX_OPEN_KEYS = 64;
+/** Maximum number of key files that are open at once: those of two full batches. */
+const MAX_OPEN_KEYS = 200;
 
 /** Publishes into one directory, with all options. */
 export class CompletePublisher extends DirectoryPublisher {
   /** The delayed events of the directory. */
   readonly delayed: DirectoryDelayedEvents;
-  readonly #openKeySlots = new Semaphore(MAX_OPEN_KEYS);
-  readonly #keyLockMutex = new Semaphore(1);
+  /** The key files of the events that are queued or being written, by kind and id. */
+  readonly #keys = new Map<string, KeyFile>();
+  readonly #openKeys = new Set<KeyFile>();
 
   constructor(path: string, options: DirectoryPublisherOptions = {}) {
     super(path, options);
@@ -54,7 +57,7 @@ export class CompletePublisher extends DirectoryPublisher {
     const bytes = toPayloadBytes(topic, payload);
     const recurrence = resolveRecurrence(topic, options);
     const checkedOptions = { ...normalizePublishOptions(topic, options), sync: options.sync ?? this.sync };
-    const { due, time, deduplicationId } = checkedOptions;
+    const { due, time, deduplicationId, producer } = checkedOptions;
     if (recurrence !== undefined) {
       const { recurring } = this.delayed;
       return recurring.add(topic, validatePayload(topic, bytes), { ...checkedOptions, ...recurrence });
@@ -63,8 +66,9 @@ export class CompletePublisher extends DirectoryPublisher {
     const names = time === undefined
       ? this.generateNames(topic, checkedOptions)
       : this.#generateCopyNames(topic, bytes, parseEpochNs(time), checkedOptions);
-    if (deduplicationId === undefined) return this.write(topic, bytes, checkedOptions, { names });
-    return this.#publishDeduplicated(topic, bytes, names, { ...checkedOptions, deduplicationId });
+    const id = producer?.id ?? deduplicationId;
+    if (id === undefined) return this.write(topic, bytes, checkedOptions, { names });
+    return this.#publishOnce(topic, bytes, names, id, checkedOptions);
   }
 
   /** Yields the names that a copy may have. Without a deduplication id, returns that of an equal stored event. */
@@ -86,8 +90,8 @@ export class CompletePublisher extends DirectoryPublisher {
       const otherNames = otherOrigins.map((other) => formatName(timeNs, topic, other));
       const spellings = [name, ...otherNames];
       while (spellings.some((name) => this.writer.isStaged(name))) yield undefined;
-      if (isLikelyFree && !otherNames.some((name) => this.#statEvent(name))) yield name;
-      const existingNames = spellings.filter((name) => this.#statEvent(name));
+      if (isLikelyFree && !otherNames.some((name) => statEvent(this.path, name))) yield name;
+      const existingNames = spellings.filter((name) => statEvent(this.path, name));
       if (options.deduplicationId === undefined) {
         const duplicateName = existingNames.find((name) => this.#hasPayload(name, payload));
         if (duplicateName !== undefined) return duplicateName;
@@ -102,53 +106,47 @@ export class CompletePublisher extends DirectoryPublisher {
     }
   }
 
-  /** Publishes an event, unless one with the same deduplication id was published recently. */
-  async #publishDeduplicated(
+  /** Publishes an event, unless the file of its producer or deduplication id has it. */
+  async #publishOnce(
     topic: string,
     payload: Uint8Array,
     names: NewEvent["names"],
-    options: WriteOptions & { readonly deduplicationId: string },
+    id: string,
+    options: WriteOptions,
   ): Promise<Published> {
-    const { deduplicationId, time } = options;
-    // Enqueue before the key is locked, to preserve the order of the calls.
-    let lockedKey: IdempotencyKey | undefined;
-    let publishedName: string | undefined;
-    const opening = Promise.withResolvers<IdempotencyKey>();
-    const ready = opening.promise.then((key) => {
-      publishedName = key.findPublishedName(this.nextTimeNs(), (name) => this.#statEvent(name));
-      lockedKey = key;
-    });
-    // The writer reports the failure when the event reaches the head of the queue.
-    ready.catch(() => {});
-    const writing = this.write(topic, payload, options, {
-      ready,
-      names: {
-        next: () => {
-          if (lockedKey === undefined) return { value: undefined };
-          return publishedName === undefined ? names.next() : { done: true, value: publishedName };
-        },
-      },
-      onStaged: (name, file) =>
-        lockedKey?.recordName(name, time === undefined ? undefined : { now: this.nextTimeNs(), file: file.statSync() }),
-      syncFirst: async () => await (await opening.promise).sync(),
-    });
-    const committing = this.#openKeySlots.run(async () => {
-      // Keys are locked in order. Otherwise a later event with the same id could hold the key of an earlier one.
-      opening.resolve(
-        this.#keyLockMutex.run(() => IdempotencyKey.open(this.path, deduplicationId, options.deduplicationWindow)),
-      );
-      using key = await opening.promise;
-      await writing;
-      await key.commit(options.sync !== false);
-    });
-    await Promise.allSettled([writing, committing]);
-    await committing;
-    await removeStaleKeysIfDue(this.path, options.deduplicationWindow);
-    return await writing;
-  }
-
-  #statEvent(name: string): Deno.FileInfo | undefined {
-    return ignoreNotFound(() => Deno.lstatSync(`${this.path}/events/${name}`));
+    const { sequence = 0, oldest = 0 } = options.producer ?? {};
+    const kind = options.producer === undefined ? options.deduplicationWindow ?? "minutes" : "producer";
+    const mapKey = `${kind} ${id}`;
+    const key = this.#keys.get(mapKey) ?? new KeyFile(this.path, id, kind);
+    if (key.users++ === 0) this.#keys.set(mapKey, key);
+    let isClaimed = false;
+    // Only the head of the queue claims. So no lock is held for an event that waits, and processes cannot deadlock.
+    const next: typeof names.next = () => {
+      if (isClaimed) return names.next();
+      isClaimed = (key.isLocked || this.#openKeys.size < MAX_OPEN_KEYS) && key.tryClaim(sequence);
+      if (!isClaimed) return { value: undefined };
+      this.#openKeys.add(key);
+      const name = key.findPublishedName(sequence, this.nextTimeNs);
+      return name === undefined ? names.next() : { done: true, value: name };
+    };
+    const onStaged = (name: string, file: Deno.FsFile) => {
+      const copy = options.time && { time: formatTime(this.nextTimeNs()), fileId: formatFileId(file.statSync()) };
+      key.record({ name, sequence, oldest, isCommitted: false, ...copy });
+    };
+    try {
+      const naming = { ready: key.ready, names: { next }, onStaged, syncFirst: key.sync };
+      const published = await this.write(topic, payload, options, naming);
+      key.commit(sequence);
+      if (options.sync !== false) await key.sync();
+      return published;
+    } finally {
+      if (isClaimed) key.release(sequence);
+      if (!key.isLocked) this.#openKeys.delete(key);
+      if (--key.users === 0) {
+        this.#keys.delete(mapKey);
+        if (key.isNew) await removeStaleKeysIfDue(this.path, kind === "days" ? kind : "minutes");
+      }
+    }
   }
 
   /** Whether an event has this payload. An event that this process cannot read counts as another one. */

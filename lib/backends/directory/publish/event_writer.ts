@@ -141,7 +141,6 @@ export class EventWriter {
     for (let write; staged.length < MAX_BATCH_SIZE && (write = this.#queue.first) !== undefined;) {
       let name: string | undefined;
       try {
-        // A batch must not wait: its own events may hold the lock that this one needs.
         if (write.event.ready !== undefined && staged.length === 0) await write.event.ready;
         // Fail before the rename, so that a rejected event is not published.
         if (write.event.sync !== false && !this.#isBusSynced && staged.length === 0) this.#checkSyncable();
@@ -189,7 +188,8 @@ export class EventWriter {
   /** Rejects a write, and those in the queue that are chained to it. */
   #fail({ event, result }: PendingWrite, error: unknown): void {
     result.reject(error);
-    if (!event.isChained) return;
+    // A conflict is a stale retry, whose producer has had its result. The chain has the events of other clients, too.
+    if (!event.isChained || (error instanceof BusError && error.code === "conflict")) return;
     const queued = [...this.#queue];
     this.#queue.clear();
     for (const laterWrite of queued) {
