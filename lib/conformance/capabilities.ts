@@ -25,6 +25,8 @@ const INVALID_OPTIONS: typeof OPTIONS = [
   ["headers", { time: "yesterday" }],
   ["headers", { via: ["nowhere"] }],
   ["deduplication", { deduplicationId: "" }],
+  ["producers", { producer: { id: "counting", sequence: 4096, oldest: 0 } }],
+  ["producers", { producer: { id: "counting", sequence: 0, oldest: 0 }, deduplicationId: "short" }],
   ["scheduling", { due: "soon" }],
   ["scheduling", { due: "2100-01-01T00:00:00Z", deduplicationId: "short" }],
   ["scheduling", { cron: "often", timeZone: "UTC" }],
@@ -56,11 +58,20 @@ export function testCapabilities(backend: Backend): void {
       const [event] = await take(events, 1);
       assert.deepEqual([event.text(), event.headers, event.via], [payload, options.headers, options.via]);
       if (options.time !== undefined) assert.equal(event.originalTime ?? event.time, options.time);
-      if (options.deduplicationId !== undefined) assert.deepEqual(await publish(), published);
+      if ((options.deduplicationId ?? options.producer) !== undefined) assert.deepEqual(await publish(), published);
     }
     // A refused, repeated or scheduled event would come before this one.
     await bus.publish("n", "last");
     assert.equal((await take(events, 1))[0].text(), "last");
+  });
+
+  testOn(backend, "a bus with producers keeps the results from the oldest awaited event on", async (bus) => {
+    if (!bus.capabilities.producers) return;
+    const publish = (sequence: number, oldest: number) =>
+      bus.publish("n", "", { producer: { id: "p", sequence, oldest } });
+    const [, second, third] = await Promise.all([publish(0, 0), publish(1, 0), publish(2, 1)]);
+    await assert.rejects(publish(0, 0), { code: "conflict" });
+    assert.deepEqual([await publish(1, 0), await publish(2, 2)], [second, third]);
   });
 
   testOn(backend, "an empty list of buses is the same as none", async (bus) => {

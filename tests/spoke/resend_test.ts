@@ -6,29 +6,31 @@ import { MemoryBus, openBus } from "../../mod.ts";
 import { type Asked, ScriptedHub } from "../servers/hub/scripted_hub.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 
-Deno.test("a resent event is stored once, unless its publisher declines that", async () => {
-  using directory = temporaryDirectory();
-  await using bus = await openBus(`sqlite:${directory.path}/bus`);
-  await bus.publish("start", "");
-  await using hub = await serveHub(bus, { port: 0 });
-  let acknowledgements = 0;
-  const connect = () => {
-    const socket = new WebSocket(hub.url, "ollie.batch.v1");
-    socket.addEventListener("message", (event) => {
-      // Every other acknowledgement is lost.
-      if (!event.data.includes("__published") || ++acknowledgements % 2 === 0) return;
-      event.stopImmediatePropagation();
-      socket.close();
-    });
-    return socket;
-  };
-  await using spoke = new Spoke({ name: "the hub", canReconnect: true, connect });
-  await spoke.publish("n", 1);
-  await spoke.publish("n", 2);
-  await spoke.publish("n", 3, { deduplicationId: null });
-  const stored = bus.subscribe("n", { from: { last: 10 }, until: "now" });
-  assert.deepEqual(await Array.fromAsync(stored, (event) => event.text()), ["1", "2", "3", "3"]);
-});
+for (const [store, scheme] of [["a directory", ""], ["a database", "sqlite:"]]) {
+  Deno.test(`${store} stores a resent event once, unless its publisher declines that`, async () => {
+    using directory = temporaryDirectory();
+    await using bus = await openBus(`${scheme}${directory.path}/bus`);
+    await bus.publish("start", "");
+    await using hub = await serveHub(bus, { port: 0 });
+    let acknowledgements = 0;
+    const connect = () => {
+      const socket = new WebSocket(hub.url, "ollie.batch.v1");
+      socket.addEventListener("message", (event) => {
+        // Every other acknowledgement is lost.
+        if (!event.data.includes("__published") || ++acknowledgements % 2 === 0) return;
+        event.stopImmediatePropagation();
+        socket.close();
+      });
+      return socket;
+    };
+    await using spoke = new Spoke({ name: "the hub", canReconnect: true, connect });
+    await spoke.publish("n", 1);
+    await spoke.publish("n", 2);
+    await spoke.publish("n", 3, { deduplicationId: null });
+    const stored = bus.subscribe("n", { from: { last: 10 }, until: "now" });
+    assert.deepEqual(await Array.fromAsync(stored, (event) => event.text()), ["1", "2", "3", "3"]);
+  });
+}
 
 Deno.test("a hub that has just started takes an event although its upstream hub cannot deduplicate", async () => {
   await using memory = new MemoryBus();

@@ -49,7 +49,12 @@ export async function benchDurable(scratch: string): Promise<Row[]> {
       rows.push({ label, unit: "/s", value, baseline: ["`--no-sync`", unsynced] });
     }
   }
-  for (const [label, clients, secret] of [["`Spoke`", 1], ["`Spoke`, with a token", 1, token], ["200 `Spoke`s", 200]] as const) {
+  for (
+    const [label, clients, secret] of [["`Spoke`", 1], ["`Spoke`, with a token", 1, token], [
+      "200 `Spoke`s",
+      200,
+    ]] as const
+  ) {
     const options = secret === undefined ? [] : ["--tokens", tokens];
     const rate = (connect: typeof connectSpoke) => () =>
       measure(Deno.makeTempDirSync({ dir: scratch }), connect, options, secret, clients);
@@ -79,7 +84,9 @@ async function measure(
   await using server = await Server.start(command, "stderr", {}, "any core");
   using connections = new DisposableStack();
   const clients: Client[] = [];
-  while (clients.length < clientCount) clients.push(connections.use(await connect({ port: server.port, mqttPort, token })));
+  while (clients.length < clientCount) {
+    clients.push(connections.use(await connect({ port: server.port, mqttPort, token })));
+  }
   return await measureRate((slot) => clients[slot % clientCount].publish(), Math.max(IN_FLIGHT, clientCount), EVENTS);
 }
 

@@ -60,12 +60,14 @@ serveSandboxed<ServerSettings, ReadyReport>(async (settings, supervisor) => {
   const { commandName } = supervisor;
   const tokens = await readTokens(commandName, settings);
   // Do not wait for the bus once the server is stopped, since the bus may be unreachable for long.
-  const bus = await Promise.race([supervisor.openBus(), supervisor.stopped]);
-  if (bus === undefined) return;
+  const opened = await Promise.race([supervisor.openBus(), supervisor.stopped]);
+  if (opened === undefined) return;
+  const { bus, retention } = opened;
   await using interfaces = new Interfaces(commandName, bus, settings, {
     ...settings.options,
     tls: settings.files.tls,
     tokens,
+    retention,
   });
   const start = async () => {
     await connect(bus);

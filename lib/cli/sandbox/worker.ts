@@ -8,6 +8,7 @@ import { ensureBusDirectory } from "../../backends/directory/presence.ts";
 import { startRetention } from "../../backends/directory/prune/retention.ts";
 import { openBus } from "../../backends/open.ts";
 import { type BusOptions, findBackend, locateBus } from "../../backends/registry.ts";
+import type { Retention } from "../../backends/store/retention/retention.ts";
 import type { PruneRule } from "../../backends/store/retention/rules.ts";
 import type { Bus } from "../../core/bus/bus.ts";
 import { cacheProxyVariables, type ProxyVariables } from "../../platform/network/proxy.ts";
@@ -33,6 +34,12 @@ export interface ServedBus {
   readonly sync: boolean;
 }
 
+/** An open bus, and its retention if this process removes its events. */
+interface OpenedBus {
+  readonly bus: Bus;
+  readonly retention?: Retention;
+}
+
 /** The process that has started the worker. */
 export interface Supervisor<Ready> {
   /** The program and subcommand, for standard error. */
@@ -48,7 +55,7 @@ export interface Supervisor<Ready> {
    *
    * @throws {BusError} If it cannot be opened, or the directory cannot be made.
    */
-  openBus(): Promise<Bus>;
+  openBus(): Promise<OpenedBus>;
 
   /** Reports that the worker is ready for its clients. */
   ready(report: Ready): void;
@@ -103,7 +110,7 @@ async function openServedBus(
   resources: AsyncDisposableStack,
   log: (message: string) => void,
   onFailure: (error: Error) => void,
-): Promise<Bus> {
+): Promise<OpenedBus> {
   const { path, database } = locateBus(address);
   if (path !== undefined) ensureBusDirectory(path);
   // The worker may read no modules, and modules that depend on packages are imported by computed specifiers. So write
@@ -113,15 +120,15 @@ async function openServedBus(
     const { NatsBus } = await import("../../backends/nats/nats_bus.ts");
     const bus = resources.use(await NatsBus.open(address, options));
     if (retention.length > 0) await bus.setRetention({ rules: retention, log });
-    return bus;
+    return { bus };
   }
   if (findBackend(address).name === "redis") await import("../../backends/redis/redis_bus.ts");
   if (database !== undefined) {
     const sqlite = await import("../../backends/sqlite/mod.ts");
     const bus = resources.use(new sqlite.SqliteBus(database, { sync }));
     await bus.serve(onFailure);
-    if (retention.length > 0) resources.use(sqlite.startRetention(database, { rules: retention, log }));
-    return bus;
+    if (retention.length === 0) return { bus };
+    return { bus, retention: resources.use(sqlite.startRetention(database, { rules: retention, log })) };
   }
   const bus = resources.use(
     path === undefined
@@ -131,6 +138,6 @@ async function openServedBus(
   // Publish the delayed events when they are due. The bus itself does so only while it has a subscription, and a 9P
   // server has none until a client reads.
   if (path !== undefined) resources.use(new DueScheduler(path));
-  if (path !== undefined && retention.length > 0) resources.use(startRetention(path, { rules: retention, log }));
-  return bus;
+  if (path === undefined || retention.length === 0) return { bus };
+  return { bus, retention: resources.use(startRetention(path, { rules: retention, log })) };
 }

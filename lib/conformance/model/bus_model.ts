@@ -54,6 +54,7 @@ export class BusModel {
         draft.deduplicationId === "",
         draft.via?.some((identity) => !/^[0-9a-f]{32}$/.test(identity)),
         has("due") && has("time", "deduplicationId"),
+        has("producer") && has("time", "deduplicationId", "due", "cron"),
         has("cron") ? has("time", "due") : has("timeZone"),
       ],
       unsupported: [
@@ -61,6 +62,7 @@ export class BusModel {
         !can.deduplication && has("deduplicationId") && !has("cron"),
         !can.longDeduplication && draft.deduplicationWindow === "days",
         !can.scheduling && (isDelayed(draft) || has("cron", "timeZone")),
+        !can.producers && has("producer"),
         !can.sync && draft.sync,
       ],
     });
@@ -101,6 +103,10 @@ export class BusModel {
 
   /** Returns the event that a draft repeats. */
   #findFirst(draft: Draft, answeredId: string): ModelEvent | undefined {
+    if (draft.producer !== undefined) {
+      const { id, sequence } = draft.producer;
+      return this.log.find(({ draft: { producer } }) => producer?.id === id && producer.sequence === sequence);
+    }
     if (draft.deduplicationId !== undefined) return this.#byDeduplicationId.get(draft.deduplicationId);
     if (draft.time === undefined || !this.capabilities.backdating) return undefined;
     const equal = this.stored.filter(({ draft: { time, topic, payload } }) =>

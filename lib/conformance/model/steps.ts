@@ -52,11 +52,14 @@ function generateDraft(rarity: number): fc.Arbitrary<Draft> {
     via: pickRarely(6, ["0".repeat(32)], ["1".repeat(32), "2".repeat(32)], [], ["nowhere"]),
     deduplicationId: pickRarely(3, "i", "j", "k", "é /", ""),
     deduplicationWindow: pickRarely(rarity, "minutes", "days"),
+    producer: pickRarely(5, ...["i", "é /"].flatMap((id) => [0, 1].map((sequence) => ({ id, sequence, oldest: 0 })))),
     sync: pickRarely(rarity, false, true),
     due: pickRarely(rarity, PAST_TIMES[0], "2100-01-01T00:00:00Z"),
     cron: pickRarely(rarity, "0 3 29 2 *"),
     timeZone: pickRarely(2 * rarity, "Antarctica/Troll"),
   }).map((draft) => {
+    // Otherwise most events of producers would be invalid.
+    if (draft.producer !== undefined) return { ...draft, time: undefined, deduplicationId: undefined };
     // A publisher must use an id with one window only.
     const suffix = draft.deduplicationWindow === "days" ? " for days" : "";
     return { ...draft, deduplicationId: draft.deduplicationId && draft.deduplicationId + suffix };

@@ -326,14 +326,10 @@ export class TimeSlice {
     return this.#busyMs + performance.now() - this.#startedAt;
   }
 
-  /**
-   * Yields if the time slice has expired.
-   *
-   * @param pauseMs length of the pause in milliseconds; 0 only yields to the event loop
-   */
-  yieldIfExpired(pauseMs = 0): Promise<void> | undefined {
+  /** Yields if the time slice has expired. */
+  yieldIfExpired(): Promise<void> | undefined {
     if (performance.now() - this.#startedAt < PRUNE_SLICE_MS) return undefined;
-    return this.awaitUntimed(pauseMs > 0 ? new Promise((resolve) => setTimeout(resolve, pauseMs)) : yieldToEventLoop());
+    return this.awaitUntimed(yieldToEventLoop());
   }
 
   /** Waits for a promise. That time does not count as work. */

@@ -122,6 +122,8 @@ export interface HubHandlerOptions extends HubOptions {
    * @default {true}
    */
   readonly dashboard?: boolean;
+  /** The result of `startRetention` for the bus. `/metrics` reports whether it is behind. */
+  readonly retention?: { readonly isBehind: boolean };
   /** Called with the reason when the hub refuses a `Host`, an `Origin`, or the credentials of a publisher. */
   readonly onRefused?: (reason: string) => void;
 }

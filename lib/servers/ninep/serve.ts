@@ -36,6 +36,8 @@ export interface ServeNinepOptions {
    * @default {16_384}
    */
   readonly maxFids?: number;
+  /** The result of `startRetention` for the bus. `stats` reports whether it is behind. */
+  readonly retention?: { readonly isBehind: boolean };
   /** Receives messages for the operator, such as that the server refuses connections. */
   readonly log?: (message: string) => void;
 }
@@ -102,8 +104,14 @@ export function serveOnListeners(
   listening: readonly NinepListener[],
   options: Omit<ServeNinepOptions, "listen" | "mode"> & Pick<NinepServerOptions, "trace">,
 ): ServedNinep {
-  const { maxConnections = 1000, maxFids, trace, log = () => {} } = options;
-  const tree = new EventTree(bus, { stats: () => ({ connections: server.connections, fids: server.fids }) });
+  const { maxConnections = 1000, maxFids, trace, retention, log = () => {} } = options;
+  const tree = new EventTree(bus, {
+    stats: () => ({
+      connections: server.connections,
+      fids: server.fids,
+      ...retention && { retention_behind: Number(retention.isBehind) },
+    }),
+  });
   const server: NinepServer = new NinepServer(tree.root, { maxFids, trace, log });
   const listeners = new DisposableStack();
   listening.forEach((listener) => listeners.use(listener));

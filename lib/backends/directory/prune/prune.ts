@@ -12,8 +12,8 @@ import { toErrorCode } from "../../../platform/errors/error_code.ts";
 import { openLockFile } from "../../../platform/files/locked_file.ts";
 import { ignoreNotFound } from "../../../platform/files/paths.ts";
 import { isSameInode } from "../../../platform/files/regular_file.ts";
-import { syncPath, TEMPORARY_FILE_PREFIX } from "../../../platform/files/writer.ts";
-import { errorMessage, errorReason, isDiskFull, warn } from "../../../platform/runtime/errors.ts";
+import { generateTemporaryPath, syncPath, TEMPORARY_FILE_PREFIX, tryLinkFile } from "../../../platform/files/writer.ts";
+import { errorMessage, errorReason, isDiskFull, tryOrUndefined, warn } from "../../../platform/runtime/errors.ts";
 import { isCorrupt, isLocked, isOutOfSpaceError } from "../../../platform/sqlite/sqlite.ts";
 import type { EventTable, Row } from "../../store/event_table.ts";
 import {
@@ -43,9 +43,6 @@ import { mayBeCopiedByLink, mayHaveHeaders } from "../name.ts";
 import type { DeduplicationWindow } from "../publish/key_file.ts";
 import { removeStaleKeys } from "../publish/stale_keys.ts";
 import { DirectoryGroupDatabase } from "../work/group_database.ts";
-
-/** Pause for each removed file, in milliseconds. A watch takes as long to handle the removal. */
-const PAUSE_PER_REMOVAL_MS = 0.06;
 
 /** Age at which a file without an event counts as abandoned by its writer, in milliseconds. */
 const MIN_ORPHAN_AGE_MS = 3_600_000;
@@ -151,6 +148,8 @@ class DirectoryPruning extends Pruner {
   readonly #busPath: string;
   /** The directories from which files were removed, as they were at the first removal. */
   readonly #subdirectories = new Map<Subdirectory, Deno.FileInfo>();
+  /** The removals that run on other threads. One that fails leaves an orphan in `tmp/`. */
+  readonly #freeing: Promise<void>[] = [];
 
   constructor(busPath: string, options: RunOptions) {
     super(options);
@@ -182,6 +181,7 @@ class DirectoryPruning extends Pruner {
       // A time far in the future is from a clock that was wrong.
       if (!info?.mtime || Math.abs(Date.now() - info.mtime.getTime()) < MIN_ORPHAN_AGE_MS) continue;
       this.#remove(subdirectory, name);
+      await this.#freeing.pop();
       count++;
     }
     return count;
@@ -307,7 +307,6 @@ class DirectoryPruning extends Pruner {
     });
     const recordFailure = await this.#recordPruned(removals, index);
     const removed: string[] = [];
-    let removedSincePause = 0;
     try {
       for (const { id: name, bytes } of slice) {
         signal?.throwIfAborted();
@@ -316,13 +315,11 @@ class DirectoryPruning extends Pruner {
         removed.push(name);
         this.removed.events++;
         this.removed.bytes += bytes;
-        const pause = this.timeSlice.yieldIfExpired(++removedSincePause * PAUSE_PER_REMOVAL_MS);
-        if (pause === undefined) continue;
-        removedSincePause = 0;
-        await pause;
+        await this.timeSlice.yieldIfExpired();
       }
     } finally {
       await this.#removeSidecars(removed);
+      await this.timeSlice.awaitUntimed(Promise.all(this.#freeing.splice(0)));
       // On a full disk, there may be space now.
       if (recordFailure !== undefined) this.#recordFailureReason = await this.#recordPruned(removals, index);
       // If there is no space for the record, the next listing adds the tombstones.
@@ -377,21 +374,38 @@ class DirectoryPruning extends Pruner {
     }
   }
 
-  /** Removes a file, unless it is missing. Returns whether it was there. */
+  /**
+   * Removes a file, unless it is missing. Returns whether it was there.
+   *
+   * To remove the last name of a file can wait for the disk: up to 1 ms beside a publisher, on ext4 with `discard`. So a
+   * second name keeps the file, and other threads remove many of those at once. The events still disappear in order.
+   */
   #remove(subdirectory: Subdirectory, name: string): boolean {
     if (this.options.dryRun) return true;
     return ignoreNotFound(() => {
-      // Check immediately before the removal. The files in another directory must not be removed.
-      const info = checkSubdirectory(this.#busPath, subdirectory);
-      const first = this.#subdirectories.get(subdirectory) ?? info;
-      if (!isSameInode(info, first)) {
-        throw new Error(`${this.#busPath}/${subdirectory} has been replaced by another directory`);
+      const tmp = tryOrUndefined(() => checkSubdirectory(this.#busPath, "tmp"));
+      const { mode, gid } = this.#checkUnchanged(subdirectory);
+      const path = `${this.#busPath}/${subdirectory}/${name}`;
+      const link = generateTemporaryPath(`${this.#busPath}/tmp/removed`);
+      // The link must not show the file to more users.
+      const isPrivate = tmp?.gid === gid && ((tmp.mode ?? 0) & ~(mode ?? 0) & 0o011) === 0;
+      const isLinked = subdirectory !== "tmp" && isPrivate && tryLinkFile(path, link);
+      try {
+        Deno.removeSync(path, { recursive: name.startsWith(TEMPORARY_FILE_PREFIX) });
+        return true;
+      } finally {
+        if (isLinked) this.#freeing.push(Deno.remove(link).catch(() => {}));
       }
-      this.#subdirectories.set(subdirectory, info);
-      Deno.removeSync(`${this.#busPath}/${subdirectory}/${name}`, {
-        recursive: name.startsWith(TEMPORARY_FILE_PREFIX),
-      });
-      return true;
     }) ?? false;
+  }
+
+  /** Checks a directory immediately before a removal. The files in another directory must not be removed. */
+  #checkUnchanged(subdirectory: Subdirectory): Deno.FileInfo {
+    const info = checkSubdirectory(this.#busPath, subdirectory);
+    if (!isSameInode(info, this.#subdirectories.get(subdirectory) ?? info)) {
+      throw new Error(`${this.#busPath}/${subdirectory} has been replaced by another directory`);
+    }
+    this.#subdirectories.set(subdirectory, info);
+    return info;
   }
 }

@@ -19,7 +19,7 @@ import { isBusDirectory } from "../presence.ts";
 import { type IndexCache, pruneKeys, pruneOnce } from "./prune.ts";
 
 /** Minimum time between two removals of the keys whose two minutes have ended, in milliseconds. */
-const KEY_PRUNE_INTERVAL_MS = 60_000;
+const KEY_PRUNE_INTERVAL_MS = 45_000;
 
 /** Time until `deliveries/` is read again after a scan that removed nothing, as a multiple of that scan's duration. */
 const DELIVERIES_BACKOFF_FACTOR = 20;
@@ -77,12 +77,12 @@ class DirectoryTarget implements RetentionTarget {
     return run;
   }
 
-  async pruneKeys(signal: AbortSignal): Promise<number> {
+  async pruneKeys(signal: AbortSignal): Promise<void> {
     const nextRunAt = this.#nextRunAt;
     if (this.#hasStaleDeliveries && performance.now() >= nextRunAt.deliveries) {
       const startedAt = performance.now();
-      const removed = await pruneKeys(this.name, "days", signal);
       this.#hasStaleDeliveries = false;
+      const removed = await pruneKeys(this.name, "days", signal);
       // This reads each key, which is wasted if the removed events were not webhooks.
       nextRunAt.deliveries = performance.now() +
         (performance.now() - startedAt) * (removed > 0 ? 1 : DELIVERIES_BACKOFF_FACTOR);
@@ -91,7 +91,6 @@ class DirectoryTarget implements RetentionTarget {
       await pruneKeys(this.name, "minutes", signal);
       nextRunAt.keys = performance.now() + KEY_PRUNE_INTERVAL_MS;
     }
-    return Math.min(nextRunAt.keys, this.#hasStaleDeliveries ? nextRunAt.deliveries : Infinity);
   }
 
   /** Watches the directory. Otherwise each run for a busy topic would list the events of all other topics. */

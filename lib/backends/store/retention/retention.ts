@@ -8,7 +8,7 @@
  */
 import { sleep } from "../../../platform/async/timers.ts";
 import { errorMessage } from "../../../platform/runtime/errors.ts";
-import type { PruneRun, RuleRun, RunOptions } from "./pruning.ts";
+import type { PruneRun, RunOptions } from "./pruning.ts";
 import { listRules, type PrunePolicy, type Rule } from "./rules.ts";
 
 /** By how much a bus may exceed a limit while the rate of events does not change, as a share of the limit. */
@@ -27,21 +27,25 @@ const INTERVAL_FACTOR = 20;
 /** The interval factor if the bus would otherwise exceed a limit by more than in a burst. */
 const URGENT_INTERVAL_FACTOR = 4;
 
-/**
- * A run takes some time for each event in the bus. Other programs can make one run slow, so the estimate of that
- * time grows by this factor at most from one run to the next.
- */
-const MAX_COST_GROWTH = 1.1;
-
-/**
- * The first estimate of the scan time per event in milliseconds, several times the usual one. Other programs may
- * interrupt the first run for a second, which must not delay the next one by half a minute.
- */
-const INITIAL_COST_PER_EVENT_MS = 0.05;
-
 /** Minimum and maximum time between two runs, in milliseconds. */
 const MIN_INTERVAL_MS = 100;
 const MAX_INTERVAL_MS = 600_000;
+
+/** Number of removed events from which a run is worth its fixed cost, so that the minimum time does not apply. */
+const FULL_RUN_EVENTS = 256;
+
+/** Maximum time between two calls of `pruneKeys`, in milliseconds. */
+const KEY_CHECK_INTERVAL_MS = 10_000;
+
+/** Retention is behind if new events take a bus to this multiple of a limit, and this many events above it. */
+const BEHIND_FACTOR = 3;
+const BEHIND_EVENTS = 1000;
+
+/** It is also behind while a run has taken this long, in milliseconds. */
+const BEHIND_RUN_MS = 30_000;
+
+/** Minimum time between two warnings that it is behind, in milliseconds. */
+const BEHIND_WARNING_INTERVAL_MS = 60_000;
 
 /** Time between two removals of orphans, in milliseconds. */
 const ORPHAN_SWEEP_INTERVAL_MS = 3_600_000;
@@ -53,6 +57,9 @@ const FAILURE_RETRY_MS = 5000;
 const UNFINISHED_WARNING =
   'some events beyond the limits stay, since work groups have not finished them; "ollie jobs" shows the groups';
 
+const BEHIND_WARNING =
+  "retention is behind, since events arrive faster than it removes them; publish fewer, or use a faster disk or store";
+
 /** Limits and options of `startRetention`. */
 export interface RetentionOptions extends PrunePolicy {
   /** Receives messages for the operator, such as that events cannot be removed. The next attempt follows. */
@@ -61,6 +68,8 @@ export interface RetentionOptions extends PrunePolicy {
 
 /** A bus that `startRetention` keeps within limits. */
 export interface Retention extends AsyncDisposable {
+  /** Whether events arrive faster than they are removed, or cannot be removed. */
+  readonly isBehind: boolean;
   /** Stops removing events. */
   close(): Promise<void>;
 }
@@ -73,13 +82,14 @@ export interface RetentionTarget {
   /** Returns a number that changes when events arrive; `undefined` if it might not. */
   readVersion(): number | undefined;
   prune(rules: readonly Rule[], options: RunOptions): Promise<PruneRun>;
-  /** Removes idempotency keys, if `prune` does not. Returns when to call it again, as `performance.now()` counts. */
-  pruneKeys?(signal: AbortSignal): Promise<number>;
+  /** Removes the idempotency keys that are due, if `prune` does not. The two may run at the same time. */
+  pruneKeys?(signal: AbortSignal): Promise<void>;
   close(): void | Promise<void>;
 }
 
 /** Prunes one bus until it is closed. */
 export class RetentionLoop implements Retention {
+  isBehind = false;
   readonly #target: RetentionTarget;
   readonly #rules: readonly Rule[];
   readonly #log: (message: string) => void;
@@ -87,17 +97,15 @@ export class RetentionLoop implements Retention {
   /** Resolves after the last run; it does not reject. */
   readonly #running: Promise<void>;
   /** When each task may run next, on the clock of `performance.now()`. */
-  readonly #nextRunAt = { events: 0, orphans: 0 };
-  /** The counts of the last run, when it began, and the time from its end to the next one. */
-  #lastRun: { readonly rules: readonly RuleRun[]; readonly startedAt: number; readonly delayMs: number } | undefined;
+  readonly #nextRunAt = { events: 0, orphans: 0, behindWarning: 0 };
+  #lastRun: PruneRun & { readonly startedAt: number } | undefined;
+  /** Time from the end of that run to the next one, in milliseconds. */
+  #delayMs = 0;
   /** The version of the bus before that run. */
   #versionAtLastRun: number | undefined;
-  /** Estimated scan time per event, in milliseconds. */
-  #costPerEventMs = INITIAL_COST_PER_EVENT_MS;
-  /** Whether the last run left events that work groups have not finished. */
-  #hasUnfinished = false;
-  /** The last message in the log, which is not repeated. */
-  #lastWarning: string | undefined;
+  #pruningKeys: Promise<void> | undefined;
+  /** The last message of each task in the log, which is not repeated. */
+  readonly #warnings: { events?: string; keys?: string } = {};
 
   constructor(target: RetentionTarget, { log = () => {}, ...policy }: RetentionOptions) {
     this.#target = target;
@@ -109,6 +117,7 @@ export class RetentionLoop implements Retention {
   async close(): Promise<void> {
     this.#stop.abort();
     await this.#running;
+    await this.#pruningKeys;
     await this.#target.close();
   }
 
@@ -122,29 +131,38 @@ export class RetentionLoop implements Retention {
       let delayMs = MISSING_BUS_RETRY_MS;
       try {
         if (this.#target.exists()) delayMs = await this.#runDueTasks();
-        else this.#hasUnfinished = false;
-        if (this.#hasUnfinished) this.#warnOnce(`${this.#target.name}: ${UNFINISHED_WARNING}`);
-        else this.#lastWarning = undefined;
+        else this.#setWarning("events", undefined);
       } catch (error) {
-        this.#warnOnce(errorMessage(error));
+        this.#setWarning("events", errorMessage(error));
+        this.isBehind = true;
         delayMs = FAILURE_RETRY_MS;
         this.#versionAtLastRun = undefined;
       }
-      await sleep(Math.max(MIN_INTERVAL_MS, delayMs), signal);
+      await sleep(delayMs, signal);
     }
   }
 
-  /** Removes events, orphans and keys, each at its own pace. Returns the time until the next task, in milliseconds. */
+  /** Removes events, orphans and keys, each at its own pace. Returns the time until the next call, in milliseconds. */
   async #runDueTasks(): Promise<number> {
     const nextRunAt = this.#nextRunAt;
-    const { signal } = this.#stop;
-    if (performance.now() >= nextRunAt.events) {
+    let removedEvents = 0;
+    // A timer may fire a fraction of a millisecond early.
+    if (performance.now() + 1 >= nextRunAt.events) {
       const removesOrphans = performance.now() >= nextRunAt.orphans;
-      if (removesOrphans || this.#mayExceedLimits()) await this.#prune(removesOrphans);
+      if (removesOrphans || this.#mayExceedLimits()) removedEvents = await this.#prune(removesOrphans);
+      else this.isBehind = false;
       if (removesOrphans) nextRunAt.orphans = performance.now() + ORPHAN_SWEEP_INTERVAL_MS;
-      nextRunAt.events = performance.now() + Math.min(MAX_INTERVAL_MS, this.#lastRun?.delayMs ?? 0);
+      nextRunAt.events = performance.now() + Math.min(MAX_INTERVAL_MS, this.#delayMs);
     }
-    return Math.min(nextRunAt.events, await this.#target.pruneKeys?.(signal) ?? Infinity) - performance.now();
+    // The keys of a busy minute take many seconds, for which the events cannot wait.
+    this.#pruningKeys ??= this.#target.pruneKeys?.(this.#stop.signal).then(() => undefined, errorMessage).then(
+      (failure) => {
+        this.#pruningKeys = undefined;
+        this.#setWarning("keys", failure);
+      },
+    );
+    const delayMs = Math.min(nextRunAt.events - performance.now(), KEY_CHECK_INTERVAL_MS);
+    return Math.max(delayMs, removedEvents < FULL_RUN_EVENTS ? MIN_INTERVAL_MS : 0);
   }
 
   /** Whether events may be over a limit: new ones, or some that are too old by now. */
@@ -153,50 +171,46 @@ export class RetentionLoop implements Retention {
     return performance.now() >= (this.#lastRun?.startedAt ?? 0) + this.#ageCheckIntervalMs;
   }
 
-  /** Prunes the events, and plans the next run. */
-  async #prune(removesOrphans: boolean): Promise<void> {
+  /** Prunes the events, and plans the next run. Returns the number of removed events. */
+  async #prune(removesOrphans: boolean): Promise<number> {
     this.#versionAtLastRun = this.#target.readVersion();
-    const startedAt = performance.now();
-    const options = { isQuick: !removesOrphans, signal: this.#stop.signal };
-    const { removed, rules, scanMs } = await this.#target.prune(this.#rules, options);
-    this.#hasUnfinished = removed.unfinished > 0;
-    const eventCount = rules.reduce((sum, { total }) => sum + total, 1);
-    this.#costPerEventMs = Math.min(this.#costPerEventMs * MAX_COST_GROWTH, scanMs / eventCount);
-    const times = rules.map((run, index) => this.#estimateTimeToOvershoot(run, this.#lastRun?.rules[index], startedAt));
-    const plannedMs = Math.min(...times.map(({ plannedMs }) => plannedMs));
-    const latestMs = Math.min(...times.map(({ latestMs }) => latestMs));
-    // The first run may have had a backlog, so its time says nothing about the next one.
-    const estimatedScanMs = this.#lastRun === undefined ? 0 : this.#costPerEventMs * eventCount;
-    const minPauseMs = Math.max(
-      estimatedScanMs * URGENT_INTERVAL_FACTOR,
-      Math.min(estimatedScanMs * INTERVAL_FACTOR, latestMs),
-    );
-    this.#lastRun = { rules, startedAt, delayMs: Math.max(minPauseMs, Math.min(this.#ageCheckIntervalMs, plannedMs)) };
-  }
+    const [last, startedAt] = [this.#lastRun, performance.now()];
+    const { removed, rules, scanMs } = await this.#target.prune(this.#rules, {
+      isQuick: !removesOrphans,
+      signal: this.#stop.signal,
+      onProgress: ({ phase }) => {
+        if (phase === "removing" && !removesOrphans && performance.now() > startedAt + BEHIND_RUN_MS) {
+          this.#reportBehind();
+        }
+      },
+    });
+    this.#lastRun = { removed, rules, scanMs, startedAt };
+    this.#setWarning("events", removed.unfinished > 0 ? `${this.#target.name}: ${UNFINISHED_WARNING}` : undefined);
+    this.isBehind = false;
+    // The rate of new events is not known yet.
+    if (last === undefined) return removed.events;
 
-  /**
-   * Returns the time until too many events are over a limit of a rule, in milliseconds, if their rate does not change.
-   * `latestMs` is the time until there are as many as in a burst.
-   */
-  #estimateTimeToOvershoot(
-    run: RuleRun,
-    last: RuleRun | undefined,
-    startedAt: number,
-  ): { plannedMs: number; latestMs: number } {
-    const { rule: { keep, maxBytes }, total, remaining } = run;
-    if (keep === undefined && maxBytes === undefined) return { plannedMs: Infinity, latestMs: Infinity };
-    if (this.#lastRun === undefined || last === undefined) return { plannedMs: 0, latestMs: Infinity };
-    const eventsPerMs = Math.max(0, total - last.remaining) / (startedAt - this.#lastRun.startedAt);
-    // The number of events that fit in a number of bytes is not known.
-    const headroom = keep === undefined || maxBytes !== undefined ? 1 : Math.max(1, keep - remaining);
-    const burstAllowance = headroom + remaining * BURST_TOLERANCE;
-    return {
-      plannedMs: Math.min(
-        (headroom + remaining * OVERSHOOT_TOLERANCE) / eventsPerMs,
-        burstAllowance * 1000 / BURST_EVENTS_PER_SECOND,
-      ),
-      latestMs: burstAllowance / eventsPerMs - (performance.now() - startedAt),
-    };
+    // The times from the start of this run until a rule exceeds the overshoot tolerance, and that of a burst.
+    let [plannedMs, latestMs] = [this.#ageCheckIntervalMs, Infinity];
+    for (const [index, { rule: { keep, maxBytes }, total, remaining }] of rules.entries()) {
+      if (keep === undefined && maxBytes === undefined) continue;
+      const arrived = Math.max(0, total - last.rules[index].remaining);
+      const excess = Math.min(arrived, total - remaining);
+      if (excess > Math.max(BEHIND_EVENTS, (BEHIND_FACTOR - 1) * remaining)) this.#reportBehind();
+      const eventsPerMs = arrived / (startedAt - last.startedAt);
+      // The number of events that fit in a number of bytes is not known.
+      const headroom = keep === undefined || maxBytes !== undefined ? 1 : Math.max(1, keep - remaining);
+      const [allowance, burstAllowance] = [OVERSHOOT_TOLERANCE, BURST_TOLERANCE].map((share) =>
+        headroom + remaining * share
+      );
+      plannedMs = Math.min(plannedMs, allowance / eventsPerMs, burstAllowance * 1000 / BURST_EVENTS_PER_SECOND);
+      latestMs = Math.min(latestMs, burstAllowance / eventsPerMs);
+    }
+    // Other programs can make one run slow, which must not delay the next one.
+    const [costMs, elapsedMs] = [Math.min(scanMs, last.scanMs), performance.now() - startedAt];
+    const restMs = Math.min(costMs * INTERVAL_FACTOR, latestMs - elapsedMs);
+    this.#delayMs = Math.max(plannedMs - elapsedMs, restMs, costMs * URGENT_INTERVAL_FACTOR);
+    return removed.events;
   }
 
   /** Time between two checks for expired events, in milliseconds. */
@@ -204,8 +218,15 @@ export class RetentionLoop implements Retention {
     return Math.min(...this.#rules.map(({ olderThanMs = Infinity }) => olderThanMs)) * OVERSHOOT_TOLERANCE;
   }
 
-  #warnOnce(message: string): void {
-    if (message !== this.#lastWarning) this.#log(message);
-    this.#lastWarning = message;
+  #reportBehind(): void {
+    this.isBehind = true;
+    if (performance.now() < this.#nextRunAt.behindWarning) return;
+    this.#nextRunAt.behindWarning = performance.now() + BEHIND_WARNING_INTERVAL_MS;
+    this.#log(`${this.#target.name}: ${BEHIND_WARNING}`);
+  }
+
+  #setWarning(task: "events" | "keys", message: string | undefined): void {
+    if (message !== undefined && message !== this.#warnings[task]) this.#log(message);
+    this.#warnings[task] = message;
   }
 }

@@ -177,7 +177,7 @@ async function serveWorker(bus: Bus, worker: StartWorkerMessage): Promise<void> 
 serveSandboxed<MessagePort>(async (port, supervisor) => {
   // The commands run in another thread, so this one can wait for the disk.
   disableWriterThread();
-  const bus = await Promise.race([supervisor.openBus(), supervisor.stopped]);
+  const { bus } = await Promise.race([supervisor.openBus(), supervisor.stopped]) ?? {};
   if (bus === undefined) return;
   port.onmessage = ({ data }: MessageEvent<StartWorkerMessage>) => serveWorker(bus, data);
   supervisor.ready();

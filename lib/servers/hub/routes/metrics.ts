@@ -18,6 +18,8 @@ import type { HubStats } from "../stats.ts";
 export interface ServerStats {
   /** Whether the hub can use its bus. */
   readonly isReady: boolean;
+  /** Whether retention cannot keep the bus within its limits. */
+  readonly isRetentionBehind: boolean;
   /** Open event streams, and requests that wait for an event. */
   readonly streams: number;
   /** Open sockets. They include those that the hub has closed and whose peers have not. */
@@ -90,6 +92,12 @@ export function formatMetrics(hub: HubStats, server: ServerStats, extraMetrics: 
     ["queued_bytes", "gauge", "Bytes queued for all WebSockets.", toSingleSample(hub.queuedBytes)],
     ["queued_bytes_max", "gauge", "Bytes queued for the WebSocket that has most.", toSingleSample(hub.maxQueuedBytes)],
     ["ready", "gauge", "1 while the hub can use its bus, as /readyz reports.", toSingleSample(Number(server.isReady))],
+    [
+      "retention_behind",
+      "gauge",
+      "1 while retention cannot keep up.",
+      toSingleSample(Number(server.isRetentionBehind)),
+    ],
     ["build_info", "gauge", "The version of this hub.", [{ labels: `{version="${VERSION}"}`, value: 1 }]],
   ];
   const hubMetrics = metrics.map(([name, type, help, values]) => ({ name: `ollie_${name}`, type, help, values }));

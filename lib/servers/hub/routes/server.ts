@@ -226,6 +226,7 @@ export class HubServer {
     const groups = await this.#groupMetrics.list((group) => access?.mayWork(group) ?? true);
     const stats = {
       isReady: this.hub.outage === undefined,
+      isRetentionBehind: this.#options.retention?.isBehind ?? false,
       streams: this.#responses.size,
       sockets: this.#sockets.size,
       clients: this.#responses.stats,

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
 import { startRetention } from "../../../../lib/backends/directory/prune/retention.ts";
 import { until } from "../../../support/deadline.ts";
+import { startListening } from "../../../support/ollie.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { countListings, listNames, make, nameAt } from "../bus_files.ts";
 
@@ -92,4 +93,17 @@ Deno.test("retention logs an error once, and continues when it can", async () =>
   assert.match(said[0], /^cannot prune .* is a symbolic link/);
   Deno.removeSync(`${path}/tmp`);
   await until("one event", () => listNames(path).length === 1);
+});
+
+Deno.test("the metrics of a hub report that its retention is behind when events cannot be removed", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  make(path, [nameAt(0), nameAt(1)]);
+  Deno.symlinkSync(path, `${path}/via`);
+  const { running, address } = await startListening("hub", ["--listen", "0", "--retention", "keep=1", path]);
+  await using _ = running;
+  await until(
+    "the metric",
+    async () => /^ollie_retention_behind 1/m.test(await (await fetch(`${address}/metrics`)).text()),
+  );
 });

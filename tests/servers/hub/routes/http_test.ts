@@ -252,6 +252,7 @@ Deno.test("/metrics has Prometheus' text format, and correct counts after known 
     delivered_bytes_total: 0,
     slow_consumers_total: 0,
     ready: 1,
+    retention_behind: 0,
     errors_total: 0,
     queued_bytes: 0,
     queued_bytes_max: 0,

@@ -1,0 +1,74 @@
+/** Producers on a directory and a database: several publishers, stale retries, and failed writes. */
+import assert from "node:assert/strict";
+import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
+import { type Bus, openBus } from "../../../mod.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+import { readPayloads } from "../directory/bus_files.ts";
+
+const numbers = (count: number) => Array.from({ length: count }, (_, i) => i);
+
+function publish(bus: Bus, id: string, sequence: number, oldest = 0) {
+  return bus.publish("n", `${id}${sequence}`, { producer: { id, sequence, oldest } });
+}
+
+for (const [store, scheme] of [["a directory", ""], ["a database", "sqlite:"]]) {
+  Deno.test(`${store} stores an event once when two buses get it at once, in opposite orders`, async () => {
+    using directory = temporaryDirectory();
+    await using one = await openBus(`${scheme}${directory.path}/bus`);
+    await using other = await openBus(`${scheme}${directory.path}/bus`);
+    const publishAll = (bus: Bus, order: number[]) => Promise.all(order.map((n) => publish(bus, `${n % 250}.`, n)));
+    const [first, second] = await Promise.all([
+      publishAll(one, numbers(500)),
+      publishAll(other, numbers(500).reverse()),
+    ]);
+    assert.deepEqual(first, second.reverse());
+    assert.equal((await Array.fromAsync(one.subscribe("n", { from: "start", until: "now" }))).length, 500);
+  });
+
+  Deno.test(`${store} refuses a stale retry without failing the series of another producer`, async () => {
+    using directory = temporaryDirectory();
+    await using bus = await openBus(`${scheme}${directory.path}/bus`);
+    await publish(bus, "a", 1, 1);
+    const enqueue = (id: string) => bus.enqueue?.("n", id, { producer: { id, sequence: 0, oldest: 0 } }, {});
+    const results = await Promise.allSettled(["b", "a", "c"].map(enqueue));
+    const outcomes = results.map((result) => result.status === "rejected" ? result.reason.code : "stored");
+    assert.deepEqual(outcomes, ["stored", "conflict", "stored"]);
+  });
+}
+
+Deno.test("a directory stores each event of a producer once, whichever write or sync has failed", async () => {
+  const { prototype } = Deno.FsFile;
+  for (const method of ["writeSync", "sync", "syncData"] as const) {
+    for (let failingCall = 0, calls = 1; failingCall < calls; failingCall++) {
+      using directory = temporaryDirectory();
+      await using bus = new DirectoryBus(directory.path);
+      await publish(bus, "a", 0);
+      const publishAll = () => [1, 2, 1, 0].map((n) => publish(bus, "a", n));
+      const original = prototype[method];
+      calls = 0;
+      Reflect.set(prototype, method, function (this: Deno.FsFile, ...args: unknown[]) {
+        if (calls++ !== failingCall) return Reflect.apply(original, this, args);
+        if (method === "writeSync") throw new Error("the disk has failed");
+        return Promise.reject(new Error("the disk has failed"));
+      });
+      await Promise.allSettled(publishAll());
+      Reflect.set(prototype, method, original);
+      await Promise.all(publishAll());
+      assert.deepEqual(readPayloads(directory.path).sort(), ["a0", "a1", "a2"], `${method} ${failingCall}`);
+    }
+  }
+});
+
+Deno.test("a directory keeps only the results that a producer awaits, until minutes after its last retry", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  await using bus = new DirectoryBus(path);
+  await Promise.all(numbers(200).map((n) => publish(bus, "a", n)));
+  for (let n = 200; n < 220; n++) await publish(bus, "a", n, n);
+  const files = [...Deno.readDirSync(`${path}/keys`)].filter(({ name }) => name.length === 32);
+  assert.deepEqual(files.map(({ name }) => Deno.statSync(`${path}/keys/${name}`).size), [512]);
+  Deno.utimeSync(`${path}/keys/${files[0].name}`, 0, 0);
+  const last = await publish(bus, "a", 219, 219);
+  await prune(path, { keep: 0 });
+  assert.deepEqual(await publish(bus, "a", 219, 219), last);
+});
