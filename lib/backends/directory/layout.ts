@@ -97,11 +97,23 @@ export function ensureSubdirectory(busPath: string, subdirectory: Subdirectory):
 /** Whether a publisher is writing an event under a name, or has done so. The sidecar files of that name are its own. */
 export function isNameInUse(busPath: string, name: string): boolean {
   return ["tmp", "events"].some((subdirectory) =>
-    ignoreNotFound(() => Deno.lstatSync(`${busPath}/${subdirectory}/${name}`)) !== undefined
+    statLikelyMissing(`${busPath}/${subdirectory}/${name}`) !== undefined
   );
 }
 
 /** Returns the metadata of an event's file, if it is in `events/`. */
 export function statEvent(busPath: string, name: string): Deno.FileInfo | undefined {
-  return ignoreNotFound(() => Deno.lstatSync(`${busPath}/events/${name}`));
+  return statLikelyMissing(`${busPath}/events/${name}`);
+}
+
+/** Returns the metadata of a file that is often missing. It follows no link. */
+export function statLikelyMissing(path: string): Deno.FileInfo | undefined {
+  // For the stack of the expected error, Deno would parse a source map. That takes the executable over a millisecond.
+  const limit = Error.stackTraceLimit;
+  Error.stackTraceLimit = 0;
+  try {
+    return ignoreNotFound(() => Deno.lstatSync(path));
+  } finally {
+    Error.stackTraceLimit = limit;
+  }
 }

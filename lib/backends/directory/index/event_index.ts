@@ -16,7 +16,7 @@ import { tryOrUndefined } from "../../../platform/runtime/errors.ts";
 import { formatEpochMs, MAX_SKEW_MS } from "../../../platform/time/clock.ts";
 import { EventTable, LOG_SCHEMA, MAX_INLINE_BYTES, type NewRow, ROWS_PER_PAGE } from "../../store/event_table.ts";
 import { EventFiles, fingerprintFile } from "../event_files.ts";
-import { checkSubdirectory } from "../layout.ts";
+import { checkSubdirectory, statEvent } from "../layout.ts";
 import {
   FILE_NAME_ID_FORMAT,
   isEventName,
@@ -207,7 +207,7 @@ export class EventIndex extends EventTable<IndexDatabase> {
 
   #statEventFile(name: string): Deno.FileInfo | undefined {
     if (!isEventName(name)) return undefined;
-    const info = ignoreNotFound(() => Deno.lstatSync(`${this.busPath}/events/${name}`));
+    const info = statEvent(this.busPath, name);
     return info?.isDirectory ? undefined : info;
   }
 

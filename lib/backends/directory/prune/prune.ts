@@ -38,7 +38,7 @@ import type { EventIndex } from "../index/event_index.ts";
 import { recordPruned, type Removal } from "../index/last_pruned.ts";
 import { refreshIndex, writeWhenUnlocked } from "../index/listing.ts";
 import { createMemoryIndex, findSharedIndexPath, tryOpenSharedIndex } from "../index/open.ts";
-import { checkSubdirectory, isNameInUse, statEvent, type Subdirectory } from "../layout.ts";
+import { checkSubdirectory, isNameInUse, MTIME_GRANULARITY_MS, statEvent, type Subdirectory } from "../layout.ts";
 import { mayBeCopiedByLink, mayHaveHeaders } from "../name.ts";
 import type { DeduplicationWindow } from "../publish/key_file.ts";
 import { removeStaleKeys } from "../publish/stale_keys.ts";
@@ -87,6 +87,15 @@ export interface IndexCache {
   index?: EventIndex;
   /** Whether a run has warned that it cannot record its removals. */
   hasWarned?: boolean;
+  /** When the last run had its index, in milliseconds since 1970. */
+  usedAt?: number;
+}
+
+/** Returns the index if a follower, such as a hub's, has just completed it. A busy hub takes a second for a listing. */
+function findFollowedIndex({ index, usedAt = Infinity }: IndexCache = {}): EventIndex | undefined {
+  const complete = tryOrUndefined(() => index?.freshness.complete) ?? 0;
+  // Retention runs once more when the last change is older than the granularity. That run has all events.
+  return complete > usedAt && Math.abs(Date.now() - complete) < MTIME_GRANULARITY_MS / 2 ? index : undefined;
 }
 
 /**
@@ -191,7 +200,8 @@ class DirectoryPruning extends Pruner {
     this.#sharedIndex = indexCache?.index;
     let index: EventIndex | undefined;
     try {
-      index = await this.timeSlice.awaitUntimed(this.#openFreshIndex());
+      index = findFollowedIndex(indexCache) ?? await this.timeSlice.awaitUntimed(this.#openFreshIndex());
+      if (indexCache !== undefined) indexCache.usedAt = Date.now();
       await this.applyRules(index, rules);
       if (this.#recordFailureReason !== undefined && !indexCache?.hasWarned) {
         if (indexCache !== undefined) indexCache.hasWarned = true;

@@ -27,7 +27,7 @@ import {
   tryLinkFile,
 } from "../../../platform/files/writer.ts";
 import { errorReason, isOutOfDescriptors } from "../../../platform/runtime/errors.ts";
-import { checkSubdirectory, ensureSubdirectory } from "../layout.ts";
+import { checkSubdirectory, ensureSubdirectory, statLikelyMissing } from "../layout.ts";
 import type { Origin } from "../name.ts";
 
 /** Maximum number of events in a batch. Each holds a file open. */
@@ -418,13 +418,6 @@ class FreeNameChecker {
       const existsSync = this.#existsSync ??= globalThis.process.getBuiltinModule("node:fs").existsSync;
       if ((this.#isExistsSyncReliable ||= existsSync(this.#existingPath)) && !existsSync(path)) return true;
     }
-    // For the stack of the expected error, Deno would parse a source map. That takes the executable over a millisecond.
-    const limit = Error.stackTraceLimit;
-    Error.stackTraceLimit = 0;
-    try {
-      return ignoreNotFound(() => Deno.lstatSync(path)) === undefined;
-    } finally {
-      Error.stackTraceLimit = limit;
-    }
+    return statLikelyMissing(path) === undefined;
   }
 }

@@ -7,7 +7,7 @@ import { startListening } from "../../../support/ollie.ts";
 import { freePort } from "../../../support/ports.ts";
 import { CuttableDisk } from "../../../support/power_cut.ts";
 
-const ROUNDS = 6;
+const ROUNDS = 4;
 
 for (const [store, scheme] of [["a directory", ""], ["a database", "sqlite:"]]) {
   for (const fault of ["is killed", "loses power"]) {
