@@ -44,6 +44,9 @@ import type { DeduplicationWindow } from "../publish/key_file.ts";
 import { removeStaleKeys } from "../publish/stale_keys.ts";
 import { DirectoryGroupDatabase } from "../work/group_database.ts";
 
+/** Number of removals between two yields. On a busy machine, fewer fit in a time slice than arrive until the next. */
+const REMOVALS_PER_TURN = 128;
+
 /** Age at which a file without an event counts as abandoned by its writer, in milliseconds. */
 const MIN_ORPHAN_AGE_MS = 3_600_000;
 
@@ -148,6 +151,8 @@ export async function pruneKeys(busPath: string, window: DeduplicationWindow, si
 
 /** One run over one directory. */
 class DirectoryPruning extends Pruner {
+  /** Each batch waits for the disk three times. */
+  protected override readonly maxBatchRows = 512;
   /** The shared index, which records the removals. */
   #sharedIndex: EventIndex | undefined;
   /** Whether the shared index is to be created as soon as there is space for it. */
@@ -325,7 +330,7 @@ class DirectoryPruning extends Pruner {
         removed.push(name);
         this.removed.events++;
         this.removed.bytes += bytes;
-        await this.timeSlice.yieldIfExpired();
+        if (removed.length % REMOVALS_PER_TURN === 0) await this.timeSlice.yieldIfExpired();
       }
     } finally {
       await this.#removeSidecars(removed);
@@ -359,12 +364,12 @@ class DirectoryPruning extends Pruner {
     const names = removed.filter(mayHaveHeaders);
     if (names.length === 0 || this.options.dryRun) return;
     await this.timeSlice.awaitUntimed(syncPath(`${this.#busPath}/events`));
-    for (const name of names) {
+    for (const [index, name] of names.entries()) {
       // A link may have copied the event again meanwhile.
       if (isNameInUse(this.#busPath, name)) continue;
       if (mayBeCopiedByLink(name)) this.#remove("via", name);
       this.#remove("headers", name);
-      await this.timeSlice.yieldIfExpired();
+      if (index % REMOVALS_PER_TURN === 0) await this.timeSlice.yieldIfExpired();
     }
   }
 
