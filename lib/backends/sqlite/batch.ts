@@ -11,12 +11,14 @@ import type { Recurrence } from "../../core/bus/publish/recurrence.ts";
 import type { EventParts } from "../../core/event/event.ts";
 import { isRetained } from "../../core/event/retained.ts";
 import { encodeTopic } from "../../core/event/topic.ts";
+import type { Command, Outcome } from "../../platform/sqlite/group_commit.ts";
 import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
 import { formatTime, MAX_SKEW_MS, systemClock } from "../../platform/time/clock.ts";
 import { parseEpochNs } from "../../platform/time/parse.ts";
 import { formatMetadata, type Metadata, type NewRow, parseMetadata } from "../store/event_table.ts";
 import { ProducerProgress } from "../store/producer_progress.ts";
 import { boundSeqByKey, selectFirstKey } from "../store/topic_index.ts";
+import type { JobStore } from "../store/work/job_store.ts";
 import { DATABASE_ID_FORMAT, type DatabaseTable, formatCopyId, formatId, isCopyId } from "./schema.ts";
 
 /** How far one query searches for the end of a series of equal copies, in nanoseconds. */
@@ -56,6 +58,7 @@ export interface Occurrence extends RecurringTimes {
 export class Batch {
   readonly #sql: Sqlite;
   readonly #table: DatabaseTable;
+  readonly #jobs: JobStore;
   readonly #hasEpoch: boolean;
   /** The rows that have yet to be inserted. */
   readonly #rows: NewRow[] = [];
@@ -67,7 +70,8 @@ export class Batch {
   #addedIdempotencyKeys = 0;
   readonly #producers = new Map<string, ProducerProgress>();
 
-  constructor(table: DatabaseTable, hasEpoch: boolean) {
+  constructor(table: DatabaseTable, jobs: JobStore, hasEpoch: boolean) {
+    this.#jobs = jobs;
     this.#hasEpoch = hasEpoch;
     this.#table = table;
     this.#sql = table.database;
@@ -189,6 +193,11 @@ export class Batch {
     const published = this.#append(event);
     progress.add(producer, published.id);
     return published;
+  }
+
+  /** Applies changes of work groups, which so share the sync of the events. */
+  applyJobs(commands: readonly Command[]): Outcome[] {
+    return this.#jobs.apply(commands);
   }
 
   /** Returns the number before the new rows, if there are so many of them, and they begin no epoch. */

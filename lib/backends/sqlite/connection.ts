@@ -9,6 +9,7 @@ import { CommitQueue, type Outcome, type Transaction } from "../../platform/sqli
 import { isCorrupt, retryWhileLocked, Sqlite } from "../../platform/sqlite/sqlite.ts";
 import { WriterHandle } from "../../platform/sqlite/writer_thread.ts";
 import type { GroupDatabase } from "../store/work/group_host.ts";
+import type { Batch } from "./batch.ts";
 import { checkSchema, lstatIfExists, prepareFiles, prepareRunDirectory } from "./files.ts";
 import type { Removals } from "./removals.ts";
 import { DatabaseTable } from "./schema.ts";
@@ -32,6 +33,8 @@ export class Connection implements GroupDatabase, AsyncDisposable {
   readonly sql: Sqlite;
   readonly table: DatabaseTable;
   readonly removals: CommitQueue<Removals> = new CommitQueue((transaction) => this.commit("remove", transaction));
+  /** The queue in which the bus of this connection publishes. */
+  events: CommitQueue<Batch> | undefined;
   readonly #writer: WriterHandle<DatabaseWriter>;
   readonly #file: Deno.FileInfo;
   readonly #wal: Deno.FileInfo;
@@ -151,8 +154,11 @@ export class Connection implements GroupDatabase, AsyncDisposable {
     return outcomes;
   }
 
-  commitJobs(transaction: Transaction): Promise<Outcome[]> {
-    return this.commit("work", transaction);
+  /** While events are being published, the changes join their next transaction. */
+  async commitJobs({ commands, sync }: Transaction): Promise<Outcome[]> {
+    const shared = this.events?.running && this.events.run("applyJobs", [commands], { sync });
+    // By themselves, they may use more of a full disk.
+    return await shared?.catch(() => undefined) ?? await this.commit("work", { commands, sync });
   }
 
   /** Whether a worker or a removal of this connection has lately found the disk full. */

@@ -27,6 +27,9 @@ const MAX_REMOVED_BYTES = 8 * 1024 * 1024;
 const MIN_BATCH_ROWS = 512;
 const MAX_BATCH_ROWS = 4096;
 
+/** Prune alternates with the publishers. Its transactions grow with theirs, so that it keeps up at a low cost. */
+const REMOVALS_PER_NEW_EVENT = 32;
+
 /** Number of pages that one transaction frees, and the number that fits into the reserve of a full disk. */
 const VACUUM_PAGES = 512;
 const FULL_DISK_VACUUM_PAGES = 32;
@@ -132,10 +135,13 @@ class DatabasePruning extends Pruner {
   readonly #connection: Connection;
   /** When the time slice ends, on the clock of `performance.now()`. */
   #timeSliceEnd = 0;
+  /** The end of the table after the last removal. */
+  #lastSeq: number;
 
   constructor(connection: Connection, options: RunOptions) {
     super(options);
     this.#connection = connection;
+    this.#lastSeq = connection.table.head().seq;
   }
 
   async run(rules: readonly Rule[]): Promise<void> {
@@ -163,14 +169,14 @@ class DatabasePruning extends Pruner {
     if (isLarge && slice.length > 1) return await removeHalves();
     const remove = () => this.#write("removeEvents", slice.map(({ id }) => id));
     try {
-      const before = table.head().seq;
       for (const bytes of this.options.dryRun ? slice.map(({ bytes }) => bytes) : await remove()) {
         this.removed.events++;
         this.removed.bytes += bytes;
       }
-      // Prune and the publishers alternate in holding the lock, so it must remove more at once than they add.
-      const added = table.head().seq - before;
-      this.maxBatchRows = Math.min(MAX_BATCH_ROWS, Math.max(this.maxBatchRows, 4 * added));
+      const { seq } = table.head();
+      const added = seq - this.#lastSeq;
+      this.#lastSeq = seq;
+      this.maxBatchRows = Math.min(MAX_BATCH_ROWS, Math.max(this.maxBatchRows, REMOVALS_PER_NEW_EVENT * added));
       this.options.onProgress?.({ phase: "removing", done: this.removed.events, total });
     } catch (error) {
       if (!isOutOfSpaceError(error) || slice.length === 1) throw error;

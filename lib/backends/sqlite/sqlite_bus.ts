@@ -150,7 +150,9 @@ export class SqliteBus extends AbstractBus {
   async #commit({ commands, sync }: Transaction): Promise<Outcome[]> {
     try {
       const connection = await this.#connect();
-      const findStart = ["findStart" satisfies keyof Batch, commands.length] as const;
+      connection.events = this.#commits;
+      const eventCount = commands.filter(([method]) => method !== "applyJobs").length;
+      const findStart = ["findStart" satisfies keyof Batch, eventCount] as const;
       const commit = connection.commit("publish", { commands: [...commands, findStart], sync });
       await this.#reader?.followCommit(commit.then((outcomes) => listAddedEvents(commands, outcomes)));
       return (await commit).slice(0, -1);
@@ -280,12 +282,15 @@ export class SqliteBus extends AbstractBus {
 function listAddedEvents(commands: readonly Command[], outcomes: readonly Outcome[]): AddedEvents | undefined {
   const results = outcomes.map((outcome) => "result" in outcome ? outcome.result : undefined);
   const after = results.pop();
-  if (typeof after !== "number" || commands.some(([method]) => method !== "publish")) return undefined;
-  const events = commands.map(([, event], at) => {
+  if (typeof after !== "number") return undefined;
+  const events: BusEvent[] = [];
+  for (const [at, [method, event]] of commands.entries()) {
+    if (method === "applyJobs") continue;
+    if (method !== "publish") return undefined;
     // Commands and their results have no types. These are those of `Batch.publish`.
     const [{ topic, payload, headers, via }, { id, time }] = [event as NewEvent, results[at] as Published];
-    return new BusEvent({ id, time, topic, payload, headers, via });
-  });
+    events.push(new BusEvent({ id, time, topic, payload, headers, via }));
+  }
   return { after, events };
 }
 

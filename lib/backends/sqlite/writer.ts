@@ -127,7 +127,7 @@ export class DatabaseWriter implements Disposable {
   #apply(kind: TransactionKind, commands: readonly Command[], beginsEpoch: boolean): Outcome[] {
     if (kind === "work") return this.#jobs.apply(commands);
     if (kind === "remove") return applyCommands(new Removals(this.#table), commands);
-    const batch = new Batch(this.#table, !beginsEpoch);
+    const batch = new Batch(this.#table, this.#jobs, !beginsEpoch);
     const outcomes = applyCommands(batch, commands);
     batch.finish();
     return outcomes;

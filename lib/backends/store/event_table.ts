@@ -384,6 +384,12 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     return this.#queryNumber("SELECT min(+seq) AS number FROM log INDEXED BY by_key WHERE key > ?", key);
   }
 
+  /** Returns the key of the stored event that comes a number of events after a key, by date. It reads no row. */
+  findKeyAfter(key: string, count: number): string | undefined {
+    const sql = "SELECT key FROM log WHERE key > ? AND removed = 0 ORDER BY key LIMIT 1 OFFSET ? - 1";
+    return this.database.get<Pick<Row, "key">>(sql, key, count)?.key;
+  }
+
   /** Returns the rows after a number, in order of arrival. */
   readAfterSeq(seq: number, query: RowQuery): Row[] {
     return this.#queryRows(query, "afterSeq", seq);

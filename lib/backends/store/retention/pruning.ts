@@ -10,6 +10,9 @@ import { formatEpochMs } from "../../../platform/time/clock.ts";
 import type { EventTable, Row } from "../event_table.ts";
 import { hasLimit, PRUNE_BATCH_SIZE, type PrunePolicy, type Rule, RuleEvents } from "./rules.ts";
 
+/** Number of keys that one query skips, in about a millisecond. */
+const KEYS_PER_STEP = 16_384;
+
 /** Limits and options of `prune`. */
 export interface PruneOptions extends PrunePolicy {
   /**
@@ -152,6 +155,7 @@ export abstract class Pruner implements PruneRun {
    * @param futureKey the key from which on events are dated in the future
    */
   async #findExcess(
+    table: EventTable,
     ruleEvents: RuleEvents,
     { keep = Infinity, maxBytes = Infinity }: Rule,
     futureKey: string,
@@ -175,11 +179,17 @@ export abstract class Pruner implements PruneRun {
       for (const row of rows) bytes -= row.bytes;
       await this.reportStep();
     }
-    const byDate = await findLastExcess(ruleEvents.readByDate(""), events, bytes);
+    let lastKey = "";
+    if (ruleEvents.areAll && bytes <= maxBytes) {
+      for (let excess = Math.ceil(events - keep); excess > 0; excess -= KEYS_PER_STEP) {
+        lastKey = table.findKeyAfter(lastKey, Math.min(excess, KEYS_PER_STEP)) ?? lastKey;
+        await this.reportStep();
+      }
+    } else lastKey = (await findLastExcess(ruleEvents.readByDate(""), events, bytes))?.key ?? "";
     const byArrival = events < ruleEvents.events
       ? await findLastExcess(ruleEvents.readByArrival(), ruleEvents.events, ruleEvents.bytes)
       : undefined;
-    return { total: events, lastKey: byDate?.key ?? "", lastSeq: byArrival?.seq ?? 0 };
+    return { total: events, lastKey, lastSeq: byArrival?.seq ?? 0 };
   }
 
   /** Yields the events that are beyond a limit, by date, with `undefined` after each page. */
@@ -223,7 +233,7 @@ export abstract class Pruner implements PruneRun {
     const ruleEvents = await RuleEvents.count(table, rule, earlierRules, () => this.reportStep());
     // No skew is allowed here: a clock that is seconds ahead would push out the new events of a busy bus.
     const futureKey = table.ids.toKeyPrefix(formatEpochMs(Date.now() + 1));
-    const excess = await this.#findExcess(ruleEvents, rule, futureKey);
+    const excess = await this.#findExcess(table, ruleEvents, rule, futureKey);
     snapshot.dispose();
 
     const removedBefore = this.removed.events;

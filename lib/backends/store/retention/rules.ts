@@ -81,6 +81,8 @@ export class RuleEvents {
   events = 0;
   /** Bytes of their payloads. */
   bytes = 0;
+  /** Whether they are all events of the table. */
+  areAll = false;
   readonly #table: EventTable;
   readonly #upTo: number;
   readonly #applies: (topic: string) => boolean;
@@ -110,6 +112,7 @@ export class RuleEvents {
     const totals = table.readTotals();
     const ruleEvents = new RuleEvents(table, totals.upTo, (topic) => matches(topic) && !matchesEarlierRule(topic));
     if (earlier.length === 0 && rule.filters.includes(">")) {
+      ruleEvents.areAll = true;
       ruleEvents.events = totals.events;
       ruleEvents.bytes = totals.bytes;
       return ruleEvents;
