@@ -5,13 +5,13 @@ Uint8Array.prototype.toHex = function () {
   return Array.from(this, (byte) => byte.toString(16).padStart(2, "0")).join("");
 };
 
-// In the smoke test, only the shared lock of a database is held for long. So this blocks, but never takes that one
+// In the smoke test, only the shared locks of a database are held for long. So this blocks, but never takes those
 // exclusively.
 const databaseLocks = new WeakSet();
 const { openSync } = Deno;
 Deno.openSync = (path, options) => {
   const file = openSync(path, options);
-  if (String(path).endsWith("-run/lock")) databaseLocks.add(file);
+  if (/-run(\/lock)?$/.test(String(path))) databaseLocks.add(file);
   return file;
 };
 Deno.FsFile.prototype.tryLockSync = function (exclusive) {

@@ -10,6 +10,7 @@ import { isCorrupt, retryWhileLocked, Sqlite } from "../../platform/sqlite/sqlit
 import { WriterHandle } from "../../platform/sqlite/writer_thread.ts";
 import type { GroupDatabase } from "../store/work/group_host.ts";
 import type { Batch } from "./batch.ts";
+import { CommitSignal } from "./commit_signal.ts";
 import { checkSchema, lstatIfExists, prepareFiles, prepareRunDirectory } from "./files.ts";
 import type { Removals } from "./removals.ts";
 import { DatabaseTable } from "./schema.ts";
@@ -32,6 +33,7 @@ export class Connection implements GroupDatabase, AsyncDisposable {
   /** Can only read. It closes after the writer, so SQLite does not remove the side files. */
   readonly sql: Sqlite;
   readonly table: DatabaseTable;
+  readonly commitSignal: CommitSignal;
   readonly removals: CommitQueue<Removals> = new CommitQueue((transaction) => this.commit("remove", transaction));
   /** The queue in which the bus of this connection publishes. */
   events: CommitQueue<Batch> | undefined;
@@ -75,6 +77,8 @@ export class Connection implements GroupDatabase, AsyncDisposable {
     const module = new URL("./writer.ts", import.meta.url);
     this.#writer = new WriterHandle({ module, openWriter, path, probePath: `${path}-wal` });
     this.#lock = openLock(path, resources);
+    const commitFile = this.#lock instanceof Error ? undefined : openRegularFile(`${path}-run/commit`, { write: true });
+    this.commitSignal = new CommitSignal(path, resources.use(commitFile));
     if (!(this.#lock instanceof Error)) {
       // SQLite recovers the commit of a process that was killed before its sync. No subscriber may see that unsynced.
       const needsRecovery = recovers && this.#wal.size > 0 && this.#lock.tryLockSync(true);
@@ -140,11 +144,12 @@ export class Connection implements GroupDatabase, AsyncDisposable {
   /** Runs a transaction. It fails if the database stays locked, or the disk is full. */
   async commit(kind: TransactionKind, transaction: Transaction): Promise<Outcome[]> {
     if (this.writeError !== undefined) throw this.writeError;
-    this.checkFiles();
+    if (!transaction.isBackToBack) this.checkFiles();
     const outcomes = await this.#writer.call("commit", kind, transaction).catch((error) => {
       this.stopWritesIfCorrupt(error);
       throw error;
     });
+    if (kind === "publish") this.commitSignal.send();
     // Check again, since the writer may have waited for seconds.
     const isWalOversized = this.checkFiles().walBytes > 4 * MAX_WAL_BYTES;
     if (isWalOversized && !this.#isWalOversized) {

@@ -11,10 +11,8 @@ import { UnreadableEventError } from "../../core/event/errors.ts";
 import type { BusEvent, EventHead } from "../../core/event/event.ts";
 import { encodeTopic } from "../../core/event/topic.ts";
 import { yieldToEventLoop } from "../../platform/async/event_loop.ts";
-import { sleep, Wakeup } from "../../platform/async/timers.ts";
+import { Wakeup } from "../../platform/async/timers.ts";
 import type { BusError } from "../../platform/errors/bus_error.ts";
-import { watchDirectory } from "../../platform/files/watch_directory.ts";
-import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import { isLocked, retryWhileLocked } from "../../platform/sqlite/sqlite.ts";
 import { TableCatalog } from "../store/catalog.ts";
 import { SharedEventCache } from "../store/event_cache.ts";
@@ -27,9 +25,6 @@ import { DATABASE_ID_FORMAT, type DatabaseTable } from "./schema.ts";
 
 /** Time between two polls in milliseconds. They find the commit of a killed publisher, and replace a missing watch. */
 const POLL_INTERVAL_MS = 500;
-
-/** Time before a watch begins, in milliseconds. It would receive nothing while Deno releases a previous one. */
-const WATCH_DELAY_MS = 20;
 
 /** The events of one commit, which have consecutive numbers in a known epoch. */
 export interface AddedEvents {
@@ -48,7 +43,6 @@ export class DatabaseReader implements TableReader {
   readonly #connection: Connection;
   readonly #largeEvents = new SharedEventCache((row) => this.#connection.table.load(row) ?? "gone");
   #tail: { readonly listener: TailListener<Offset>; readonly wakeup: Wakeup } | undefined;
-  #ownCommit: Promise<unknown> = Promise.resolve();
 
   constructor(name: string, connection: Connection) {
     this.name = name;
@@ -58,10 +52,9 @@ export class DatabaseReader implements TableReader {
   /**
    * Hands the events of a commit of this process to the tail, which then need not read them back.
    *
-   * @param commit resolves to `undefined` if its events are unknown
+   * @param added `undefined` if they are unknown
    */
-  async followCommit(commit: Promise<AddedEvents | undefined>): Promise<void> {
-    const added = await (this.#ownCommit = commit.catch(() => undefined));
+  handleCommit(added: AddedEvents | undefined): void {
     const { epoch, seq } = this.head;
     if (this.#tail === undefined || added?.after !== seq) return this.#tail?.wakeup.notify();
     const entries = added.events.map((content, at) => ({ offset: { epoch, seq: seq + at + 1 }, content }));
@@ -114,8 +107,8 @@ export class DatabaseReader implements TableReader {
     });
     listener.start(this.head);
     const pollTimer = setInterval(() => wakeup.notify(), POLL_INTERVAL_MS);
-    // A watch event may overtake the result of this process's own commit. Without a watch, the polls remain.
-    watchCommits(this.#connection.path, () => this.#ownCommit.then(() => wakeup.notify()), signal).catch(() => {});
+    // Without a watch, the polls remain.
+    this.#connection.commitSignal.watch(() => wakeup.notify(), signal).catch(() => {});
     try {
       for (let checkedAt = 0; !signal.aborted; await wakeup.wait()) {
         await this.update({ signal });
@@ -127,16 +120,6 @@ export class DatabaseReader implements TableReader {
       clearInterval(pollTimer);
     }
   }
-}
-
-/** Reports the commits of all processes. Deno opens each file that changes, so it must not watch those of SQLite. */
-async function watchCommits(path: string, onCommit: () => void, signal: AbortSignal): Promise<void> {
-  await sleep(WATCH_DELAY_MS, signal);
-  if (signal.aborted) return;
-  const { watcher } = watchDirectory(`${path}-run`);
-  signal.addEventListener("abort", () => tryOrUndefined(() => watcher.close()));
-  onCommit();
-  for await (const _ of watcher) onCommit();
 }
 
 /** The events of a database by day and by name. A name is `TIME_TOPIC_ID`. */

@@ -147,15 +147,16 @@ export class SqliteBus extends AbstractBus {
     return due === undefined ? published : published.finally(() => this.#delayed.wake());
   }
 
-  async #commit({ commands, sync }: Transaction): Promise<Outcome[]> {
+  async #commit(transaction: Transaction): Promise<Outcome[]> {
+    const { commands } = transaction;
     try {
       const connection = await this.#connect();
       connection.events = this.#commits;
       const eventCount = commands.filter(([method]) => method !== "applyJobs").length;
       const findStart = ["findStart" satisfies keyof Batch, eventCount] as const;
-      const commit = connection.commit("publish", { commands: [...commands, findStart], sync });
-      await this.#reader?.followCommit(commit.then((outcomes) => listAddedEvents(commands, outcomes)));
-      return (await commit).slice(0, -1);
+      const outcomes = await connection.commit("publish", { ...transaction, commands: [...commands, findStart] });
+      this.#reader?.handleCommit(listAddedEvents(commands, outcomes));
+      return outcomes.slice(0, -1);
     } catch (error) {
       throw toBusError(`publish to ${this.#name}`, error);
     }

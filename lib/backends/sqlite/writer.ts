@@ -10,7 +10,6 @@ import { sleep } from "../../platform/async/timers.ts";
 import { writeAllSync } from "../../platform/encoding/bytes.ts";
 import type { ErrorCode } from "../../platform/errors/error_code.ts";
 import { openRegularFile } from "../../platform/files/regular_file.ts";
-import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import { DurableSqlite } from "../../platform/sqlite/durable_sqlite.ts";
 import { applyCommands, type Command, type Outcome, type Transaction } from "../../platform/sqlite/group_commit.ts";
 import { isFailedSync, isOutOfSpaceError, retryWhileLocked } from "../../platform/sqlite/sqlite.ts";
@@ -54,18 +53,15 @@ export class DatabaseWriter implements Disposable {
   readonly #table: DatabaseTable;
   readonly #jobs: JobStore;
   readonly #reserve: Deno.FsFile;
-  readonly #commitFile: Deno.FsFile;
   readonly #resources: DisposableStack;
   /** When a worker or prune last found the disk full, on the clock of `performance.now()`. */
   #diskFullAt = -Infinity;
 
   constructor(path: string) {
     using resources = new DisposableStack();
-    const open = (name: string) => resources.use(openRegularFile(`${path}-run/${name}`, { read: true, write: true }));
     this.#path = path;
     this.#inodes = identifyFiles(path);
-    this.#reserve = open("reserve");
-    this.#commitFile = open("commit");
+    this.#reserve = resources.use(openRegularFile(`${path}-run/reserve`, { read: true, write: true }));
     const options = { getFailureMarker: () => `${path}-run/failed`, maxWalBytes: MAX_WAL_BYTES };
     const sql = this.#sql = resources.adopt(new DurableSqlite(path, options), (sql) => sql.close());
     // A copy by VACUUM INTO has another journal mode.
@@ -107,7 +103,7 @@ export class DatabaseWriter implements Disposable {
     if (this.#resources.disposed) throw new Error("the bus was closed");
     const sql = this.#sql;
     const beginsEpoch = kind !== "work" && !this.#table.hasEpoch;
-    const outcomes = sql.commit(() => {
+    return sql.commit(() => {
       const changesBefore = kind === "work" ? sql.countChanges() : undefined;
       const outcomes = this.#apply(kind, commands, beginsEpoch);
       // An idle worker must not write. A repeated event must, so that SQLite syncs an original that had `sync: false`.
@@ -119,9 +115,6 @@ export class DatabaseWriter implements Disposable {
       resizeReserve(this.#reserve, neededBytes, isFull ? neededBytes : neededBytes + MAX_WAL_BYTES);
       return outcomes;
     }, sync || beginsEpoch);
-    // This wakes the subscribers of other processes. A failure only delays them, since they also poll.
-    if (kind === "publish") tryOrUndefined(() => this.#commitFile.truncateSync());
-    return outcomes;
   }
 
   #apply(kind: TransactionKind, commands: readonly Command[], beginsEpoch: boolean): Outcome[] {

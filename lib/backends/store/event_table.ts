@@ -427,13 +427,17 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     const ids: number[] = [];
     for (const filter of filters) {
       const encoded = encodeTopic(filter);
+      // With a bare parameter as the pattern, SQLite would compile the statement for each call.
       const found = isLiteral(filter)
-        ? this.database.all<{ id: number }>("SELECT id FROM topics WHERE name = ?", encoded)
-        : this.database.all<{ id: number }>(
-          `SELECT id FROM topics WHERE name GLOB ? LIMIT ${MAX_LOOKUP_TOPICS + 1}`,
+        ? this.database.allArrays<[number]>("SELECT id FROM topics WHERE name = ?", encoded)
+        : this.database.allArrays<[number]>(
+          `SELECT id FROM topics WHERE name BETWEEN ?1 AND ?1 || x'ff' AND name GLOB ?2 || '' LIMIT ${
+            MAX_LOOKUP_TOPICS + 1
+          }`,
+          encoded.split(/[*>]/, 1)[0],
           encoded.replace(/[?[]/g, "[$&]").replace(/>$/, "*"),
         );
-      if (ids.push(...found.map(({ id }) => id)) > MAX_LOOKUP_TOPICS) return undefined;
+      if (ids.push(...found.map(([id]) => id)) > MAX_LOOKUP_TOPICS) return undefined;
     }
     return ids;
   }

@@ -26,6 +26,8 @@ export interface Transaction {
   readonly commands: readonly Command[];
   /** Whether the commit waits for the disk. */
   readonly sync: boolean;
+  /** Whether it has waited for the last one, and follows that at once. */
+  readonly isBackToBack?: boolean;
 }
 
 /** The result of a command, or the reason why it was refused. */
@@ -96,13 +98,13 @@ export class CommitQueue<Target> {
   }
 
   async #commitAll(): Promise<void> {
-    while (this.#pending.size > 0) {
-      // The callers that have just got their results can then join this transaction.
-      await new Promise<void>(queueMacrotask);
+    // The other commands of this turn of the event loop can then join the first transaction.
+    await new Promise<void>(queueMacrotask);
+    for (let isBackToBack = false; this.#pending.size > 0; isBackToBack = true) {
       const batch = this.#takeBatch();
       try {
         const commands = batch.map(({ build }) => build());
-        const outcomes = await this.#commit({ commands, sync: batch.some(({ sync }) => sync) });
+        const outcomes = await this.#commit({ commands, sync: batch.some(({ sync }) => sync), isBackToBack });
         for (const [at, outcome] of outcomes.entries()) {
           if ("result" in outcome) batch[at].resolve(outcome.result);
           else batch[at].reject(new BusError(outcome.refusal.code, outcome.refusal.message));

@@ -89,6 +89,10 @@ export const JOB_SCHEMA: readonly string[] = [
   "CREATE TABLE outbox (id TEXT NOT NULL UNIQUE, topic TEXT NOT NULL, payload TEXT NOT NULL) STRICT",
 ];
 
+const JOB_MEMBERS = "number name id time topic state lane at worker attempts failures reason bytes".split(" ");
+const FIND_FIRST_JOB = `SELECT json_object(${JOB_MEMBERS.map((name) => `'${name}', ${name}`)}) FROM jobs
+  WHERE name = ? AND state = ? AND at <= ? ORDER BY at, number LIMIT 1`;
+
 /** Number of attempts that a job remembers. */
 const MAX_STORED_ATTEMPTS = 25;
 
@@ -500,8 +504,9 @@ export class JobStore {
   }
 
   #findFirstJob({ name }: Group, state: StoredState, until = MAX_TIME): JobRow | undefined {
-    const sql = "SELECT * FROM jobs WHERE name = ? AND state = ? AND at <= ? ORDER BY at, number LIMIT 1";
-    return this.#sql.get(sql, name, state, until);
+    // An object from SQLite is slow to make, to copy, and to send to another thread.
+    const [row] = this.#sql.allArrays<[json: string]>(FIND_FIRST_JOB, name, state, until);
+    return row && JSON.parse(row[0]);
   }
 
   /** Adds output to an attempt, as {@linkcode claim} has returned it. */

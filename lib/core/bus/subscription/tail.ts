@@ -149,8 +149,10 @@ function toTailEntry<Offset>(
   content: QueuedEntry<Offset>["content"],
 ): TailEntry<Offset> {
   if (!(content instanceof BusEvent)) return { before, offset, content, bytes: EVENT_OVERHEAD_BYTES, queues: 0 };
-  // Copy the payload; otherwise a subscriber that keeps it also keeps the whole chunk from the server in memory.
-  const event = new BusEvent({ ...content, payload: new Uint8Array(content.payload) });
+  // Copy a view; otherwise a subscriber that keeps it also keeps the whole chunk from the server in memory.
+  const { payload } = content;
+  const isView = payload.length < payload.buffer.byteLength;
+  const event = isView ? new BusEvent({ ...content, payload: new Uint8Array(payload) }) : content;
   return { before, offset, content: event, bytes: estimateQueuedBytes(event), queues: 0 };
 }
 
