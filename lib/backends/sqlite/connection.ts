@@ -17,6 +17,9 @@ import { DatabaseTable } from "./schema.ts";
 import { StampChecker, verifyIfUnused } from "./stamp.ts";
 import { DatabaseWriter, MAX_WAL_BYTES, openWriter, type TransactionKind } from "./writer.ts";
 
+/** Time in which the check after one commit is also the check before the next, in milliseconds. */
+const RECHECK_MS = 5;
+
 /** The files of an open database were removed, replaced or overwritten. A commit would be lost. */
 export class ReplacedFilesError extends Error {
   override name = "ReplacedFilesError";
@@ -47,6 +50,8 @@ export class Connection implements GroupDatabase, AsyncDisposable {
   /** The error that has shown the file to be damaged. */
   #damage: Error | undefined;
   #isWalOversized = false;
+  /** When the last commit was checked, on the clock of `performance.now()`. */
+  #committedAt = -Infinity;
 
   /** @param purpose A bus creates a missing database, and completes the commit of a killed process. */
   static open(path: string, purpose: "bus" | "maintenance"): Promise<Connection> {
@@ -144,9 +149,10 @@ export class Connection implements GroupDatabase, AsyncDisposable {
   /** Runs a transaction. It fails if the database stays locked, or the disk is full. */
   async commit(kind: TransactionKind, transaction: Transaction): Promise<Outcome[]> {
     if (this.writeError !== undefined) throw this.writeError;
-    if (!transaction.isBackToBack) this.checkFiles();
+    if (performance.now() - this.#committedAt > RECHECK_MS) this.checkFiles();
     const outcomes = await this.#writer.call("commit", kind, transaction).catch((error) => {
       this.stopWritesIfCorrupt(error);
+      if (isCorrupt(error)) this.checkFiles();
       throw error;
     });
     if (kind === "publish") this.commitSignal.send();
@@ -156,6 +162,7 @@ export class Connection implements GroupDatabase, AsyncDisposable {
       warn({ message: `${this.path}-wal grows: another program keeps a transaction open; end it, or let it finish` });
     }
     this.#isWalOversized = isWalOversized;
+    this.#committedAt = performance.now();
     return outcomes;
   }
 

@@ -6,7 +6,7 @@
  * FILE                the database
  * FILE-wal, FILE-shm  SQLite's write-ahead log, and its index
  * FILE-run/commit     changes after each commit of events, which wakes the subscribers of other processes
- * FILE-run/failed     exists from an I/O error until the next checkpoint
+ * FILE-run/failed     has a byte from an I/O error until the next checkpoint
  * FILE-run/lock       has a shared lock from each connection that may write
  * FILE-run/reserve    reserved disk space
  * FILE-run/workers/   the locks of the processes with workers
@@ -89,7 +89,7 @@ export function prepareRunDirectory(path: string): void {
     createDirectory(directory, { uid, gid, mode: 0o700 | mode | (mode & 0o044) >> 2 });
     checkSideFile(directory, file, "isDirectory");
   }
-  for (const name of ["commit", "lock", "reserve"]) {
+  for (const name of ["commit", "failed", "lock", "reserve"]) {
     createLockFile(`${path}-run/${name}`);
     checkSideFile(`${path}-run/${name}`, file, "isFile");
   }

@@ -147,14 +147,13 @@ export class SqliteBus extends AbstractBus {
     return due === undefined ? published : published.finally(() => this.#delayed.wake());
   }
 
-  async #commit(transaction: Transaction): Promise<Outcome[]> {
-    const { commands } = transaction;
+  async #commit({ commands, sync }: Transaction): Promise<Outcome[]> {
     try {
       const connection = await this.#connect();
       connection.events = this.#commits;
       const eventCount = commands.filter(([method]) => method !== "applyJobs").length;
       const findStart = ["findStart" satisfies keyof Batch, eventCount] as const;
-      const outcomes = await connection.commit("publish", { ...transaction, commands: [...commands, findStart] });
+      const outcomes = await connection.commit("publish", { commands: [...commands, findStart], sync });
       this.#reader?.handleCommit(listAddedEvents(commands, outcomes));
       return outcomes.slice(0, -1);
     } catch (error) {

@@ -78,6 +78,7 @@ const COLUMNS = "seq, key, (SELECT name FROM topics WHERE topics.id = topic) AS 
 const IS_INLINE = `max(bytes, ifnull(octet_length(metadata), 0)) <= ${MAX_INLINE_BYTES}`;
 const COLUMNS_WITH_CONTENT = `${COLUMNS}, stamp, iif(${IS_INLINE}, metadata, NULL) AS metadata,
   iif(${IS_INLINE}, payload, NULL) AS payload`;
+const FIND_BY_KEY = `SELECT ${COLUMNS_WITH_CONTENT} FROM log WHERE key = ? AND removed = 0`;
 
 const IS_EMPTY_TOPIC = `events = 0 AND id NOT IN (SELECT topic FROM ${UNCOUNTED_ROWS})`;
 
@@ -362,8 +363,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
 
   /** Returns a stored event, with its content if that is small. */
   find(id: string): Row | undefined {
-    const sql = `SELECT ${COLUMNS_WITH_CONTENT} FROM log WHERE key = ? AND removed = 0`;
-    const [row] = this.database.allArrays<StoredRow>(sql, this.ids.toKey(id));
+    const [row] = this.database.allArrays<StoredRow>(FIND_BY_KEY, this.ids.toKey(id));
     return row && this.#toRow(row);
   }
 

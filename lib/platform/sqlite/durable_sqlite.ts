@@ -10,6 +10,7 @@
  * @module
  */
 import { ignoreNotFound } from "../files/paths.ts";
+import { openRegularFile } from "../files/regular_file.ts";
 import { createLockFile, removeQuietly } from "../files/writer.ts";
 import { tryOrUndefined } from "../runtime/errors.ts";
 import { isIoError, Sqlite } from "./sqlite.ts";
@@ -19,7 +20,7 @@ const CHECKPOINT_TIMEOUT_MS = 100;
 
 /** Options of a {@linkcode DurableSqlite}. */
 export interface DurableSqliteOptions {
-  /** Returns the path of the file that exists from an I/O error until the next checkpoint. */
+  /** Returns the path of the file that has a byte from an I/O error until the next checkpoint. It may be missing. */
   getFailureMarker(): string;
   /** Size of the WAL in bytes from which on a checkpoint precedes a commit. */
   readonly maxWalBytes: number;
@@ -49,7 +50,7 @@ export class DurableSqlite extends Sqlite {
    */
   commit<Result>(change: () => Result, sync = true): Result {
     this.#configure(sync);
-    if (this.#hasFailed || ignoreNotFound(() => Deno.lstatSync(this.#options.getFailureMarker()))) {
+    if (this.#hasFailed || this.#isMarked) {
       if (!this.checkpoint("TRUNCATE")) throw new Deno.errors.Busy();
     }
     this.#limitWal();
@@ -71,9 +72,23 @@ export class DurableSqlite extends Sqlite {
     }
     if (mode === "TRUNCATE") {
       this.#hasFailed = false;
-      removeQuietly(this.#options.getFailureMarker());
+      if (this.#isMarked) tryOrUndefined(() => this.#setMarker(false));
     }
     return true;
+  }
+
+  get #isMarked(): boolean {
+    return Boolean(ignoreNotFound(() => Deno.lstatSync(this.#options.getFailureMarker()))?.size);
+  }
+
+  /** An empty file is faster to check than a missing one, and grows by a hole even on a full disk. */
+  #setMarker(hasFailed: boolean): void {
+    const path = this.#options.getFailureMarker();
+    // It may be a hard link to that of a backup, or to another user's file.
+    if (ignoreNotFound(() => Deno.lstatSync(path))?.nlink !== 1) removeQuietly(path);
+    createLockFile(path);
+    using file = openRegularFile(path, { write: true });
+    if (file.statSync().nlink === 1) file.truncateSync(Number(hasFailed));
   }
 
   #configure(sync: boolean): void {
@@ -98,7 +113,7 @@ export class DurableSqlite extends Sqlite {
     } catch (error) {
       if (isIoError(error)) {
         this.#hasFailed = true;
-        tryOrUndefined(() => createLockFile(this.#options.getFailureMarker()));
+        tryOrUndefined(() => this.#setMarker(true));
       }
       throw error;
     }

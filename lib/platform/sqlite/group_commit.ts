@@ -26,8 +26,6 @@ export interface Transaction {
   readonly commands: readonly Command[];
   /** Whether the commit waits for the disk. */
   readonly sync: boolean;
-  /** Whether it has waited for the last one, and follows that at once. */
-  readonly isBackToBack?: boolean;
 }
 
 /** The result of a command, or the reason why it was refused. */
@@ -100,11 +98,11 @@ export class CommitQueue<Target> {
   async #commitAll(): Promise<void> {
     // The other commands of this turn of the event loop can then join the first transaction.
     await new Promise<void>(queueMacrotask);
-    for (let isBackToBack = false; this.#pending.size > 0; isBackToBack = true) {
+    while (this.#pending.size > 0) {
       const batch = this.#takeBatch();
       try {
         const commands = batch.map(({ build }) => build());
-        const outcomes = await this.#commit({ commands, sync: batch.some(({ sync }) => sync), isBackToBack });
+        const outcomes = await this.#commit({ commands, sync: batch.some(({ sync }) => sync) });
         for (const [at, outcome] of outcomes.entries()) {
           if ("result" in outcome) batch[at].resolve(outcome.result);
           else batch[at].reject(new BusError(outcome.refusal.code, outcome.refusal.message));

@@ -166,8 +166,10 @@ export class Sqlite {
 
   /** Returns all rows of a query as arrays, which take half of the time of objects. Use its text only here. */
   allArrays<Row extends readonly unknown[]>(sql: string, ...values: SQLInputValue[]): Row[] {
-    // Deno has this method of Node 22.16, but not its type.
-    (this.#prepareCached(sql) as StatementSync & { setReturnArrays(on: boolean): void }).setReturnArrays(true);
+    if (!this.#statements.has(sql)) {
+      // Deno has this method of Node 22.16, but not its type.
+      (this.#prepareCached(sql) as StatementSync & { setReturnArrays(on: boolean): void }).setReturnArrays(true);
+    }
     return this.all(sql, ...values);
   }
 
