@@ -152,7 +152,7 @@ export class Connection implements GroupDatabase, AsyncDisposable {
     if (performance.now() - this.#committedAt > RECHECK_MS) this.checkFiles();
     const outcomes = await this.#writer.call("commit", kind, transaction).catch((error) => {
       this.stopWritesIfCorrupt(error);
-      if (isCorrupt(error)) this.checkFiles();
+      if (!hasCode(error, "unknown-outcome")) this.checkFiles();
       throw error;
     });
     if (kind === "publish") this.commitSignal.send();

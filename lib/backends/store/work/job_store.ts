@@ -90,8 +90,8 @@ export const JOB_SCHEMA: readonly string[] = [
 ];
 
 const JOB_MEMBERS = "number name id time topic state lane at worker attempts failures reason bytes".split(" ");
-const FIND_FIRST_JOB = `SELECT json_object(${JOB_MEMBERS.map((name) => `'${name}', ${name}`)}) FROM jobs
-  WHERE name = ? AND state = ? AND at <= ? ORDER BY at, number LIMIT 1`;
+const LIST_FIRST_JOBS = `SELECT json_object(${JOB_MEMBERS.map((name) => `'${name}', ${name}`)}) FROM jobs
+  WHERE name = ? AND state = ? AND at <= ? ORDER BY at, number LIMIT ? + 0`;
 
 /** Number of attempts that a job remembers. */
 const MAX_STORED_ATTEMPTS = 25;
@@ -163,6 +163,14 @@ export type NoJob =
 
 /** The result of a worker's request for a job. */
 type TakeResult = { readonly type: "job"; readonly job: JobRow } | NoJob;
+
+/** The jobs from which one claim chooses. It must begin each job that it takes from them. */
+interface Candidates {
+  waiting: Iterator<JobRow, undefined>;
+  readonly dueRetries: Iterator<JobRow, undefined>;
+  /** Adds waiting jobs. Returns whether there may be any. */
+  enqueue(group: Group): boolean;
+}
 
 /** A worker's request to join a group. */
 export interface JoinRequest {
@@ -441,10 +449,19 @@ export class JobStore {
   /** Begins attempts of the next jobs of a group. Workers prefetch in turn, once all other demand is met. */
   claim(name: string, demands: readonly Demand[], backlog: Backlog | undefined): Claim {
     const claim: Claim = { jobs: [] };
+    const pageSize = Math.min(MAX_PREFETCH_JOBS, demands.reduce((sum, { jobs, prefetch }) => sum + jobs + prefetch, 0));
+    const candidates: Candidates = {
+      waiting: this.#takeJobs(name, "waiting", MAX_TIME, pageSize),
+      dueRetries: this.#takeJobs(name, "retrying", this.#now, pageSize),
+      enqueue: (group) => {
+        candidates.waiting = this.#takeJobs(name, "waiting", MAX_TIME, pageSize);
+        return this.#enqueueNextPage(group, backlog, claim);
+      },
+    };
     const turns = demands.map((demand) => ({ ...demand, bytes: 0 }));
     for (const turn of turns) {
       for (let count = 0; count < turn.jobs; count++) {
-        const next = this.#claimNextJob(name, turn.worker, (group) => this.#enqueueNextPage(group, backlog, claim));
+        const next = this.#claimNextJob(name, turn.worker, candidates);
         if (next.type !== "job") return { ...claim, noJob: next };
         claim.jobs.push(next.job);
         turn.bytes += next.job.bytes ?? Infinity;
@@ -456,7 +473,7 @@ export class JobStore {
     return claim;
   }
 
-  #claimNextJob(name: string, worker: number, enqueue: (group: Group) => boolean): TakeResult {
+  #claimNextJob(name: string, worker: number, candidates: Candidates): TakeResult {
     const group = this.#getGroup(name);
     const { limit, rate } = group.settings;
     const countRunningSql = "SELECT count(*) AS number FROM jobs WHERE name = ? AND state IN ('running', 'cancelling')";
@@ -471,7 +488,7 @@ export class JobStore {
         rate.periodMs;
       if (nextAllowedAt > this.#now) return { type: "wait", until: nextAllowedAt };
     }
-    const next = this.#chooseNextJob(group, enqueue);
+    const next = this.#chooseNextJob(group, candidates);
     if (next.type !== "job") return next;
     const { job } = next;
     if (rate) {
@@ -488,25 +505,33 @@ export class JobStore {
   }
 
   /** Chooses the next job. New jobs and retries alternate, so that neither starves the others. */
-  #chooseNextJob(group: Group, enqueue: (group: Group) => boolean): TakeResult {
-    const findDueRetry = () => this.#findFirstJob(group, "retrying", this.#now);
+  #chooseNextJob(group: Group, candidates: Candidates): TakeResult {
+    const takeDueRetry = () => candidates.dueRetries.next().value;
     const prefersRetry = this.#groupsPreferringRetry.delete(group.name);
     if (!prefersRetry) this.#groupsPreferringRetry.add(group.name);
-    const job = (prefersRetry ? findDueRetry() : undefined) ?? this.#findFirstJob(group, "waiting");
+    const job = (prefersRetry ? takeDueRetry() : undefined) ?? candidates.waiting.next().value;
     if (job !== undefined) return { type: "job", job };
     // On a full disk, more blocked jobs would take the space that the others need.
     const mayEnqueue = !this.#host.isLowOnSpace() || this.#findFirstJob(group, "blocked") === undefined;
-    const hasEnqueued = mayEnqueue && enqueue(group);
-    const fallback = (hasEnqueued ? this.#findFirstJob(group, "waiting") : undefined) ?? findDueRetry();
+    const hasEnqueued = mayEnqueue && candidates.enqueue(group);
+    const fallback = (hasEnqueued ? candidates.waiting.next().value : undefined) ?? takeDueRetry();
     if (fallback !== undefined) return { type: "job", job: fallback };
     const until = hasEnqueued ? this.#now : this.#findFirstJob(group, "retrying")?.at;
     return until === undefined && mayEnqueue ? { type: "empty" } : { type: "wait", until: until ?? Infinity };
   }
 
-  #findFirstJob({ name }: Group, state: StoredState, until = MAX_TIME): JobRow | undefined {
-    // An object from SQLite is slow to make, to copy, and to send to another thread.
-    const [row] = this.#sql.allArrays<[json: string]>(FIND_FIRST_JOB, name, state, until);
-    return row && JSON.parse(row[0]);
+  #findFirstJob({ name }: Group, state: StoredState): JobRow | undefined {
+    return this.#takeJobs(name, state, MAX_TIME, 1).next().value;
+  }
+
+  /** Yields the jobs with a state, in order. Each must have left that state before the next one is taken. */
+  *#takeJobs(name: string, state: StoredState, until: number, pageSize: number): Generator<JobRow, undefined> {
+    for (;;) {
+      // An object from SQLite is slow to make, to copy, and to send to another thread.
+      const rows = this.#sql.allArrays<[json: string]>(LIST_FIRST_JOBS, name, state, until, pageSize);
+      for (const [json] of rows) yield JSON.parse(json);
+      if (rows.length < pageSize) return;
+    }
   }
 
   /** Adds output to an attempt, as {@linkcode claim} has returned it. */
