@@ -429,12 +429,21 @@ export class JobStore {
   }
 
   #addJobs(group: Group, events: readonly BacklogEvent[]): void {
-    for (const { id, time, topic: decoded, bytes = null } of selectNewEvents(this.#sql, group, events)) {
+    const lanes = new Set<string>();
+    const rows = selectNewEvents(this.#sql, group, events).map(({ id, time, topic: decoded, bytes }) => {
       const topic = encodeTopic(decoded);
-      const { state, lane } = this.#chooseQueueState(group, topic);
-      const sql = "INSERT INTO jobs (name, id, time, topic, state, lane, bytes) VALUES (?, ?, ?, ?, ?, ?, ?)";
-      this.#sql.run(sql, group.name, id, time, topic, state, lane, bytes);
-    }
+      const { state, lane } = lanes.has(topic)
+        ? { state: "blocked", lane: topic }
+        : this.#chooseQueueState(group, topic);
+      if (lane !== null) lanes.add(lane);
+      return [id, time, topic, state, lane, bytes];
+    });
+    this.#sql.run(
+      `INSERT INTO jobs (name, id, time, topic, state, lane, bytes)
+       SELECT ?, value ->> 0, value ->> 1, value ->> 2, value ->> 3, value ->> 4, value ->> 5 FROM json_each(?)`,
+      group.name,
+      JSON.stringify(rows),
+    );
   }
 
   /** Returns the state and the lane with which a job enters the queue. */

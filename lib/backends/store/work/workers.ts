@@ -245,11 +245,9 @@ export class Workers {
       try {
         if (group.workers.values().some(({ isReady, jobs }) => isReady && jobs.demand > 0)) {
           const { claimed, noJob } = await this.#claimJobs(group, client);
-          for (const job of claimed) {
-            // A thousand workers may wait, and it takes 5 ms to read 10 MiB.
-            if (job.worker.jobs.demand > 0 && isTimeSliceOver()) await yieldToEventLoop();
-            this.#deliver(job, client);
-          }
+          // A thousand workers may wait, and it takes 5 ms to read 10 MiB.
+          if (claimed.length > 0 && isTimeSliceOver()) await yieldToEventLoop();
+          while (!this.#deliverSlice(claimed, client)) await yieldToEventLoop();
           if (noJob?.type === "wait") waitMs = Math.min(noJob.until - Date.now(), POLL_INTERVAL_MS);
         }
       } catch (error) {
@@ -288,6 +286,16 @@ export class Workers {
     const rows = Map.groupBy(jobs, ({ worker }) => worker);
     const claimed = takers.flatMap((taker) => rows.get(taker.member.number)?.map((row) => ({ ...taker, row })) ?? []);
     return { claimed, noJob };
+  }
+
+  /** Delivers and removes the jobs of one time slice, in one read transaction. Returns whether none is left. */
+  #deliverSlice(claimed: ClaimedJob[], client: JobClient): boolean {
+    using _snapshot = claimed.length > 1 ? client.sql.snapshot() : undefined;
+    for (let job; (job = claimed.shift()) !== undefined;) {
+      this.#deliver(job, client);
+      if (claimed.at(0)?.worker.jobs.demand && isTimeSliceOver()) return false;
+    }
+    return true;
   }
 
   #deliver({ worker, member, row }: ClaimedJob, client: JobClient): void {
