@@ -141,7 +141,8 @@ export function connectSpoke({ port, token }: Omit<Hub, "mqttPort">): Promise<Cl
 export function connectHttp({ port, token }: Omit<Hub, "mqttPort">): Promise<Client> {
   const authorization = token === undefined ? "" : `authorization: Bearer ${token}\r\n`;
   const request = new TextEncoder().encode(
-    `POST /pub/color HTTP/1.1\r\nhost: localhost\r\n${authorization}content-length: ${PAYLOAD.length}\r\n\r\n${PAYLOAD}`,
+    `POST /pub/color HTTP/1.1\r\nhost: localhost\r\n${authorization}` +
+      `content-length: ${PAYLOAD.length}\r\n\r\n${PAYLOAD}`,
   );
   const decoder = new TextDecoder();
   const idle: { socket: Deno.Conn; buffer: Uint8Array }[] = [];

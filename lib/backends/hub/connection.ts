@@ -132,7 +132,7 @@ export class ClientConnection {
     return this.#endController.signal;
   }
 
-  /** From now on, sends the messages of one turn of the event loop together. The server must be a hub. */
+  /** From now on, collects messages until a microtask sends them together. The server must be a hub. */
   useBatches(): void {
     // Deno's own client delays a frame over 1 KB by 40 ms.
     this.#usesBatches = !(denoNetwork && this.#socket instanceof WebSocket);

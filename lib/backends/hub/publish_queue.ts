@@ -27,7 +27,7 @@ const MAX_IN_FLIGHT_BYTES = 256 * 1024;
 
 /** Options of a queued event. Its envelope has the headers. */
 export interface QueuedEventOptions extends Omit<PublishOptions, "deduplicationId" | "producer"> {
-  /** `null` if the envelope has its own key or producer. */
+  /** `null` adds neither a key nor a producer to the envelope. */
   readonly deduplicationId?: string | null;
   /** The event fails if an earlier one of the same series does. */
   readonly series?: object;
@@ -39,8 +39,8 @@ interface PendingEvent extends Omit<PromiseWithResolvers<Published>, "promise"> 
   readonly bytes: number;
   readonly series: object | undefined;
   readonly sequence: number;
-  /** Whether the bus recognizes a retry without that number. */
-  readonly hasKey: boolean;
+  /** Whether the hub gets that number, to recognize a retry. */
+  readonly isNumbered: boolean;
   /** Whether it has been sent on any connection. */
   wasSent?: true;
   /** Its `ref` on the last of those; `undefined` at a server without extensions. */
@@ -102,8 +102,9 @@ export class PublishQueue {
       throw new BusError("overloaded", this.#formatError(topic, reason));
     }
     const { promise, resolve, reject } = Promise.withResolvers<Published>();
-    const [sequence, hasKey] = [this.#nextSequence++, options.deduplicationId !== undefined];
-    const pending = { topic, envelope, bytes, series: options.series, sequence, hasKey, resolve, reject };
+    const sequence = this.#nextSequence++;
+    const isNumbered = options.deduplicationId === undefined;
+    const pending = { topic, envelope, bytes, series: options.series, sequence, isNumbered, resolve, reject };
     this.#bytes += bytes;
     this.#events.add(pending);
     this.#unsent.push(pending);
@@ -202,7 +203,7 @@ export class PublishQueue {
 
   #send(connection: ClientConnection, event: PendingEvent): void {
     const members: { -readonly [Name in keyof Envelope]?: Envelope[Name] } = {};
-    if (!event.hasKey) {
+    if (event.isNumbered) {
       members.producer = { id: this.#producerId, sequence: event.sequence, oldest: this.#oldestSequence };
     }
     if (event.series !== undefined) {

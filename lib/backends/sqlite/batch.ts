@@ -195,12 +195,12 @@ export class Batch {
     return published;
   }
 
-  /** Applies changes of work groups, which so share the sync of the events. */
+  /** Applies changes of work groups, so that they share the sync of the events. */
   applyJobs(commands: readonly Command[]): Outcome[] {
     return this.#jobs.apply(commands);
   }
 
-  /** Returns the number before the new rows, if there are so many of them, and they begin no epoch. */
+  /** Returns the number before the new rows, if there are exactly `count` of them and they begin no epoch. */
   findStart(count: number): number | undefined {
     return this.#rows.length === count && this.#hasEpoch ? this.#seq - count : undefined;
   }

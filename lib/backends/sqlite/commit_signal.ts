@@ -1,5 +1,5 @@
 /**
- * Wakes the subscribers of other connections after a commit. They watch `FILE-run`, in which a publisher changes a file.
+ * Wakes the subscribers of other connections after a commit. They watch `FILE-run`, where a publisher changes a file.
  * Deno opens each file that changes, so it must not watch those of SQLite.
  *
  * A hub is often the only watcher, and would spend a seventh of its time on its own signals. So each watcher has a

@@ -5,7 +5,7 @@
  * ```
  * FILE                the database
  * FILE-wal, FILE-shm  SQLite's write-ahead log, and its index
- * FILE-run/commit     changes after each commit of events, which wakes the subscribers of other processes
+ * FILE-run/commit     changes after a commit of events, to wake the subscribers of other connections
  * FILE-run/failed     has a byte from an I/O error until the next checkpoint
  * FILE-run/lock       has a shared lock from each connection that may write
  * FILE-run/reserve    reserved disk space

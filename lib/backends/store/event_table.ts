@@ -46,8 +46,11 @@ import {
 export const LOG_SCHEMA: readonly string[] = [
   "CREATE TABLE state (id INTEGER PRIMARY KEY, last INTEGER NOT NULL, merged INTEGER NOT NULL) STRICT",
   "CREATE TABLE epochs (first INTEGER PRIMARY KEY, id TEXT NOT NULL UNIQUE) STRICT",
-  "CREATE TABLE topics (id INTEGER PRIMARY KEY, name TEXT NOT NULL UNIQUE, events INTEGER NOT NULL, bytes INTEGER NOT NULL, skewed INTEGER NOT NULL, future TEXT NOT NULL) STRICT",
-  "CREATE TABLE log (seq INTEGER PRIMARY KEY, key TEXT NOT NULL, topic INTEGER NOT NULL, bytes INTEGER NOT NULL, retained INTEGER NOT NULL, removed INTEGER NOT NULL, late INTEGER NOT NULL, stamp INTEGER, metadata TEXT, payload BLOB) STRICT",
+  "CREATE TABLE topics (id INTEGER PRIMARY KEY, name TEXT NOT NULL UNIQUE, events INTEGER NOT NULL, " +
+  "bytes INTEGER NOT NULL, skewed INTEGER NOT NULL, future TEXT NOT NULL) STRICT",
+  "CREATE TABLE log (seq INTEGER PRIMARY KEY, key TEXT NOT NULL, topic INTEGER NOT NULL, bytes INTEGER NOT NULL, " +
+  "retained INTEGER NOT NULL, removed INTEGER NOT NULL, late INTEGER NOT NULL, stamp INTEGER, metadata TEXT, " +
+  "payload BLOB) STRICT",
   "CREATE UNIQUE INDEX by_key ON log (key, removed)",
   "CREATE INDEX retained ON log (topic, key) WHERE retained AND removed = 0",
   "CREATE INDEX tombstones ON log (topic) WHERE removed > 0",
@@ -229,7 +232,8 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     const [check] = this.database.all<{ integrity_check: string }>("PRAGMA integrity_check(1)");
     return check.integrity_check === "ok" && this.database.get(
           `SELECT 1 WHERE (SELECT max(seq) FROM log) > (SELECT total(last) FROM state)
-       OR (SELECT count(*) FROM log WHERE removed = 0 AND seq <= ${LAST_MERGED_SEQ}) != (SELECT total(events) FROM topics)
+       OR (SELECT count(*) FROM log WHERE removed = 0 AND seq <= ${LAST_MERGED_SEQ})
+         != (SELECT total(events) FROM topics)
        OR NOT (${IS_INDEX_COMPLETE})`,
         ) === undefined;
   }
@@ -307,7 +311,8 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
       last,
     );
     this.database.run(
-      "UPDATE OR FAIL log SET removed = ?, metadata = NULL, payload = NULL WHERE seq IN (SELECT value FROM json_each(?))",
+      `UPDATE OR FAIL log SET removed = ?, metadata = NULL, payload = NULL
+       WHERE seq IN (SELECT value FROM json_each(?))`,
       removalSeq,
       last,
     );
@@ -431,9 +436,8 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
       const found = isLiteral(filter)
         ? this.database.allArrays<[number]>("SELECT id FROM topics WHERE name = ?", encoded)
         : this.database.allArrays<[number]>(
-          `SELECT id FROM topics WHERE name BETWEEN ?1 AND ?1 || x'ff' AND name GLOB ?2 || '' LIMIT ${
-            MAX_LOOKUP_TOPICS + 1
-          }`,
+          `SELECT id FROM topics WHERE name BETWEEN ?1 AND ?1 || x'ff' AND name GLOB ?2 || ''
+           LIMIT ${MAX_LOOKUP_TOPICS + 1}`,
           encoded.split(/[*>]/, 1)[0],
           encoded.replace(/[?[]/g, "[$&]").replace(/>$/, "*"),
         );

@@ -43,7 +43,7 @@ export class ProducerProgress {
   }
 }
 
-/** @throws {BusError} With the code `conflict`, if an event is before the oldest one that its producer awaits. */
+/** Refuses an event as a `conflict` if it is before the oldest one that its producer awaits. */
 export function checkAwaited(sequence: number, oldest: number): void {
   if (sequence >= oldest) return;
   throw new BusError(

@@ -29,7 +29,8 @@ const IS_OLD_ENTRY = `tier = iif(old.late, ${LATE}, iif(old.seq <= ${LAST_MERGED
 
 /** The index, and the triggers that keep it complete. */
 export const TOPIC_INDEX_SCHEMA: readonly string[] = [
-  "CREATE TABLE by_topic (tier INTEGER, topic INTEGER, seq INTEGER, PRIMARY KEY (tier, topic, seq)) STRICT, WITHOUT ROWID",
+  "CREATE TABLE by_topic (tier INTEGER, topic INTEGER, seq INTEGER, PRIMARY KEY (tier, topic, seq)) " +
+  "STRICT, WITHOUT ROWID",
   "CREATE INDEX late ON log (topic, key) WHERE late",
   `CREATE INDEX samples ON log (key) WHERE ${IS_SAMPLE}`,
   `CREATE TRIGGER add_entry AFTER INSERT ON log
@@ -120,5 +121,6 @@ export function selectFirstKey(search: Search, range = "true"): string {
 }
 
 function selectLate(column: string, { topics, condition, direction }: Search): string {
-  return `SELECT ${column} FROM log INDEXED BY late WHERE late AND ${topics} AND ${condition} ORDER BY key ${direction}`;
+  return `SELECT ${column} FROM log INDEXED BY late
+    WHERE late AND ${topics} AND ${condition} ORDER BY key ${direction}`;
 }

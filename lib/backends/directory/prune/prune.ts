@@ -392,7 +392,7 @@ class DirectoryPruning extends Pruner {
   /**
    * Removes a file, unless it is missing. Returns whether it was there.
    *
-   * To remove the last name of a file can wait for the disk: up to 1 ms beside a publisher, on ext4 with `discard`. So a
+   * Removing the last name of a file can wait for the disk: up to 1 ms beside a publisher, on ext4 with `discard`. So a
    * second name keeps the file, and other threads remove many of those at once. The events still disappear in order.
    */
   #remove(subdirectory: Subdirectory, name: string): boolean {

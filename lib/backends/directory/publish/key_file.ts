@@ -7,7 +7,7 @@
  *
  * A process locks the file while it publishes, so another one with the same id waits. The system unlocks the file of a
  * killed process. A slot is synced before its event is published, and gets a newline once the event is synced. So it
- * never claims a lost event: without the newline, `events/` shows how far the process came before a kill or a power cut.
+ * never claims a lost event: without the newline, `events/` shows how far the process came before it stopped.
  *
  * An id that lasts for days counts only while its event is stored. So the limits of a directory bound these files, too.
  *
@@ -36,7 +36,7 @@ export const KEY_DIRECTORIES = { minutes: "keys", days: "deliveries" } as const;
 /** How long an id is remembered. */
 export type DeduplicationWindow = keyof typeof KEY_DIRECTORIES;
 
-/** Bytes of a slot. A disk writes a sector whole or not at all, so a power cut damages neither it nor its neighbours. */
+/** Bytes of a slot. A disk writes a sector whole or not at all, so a power cut damages no slot. */
 export const SLOT_BYTES = 512;
 
 /** A longer file is not from Ollie, and counts as empty. */

@@ -258,7 +258,7 @@ export class Workers {
     }
   }
 
-  /** Claims a job for each pending `next()`, and returns them worker by worker. `noJob` is the reason if there are too few. */
+  /** Claims the jobs that the workers want, grouped by worker. `noJob` is the reason if there are too few. */
   async #claimJobs(
     { name, workers }: LocalGroup,
     client: JobClient,

@@ -20,9 +20,8 @@ export interface ProducerSequence {
 export const PRODUCER_WINDOW = 4096;
 
 /** Describes a valid {@linkcode ProducerSequence} in an error. */
-export const PRODUCER_RULE = `"producer" takes an "id", and the whole numbers "sequence" and "oldest", which is 0 to ${
-  PRODUCER_WINDOW - 1
-} lower`;
+export const PRODUCER_RULE = `"producer" takes an "id", and the whole numbers "sequence" and "oldest", ` +
+  `which is 0 to ${PRODUCER_WINDOW - 1} lower`;
 
 /** Whether a value from another process is a valid {@linkcode ProducerSequence}. */
 export function isProducerSequence(value: unknown): value is ProducerSequence {
