@@ -49,12 +49,8 @@ export async function benchDurable(scratch: string): Promise<Row[]> {
       rows.push({ label, unit: "/s", value, baseline: ["`--no-sync`", unsynced] });
     }
   }
-  for (
-    const [label, clients, secret] of [["`Spoke`", 1], ["`Spoke`, with a token", 1, token], [
-      "200 `Spoke`s",
-      200,
-    ]] as const
-  ) {
+  const cases = [["`Spoke`", 1], ["`Spoke`, with a token", 1, token], ["200 `Spoke`s", 200]] as const;
+  for (const [label, clients, secret] of cases) {
     const options = secret === undefined ? [] : ["--tokens", tokens];
     const rate = (connect: typeof connectSpoke) => () =>
       measure(Deno.makeTempDirSync({ dir: scratch }), connect, options, secret, clients);

@@ -96,9 +96,7 @@ export function ensureSubdirectory(busPath: string, subdirectory: Subdirectory):
 
 /** Whether a publisher is writing an event under a name, or has done so. The sidecar files of that name are its own. */
 export function isNameInUse(busPath: string, name: string): boolean {
-  return ["tmp", "events"].some((subdirectory) =>
-    statLikelyMissing(`${busPath}/${subdirectory}/${name}`) !== undefined
-  );
+  return (statLikelyMissing(`${busPath}/tmp/${name}`) ?? statEvent(busPath, name)) !== undefined;
 }
 
 /** Returns the metadata of an event's file, if it is in `events/`. */

@@ -154,7 +154,9 @@ export class ClientConnection {
   /** Drops the messages if the socket is closing: `onClose` is about to be called. */
   #flush(): void {
     if (this.#batch.size === 0) return;
-    const [socket, isBatch, text] = [this.#socket, this.#batch.size > 1, this.#batch.take()];
+    const socket = this.#socket;
+    const isBatch = this.#batch.size > 1;
+    const text = this.#batch.take();
     if (isBatch) this.largestBatchBytes = Math.max(this.largestBatchBytes, measureUtf8(text));
     if (!this.isOpen || socket?.readyState !== OPEN) return;
     this.#lastSentAt = performance.now();

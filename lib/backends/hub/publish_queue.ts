@@ -115,13 +115,9 @@ export class PublishQueue {
   #formatOptions(topic: string, { deduplicationId, ...others }: QueuedEventOptions): string {
     const options = { ...others, headers: undefined, deduplicationId: deduplicationId ?? undefined };
     const { via, time, due } = normalizePublishOptions(topic, options);
-    const recurrence = resolveRecurrence(topic, options);
-    const deduplication_id = options.deduplicationId;
-    return JSON.stringify(
-      { via, time, due, cron: recurrence?.cron, tz: recurrence?.timeZone, deduplication_id } satisfies Partial<
-        Envelope
-      >,
-    );
+    const { cron, timeZone: tz } = resolveRecurrence(topic, options) ?? {};
+    const members: Partial<Envelope> = { via, time, due, cron, tz, deduplication_id: options.deduplicationId };
+    return JSON.stringify(members);
   }
 
   /** Refuses further events. Resolves when the queue is empty; `undefined` if it is. */

@@ -49,7 +49,10 @@ export class CommitSignal {
     const changes = watcher[Symbol.asyncIterator]();
     do {
       // A lock that `send` has failed to make exclusive is lost: flock(2).
-      for (; !signal.aborted && this.#tryLock("shared") === false; await sleep(LOCK_RETRY_MS, signal)) onCommit();
+      while (!signal.aborted && this.#tryLock("shared") === false) {
+        onCommit();
+        await sleep(LOCK_RETRY_MS, signal);
+      }
       onCommit();
     } while (!(await changes.next()).done);
   }

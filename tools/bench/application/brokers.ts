@@ -4,7 +4,7 @@ import { connect } from "@nats-io/transport-node";
 import { createClient } from "@redis/client";
 import { Spoke, work } from "../../../lib/spoke/mod.ts";
 import { OLLIE } from "../../../tests/support/ollie.ts";
-import { execute } from "../measure.ts";
+import { createToken } from "../durable.ts";
 import { NatsServer } from "../nats_server.ts";
 import { startRedis } from "../redis.ts";
 import { Server } from "../server.ts";
@@ -15,8 +15,7 @@ const GROUP = "workers";
 /** Starts a hub with its files in a directory. */
 export async function startHubBroker(directory: string): Promise<Broker> {
   const stack = new AsyncDisposableStack();
-  const tokens = `${directory}/tokens`;
-  const token = (await execute([...OLLIE, "token", "add", tokens, "app"], { stderr: "null" })).trim();
+  const { tokens, token } = await createToken(directory);
   const options = ["--listen", "127.0.0.1:0", "--tokens", tokens, "--retention", `keep=${KEPT_EVENTS}`];
   const command = [...OLLIE, "hub", ...options, `sqlite:${directory}/bus.db`];
   const { pid, port } = stack.use(await Server.start(command, "stderr", {}, "any core"));

@@ -5,7 +5,7 @@ import { readCpuMs, readWrittenBytes } from "../process.ts";
 
 /** A shard is the topics of one subscriber. */
 export const SHARDS = 50;
-export const TOPICS_PER_SHARD = 20;
+const TOPICS_PER_SHARD = 20;
 /** The shard whose events are also jobs. */
 export const WORKER_SHARD = 0;
 export const JOBS_AT_A_TIME = 8;

@@ -177,9 +177,7 @@ class DirectoryPruning extends Pruner {
     await this.#removeOrphanFiles(".", (name) => TEMPORARY_NAME_PATTERN.test(name));
     await this.#removeOrphanFiles("recurring", (name) => name.startsWith(TEMPORARY_FILE_PREFIX));
     for (const subdirectory of ["via", "headers"] as const) {
-      await this.#removeOrphanFiles(subdirectory, (name) => {
-        return statEvent(this.#busPath, name) === undefined;
-      });
+      await this.#removeOrphanFiles(subdirectory, (name) => statEvent(this.#busPath, name) === undefined);
     }
     this.removalMs += this.timeSlice.busyMs - workedMsBefore;
   }

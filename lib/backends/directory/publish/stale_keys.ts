@@ -37,12 +37,10 @@ function tryCreateMarker(path: string): boolean {
  *
  * @param window selects `keys/` or `deliveries/`
  */
-export async function removeStaleKeysIfDue(busPath: string, window: DeduplicationWindow = "minutes"): Promise<void> {
-  const [part, period] = [KEY_DIRECTORIES[window], PERIODS[window]];
+export async function removeStaleKeysIfDue(busPath: string, window: DeduplicationWindow): Promise<void> {
+  const period = new Date().toISOString().slice(0, PERIODS[window].length);
   try {
-    if (tryCreateMarker(`${busPath}/${part}/${new Date().toISOString().slice(0, period.length)}`)) {
-      await removeStaleKeys(busPath, window);
-    }
+    if (tryCreateMarker(`${busPath}/${KEY_DIRECTORIES[window]}/${period}`)) await removeStaleKeys(busPath, window);
   } catch {
     // The event has been published, and prune removes the files, too.
   }
@@ -67,8 +65,9 @@ export async function removeStaleKeys(
   if (directory === undefined) return 0;
   const ttlMs = 1000 * DEDUPLICATION_WINDOW_SECONDS[window] + EXPIRY_MARGIN_MS;
   const isStale = (path: string) => {
+    const mtimeMs = ignoreNotFound(() => Deno.lstatSync(path))?.mtime?.getTime() ?? Date.now();
     // A time far in the future is from a clock that was wrong.
-    const isExpired = Math.abs(Date.now() - (readMtime(path) ?? Date.now())) > ttlMs;
+    const isExpired = Math.abs(Date.now() - mtimeMs) > ttlMs;
     return isExpired || (window === "days" && isEventRemoved(busPath, path));
   };
   const stale: string[] = [];
@@ -93,10 +92,6 @@ export async function removeStaleKeys(
   }
   await flush();
   return removed;
-}
-
-function readMtime(path: string): number | undefined {
-  return ignoreNotFound(() => Deno.lstatSync(path))?.mtime?.getTime();
 }
 
 /** Whether the event of a key was stored, and is not any more. */
