@@ -155,14 +155,18 @@ export class RetentionLoop implements Retention {
       nextRunAt.events = performance.now() + Math.min(MAX_INTERVAL_MS, this.#delayMs);
     }
     // The keys of a busy minute take many seconds, for which the events cannot wait.
-    this.#pruningKeys ??= this.#target.pruneKeys?.(this.#stop.signal).then(() => undefined, errorMessage).then(
-      (failure) => {
-        this.#pruningKeys = undefined;
-        this.#setWarning("keys", failure);
-      },
-    );
+    this.#pruningKeys ??= this.#pruneKeys().finally(() => this.#pruningKeys = undefined);
     const delayMs = Math.min(nextRunAt.events - performance.now(), KEY_CHECK_INTERVAL_MS);
     return Math.max(delayMs, removedEvents < FULL_RUN_EVENTS ? MIN_INTERVAL_MS : 0);
+  }
+
+  async #pruneKeys(): Promise<void> {
+    try {
+      await this.#target.pruneKeys?.(this.#stop.signal);
+      this.#setWarning("keys", undefined);
+    } catch (error) {
+      this.#setWarning("keys", errorMessage(error));
+    }
   }
 
   /** Whether events may be over a limit: new ones, or some that are too old by now. */
@@ -200,9 +204,8 @@ export class RetentionLoop implements Retention {
       const eventsPerMs = arrived / (startedAt - last.startedAt);
       // The number of events that fit in a number of bytes is not known.
       const headroom = keep === undefined || maxBytes !== undefined ? 1 : Math.max(1, keep - remaining);
-      const [allowance, burstAllowance] = [OVERSHOOT_TOLERANCE, BURST_TOLERANCE].map((share) =>
-        headroom + remaining * share
-      );
+      const allowance = headroom + remaining * OVERSHOOT_TOLERANCE;
+      const burstAllowance = headroom + remaining * BURST_TOLERANCE;
       plannedMs = Math.min(plannedMs, allowance / eventsPerMs, burstAllowance * 1000 / BURST_EVENTS_PER_SECOND);
       latestMs = Math.min(latestMs, burstAllowance / eventsPerMs);
     }
