@@ -98,6 +98,7 @@ export class CommitQueue<Target> {
   async #commitAll(): Promise<void> {
     // The other commands of this turn of the event loop can then join the first transaction.
     await new Promise<void>(queueMacrotask);
+    let nextTurn: Promise<void> | undefined;
     while (this.#pending.size > 0) {
       const batch = this.#takeBatch();
       try {
@@ -111,6 +112,10 @@ export class CommitQueue<Target> {
         for (const { reject } of batch) reject(error);
         for (let command; (command = this.#pending.shift()) !== undefined;) command.reject(error);
       }
+      if (this.#pending.size === 0) break;
+      // A writer in this thread would starve timers and sockets. With another thread, that turn has passed already.
+      await nextTurn;
+      nextTurn = new Promise(queueMacrotask);
     }
     this.running = undefined;
   }
