@@ -12,7 +12,7 @@ import type { EventParts } from "../../core/event/event.ts";
 import { isRetained } from "../../core/event/retained.ts";
 import { encodeTopic } from "../../core/event/topic.ts";
 import type { Command, Outcome } from "../../platform/sqlite/group_commit.ts";
-import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
+import { isCorrupt, isOutOfSpaceError, type Sqlite } from "../../platform/sqlite/sqlite.ts";
 import { formatTime, MAX_SKEW_MS, systemClock } from "../../platform/time/clock.ts";
 import { parseEpochNs } from "../../platform/time/parse.ts";
 import { formatMetadata, type Metadata, type NewRow, parseMetadata } from "../store/event_table.ts";
@@ -195,9 +195,18 @@ export class Batch {
     return published;
   }
 
-  /** Applies changes of work groups, so that they share the sync of the events. */
-  applyJobs(commands: readonly Command[]): Outcome[] {
-    return this.#jobs.apply(commands);
+  /** Applies changes of work groups, so that they share the sync of the events. Returns `undefined` if they fail. */
+  applyJobs(commands: readonly Command[]): Outcome[] | undefined {
+    this.#sql.run("SAVEPOINT jobs");
+    try {
+      const outcomes = this.#jobs.apply(commands);
+      this.#sql.run("RELEASE jobs");
+      return outcomes;
+    } catch (error) {
+      // A worker must not fail the events of others. Its changes run again by themselves, which reports the error.
+      if (isOutOfSpaceError(error) || isCorrupt(error) || !this.#sql.tryExec("ROLLBACK TO jobs")) throw error;
+      return undefined;
+    }
   }
 
   /** Returns the number before the new rows, if there are exactly `count` of them and they begin no epoch. */

@@ -79,7 +79,8 @@ export function joinOutput(first: JobOutput, second: JobOutput): JobOutput {
   const combined = second.skipped > 0 ? second.text : first.text + second.text;
   const text = truncateStart(combined, MAX_OUTPUT_LENGTH);
   const total = first.skipped + first.text.length + second.skipped + second.text.length;
-  return { text, skipped: total - text.length };
+  // A client chooses `skipped`, and a database could not return a larger number.
+  return { text, skipped: Math.min(total - text.length, Number.MAX_SAFE_INTEGER) };
 }
 
 /** Returns the last characters of a text, without the half of a surrogate pair that the cut has split. */

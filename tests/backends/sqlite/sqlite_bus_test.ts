@@ -1,6 +1,6 @@
 /** What a database promises beyond the conformance suite. */
 import assert from "node:assert/strict";
-import { prune } from "../../../lib/backends/sqlite/mod.ts";
+import { prune, type SqliteBus } from "../../../lib/backends/sqlite/mod.ts";
 import { take, takeJob, takeTexts } from "../../support/reading.ts";
 import { readTexts, runSql, testOnDatabase as test } from "./database.ts";
 
@@ -145,4 +145,30 @@ test("a subscriber receives what is stored, also where its own bus commits repea
   await Promise.all([bus.publish("a", "4"), bus.publish("a", "5")]);
   assert.deepEqual(await takeTexts(events, 4), ["1", "2", "3", "4"]);
   assert.deepEqual(await readTexts(bus, { from: { after: events.position ?? "" } }), ["5"]);
+});
+
+/** Leases a job of the group `g`. Returns its id, and a function that adds to its output. */
+async function leaseJob(bus: SqliteBus) {
+  const { id } = await bus.publish("a", "job");
+  await using jobs = bus.work("g", "a", { from: "start" });
+  await (await takeJob(jobs)).perform({ type: "lease", secret: "s", leaseMs: 3_600_000 });
+  const lease = { id, topic: "a", secret: "s" };
+  return { id, log: (skipped: number) => bus.groups.settle("g", lease, { type: "log", text: "x", skipped }) };
+}
+
+test("a job stays readable when its worker reports more skipped output than a number holds", async (bus) => {
+  const { id, log } = await leaseJob(bus);
+  for (let count = 0; count < 3; count++) await log(Number.MAX_SAFE_INTEGER);
+  assert.equal((await bus.groups.job("g", id))?.attempts[0].skipped, Number.MAX_SAFE_INTEGER);
+});
+
+test("a failed change of a job does not fail the events that share its transaction", async (bus, path) => {
+  const { log } = await leaseJob(bus);
+  await log(0);
+  runSql(path, "UPDATE attempts SET skipped = 1 << 60").close();
+  let isSettled = false;
+  const publish = async () => {
+    while (!isSettled) await bus.publish("b", "");
+  };
+  await Promise.all([publish(), assert.rejects(log(0), /too large/).finally(() => isSettled = true)]);
 });
