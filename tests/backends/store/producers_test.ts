@@ -72,3 +72,20 @@ Deno.test("a directory keeps only the results that a producer awaits, until minu
   await prune(path, { keep: 0 });
   assert.deepEqual(await publish(bus, "a", 219, 219), last);
 });
+
+Deno.test("a directory answers a retry while another bus publishes for the same producer without a break", async () => {
+  using directory = temporaryDirectory();
+  await using busy = new DirectoryBus(directory.path);
+  await using other = new DirectoryBus(directory.path);
+  await publish(busy, "a", 0);
+  let [last, isAnswered] = [0, false];
+  const started = Promise.withResolvers<void>();
+  const load = numbers(300).map(async () => {
+    for (; !isAnswered; started.resolve()) await publish(busy, "a", ++last, Math.max(1, last - 1000));
+  });
+  await started.promise;
+  const code = await publish(other, "a", 0).catch((error) => error.code);
+  isAnswered = true;
+  await Promise.all(load);
+  assert.equal(code, "conflict");
+});

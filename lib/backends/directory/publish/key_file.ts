@@ -45,6 +45,10 @@ const MAX_FILE_BYTES = 2 * PRODUCER_WINDOW * SLOT_BYTES;
 /** Maximum time to wait for another publisher with the same id, in milliseconds. */
 const LOCK_TIMEOUT_MS = 10_000;
 
+/** A busy producer unlocks its file this often and for this long, in milliseconds. Another hub's queue may wait for it. */
+const PAUSE_INTERVAL_MS = 500;
+const PAUSE_MS = 5;
+
 /** The record of one event: `NAME/SEQUENCE/OLDEST/TIME/FILE/`, padded with spaces. */
 export interface Slot extends Omit<ProducerSequence, "id"> {
   readonly name: string;
@@ -86,6 +90,8 @@ export class KeyFile {
   #oldest = 0;
   /** Since when another process has had the lock, on the clock of `performance.now()`. */
   #busySince: number | undefined;
+  /** When the file was first locked, or the last pause ends, on the same clock. */
+  #resumesAt = 0;
   /** The last sync since the file was locked. One failure fails the later ones, whose writes it may have dropped. */
   #lastSync: Promise<unknown> | undefined;
   #isSyncWaiting = false;
@@ -113,6 +119,7 @@ export class KeyFile {
    */
   tryClaim(sequence: number): boolean {
     if (this.#path === undefined || this.#claimed.has(sequence) || this.#hasSyncFailed) return false;
+    if (this.isLocked ? this.#isPauseDue : performance.now() < this.#resumesAt) return false;
     if (!this.isLocked && !this.#tryLock(this.#path)) return false;
     this.#claimed.add(sequence);
     return true;
@@ -125,6 +132,11 @@ export class KeyFile {
     this.#file?.close();
     this.#file = this.#lastSync = undefined;
     this.#hasSyncFailed = false;
+    if (this.#isPauseDue) this.#resumesAt = performance.now() + PAUSE_MS;
+  }
+
+  get #isPauseDue(): boolean {
+    return performance.now() > this.#resumesAt + PAUSE_INTERVAL_MS;
   }
 
   #tryLock(path: string): boolean {
@@ -135,6 +147,7 @@ export class KeyFile {
       return false;
     }
     this.#busySince = undefined;
+    this.#resumesAt ||= performance.now();
     using cleanup = new DisposableStack();
     let file = cleanup.use(breakHardLink(path, locked));
     this.#readSlots(file);
