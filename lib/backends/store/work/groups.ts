@@ -100,7 +100,7 @@ export class StoredGroups implements WorkGroups {
   }
 
   async #readStatus(client: JobClient, name: string): Promise<GroupStatus> {
-    const { group, newest, workers, counts } = withSnapshot(client, () => countJobs(client, name));
+    const { group, newest, workers, counts } = client.withSnapshot(() => countJobs(client, name));
     const jobs = { waiting: 0, running: 0, retrying: 0, dead: 0 };
     let { done } = group;
     let oldest: string | undefined;
@@ -142,7 +142,7 @@ export class StoredGroups implements WorkGroups {
   }
 
   workers(name: string): Promise<readonly WorkerStatus[]> {
-    return this.#withGroup(name, (client) => Promise.resolve(withSnapshot(client, () => listWorkers(client, name))));
+    return this.#withGroup(name, (client) => Promise.resolve(client.withSnapshot(() => listWorkers(client, name))));
   }
 
   jobs(name: string, states: readonly JobState[] = OPEN_JOB_STATES): Promise<readonly JobStatus[]> {
@@ -167,7 +167,7 @@ export class StoredGroups implements WorkGroups {
   job(name: string, id: string): Promise<JobDetails | undefined> {
     return this.#withGroup(name, async (client) => {
       if (findJob(client, name, id) === undefined) await this.#host.update();
-      const job = withSnapshot(client, () => this.#readDetails(client, name, id));
+      const job = client.withSnapshot(() => this.#readDetails(client, name, id));
       // An operator needs the attempts of a job most if its event is unreadable.
       const headers = job && tryOrUndefined(() => this.#host.read(name, id))?.headers;
       return headers ? { ...job, headers } : job;
@@ -279,16 +279,6 @@ export class StoredGroups implements WorkGroups {
 /** Waits briefly for a best-effort cleanup. If it fails, as on a read-only disk, the next worker repeats it. */
 function awaitCleanup(work: Promise<void>): Promise<void> {
   return waitAtMost(CLEANUP_TIMEOUT_MS, work.catch(() => {}));
-}
-
-/** Runs queries that see no change of another process. Node 22 would not parse a `using` declaration. */
-function withSnapshot<Result>({ sql }: JobClient, queries: () => Result): Result {
-  const snapshot = sql.snapshot();
-  try {
-    return queries();
-  } finally {
-    snapshot[Symbol.dispose]();
-  }
 }
 
 function countJobs(client: JobClient, name: string) {

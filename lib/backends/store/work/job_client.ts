@@ -47,6 +47,16 @@ export class JobClient {
     return retryUntilWritable(this.#host.name, () => this.#database.commitJobs({ commands, sync }));
   }
 
+  /** Runs queries that see no change of another process. Node 22 would not parse a `using` declaration. */
+  withSnapshot<Result>(queries: () => Result): Result {
+    const snapshot = this.sql.snapshot();
+    try {
+      return queries();
+    } finally {
+      snapshot[Symbol.dispose]();
+    }
+  }
+
   /** Returns a group; `undefined` if there is none. */
   findGroup(name: string): Group | undefined {
     return findGroup(this.sql, name);

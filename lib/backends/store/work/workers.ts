@@ -247,7 +247,8 @@ export class Workers {
           const { claimed, noJob } = await this.#claimJobs(group, client);
           // A thousand workers may wait, and it takes 5 ms to read 10 MiB.
           if (claimed.length > 0 && isTimeSliceOver()) await yieldToEventLoop();
-          while (!this.#deliverSlice(claimed, client)) await yieldToEventLoop();
+          const deliver = () => this.#deliverSlice(claimed, client);
+          while (!(claimed.length > 1 ? client.withSnapshot(deliver) : deliver())) await yieldToEventLoop();
           if (noJob?.type === "wait") waitMs = Math.min(noJob.until - Date.now(), POLL_INTERVAL_MS);
         }
       } catch (error) {
@@ -288,9 +289,8 @@ export class Workers {
     return { claimed, noJob };
   }
 
-  /** Delivers and removes the jobs of one time slice, in one read transaction. Returns whether none is left. */
+  /** Delivers and removes the jobs of one time slice. Returns whether none is left. */
   #deliverSlice(claimed: ClaimedJob[], client: JobClient): boolean {
-    using _snapshot = claimed.length > 1 ? client.sql.snapshot() : undefined;
     for (let job; (job = claimed.shift()) !== undefined;) {
       this.#deliver(job, client);
       if (claimed.at(0)?.worker.jobs.demand && isTimeSliceOver()) return false;
