@@ -25,7 +25,7 @@ const INVALID_OPTIONS: typeof OPTIONS = [
   ["headers", { time: "yesterday" }],
   ["headers", { via: ["nowhere"] }],
   ["deduplication", { deduplicationId: "" }],
-  ["producers", { producer: { id: "counting", sequence: 4096, oldest: 0 } }],
+  ["producers", { producer: { id: "counting", sequence: 1024, oldest: 0 } }],
   ["producers", { producer: { id: "counting", sequence: 0, oldest: 0 }, deduplicationId: "short" }],
   ["scheduling", { due: "soon" }],
   ["scheduling", { due: "2100-01-01T00:00:00Z", deduplicationId: "short" }],

@@ -44,18 +44,18 @@ Deno.test("a hub that has just started takes an event although its upstream hub 
   assert.equal((await events.next()).value?.text(), "1");
 });
 
-Deno.test("a Spoke sends no event 4096 beyond the oldest unanswered one", async () => {
+Deno.test("a Spoke sends no event 1024 beyond the oldest unanswered one", async () => {
   await using hub = new ScriptedHub();
   await using spoke = new Spoke(hub.url);
-  const published = Array.from({ length: 4097 }, (_, n) => spoke.publish("n", n));
+  const published = Array.from({ length: 1025 }, (_, n) => spoke.publish("n", n));
   const peer = await hub.next();
   const acknowledge = ({ ref }: Asked) => peer.send({ type: "__published", payload: { ref, at: "1", time: "" } });
   const first = await peer.next();
-  for (let n = 1; n < 4096; n++) await peer.publish();
-  await published[4095];
+  for (let n = 1; n < 1024; n++) await peer.publish();
+  await published[1023];
   acknowledge(first);
   const last = await peer.next();
   acknowledge(last);
-  assert.deepEqual(last.producer, { ...first.producer, sequence: 4096, oldest: 4096 });
+  assert.deepEqual(last.producer, { ...first.producer, sequence: 1024, oldest: 1024 });
   await Promise.all(published);
 });

@@ -185,8 +185,9 @@ function checkSideFile(path: string, database: Deno.FileInfo, kind: "isFile" | "
 export function checkSchema(sql: Sqlite): void {
   if (sql.readPragma("application_id") !== APPLICATION_ID) throw new Error(FOREIGN_DATABASE_MESSAGE);
   const version = sql.readPragma("user_version");
-  if (version > SCHEMA_VERSION) {
-    throw new Error(`its schema has version ${version}, and this Ollie knows version ${SCHEMA_VERSION}; upgrade Ollie`);
+  if (version !== SCHEMA_VERSION) {
+    const remedy = version > SCHEMA_VERSION ? "upgrade Ollie" : "export its events with the Ollie that has made it";
+    throw new Error(`its schema has version ${version}, and this Ollie knows version ${SCHEMA_VERSION}; ${remedy}`);
   }
   const actualSchema = sql.readSchema();
   if (!DATABASE_SCHEMA.every((statement) => actualSchema.includes(statement))) {

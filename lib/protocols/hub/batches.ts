@@ -44,3 +44,9 @@ export function splitBatch(frame: string): string[] | undefined {
   const messages = frame.slice(1).split(RECORD_SEPARATOR, MAX_BATCH_MESSAGES + 1);
   return messages.length > MAX_BATCH_MESSAGES ? undefined : messages;
 }
+
+/** Returns the reason to refuse a message that is meant as a batch; `undefined` for any other. */
+export function describeInvalidBatch(message: string): string | undefined {
+  if (message[0] !== RECORD_SEPARATOR) return undefined;
+  return `a batch is a text frame of ${MAX_BATCH_MESSAGES} messages and ${MAX_BATCH_LENGTH} characters at most; split it`;
+}

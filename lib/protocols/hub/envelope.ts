@@ -149,7 +149,8 @@ export function parseEnvelope(text: string): Envelope {
   // An envelope with `at` is one that the hub sent. A client that publishes it again publishes a new event.
   if (typeof time === "string" && at === undefined) envelope.time = time;
   if (deduplication_id !== undefined) envelope.deduplication_id = requireKey("deduplication_id", deduplication_id);
-  if (members.producer !== undefined) envelope.producer = requireProducer(members.producer);
+  // A founding client may have a member of that name for its own use.
+  if (toRecord(members.producer).sequence !== undefined) envelope.producer = requireProducer(members.producer);
   if (dueTime !== undefined) envelope.due = dueTime;
   if (members.cron !== undefined) envelope.cron = requireString("cron", members.cron);
   if (members.tz !== undefined) envelope.tz = requireString("tz", members.tz);

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { RetentionLoop } from "../../../lib/backends/store/retention/retention.ts";
 import { until } from "../../support/deadline.ts";
 
-Deno.test("retention is behind, and logs that once, while events take a store above 3 times its limit", async () => {
+Deno.test("retention is behind, and logs that once, after events take a store above 3 times its limit", async () => {
   const removed = { bytes: 0, orphans: 0, ahead: 0, unfinished: 0, retained: 0 };
   // The first run finds an old backlog.
   const totals = [9000, 2900, 3100, 9000, 1500];
@@ -22,6 +22,6 @@ Deno.test("retention is behind, and logs that once, while events take a store ab
     close() {},
   }, { keep: 1000, log: (message) => log.push(message) });
   await until("six runs", () => states.length >= 6).finally(() => retention.close());
-  assert.deepEqual(states.slice(1, 6), [false, false, true, true, false]);
+  assert.deepEqual(states.slice(1, 6), [false, false, true, true, true]);
   assert.deepEqual(log.map((line) => line.split(",")[0]), ["bus: retention is behind"]);
 });

@@ -44,8 +44,8 @@ const BEHIND_EVENTS = 1000;
 /** It is also behind while a run has taken this long, in milliseconds. */
 const BEHIND_RUN_MS = 30_000;
 
-/** Minimum time between two warnings that it is behind, in milliseconds. */
-const BEHIND_WARNING_INTERVAL_MS = 60_000;
+/** Time for which it then counts as behind, so that a scrape sees it, and between two warnings, in milliseconds. */
+const BEHIND_REPORT_MS = 60_000;
 
 /** Time between two removals of orphans, in milliseconds. */
 const ORPHAN_SWEEP_INTERVAL_MS = 3_600_000;
@@ -68,7 +68,7 @@ export interface RetentionOptions extends PrunePolicy {
 
 /** A bus that `startRetention` keeps within limits. */
 export interface Retention extends AsyncDisposable {
-  /** Whether events arrive faster than they are removed, or cannot be removed. */
+  /** Whether, in the last minute, events have arrived faster than they were removed, or a removal has failed. */
   readonly isBehind: boolean;
   /** Stops removing events. */
   close(): Promise<void>;
@@ -89,7 +89,6 @@ export interface RetentionTarget {
 
 /** Prunes one bus until it is closed. */
 export class RetentionLoop implements Retention {
-  isBehind = false;
   readonly #target: RetentionTarget;
   readonly #rules: readonly Rule[];
   readonly #log: (message: string) => void;
@@ -103,6 +102,8 @@ export class RetentionLoop implements Retention {
   #delayMs = 0;
   /** The version of the bus before that run. */
   #versionAtLastRun: number | undefined;
+  /** When it was last behind, on the clock of `performance.now()`. */
+  #behindAt = -Infinity;
   #pruningKeys: Promise<void> | undefined;
   /** The last message of each task in the log, which is not repeated. */
   readonly #warnings: { events?: string; keys?: string } = {};
@@ -112,6 +113,10 @@ export class RetentionLoop implements Retention {
     this.#rules = listRules(policy);
     this.#log = log;
     this.#running = this.#run();
+  }
+
+  get isBehind(): boolean {
+    return performance.now() < this.#behindAt + BEHIND_REPORT_MS;
   }
 
   async close(): Promise<void> {
@@ -134,7 +139,7 @@ export class RetentionLoop implements Retention {
         else this.#setWarning("events", undefined);
       } catch (error) {
         this.#setWarning("events", errorMessage(error));
-        this.isBehind = true;
+        this.#behindAt = performance.now();
         delayMs = FAILURE_RETRY_MS;
         this.#versionAtLastRun = undefined;
       }
@@ -150,7 +155,6 @@ export class RetentionLoop implements Retention {
     if (performance.now() + 1 >= nextRunAt.events) {
       const removesOrphans = performance.now() >= nextRunAt.orphans;
       if (removesOrphans || this.#mayExceedLimits()) removedEvents = await this.#prune(removesOrphans);
-      else this.isBehind = false;
       if (removesOrphans) nextRunAt.orphans = performance.now() + ORPHAN_SWEEP_INTERVAL_MS;
       nextRunAt.events = performance.now() + Math.min(MAX_INTERVAL_MS, this.#delayMs);
     }
@@ -190,7 +194,6 @@ export class RetentionLoop implements Retention {
     });
     this.#lastRun = { removed, rules, scanMs, startedAt };
     this.#setWarning("events", removed.unfinished > 0 ? `${this.#target.name}: ${UNFINISHED_WARNING}` : undefined);
-    this.isBehind = false;
     // The rate of new events is not known yet.
     if (last === undefined) return removed.events;
 
@@ -222,9 +225,9 @@ export class RetentionLoop implements Retention {
   }
 
   #reportBehind(): void {
-    this.isBehind = true;
+    this.#behindAt = performance.now();
     if (performance.now() < this.#nextRunAt.behindWarning) return;
-    this.#nextRunAt.behindWarning = performance.now() + BEHIND_WARNING_INTERVAL_MS;
+    this.#nextRunAt.behindWarning = performance.now() + BEHIND_REPORT_MS;
     this.#log(`${this.#target.name}: ${BEHIND_WARNING}`);
   }
 

@@ -90,7 +90,7 @@ export const JOB_SCHEMA: readonly string[] = [
 ];
 
 const JOB_MEMBERS = "number name id time topic state lane at worker attempts failures reason bytes".split(" ");
-const LIST_FIRST_JOBS = `SELECT json_object(${JOB_MEMBERS.map((name) => `'${name}', ${name}`)}) FROM jobs
+const LIST_FIRST_JOBS = `SELECT json_object(${JOB_MEMBERS.map((name) => `'${name}', ${name}`)}) AS json FROM jobs
   WHERE name = ? AND state = ? AND at <= ? ORDER BY at, number LIMIT ? + 0`;
 
 /** Number of attempts that a job remembers. */
@@ -537,8 +537,8 @@ export class JobStore {
   *#takeJobs(name: string, state: StoredState, until: number, pageSize: number): Generator<JobRow, undefined> {
     for (;;) {
       // An object from SQLite is slow to make, to copy, and to send to another thread.
-      const rows = this.#sql.allArrays<[json: string]>(LIST_FIRST_JOBS, name, state, until, pageSize);
-      for (const [json] of rows) yield JSON.parse(json);
+      const rows = this.#sql.all<{ json: string }>(LIST_FIRST_JOBS, name, state, until, pageSize);
+      for (const { json } of rows) yield JSON.parse(json);
       if (rows.length < pageSize) return;
     }
   }

@@ -12,12 +12,12 @@ export interface ProducerSequence {
   readonly id: string;
   /** The number of the event, from 0. A retry has the same number. */
   readonly sequence: number;
-  /** The lowest number whose result the publisher still awaits. It is less than 4096 below `sequence`. */
+  /** The lowest number whose result the publisher still awaits. It is less than 1024 below `sequence`. */
   readonly oldest: number;
 }
 
 /** Maximum number of results that a store keeps for one producer. */
-export const PRODUCER_WINDOW = 4096;
+export const PRODUCER_WINDOW = 1024;
 
 /** Describes a valid {@linkcode ProducerSequence} in an error. */
 export const PRODUCER_RULE = `"producer" takes an "id", and the whole numbers "sequence" and "oldest", ` +

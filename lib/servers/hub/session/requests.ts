@@ -28,7 +28,7 @@ import { toErrorCode } from "../../../platform/errors/error_code.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
 import { errorStack } from "../../../platform/runtime/errors.ts";
 import { normalizeTime } from "../../../platform/time/parse.ts";
-import { splitBatch } from "../../../protocols/hub/batches.ts";
+import { describeInvalidBatch, splitBatch } from "../../../protocols/hub/batches.ts";
 import {
   decodeEnvelopeContent,
   type Envelope,
@@ -300,7 +300,10 @@ export class ClientRequests implements FilterOwner {
       if (bytes > maxMessageBytes) {
         throw new EnvelopeError(`this message is too large: ${maxMessageBytes} bytes are allowed`, { code: "refused" });
       }
-      envelope = parseEnvelope(decodeClientMessage(data));
+      const text = decodeClientMessage(data);
+      const batchError = describeInvalidBatch(text);
+      if (batchError !== undefined) throw new EnvelopeError(batchError);
+      envelope = parseEnvelope(text);
       if (isControl(envelope)) return this.session.isOpen ? this.#handleControl(envelope) : undefined;
       this.#publish(envelope, bytes + EVENT_OVERHEAD_BYTES);
     } catch (error) {

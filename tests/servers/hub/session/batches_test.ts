@@ -30,7 +30,9 @@ Deno.test("a hub refuses a batch that has too many messages or characters", asyn
   using client = await RawWebSocket.connect(hub.port);
   for (const [count, payload] of [[65, ""], [2, "x".repeat(16_384)]] as const) {
     await client.send(createBatch(...Array(count).fill({ type: "n", payload })));
-    assert.deepEqual((await client.settled()).map(({ payload }) => payload.code), ["invalid"]);
+    const answers = await client.settled();
+    assert.deepEqual(answers.map(({ payload }) => payload.code), ["invalid"]);
+    assert.match(answers[0].payload.reason, /64 messages and 32768 characters/);
   }
 });
 

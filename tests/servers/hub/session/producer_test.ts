@@ -23,7 +23,7 @@ for (const bus of ["a database", "a bus that has only keys"]) {
     await using hub = await LocalHub.start(upstream?.wsUrl ?? database, { tokens, anonymous: true });
     const ids = new Set<string>();
     for (const token of ["1", "2", undefined]) {
-      for (const producer of [FIRST, { ...FIRST, sequence: 4095 }, { ...FIRST, id: "alice p" }]) {
+      for (const producer of [FIRST, { ...FIRST, sequence: 1023 }, { ...FIRST, id: "alice p" }]) {
         const answer = await publish(hub, { producer }, token);
         assert.deepEqual(await publish(hub, { producer }, token), answer);
         ids.add(answer.at ?? assert.fail(answer.reason));
@@ -37,10 +37,10 @@ Deno.test("a hub refuses an invalid producer", async () => {
   await using hub = await LocalHub.start();
   const changes = [
     ...["", 5, "x".repeat(1001), "\ud83d"].map((id) => ({ id })),
-    ...["0", 0.5, 4096].map((sequence) => ({ sequence })),
+    ...["0", 0.5, 1024].map((sequence) => ({ sequence })),
     ...[-1, 1, undefined].map((oldest) => ({ oldest })),
   ];
-  for (const producer of [null, "p", ...changes.map((change) => ({ ...FIRST, ...change }))]) {
+  for (const producer of changes.map((change) => ({ ...FIRST, ...change }))) {
     const { code, reason } = await publish(hub, { producer });
     assert.equal(code, "invalid", JSON.stringify(producer));
     assert.match(reason, /^"producer(\.id)?" takes/);
@@ -66,4 +66,9 @@ Deno.test("a hub ignores a producer beside a key or a delay, and on a bus withou
     }
   }
   assert.equal(ids.size, 6);
+});
+
+Deno.test("a hub ignores a member producer that a founding client has for its own use", async () => {
+  await using hub = await LocalHub.start();
+  for (const producer of [null, "billing", { id: 5 }]) assert.equal((await publish(hub, { producer })).code, undefined);
 });
