@@ -77,7 +77,7 @@ export class Connection implements GroupDatabase, AsyncDisposable {
     }
     this.sql = resources.adopt(new Sqlite(path, { readOnly: true }), (sql) => sql.close());
     checkSchema(this.sql);
-    this.sql.exec("PRAGMA cache_size = -16000; PRAGMA temp_store = MEMORY");
+    this.sql.exec("PRAGMA cache_size = -8000; PRAGMA temp_store = MEMORY");
     this.table = new DatabaseTable(this.sql);
     const module = new URL("./writer.ts", import.meta.url);
     this.#writer = new WriterHandle({ module, openWriter, path, probePath: `${path}-wal` });

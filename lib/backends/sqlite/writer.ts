@@ -66,7 +66,7 @@ export class DatabaseWriter implements Disposable {
     const sql = this.#sql = resources.adopt(new DurableSqlite(path, options), (sql) => sql.close());
     // A copy by VACUUM INTO has another journal mode.
     sql.exec(
-      "PRAGMA fullfsync = ON; PRAGMA journal_mode = WAL; PRAGMA cache_size = -16000; PRAGMA temp_store = MEMORY",
+      "PRAGMA fullfsync = ON; PRAGMA journal_mode = WAL; PRAGMA cache_size = -8000; PRAGMA temp_store = MEMORY",
     );
     const table = this.#table = new DatabaseTable(sql);
     this.#jobs = new JobStore(sql, {

@@ -16,7 +16,7 @@ const OVERSHOOT_TOLERANCE = 1 / 20;
 
 /** The overshoot tolerance during a sudden burst, and the rate of that burst in events a second. */
 const BURST_TOLERANCE = 1 / 2;
-const BURST_EVENTS_PER_SECOND = 2000;
+const BURST_EVENTS_PER_SECOND = 20_000;
 
 /**
  * Time between two runs, as a multiple of the time that a run searches for events. The time for removing them does not
