@@ -192,7 +192,7 @@ export class FanOut {
       this.#receivers = receivers;
     }
     this.#pendingGroup.events.push({ encoded, position: this.recent.head });
-    this.#context.scheduler.recordBufferedEvent();
+    this.#context.scheduler.recordBufferedEvent(receivers.length);
     return encoded.plain.bytes;
   }
 

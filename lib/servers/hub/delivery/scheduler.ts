@@ -71,6 +71,8 @@ export class Scheduler {
   /** Events buffered now, and at the last tick. */
   #bufferedEvents = 0;
   #bufferedAtLastTick = 0;
+  /** Whether one of them has several receivers. Otherwise to wait for more would save few writes. */
+  #hasSharedEvent = false;
   /** When the newest buffered event came, and the first. */
   #newestEventAt = 0;
   #firstEventAt = 0;
@@ -96,7 +98,8 @@ export class Scheduler {
   }
 
   /** Schedules a flush for an event that is about to be distributed. */
-  recordBufferedEvent(): void {
+  recordBufferedEvent(receivers: number): void {
+    this.#hasSharedEvent ||= receivers > 1;
     this.#bufferedEvents++;
     this.#scheduleTick();
   }
@@ -221,7 +224,8 @@ export class Scheduler {
       this.#flushing = this.#scheduled;
       this.#scheduled = [];
       this.#flushedCount = 0;
-      this.#lastFlushEvents = this.#bufferedEvents;
+      this.#lastFlushEvents = this.#hasSharedEvent ? this.#bufferedEvents : 0;
+      this.#hasSharedEvent = false;
       this.#bufferedEvents = this.#bufferedAtLastTick = 0;
       this.#flushStartedAt = performance.now();
     }

@@ -46,7 +46,7 @@ class Scene implements AsyncDisposable {
   gather(...texts: string[]): void {
     for (const text of texts) {
       this.#gathered.push(text);
-      this.scheduler.recordBufferedEvent();
+      this.scheduler.recordBufferedEvent(2);
     }
   }
 
