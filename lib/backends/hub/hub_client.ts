@@ -228,7 +228,9 @@ export class HubClient {
     for (let failures = 0; !signal.aborted; failures++) {
       const closeInfo = await this.#runConnection();
       if (signal.aborted) return;
-      if (this.#isPermanent(closeInfo) || (failsFast && !this.#hasConnected)) {
+      // With 429, the hub asks the client to wait until its name has a connection to spare.
+      const isImpatient = failsFast && closeInfo.status !== 429;
+      if (this.#isPermanent(closeInfo) || (isImpatient && !this.#hasConnected)) {
         const error = await this.#explainClose(closeInfo);
         if (closeInfo.opened) this.#reportDisconnect(closeInfo);
         return await this.#stop(error);
@@ -236,7 +238,7 @@ export class HubClient {
       if (this.#connection?.hasAnswered) failures = 0;
       const delayMs = computeBackoffMs(failures, this.#timing.retryMs, this.#timing.maxRetryMs);
       this.#reportDisconnect(closeInfo, delayMs);
-      if (failsFast && !closeInfo.opened) this.#failNewSubscriptions(closeInfo);
+      if (isImpatient && !closeInfo.opened) this.#failNewSubscriptions(closeInfo);
       if (!closeInfo.opened && this.#connection !== undefined) this.#probeToken(closeInfo);
       await this.#reconnectWakeup.wait(delayMs);
     }

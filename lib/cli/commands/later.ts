@@ -4,9 +4,10 @@
  * @module
  */
 import { DirectoryBus } from "../../backends/directory/directory_bus.ts";
-import { type DelayedEvent, type DelayedEvents, formatDelayedJson } from "../../core/bus/delayed.ts";
+import { type AuthoredEvent, type DelayedEvents, formatDelayedJson, listWithAuthors } from "../../core/bus/delayed.ts";
 import { hashRecurringKey } from "../../core/bus/publish/recurrence.ts";
 import { sanitizeTopic } from "../../core/event/topic.ts";
+import { toPrintable } from "../../platform/encoding/printable.ts";
 import { UsageError } from "../errors.ts";
 import { splitAction } from "../options/action.ts";
 import { createFormatOptions, HELP_OPTION } from "../options/args.ts";
@@ -19,7 +20,10 @@ import { type Columns, formatAlignedTable, formatTsv } from "../output/terminal.
 import { dropPermissionsExcept } from "../sandbox/permissions.ts";
 
 const options = {
-  ...createFormatOptions("an object for each event, on a line, with id, time and topic, and cron and tz if it recurs"),
+  author: { value: "NAME", help: "list or cancel all events that the token NAME has scheduled" },
+  ...createFormatOptions(
+    "an object for each event, on a line, with id, time, topic and author, and cron and tz if it recurs",
+  ),
   ...HELP_OPTION,
 } as const;
 
@@ -30,6 +34,7 @@ const ACTIONS = {
 
 const COLUMNS: Columns = { DUE: "text", TOPIC: "text", ID: "text" };
 const RECURRING_COLUMNS: Columns = { ...COLUMNS, CRON: "text", ZONE: "text" };
+const ALL_COLUMNS: Columns = { ...RECURRING_COLUMNS, AUTHOR: "text" };
 
 /** Its command line, for help, completions and the manual. */
 export const command: Command = {
@@ -41,12 +46,14 @@ export const command: Command = {
   ],
   description: `List the events of BUS (default: $OLLIE_BUS, or .) that ollie pub --in, --at and --cron have added. Each
 line has the time when the event is due next, its topic and its id. A recurring event keeps its id, and also has its
-expression and its time zone. If the output is not a terminal, tabs separate them.`,
+expression and its time zone. Last comes the author: the name of the token that has scheduled the event. If the
+output is not a terminal, tabs separate them.`,
   options,
   examples: [
     ["ollie later /tmp/a", "list the events that wait"],
     ["id=$(ollie pub -v --in 10m -d up /tmp/a alarm)", "publish an event later, and remember its id"],
     ['ollie later cancel /tmp/a "$id"', "cancel it"],
+    ["ollie later cancel --author ann /tmp/a", "cancel all events of one user"],
   ],
 };
 
@@ -60,8 +67,11 @@ export async function run(args: readonly string[]): Promise<number> {
   const { values, backendFlags, operands } = await parseBusArgs(options, args);
   const [action, [operand, ...ids]] = splitAction(ACTIONS, operands);
   const isCancelling = action === "cancel";
-  if (isCancelling && ids.length === 0) throw new UsageError("name the events to cancel: cancel BUS ID...");
-  if (!isCancelling && ids.length > 0) throw new UsageError(`unexpected argument ${JSON.stringify(ids[0])}`);
+  const takesIds = isCancelling && values.author === undefined;
+  if (takesIds && ids.length === 0) {
+    throw new UsageError("name the events to cancel: cancel BUS ID..., or --author NAME");
+  }
+  if (!takesIds && ids.length > 0) throw new UsageError(`unexpected argument ${JSON.stringify(ids[0])}`);
   const address = parseBusOperand(operand);
   const resolved = await resolveBus(address, backendFlags);
   await using bus = resolved.path === undefined ? resolved.bus : new DirectoryBus(resolved.path);
@@ -75,9 +85,17 @@ export async function run(args: readonly string[]): Promise<number> {
   dropPermissionsExcept("read", ...resolved.permissions);
   requireBus(resolved);
 
-  if (!isCancelling) {
-    const events = (await bus.later.list()).map((event) => ({ ...event, topic: sanitizeTopic(event.topic) }));
-    await printResult(values.json ? formatJsonLines(events) : formatTable(events, Deno.stdout.isTerminal()));
+  if (!takesIds) {
+    const events = (await listWithAuthors(bus))
+      .filter(({ author }) => values.author === undefined || author === values.author)
+      .map((event) => ({ ...event, topic: sanitizeTopic(event.topic) }));
+    if (isCancelling) {
+      let count = 0;
+      for (const { id } of events) if (await bus.later.cancel(id)) count++;
+      logLine("ollie later", `cancelled ${count} of the events of ${values.author}`);
+    } else {
+      await printResult(values.json ? formatJsonLines(events) : formatTable(events, Deno.stdout.isTerminal()));
+    }
     return 0;
   }
   let status = 0;
@@ -101,14 +119,16 @@ async function findIdsByKey(later: DelayedEvents, key: string): Promise<string[]
   return ids;
 }
 
-function formatJsonLines(events: readonly DelayedEvent[]): string {
+function formatJsonLines(events: readonly AuthoredEvent[]): string {
   return events.map((event) => `${formatDelayedJson(event)}\n`).join("");
 }
 
-function formatTable(events: readonly DelayedEvent[], isTerminal: boolean): string {
+function formatTable(events: readonly AuthoredEvent[], isTerminal: boolean): string {
   const hasRecurring = events.some(({ cron }) => cron !== undefined);
-  const rows = events.map(({ id, time, topic, cron = "", timeZone = "" }) => {
-    return hasRecurring ? [time, topic, id, cron, timeZone] : [time, topic, id];
+  const hasAuthors = events.some(({ author }) => author !== undefined);
+  const columns = hasAuthors ? ALL_COLUMNS : hasRecurring ? RECURRING_COLUMNS : COLUMNS;
+  const rows = events.map(({ id, time, topic, cron = "", timeZone = "", author = "" }) => {
+    return [time, topic, id, cron, timeZone, toPrintable(author)].slice(0, Object.keys(columns).length);
   });
-  return isTerminal ? formatAlignedTable(hasRecurring ? RECURRING_COLUMNS : COLUMNS, rows) : formatTsv(rows);
+  return isTerminal ? formatAlignedTable(columns, rows) : formatTsv(rows);
 }

@@ -30,6 +30,7 @@ const options = {
   topics: { aliases: TOPIC_ALIASES, value: "FILTER", many: true, help: "allow both --pub and --sub" },
   pub: { value: "FILTER", many: true, help: "allow to publish events that match FILTER" },
   sub: { value: "FILTER", many: true, help: "allow to receive events that match FILTER" },
+  schedule: { value: "FILTER", many: true, help: "allow to delay or repeat events that match FILTER; goes with --pub" },
   groups: { value: "GROUP", many: true, help: "allow jobs of the work group GROUP; * means all groups" },
   link: { help: "allow ollie link to copy events to the hub" },
   "secret-file": {
@@ -55,7 +56,7 @@ export const command: Command = {
     `Change the file of ollie hub --tokens. A running hub reads it again within two seconds, and closes the connections of
 revoked tokens.
 
-Without --topics, --pub, --sub, --groups and --link, the token of add allows everything. The file has only a
+Without an option that allows something, the token of add allows everything. The file has only a
 hash of the token. So add prints the token once, and no command can show it again.
 
 A token with only --pub also works for webhooks, in the URL: /pub/TOPIC?token=TOKEN. With --secret-file, add copies the
@@ -113,10 +114,13 @@ export async function run(args: readonly string[]): Promise<number> {
 }
 
 /** Formats the options as fields of a line in the token file. */
-function formatPermissions({ topics, pub, sub, groups, link, expires }: OptionValues<typeof options>): string[] {
+function formatPermissions(
+  { topics, pub, sub, schedule, groups, link, expires }: OptionValues<typeof options>,
+): string[] {
   return [
     ...[...topics, ...pub].map((filter) => `pub=${parseFilter(filter)}`),
     ...[...topics, ...sub].map((filter) => `sub=${parseFilter(filter)}`),
+    ...schedule.map((filter) => `schedule=${parseFilter(filter)}`),
     ...groups.map((group) => `work=${group}`),
     ...link ? ["link"] : [],
     ...expires === undefined ? [] : [`expires=${parseExpires(expires)}`],

@@ -19,6 +19,7 @@ import { UsageError } from "../errors.ts";
 import { type BackendFlags, checkOperands, HELP_OPTION } from "../options/args.ts";
 import { readCa } from "../options/backend.ts";
 import { parseBusOperand } from "../options/bus.ts";
+import { LIMIT_OPTION, parseClientLimits } from "../options/client_limits.ts";
 import type { OptionTable, OptionValues } from "../options/command.ts";
 import { RETENTION_OPTION } from "../options/limits.ts";
 import { parseOrigin } from "../options/network.ts";
@@ -46,6 +47,7 @@ import type { ServedBus } from "./worker.ts";
 /** The options of the servers whose clients have tokens. */
 export const ACCESS_OPTIONS = {
   ...FILE_OPTIONS,
+  ...LIMIT_OPTION,
   anonymous: { help: "also accept clients without a token" },
   "allow-origin": {
     value: "ORIGIN",
@@ -104,9 +106,13 @@ export async function prepareServer(
   const address = parseServerBusOperand(operands);
   checkFileFlags(values);
   checkListeners(requestedListeners, address, values);
+  if (values.limit?.length && findTokenFlag(values) === undefined) {
+    throw new UsageError("--limit needs --tokens, --jwks or --jwt-secret-file: it limits the names of tokens");
+  }
   const { "max-connections": connections, "max-message": message } = values;
   const options: ServerOptions = {
     anonymous: values.anonymous,
+    limits: parseClientLimits(values.limit ?? []),
     allowedOrigins: values["allow-origin"]?.map(parseOrigin),
     maxConnections: connections === undefined ? undefined : parseCount(connections, "--max-connections"),
     maxMessageBytes: message === undefined ? undefined : parseBytes(message, "--max-message"),

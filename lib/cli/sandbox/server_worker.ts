@@ -13,6 +13,7 @@ import { toPrintable } from "../../platform/encoding/printable.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { joinHostPort } from "../../platform/network/address.ts";
 import { formatNinepAddress, type NinepAddress } from "../../protocols/ninep/address.ts";
+import { ClientLimiter, type ClientLimiterOptions } from "../../servers/auth/limiter.ts";
 import type { ServeHubOptions } from "../../servers/hub/serve.ts";
 import { listen, type NinepListener } from "../../servers/ninep/server/listen.ts";
 import type { NinepServerOptions } from "../../servers/ninep/server/server.ts";
@@ -31,7 +32,9 @@ export type Listener =
   | { readonly protocol: "hub" | "MQTT" | "ntfy" } & TcpAddress;
 
 /** Options of the interfaces. Each takes those that it knows, and has its own defaults. They include no function. */
-export type ServerOptions = ServeHubOptions & Pick<NinepServerOptions, "maxFids">;
+export type ServerOptions = ServeHubOptions & Pick<NinepServerOptions, "maxFids"> & {
+  readonly limits?: ClientLimiterOptions;
+};
 
 /** Settings of a server, beside its bus. */
 export interface ServerSettings extends TokenSettings {
@@ -63,10 +66,13 @@ serveSandboxed<ServerSettings, ReadyReport>(async (settings, supervisor) => {
   const opened = await Promise.race([supervisor.openBus(), supervisor.stopped]);
   if (opened === undefined) return;
   const { bus, retention } = opened;
+  const { limits, maxConnections } = settings.options;
+  const log = (message: string) => logLine(commandName, message, { level: "warning" });
   await using interfaces = new Interfaces(commandName, bus, settings, {
     ...settings.options,
     tls: settings.files.tls,
     tokens,
+    limiter: new ClientLimiter({ ...limits, maxConnections, log }),
     retention,
   });
   const start = async () => {

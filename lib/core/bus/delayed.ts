@@ -3,9 +3,14 @@
  *
  * @module
  */
+import { isTimeSliceOver, yieldToEventLoop } from "../../platform/async/event_loop.ts";
+import { SingleFlight } from "../../platform/async/single_flight.ts";
 import { formatPortableJson } from "../../platform/encoding/json.ts";
 import { createIncreasingClock, systemClock } from "../../platform/time/clock.ts";
+import { UnreadableEventError } from "../event/errors.ts";
 import type { EventHead, EventParts } from "../event/event.ts";
+import { PUBLISHED_BY } from "../event/headers.ts";
+import type { Bus, PublishOptions } from "./bus.ts";
 
 /** An event that waits. Its `time` is when it is due next. The published event gets another id and time. */
 export interface DelayedEvent extends EventHead {
@@ -15,9 +20,52 @@ export interface DelayedEvent extends EventHead {
   readonly timeZone?: string;
 }
 
+/** A delayed event with the facts that a bus knows only by reading it. */
+export interface AuthoredEvent extends DelayedEvent {
+  /** The name of the token that has scheduled it, if one has. */
+  readonly author?: string;
+  /** Length of the payload in bytes. */
+  readonly size?: number;
+}
+
+/** Whether an event with these options is a delayed or a recurring one. */
+export function isScheduled({ due, cron }: Pick<PublishOptions, "due" | "cron">): boolean {
+  return (due ?? cron) !== undefined;
+}
+
+const listings = new WeakMap<DelayedEvents, SingleFlight>();
+
+/** Lists the delayed events of a bus, and reads each for its author. Callers that wait at the same time share that. */
+export async function listWithAuthors({ later, capabilities }: Bus): Promise<readonly AuthoredEvent[]> {
+  if (later === undefined) return [];
+  // A hub names the authors itself, also in its list.
+  if (!capabilities.publishedBy) return await later.list();
+  const singleFlight = listings.get(later) ?? new SingleFlight();
+  listings.set(later, singleFlight);
+  return await singleFlight.runShared("", async () => {
+    const events: AuthoredEvent[] = [];
+    for (const event of await later.list()) {
+      const { headers, payload } = await tryReadDelayed(later, event.id) ?? {};
+      events.push({ ...event, author: headers?.[PUBLISHED_BY], size: payload?.length });
+    }
+    return events;
+  });
+}
+
+/** Reads one of many delayed events. Returns `undefined` if it is gone, or a file that this user may not read. */
+export async function tryReadDelayed(later: DelayedEvents, id: string): Promise<EventParts | undefined> {
+  if (isTimeSliceOver()) await yieldToEventLoop();
+  try {
+    return await later.read(id);
+  } catch (error) {
+    if (error instanceof UnreadableEventError) return undefined;
+    throw error;
+  }
+}
+
 /** Formats an event as `ollie later --json` and a hub do. */
-export function formatDelayedJson({ id, time, topic, cron, timeZone: tz }: DelayedEvent): string {
-  return formatPortableJson({ id, time, topic, cron, tz });
+export function formatDelayedJson({ id, time, topic, cron, timeZone: tz, author }: AuthoredEvent): string {
+  return formatPortableJson({ id, time, topic, cron, tz, author });
 }
 
 /** Compares events by the time when they are due, and then by id. */

@@ -19,7 +19,7 @@ const POLL_INTERVAL_MS = 3000;
 
 /** The dialog. It closes once the user has cancelled the event. */
 export function EventDialog({ summary, onClose }: { summary: DelayedSummary; onClose(): void }) {
-  const { id, topic, cron, tz, cancellable } = summary;
+  const { id, topic, cron, tz } = summary;
   const { value, error } = usePoll(() => readEvent(id), (event) => event === "gone" ? Infinity : POLL_INTERVAL_MS);
   const [cancelError, setCancelError] = useState<string>();
   const cancel = async () => {
@@ -40,12 +40,11 @@ export function EventDialog({ summary, onClose }: { summary: DelayedSummary; onC
       <div class="detail">
         <DescriptionList facts={[...Object.entries(facts), ...Object.entries(event?.headers ?? {})]} />
         <p class="line">
-          {cancellable && value !== "gone" && (
+          {value !== "gone" && (
             <Button class="bad" onClick={cancel}>
               {cron === undefined ? "Cancel event" : "Cancel all future runs"}
             </Button>
           )}
-          {!cancellable && <span class="note">Only a token that may publish this topic can cancel the event.</span>}
           <span class="warn" role="status">{problem}</span>
         </p>
         {event && <Payload payload={event.payload} />}

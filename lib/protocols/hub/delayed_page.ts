@@ -28,8 +28,8 @@ export interface DelayedSummary extends EventHead {
   readonly size?: number;
   /** The start of the payload, if that is text. */
   readonly preview?: string;
-  /** Whether the client may cancel the event. */
-  readonly cancellable: boolean;
+  /** The name of the token that has scheduled the event. */
+  readonly author?: string;
 }
 
 /** A page. It counts only the events that the client may read. */

@@ -20,6 +20,12 @@ export interface AccessOptions {
    */
   readonly publish?: readonly string[];
   /**
+   * Filters of the topics that the client may also publish later or repeatedly. Such an event outlasts its token.
+   *
+   * @default none if `publish` is given, else all topics
+   */
+  readonly schedule?: readonly string[];
+  /**
    * Filters that the client may subscribe to.
    *
    * @default {[">"]}
@@ -87,7 +93,10 @@ export class Access {
   readonly mayLink: boolean;
   /** When the permissions end, in milliseconds since 1970; `undefined` if they do not. */
   readonly expires: number | undefined;
+  /** Whether the client may do everything, also report the buses that an event has been on. It has no limits. */
+  readonly mayDoEverything: boolean;
   readonly #mayPublish: (topic: string) => boolean;
+  readonly #maySchedule: (topic: string) => boolean;
   readonly #subscribeFilters: readonly string[];
   readonly #maySubscribeTo: (topic: string) => boolean;
   readonly #groups: readonly string[];
@@ -111,6 +120,11 @@ export class Access {
     this.#maySubscribeTo = compileFilters(subscribe);
     this.#groups = work;
     this.#secrets = secrets;
+    this.#maySchedule = compileFilters(options.schedule ?? (options.publish === undefined ? [">"] : []));
+    // Only a filter for all topics matches a reserved one.
+    const coversAllTopics = [">", "*"].some((all) => this.#subscribeFilters.includes(all)) &&
+      this.#mayPublish(RESERVED_PREFIX);
+    this.mayDoEverything = coversAllTopics && this.mayWork("*") && link;
   }
 
   /** The secrets with which the client signs its webhooks. A getter keeps them out of JSON and logs. */
@@ -137,12 +151,9 @@ export class Access {
     return this.#subscribeFilters.length === 0 && this.#groups.length === 0 && !this.mayLink;
   }
 
-  /** Whether the client may do everything, also report the buses that an event has been on. */
-  get mayDoEverything(): boolean {
-    // Only a filter for all topics matches a reserved one.
-    const coversAllTopics = [">", "*"].some((all) => this.#subscribeFilters.includes(all)) &&
-      this.#mayPublish(RESERVED_PREFIX);
-    return coversAllTopics && this.mayWork("*") && this.mayLink;
+  /** Whether the client may delay or repeat an event that it may publish. */
+  maySchedule(topic: string): boolean {
+    return this.mayDoEverything || this.#maySchedule(topic);
   }
 
   /** Whether the client may subscribe to a filter: one of the allowed filters must cover all of it. */

@@ -4,6 +4,10 @@
  *
  * @module
  */
+import type { Bus, PublishOptions } from "../../core/bus/bus.ts";
+import { isScheduled } from "../../core/bus/delayed.ts";
+import type { EventParts } from "../../core/event/event.ts";
+import { PUBLISHED_BY } from "../../core/event/headers.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../platform/async/event_loop.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { isLoopback } from "../../platform/network/address.ts";
@@ -11,6 +15,7 @@ import { HttpError } from "../../platform/network/http_error.ts";
 import { MAX_TIMER_MS, type Timer } from "../../platform/time/clock.ts";
 import { readCookieToken, readHeaderToken, readUrlToken, TOKEN_REFUSAL_PREFIX } from "../../protocols/credentials.ts";
 import { Access, type TokenVerifier } from "./access.ts";
+import { ClientLimiter } from "./limiter.ts";
 
 /**
  * Receives the new permissions of a client, and closes the subscriptions and connections that they no longer allow.
@@ -56,6 +61,8 @@ const SIGNED_ONLY_REASON =
 
 /** Authenticates requests, and revalidates long-lived sessions when tokens change or expire. */
 export class ClientAccess {
+  /** The limits of the clients. */
+  readonly limiter: ClientLimiter;
   #verifier: TokenVerifier | undefined;
   readonly #anonymousAccess: Access | undefined;
   readonly #logins = new WeakMap<Request, Login>();
@@ -65,7 +72,8 @@ export class ClientAccess {
    * @param verifier knows the tokens of the clients; without it, every client may do everything
    * @param anonymous whether clients without a token are accepted although there are tokens
    */
-  constructor(verifier: TokenVerifier | undefined, anonymous: boolean) {
+  constructor(verifier: TokenVerifier | undefined, anonymous: boolean, limiter: ClientLimiter = new ClientLimiter()) {
+    this.limiter = limiter;
     this.#verifier = verifier;
     this.#anonymousAccess = anonymous ? new Access({}) : undefined;
   }
@@ -234,6 +242,33 @@ export function checkMayPublish(access: Access | undefined, topic: string, isVer
   if (access?.mayPublish(topic, isVerified) === false) {
     throw new HttpError(403, `${formatClientName(access)} may not publish ${JSON.stringify(topic)}`);
   }
+}
+
+/**
+ * Checks that a client may delay or repeat an event, if its options ask for that.
+ *
+ * @throws {BusError} If it may not.
+ */
+export function checkMaySchedule(access: Access | undefined, topic: string, options: PublishOptions): void {
+  if (!isScheduled(options) || access?.maySchedule(topic) !== false) return;
+  throw new BusError(
+    "forbidden",
+    `${formatClientName(access)} may not schedule ${JSON.stringify(topic)}: its token needs schedule=FILTER`,
+  );
+}
+
+/** Whether a client may list and cancel a delayed or a recurring event. Only its author and a full token may. */
+export function mayManageSchedule(access: Access | undefined, bus: Bus, author: string | undefined): boolean {
+  if (access === undefined || access.mayDoEverything) return true;
+  // If the bus is another hub, the authors are the names of its tokens.
+  return bus.capabilities.publishedBy && author !== undefined && author === access.name;
+}
+
+/** Whether a client may read such an event. Even a full token may not read the `direct:NAME` between two others. */
+export function mayReadSchedule(access: Access | undefined, bus: Bus, { topic, headers }: EventParts): boolean {
+  const author = headers?.[PUBLISHED_BY];
+  if (access === undefined) return true;
+  return mayManageSchedule(access, bus, author) && (author === access.name || access.mayRead(topic));
 }
 
 /**

@@ -38,10 +38,10 @@ export class Tokens implements TokenVerifier {
   }
 
   /**
-   * Parses a file of tokens. A line is `TOKEN NAME [pub=FILTER]... [sub=FILTER]... [work=GROUP]... [link]
-   * [expires=TIME]`. Without a permission, the token allows everything. `ollie token` writes `sha256:` and a hash for
-   * TOKEN. A line with only `pub=` may have `secret=SECRET`, in percent-encoding, with which its webhooks are signed.
-   * Empty lines and lines that begin with `#` count as comments.
+   * Parses a file of tokens. A line is `TOKEN NAME [pub=FILTER]... [sub=FILTER]... [schedule=FILTER]...
+   * [work=GROUP]... [link] [expires=TIME]`. Without a permission, the token allows everything. `ollie token` writes
+   * `sha256:` and a hash for TOKEN. A line with only `pub=` may have `secret=SECRET`, in percent-encoding, with which
+   * its webhooks are signed. Empty lines and lines that begin with `#` count as comments.
    *
    * @param text the content of the file
    * @throws {TokensError} If a line has another form, or the text is blank, since a program may have failed to write
@@ -81,7 +81,8 @@ export class TokensError extends Error {
 }
 
 /** The form of a line, for errors. */
-const LINE_SYNTAX = "TOKEN NAME [pub=FILTER]... [sub=FILTER]... [work=GROUP]... [link] [expires=TIME]";
+const LINE_SYNTAX =
+  "TOKEN NAME [pub=FILTER]... [sub=FILTER]... [schedule=FILTER]... [work=GROUP]... [link] [expires=TIME]";
 
 /** The characters that both a header and a subprotocol can hold: those of an RFC 7230 token. */
 const TOKEN_PATTERN = /^[\w!#$%&'*+.^`|~-]+$/;
@@ -204,18 +205,19 @@ function parseExpiry(text: string): number {
  */
 export function parsePermissions(
   words: readonly string[],
-): Pick<AccessOptions, "publish" | "subscribe" | "work" | "link"> {
+): Pick<AccessOptions, "publish" | "subscribe" | "schedule" | "work" | "link"> {
   const parseFilters = (kind: string) => extractValues(kind, words).map((filter) => validateFilter(kind, filter));
-  const unknownWord = words.find((word) => word !== "link" && !/^(pub|sub|work)=/.test(word));
+  const unknownWord = words.find((word) => word !== "link" && !/^(pub|sub|schedule|work)=/.test(word));
   if (unknownWord !== undefined) {
     throw new TokensError(
-      `${JSON.stringify(unknownWord)} is not a permission; write pub=FILTER, sub=FILTER, work=GROUP or link`,
+      `${JSON.stringify(unknownWord)} is not a permission; ` +
+        "write pub=FILTER, sub=FILTER, schedule=FILTER, work=GROUP or link",
     );
   }
   try {
     const [publish, subscribe, work] = [parseFilters("pub"), parseFilters("sub"), extractValues("work", words)];
     for (const group of work) if (group !== "*") checkGroupName(group);
-    return { publish, subscribe, work, link: words.includes("link") };
+    return { publish, subscribe, schedule: parseFilters("schedule"), work, link: words.includes("link") };
   } catch (error) {
     throw error instanceof FilterError || error instanceof BusError ? new TokensError(error.message) : error;
   }

@@ -54,8 +54,8 @@ interface TrackedClient {
   response: ActiveResponse | undefined;
   /** Number of filters of the response. */
   filters: number;
-  /** Stops watching for permission changes. */
-  unwatchAccess: () => void;
+  /** Stops watching for permission changes, and counting the response towards the limit of its name. */
+  release: () => void;
   /** Grace timer between two polls. When it fires, the client counts as disconnected. */
   graceTimer: Timer | undefined;
 }
@@ -142,17 +142,23 @@ export class ActiveResponses {
    * @param open makes the response, if the hub accepts another one
    */
   add<Active extends ActiveResponse>(reader: ResponseClient, open: () => Active): Active {
+    this.#access.limiter.checkConnections(reader.access);
     this.#checkCapacity();
     this.#filterQuota.add(reader.filters.length);
     const response = open();
     const client = this.#registerClient(summarizeClient(reader), response);
     client.filters = reader.filters.length;
-    client.unwatchAccess = this.#access.watchAccess(
+    const removeConnection = this.#access.limiter.addConnection(reader.access);
+    const unwatchAccess = this.#access.watchAccess(
       reader.request,
       (changed, reason = "the permissions of the token have changed") => {
         if (changed === undefined || !reader.mayRead(changed)) this.#drop(response, reason);
       },
     );
+    client.release = () => {
+      unwatchAccess();
+      removeConnection();
+    };
     this.#clientsByResponse.set(response, client);
     return response;
   }
@@ -172,10 +178,10 @@ export class ActiveResponses {
   delete(response: ActiveResponse): void {
     const client = this.#clientsByResponse.get(response);
     if (client === undefined) return;
-    client.unwatchAccess();
+    client.release();
     this.#clientsByResponse.delete(response);
     // Release the request: it takes up to 64 KB, and thousands of clients may be idle.
-    client.unwatchAccess = () => {};
+    client.release = () => {};
     client.response = undefined;
     const { size } = this.#clients;
     if (this.#closed || client.reader.kind === "stream" || size - this.#clientsByResponse.size > MAX_IDLE_CLIENTS) {
@@ -207,7 +213,7 @@ export class ActiveResponses {
       reader,
       response,
       filters: 0,
-      unwatchAccess: () => {},
+      release: () => {},
       graceTimer: undefined,
     };
     this.#clients.add(client);

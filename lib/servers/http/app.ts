@@ -11,6 +11,7 @@ import { ERROR_CODE_HEADER, ERROR_CODES } from "../../platform/errors/error_code
 import { formatPublicError } from "../../platform/errors/public_error.ts";
 import { HttpError } from "../../platform/network/http_error.ts";
 import { errorStack } from "../../platform/runtime/errors.ts";
+import { LimitError } from "../auth/limiter.ts";
 import type { OriginPolicy } from "../auth/origin_policy.ts";
 import { type Context, Hono } from "./hono.ts";
 import type { Peer } from "./transports/transport.ts";
@@ -119,6 +120,9 @@ export function toHttpError(error: Error, log: (message: string) => void): HttpE
   if (error instanceof TopicError || error instanceof FilterError) {
     return new HttpError(ERROR_CODES[error.code].http, error.message);
   }
+  if (error instanceof LimitError) {
+    return new HttpError(429, error.message, { "retry-after": String(Math.ceil(error.retryAfterMs / 1000)) });
+  }
   if (error instanceof BusError) {
     return new HttpError(ERROR_CODES[error.code].http, formatPublicError(error), {}, { cause: error });
   }
@@ -128,7 +132,7 @@ export function toHttpError(error: Error, log: (message: string) => void): HttpE
 
 /** Whether the request is that of an `EventSource`, and the failure is temporary. */
 function shouldReconnect({ method, headers }: Request, { status }: HttpError): boolean {
-  return method === "GET" && headers.get("accept") === "text/event-stream" && (status === 503 || status === 504);
+  return method === "GET" && headers.get("accept") === "text/event-stream" && [429, 503, 504].includes(status);
 }
 
 /** An `EventSource` closes for good at any status but 200. It reconnects when a stream ends. */

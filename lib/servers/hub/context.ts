@@ -7,6 +7,7 @@ import type { Bus } from "../../core/bus/bus.ts";
 import type { SlicedTaskRunner } from "../../platform/async/event_loop.ts";
 import type { DropLog } from "../../platform/network/drop_log.ts";
 import type { Quota, WriteBudget } from "../../platform/runtime/memory_budget.ts";
+import type { ClientLimiter } from "../auth/limiter.ts";
 import type { FilterQuota } from "../shared/filter_quota.ts";
 import type { LatencyHistogram } from "../shared/latency_histogram.ts";
 import type { BusMonitor } from "./bus_monitor.ts";
@@ -29,6 +30,8 @@ export interface HubContext {
   readonly logDrop: DropLog;
   /** Limits of each client. */
   readonly limits: HubLimits;
+  /** Limits of each name. */
+  readonly limiter: ClientLimiter;
   /** The counters of the hub. */
   readonly counters: HubCounters;
   /** Latency from publication to delivery. */

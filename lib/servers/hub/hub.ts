@@ -32,6 +32,7 @@ import { createDropLog } from "../../platform/network/drop_log.ts";
 import { Quota, WriteBudget } from "../../platform/runtime/memory_budget.ts";
 import { BATCH_PROTOCOL, CLOSE_UNAUTHORIZED, PLAIN_PROTOCOL } from "../../protocols/hub/subprotocols.ts";
 import type { Access } from "../auth/access.ts";
+import { ClientLimiter } from "../auth/limiter.ts";
 import type { ConnectionStatus } from "../shared/connection_status.ts";
 import { FilterQuota, MAX_FILTERS } from "../shared/filter_quota.ts";
 import { LatencyHistogram } from "../shared/latency_histogram.ts";
@@ -117,6 +118,7 @@ export class Hub {
       options,
       logDrop: createDropLog(options.log),
       limits: { maxQueueBytes, maxMessageBytes, maxSubscriptions },
+      limiter: options.limiter ?? new ClientLimiter({ log: options.log }),
       counters: new HubCounters(),
       deliveryLatency: new LatencyHistogram(),
       scheduler: new Scheduler({
@@ -193,7 +195,12 @@ export class Hub {
     client?.close();
     if (client !== undefined && client.pendingBytes > 0) {
       this.#drainingClients.add(client);
-      client.waitUntilPublished().then(() => this.#drainingClients.delete(client));
+      // Otherwise a throttled client could leave ever more queues behind.
+      const removeConnection = this.#context.limiter.addConnection(session.access);
+      client.waitUntilPublished().then(() => {
+        this.#drainingClients.delete(client);
+        removeConnection();
+      });
     }
     invokeCallback(this.#options, () => this.#options.onDisconnect?.(session));
   }

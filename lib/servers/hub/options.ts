@@ -5,6 +5,7 @@
  */
 import { isLoopback } from "../../platform/network/address.ts";
 import type { Access, TokenVerifier } from "../auth/access.ts";
+import type { ClientLimiter } from "../auth/limiter.ts";
 import type { HubSocket } from "./transports/socket.ts";
 
 /** Default maximum number of WebSockets and event streams. */
@@ -72,6 +73,12 @@ export interface HubOptions {
    * @default {30_000}
    */
   readonly publishTimeoutMs?: number;
+  /**
+   * The limits of the names with restricted tokens.
+   *
+   * @default one with the default limits
+   */
+  readonly limiter?: ClientLimiter;
   /** Called when a connection has been added. */
   readonly onConnect?: (connection: HubConnection) => void;
   /** Called when a connection has closed, whichever side closed it. */

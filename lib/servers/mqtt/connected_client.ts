@@ -47,6 +47,8 @@ export interface ConnectedClient {
   access: Access | undefined;
   /** Its session. */
   readonly session: Session;
+  /** Waits until its rates allow a message of so many bytes. Resolves with `false` if the connection closes first. */
+  readonly throttle: (bytes: number) => Promise<boolean>;
   /** Closes the connection because of an error. */
   readonly fail: (error: unknown) => Promise<void>;
 }

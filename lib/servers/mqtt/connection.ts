@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { waitAtMost } from "../../platform/async/timers.ts";
+import { sleep, waitAtMost } from "../../platform/async/timers.ts";
 import type { ByteStream } from "../../platform/network/byte_stream.ts";
 import { formatDrop } from "../../platform/network/drop_log.ts";
 import { errorMessage } from "../../platform/runtime/errors.ts";
@@ -12,6 +12,7 @@ import type { Mqtt } from "../../protocols/mqtt/codec.ts";
 import { MqttError, Reason, toConnectReturnCode, toMqttError } from "../../protocols/mqtt/reason.ts";
 import { Access } from "../auth/access.ts";
 import type { AccessListener } from "../auth/client_access.ts";
+import { type ClientLimiter, LimitError } from "../auth/limiter.ts";
 import type { FilterOwner } from "../shared/filter_quota.ts";
 import type { ClientHost, ConnectedClient } from "./connected_client.ts";
 import { Outbox } from "./outbox.ts";
@@ -24,6 +25,8 @@ import { ClientSubscriber } from "./subscriber.ts";
 export interface ConnectionHost extends ClientHost, PacketStreamOptions {
   /** The memory budget that the incomplete packets of clients share once these have logged in. */
   readonly memory: MemoryBudget;
+  /** The limits of the clients. */
+  readonly limiter: ClientLimiter;
   /** The sessions of all clients. */
   readonly sessions: Sessions;
   /**
@@ -106,6 +109,8 @@ export class MqttConnection implements FilterOwner, SessionOwner {
   /** Whether the connection is closing. */
   #isClosing = false;
   #will: Will | undefined;
+  /** Ends the wait of a message that exceeds the client's rate. */
+  #throttleController: AbortController | undefined;
   readonly #closed = Promise.withResolvers<void>();
   readonly #ended = Promise.withResolvers<void>();
 
@@ -142,6 +147,7 @@ export class MqttConnection implements FilterOwner, SessionOwner {
   /** Handles no further packet, and sends no further message. Another client of a shared subscription can have it. */
   #stop(): void {
     this.#isClosing = true;
+    this.#throttleController?.abort();
     this.#handlers?.outbox.end();
   }
 
@@ -205,7 +211,9 @@ export class MqttConnection implements FilterOwner, SessionOwner {
   readonly #fail = async (error: unknown): Promise<void> => {
     if (this.#isClosing) return;
     this.#stop();
-    const refusal = toMqttError(error);
+    const refusal = error instanceof LimitError
+      ? new MqttError(Reason.quotaExceeded, error.message)
+      : toMqttError(error);
     if (refusal === undefined || refusal.reason === Reason.serverShuttingDown) {
       this.#host.report(formatDrop({ name: this.#clientId }, errorMessage(error)));
     } else this.#host.logDrop(refusal.message, this.#clientId);
@@ -268,11 +276,15 @@ export class MqttConnection implements FilterOwner, SessionOwner {
     if (will !== undefined) authorizeTopic(will, access);
     const assignedClientIdentifier = packet.clientId === "" ? crypto.randomUUID() : undefined;
     const id = assignedClientIdentifier ?? packet.clientId;
+    // Clients with other tokens cannot take over the session. The name in a token has no space.
+    this.#sessionKey = `${access?.name ?? ""} ${id}`;
+    const { limiter } = this.#host;
+    limiter.checkConnections(access);
+    this.#closed.promise.then(limiter.addConnection(access));
     this.#packets.memory = this.#host.memory;
     // To resume a thousand subscriptions may take seconds.
     this.#host.onAuthenticated();
-    // Clients with other tokens cannot take over the session. The name in a token has no space.
-    this.#sessionKey = `${access?.name ?? ""} ${id}`;
+    if (will !== undefined && !await this.#throttle(access, packet.length ?? 0)) return undefined;
     const requestedExpirySeconds = protocolVersion === 5
       ? properties.sessionExpiryInterval ?? 0
       : isClean
@@ -283,7 +295,15 @@ export class MqttConnection implements FilterOwner, SessionOwner {
     const { session, isPresent } = await this.#openingSession;
     // The connection may have closed while it waited for another one to end.
     if (this.#isClosing) return undefined;
-    const client: ConnectedClient = { host: this.#host, packets: this.#packets, id, access, session, fail: this.#fail };
+    const client: ConnectedClient = {
+      host: this.#host,
+      packets: this.#packets,
+      id,
+      access,
+      session,
+      throttle: (bytes) => this.#throttle(client.access, bytes),
+      fail: this.#fail,
+    };
     const outbox = new Outbox(client, packet);
     const subscriber = new ClientSubscriber(client, outbox);
     const publisher = new ClientPublisher(client, properties.requestProblemInformation);
@@ -314,6 +334,12 @@ export class MqttConnection implements FilterOwner, SessionOwner {
     outbox.resend().catch(this.#fail);
     startDelivery();
     return this.#handlers;
+  }
+
+  async #throttle(access: Access | undefined, bytes: number): Promise<boolean> {
+    const delayMs = this.#host.limiter.reserveEvent(access, bytes);
+    if (delayMs > 0) await sleep(delayMs, (this.#throttleController ??= new AbortController()).signal);
+    return !this.#isClosing;
   }
 
   /** Returns how long the server keeps a session after its connection, in milliseconds. */

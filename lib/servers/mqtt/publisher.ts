@@ -118,6 +118,7 @@ export class ClientPublisher {
    * Publishes a message. Answers the messages in their order. Waits for the bus only if too many bytes are unanswered.
    */
   async receive(packet: Mqtt.IPublishPacket): Promise<void> {
+    if (!await this.#client.throttle(packet.length ?? 0)) return;
     const { session, access, fail } = this.#client;
     const { messageId: id = 0, qos } = packet;
     const topic = this.#resolveTopicAlias(packet);

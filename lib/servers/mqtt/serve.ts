@@ -13,6 +13,7 @@ import { ServerListener } from "../../platform/network/listener.ts";
 import { MemoryBudget } from "../../platform/runtime/memory_budget.ts";
 import { MqttError, Reason } from "../../protocols/mqtt/reason.ts";
 import { ClientAccess } from "../auth/client_access.ts";
+import { ClientLimiter } from "../auth/limiter.ts";
 import { WsConnections } from "../http/transports/ws.ts";
 import { FilterQuota } from "../shared/filter_quota.ts";
 import {
@@ -100,11 +101,13 @@ export async function serveMqtt(bus: Bus, options: ServeMqttOptions = {}): Promi
   const [memory, preAuthMemory] = [RECEIVE_BUDGET_BYTES, RECEIVE_BUDGET_BYTES / 4].map((bytes) => {
     return new MemoryBudget(Math.max(bytes, MIN_PACKETS_IN_BUDGET * maxMessageBytes));
   });
-  const access = new ClientAccess(tokens, anonymous);
+  const { limiter = new ClientLimiter({ maxConnections, log }) } = options;
+  const access = new ClientAccess(tokens, anonymous, limiter);
   const host = {
     bus,
     capabilities,
     sessions,
+    limiter,
     sharedFeeds: new SharedFeeds(),
     memory,
     preAuthMemory: preAuthMemory,

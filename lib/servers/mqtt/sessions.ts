@@ -141,17 +141,24 @@ interface OfflineSession {
   readonly size: number;
 }
 
-/** The sessions by the names of their clients. */
+/** Returns the name of the token in the name of a session. */
+function parseUser(name: string): string {
+  return name.split(" ", 1)[0];
+}
+
+/** The sessions by name: that of the client's token, a space, and its client identifier. */
 export class Sessions {
   readonly #owners = new Map<string, SessionOwner>();
   /** The sessions of offline clients, the oldest first. */
   readonly #offline = new Map<string, OfflineSession>();
   #offlineSize = 0;
+  /** The offline sessions of each token's name, the oldest first, and their size. */
+  readonly #offlineByUser = new Map<string, { readonly names: Set<string>; size: number }>();
   readonly #maxOfflineSize: number;
 
   /**
    * @param maxOfflineSize maximum number of sessions of offline clients, with their subscriptions and messages; the
-   * oldest sessions are removed first
+   * user who has most loses the oldest ones
    */
   constructor(maxOfflineSize: number) {
     this.#maxOfflineSize = maxOfflineSize;
@@ -189,11 +196,13 @@ export class Sessions {
     const size = 1 + subscriptions.size + awaitingPubrel.size + inFlight.size + Math.floor((will?.bytes ?? 0) / 1024);
     this.#offline.set(name, { session, disconnectedAt: Date.now(), will, size });
     this.#offlineSize += size;
+    const user = this.#offlineByUser.get(parseUser(name)) ?? { names: new Set(), size: 0 };
+    this.#offlineByUser.set(parseUser(name), { names: user.names.add(name), size: user.size + size });
     // The will comes before the messages of the next connection.
     await this.#expire(name, Date.now());
     this.#owners.delete(name);
-    for (const oldest of this.#offline.keys()) {
-      if (this.#offlineSize <= this.#maxOfflineSize) return;
+    while (this.#offlineSize > this.#maxOfflineSize) {
+      const { names: [oldest] } = this.#offlineByUser.values().reduce((a, b) => b.size > a.size ? b : a);
       this.#expire(oldest, Infinity);
     }
   }
@@ -221,8 +230,13 @@ export class Sessions {
 
   #takeOfflineSession(name: string): OfflineSession | undefined {
     const offline = this.#offline.get(name);
+    const user = this.#offlineByUser.get(parseUser(name));
+    if (offline === undefined || user === undefined) return undefined;
     this.#offline.delete(name);
-    this.#offlineSize -= offline?.size ?? 0;
+    this.#offlineSize -= offline.size;
+    user.names.delete(name);
+    user.size -= offline.size;
+    if (user.names.size === 0) this.#offlineByUser.delete(parseUser(name));
     return offline;
   }
 }

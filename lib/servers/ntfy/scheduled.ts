@@ -6,15 +6,13 @@
  * @module
  */
 import type { Bus } from "../../core/bus/bus.ts";
-import type { DelayedEvent } from "../../core/bus/delayed.ts";
-import { UnreadableEventError } from "../../core/event/errors.ts";
+import { tryReadDelayed } from "../../core/bus/delayed.ts";
 import type { EventParts } from "../../core/event/event.ts";
 import { PUBLISHED_BY } from "../../core/event/headers.ts";
-import { isTimeSliceOver, yieldToEventLoop } from "../../platform/async/event_loop.ts";
 import { toErrorCode } from "../../platform/errors/error_code.ts";
 import { HttpError } from "../../platform/network/http_error.ts";
 import type { Access } from "../auth/access.ts";
-import { formatClientName } from "../auth/client_access.ts";
+import { mayManageSchedule } from "../auth/client_access.ts";
 import { SEQUENCE_HEADER } from "./message.ts";
 
 /**
@@ -42,13 +40,14 @@ async function canReadScheduled({ later }: Bus): Promise<boolean> {
   }
 }
 
-/** Returns the scheduled messages of some topics, in the order in which they are due. */
+/** Returns the scheduled messages of some topics, in the order in which they are due. ntfy has no recurring ones. */
 export async function* readScheduledEvents(
-  bus: Bus,
+  { later }: Bus,
   matchesTopic: (topic: string) => boolean,
 ): AsyncGenerator<EventParts> {
-  for (const { id } of await listScheduled(bus, matchesTopic)) {
-    const event = await readScheduledEvent(bus, id);
+  if (later === undefined) return;
+  for (const { id, topic, cron } of await later.list()) {
+    const event = cron === undefined && matchesTopic(topic) ? await tryReadDelayed(later, id) : undefined;
     if (event !== undefined) yield event;
   }
 }
@@ -57,8 +56,7 @@ export async function* readScheduledEvents(
  * Finds the scheduled messages that a new message replaces.
  *
  * @param access the permissions of its client
- * @returns their ids
- * @throws {HttpError} If one is from another publisher, and the client may not read the topic.
+ * @returns the ids of those that the client may cancel
  */
 export async function findReplacedIds(
   bus: Bus,
@@ -68,32 +66,9 @@ export async function findReplacedIds(
 ): Promise<string[]> {
   if (!await canReadScheduled(bus)) return [];
   const ids: string[] = [];
-  for (const { id } of await listScheduled(bus, (other) => other === topic)) {
-    const { headers = {} } = await readScheduledEvent(bus, id) ?? {};
-    if ((headers[SEQUENCE_HEADER] ?? id) !== sequenceId) continue;
-    if (access?.mayRead(topic) === false && (access.name === undefined || headers[PUBLISHED_BY] !== access.name)) {
-      throw new HttpError(
-        403,
-        `${formatClientName(access)} may not cancel another publisher's message on a topic it cannot read`,
-      );
-    }
-    ids.push(id);
+  for await (const { id, headers = {} } of readScheduledEvents(bus, (other) => other === topic)) {
+    const isReplaced = (headers[SEQUENCE_HEADER] ?? id) === sequenceId;
+    if (isReplaced && mayManageSchedule(access, bus, headers[PUBLISHED_BY])) ids.push(id);
   }
   return ids;
-}
-
-/** Lists delayed events without the recurring ones, which ntfy does not have. */
-async function listScheduled(bus: Bus, matchesTopic: (topic: string) => boolean): Promise<DelayedEvent[]> {
-  return (await bus.later?.list() ?? []).filter(({ topic, cron }) => cron === undefined && matchesTopic(topic));
-}
-
-async function readScheduledEvent(bus: Bus, id: string): Promise<EventParts | undefined> {
-  if (isTimeSliceOver()) await yieldToEventLoop();
-  try {
-    return await bus.later?.read(id);
-  } catch (error) {
-    // The file of another user must not block all messages of its topic.
-    if (error instanceof UnreadableEventError) return undefined;
-    throw error;
-  }
 }

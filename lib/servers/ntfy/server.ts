@@ -13,7 +13,14 @@ import { throttleLog } from "../../platform/network/accept.ts";
 import { HttpError } from "../../platform/network/http_error.ts";
 import { MemoryBudget } from "../../platform/runtime/memory_budget.ts";
 import type { Access, TokenVerifier } from "../auth/access.ts";
-import { checkMayPublish, checkMaySubscribe, ClientAccess } from "../auth/client_access.ts";
+import {
+  checkMayPublish,
+  checkMaySchedule,
+  checkMaySubscribe,
+  ClientAccess,
+  mayReadSchedule,
+} from "../auth/client_access.ts";
+import { type ClientLimiter, measureEvent } from "../auth/limiter.ts";
 import type { OriginPolicy } from "../auth/origin_policy.ts";
 import { setPublisherHeader } from "../auth/publisher_header.ts";
 import { ActiveResponses } from "../http/active_responses.ts";
@@ -37,6 +44,8 @@ export interface NtfyServerOptions {
   readonly tokens: TokenVerifier | undefined;
   /** Whether clients without a token are let in although there are tokens. */
   readonly anonymous: boolean;
+  /** The limits of the clients. */
+  readonly limiter: ClientLimiter;
   /** Decides which pages may use the server. */
   readonly originPolicy: OriginPolicy;
   /** Maximum bytes of a message. */
@@ -77,7 +86,7 @@ export class NtfyServer {
   /** @param options the bus, and which clients may use it */
   constructor(options: NtfyServerOptions) {
     this.#options = options;
-    this.#access = new ClientAccess(options.tokens, options.anonymous);
+    this.#access = new ClientAccess(options.tokens, options.anonymous, options.limiter);
     // The HTTP server limits the connections.
     this.#responses = new ActiveResponses(this.#access, () => {}, { log: options.log });
     this.#memory = new MemoryBudget(
@@ -193,7 +202,9 @@ export class NtfyServer {
     // The permissions may have changed while the body arrived.
     const access = await this.#access.authenticate(authRequest);
     checkMayPublish(access, event.topic);
-    const { bus } = this.#options;
+    checkMaySchedule(access, event.topic, event);
+    const { bus, limiter } = this.#options;
+    limiter.admitEvents(access, 1, measureEvent(event.payload, event.headers));
     // A message is text. On a bus without headers it stays unmarked, since ntfy's clients would show the quotes.
     const marked = bus.capabilities.headers ? markText(tryDecodeUtf8(event.payload), event.headers) : event.headers;
     const headers = setPublisherHeader(marked, access, bus);
@@ -203,8 +214,9 @@ export class NtfyServer {
 
   /** Publishes an event, and cancels the scheduled messages that it replaces. */
   async #publish({ topic, payload, headers, due }: NtfyEvent, access: Access | undefined): Promise<Published> {
-    const { bus } = this.#options;
-    const publish = () => bus.publish(topic, payload, { headers, due });
+    const { bus, limiter } = this.#options;
+    const event = { topic, payload, options: { headers, due } };
+    const publish = () => limiter.limitSchedules(access, bus, event, () => bus.publish(topic, payload, event.options));
     const sequenceId = headers?.[SEQUENCE_HEADER];
     if (sequenceId === undefined || headers?.[REMOVAL_HEADER] === "message_clear") return await publish();
     if (due !== undefined) await checkCanReadScheduled(bus, "replace scheduled messages by their sequence id");
@@ -241,13 +253,12 @@ export class NtfyServer {
     if (!hasScheduled) return { body: stream.body, contentType };
     const matches = compileFilters(filters);
     const since = typeof from === "object" && "since" in from ? from.since : "";
-    const mayReceive = (topic: string) => access?.mayReceive(topic) ?? true;
     const clients = this.#access;
     async function* streamStoredThenScheduled(): AsyncGenerator<Uint8Array> {
       yield* stream.body;
-      for await (const event of readScheduledEvents(bus, (topic) => matches(topic) && mayReceive(topic))) {
+      for await (const event of readScheduledEvents(bus, matches)) {
         // The stream has ended, so nothing else watches for permission changes.
-        checkMaySubscribe(await clients.authenticate(authRequest), event.topic);
+        if (!mayReadSchedule(await clients.authenticate(authRequest), bus, event)) continue;
         if (event.time >= since && accepts?.(event) !== false) yield format.event(event);
       }
     }

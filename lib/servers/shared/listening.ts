@@ -11,6 +11,7 @@ import { explainOwnCertificateError } from "../../platform/network/certificates.
 import type { Certificate, ListenOptions } from "../../platform/network/listener.ts";
 import { errorReason } from "../../platform/runtime/errors.ts";
 import type { TokenVerifier } from "../auth/access.ts";
+import type { ClientLimiter } from "../auth/limiter.ts";
 import { OriginPolicy } from "../auth/origin_policy.ts";
 
 /** Options of a server for MQTT or ntfy. */
@@ -56,6 +57,12 @@ export interface ServeOptions {
    * @default {1_048_576}
    */
   readonly maxMessageBytes?: number;
+  /**
+   * The limits of the names with restricted tokens.
+   *
+   * @default one with the default limits
+   */
+  readonly limiter?: ClientLimiter;
   /** Receives messages for the operator, such as that the server refuses connections. */
   readonly log?: (message: string) => void;
   /** Receives a sentence when the server refuses something that a client sends. */

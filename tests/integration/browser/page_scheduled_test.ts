@@ -65,9 +65,10 @@ Deno.test("the scheduled events on the dashboard", async (t) => {
     await scheduledAre(page, [`report ${"€".repeat(66)} 0 3 29 2 *`]);
   });
 
-  await t.step("a user sees the events and the buttons that the token grants, also on a phone", async () => {
+  await t.step("a restricted token sees and cancels only its own events", async () => {
     await using bus = new MemoryBus();
-    for (const topic of ["own", "seen", "secret"]) await bus.publish(topic, "x", FAR_FUTURE);
+    await bus.publish("own", "x", { ...FAR_FUTURE, headers: { "published-by": "bob" } });
+    for (const topic of ["seen", "secret"]) await bus.publish(topic, "x", FAR_FUTURE);
     await using hub = await serveHub(bus, {
       port: 0,
       tokens: await Tokens.parse("l1mited bob sub=own sub=seen pub=own"),
@@ -76,12 +77,9 @@ Deno.test("the scheduled events on the dashboard", async (t) => {
     const page = await tabs.open();
     await page.getByLabel("Token", { exact: true }).fill("l1mited");
     await page.keyboard.press("Enter");
-    await scheduledAre(page, ["own x once", "seen x once"]);
-    await says(page, "#scheduled-kinds", /Delayed 2Recurring 0$/);
+    await scheduledAre(page, ["own x once"]);
+    await says(page, "#scheduled-kinds", /Delayed 1Recurring 0$/);
     assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), 360);
-    await click(page, "seen");
-    await says(page, "#scheduled-event .line", /^Only a token that may publish/);
-    await click(page, "Close");
     await click(page, "own");
     await says(page, "#scheduled-event .line", "Cancel event");
   });

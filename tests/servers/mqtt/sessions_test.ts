@@ -27,6 +27,12 @@ Deno.test("the oldest sessions are removed if there are too many", async () => {
   assert.equal(await isKept(sessions, "c"), false);
 });
 
+Deno.test("the sessions of one user do not displace that of another", async () => {
+  const sessions = new Sessions(3);
+  for (const name of ["ann a", "eve a", "eve b", "eve c", "eve d"]) await isKept(sessions, name);
+  assert.equal(await isKept(sessions, "ann a"), true);
+});
+
 Deno.test("if a kept session shrinks, the limit counts only what is left of it", async () => {
   const sessions = new Sessions(4);
   for (let round = 0; round < 10; round++) {

@@ -247,10 +247,10 @@ Deno.test("one scheduled message stays when several with the same sequence id ar
   }
 });
 
-Deno.test("a client that may not read a topic cancels only its own scheduled messages", async () => {
-  await using served = serveDirectory({ tokens: await Tokens.parse("one ana pub=a\ntwo bob pub=a\n") });
+Deno.test("a client replaces only its own scheduled messages", async () => {
+  await using served = serveDirectory({ tokens: await Tokens.parse("one ana pub=a schedule=a\ntwo bob pub=a sub=a") });
   await post(`${served.url}/a/s`, "1", { in: "1h", authorization: "Bearer one" });
-  assert.match(await post(`${served.url}/a/s`, "2", { authorization: "Bearer two" }), /bob may not cancel/);
+  await post(`${served.url}/a/s`, "2", { authorization: "Bearer two" });
   assert.equal((await served.bus.later?.list())?.length, 1);
   await post(`${served.url}/a/s`, "3", { authorization: "Bearer one" });
   assert.deepEqual(await served.bus.later?.list(), []);

@@ -129,7 +129,8 @@ function describeOperation(operation: Operation): DescribeRouteOptions {
 }
 
 function describeError(description: string, status: string, content: Body["content"]): Operation["responses"][number] {
-  const retry = status === "503" && { "Retry-After": describe(COUNT, "Seconds to wait, if the hub is overloaded.") };
+  const retry = ["429", "503"].includes(status) &&
+    { "Retry-After": describe(COUNT, "Seconds to wait, if the hub is overloaded.") };
   return {
     description,
     headers: { "Ollie-Error-Code": ERROR_CODE, ...retry },

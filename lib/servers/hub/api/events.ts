@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { DelayedEvent } from "../../../core/bus/delayed.ts";
+import type { AuthoredEvent } from "../../../core/bus/delayed.ts";
 import { isDeduplicationId, MAX_DEDUPLICATION_CHARACTERS } from "../../../core/bus/publish/options.ts";
 import { PAYLOAD_ENCODINGS } from "../../../core/event/json.ts";
 import { checkTopic } from "../../../core/event/topic.ts";
@@ -158,6 +158,7 @@ export const BODY_ERRORS = {
 
 /** The errors of each operation that uses the bus. */
 export const BUS_ERRORS = {
+  429: "The name of the token has met one of its limits.",
   409: "The group or stream does not exist, or the request contradicts its state.",
   500: "A stored event cannot be read.",
   501: "The bus lacks this feature.",
@@ -422,7 +423,8 @@ const DELAYED_EVENT = defineModel(
     time: describe(TIME, "When the event is due next."),
     cron: describeOptional(v.string(), "The cron expression, if the event recurs."),
     tz: describeOptional(v.string(), "The time zone of the cron expression."),
-  } satisfies Members<Omit<DelayedEvent, "timeZone"> & { tz?: string }>,
+    author: describeOptional(v.string(), "The name of the token that has scheduled the event."),
+  } satisfies Members<Omit<AuthoredEvent, "timeZone" | "size"> & { tz?: string }>,
 );
 
 /** `GET /later`. */
@@ -434,7 +436,7 @@ export const LIST_DELAYED = {
   summary: "List the delayed and the recurring events",
   responses: {
     200: {
-      description: "The events that the client may read, in the order in which they are due.",
+      description: "The events in the order in which they are due. A restricted token gets its own.",
       content: { "application/json": createList(DELAYED_EVENT) },
     },
   },
@@ -448,7 +450,7 @@ export const CANCEL_DELAYED = {
   path: "/later",
   tag: "events",
   summary: "Cancel a delayed or a recurring event",
-  description: "The token must allow reading and publishing its topic.",
+  description: "Only its author and a full token may.",
   query: v.object({ id: describe(v.string(), "The id that publishing has returned.") }),
   responses: { 204: { description: "The event is cancelled." } },
   errors: { ...BUS_ERRORS, 404: "No event with this id waits." },
@@ -461,7 +463,6 @@ const DELAYED_SUMMARY = defineModel(
     ...DELAYED_EVENT.entries,
     size: describeOptional(COUNT, "Length of the payload in bytes, unless the hub cannot read it."),
     preview: describeOptional(v.string(), "The start of the payload, if that is text."),
-    cancellable: describe(v.boolean(), "Whether the client may cancel the event."),
   } satisfies Members<DelayedSummary>,
 );
 

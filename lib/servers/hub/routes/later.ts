@@ -1,13 +1,25 @@
 /**
- * The path `/later`: lists the delayed and the recurring events of the hub's bus, and cancels them. A client sees those
- * that it may read. It may cancel one of these if it may also publish it.
+ * The path `/later`: lists the delayed and the recurring events of the hub's bus, and cancels them. A client with a
+ * restricted token has only its own, and cannot discover that others exist.
  *
  * @module
  */
-import { type DelayedEvent, type DelayedEvents, formatDelayedJson } from "../../../core/bus/delayed.ts";
+import {
+  type AuthoredEvent,
+  type DelayedEvent,
+  type DelayedEvents,
+  formatDelayedJson,
+  listWithAuthors,
+  tryReadDelayed,
+} from "../../../core/bus/delayed.ts";
+import type { EventParts } from "../../../core/event/event.ts";
+import { PUBLISHED_BY } from "../../../core/event/headers.ts";
+import { compileFilter, isLiteral } from "../../../core/filter/filter.ts";
+import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
 import { encodeBase64 } from "../../../platform/encoding/base64.ts";
 import { HttpError } from "../../../platform/network/http_error.ts";
-import { checkMayPublish } from "../../auth/client_access.ts";
+import type { DelayedPage, DelayedPageQuery, DelayedSummary } from "../../../protocols/hub/delayed_page.ts";
+import { mayManageSchedule, mayReadSchedule } from "../../auth/client_access.ts";
 import { createUncachedResponse } from "../../http/app.ts";
 import {
   CANCEL_DELAYED,
@@ -17,28 +29,29 @@ import {
   GET_DELAYED_PAGE,
   LIST_DELAYED,
 } from "../api/events.ts";
-import { readDelayedPage } from "./delayed_page.ts";
 import { createJsonResponse, type Router } from "./router.ts";
 import type { RequestContext } from "./stream.ts";
+
+/** Maximum bytes of a payload in its preview. */
+const PREVIEW_BYTES = 200;
 
 /** Adds the routes. */
 export function addDelayedRoutes(router: Router): void {
   router.add(LIST_DELAYED, async (context) => {
-    const events = await listReadableEvents(context);
+    const events = await listVisibleEvents(context);
     return createUncachedResponse(`[${events.map(formatDelayedJson).join()}]\n`, "application/json");
   });
   router.add(GET_DELAYED_PAGE, async (context, { query }) => {
-    const page = await readDelayedPage(requireDelayedEvents(context), query, context.access);
+    const page = await readPage(context, query);
     return createJsonResponse<typeof DELAYED_PAGE>(page);
   });
   router.add(GET_DELAYED, (context, { query }) => readDelayed(context, query.id));
   router.add(CANCEL_DELAYED, (context, { query }) => cancelDelayed(context, query.id));
 }
 
-/** Looks an event up. A client that may not read it must not discover that it exists. */
 async function readDelayed(context: RequestContext, id: string): Promise<Response> {
-  const event = await requireDelayedEvents(context).read(id);
-  if (event === undefined || context.access?.mayRead(event.topic) === false) throw createNotFoundError("read", id);
+  const event = await readVisibleEvent(context, id);
+  if (event === undefined) throw createNotFoundError("read", id);
   const { time, topic, payload, headers, via } = event;
   return createJsonResponse<typeof DELAYED_DETAILS>({
     id,
@@ -54,24 +67,62 @@ function createNotFoundError(verb: string, id: string): HttpError {
   return new HttpError(404, `cannot ${verb} ${JSON.stringify(id)}: it is not a delayed event; see GET /later`);
 }
 
-/**
- * Responds to `DELETE /later?id=ID`.
- *
- * @throws {HttpError} If the client sees no event with this id, or may not cancel it.
- */
 async function cancelDelayed(context: RequestContext, id: string): Promise<Response> {
-  const notFoundError = createNotFoundError("cancel", id);
-  if (context.access?.mayDoEverything === false) {
-    const event = (await listReadableEvents(context)).find((event) => event.id === id);
-    if (event === undefined) throw notFoundError;
-    checkMayPublish(context.access, event.topic);
-  }
-  if (!await requireDelayedEvents(context).cancel(id)) throw notFoundError;
+  const mayCancel = !isRestricted(context) || await readVisibleEvent(context, id) !== undefined;
+  if (!mayCancel || !await requireDelayedEvents(context).cancel(id)) throw createNotFoundError("cancel", id);
   return new Response(null, { status: 204 });
 }
 
-async function listReadableEvents(context: RequestContext): Promise<DelayedEvent[]> {
-  return (await requireDelayedEvents(context).list()).filter(({ topic }) => context.access?.mayRead(topic) ?? true);
+async function readPage(context: RequestContext, query: DelayedPageQuery): Promise<DelayedPage> {
+  const { kind, topic, offset, limit } = query;
+  const matchesTopic = isLiteral(topic) ? (other: string) => other.includes(topic) : compileFilter(topic);
+  const counts = { delayed: 0, recurring: 0, matching: 0 };
+  const events: DelayedSummary[] = [];
+  for (
+    const event of await (isRestricted(context) ? listVisibleEvents(context) : requireDelayedEvents(context).list())
+  ) {
+    if (isTimeSliceOver()) await yieldToEventLoop();
+    const eventKind = event.cron === undefined ? "delayed" : "recurring";
+    counts[eventKind]++;
+    if ((kind !== "all" && kind !== eventKind) || !matchesTopic(event.topic)) continue;
+    counts.matching++;
+    // One at a time, since each payload may have 10 MiB.
+    if (counts.matching > offset && events.length < limit) events.push(await summarizeEvent(context, event));
+  }
+  return { ...counts, events };
+}
+
+async function summarizeEvent(context: RequestContext, event: DelayedEvent): Promise<DelayedSummary> {
+  const { id, time, topic, cron, timeZone: tz } = event;
+  const { payload, headers } = await readVisibleEvent(context, id) ?? {};
+  const content = payload && { size: payload.length, preview: decodePreview(payload) };
+  return { id, time, topic, cron, tz, author: headers?.[PUBLISHED_BY], ...content };
+}
+
+/** Returns the start of a payload; `undefined` if that is not UTF-8. */
+function decodePreview(payload: Uint8Array): string | undefined {
+  const decoder = new TextDecoder("utf-8", { fatal: true });
+  try {
+    // With `stream`, the decoder holds back a character that the cut has split.
+    return decoder.decode(payload.subarray(0, PREVIEW_BYTES), { stream: payload.length > PREVIEW_BYTES });
+  } catch {
+    return undefined;
+  }
+}
+
+function isRestricted({ access }: RequestContext): boolean {
+  return access?.mayDoEverything === false;
+}
+
+async function listVisibleEvents(context: RequestContext): Promise<AuthoredEvent[]> {
+  requireDelayedEvents(context);
+  const { access, bus } = context;
+  return (await listWithAuthors(bus)).filter(({ author }) => mayManageSchedule(access, bus, author));
+}
+
+async function readVisibleEvent(context: RequestContext, id: string): Promise<EventParts | undefined> {
+  const event = await tryReadDelayed(requireDelayedEvents(context), id);
+  return event && mayReadSchedule(context.access, context.bus, event) ? event : undefined;
 }
 
 function requireDelayedEvents({ bus }: RequestContext): DelayedEvents {

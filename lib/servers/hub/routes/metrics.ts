@@ -24,6 +24,8 @@ export interface ServerStats {
   readonly streams: number;
   /** Open sockets. They include those that the hub has closed and whose peers have not. */
   readonly sockets: number;
+  /** How often each limit has refused or delayed a client. */
+  readonly limitHits: ReadonlyMap<string, number>;
   /** Clients that read events by HTTP, and what they were sent, for each kind of connection. */
   readonly clients: readonly (readonly [kind: ConnectionKind, connections: number, sent: ResponseCounters])[];
 }
@@ -89,6 +91,12 @@ export function formatMetrics(hub: HubStats, server: ServerStats, extraMetrics: 
       clients.flatMap(([kind, , { latency }]) => toHistogramSamples(kind, latency)),
     ],
     ["errors_total", "counter", "Errors reported to clients.", toSingleSample(hub.errors)],
+    [
+      "limited_total",
+      "counter",
+      "Requests refused, and events delayed, by a limit of their client's name.",
+      Array.from(server.limitHits, ([limit, value]) => ({ labels: `{limit="${limit}"}`, value })),
+    ],
     ["queued_bytes", "gauge", "Bytes queued for all WebSockets.", toSingleSample(hub.queuedBytes)],
     ["queued_bytes_max", "gauge", "Bytes queued for the WebSocket that has most.", toSingleSample(hub.maxQueuedBytes)],
     ["ready", "gauge", "1 while the hub can use its bus, as /readyz reports.", toSingleSample(Number(server.isReady))],

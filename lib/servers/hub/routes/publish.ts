@@ -16,7 +16,8 @@ import { tryDecodeUtf8 } from "../../../platform/encoding/bytes.ts";
 import { HttpError } from "../../../platform/network/http_error.ts";
 import { readHeaderToken, readUrlToken } from "../../../protocols/credentials.ts";
 import type { Access } from "../../auth/access.ts";
-import { checkMayPublish } from "../../auth/client_access.ts";
+import { checkMayPublish, checkMaySchedule } from "../../auth/client_access.ts";
+import type { ClientEvent } from "../../auth/limiter.ts";
 import { readDeliveryId, verifyWebhook, type WebhookScheme } from "../../auth/webhook_signature.ts";
 import { type BodyLimits, parseMediaType, readBody, toEventHeaders } from "../../http/event_message.ts";
 import { CLOUD_EVENT_TYPE, type PUBLISH } from "../api/events.ts";
@@ -25,10 +26,7 @@ import { type CloudEventParts, decodeAttribute, parseCloudEvent } from "./cloud_
 import { extractWebhookHeaders, hasWebhookHeader } from "./webhook_headers.ts";
 
 /** An event that is to be published. */
-export interface PublishRequest {
-  readonly topic: string;
-  readonly payload: Uint8Array | string;
-  readonly options: PublishOptions;
+export interface PublishRequest extends ClientEvent {
   /** The permissions of the client, which allow the event. */
   readonly access: Access | undefined;
 }
@@ -85,6 +83,7 @@ export async function readPublishRequest(
   const resolvedTopic = params?.topic ?? parseCloudEventTopic(headers["ce-type"]);
   const access = await options.getCurrentAccess();
   checkMayPublish(access, resolvedTopic, verifiedScheme !== undefined);
+  checkMaySchedule(access, resolvedTopic, { due, cron });
   const deliveryId = isWebhook ? readDeliveryId(request.headers, verifiedScheme) : undefined;
   const deduplication = deliveryId === undefined
     ? { deduplicationId: idempotencyKey }

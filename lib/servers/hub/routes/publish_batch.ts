@@ -19,7 +19,8 @@ import { tryDecodeUtf8 } from "../../../platform/encoding/bytes.ts";
 import { parsePlainJson } from "../../../platform/encoding/json.ts";
 import { ERROR_CODE_HEADER } from "../../../platform/errors/error_code.ts";
 import { HttpError } from "../../../platform/network/http_error.ts";
-import { checkMayPublish } from "../../auth/client_access.ts";
+import { checkMayPublish, checkMaySchedule } from "../../auth/client_access.ts";
+import { type ClientLimiter, measureEvent } from "../../auth/limiter.ts";
 import { createUncachedResponse, toHttpError } from "../../http/app.ts";
 import {
   type BodyLimits,
@@ -37,6 +38,8 @@ const GROUP_EVENTS = 256;
 
 /** Options of {@linkcode publishBatch}. The limits are those of one event. */
 export interface BatchOptions extends ReadPublishOptions {
+  /** Admits or refuses a batch as a whole. */
+  readonly limiter: ClientLimiter;
   /** Counts bytes as waiting for the bus while `publish` runs. Rejects if too many wait. */
   readonly withReservation: (bytes: number, publish: () => Promise<Response>) => Promise<Response>;
   /** Publishes an event. Synchronous calls keep their order. */
@@ -67,12 +70,16 @@ export async function publishBatch(
   parseInput: () => PublishInput,
   options: BatchOptions,
 ): Promise<Response> {
-  await options.getCurrentAccess();
+  const access = await options.getCurrentAccess();
   const { query, headers: { "Idempotency-Key": key } } = parseInput();
   const headers = toEventHeaders([...request.headers].filter(([name]) => name !== "content-type"));
   const defaults = { ...query, headers, deduplication_id: key };
   const body = await readBatchBody(request, options);
   const lines = splitLines(body);
+  // A batch has no signature, so it must not use up the rate of a webhook's sender.
+  if (!access?.mustSign) {
+    options.limiter.admitEvents(access, lines.length, body.length + lines.length * measureEvent("", headers));
+  }
   const bytes = body.length + lines.length * EVENT_OVERHEAD_BYTES;
   return await options.withReservation(bytes, () => publishLines(lines, defaults, options));
 }
@@ -103,6 +110,7 @@ async function publishLines(
   const status = worstFailure?.status ?? 201;
   const response = createUncachedResponse(encodeTerminalSafeJson(answers), "application/x-ndjson", status);
   if (worstFailure !== undefined) response.headers.set(ERROR_CODE_HEADER, worstFailure.code);
+  for (const [name, value] of Object.entries(worstFailure?.headers ?? {})) response.headers.set(name, value);
   return response;
 }
 
@@ -138,6 +146,7 @@ async function readLine(line: string, defaults: LineDefaults, options: BatchOpti
     checkTopic(topic);
     const access = await options.getCurrentAccess();
     checkMayPublish(access, topic);
+    checkMaySchedule(access, topic, { due, cron });
     const declared = normalizeHeaders(topic, { ...defaults.headers, ...members.headers });
     const { payload: content, headers } = extractLineContent(line, members, declared);
     const payload = toPayloadBytes(topic, content);

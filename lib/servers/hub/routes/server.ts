@@ -23,13 +23,14 @@ import {
   TOKEN_PROTOCOL_PREFIX,
 } from "../../../protocols/credentials.ts";
 import { BATCH_PROTOCOL, PLAIN_PROTOCOL } from "../../../protocols/hub/subprotocols.ts";
-import { scopeDeduplicationId, type TokenVerifier } from "../../auth/access.ts";
+import { type Access, scopeDeduplicationId, type TokenVerifier } from "../../auth/access.ts";
 import {
   checkMayListConnections,
   checkMayReadMetrics,
   ClientAccess,
   mayReadAddresses,
 } from "../../auth/client_access.ts";
+import { ClientLimiter, measureEvent } from "../../auth/limiter.ts";
 import type { OriginPolicy } from "../../auth/origin_policy.ts";
 import { setPublisherHeader } from "../../auth/publisher_header.ts";
 import { ActiveResponses } from "../../http/active_responses.ts";
@@ -116,8 +117,9 @@ export class HubServer {
     this.#proxies = trustedProxies.map(parseProxy);
     this.#bus = bus;
     this.#options = options;
-    this.hub = new Hub(bus, options);
-    this.#access = new ClientAccess(tokens, anonymous);
+    const { maxConnections, limiter = new ClientLimiter({ maxConnections, log }) } = options;
+    this.hub = new Hub(bus, { ...options, limiter });
+    this.#access = new ClientAccess(tokens, anonymous, limiter);
     this.#responses = new ActiveResponses(
       this.#access,
       () => this.#checkConnectionLimit(),
@@ -230,6 +232,7 @@ export class HubServer {
       streams: this.#responses.size,
       sockets: this.#sockets.size,
       clients: this.#responses.stats,
+      limitHits: this.#access.limiter.hits,
     };
     return createUncachedResponse(
       formatMetrics(this.hub.stats, stats, groups),
@@ -275,6 +278,7 @@ export class HubServer {
   async #publish(request: Request, parseInput: () => PublishInput): Promise<Response> {
     const reading = readPublishRequest(request, parseInput, this.#createReadOptions(request));
     const event = await this.#reportRefusal(request, reading);
+    this.#access.limiter.admitEvents(event.access, 1, measureEvent(event.payload, event.options.headers));
     const { id, time } = await this.#withReservation(event.payload.length, () => this.#publishEvent(event));
     return createJsonResponse<typeof RECEIPT>({ id, time }, 201);
   }
@@ -282,6 +286,7 @@ export class HubServer {
   #publishBatch(request: Request, parseInput: () => PublishInput): Promise<Response> {
     const response = publishBatch(request, parseInput, {
       ...this.#createReadOptions(request),
+      limiter: this.#access.limiter,
       withReservation: (bytes, publish) => this.#withReservation(bytes, publish),
       publish: (event) => this.#publishEvent(event),
       log: (message) => this.#options.log?.(message),
@@ -298,7 +303,9 @@ export class HubServer {
     const deduplicationId = scopeDeduplicationId(access, options.deduplicationId);
     const content = adaptTextMark({ payload, headers: options.headers }, this.#bus.capabilities);
     const headers = setPublisherHeader(content.headers, access, this.#bus);
-    return this.hub.publish(topic, content.payload, { ...options, headers, deduplicationId });
+    const event = { topic, payload: content.payload, options: { ...options, headers, deduplicationId } };
+    const publish = () => this.hub.publish(topic, event.payload, event.options);
+    return this.#access.limiter.limitSchedules(access, this.#bus, event, publish);
   }
 
   async #withReservation<Result>(bytes: number, publish: () => Promise<Result>): Promise<Result> {
@@ -351,6 +358,7 @@ export class HubServer {
     const request = context.req.raw;
     checkHandshake(request);
     const access = await this.#access.authenticate(request);
+    this.#access.limiter.checkConnections(access);
     this.#checkConnectionLimit();
     const offered = readSubprotocols(request);
     const protocol = [BATCH_PROTOCOL, PLAIN_PROTOCOL].find((name) => offered.includes(name)) ??
@@ -359,7 +367,7 @@ export class HubServer {
     const link = access === undefined ? !this.#options.anonymous : undefined;
     const options = { access, address: this.#getClientAddress(context), link, protocol };
     return context.env.upgrade(protocol, (socket) => {
-      this.#trackSocket(socket);
+      this.#trackSocket(socket, access);
       const open = () => this.#addConnection(socket, request, options);
       if (socket.readyState === OPEN) open();
       else socket.addEventListener?.("open", open, { once: true });
@@ -368,13 +376,15 @@ export class HubServer {
 
   // These two are methods of their own, so that their listeners do not keep the request in memory.
 
-  #trackSocket(socket: TextSocket): void {
+  #trackSocket(socket: TextSocket, access: Access | undefined): void {
+    const removeConnection = this.#access.limiter.addConnection(access);
     this.#sockets.add(socket);
     // If a client has left while its token was checked, a socket of Deno gets no event at all.
     const openTimer = socket.readyState === OPEN ? undefined : setTimeout(() => untrack(), OPEN_TIMEOUT_MS);
     socket.addEventListener?.("open", () => clearTimeout(openTimer), { once: true });
     const untrack = () => {
       clearTimeout(openTimer);
+      removeConnection();
       this.#sockets.delete(socket);
       if (this.#sockets.size === 0) this.#onAllClosed?.();
     };

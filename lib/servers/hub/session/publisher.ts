@@ -6,12 +6,14 @@
  *
  * @module
  */
-import type { PublishOptions } from "../../../core/bus/bus.ts";
+import { isScheduled } from "../../../core/bus/delayed.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
 import { Queue } from "../../../platform/async/queue.ts";
+import { sleep } from "../../../platform/async/timers.ts";
 import { RefusedEventError } from "../../../platform/errors/bus_error.ts";
 import { toErrorCode } from "../../../platform/errors/error_code.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
+import { type ClientEvent, measureEvent } from "../../auth/limiter.ts";
 import type { HubContext } from "../context.ts";
 import type { FanOut } from "../delivery/fan_out.ts";
 import { EventChain } from "./chain.ts";
@@ -21,10 +23,7 @@ import type { ClientSession } from "./session.ts";
 const HIGH_WATER_BYTES = 1024 * 1024;
 
 /** An event of a client. */
-export interface ClientEvent {
-  readonly topic: string;
-  readonly payload: Uint8Array | string;
-  readonly options: PublishOptions;
+export interface QueuedEvent extends ClientEvent {
   /** The reference that the answer repeats. Without it, the client gets no answer. */
   readonly ref: unknown;
   /** The member of the envelope that chains the event to an earlier one. */
@@ -39,13 +38,15 @@ export class ClientPublisher {
   readonly #fanOut: FanOut;
   readonly #context: HubContext;
   readonly #chain: EventChain;
-  readonly #queue = new Queue<ClientEvent>();
+  readonly #queue = new Queue<QueuedEvent>();
   #bytes = 0;
   /** Number of events that the bus has not answered. */
   #inFlightCount = 0;
   /** Resolves when the bus has answered all its events. It exists only while a caller waits for it. */
   #allSettled: PromiseWithResolvers<void> | undefined;
   #draining: Promise<void> | undefined;
+  /** Exists once the client has had to wait for its rate. Aborting it ends that for good. */
+  #throttle: AbortController | undefined;
 
   /**
    * @param session the session of the client, which receives the answers
@@ -80,26 +81,53 @@ export class ClientPublisher {
     for (let event; (event = this.#queue.shift()) !== undefined;) this.#bytes -= event.bytes;
   }
 
-  /** Publishes an event as soon as the bus has capacity. */
-  publish(event: ClientEvent): void {
+  /** Lets the queued events exceed the client's rate, since the hub stops. */
+  stopThrottling(): void {
+    (this.#throttle ??= new AbortController()).abort();
+  }
+
+  /** Drops the queue of a throttled client. It could go on publishing long after its token was revoked. */
+  dropThrottled(): void {
+    if (this.#throttle === undefined) return;
+    this.dropQueued();
+    this.#throttle.abort();
+  }
+
+  /** Publishes an event as soon as the client's limits allow it, and the bus has capacity. */
+  publish(event: QueuedEvent): void {
     this.#bytes += event.bytes;
     this.#context.messageQuota.add(event.bytes);
-    if (this.#draining === undefined && this.#fanOut.backpressure === undefined) {
+    if (this.#draining !== undefined) return void this.#queue.push(event);
+    const delayMs = this.#reserve(event);
+    if (delayMs === 0 && this.#fanOut.backpressure === undefined && !this.#mustCountSchedules(event)) {
       this.#publishNow(event);
     } else {
       this.#queue.push(event);
-      this.#draining ??= this.#drainQueue();
+      this.#draining = this.#drainQueue(delayMs);
     }
   }
 
-  async #drainQueue(): Promise<void> {
+  #reserve({ payload, options }: QueuedEvent): number {
+    return this.#context.limiter.reserveEvent(this.#session.access, measureEvent(payload, options.headers));
+  }
+
+  /** Counting takes time, in which no later event may overtake this one. */
+  #mustCountSchedules({ options }: QueuedEvent): boolean {
+    return isScheduled(options) && this.#session.access?.mayDoEverything === false;
+  }
+
+  /** @param delayMs is the result of the first event's reservation */
+  async #drainQueue(delayMs: number): Promise<void> {
     while (this.#queue.size > 0) {
+      if (delayMs > 0) await sleep(delayMs, (this.#throttle ??= new AbortController()).signal);
       for (let backpressure; (backpressure = this.#fanOut.backpressure) !== undefined;) await backpressure;
       const next = this.#queue.shift();
       if (next === undefined) break;
-      this.#publishNow(next);
+      const answered = this.#publishNow(next);
+      if (this.#mustCountSchedules(next)) await answered;
       // Yield for fairness: other clients may have waited on the same backpressure.
       await (isTimeSliceOver() ? yieldToEventLoop() : undefined);
+      if (this.#queue.first !== undefined) delayMs = this.#reserve(this.#queue.first);
     }
     this.#draining = undefined;
   }
@@ -109,12 +137,14 @@ export class ClientPublisher {
     return this.#allSettled.promise;
   }
 
-  async #publishNow(event: ClientEvent): Promise<void> {
+  async #publishNow(event: QueuedEvent): Promise<void> {
     const { topic, payload, options, ref, follows, bytes } = event;
     const submit = follows === undefined ? undefined : this.#chain.publish.bind(this.#chain, ref, follows);
     this.#inFlightCount++;
     try {
-      const { id, time } = await this.#fanOut.publish(topic, payload, options, submit);
+      const { limiter, bus } = this.#context;
+      const publish = () => this.#fanOut.publish(topic, payload, options, submit);
+      const { id, time } = await limiter.limitSchedules(this.#session.access, bus, event, publish);
       if (ref !== undefined) this.#session.sendControl("__published", { ref, at: id, time });
     } catch (error) {
       // Do not count this error against the client: the bus has failed, or does not store such an event.

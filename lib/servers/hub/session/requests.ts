@@ -43,6 +43,7 @@ import { parsePresenceTopic } from "../../../protocols/hub/presence.ts";
 import { CLOSE_UNAUTHORIZED } from "../../../protocols/hub/subprotocols.ts";
 import { hasFoundingForm, parseSubscribe, parseTopic } from "../../../protocols/hub/subscribe_request.ts";
 import { type Access, scopeDeduplicationId } from "../../auth/access.ts";
+import { checkMaySchedule } from "../../auth/client_access.ts";
 import { setPublisherHeader } from "../../auth/publisher_header.ts";
 import { type ConnectionStatus, truncateFilterList } from "../../shared/connection_status.ts";
 import { FILTER_QUOTA_REASON, type FilterOwner } from "../../shared/filter_quota.ts";
@@ -161,6 +162,7 @@ export class ClientRequests implements FilterOwner {
    */
   async drain(): Promise<void> {
     this.#isDraining = true;
+    this.#publisher.stopThrottling();
     await this.waitUntilPublished();
   }
 
@@ -209,7 +211,10 @@ export class ClientRequests implements FilterOwner {
    * still publishes the events that wait.
    */
   close(): void {
-    if (!this.session.isClosedByClient) this.#clearQueue();
+    if (!this.session.isClosedByClient) {
+      this.#clearQueue();
+      this.#publisher.dropThrottled();
+    }
     this.#assembler.clear();
     this.#subscriptions.close();
     this.#history?.close();
@@ -417,6 +422,7 @@ export class ClientRequests implements FilterOwner {
     if (this.session.access?.mayPublish(topic) === false) {
       throw new EnvelopeError(`${this.#clientName} may not publish ${JSON.stringify(topic)}`, { code: "forbidden" });
     }
+    checkMaySchedule(this.session.access, topic, { due, cron });
     if (via !== undefined && !this.#mayLink) {
       // Not refused permanently: the link retries until the operator trusts it, and does not skip the event.
       return this.session.sendError(

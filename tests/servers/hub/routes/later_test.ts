@@ -2,11 +2,12 @@
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
 import { type Clock, systemClock } from "../../../../lib/platform/time/clock.ts";
-import { Access } from "../../../../lib/servers/auth/access.ts";
-import { HubBus, serveHub } from "../../../../lib/servers/hub/mod.ts";
+import { HubBus, serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
 import { NinepBus, serveNinep } from "../../../../lib/servers/ninep/mod.ts";
+import { serveNtfy } from "../../../../lib/servers/ntfy/mod.ts";
 import { type Bus, MemoryBus, RefusedEventError } from "../../../../mod.ts";
 import { MOMENT } from "../../../backends/directory/bus_files.ts";
+import { ollie, succeed } from "../../../support/ollie.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 
 const YEARLY = { cron: "0 3 1 1 *", timeZone: "Asia/Tokyo" };
@@ -76,21 +77,68 @@ Deno.test("a hub responds with 400 to a request that it cannot delay or repeat",
   assert.deepEqual(await bus.later.list(), []);
 });
 
-Deno.test("a token lists the events that it may read, and cancels those that it may also publish", async () => {
+const tokens = await Tokens.parse(`
+ann ann pub=chat sub=chat schedule=chat
+bob bob pub=chat sub=chat schedule=chat
+eve eve pub=chat sub=chat
+root root
+`);
+
+Deno.test("a restricted token schedules only with the right to", async () => {
   await using bus = new MemoryBus();
-  const access = new Access({ name: "ann", publish: ["own", "blind"], subscribe: ["own", "seen"] });
-  const tokens = { authenticate: (token: string) => Promise.resolve(token === "secret" ? access : undefined) };
-  await using hub = await serveHub(bus, { port: 0, dashboard: false, tokens });
-  await using client = new HubBus(hub.url.replace("http", "ws"), { token: "secret" });
-  await assert.rejects(client.publish("seen", "", YEARLY), /ann may not publish "seen"/);
-  const own = await client.publish("own", "", YEARLY);
-  const blind = await client.publish("blind", "", YEARLY);
-  const seen = await bus.publish("seen", "", { due: "2999-01-01" });
-  assert.deepEqual((await client.later.list()).map(({ id }) => id), [own.id, seen.id]);
-  assert.deepEqual([(await client.later.read(seen.id))?.topic, await client.later.read(blind.id)], ["seen", undefined]);
-  await assert.rejects(client.later.cancel(seen.id), /ann may not publish "seen"/);
-  assert.deepEqual([await client.later.cancel(blind.id), await client.later.cancel(own.id)], [false, true]);
-  const anonymous = await fetch(`${hub.url}/later`);
-  await anonymous.body?.cancel();
-  assert.equal(anonymous.status, 401);
+  await using hub = await serveHub(bus, { port: 0, tokens });
+  await using ntfy = serveNtfy(bus, { port: 0, tokens });
+  await using eve = new HubBus(hub.url.replace("http", "ws"), { token: "eve" });
+  const message = /eve may not schedule .*schedule=FILTER/;
+  await assert.rejects(eve.publish("chat", "", YEARLY), { code: "forbidden", message });
+  const paths = ["/pub/chat?cron=* * * * * *", "/pub/chat?due=1h", "/pub"];
+  for (const url of [...paths.map((path) => hub.url + path), `${ntfy.url}/chat?in=1h`]) {
+    const headers = { authorization: "Bearer eve", "content-type": "application/x-ndjson" };
+    const response = await fetch(url, { method: "POST", headers, body: '{"topic":"chat","payload":1,"due":"1h"}' });
+    assert.match(await response.text(), message);
+    assert.equal(response.status, 403);
+  }
+  assert.deepEqual(await bus.later.list(), []);
+});
+
+Deno.test("only its author and a full token list, read and cancel a schedule", async () => {
+  await using bus = new MemoryBus();
+  await using hub = await serveHub(bus, { port: 0, tokens, anonymous: true });
+  await using ntfy = serveNtfy(bus, { port: 0, tokens });
+  await using stack = new AsyncDisposableStack();
+  const [ann, bob, root, anonymous] = ["ann", "bob", "root", undefined].map((token) =>
+    stack.use(new HubBus(hub.url.replace("http", "ws"), { token }))
+  );
+  const recurring = await ann.publish("chat", "secret", YEARLY);
+  const delayed = await ann.publish("chat", "secret", { due: "2999-01-01" });
+  const ofOperator = await bus.publish("chat", "", { due: "2999-01-02" });
+  for (const { later } of [bob, anonymous]) {
+    assert.deepEqual(await later.list(), []);
+    for (const { id } of [recurring, delayed, ofOperator]) {
+      assert.deepEqual([await later.read(id), await later.cancel(id)], [undefined, false]);
+    }
+  }
+  for (const url of [`${hub.url}/later/page`, `${ntfy.url}/chat/json?poll=1&sched=1`]) {
+    for (const name of ["ann", "bob", "root"]) {
+      const text = await (await fetch(url, { headers: { authorization: `Bearer ${name}` } })).text();
+      assert.equal(text.includes("secret"), name !== "bob", text);
+    }
+  }
+  assert.deepEqual((await ann.later.list()).map(({ id }) => id), [recurring.id, delayed.id]);
+  assert.deepEqual([await ann.later.cancel(delayed.id), await root.later.cancel(recurring.id)], [true, true]);
+});
+
+Deno.test("ollie later shows the author and cancels by author, on the store and through a hub", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  await using hub = await serveHub(bus, { port: 0, tokens });
+  const toAddress = (token: string) => hub.url.replace("http://", `ws://:${token}@`);
+  for (const name of ["ann", "ann", "bob"]) {
+    await using client = new HubBus(toAddress(name));
+    await client.publish("chat", "", { due: "2999-01-01" });
+  }
+  const listAuthors = async (address: string) => (await succeed("later", address)).match(/\w+$/gm);
+  assert.deepEqual(await listAuthors(directory.path), ["ann", "ann", "bob"]);
+  assert.match((await ollie(["later", "cancel", "--author", "ann", toAddress("root")])).stderr, /cancelled 2 /);
+  assert.deepEqual(await listAuthors(toAddress("root")), ["bob"]);
 });

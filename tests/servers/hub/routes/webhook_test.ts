@@ -14,7 +14,7 @@ import { RecordingBus } from "./recording_bus.ts";
 const SECRET = "100% s3cret";
 const STANDARD_KEY = "the key of the shop";
 const TOKENS = `
-plain+t0ken plain pub=hook.>
+plain+t0ken plain pub=hook.> schedule=hook.>
 other-t0ken other pub=hook.>
 github-t0ken github pub=hook.> secret=${encodeURIComponent(SECRET)}
 shop-t0ken shop pub=hook.> secret=whsec_${btoa(STANDARD_KEY)}

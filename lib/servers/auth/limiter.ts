@@ -1,0 +1,341 @@
+/**
+ * Limits what each name with a restricted token may use, so that one user cannot take a server from the others.
+ *
+ * A request over HTTP that exceeds a rate is refused. A connection is throttled instead, as in Kafka: a refusal would
+ * reorder its events, or lose those of a client that awaits no answer.
+ *
+ * @module
+ */
+import type { Bus, Published, PublishOptions } from "../../core/bus/bus.ts";
+import { type AuthoredEvent, isScheduled, listWithAuthors } from "../../core/bus/delayed.ts";
+import { deriveRecurringId, resolveRecurrence } from "../../core/bus/publish/recurrence.ts";
+import type { EventHeaders } from "../../core/event/event.ts";
+import { toPayloadBytes } from "../../core/event/payload.ts";
+import { Semaphore } from "../../platform/async/semaphore.ts";
+import { measureUtf8 } from "../../platform/encoding/bytes.ts";
+import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
+import { throttleLog } from "../../platform/network/accept.ts";
+import type { Access } from "./access.ts";
+
+/** The limits of one name. Each is a positive number; `Infinity` lifts it. */
+export interface ClientLimits {
+  /**
+   * Events that it may publish a second. After a pause, it may publish those of five seconds at once.
+   *
+   * @default {1_000}
+   */
+  readonly events?: number;
+  /**
+   * Decoded bytes of payloads and headers that it may publish a second, with the same burst.
+   *
+   * @default {1_048_576}
+   */
+  readonly bytes?: number;
+  /**
+   * Its WebSockets, MQTT connections, event streams, and requests that wait for an event.
+   *
+   * @default 100, or a quarter of `maxConnections` if that is less
+   */
+  readonly connections?: number;
+  /**
+   * Its pending delayed and recurring events.
+   *
+   * @default {100}
+   */
+  readonly schedules?: number;
+  /**
+   * Bytes of their payloads together.
+   *
+   * @default {1_048_576}
+   */
+  readonly scheduledBytes?: number;
+}
+
+/** Options of a {@linkcode ClientLimiter}: the limits of each name, and exceptions. */
+export interface ClientLimiterOptions extends ClientLimits {
+  /** Other limits for some names. */
+  readonly names?: Readonly<Record<string, ClientLimits>>;
+  /** The server's limit of connections, from which the default of `connections` follows. */
+  readonly maxConnections?: number;
+  /** Receives a sentence when a name meets a limit, at most once a minute for each limit. */
+  readonly log?: (message: string) => void;
+}
+
+/** An event that a client asks to publish. */
+export interface ClientEvent {
+  /** Its valid topic. */
+  readonly topic: string;
+  /** Its decoded payload. */
+  readonly payload: Uint8Array | string;
+  /** The options as the bus gets them. */
+  readonly options: PublishOptions;
+}
+
+/** A name has met a limit. Over HTTP, the status is 429. */
+export class LimitError extends BusError {
+  readonly retryAfterMs: number;
+
+  constructor(message: string, retryAfterMs: number) {
+    super("overloaded", message);
+    this.retryAfterMs = retryAfterMs;
+  }
+}
+
+/** For each limit: its word on the command line and in metrics, and its unit. */
+const LIMITS = {
+  events: ["events", "events a second"],
+  bytes: ["bytes", "bytes a second"],
+  connections: ["connections", "connections"],
+  schedules: ["schedules", "pending schedules"],
+  scheduledBytes: ["scheduled-bytes", "bytes in pending schedules"],
+} as const satisfies Record<keyof ClientLimits, unknown>;
+
+const BURST_MS = 5000;
+
+/** The server cannot know when a connection or a schedule will end. */
+const RETRY_AFTER_MS = 5000;
+
+/** Time between two removals of the names that use nothing, in milliseconds. */
+const SWEEP_INTERVAL_MS = 60_000;
+
+/** The resources that one name uses. */
+class Usage {
+  readonly name: string;
+  readonly limits: Required<ClientLimits>;
+  /** Two token buckets, each as the time at which it is full again (GCRA). */
+  readonly refilledAt = { events: 0, bytes: 0 };
+  connections = 0;
+  /** The sizes of its schedules by id. Some may have been published or cancelled since `listedAt`. */
+  schedules: Map<string, number> | undefined;
+  listedAt = 0;
+  scheduleMutex: Semaphore | undefined;
+
+  constructor(name: string, limits: Required<ClientLimits>) {
+    this.name = name;
+    this.limits = limits;
+  }
+
+  /** The rate whose bucket is emptier, and the time until it admits an event. */
+  findDelay(): { readonly rate: "events" | "bytes"; readonly delayMs: number } {
+    const rate = this.refilledAt.events > this.refilledAt.bytes ? "events" : "bytes";
+    return { rate, delayMs: Math.max(0, this.refilledAt[rate] - BURST_MS - performance.now()) };
+  }
+
+  /** A bucket can go into debt, so no event or batch is too large for it. */
+  charge(events: number, bytes: number): void {
+    const { refilledAt, limits } = this;
+    const now = performance.now();
+    refilledAt.events = Math.max(refilledAt.events, now) + 1000 * events / limits.events;
+    refilledAt.bytes = Math.max(refilledAt.bytes, now) + 1000 * bytes / limits.bytes;
+  }
+
+  /** Returns the limit that a further schedule would exceed, if any. */
+  findScheduleLimit(bytes: number, replacedId: string | undefined): "schedules" | "scheduledBytes" | undefined {
+    const others = [...this.schedules ?? []].filter(([id]) => id !== replacedId);
+    if (others.length >= this.limits.schedules) return "schedules";
+    return others.reduce((sum, [, size]) => sum + size, bytes) > this.limits.scheduledBytes
+      ? "scheduledBytes"
+      : undefined;
+  }
+
+  loadSchedules(events: readonly AuthoredEvent[]): void {
+    const own = events.filter(({ author }) => author === this.name);
+    this.schedules = new Map(own.map(({ id, size = 0 }) => [id, size]));
+  }
+
+  get isIdle(): boolean {
+    const { events, bytes } = this.refilledAt;
+    return this.connections === 0 && this.scheduleMutex === undefined && Math.max(events, bytes) < performance.now();
+  }
+}
+
+/**
+ * The limits of the names with restricted tokens. Servers of one bus that share an instance count together. A full
+ * token and a client without a name have no limits.
+ *
+ * @example
+ * ```ts
+ * import { MemoryBus } from "@ollie/ollie";
+ * import { ClientLimiter, serveHub, Tokens } from "@ollie/ollie/hub";
+ *
+ * await using bus = new MemoryBus();
+ * const tokens = await Tokens.parse("s3cret ann pub=chat:garden\nt0ken importer pub=order.>");
+ * const limiter = new ClientLimiter({ events: 20, names: { importer: { events: Infinity } } });
+ * await using served = await serveHub(bus, { port: 0, tokens, limiter });
+ * ```
+ */
+export class ClientLimiter {
+  readonly #defaults: Required<ClientLimits>;
+  readonly #limitsByName: ReadonlyMap<string, Required<ClientLimits>>;
+  readonly #log: (kind: string, message: string) => void;
+  readonly #usageByName = new Map<string, Usage>();
+  readonly #hits = new Map<string, number>(Object.values(LIMITS).map(([word]) => [word, 0]));
+  #sweptAt = performance.now();
+  /** A listing reads each schedule of the bus, so the first schedule of a name counts from the last one. */
+  #lastListing: readonly AuthoredEvent[] | undefined;
+
+  /**
+   * Checks the limits.
+   *
+   * @throws {RangeError} If one is not a positive number.
+   */
+  constructor(options: ClientLimiterOptions = {}) {
+    const { names = {}, maxConnections = Infinity, log = () => {} } = options;
+    const connections = Math.min(100, Math.ceil(maxConnections / 4));
+    const defaults = { events: 1000, bytes: 1024 * 1024, connections, schedules: 100, scheduledBytes: 1024 * 1024 };
+    this.#defaults = resolveLimits(options, defaults);
+    this.#limitsByName = new Map(
+      Object.entries(names).map(([name, limits]) => [name, resolveLimits(limits, this.#defaults)]),
+    );
+    this.#log = throttleLog(log);
+  }
+
+  /** How often each limit has refused or delayed a client, by its word in `--limit`. */
+  get hits(): ReadonlyMap<string, number> {
+    return this.#hits;
+  }
+
+  /**
+   * Counts the events of a request.
+   *
+   * @throws {BusError} With `overloaded`, if the name has exceeded a rate. The events then do not count.
+   */
+  admitEvents(access: Access | undefined, events: number, bytes: number): void {
+    const usage = this.#findUsage(access);
+    if (usage === undefined) return;
+    const { rate, delayMs } = usage.findDelay();
+    if (delayMs > 0) throw new LimitError(`cannot publish: ${this.#recordHit(usage, rate, "slow down")}`, delayMs);
+    usage.charge(events, bytes);
+  }
+
+  /** Counts the next event of a connection. Returns how long that must wait, in milliseconds. */
+  reserveEvent(access: Access | undefined, bytes: number): number {
+    const usage = this.#findUsage(access);
+    if (usage === undefined) return 0;
+    const { rate, delayMs } = usage.findDelay();
+    if (delayMs > 0) this.#recordHit(usage, rate, "slow down");
+    usage.charge(1, bytes);
+    return delayMs;
+  }
+
+  /**
+   * Checks that a client may open a further connection.
+   *
+   * @throws {BusError} With `overloaded`, if it may not.
+   */
+  checkConnections(access: Access | undefined): void {
+    const usage = this.#findUsage(access);
+    if (usage === undefined || usage.connections < usage.limits.connections) return;
+    throw new LimitError(`cannot connect: ${this.#recordHit(usage, "connections", "close one")}`, RETRY_AFTER_MS);
+  }
+
+  /** Counts a connection, until the first call of the returned function. */
+  addConnection(access: Access | undefined): () => void {
+    let usage = this.#findUsage(access);
+    if (usage !== undefined) usage.connections++;
+    return () => {
+      if (usage !== undefined) usage.connections--;
+      usage = undefined;
+    };
+  }
+
+  /**
+   * Calls `publish` for an event. If that is a schedule of a limited name, it first counts the name's pending ones.
+   *
+   * @throws {BusError} With `overloaded`, if they are too many. With `unsupported`, if the bus cannot count them.
+   */
+  limitSchedules(
+    access: Access | undefined,
+    bus: Bus,
+    event: ClientEvent,
+    publish: () => Promise<Published>,
+  ): Promise<Published> {
+    const usage = isScheduled(event.options) ? this.#findUsage(access) : undefined;
+    if (usage === undefined) return publish();
+    const requestedAt = performance.now();
+    return (usage.scheduleMutex ??= new Semaphore(1)).run(async () => {
+      const payload = toPayloadBytes(event.topic, event.payload);
+      await this.#checkSchedules(usage, bus, { ...event, payload }, requestedAt);
+      const published = await publish();
+      usage.schedules?.set(published.id, payload.length);
+      return published;
+    });
+  }
+
+  async #checkSchedules(
+    usage: Usage,
+    bus: Bus,
+    { topic, payload, options }: ClientEvent & { readonly payload: Uint8Array },
+    requestedAt: number,
+  ): Promise<void> {
+    const failure = `cannot schedule ${JSON.stringify(topic)}`;
+    if (bus.later === undefined || !bus.capabilities.publishedBy) {
+      const remedy = "serve a directory, a database, or NATS with a stream";
+      throw new RefusedEventError(`${failure}: this bus cannot list a client's schedules; ${remedy}`, {
+        code: "unsupported",
+      });
+    }
+    if (payload.length > usage.limits.scheduledBytes) {
+      throw new RefusedEventError(`${failure}: ${this.#recordHit(usage, "scheduledBytes", "shorten the payload")}`);
+    }
+    const recurrence = resolveRecurrence(topic, options);
+    const replacedId = recurrence && await deriveRecurringId(topic, payload, { ...options, ...recurrence });
+    if (usage.schedules === undefined) usage.loadSchedules(this.#lastListing ??= await listWithAuthors(bus));
+    // One listing serves all requests that have waited for it.
+    if (usage.findScheduleLimit(payload.length, replacedId) !== undefined && usage.listedAt <= requestedAt) {
+      usage.listedAt = performance.now();
+      usage.loadSchedules(this.#lastListing = await listWithAuthors(bus));
+    }
+    const limit = usage.findScheduleLimit(payload.length, replacedId);
+    if (limit === undefined) return;
+    throw new LimitError(`${failure}: ${this.#recordHit(usage, limit, "cancel one")}`, RETRY_AFTER_MS);
+  }
+
+  /** Counts and logs that a name has met a limit. Returns the reason and the remedy for the client. */
+  #recordHit({ name, limits }: Usage, limit: keyof ClientLimits, remedy: string): string {
+    const [word, unit] = LIMITS[limit];
+    const reason = `${JSON.stringify(name)} is limited to ${limits[limit]} ${unit}`;
+    this.#hits.set(word, (this.#hits.get(word) ?? 0) + 1);
+    this.#log(word, `${reason}, and wants more; --limit ${word}=N changes that`);
+    return `${reason}; ${remedy}, or ask the operator for a higher --limit ${word}=N`;
+  }
+
+  #findUsage(access: Access | undefined): Usage | undefined {
+    if (access?.name === undefined || access.mayDoEverything) return undefined;
+    const { name } = access;
+    let usage = this.#usageByName.get(name);
+    if (usage === undefined) {
+      this.#sweep();
+      this.#usageByName.set(name, usage = new Usage(name, this.#limitsByName.get(name) ?? this.#defaults));
+    }
+    return usage;
+  }
+
+  #sweep(): void {
+    if (performance.now() - this.#sweptAt < SWEEP_INTERVAL_MS) return;
+    this.#sweptAt = performance.now();
+    for (const [name, usage] of this.#usageByName) if (usage.isIdle) this.#usageByName.delete(name);
+  }
+}
+
+function resolveLimits(given: ClientLimits, defaults: Required<ClientLimits>): Required<ClientLimits> {
+  const resolve = (limit: keyof ClientLimits) => {
+    const value = given[limit] ?? defaults[limit];
+    if (value > 0) return value;
+    throw new RangeError(`cannot limit ${limit} to ${value}: pass a positive number, or Infinity`);
+  };
+  return {
+    events: resolve("events"),
+    bytes: resolve("bytes"),
+    connections: resolve("connections"),
+    schedules: resolve("schedules"),
+    scheduledBytes: resolve("scheduledBytes"),
+  };
+}
+
+/** Returns the bytes of an event for the limits. */
+export function measureEvent(payload: Uint8Array | string, headers: EventHeaders = {}): number {
+  let bytes = typeof payload === "string" ? measureUtf8(payload) : payload.length;
+  for (const name in headers) bytes += name.length + headers[name].length;
+  return bytes;
+}
