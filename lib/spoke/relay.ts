@@ -183,6 +183,8 @@ class Tab {
         return [...this.#streams.keys()].forEach((ref) => this.#cancel(ref, toFilterList(payload.topic)));
       case "__history":
         return this.#send("__page", { ...await this.#client.request(type, payload), ref });
+      case "__inbox":
+        return this.#send(type, { prefix: await this.#client.getInbox(), ref });
       case "__enter":
         return this.#enter(payload.topic, ref);
       case "__exit":

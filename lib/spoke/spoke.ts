@@ -417,7 +417,11 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
   ): Promise<SpokeEvent<Answer>>;
   async request(name: string | TypeAndId, payload?: unknown, options: RequestOptions = {}): Promise<SpokeEvent> {
     checkOptions("request", name, options, ["headers", "timeoutMs", "signal"]);
-    const requester = { publish: this.#publish.bind(this), subscribe: this.#subscribe.bind(this) };
+    const requester = {
+      publish: this.#publish.bind(this),
+      subscribe: this.#subscribe.bind(this),
+      inbox: (signal?: AbortSignal) => this.#client.getInbox(signal),
+    };
     return await request(requester, name, payload, options);
   }
 

@@ -176,6 +176,13 @@ export class HubBus extends AbstractBus {
     return this.#connectPublisher().events.publish(topic, envelope, { ...options, series });
   }
 
+  /** Returns the prefix of the topics on which the hub lets this client receive answers. */
+  inbox(signal?: AbortSignal): Promise<string> {
+    const client = this.#connectPublisher();
+    client.reconnectNow();
+    return client.getInbox(signal);
+  }
+
   /**
    * Returns the identity of the hub's bus.
    *

@@ -6,6 +6,7 @@
  *
  * @module
  */
+import { REPLY_PREFIX } from "../../core/event/topic.ts";
 import {
   computeBackoffMs,
   INITIAL_RETRY_DELAY_MS,
@@ -98,6 +99,7 @@ export class HubClient {
   #hasConnected = false;
   #isProbing = false;
   #mayBatch: boolean;
+  #inbox: string | undefined;
   /** The error of each further call, once the client has failed or is closing. */
   #failure: BusError | undefined;
 
@@ -183,6 +185,16 @@ export class HubClient {
     // TypeScript does not narrow a union by a generic tag.
     if (reply.type === ANSWERS[type] && "payload" in reply) return reply.payload as HubPayload<typeof ANSWERS[Type]>;
     throw new BusError("failed", `${this.name} has answered ${type} with ${reply.type}, so it is not a hub`);
+  }
+
+  /**
+   * Returns the prefix of the topics on which this client may receive answers.
+   *
+   * @throws {BusError} If the client has ended.
+   */
+  async getInbox(signal?: AbortSignal): Promise<string> {
+    if (this.#inbox === undefined) await this.waitUntilOpen(signal);
+    return this.#inbox ??= this.#isHub ? (await this.request("__inbox", null, signal)).prefix : REPLY_PREFIX;
   }
 
   /** Connects without waiting for the next attempt. */
@@ -286,6 +298,8 @@ export class HubClient {
 
   async #handleOpen(connection: ClientConnection): Promise<void> {
     this.#isHub = !connection.lacksExtensions;
+    // The hub may have restarted with other tokens.
+    this.#inbox = undefined;
     const { tokens } = this.transport;
     if (this.#isHub && tokens !== undefined) {
       // The hub closes the connection of another user. Deno would drop that close frame if more messages followed.

@@ -10,6 +10,7 @@
  * @module
  */
 import { generateIdentity } from "../../core/bus/identity.ts";
+import { REPLY_PREFIX } from "../../core/event/topic.ts";
 import { closePort, listenToPort, type Port } from "../../platform/network/port.ts";
 import { formatEpochMs, type Timer } from "../../platform/time/clock.ts";
 import { type Envelope, isControl } from "../../protocols/hub/envelope.ts";
@@ -102,6 +103,7 @@ export class PortSocket {
     const { topic, replay } = readMembers<"__subscribe">(payload);
     if (type === "__ping") this.#deliver(formatHubMessage("__pong", payload));
     else if (type === "__subscribe" && replay === 0) this.#deliver(formatHubMessage("__subscribed", { ref, topic }));
+    else if (type === "__inbox") this.#deliver(formatHubMessage(type, { ref, prefix: REPLY_PREFIX }));
     else if (ref !== undefined) this.#refuse(ref, "stored events, presence or jobs");
   }
 

@@ -26,6 +26,7 @@ const BYTES_PER_TIMEOUT = 256 * 1024;
 export class OneShotBus extends AbstractBus {
   readonly groups: Bus["groups"];
   readonly later: Bus["later"];
+  readonly inbox: Bus["inbox"];
   readonly #bus: Bus;
   readonly #address: string;
   readonly #reopen: () => Promise<Bus>;
@@ -43,6 +44,8 @@ export class OneShotBus extends AbstractBus {
     this.#address = redactSecrets(address);
     this.later = bus.later;
     this.groups = bus.groups;
+    const inbox = bus.inbox?.bind(bus);
+    this.inbox = inbox && ((signal) => this.#withTimeout("send a request to", inbox(signal)));
   }
 
   override get capabilities(): Capabilities {

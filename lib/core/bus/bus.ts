@@ -115,6 +115,9 @@ export interface Bus extends Publisher {
    */
   request(topic: string, payload: Uint8Array | string, options?: RequestOptions): Promise<BusEvent>;
 
+  /** Returns the prefix that a server requires for the topics of this client's answers. A wrapper must pass it on. */
+  inbox?(signal?: AbortSignal): Promise<string>;
+
   /** The work groups, as an operator sees them; `undefined` if the bus has none. */
   readonly groups?: WorkGroups;
 

@@ -8,15 +8,13 @@ import { waitAtMost } from "../../platform/async/timers.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { MAX_TIMER_MS } from "../../platform/time/clock.ts";
 import type { EventHeaders, EventParts } from "../event/event.ts";
-import type { RequestOptions } from "./bus.ts";
+import { REPLY_PREFIX } from "../event/topic.ts";
+import type { Bus, RequestOptions } from "./bus.ts";
 import { generateIdentity } from "./identity.ts";
 import { REJECT_ON_LOSS } from "./subscription/subscription.ts";
 
 /** Header of a request: the topic where its answer is published. It begins with `reply.`. */
 export const REPLY_TO = "reply-to";
-
-/** Begins the topics of answers. A publisher must not be able to make a worker publish under any other. */
-const REPLY_PREFIX = "reply.";
 
 /** Header of an answer that reports an error: the reason. */
 export const REPLY_ERROR = "reply-error";
@@ -47,7 +45,7 @@ export class RequestError extends BusError {
 }
 
 /** The part of a bus, or of a `Spoke`, that a request needs. */
-interface Requester<Topic, Payload, Answer> {
+interface Requester<Topic, Payload, Answer> extends Pick<Bus, "inbox"> {
   publish(topic: Topic, payload: Payload, options: { readonly headers: EventHeaders }): Promise<unknown>;
   subscribe(topic: string, options: { readonly signal?: AbortSignal; onGap(gap: BusError): void }): {
     readonly ready: Promise<void>;
@@ -69,14 +67,17 @@ export async function request<Topic, Payload, Answer extends Pick<EventParts, "h
   { timeoutMs = DEFAULT_TIMEOUT_MS, signal, headers }: RequestOptions,
 ): Promise<Answer> {
   signal?.throwIfAborted();
-  const replyTo = `${REPLY_PREFIX}${generateIdentity()}`;
-  // An answer that was removed or is too long must not look like none.
-  const replies = bus.subscribe(replyTo, { signal, ...REJECT_ON_LOSS });
+  let replies: ReturnType<typeof bus.subscribe> | undefined;
+  const ended = new AbortController();
   const { promise: aborted, resolve: abort } = Promise.withResolvers<void>();
   const onAbort = () => abort();
   signal?.addEventListener("abort", onAbort);
   let response: Answer | undefined;
   const sendAndReceive = async () => {
+    const replyTo = `${bus.inbox ? await bus.inbox(ended.signal) : REPLY_PREFIX}${generateIdentity()}`;
+    if (ended.signal.aborted) return;
+    // An answer that was removed or is too long must not look like none.
+    replies = bus.subscribe(replyTo, { signal, ...REJECT_ON_LOSS });
     await replies.ready;
     await bus.publish(topic, payload, { headers: { ...headers, [REPLY_TO]: replyTo } });
     response = (await replies.next()).value;
@@ -89,9 +90,10 @@ export async function request<Topic, Payload, Answer extends Pick<EventParts, "h
     await waitAtMost(Math.min(timeoutMs, MAX_TIMER_MS), Promise.race([sendAndReceive(), aborted]));
     signal?.throwIfAborted();
   } finally {
+    ended.abort();
     signal?.removeEventListener("abort", onAbort);
     // Node 22 does not support `await using`.
-    await replies.return();
+    await replies?.return();
   }
   if (response === undefined) {
     throw new RequestError(

@@ -143,3 +143,6 @@ export function percentEncode(character: string): string {
 
 /** Matches a topic or a filter for one client alone, `direct:NAME`. Its group is the name. */
 export const DIRECT_TOPIC = /^direct:([^.]+)/;
+
+/** Begins the topics of answers. A publisher must not be able to make a worker publish under any other. */
+export const REPLY_PREFIX = "reply.";

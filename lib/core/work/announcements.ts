@@ -5,7 +5,7 @@
  */
 import { formatPortableJson } from "../../platform/encoding/json.ts";
 import type { BusEvent } from "../event/event.ts";
-import { DIRECT_TOPIC } from "../event/topic.ts";
+import { DIRECT_TOPIC, REPLY_PREFIX } from "../event/topic.ts";
 import { compileFilters } from "../filter/filter.ts";
 import type { GroupStatus, JobStatus } from "./work.ts";
 
@@ -56,7 +56,7 @@ export function createAnnouncement(
   const chain = isAnnouncement(job.topic) ? parseChain(readEvent) : [];
   if (chain.includes(group)) return undefined;
   // Every client that may subscribe to `>` receives all announcements, but not the events for a single client.
-  const publicStatus = DIRECT_TOPIC.test(job.topic) ? { state: job.state } : job;
+  const publicStatus = DIRECT_TOPIC.test(job.topic) || job.topic.startsWith(REPLY_PREFIX) ? { state: job.state } : job;
   return {
     topic: `${ANNOUNCEMENT_PREFIX}${group}.${job.state}`,
     payload: formatPortableJson({ group, ...publicStatus, chain: [...chain, group] }),

@@ -22,6 +22,7 @@ const CLIENT_MESSAGES = {
   __accept: { fragments: "boolean" },
   __authenticate: { token: "text", name: "text?" },
   __identify: {},
+  __inbox: {},
   __ping: {},
 
   // Subscriptions. The founding protocol has the first two, with `topic` alone.
@@ -62,6 +63,7 @@ const HUB_MESSAGES = {
   __agreed: {},
   __authenticated: { ref: "any", name: "text?", expires_in_ms: "number?" },
   __identity: { ref: "any", identity: "identity", capabilities: "texts?" },
+  __inbox: { ref: "any", prefix: "text" },
   __pong: {},
   __error: { ref: "any?", code: "code?", reason: "text", topic: "any?", topics: "texts?", refused: "boolean?" },
 
@@ -107,6 +109,7 @@ const HUB_MESSAGES = {
 export const ANSWERS = {
   __authenticate: "__authenticated",
   __identify: "__identity",
+  __inbox: "__inbox",
   __history: "__page",
   __leave: "__left",
   __done: "__answered",

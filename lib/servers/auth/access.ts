@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { DIRECT_TOPIC, RESERVED_PREFIX } from "../../core/event/topic.ts";
+import { DIRECT_TOPIC, REPLY_PREFIX, RESERVED_PREFIX } from "../../core/event/topic.ts";
 import { typeAndIdToTopic } from "../../core/event/type_and_id.ts";
 import { compileFilters, filterCovers, toFilterList } from "../../core/filter/filter.ts";
 import { findAnnouncedTopic, isAnnouncement } from "../../core/work/announcements.ts";
@@ -39,7 +39,8 @@ export interface AccessOptions {
    */
   readonly work?: readonly string[];
   /**
-   * Whether the client may link buses, and so report the buses that an event has been on.
+   * Whether the client may link buses, and so report the buses that an event has been on. A link carries the
+   * requests and answers of other clients.
    *
    * @default {false}
    */
@@ -61,6 +62,9 @@ export interface AccessOptions {
 
 /** Maximum number of filters that an error names. */
 const MAX_LISTED_FILTERS = 5;
+
+/** Matches a filter for answers that names an inbox, unlike `reply.*`. */
+const INBOX_FILTER = /^reply\.(?![*>](?:\.|$))/;
 
 /**
  * Returns the only client that may read a topic, as {@linkcode Access.recipient} has it; `undefined` if the topic is
@@ -101,6 +105,7 @@ export class Access {
   readonly #maySubscribeTo: (topic: string) => boolean;
   readonly #groups: readonly string[];
   readonly #secrets: readonly string[];
+  #inbox: string | undefined;
 
   /**
    * Checks and compiles the filters.
@@ -156,15 +161,31 @@ export class Access {
     return this.mayDoEverything || this.#maySchedule(topic);
   }
 
+  /**
+   * The prefix of the topics of the answers to this client. It has a hash of the name, so that it is the same on each
+   * hub, fits in a topic, and does not begin another inbox. Clients without a name share one. It needs `node:crypto`.
+   */
+  get inbox(): string {
+    return this.#inbox ??= REPLY_PREFIX +
+      globalThis.process.getBuiltinModule("node:crypto").hash("sha256", JSON.stringify([this.name])).slice(0, 32);
+  }
+
+  #isInInbox(topic: string): boolean {
+    return topic.startsWith(REPLY_PREFIX) && topic.startsWith(this.inbox);
+  }
+
   /** Whether the client may subscribe to a filter: one of the allowed filters must cover all of it. */
   maySubscribe(filter: string): boolean {
     const [, name = "*"] = DIRECT_TOPIC.exec(filter) ?? [];
     if (name !== "*") return name === this.recipient;
+    if (this.#isInInbox(filter)) return true;
+    if (INBOX_FILTER.test(filter) && !this.mayLink) return false;
     return this.#subscribeFilters.some((allowed) => filterCovers(allowed, filter));
   }
 
   /** Names the filters that the client may subscribe to, as the end of an error about one that it may not. */
   suggestFilters(filter: string): string {
+    if (filter.startsWith(REPLY_PREFIX)) return `; the topics of its answers begin with ${this.inbox}`;
     // `direct:NAME` needs other rights than a filter, so a list of filters would not help.
     if (DIRECT_TOPIC.test(filter) || this.#subscribeFilters.length === 0) return "";
     const listed = this.#subscribeFilters.slice(0, MAX_LISTED_FILTERS).map((allowed) => JSON.stringify(allowed))
@@ -174,8 +195,8 @@ export class Access {
   }
 
   /**
-   * Whether the client may receive an event that its filter matches: `>` also matches the `direct:NAME` of other
-   * clients. The announcement of a job's end shows the job's event, so the client must be allowed to read that, too.
+   * Whether the client may receive an event that its filter matches: `>` also matches the `direct:NAME` and the inbox
+   * of others. The announcement of a job's end shows the job's event, so the client must be allowed to read that, too.
    *
    * @param payload Without it, only a client that may subscribe to `>` may receive an announcement. `"lost"` asks about
    * the report of a gap or of an unreadable event, which shows no payload.
@@ -185,6 +206,7 @@ export class Access {
       const announced = payload && findAnnouncedTopic(payload);
       return announced !== undefined && this.mayRead(announced);
     }
+    if (topic.startsWith(REPLY_PREFIX)) return this.mayLink || this.#isInInbox(topic);
     const name = parseRecipient(topic);
     return name === undefined || name === this.recipient;
   }
@@ -194,23 +216,15 @@ export class Access {
     return this.#groups.includes("*") || this.#groups.includes(group);
   }
 
-  /** Filters that match every event that the client may read, and perhaps others. */
+  /** Filters that match every event that the client may read outside its inbox, and perhaps others. */
   get readable(): readonly string[] {
-    return [...this.common, ...this.direct];
-  }
-
-  /** The readable filters that are not for this client alone. They may also match the `direct:NAME` of others. */
-  get common(): readonly string[] {
-    return this.#subscribeFilters;
-  }
-
-  /** The readable filters that match the events for this client alone. */
-  get direct(): readonly string[] {
-    return this.recipient === undefined ? [] : [`direct:${this.recipient}`, `direct:${this.recipient}.>`];
+    const direct = this.recipient === undefined ? [] : [`direct:${this.recipient}`, `direct:${this.recipient}.>`];
+    return [...this.#subscribeFilters, ...direct];
   }
 
   /** Whether the client may read an event: one of its filters matches it, and it may receive it. */
   mayRead(topic: string, payload?: Uint8Array | "lost"): boolean {
+    if (this.#isInInbox(topic)) return true;
     return (parseRecipient(topic) !== undefined || this.#maySubscribeTo(topic)) && this.mayReceive(topic, payload);
   }
 }

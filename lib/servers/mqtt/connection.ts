@@ -10,6 +10,7 @@ import { errorMessage } from "../../platform/runtime/errors.ts";
 import type { MemoryBudget } from "../../platform/runtime/memory_budget.ts";
 import type { Mqtt } from "../../protocols/mqtt/codec.ts";
 import { MqttError, Reason, toConnectReturnCode, toMqttError } from "../../protocols/mqtt/reason.ts";
+import { toMqttTopicName } from "../../protocols/mqtt/topic.ts";
 import { Access } from "../auth/access.ts";
 import type { AccessListener } from "../auth/client_access.ts";
 import { type ClientLimiter, LimitError } from "../auth/limiter.ts";
@@ -325,6 +326,9 @@ export class MqttConnection implements FilterOwner, SessionOwner {
       returnCode: Reason.success,
       properties: {
         assignedClientIdentifier,
+        responseInformation: properties.requestResponseInformation
+          ? toMqttTopicName(client.access?.inbox ?? "reply")
+          : undefined,
         sessionExpiryInterval: lifetimeMs / 1000,
         receiveMaximum: RECEIVE_MAXIMUM,
         maximumPacketSize: this.#host.maxPacketBytes,

@@ -1,7 +1,8 @@
 /** `ollie request`, with a shell script that answers. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { reply } from "../../../mod.ts";
+import { serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
+import { MemoryBus, reply } from "../../../mod.ts";
 import { ollie, OLLIE_IN_SHELL, Running } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
@@ -54,4 +55,13 @@ Deno.test("ollie request refuses a command line without a topic", async () => {
   const { code, stderr } = await ollie(["request", "/tmp/a"]);
   assert.equal(code, 2);
   assert.match(stderr, /name the bus and the topic: BUS TOPIC/);
+});
+
+Deno.test("ollie request gets its answer with a token that may only publish", async () => {
+  await using bus = new MemoryBus();
+  await using requests = bus.subscribe("double");
+  await using hub = await serveHub(bus, { port: 0, tokens: await Tokens.parse("t0ken ann pub=double") });
+  requests.next().then(({ value }) => value && reply(bus, value, "42"));
+  const { stdout, stderr } = await ollie(["request", "-d", "21", hub.url.replace("//", "//:t0ken@"), "double"]);
+  assert.deepEqual([stdout, stderr], ["42", ""]);
 });

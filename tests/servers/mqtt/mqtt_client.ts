@@ -21,12 +21,17 @@ export class TestClient implements AsyncDisposable {
 
   /** Whether the server has resumed a session. */
   readonly isSessionPresent: Promise<boolean>;
+  /** The prefix of response topics, if the client has asked for it. */
+  responseInformation: string | undefined;
 
   private constructor(client: MqttClient) {
     this.client = client;
     const { promise, resolve, reject } = Promise.withResolvers<boolean>();
     this.isSessionPresent = promise;
-    client.once("connect", ({ sessionPresent }) => resolve(sessionPresent));
+    client.once("connect", ({ sessionPresent, properties }) => {
+      this.responseInformation = properties?.responseInformation;
+      resolve(sessionPresent);
+    });
     client.once("error", reject);
     client.once("close", () => reject(new Error("the server has closed the connection")));
     // Stored messages come right after the CONNACK.

@@ -43,6 +43,7 @@ export const CONNECTION = defineModel(
 export const ACCESS = defineModel("Access", "The permissions of a client, and the state of the hub.", {
   name: CLIENT_NAME,
   subscribe: describe(createList(v.string()), "The filters that the client may subscribe to.", [">"]),
+  inbox: describe(v.string(), "The prefix of the topics on which the client receives answers."),
   clients: describeOptional(COUNT, "Number of connected clients, if this one may list them."),
   outage: describeOptional(v.string(), "Why the hub is not ready."),
   version: describe(v.string(), "The version of Ollie."),

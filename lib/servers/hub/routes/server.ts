@@ -6,6 +6,7 @@
  */
 import type { Bus, Published } from "../../../core/bus/bus.ts";
 import { adaptTextMark } from "../../../core/event/text_mark.ts";
+import { REPLY_PREFIX } from "../../../core/event/topic.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
 import { SingleFlight } from "../../../platform/async/single_flight.ts";
 import { sleep } from "../../../platform/async/timers.ts";
@@ -261,6 +262,7 @@ export class HubServer {
     return createJsonResponse<typeof ACCESS>({
       name: access?.name,
       subscribe: access?.readable ?? [">"],
+      inbox: access?.inbox ?? REPLY_PREFIX,
       clients: mayListConnections ? this.hub.stats.connections + this.#responses.clientCount : undefined,
       outage: this.hub.outage,
       version: VERSION,
@@ -299,13 +301,13 @@ export class HubServer {
     return { capabilities: this.#bus.capabilities, ...this.#limits, getCurrentAccess };
   }
 
-  #publishEvent({ topic, payload, options, access }: PublishRequest): Promise<Published> {
+  async #publishEvent({ topic, payload, options, access }: PublishRequest): Promise<Published> {
     const deduplicationId = scopeDeduplicationId(access, options.deduplicationId);
     const content = adaptTextMark({ payload, headers: options.headers }, this.#bus.capabilities);
     const headers = setPublisherHeader(content.headers, access, this.#bus);
     const event = { topic, payload: content.payload, options: { ...options, headers, deduplicationId } };
     const publish = () => this.hub.publish(topic, event.payload, event.options);
-    return this.#access.limiter.limitSchedules(access, this.#bus, event, publish);
+    return await this.#access.limiter.limitSchedules(access, this.#bus, event, publish);
   }
 
   async #withReservation<Result>(bytes: number, publish: () => Promise<Result>): Promise<Result> {

@@ -8,7 +8,7 @@ import type { PublishOptions } from "../../../core/bus/bus.ts";
 import { listCapabilities } from "../../../core/bus/capabilities.ts";
 import { EVENT_OVERHEAD_BYTES } from "../../../core/bus/subscription/subscription.ts";
 import { adaptTextMark } from "../../../core/event/text_mark.ts";
-import { checkTopic, TopicError } from "../../../core/event/topic.ts";
+import { checkTopic, REPLY_PREFIX, TopicError } from "../../../core/event/topic.ts";
 import { typeAndIdToTopic } from "../../../core/event/type_and_id.ts";
 import { FilterError } from "../../../core/filter/filter.ts";
 import {
@@ -369,6 +369,8 @@ export class ClientRequests implements FilterOwner {
         case "__identify":
           this.#identify(ref);
           return;
+        case "__inbox":
+          return this.session.sendControl(type, { ref, prefix: this.session.access?.inbox ?? REPLY_PREFIX });
         case "__accept":
           if (readMembers<typeof type>(payload).fragments === true) this.session.useFragments();
           return;

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { isLost } from "../../../../lib/core/work/job.ts";
 import { type Hub, HubBus, serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
-import { BusError, Job, type Jobs, MemoryBus, reply, type WorkOptions } from "../../../../mod.ts";
+import { BusError, Job, type Jobs, MemoryBus, type WorkOptions } from "../../../../mod.ts";
 import { until, within } from "../../../support/deadline.ts";
 import { type Heard, RawWebSocket } from "../raw_websocket.ts";
 import { Switchboard } from "../switchboard.ts";
@@ -460,17 +460,4 @@ Deno.test("an operator sees and changes groups through a hub", async () => {
   await jobs.return();
   await groups.delete("g");
   assert.deepEqual((await hub.bus.groups.list()).map(({ name }) => name), ["other"]);
-});
-
-Deno.test("a request through a hub needs permissions for its topic and for reply.*", async () => {
-  await using hub = await Served.start("ask-1 alice pub=double sub=reply.*\nanswer bob sub=double pub=reply.*\n");
-  const answering = hub.client("answer");
-  await using questions = answering.subscribe("double");
-  await questions.ready;
-  const answered = questions.next().then(({ value }) =>
-    value && reply(answering, value, String(2 * Number(value.text())))
-  );
-  const answer = await within(hub.client("ask-1").request("double", "21"), "the answer");
-  assert.equal(answer.text(), "42");
-  assert.equal(await answered, true);
 });

@@ -1,0 +1,177 @@
+/** An answer is for its requester alone, which needs no permission to subscribe. */
+import assert from "node:assert/strict";
+import { HubBus, serveHub, Tokens } from "../../../lib/servers/hub/mod.ts";
+import { serveMqtt } from "../../../lib/servers/mqtt/mod.ts";
+import { serveNtfy } from "../../../lib/servers/ntfy/mod.ts";
+import { Spoke, SpokeRelay } from "../../../lib/spoke/mod.ts";
+import { type Bus, link, MemoryBus, openBus, reply } from "../../../mod.ts";
+import { take } from "../../support/reading.ts";
+import { Switchboard } from "../hub/switchboard.ts";
+import { TestClient } from "../mqtt/mqtt_client.ts";
+import { ask, bearer } from "./access_requests.ts";
+
+const tokens = await Tokens.parse(`
+ann-t0ken ann@example.com pub=double
+long-t0ken ${"a.b".repeat(85)} pub=double
+eve-t0ken eve pub=double sub=> sub=reply.* work=*
+service-t0ken service sub=double pub=reply.*
+link-t0ken mirror link pub=double sub=reply.*
+`);
+const SERVER_OPTIONS = { port: 0, tokens, anonymous: true };
+const FORBIDDEN = { code: "forbidden" };
+
+/** Starts a hub on a database. Its clients close with it. */
+async function startHub() {
+  const stack = new AsyncDisposableStack();
+  const directory = stack.adopt(Deno.makeTempDirSync(), (path) => Deno.removeSync(path, { recursive: true }));
+  const bus = stack.use(await openBus(`sqlite:${directory}/bus.db`));
+  const { url } = stack.use(await serveHub(bus, SERVER_OPTIONS));
+  const address = url.replace("http", "ws");
+  const get = (path: string, token: string) => ask(`${url}${path}`, { headers: bearer(token) });
+  const connect = (token?: string) => stack.use(new HubBus(address, { token }));
+  return Object.assign(stack, { bus, url, address, get, connect });
+}
+
+/** Answers one request, and returns the topic of the answer once the requester has it. */
+async function exchange(requester: Bus | Spoke, responder: Bus, beforeReply?: () => void): Promise<string> {
+  await using requests = responder.subscribe("double");
+  await requests.ready;
+  const [answer, topic] = await Promise.all([
+    requester.request("double", "21"),
+    take(requests, 1).then(async ([request]) => {
+      beforeReply?.();
+      await reply(responder, request, "secret");
+      return request.headers?.["reply-to"] ?? "";
+    }),
+  ]);
+  assert.equal("detail" in answer ? answer.detail : answer.text(), "secret");
+  return topic;
+}
+
+function connectMqtt(url: string, password: string): Promise<TestClient> {
+  const properties = { requestResponseInformation: true };
+  return TestClient.connect(url, { protocolVersion: 5, username: "any", password, properties });
+}
+
+const REQUESTERS = { "a name with dots": "ann-t0ken", "a long name": "long-t0ken", "no token": undefined };
+for (const [kind, token] of Object.entries(REQUESTERS)) {
+  Deno.test(`each client with ${kind} gets an answer that another user cannot read`, async () => {
+    await using hub = await startHub();
+    const relay = hub.adopt(new SpokeRelay(hub.address, { token }), (relay) => relay.close());
+    const { port1, port2 } = new MessageChannel();
+    hub.defer(() => port1.close());
+    relay.addConnection(port1);
+    for (const client of [hub.connect(token), hub.use(new Spoke(hub.address, { token })), hub.use(new Spoke(port2))]) {
+      for (const responder of [hub.bus, hub.connect("service-t0ken")]) {
+        assert.equal((await hub.get(`/last/${await exchange(client, responder)}`, "eve-t0ken"))[0], 403);
+      }
+    }
+  });
+}
+
+Deno.test("an HTTP client gets an answer in the inbox that /access names", async () => {
+  await using hub = await startHub();
+  const { inbox } = JSON.parse((await hub.get("/access", "ann-t0ken"))[1]);
+  const headers = { ...bearer("ann-t0ken"), "ollie-header-reply-to": `${inbox}1` };
+  assert.equal((await ask(`${hub.url}/pub/double`, { method: "POST", headers, body: "21" }))[0], 201);
+  const [request] = await take(hub.use(hub.bus.subscribe("double", { from: "start" })), 1);
+  await reply(hub.bus, request, "42");
+  assert.deepEqual(await hub.get(`/last/${inbox}1`, "ann-t0ken"), [200, "42"]);
+});
+
+Deno.test("an MQTT client gets an answer under its response information", async () => {
+  await using bus = new MemoryBus();
+  await using requests = bus.subscribe("double");
+  await using server = await serveMqtt(bus, SERVER_OPTIONS);
+  await using ann = await connectMqtt(server.url, "ann-t0ken");
+  const responseTopic = `${ann.responseInformation}/1`;
+  await ann.client.subscribeAsync(`${ann.responseInformation}/#`);
+  await ann.client.publishAsync("double", "21", { qos: 1, properties: { responseTopic } });
+  await reply(bus, (await take(requests, 1))[0], "42");
+  assert.deepEqual(await ann.take(1), [`${responseTopic} 42`]);
+});
+
+Deno.test("a requester gets its answer after it has reconnected to another hub", async () => {
+  await using hub = await startHub();
+  await using other = await serveHub(hub.bus, SERVER_OPTIONS);
+  await using balancer = new Switchboard(Number(new URL(hub.url).port));
+  await using ann = new HubBus(`ws://127.0.0.1:${balancer.port}`, { token: "ann-t0ken" });
+  await exchange(ann, hub.bus, () => {
+    balancer.target = Number(new URL(other.url).port);
+    balancer.disconnect();
+  });
+});
+
+Deno.test("links carry a request and its answer, which stays private", async () => {
+  await using near = await startHub();
+  await using far = await startHub();
+  await using _out = await link(near.bus, far.connect("link-t0ken"), { filter: "double" });
+  await using _back = await link(far.connect("link-t0ken"), near.bus, { filter: "reply.*" });
+  const topic = await exchange(near.connect("ann-t0ken"), far.bus);
+  assert.equal((await far.get(`/last/${topic}`, "eve-t0ken"))[0], 403);
+});
+
+Deno.test("a wildcard shows a client only its own answers", async () => {
+  await using hub = await startHub();
+  const eve = hub.connect("eve-t0ken");
+  const live = [eve.subscribe("reply.*"), eve.subscribe("*.*"), eve.work("spy", "reply.>")];
+  await Promise.all(live.map(({ ready }) => ready));
+  const mqtt = hub.use(await connectMqtt(hub.use(await serveMqtt(hub.bus, SERVER_OPTIONS)).url, "eve-t0ken"));
+  await mqtt.client.subscribeAsync("reply/#");
+  const others = [await exchange(hub.connect("ann-t0ken"), hub.bus), await exchange(hub.bus, hub.bus)];
+  const own = await exchange(eve, hub.bus);
+  for (const events of [...live, eve.subscribe("reply.>", { from: "start" })]) {
+    assert.equal((await events.next()).value?.topic, own);
+  }
+  assert.equal((await mqtt.next()).topic, own.replace(".", "/"));
+  for (const topic of [...others, own]) await hub.bus.publish(topic, "secret", { due: "2999-01-01T00:00:00Z" });
+  for (const path of ["/sub/reply.*?replay=all&until=now", "/history/reply.*", "/later", "/work/spy"]) {
+    const [, body] = await hub.get(path, "eve-t0ken");
+    assert.deepEqual([...others, own].filter((topic) => body.includes(topic)), [own], `${path}: ${body}`);
+  }
+});
+
+Deno.test("each server refuses to show the topic of another client's answer", async () => {
+  await using hub = await startHub();
+  const topic = await exchange(hub.connect("ann-t0ken"), hub.bus);
+  for (const token of ["eve-t0ken", undefined]) {
+    await using spoke = new Spoke(hub.address, { token });
+    await assert.rejects(spoke.subscribe(topic).ready, FORBIDDEN);
+    await assert.rejects(spoke.history(topic), FORBIDDEN);
+    await assert.rejects(spoke.presence(topic).ready, FORBIDDEN);
+  }
+  await using ntfy = serveNtfy(hub.bus, SERVER_OPTIONS);
+  assert.equal((await ask(`${ntfy.url}/${topic}/json?poll=1`, { headers: bearer("eve-t0ken") }))[0], 403);
+});
+
+Deno.test("the announcement of a job for an answer has only its state", async () => {
+  await using bus = new MemoryBus();
+  await using ends = bus.subscribe("ollie.job.>");
+  await using jobs = bus.work("audit", "reply.>", { announce: true });
+  await jobs.ready;
+  await exchange(bus, bus);
+  await (await jobs.next()).value?.fail("cannot parse secret");
+  assert.deepEqual(JSON.parse((await take(ends, 1))[0].text()), { group: "audit", state: "dead", chain: ["audit"] });
+});
+
+Deno.test("each server refuses a request whose answer would go to another client", async () => {
+  await using hub = await startHub();
+  const mqtt = hub.use(await connectMqtt(hub.use(await serveMqtt(hub.bus, SERVER_OPTIONS)).url, "eve-t0ken"));
+  const victims = [await exchange(hub.connect("ann-t0ken"), hub.bus), await exchange(hub.bus, hub.bus), "direct:bob"];
+  for (const topic of victims) {
+    const publishing = hub.connect("eve-t0ken").publish("double", "0", { headers: { "reply-to": topic } });
+    await assert.rejects(publishing, FORBIDDEN);
+    const headers = { ...bearer("eve-t0ken"), "Ollie-Header-Reply-To": topic };
+    assert.equal((await ask(`${hub.url}/pub/double`, { method: "POST", headers, body: "0" }))[0], 403);
+    const properties = { responseTopic: topic.replace(".", "/") };
+    await assert.rejects(mqtt.client.publishAsync("double", "0", { qos: 1, properties }), /Not authorized/);
+  }
+});
+
+Deno.test("a batch loses only the line whose answer would go to another client", async () => {
+  await using hub = await startHub();
+  const headers = { ...bearer("eve-t0ken"), "content-type": "application/x-ndjson" };
+  const body = '{"topic":"double","payload":1,"headers":{"Reply-To":"reply.1"}}\n{"topic":"double","payload":2}';
+  const [, answers] = await ask(`${hub.url}/pub`, { method: "POST", headers, body });
+  assert.deepEqual(answers.trim().split("\n").map((line) => JSON.parse(line).code), ["forbidden", undefined]);
+});
