@@ -54,7 +54,7 @@ const MIN_RETAINED_EPOCHS = 100_000;
  * @param options the limits, or rules with limits; without any, all events stay
  * @returns the counts of removed events and bytes
  * @throws {BusError} If the database cannot be opened or written. The message counts the events removed before.
- * @throws {RangeError} If a rule can never apply, since earlier rules match all of its events.
+ * @throws {RangeError} If earlier rules match all events of a rule, or it mixes shared limits and limits per topic.
  *
  * @example
  * ```ts
@@ -81,7 +81,7 @@ export async function prune(path: string, options: PruneOptions): Promise<Pruned
  *
  * @param path the file, which may be missing at first
  * @param options the limits, or rules with limits; without any, all events stay
- * @throws {RangeError} If a rule can never apply, since earlier rules match all of its events.
+ * @throws {RangeError} If earlier rules match all events of a rule, or it mixes shared limits and limits per topic.
  *
  * @example
  * ```ts

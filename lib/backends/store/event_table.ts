@@ -34,6 +34,7 @@ import {
   selectByArrival,
   selectByDate,
   selectFirstKey,
+  selectFirstOfTiers,
   TOPIC_INDEX_SCHEMA,
   UNCOUNTED_ROWS,
 } from "./topic_index.ts";
@@ -82,6 +83,11 @@ const IS_INLINE = `max(bytes, ifnull(octet_length(metadata), 0)) <= ${MAX_INLINE
 const COLUMNS_WITH_CONTENT = `${COLUMNS}, stamp, iif(${IS_INLINE}, metadata, NULL) AS metadata,
   iif(${IS_INLINE}, payload, NULL) AS payload`;
 const FIND_BY_KEY = `SELECT ${COLUMNS_WITH_CONTENT} FROM log WHERE key = ? AND removed = 0`;
+const FIND_OLDEST = selectFirstOfTiers(COLUMNS, {
+  topics: "topic = ?1",
+  condition: "removed = 0 AND +seq <= ?2",
+  direction: "ASC",
+}, "?3 + 0");
 
 const IS_EMPTY_TOPIC = `events = 0 AND id NOT IN (SELECT topic FROM ${UNCOUNTED_ROWS})`;
 
@@ -161,6 +167,18 @@ type StoredRow = readonly [
   metadata?: RowContent["metadata"],
   payload?: RowContent["payload"],
 ];
+
+/** A number of events, and the bytes of their payloads. */
+export interface Counts {
+  readonly events: number;
+  readonly bytes: number;
+}
+
+/** The stored events of one topic. */
+interface TopicCounts extends Counts {
+  readonly id: number;
+  readonly topic: string;
+}
 
 /** The end of a table. */
 export interface TableHead {
@@ -410,6 +428,12 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     return this.#queryRows(query, "afterKey", key);
   }
 
+  /** Returns the first stored events of one topic, by date. For a few, it is much faster than `readAfterKey`. */
+  readOldest(topicId: number, { upTo, limit }: Pick<RowQuery, "upTo" | "limit">): Row[] {
+    const rows = this.database.allArrays<StoredRow>(FIND_OLDEST, topicId, upTo, limit);
+    return rows.sort(([, key], [, other]) => isKeyAfter(key, other) ? 1 : -1).slice(0, limit).map(this.#toRow);
+  }
+
   /** Returns the rows before a key, the newest first. */
   readBeforeKey(key: string, query: RowQuery): Row[] {
     return this.#queryRows(query, "beforeKey", key);
@@ -480,33 +504,48 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     });
   }
 
-  /** Returns the id and the counts of each topic that has stored events, in pages. Exact counts need a snapshot. */
-  *countTopics(limit: number): Generator<{ id: number; topic: string; events: number; bytes: number }[]> {
-    type Counts = { topic: number; events: number; bytes: number };
-    const recent = new Map(this.database.all<Counts>(`SELECT * FROM ${RECENT_COUNTS}`).map((row) => [row.topic, row]));
+  /**
+   * Returns the id and the counts of each topic that has stored events, in pages. Exact counts need a snapshot.
+   *
+   * @param above leaves out the topics that exceed neither of these counts
+   */
+  *countTopics(limit: number, above: Counts = { events: 0, bytes: Infinity }): Generator<TopicCounts[]> {
+    const recentRows = this.database.allArrays<[number, number, number]>(`SELECT * FROM ${RECENT_COUNTS}`);
+    const recent = new Map(recentRows.map((row) => [row[0], row]));
+    // If most topics are left out, one list for each page costs less than a search for each topic.
+    const isRecent = above.events > 0 ? `+id IN (SELECT topic FROM ${UNCOUNTED_ROWS})` : HAS_UNMERGED_ROWS;
     for (let after: number | undefined = 0; after !== undefined;) {
       this.verify();
-      const rows: { id: number; name: string; events: number; bytes: number }[] = this.database.all(
+      const rows: [id: number, name: string, events: number, bytes: number][] = this.database.allArrays(
         `SELECT id, name, events, bytes FROM topics
-         WHERE id > ? AND (events > 0 OR ${HAS_UNMERGED_ROWS}) ORDER BY id LIMIT ? + 0`,
+         WHERE id > ? AND (events > ? OR bytes > ? OR ${isRecent}) ORDER BY id LIMIT ? + 0`,
         after,
+        above.events,
+        above.bytes,
         limit,
       );
-      yield rows.map((row) => {
-        const { events = 0, bytes = 0 } = recent.get(row.id) ?? {};
-        return { id: row.id, topic: decodeTopic(row.name), events: row.events + events, bytes: row.bytes + bytes };
-      }).filter(({ events }) => events > 0);
-      after = rows[limit - 1]?.id;
+      yield rows.map(([id, name, events, bytes]) => {
+        const [, recentEvents = 0, recentBytes = 0] = recent.get(id) ?? [];
+        return { id, topic: decodeTopic(name), events: events + recentEvents, bytes: bytes + recentBytes };
+      }).filter(({ events, bytes }) => events > above.events || bytes > above.bytes);
+      after = rows[limit - 1]?.[0];
     }
   }
 
-  /** Returns the number and the bytes of the stored events, and the last sequence number that was assigned. */
-  readTotals(): { readonly events: number; readonly bytes: number; readonly upTo: number } {
+  /** Returns the last sequence number that was assigned, and the highest key. */
+  readEnd(): { readonly upTo: number; readonly maxKey: string } {
+    this.verify();
+    return this.database.get("SELECT last AS upTo, (SELECT ifnull(max(key), '') FROM log) AS maxKey FROM state") ??
+      { upTo: 0, maxKey: "" };
+  }
+
+  /** Returns the number and the bytes of the stored events. */
+  readTotals(): Counts {
     this.verify();
     return this.database.get(
-      `SELECT total(events) AS events, total(bytes) AS bytes, (SELECT total(last) FROM state) AS upTo
+      `SELECT total(events) AS events, total(bytes) AS bytes
        FROM (SELECT events, bytes FROM topics UNION ALL SELECT 1, bytes FROM ${UNCOUNTED_ROWS})`,
-    ) ?? { events: 0, bytes: 0, upTo: 0 };
+    ) ?? { events: 0, bytes: 0 };
   }
 
   /** Whether an event is the newest one of its topic, or the newest retained one. */

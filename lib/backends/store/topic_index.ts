@@ -111,13 +111,23 @@ export function selectByDate(search: Search, range: string, limit: string): stri
  * @param range a condition on `seq`, for the rows that are not late
  */
 export function selectFirstKey(search: Search, range = "true"): string {
-  const { topics, condition, direction } = search;
+  const { direction } = search;
   const [pick, none, tiers] = direction === "ASC" ? ["min", "'~'", [MERGED, RECENT]] : ["max", "''", [RECENT, MERGED]];
-  const keys = tiers.map((tier) =>
-    `(SELECT key FROM by_topic CROSS JOIN log USING (seq, topic)
-      WHERE tier = ${tier} AND ${topics} AND ${range} AND ${condition} ORDER BY seq ${direction})`
-  );
+  const keys = tiers.map((tier) => `(${selectTier("key", tier, search, range)})`);
   return `nullif(${pick}(coalesce(${keys}, ${none}), ifnull((${selectLate("key", search)}), ${none})), ${none})`;
+}
+
+/** Selects the first rows of one topic in each tier, in no order. It needs no temporary table, so it starts fast. */
+export function selectFirstOfTiers(columns: string, search: Search, limit: string): string {
+  const tiers = [MERGED, RECENT].map((tier) => selectTier(columns, tier, search));
+  return [...tiers, selectLate(columns, search)].map((rows) => `SELECT * FROM (${rows} LIMIT ${limit})`).join(
+    " UNION ALL ",
+  );
+}
+
+function selectTier(columns: string, tier: number, { topics, condition, direction }: Search, range = "true"): string {
+  return `SELECT ${columns} FROM by_topic CROSS JOIN log USING (seq, topic)
+    WHERE tier = ${tier} AND ${topics} AND ${range} AND ${condition} ORDER BY seq ${direction}`;
 }
 
 function selectLate(column: string, { topics, condition, direction }: Search): string {

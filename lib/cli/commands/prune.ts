@@ -14,7 +14,7 @@ import { type BackendFlags, checkOperands, HELP_OPTION } from "../options/args.t
 import { parseBusArgs, resolveAddress, resolveBus } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
 import { FILTER_OPTION, parseFilters } from "../options/filters.ts";
-import { parseLimits, PRUNABLE_BACKENDS } from "../options/limits.ts";
+import { checkRules, parseLimits, PRUNABLE_BACKENDS } from "../options/limits.ts";
 import { print } from "../output/stdout.ts";
 import { ProgressBar } from "../output/terminal.ts";
 import { dropPermissionsExcept } from "../sandbox/permissions.ts";
@@ -29,6 +29,8 @@ const options = {
     help:
       "remove the oldest events until the rest fits in BYTES; the payloads count, and BYTES is such as 64K, 100M or 1G",
   },
+  "keep-per-topic": { value: "N", help: "remove all but the newest N events of each topic" },
+  "max-bytes-per-topic": { value: "BYTES", help: "remove the oldest events of each topic until it fits in BYTES" },
   "keep-latest": { help: "always keep the last event of each topic" },
   force: { help: "also remove events that a work group has not finished" },
   "dry-run": { help: "remove nothing, and print what would be removed" },
@@ -77,6 +79,7 @@ export async function run(args: readonly string[]): Promise<number> {
   const limits = parseLimits(values);
   if (!hasLimit(limits)) throw new UsageError("give a limit: --older-than, --keep or --max-bytes");
   const filter = parseFilters(values.event);
+  checkRules([{ ...limits, filter }]);
   const keepLatest = values["keep-latest"];
 
   const dryRun = values["dry-run"];

@@ -11,11 +11,7 @@ import { parseFilters } from "./filters.ts";
 import { parseAge, parseBytes, parseCount } from "./quantity.ts";
 
 /** Limits as the user typed them. */
-export interface LimitFlags {
-  readonly "older-than"?: string;
-  readonly keep?: string;
-  readonly "max-bytes"?: string;
-}
+export type LimitFlags = { readonly [Name in typeof LIMIT_NAMES[number]]?: string };
 
 /** The backends that take limits. */
 export const PRUNABLE_BACKENDS: readonly string[] = ["directory", "sqlite", "nats"];
@@ -23,7 +19,7 @@ export const PRUNABLE_BACKENDS: readonly string[] = ["directory", "sqlite", "nat
 /** The only word without a value in a rule. */
 const KEEP_LATEST = "keep-latest";
 
-const LIMIT_NAMES = ["older-than", "keep", "max-bytes"] as const satisfies readonly (keyof LimitFlags)[];
+const LIMIT_NAMES = ["older-than", "keep", "max-bytes", "keep-per-topic", "max-bytes-per-topic"] as const;
 
 /**
  * Reads limits.
@@ -33,11 +29,14 @@ const LIMIT_NAMES = ["older-than", "keep", "max-bytes"] as const satisfies reado
  * @throws {UsageError} If one of them is not a limit.
  */
 export function parseLimits(texts: LimitFlags, errorPrefix = "--"): PruneLimits {
-  const { "older-than": olderThan, keep, "max-bytes": maxBytes } = texts;
+  const parseLimit = (name: keyof LimitFlags, parse: (text: string, option: string) => number) =>
+    texts[name] === undefined ? undefined : parse(texts[name], errorPrefix + name);
   return {
-    olderThanMs: olderThan === undefined ? undefined : parseAge(olderThan, `${errorPrefix}older-than`),
-    keep: keep === undefined ? undefined : parseCount(keep, `${errorPrefix}keep`),
-    maxBytes: maxBytes === undefined ? undefined : parseBytes(maxBytes, `${errorPrefix}max-bytes`),
+    olderThanMs: parseLimit("older-than", parseAge),
+    keep: parseLimit("keep", parseCount),
+    maxBytes: parseLimit("max-bytes", parseBytes),
+    keepPerTopic: parseLimit("keep-per-topic", parseCount),
+    maxBytesPerTopic: parseLimit("max-bytes-per-topic", parseBytes),
   };
 }
 
@@ -47,8 +46,8 @@ export const RETENTION_OPTION = {
     value: "RULE",
     many: true,
     help: "prune BUS by RULE while serving it, such as older-than=7d or keep=100000; " +
-      "BUS is a directory, a database or NATS. RULE is made of limits, such as " +
-      "older-than=7d,keep=100000,max-bytes=1G or keep-latest, and may have topic=FILTER. " +
+      "BUS is a directory, a database or NATS. RULE has the limits of ollie prune, such as " +
+      "older-than=7d,max-bytes=1G or keep-per-topic=1000, and may have topic=FILTER. " +
       "Can be repeated: the first rule that matches an event applies",
   },
 } as const satisfies OptionTable;
@@ -68,12 +67,17 @@ export function parseRetention(texts: readonly string[], address: string): Prune
   if (!rules.some(hasLimit)) {
     throw new UsageError(`--retention ${texts.at(-1)} removes nothing: add a limit, such as older-than=7d`);
   }
+  checkRules(rules);
+  return rules;
+}
+
+/** @throws {UsageError} If a rule can never apply, or its limits conflict. */
+export function checkRules(rules: readonly PruneRule[]): void {
   try {
     listRules({ rules });
   } catch (error) {
     throw error instanceof RangeError ? new UsageError(error.message) : error;
   }
-  return rules;
 }
 
 function parseRule(text: string): PruneRule {

@@ -60,7 +60,7 @@ const TEMPORARY_NAME_PATTERN = new RegExp(`^${TEMPORARY_FILE_PREFIX}.*-[0-9a-f-]
  * @param options the limits, or rules with limits; without any, all events stay
  * @returns the counts of removed events and bytes
  * @throws {BusError} If there is no bus, or a file cannot be removed. The message counts the events removed before.
- * @throws {RangeError} If a rule can never apply, since earlier rules match all of its events.
+ * @throws {RangeError} If earlier rules match all events of a rule, or it mixes shared limits and limits per topic.
  *
  * @example
  * ```ts

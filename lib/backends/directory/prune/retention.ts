@@ -30,7 +30,7 @@ const DELIVERIES_BACKOFF_FACTOR = 20;
  *
  * @param directory the path of the bus
  * @param options the limits, or rules with limits; without any, all events stay
- * @throws {RangeError} If a rule can never apply, since earlier rules match all of its events.
+ * @throws {RangeError} If earlier rules match all events of a rule, or it mixes shared limits and limits per topic.
  *
  * @example
  * ```ts

@@ -21,6 +21,10 @@ import type { Stream } from "./stream.ts";
 
 const KEEP_LATEST_UNSUPPORTED = "NATS cannot express keep-latest; leave it out, and publish with --retain instead";
 
+/** A stream has `max_msgs_per_subject`, but its subscribers cannot detect the removals. */
+const PER_TOPIC_UNSUPPORTED =
+  "NATS reports no gaps for a limit per topic; use older-than, or a directory or a database";
+
 /**
  * Sets the limits that a policy names. The other limits of the stream stay, since its operator may rely on them.
  *
@@ -34,6 +38,7 @@ export async function limitStream(stream: Stream, { log, ...policy }: RetentionO
   const [rule] = listRules(policy);
   if (rule === undefined) return;
   const { filters, olderThanMs, keep, maxBytes, keepLatest } = rule;
+  if (rule.isPerTopic) throw createError(PER_TOPIC_UNSUPPORTED);
   if (!filters.some(matchesAll)) {
     throw createError("NATS cannot express topic=; leave it out, or run ollie prune -e FILTER");
   }
@@ -80,6 +85,7 @@ export async function purgeStream(stream: Stream, options: PruneOptions): Promis
   if (others.length > 0) throw createError("NATS cannot express several rules; prune once for each filter");
   const { filters, olderThanMs = Infinity, keep = Infinity, maxBytes = Infinity, keepLatest } = rule;
   if (keepLatest) throw createError(KEEP_LATEST_UNSUPPORTED);
+  if (rule.isPerTopic) throw createError(PER_TOPIC_UNSUPPORTED);
   const subjects = filters.map((filter) => {
     if (hasExactSubject(prefix, filter)) return filterToSubject(prefix, filter);
     throw createError(`NATS cannot express the filter ${JSON.stringify(filter)}; use * only for a whole segment`);

@@ -67,7 +67,7 @@ export interface RunOptions extends Omit<PruneOptions, keyof PrunePolicy> {
   readonly isQuick?: boolean;
 }
 
-/** The counts of one rule in a run. */
+/** The counts of one rule in a run. With limits per topic, those of the topic that was furthest above them. */
 export interface RuleRun {
   readonly rule: Rule;
   /** Number of its events before the run, without those dated in the future. */
@@ -157,9 +157,9 @@ export abstract class Pruner implements PruneRun {
   async #findExcess(
     table: EventTable,
     ruleEvents: RuleEvents,
-    { keep = Infinity, maxBytes = Infinity }: Rule,
     futureKey: string,
   ): Promise<Excess> {
+    const { selection, limits: { keep = Infinity, maxBytes = Infinity } } = ruleEvents;
     const findLastExcess = async (pages: Iterable<Row[]>, events: number, bytes: number) => {
       let last: Row | undefined;
       for (const rows of pages) {
@@ -173,21 +173,21 @@ export abstract class Pruner implements PruneRun {
       }
       return last;
     };
-    let { events, bytes } = ruleEvents;
+    let { events, bytes } = selection;
     for (const rows of ruleEvents.readByDate(futureKey)) {
       events -= rows.length;
       for (const row of rows) bytes -= row.bytes;
       await this.reportStep();
     }
     let lastKey = "";
-    if (ruleEvents.areAll && bytes <= maxBytes) {
+    if (selection.areAll && bytes <= maxBytes) {
       for (let excess = Math.ceil(events - keep); excess > 0; excess -= KEYS_PER_STEP) {
         lastKey = table.findKeyAfter(lastKey, Math.min(excess, KEYS_PER_STEP)) ?? lastKey;
         await this.reportStep();
       }
     } else lastKey = (await findLastExcess(ruleEvents.readByDate(""), events, bytes))?.key ?? "";
-    const byArrival = events < ruleEvents.events
-      ? await findLastExcess(ruleEvents.readByArrival(), ruleEvents.events, ruleEvents.bytes)
+    const byArrival = events < selection.events
+      ? await findLastExcess(ruleEvents.readByArrival(), selection.events, selection.bytes)
       : undefined;
     return { total: events, lastKey, lastSeq: byArrival?.seq ?? 0 };
   }
@@ -196,12 +196,13 @@ export abstract class Pruner implements PruneRun {
   *#selectExpired(
     table: EventTable,
     ruleEvents: RuleEvents,
-    { olderThanMs }: Rule,
     excess: Excess,
     futureKey: string,
   ): Generator<Row | undefined> {
-    const cutoffMs = olderThanMs === undefined ? 0 : Math.max(0, Date.now() - olderThanMs);
-    const cutoffKey = table.ids.toKeyPrefix(formatEpochMs(cutoffMs));
+    const { olderThanMs } = ruleEvents.limits;
+    const cutoffKey = olderThanMs === undefined
+      ? ""
+      : table.ids.toKeyPrefix(formatEpochMs(Math.max(0, Date.now() - olderThanMs)));
     // An event is too old, whatever its date, if a later one has been stored for too long.
     let lastOldSeq = 0;
     present: for (const rows of ruleEvents.readByDate("")) {
@@ -230,45 +231,56 @@ export abstract class Pruner implements PruneRun {
     // The totals and the rows must agree. Otherwise the events that another prune removes meanwhile would count twice.
     using snapshot = new DisposableStack();
     snapshot.use(table.database.snapshot());
-    const ruleEvents = await RuleEvents.count(table, rule, earlierRules, () => this.reportStep());
+    const groups = await RuleEvents.count(table, rule, earlierRules, () => this.reportStep());
     // No skew is allowed here: a clock that is seconds ahead would push out the new events of a busy bus.
     const futureKey = table.ids.toKeyPrefix(formatEpochMs(Date.now() + 1));
-    const excess = await this.#findExcess(table, ruleEvents, rule, futureKey);
+    const excesses: Excess[] = [];
+    for (const group of groups) {
+      excesses.push(await this.#findExcess(table, group, futureKey));
+      await this.reportStep();
+    }
     snapshot.dispose();
 
-    const removedBefore = this.removed.events;
     const isTotalKnown = rule.olderThanMs === undefined && rule.maxBytes === undefined &&
-      excess.total === ruleEvents.events;
-    const expectedRemovals = isTotalKnown ? removedBefore + excess.total - (rule.keep ?? 0) : undefined;
+      groups.every(({ selection }, at) => selection.events === excesses[at].total);
+    const expectedRemovals = isTotalKnown
+      ? excesses.reduce((sum, { total }) => sum + total - (rule.keep ?? 0), this.removed.events)
+      : undefined;
     const batch: Row[] = [];
     const flush = () => batch.length > 0 ? this.removeBatch(batch.splice(0), table, expectedRemovals) : undefined;
     using resources = new DisposableStack();
     let isUnfinished: ((row: Row) => boolean) | undefined;
-    for (const row of this.#selectExpired(table, ruleEvents, rule, excess, futureKey)) {
-      if (batch.length === this.maxBatchRows) await flush();
-      if (row === undefined) {
-        await this.reportStep();
-        continue;
-      }
-      if (row.isRetained) {
-        // An event that clears a topic can be removed only after the earlier ones.
-        if (row.bytes === 0) await flush();
-        if (table.isEffectiveRetained(row)) {
-          this.removed.retained++;
+    let run: RuleRun = { rule, total: 0, remaining: 0 };
+    for (const [at, group] of groups.entries()) {
+      const { total } = excesses[at];
+      let remaining = total;
+      for (const row of this.#selectExpired(table, group, excesses[at], futureKey)) {
+        if (batch.length === this.maxBatchRows) await flush();
+        if (row === undefined) {
+          await this.reportStep();
           continue;
         }
+        if (row.isRetained) {
+          // An event that clears a topic can be removed only after the earlier ones.
+          if (row.bytes === 0) await flush();
+          if (table.isEffectiveRetained(row)) {
+            this.removed.retained++;
+            continue;
+          }
+        }
+        if (rule.keepLatest && table.isLatest(row)) continue;
+        isUnfinished ??= this.options.force ? () => false : await this.findUnfinished(table, resources);
+        if (isUnfinished(row)) this.removed.unfinished++;
+        else {
+          batch.push(row);
+          if (remaining > 0) remaining--;
+        }
       }
-      if (rule.keepLatest && table.isLatest(row)) continue;
-      isUnfinished ??= this.options.force ? () => false : await this.findUnfinished(table, resources);
-      if (isUnfinished(row)) this.removed.unfinished++;
-      else batch.push(row);
+      if (group.limits === rule && total - remaining >= run.total - run.remaining) run = { rule, total, remaining };
+      await this.yieldIfExpired();
     }
     await flush();
-    this.rules.push({
-      rule,
-      total: excess.total,
-      remaining: Math.max(0, excess.total - (this.removed.events - removedBefore)),
-    });
+    this.rules.push(run);
   }
 
   /** Reports one more step, and yields if the time slice is over. */

@@ -199,9 +199,10 @@ export class RetentionLoop implements Retention {
 
     // The times from the start of this run until a rule exceeds the overshoot tolerance, and that of a burst.
     let [plannedMs, latestMs] = [this.#ageCheckIntervalMs, Infinity];
-    for (const [index, { rule: { keep, maxBytes }, total, remaining }] of rules.entries()) {
+    for (const [index, { rule: { keep, maxBytes, isPerTopic }, total, remaining }] of rules.entries()) {
       if (keep === undefined && maxBytes === undefined) continue;
-      const arrived = Math.max(0, total - last.rules[index].remaining);
+      // With limits per topic, the last run may have reported another topic.
+      const arrived = Math.max(0, total - (isPerTopic ? remaining : last.rules[index].remaining));
       const excess = Math.min(arrived, total - remaining);
       if (excess > Math.max(BEHIND_EVENTS, (BEHIND_FACTOR - 1) * remaining)) this.#reportBehind();
       const eventsPerMs = arrived / (startedAt - last.startedAt);

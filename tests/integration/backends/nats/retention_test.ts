@@ -95,6 +95,8 @@ testOnNats("a stream refuses by name the rules that it cannot express", STREAM, 
   await assert.rejects(bus.setRetention({ filter: "a", keep: 1 }), /cannot express topic=/);
   await assert.rejects(bus.setRetention({ keep: 1, keepLatest: true }), /cannot express keep-latest/);
   await assert.rejects(bus.setRetention({ keep: 0 }), /keep=0/);
+  await assert.rejects(bus.setRetention({ keepPerTopic: 1 }), /no gaps for a limit per topic/);
+  await assert.rejects(bus.prune({ maxBytesPerTopic: 1 }), /no gaps for a limit per topic/);
   await assert.rejects(bus.prune({ keep: 1, keepLatest: true }), /cannot express keep-latest/);
   await assert.rejects(bus.prune({ filter: "a:*", keep: 1 }), /cannot express the filter "a:\*"/);
   await using part = new NatsBus(server.url("ollie.part"), STREAM);
