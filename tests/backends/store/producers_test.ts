@@ -89,3 +89,31 @@ Deno.test("a directory answers a retry while another bus publishes for the same 
   await Promise.all(load);
   assert.equal(code, "conflict");
 });
+
+Deno.test("a directory does not hold up other events while a publisher repeats one", async () => {
+  for (const options of [{ producer: { id: "a", sequence: 0, oldest: 0 } }, { deduplicationId: "a" }]) {
+    using directory = temporaryDirectory();
+    await using bus = new DirectoryBus(directory.path);
+    const repeats = numbers(50).map((at) => bus[at === 0 ? "publish" : "enqueue"]("n", "repeated", options));
+    const other = bus.publish("n", "other");
+    await repeats[0];
+    assert.deepEqual(readPayloads(directory.path), ["repeated", "other"], "they share a commit");
+    assert.equal(new Set((await Promise.all([...repeats, other])).map(({ id }) => id)).size, 2);
+  }
+});
+
+Deno.test("a directory fails a repeat and the rest of its series when the original cannot be renamed", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  await publish(bus, "a", 0);
+  const { renameSync } = Deno;
+  Deno.renameSync = () => {
+    Deno.renameSync = renameSync;
+    throw new Error("the disk has failed");
+  };
+  const enqueue = (sequence: number) => bus.enqueue("n", "", { producer: { id: "a", sequence, oldest: 0 } });
+  await Promise.all(
+    [publish(bus, "a", 1), enqueue(1), enqueue(2)].map((result) => assert.rejects(result, /has failed/)),
+  );
+  assert.deepEqual(readPayloads(directory.path), ["a0"]);
+});

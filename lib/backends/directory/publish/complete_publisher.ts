@@ -19,7 +19,7 @@ import { DirectoryDelayedEvents } from "../delayed/delayed_events.ts";
 import { statEvent } from "../layout.ts";
 import { formatName, ORIGINS } from "../name.ts";
 import { ABANDONED_FILE_AGE_MS, findOrigin, type NewEvent } from "./event_writer.ts";
-import { KeyFile } from "./key_file.ts";
+import { type Claim, KeyFile } from "./key_file.ts";
 import { DirectoryPublisher, type DirectoryPublisherOptions, type WriteOptions } from "./publisher.ts";
 import { removeStaleKeysIfDue } from "./stale_keys.ts";
 
@@ -119,26 +119,43 @@ export class CompletePublisher extends DirectoryPublisher {
     const mapKey = `${kind} ${id}`;
     const key = this.#keys.get(mapKey) ?? new KeyFile(this.path, id, kind);
     if (key.users++ === 0) this.#keys.set(mapKey, key);
+    const claim: Claim = { sync: options.sync !== false };
     let isClaimed = false;
+    let original: Claim | undefined;
     // Only the head of the queue claims. So no lock is held for an event that waits, and processes cannot deadlock.
     const next: typeof names.next = () => {
       if (isClaimed) return names.next();
-      isClaimed = (key.isLocked || this.#openKeys.size < MAX_OPEN_KEYS) && key.tryClaim(sequence);
+      // A repeat shares the outcome of its original. To wait for that here would hold up the queue for a whole commit.
+      original = key.findOriginal(sequence, claim);
+      if (original?.name !== undefined) return { done: true, value: original.name };
+      isClaimed = (key.isLocked || this.#openKeys.size < MAX_OPEN_KEYS) && key.tryClaim(sequence, claim);
       if (!isClaimed) return { value: undefined };
       this.#openKeys.add(key);
-      const name = key.findPublishedName(sequence, this.nextTimeNs);
+      const name = claim.name = key.findPublishedName(sequence, this.nextTimeNs);
       return name === undefined ? names.next() : { done: true, value: name };
     };
     const onStaged = (name: string, file: Deno.FsFile) => {
       const copy = options.time && { time: formatTime(this.nextTimeNs()), fileId: formatFileId(file.statSync()) };
       key.record({ name, sequence, oldest, isCommitted: false, ...copy });
+      claim.name = name;
+    };
+    const store = async () => {
+      const published = await this.write(topic, payload, options, {
+        ready: key.ready,
+        names: { next },
+        onStaged,
+        syncFirst: key.sync,
+        onFailed: (error) => claim.failure = { error },
+        findFailure: () => original?.failure,
+      });
+      if (isClaimed) {
+        key.commit(sequence);
+        if (claim.sync) await key.sync();
+      } else await original?.result;
+      return published;
     };
     try {
-      const naming = { ready: key.ready, names: { next }, onStaged, syncFirst: key.sync };
-      const published = await this.write(topic, payload, options, naming);
-      key.commit(sequence);
-      if (options.sync !== false) await key.sync();
-      return published;
+      return await (claim.result = store());
     } finally {
       if (isClaimed) key.release(sequence);
       if (!key.isLocked) this.#openKeys.delete(key);

@@ -56,6 +56,10 @@ export interface NewEvent extends Pick<PublishOptions, "sync" | "via" | "headers
   readonly onStaged?: (name: string, file: Deno.FsFile) => void;
   /** Syncs another file that must reach the disk before the event does. */
   readonly syncFirst?: () => Promise<void>;
+  /** Is called when the event fails in steps 1 to 3, before any later event is renamed. */
+  readonly onFailed?: (error: unknown) => void;
+  /** Returns the failure of an earlier event that stands for this one. This one then fails, too. */
+  readonly findFailure?: () => { readonly error: unknown } | undefined;
   /** Is called when the event is in `events/`, in the order of the events. `stored` settles after step 4. */
   readonly onRenamed?: (name: string, stored: Promise<unknown>) => void;
 }
@@ -171,7 +175,8 @@ export class EventWriter {
     let chainFailure: typeof syncFailure;
     for (const write of staged) {
       try {
-        const failure = syncFailure ?? (write.event.isChained ? chainFailure : undefined);
+        const failure = syncFailure ?? write.event.findFailure?.() ??
+          (write.event.isChained ? chainFailure : undefined);
         if (failure !== undefined) throw failure.error;
         if (write.isNew) batch.rename(write.name, write.event);
         renamed.push(write);
@@ -187,6 +192,7 @@ export class EventWriter {
 
   /** Rejects a write, and those in the queue that are chained to it. */
   #fail({ event, result }: PendingWrite, error: unknown): void {
+    event.onFailed?.(error);
     result.reject(error);
     // A conflict is a stale retry, whose producer has had its result. The chain has the events of other clients, too.
     if (!event.isChained || (error instanceof BusError && error.code === "conflict")) return;

@@ -46,7 +46,7 @@ const MAX_FILE_BYTES = 2 * PRODUCER_WINDOW * SLOT_BYTES;
 const LOCK_TIMEOUT_MS = 10_000;
 
 /** A busy producer unlocks its file this often and for this long, in milliseconds. Another hub's queue may wait for it. */
-const PAUSE_INTERVAL_MS = 500;
+const PAUSE_INTERVAL_MS = 100;
 const PAUSE_MS = 5;
 
 /** The record of one event: `NAME/SEQUENCE/OLDEST/TIME/FILE/`, padded with spaces. */
@@ -58,6 +58,18 @@ export interface Slot extends Omit<ProducerSequence, "id"> {
   readonly fileId?: string;
   /** Whether the event has been stored, so that a missing event is a removed one. */
   readonly isCommitted: boolean;
+}
+
+/** An event that this process is writing. */
+export interface Claim {
+  /** Whether it will be synced. */
+  readonly sync: boolean;
+  /** Why it was not published. */
+  failure?: { readonly error: unknown };
+  /** Its name, once it has joined a batch. */
+  name?: string;
+  /** Settles after the event and its slot are stored. */
+  result?: Promise<unknown>;
 }
 
 const [encoder, decoder] = [new TextEncoder(), new TextDecoder()];
@@ -82,16 +94,17 @@ export class KeyFile {
   readonly #busPath: string;
   readonly #kind: DeduplicationWindow | "producer";
   readonly #subdirectory: "keys" | "deliveries";
-  /** The numbers of the events that this process is writing. */
-  readonly #claimed = new Set<number>();
+  /** The events that this process is writing, by their numbers. */
+  readonly #claimed = new Map<number, Claim>();
   #path: string | undefined;
   #file: Deno.FsFile | undefined;
   #slots: (Slot | undefined)[] = [];
   #oldest = 0;
   /** Since when another process has had the lock, on the clock of `performance.now()`. */
   #busySince: number | undefined;
-  /** When the file was first locked, or the last pause ends, on the same clock. */
+  /** When the file was locked after a pause, or the current pause ends, on the same clock. */
   #resumesAt = 0;
+  #unlockedAt = -Infinity;
   /** The last sync since the file was locked. One failure fails the later ones, whose writes it may have dropped. */
   #lastSync: Promise<unknown> | undefined;
   #isSyncWaiting = false;
@@ -117,12 +130,24 @@ export class KeyFile {
    * @returns `false` if the caller must try again later
    * @throws {Deno.errors.Busy} If another process has held the lock for long.
    */
-  tryClaim(sequence: number): boolean {
+  tryClaim(sequence: number, claim: Claim): boolean {
     if (this.#path === undefined || this.#claimed.has(sequence) || this.#hasSyncFailed) return false;
     if (this.isLocked ? this.#isPauseDue : performance.now() < this.#resumesAt) return false;
     if (!this.isLocked && !this.#tryLock(this.#path)) return false;
-    this.#claimed.add(sequence);
+    this.#claimed.set(sequence, claim);
     return true;
+  }
+
+  /**
+   * Returns the claim of this process on an event, unless only its repeat needs a sync.
+   *
+   * @throws {BusError} If its producer no longer awaits the event.
+   */
+  findOriginal(sequence: number, { sync }: Claim): Claim | undefined {
+    const original = this.#claimed.get(sequence);
+    if (original === undefined) return undefined;
+    checkAwaited(sequence, this.#oldest);
+    return original.sync || !sync ? original : undefined;
   }
 
   /** Ends a claim. The last one unlocks the file. */
@@ -132,7 +157,8 @@ export class KeyFile {
     this.#file?.close();
     this.#file = this.#lastSync = undefined;
     this.#hasSyncFailed = false;
-    if (this.#isPauseDue) this.#resumesAt = performance.now() + PAUSE_MS;
+    this.#unlockedAt = performance.now();
+    if (this.#isPauseDue) this.#resumesAt = this.#unlockedAt + PAUSE_MS;
   }
 
   get #isPauseDue(): boolean {
@@ -147,7 +173,7 @@ export class KeyFile {
       return false;
     }
     this.#busySince = undefined;
-    this.#resumesAt ||= performance.now();
+    if (performance.now() >= this.#unlockedAt + PAUSE_MS) this.#resumesAt = performance.now();
     using cleanup = new DisposableStack();
     let file = cleanup.use(breakHardLink(path, locked));
     this.#readSlots(file);

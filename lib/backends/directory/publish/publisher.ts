@@ -96,7 +96,7 @@ export class DirectoryPublisher implements Publisher {
     topic: string,
     payload: Uint8Array,
     { sync = this.sync, via, headers, isChained }: WriteOptions,
-    naming: Pick<NewEvent, "names" | "ready" | "onStaged" | "syncFirst">,
+    naming: Pick<NewEvent, "names" | "ready" | "onStaged" | "syncFirst" | "onFailed" | "findFailure">,
   ): Promise<Published> {
     const onRenamed = (id: string, stored: Promise<unknown>) =>
       this.#onRenamed?.({ id, time: parseNameTime(id), topic, payload, via, headers }, stored);

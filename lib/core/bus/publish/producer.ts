@@ -19,6 +19,17 @@ export interface ProducerSequence {
 /** Maximum number of results that a store keeps for one producer. */
 export const PRODUCER_WINDOW = 1024;
 
+/** Number of consecutive events in a stripe of that window. */
+const STRIPE_EVENTS = 64;
+
+/**
+ * Makes each stripe of a producer's window a producer of its own. A commit reads the whole record of a producer. With
+ * one record, a client whose `oldest` lags would make each of its events cost five times as much.
+ */
+export function selectStripe({ id, sequence, oldest }: ProducerSequence): ProducerSequence {
+  return { id: `${id} ${Math.floor(sequence % PRODUCER_WINDOW / STRIPE_EVENTS)}`, sequence, oldest };
+}
+
 /** Describes a valid {@linkcode ProducerSequence} in an error. */
 export const PRODUCER_RULE = `"producer" takes an "id", and the whole numbers "sequence" and "oldest", ` +
   `which is 0 to ${PRODUCER_WINDOW - 1} lower`;

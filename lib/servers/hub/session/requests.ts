@@ -6,6 +6,7 @@
  */
 import type { PublishOptions } from "../../../core/bus/bus.ts";
 import { listCapabilities } from "../../../core/bus/capabilities.ts";
+import { selectStripe } from "../../../core/bus/publish/producer.ts";
 import { EVENT_OVERHEAD_BYTES } from "../../../core/bus/subscription/subscription.ts";
 import { adaptTextMark } from "../../../core/event/text_mark.ts";
 import { checkTopic, REPLY_PREFIX, TopicError } from "../../../core/event/topic.ts";
@@ -456,7 +457,7 @@ export class ClientRequests implements FilterOwner {
     // A backdated copy is recognized without an id. With one, each run of an import would store it again.
     if (producer === undefined || !deduplication || (isCopy && backdating) || (due ?? cron) !== undefined) return {};
     const id = scopeDeduplicationId(access, producer.id);
-    if (producers && !isCopy) return { producer: { ...producer, id } };
+    if (producers && !isCopy) return { producer: selectStripe({ ...producer, id }) };
     // Keys with one prefix and a counter lie together in an index.
     return { deduplicationId: `${id} ${producer.sequence.toString(36).padStart(8, "0")}` };
   }

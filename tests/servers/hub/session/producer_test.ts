@@ -33,6 +33,29 @@ for (const bus of ["a database", "a bus that has only keys"]) {
   });
 }
 
+Deno.test("a hub keeps each record of a producer small when its oldest event lags", async () => {
+  using directory = temporaryDirectory();
+  await using hub = await LocalHub.start(directory.path);
+  using client = await RawWebSocket.connect(hub.port);
+  const events = Array.from({ length: 1200 }, (_, sequence) => {
+    return {
+      type: "n",
+      payload: 1,
+      ref: sequence,
+      producer: { id: "p", sequence, oldest: Math.max(0, sequence - 1023) },
+    };
+  });
+  const publishLast = async (count: number) => {
+    await client.say(...events.slice(-count));
+    return (await client.take(count)).map(({ payload }) => payload.at ?? assert.fail(payload.reason)).sort();
+  };
+  const ids = await publishLast(1200);
+  assert.deepEqual(await publishLast(1024), ids.slice(-1024));
+  // A commit reads the whole file of each of its producers.
+  const keys = `${directory.path}/keys`;
+  for (const { name } of Deno.readDirSync(keys)) assert(Deno.statSync(`${keys}/${name}`).size <= 64 * 1024);
+});
+
 Deno.test("a hub refuses an invalid producer", async () => {
   await using hub = await LocalHub.start();
   const changes = [
