@@ -10,7 +10,6 @@ import { createIncreasingClock, systemClock } from "../../platform/time/clock.ts
 import { UnreadableEventError } from "../event/errors.ts";
 import type { EventHead, EventParts } from "../event/event.ts";
 import { PUBLISHED_BY } from "../event/headers.ts";
-import type { Bus, PublishOptions } from "./bus.ts";
 
 /** An event that waits. Its `time` is when it is due next. The published event gets another id and time. */
 export interface DelayedEvent extends EventHead {
@@ -29,14 +28,16 @@ export interface AuthoredEvent extends DelayedEvent {
 }
 
 /** Whether an event with these options is a delayed or a recurring one. */
-export function isScheduled({ due, cron }: Pick<PublishOptions, "due" | "cron">): boolean {
+export function isScheduled({ due, cron }: { readonly due?: unknown; readonly cron?: string }): boolean {
   return (due ?? cron) !== undefined;
 }
 
 const listings = new WeakMap<DelayedEvents, SingleFlight>();
 
 /** Lists the delayed events of a bus, and reads each for its author. Callers that wait at the same time share that. */
-export async function listWithAuthors({ later, capabilities }: Bus): Promise<readonly AuthoredEvent[]> {
+export async function listWithAuthors(
+  { later, capabilities }: { readonly later?: DelayedEvents; readonly capabilities: { readonly publishedBy: boolean } },
+): Promise<readonly AuthoredEvent[]> {
   if (later === undefined) return [];
   // A hub names the authors itself, also in its list.
   if (!capabilities.publishedBy) return await later.list();

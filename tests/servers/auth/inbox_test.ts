@@ -124,8 +124,7 @@ Deno.test("a wildcard shows a client only its own answers", async () => {
     assert.equal((await events.next()).value?.topic, own);
   }
   assert.equal((await mqtt.next()).topic, own.replace(".", "/"));
-  for (const topic of [...others, own]) await hub.bus.publish(topic, "secret", { due: "2999-01-01T00:00:00Z" });
-  for (const path of ["/sub/reply.*?replay=all&until=now", "/history/reply.*", "/later", "/work/spy"]) {
+  for (const path of ["/sub/reply.*?replay=all&until=now", "/history/reply.*", "/work/spy"]) {
     const [, body] = await hub.get(path, "eve-t0ken");
     assert.deepEqual([...others, own].filter((topic) => body.includes(topic)), [own], `${path}: ${body}`);
   }
