@@ -96,11 +96,12 @@ export class Connection {
   /**
    * Connects with a token, which the browser keeps in a cookie until it is closed.
    *
-   * @throws {BusError} If the token cannot be sent.
+   * @throws {BusError} If the token cannot be sent, or does not fit in a cookie.
    * @throws {TypeError} If the hub does not answer.
    */
   async logIn(token: string): Promise<void> {
-    const { status } = await sendHubRequest(resolveHubAddress(token), "POST", "login", undefined);
+    const { status, text } = await sendHubRequest(resolveHubAddress(token), "POST", "login", undefined);
+    if (status === 400) throw new BusError("invalid", text.trimEnd());
     if (status === 401) return this.#listener.onStateChange({ is: "refused", hadToken: true });
     this.#listener.onStateChange({ is: "connecting" });
     this.#filters = MATCH_ALL;

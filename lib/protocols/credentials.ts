@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { HttpError } from "../platform/network/http_error.ts";
 import { tryOrUndefined } from "../platform/runtime/errors.ts";
 
 /** Prefix of a token offered as a subprotocol. A browser cannot send headers with a WebSocket. */
@@ -57,20 +58,31 @@ export function readSubprotocols(request: Request): string[] {
 // Pages on other ports and subdomains belong to the same site, so the browser sends the cookie with their requests. The
 // `OriginPolicy` refuses these.
 
+/** A browser silently drops a cookie whose name and value are longer. */
+const MAX_COOKIE_BYTES = 4096;
+
 /**
  * Answers a request to store a token in a cookie, or to remove the cookie.
  *
  * @param request a `POST` with a token in its `Authorization`, or a `DELETE`
  * @param token the valid token; `undefined` to remove the cookie
+ * @throws {HttpError} If the token does not fit.
  */
 export function createLoginResponse(request: Request, token: string | undefined): Response {
+  const cookie = `${getCookieName(request)}=${token ?? ""}`;
+  if (cookie.length > MAX_COOKIE_BYTES) {
+    throw new HttpError(
+      400,
+      `cannot log in: the token exceeds a cookie's ${MAX_COOKIE_BYTES} bytes; issue a shorter one`,
+    );
+  }
   // A proxy may speak TLS for the hub. Then only the origin of the page shows that.
   const isSecure = (request.headers.get("origin") ?? request.url).startsWith("https:");
   const attributes = ["HttpOnly", "SameSite=Strict", ...isSecure ? ["Secure"] : [], ...token ? [] : ["Max-Age=0"]];
   return new Response(null, {
     status: 204,
     // Set no path, so that the cookie is for the folder of this URL. A proxy may serve the hub in one.
-    headers: { "set-cookie": [`${getCookieName(request)}=${token ?? ""}`, ...attributes].join("; ") },
+    headers: { "set-cookie": [cookie, ...attributes].join("; ") },
   });
 }
 

@@ -13,6 +13,7 @@
  * @module
  */
 export * from "./essentials.ts";
+export { formatPermissions, type TokenPermissions, type TopicPermissions } from "./permissions.ts";
 export { SpokeRelay } from "./relay.ts";
 export { work } from "./work.ts";
 export { BusEvent, type EventHeaders, type EventParts } from "../core/event/event.ts";

@@ -111,7 +111,11 @@ export function explainUpgradeStatus(status: number, token: string | undefined):
       : "the hub does not accept the token (401)";
   }
   if (status === 403) {
-    return "the hub refuses this host name or origin; its operator can allow it with --allow-origin (403)";
+    return "the hub refuses this host name, origin or proxy; its operator can allow it with --allow-origin or --trust-proxy (403)";
+  }
+  // nginx answers a header of over 8 KB with 400.
+  if ((status === 431 || status === 400) && (token?.length ?? 0) > 8000) {
+    return `the token is too long; issue a shorter one (${status})`;
   }
   if (status === 503) return "the hub accepts no more connections; retry later (503)";
   if (status === 502 || status === 504) return `the proxy there gets no answer from the hub; start the hub (${status})`;

@@ -28,6 +28,7 @@ const options = {
     suggestions: ["600", "660", "666"],
     help: "set the permissions of unix:PATH (default: 600); MODE is as for chmod",
   },
+  anonymous: { help: "allow an address that other machines can reach; every client there may do everything" },
   "max-connections": { value: "N", help: "accept at most N connections (default: 1000)" },
   "max-fids": { value: "N", help: "accept at most N fids a connection (default: 16384)" },
   ...RETENTION_OPTION,

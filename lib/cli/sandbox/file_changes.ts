@@ -6,7 +6,8 @@
  */
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { chainVerifiers, type TokenVerifier } from "../../servers/auth/access.ts";
-import { Tokens, TokensError } from "../../servers/auth/tokens.ts";
+import type { RemoteKeys } from "../../servers/auth/remote_keys.ts";
+import { parseTokenLines, Tokens, TokensError } from "../../servers/auth/tokens.ts";
 import type { Served } from "../../servers/shared/listening.ts";
 import { CommandError } from "../errors.ts";
 import { logLine } from "../output/failure.ts";
@@ -23,6 +24,9 @@ export interface TokenSettings {
   /** Whether to log connections, and what the server refuses. */
   readonly verbose: boolean | undefined;
 }
+
+/** The keys at the URL of `--jwks`. They outlive a reload, which may happen while the URL is down. */
+let remoteKeys: RemoteKeys | undefined;
 
 /**
  * Uses the new contents of files. If they have an error, logs it, and the server keeps the old contents.
@@ -87,18 +91,26 @@ export async function readTokens(commandName: string, settings: TokenSettings): 
     // loads the module in advance.
     const { JwtTokens } = await import("../../servers/auth/jwt_tokens.ts");
     const { parseKeySet, parseSecret } = await import("../../servers/auth/jwt_keys.ts");
+    const { RemoteKeys } = await import("../../servers/auth/remote_keys.ts");
     const keysText = jwks?.text;
+    if (jwks !== undefined && keysText === undefined) {
+      remoteKeys ??= new RemoteKeys(jwks.file, {
+        ca: keysCa,
+        onFailure: (reason) => logLine(commandName, `cannot read the keys of --jwks: ${reason}`, { level: "warning" }),
+      });
+      remoteKeys.markStale();
+    }
     const options = {
       ...jwtClaims,
       keys: keysText === undefined
-        ? jwks && { url: jwks.file }
+        ? remoteKeys
         : await parseTokenSource(`--jwks ${jwks?.file}`, () => parseKeySet(keysText)),
       secret: jwtSecret &&
         await parseTokenSource(`--jwt-secret-file ${jwtSecret.file}`, () => parseSecret(jwtSecret.text)),
-      ca: keysCa,
+      reservedNames: new Set(
+        parseTokenLines(tokens?.text.split("\n") ?? []).flatMap((line) => line?.access.name ?? []),
+      ),
       onRefused: verbose ? (reason: string) => logLine(commandName, `refused a request: ${reason}`) : undefined,
-      onKeysFailed: (reason: string) =>
-        logLine(commandName, `cannot read the keys of --jwks: ${reason}`, { level: "warning" }),
     };
     verifiers.push(new JwtTokens(options));
   }

@@ -75,7 +75,7 @@ export const SERVER_OPTIONS = {
 
 /** The parsed command line of a server. */
 export interface ServerArgs {
-  readonly values: Partial<Omit<OptionValues<typeof SERVER_OPTIONS>, "listen">>;
+  readonly values: Partial<Omit<OptionValues<typeof SERVER_OPTIONS>, "listen">> & { readonly "9p-anonymous"?: boolean };
   readonly backendFlags: BackendFlags;
   readonly operands: readonly string[];
 }
@@ -151,10 +151,13 @@ function checkListeners(listeners: readonly Listener[], bus: string, values: Ser
   const lacksAccessPolicy = findTokenFlag(values) === undefined && !values.anonymous;
   const usedAddresses = new Set<string>();
   for (const listener of listeners) {
-    if (lacksAccessPolicy && listener.protocol !== "9P" && !isLoopback(listener.hostname)) {
-      throw new UsageError(
-        `other machines can reach ${listener.hostname}: name the tokens of its clients with --tokens FILE, or accept all with --anonymous`,
-      );
+    const isNinep = listener.protocol === "9P";
+    const isAllowed = !lacksAccessPolicy || (isNinep && values["9p-anonymous"]);
+    if (!isAllowed && listener.transport === "tcp" && !isLoopback(listener.hostname)) {
+      const remedy = isNinep
+        ? "9P has no tokens, so use unix:PATH"
+        : "name the tokens of its clients with --tokens FILE";
+      throw new UsageError(`other machines can reach ${listener.hostname}: ${remedy}, or accept all with --anonymous`);
     }
     if (isBusAtListener(bus, listener)) {
       throw new UsageError(
@@ -267,18 +270,8 @@ function describeBusLimitations(address: string, { capabilities }: Omit<ReadyRep
 
 function logListeners({ commandName, listeners, options }: PreparedServer, addresses: readonly string[]): void {
   const isHub = listeners[0].protocol === "hub";
-  for (const [i, listener] of listeners.entries()) {
-    const { protocol } = listener;
+  for (const [i, { protocol }] of listeners.entries()) {
     const address = addresses[i];
-    if (protocol === "9P" && listener.transport === "tcp" && !isLoopback(listener.hostname)) {
-      logLine(
-        commandName,
-        `warning: ${address} can be reached from other machines, and 9P has no authentication here`,
-        {
-          level: "warning",
-        },
-      );
-    }
     const details = protocol === "hub" ? `transport ${options.transport}` : protocol;
     logLine(commandName, `listening on ${address}${isHub ? ` (${details})` : ""}`, { address, protocol });
   }

@@ -32,7 +32,7 @@ export const FILE_OPTIONS = {
       "also accept JSON Web Tokens, signed with the secret in FILE; HS256, HS384 or HS512; goes with --jwt-audience",
   },
   "jwt-audience": { value: "NAME", help: "require the aud NAME, such as the URL of the hub" },
-  "jwt-issuer": { value: "NAME", help: "require the iss NAME (default: any)" },
+  "jwt-issuer": { value: "NAME", help: "require the iss NAME (default: any); --jwks URL needs it" },
   "jwt-claim": {
     value: "NAME",
     help: 'read permissions from the claim NAME (default: ollie); such as "sub=light.> work=resize"',
@@ -90,6 +90,9 @@ export function checkFileFlags(flags: FileFlags): void {
   const { protocol, hostname } = new URL(jwks);
   if (protocol === "http:" && !isLoopback(hostname)) {
     throw new UsageError("--jwks takes a URL with https: otherwise the keys can be replaced on their way");
+  }
+  if (flags["jwt-issuer"] === undefined) {
+    throw new UsageError("--jwks URL needs --jwt-issuer: a provider may sign for all its customers with the same keys");
   }
 }
 

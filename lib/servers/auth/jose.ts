@@ -4,13 +4,5 @@
  *
  * @module
  */
-export {
-  base64url,
-  createLocalJWKSet,
-  createRemoteJWKSet,
-  customFetch,
-  decodeProtectedHeader,
-  errors,
-  jwtVerify,
-} from "npm:jose@~6.3.1";
-export type { JSONWebKeySet, JWK, JWTPayload, JWTVerifyGetKey } from "npm:jose@~6.3.1";
+export { base64url, createLocalJWKSet, decodeProtectedHeader, errors, jwtVerify } from "npm:jose@~6.3.1";
+export type { JSONWebKeySet, JWK, JWSHeaderParameters, JWTPayload } from "npm:jose@~6.3.1";

@@ -8,80 +8,57 @@
  * @module
  */
 import { BusError } from "../../platform/errors/bus_error.ts";
-import { explainCertificateError, isNonTlsResponse } from "../../platform/network/certificates.ts";
-import { explainProxyError, fetchWithProxy } from "../../platform/network/proxy.ts";
-import { errorMessage, formatRootCause, tryOrUndefined } from "../../platform/runtime/errors.ts";
+import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import { Access, type TokenVerifier } from "./access.ts";
-import {
-  createLocalJWKSet,
-  createRemoteJWKSet,
-  customFetch,
-  decodeProtectedHeader,
-  errors,
-  type JWTPayload,
-  jwtVerify,
-  type JWTVerifyGetKey,
-} from "./jose.ts";
+import { createLocalJWKSet, decodeProtectedHeader, errors, type JWTPayload, jwtVerify } from "./jose.ts";
 import { type KeySet, selectSecrets, type SharedSecret } from "./jwt_keys.ts";
+import type { KeyFinder, RemoteKeys } from "./remote_keys.ts";
 import { parsePermissions, TokensError } from "./tokens.ts";
 
 /** Options of {@linkcode JwtTokens}. */
 export interface JwtOptions {
-  /**
-   * A JSON Web Key Set, or its URL. The hub reads a URL again when a token names an unknown key. It uses only the public
-   * keys there, since others can read the URL, too.
-   */
-  readonly keys?: KeySet | { readonly url: string };
+  /** A JSON Web Key Set, from a file or at a URL. */
+  readonly keys?: KeySet | RemoteKeys;
   /** A further secret. */
   readonly secret?: SharedSecret;
-  /** Further certificates to trust at that URL, PEM. */
-  readonly ca?: string;
   /** The audience that a token must name. So the hub refuses tokens for other services. */
   readonly audience: string;
   /** The issuer that a token must name, if any. */
   readonly issuer?: string;
-  /** Name of the claim with the permissions. */
+  /** Name of the claim with the permissions, or its path, such as `app_metadata.ollie`. */
   readonly claim: string;
-  /** Is called with the reason when a token is refused, or when the keys cannot be read. */
+  /** The names in the file of tokens. A user who signs up under one of them must not become that client. */
+  readonly reservedNames?: ReadonlySet<string>;
+  /** Is called with the reason when a token is refused. */
   readonly onRefused?: (reason: string) => void;
-  /** Is called with the reason when the keys cannot be read, unless it is the same as the last time. */
-  readonly onKeysFailed?: (reason: string) => void;
 }
 
 /** Maximum number of cached tokens. Checking a token takes much longer than finding it. */
 const MAX_CACHED_TOKENS = 10_000;
 
-/** Maximum bytes of the keys at a URL. */
-const MAX_KEYS_BYTES = 1024 * 1024;
+/** Time until a cached token is checked again, since the provider may have withdrawn its key. */
+const CACHE_MS = 60_000;
 
-/**
- * How long the hub waits after it could not read the keys, in milliseconds. Otherwise it would ask again for each
- * forged token.
- */
-const KEY_FETCH_COOLDOWN_MS = 1000;
+/** Maximum lead of the issuer's clock. It applies only to `nbf`: no token outlives its `exp`. */
+const MAX_CLOCK_LEAD_SECONDS = 60;
 
-const EXPIRED_REASON = "it has expired";
+/** The year 2001 in milliseconds, and the year 33658 in seconds. */
+const MIN_EPOCH_MS = 1e12;
 
-/** The form of a signed token. */
+/** The form of a signed token, and of an encrypted one. */
 const JWT_PATTERN = /^[\w-]+\.[\w-]+\.[\w-]+$/;
+const JWE_PATTERN = /^eyJ[\w-]+(?:\.[\w-]*){4}$/;
 
-/** Codes of errors in reading the keys. They say nothing about the token. */
-const KEY_FETCH_ERROR_CODES: readonly string[] = [
-  errors.JWKSTimeout.code,
-  errors.JWKSInvalid.code,
-  errors.JOSEError.code,
-];
+/** A name is one word in logs, headers and keys. OpenID Connect has the same maximum length. */
+const NAME_PATTERN = /^[^\s\p{Cc}\p{Cs}]+$/u;
+const MAX_NAME_LENGTH = 255;
 
 /** Checks JSON Web Tokens. */
 export class JwtTokens implements TokenVerifier {
   readonly #options: JwtOptions;
-  readonly #keys: JWTVerifyGetKey;
+  readonly #findKey: KeyFinder;
   readonly #secrets: readonly SharedSecret[];
-  readonly #cache = new Map<string, Access>();
-  /** When the hub may read the keys again after a failure, on the clock of `performance.now()`. */
-  #nextKeyFetchAt = -Infinity;
-  /** Why the hub could not read the keys, until it has checked a token again. */
-  #keyFetchFailure: string | undefined;
+  readonly #cache = new Map<string, { readonly access: Access; readonly until: number }>();
   /**
    * Returns the cached tokens, the oldest first. Every removal uses this one iterator. A `Map` keeps the slots of
    * removed tokens for a while, and a new iterator would have to skip thousands of them for each new token.
@@ -92,67 +69,38 @@ export class JwtTokens implements TokenVerifier {
   constructor(options: JwtOptions) {
     this.#options = options;
     const { keys = { publicKeys: [], secrets: [] }, secret = [] } = options;
-    this.#secrets = ("url" in keys ? [] : keys.secrets).concat(secret);
-    this.#keys = "url" in keys
-      ? createRemoteJWKSet(new URL(keys.url), {
-        [customFetch]: (url: string, request: RequestInit) => {
-          if (performance.now() < this.#nextKeyFetchAt) {
-            return Promise.reject(new Error("the last attempt has just failed"));
-          }
-          return fetchKeys(new URL(url), request, options.ca);
-        },
-      })
-      : createLocalJWKSet({ keys: keys.publicKeys });
+    this.#secrets = ("findKey" in keys ? [] : keys.secrets).concat(secret);
+    this.#findKey = "findKey" in keys ? keys.findKey : createLocalJWKSet({ keys: keys.publicKeys });
   }
 
   async authenticate(token: string, onRefused?: (reason: string) => void): Promise<Access | undefined> {
-    if (!JWT_PATTERN.test(token)) return undefined;
     const cached = this.#cache.get(token);
-    if ((cached?.expires ?? 0) > Date.now()) return cached;
-    const access = await this.#verify(token);
-    if (typeof access === "string") {
-      this.#options.onRefused?.(access);
-      onRefused?.(access);
+    if (cached !== undefined && cached.until > Date.now()) return cached.access;
+    try {
+      // Auth0 issues such a token to an application that names no audience.
+      if (JWE_PATTERN.test(token)) {
+        throw new TokensError("it is encrypted; request a signed one for the hub's audience");
+      }
+      if (!JWT_PATTERN.test(token)) return undefined;
+      const access = parseClaims(await this.#verifySignature(token), this.#options);
+      this.#cache.set(token, { access, until: Math.min(access.expires ?? 0, Date.now() + CACHE_MS) });
+      if (this.#cache.size > MAX_CACHED_TOKENS) this.#cache.delete(this.#evictionOrder.next().value ?? "");
+      return access;
+    } catch (error) {
+      if (error instanceof BusError) throw error;
+      const reason = explainRefusal(error);
+      this.#options.onRefused?.(reason);
+      onRefused?.(reason);
       return undefined;
     }
-    this.#cache.set(token, access);
-    if (this.#cache.size > MAX_CACHED_TOKENS) this.#cache.delete(this.#evictionOrder.next().value ?? "");
-    return access;
   }
 
-  /** Returns the permissions of a token, or its fault. */
-  async #verify(token: string): Promise<Access | string> {
-    const { claim, onRefused } = this.#options;
-    try {
-      const payload = await this.#verifyClaims(token);
-      this.#keyFetchFailure = undefined;
-      const access = parseAccessClaims(payload, claim);
-      // The library compares whole seconds, and `exp` may have a fraction.
-      return (access.expires ?? 0) > Date.now() ? access : EXPIRED_REASON;
-    } catch (error) {
-      if (!(error instanceof TokensError || error instanceof errors.JOSEError) || isKeyFetchError(error)) {
-        if (performance.now() >= this.#nextKeyFetchAt) this.#recordFailure(errorMessage(error));
-        onRefused?.(`cannot read the keys: ${errorMessage(error)}`);
-        // Do not send the reason to the client, since the URL of the keys may contain a secret.
-        throw new BusError("unavailable", "cannot check the token now: the hub cannot read the keys; retry later", {
-          cause: error,
-        });
-      }
-      if (error instanceof errors.JWTExpired) return EXPIRED_REASON;
-      // This message of the library may quote the unsigned header, which must not reach a log.
-      return error instanceof errors.JOSENotSupported ? 'its "alg" or "crit" is not supported' : error.message;
-    }
-  }
-
-  async #verifyClaims(token: string): Promise<JWTPayload> {
-    const { audience, issuer } = this.#options;
-    const checks = { audience, issuer, requiredClaims: ["exp", "sub"] };
-    const secrets = selectSecrets(this.#secrets, tryOrUndefined(() => decodeProtectedHeader(token).alg) ?? "");
-    if (secrets === undefined) return (await jwtVerify(token, this.#keys, checks)).payload;
-    // There are several while the operator rotates them, and few issuers name theirs by a `kid`.
-    for (const secret of secrets) {
+  async #verifySignature(token: string): Promise<JWTPayload> {
+    // The library has one tolerance for both times, so `checkTimes` compares them.
+    const checks = { requiredClaims: ["exp", "sub"], clockTolerance: Number.MAX_SAFE_INTEGER };
+    for (const key of await this.#listKeys(token)) {
       try {
-        return (await jwtVerify(token, secret, checks)).payload;
+        return (await jwtVerify(token, key, checks)).payload;
       } catch (error) {
         if (!(error instanceof errors.JWSSignatureVerificationFailed)) throw error;
       }
@@ -160,58 +108,73 @@ export class JwtTokens implements TokenVerifier {
     throw new errors.JWSSignatureVerificationFailed();
   }
 
-  #recordFailure(reason: string): void {
-    this.#nextKeyFetchAt = performance.now() + KEY_FETCH_COOLDOWN_MS;
-    if (reason !== this.#keyFetchFailure) this.#options.onKeysFailed?.(reason);
-    this.#keyFetchFailure = reason;
+  /** Lists the keys that may have signed a token. During a rotation there are several, unless a `kid` names one. */
+  async #listKeys(token: string): Promise<readonly (CryptoKey | Uint8Array)[]> {
+    const header = tryOrUndefined(() => decodeProtectedHeader(token));
+    if (header?.alg === undefined) throw new TokensError("its header is not that of a JSON Web Token");
+    try {
+      return selectSecrets(this.#secrets, header.alg) ?? [await this.#findKey(header)];
+    } catch (error) {
+      if (error instanceof errors.JWKSMultipleMatchingKeys) return await Array.fromAsync(error);
+      throw error;
+    }
   }
 }
 
-function isKeyFetchError(error: Error): boolean {
-  return error instanceof errors.JOSEError && KEY_FETCH_ERROR_CODES.includes(error.code);
-}
-
-/** Fetches keys. The library would read an endless answer for five seconds, and keep more than a gigabyte. */
-async function fetchKeys(url: URL, options: RequestInit, ca: string | undefined): Promise<Response> {
-  const response = await fetchWithProxy(url, options, ca).catch((error) => {
-    const nonTlsReason = isNonTlsResponse(error) ? "the server there does not speak TLS; correct the port" : undefined;
-    const reason = explainCertificateError(error) ?? explainProxyError(url, error) ?? nonTlsReason ??
-      formatRootCause(error);
-    throw new Error(`cannot connect to ${url.host}: ${reason}`, { cause: error });
-  });
-  if (response.status !== 200) {
-    // The library does not read this body, and an unread one keeps its connection open.
-    await response.body?.cancel();
-    return new Response(null, { status: response.status });
-  }
-  let bytes = 0;
-  const sizeLimiter = new TransformStream<Uint8Array<ArrayBuffer>, Uint8Array<ArrayBuffer>>({
-    transform(chunk, controller) {
-      bytes += chunk.length;
-      if (bytes > MAX_KEYS_BYTES) throw new Error(`the answer is longer than ${MAX_KEYS_BYTES} bytes`);
-      controller.enqueue(chunk);
-    },
-  });
-  return new Response(response.body?.pipeThrough(sizeLimiter), response);
+function explainRefusal(error: unknown): string {
+  // This message of the library may quote the unsigned header, which must not reach a log.
+  if (error instanceof errors.JOSENotSupported) return 'its "alg" or "crit" is not supported';
+  if (error instanceof TokensError || error instanceof errors.JOSEError) return error.message;
+  // The library throws plain errors for such a key, which only a URL can supply.
+  return "its key is damaged or too short";
 }
 
 /**
- * Reads the permissions in a token. A token without permissions is refused, since a provider also has users of other
- * services.
+ * Checks the claims of a token whose signature is right.
  *
- * @throws {TokensError} If there are none, or one cannot be read.
+ * @throws {TokensError} If one is wrong.
  */
-function parseAccessClaims(payload: JWTPayload, claim: string): Access {
-  const { sub, exp = 0, [claim]: value } = payload;
-  // The name is one word in logs, headers and keys.
-  if (typeof sub !== "string" || !/^[^\s\p{Cc}\p{Cs}]+$/u.test(sub)) {
-    throw new TokensError('the claim "sub" is not the name of a client');
+function parseClaims(payload: JWTPayload, { audience, issuer, claim, reservedNames }: JwtOptions): Access {
+  const { sub, iss, nbf = 0, exp = 0 } = payload;
+  // An access token of Cognito names its application in another claim.
+  const aud = payload.aud ?? (payload.token_use === "access" ? payload.client_id : undefined);
+  if (![aud].flat().includes(audience)) throw createMismatchError("aud", aud, "--jwt-audience");
+  if (issuer !== undefined && iss !== issuer) throw createMismatchError("iss", iss, "--jwt-issuer");
+  checkTimes(nbf, exp);
+  if (typeof sub !== "string" || sub.length > MAX_NAME_LENGTH || !NAME_PATTERN.test(sub)) {
+    throw new TokensError(`the claim "sub" must be a string of 1 to ${MAX_NAME_LENGTH} characters without white space`);
   }
+  if (reservedNames?.has(sub)) throw new TokensError('the claim "sub" names a client of --tokens; rename one of them');
+  return new Access({ name: sub, expires: exp * 1000, ...parsePermissions(readPermissions(payload, claim)) });
+}
+
+function createMismatchError(claim: string, value: unknown, option: string): TokensError {
+  return new TokensError(`the claim "${claim}" is ${JSON.stringify(value) ?? "missing"}; it must match ${option}`);
+}
+
+function checkTimes(nbf: number, exp: number): void {
+  for (const [claim, time] of Object.entries({ exp, nbf })) {
+    if (time >= MIN_EPOCH_MS) throw new TokensError(`the claim "${claim}" is in milliseconds; issue it in seconds`);
+  }
+  const now = Date.now() / 1000;
+  const remedy = "compare the clocks of the issuer and the hub";
+  if (exp <= now) throw new TokensError(`it has expired; if it is new, ${remedy}`);
+  if (nbf > now + MAX_CLOCK_LEAD_SECONDS) {
+    throw new TokensError(`the claim "nbf" is ${Math.ceil(nbf - now)} s in the future; ${remedy}`);
+  }
+}
+
+/** Reads the words of a claim. A token without any is refused, since a provider also has users of other services. */
+function readPermissions(payload: JWTPayload, claim: string): string[] {
+  // The whole name comes first: Auth0's claims are URLs, with dots.
+  const value = payload[claim] ?? claim.split(".").reduce<unknown>((parent, name) => Object(parent)[name], payload);
   const items: unknown = typeof value === "string" ? value.split(/\s+/) : value ?? [];
   if (!Array.isArray(items) || !items.every((item) => typeof item === "string")) {
     throw new TokensError(`the claim ${JSON.stringify(claim)} is neither a string nor an array of strings`);
   }
   const words = items.filter((word) => word !== "");
   if (words.length === 0) throw new TokensError(`the claim ${JSON.stringify(claim)} is missing or empty`);
-  return new Access({ name: sub, expires: exp * 1000, ...parsePermissions(words) });
+  // An array of roles also has those of other services. In a string, a stray word may be the rest of a topic.
+  const permissions = words.filter((word) => word === "link" || word.includes("="));
+  return Array.isArray(value) && permissions.length > 0 ? permissions : words;
 }

@@ -23,17 +23,24 @@ export interface OriginPolicyOptions {
   readonly allowed: readonly string[];
   /** The configured host name and port of the hub. */
   readonly ownHost?: string;
+  /** The operator's remedy for a request that came through a proxy. Without one, such requests are accepted. */
+  readonly proxyRemedy?: string;
 }
 
-/** Checks the `Origin` and `Host` of requests. */
+/** Headers that reveal a reverse proxy or a tunnel, and so a client that may be on any machine. */
+const PROXY_HEADERS = ["x-forwarded-for", "forwarded", "x-forwarded-host", "x-forwarded-proto", "x-real-ip"];
+
+/** Checks the `Origin` and `Host` of requests, and whether they came through a proxy. */
 export class OriginPolicy {
   readonly #loopback: boolean;
   readonly #addressesOnly: boolean;
+  readonly #proxyRemedy: string | undefined;
   readonly #allowedOrigins: ReadonlySet<string>;
   readonly #allowedHosts: ReadonlySet<string>;
 
   /** @param options where the hub listens, and the allowed origins */
-  constructor({ loopback, addressesOnly = false, allowed, ownHost }: OriginPolicyOptions) {
+  constructor({ loopback, addressesOnly = false, allowed, ownHost, proxyRemedy }: OriginPolicyOptions) {
+    this.#proxyRemedy = proxyRemedy;
     this.#loopback = loopback;
     this.#addressesOnly = addressesOnly;
     this.#allowedOrigins = new Set(allowed);
@@ -49,6 +56,10 @@ export class OriginPolicy {
    * @returns the reason to refuse it; `undefined` if the page may use the hub
    */
   findViolation(request: Request, url: URL): string | undefined {
+    const proxyHeader = this.#proxyRemedy && PROXY_HEADERS.find((name) => request.headers.has(name));
+    if (proxyHeader) {
+      return `cannot serve a request with ${proxyHeader}: this server expects no proxy; ${this.#proxyRemedy}`;
+    }
     const { protocol, host, hostname } = url;
     if (this.#loopback && !isLoopback(hostname) && !this.#allowedHosts.has(host)) {
       return `this hub is not ${JSON.stringify(host)}: connect to localhost; behind a tunnel or a proxy, ` +

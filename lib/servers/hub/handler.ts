@@ -5,6 +5,7 @@
  */
 import type { Bus } from "../../core/bus/bus.ts";
 import { waitAtMost } from "../../platform/async/timers.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
 import { isLoopback } from "../../platform/network/address.ts";
 import type { TokenVerifier } from "../auth/access.ts";
 import { OriginPolicy } from "../auth/origin_policy.ts";
@@ -47,12 +48,12 @@ export interface HubHandler extends HubControls {
  * needs no permission.
  *
  * Without `tokens` or `anonymous`, the hub is for this machine alone: it refuses other host names than `localhost`,
- * and clients whose address in `info` is not a loopback address.
+ * requests through a proxy, and clients whose address in `info` is not a loopback address.
  *
  * @param bus the bus to serve; it stays the caller's
  * @param options the prefix, which clients to let in, and limits
  * @returns a promise of the handler, which resolves once its clients can miss no event
- * @throws {BusError} If the bus cannot be subscribed to, or one of `trustedProxies` is not an address.
+ * @throws {BusError} If the bus cannot be subscribed to, or `trustedProxies` cannot be used.
  *
  * @example
  * ```ts
@@ -73,12 +74,15 @@ export interface HubHandler extends HubControls {
 export async function createHubHandler(bus: Bus, options: HubHandlerOptions = {}): Promise<HubHandler> {
   const { tokens, anonymous = false, allowedOrigins: allowed = [] } = options;
   const loopback = tokens === undefined && !anonymous;
-  const server = await startServer(bus, new OriginPolicy({ loopback, addressesOnly: anonymous, allowed }), options);
+  const remedy = "its program can pass tokens, or anonymous: true";
+  const proxyRemedy = loopback ? remedy : undefined;
+  const policy = new OriginPolicy({ loopback, addressesOnly: anonymous, allowed, proxyRemedy });
+  const server = await startServer(bus, policy, options);
   const handle = async (request: Request, info?: { readonly remoteAddr?: Deno.Addr }) => {
     const peer = createDenoPeer(request, info);
     // `Deno.serve` listens at every address unless the program names one.
     if (!loopback || isLoopback(peer.address ?? "localhost")) return await server.handle(request, peer);
-    const reason = "this hub serves only its own machine; its program can pass tokens, or anonymous: true";
+    const reason = `this hub serves only its own machine; ${remedy}`;
     options.onRefused?.(reason);
     return new Response(`${reason}\n`, { status: 403 });
   };
@@ -91,9 +95,15 @@ export async function createHubHandler(bus: Bus, options: HubHandlerOptions = {}
 /**
  * Starts a hub with its routes. Resolves once its clients can miss no event.
  *
- * @throws {BusError} If the bus cannot be subscribed to, or one of `trustedProxies` is not an address.
+ * @throws {BusError} If the bus cannot be subscribed to, or `trustedProxies` cannot be used.
  */
 export async function startServer(bus: Bus, policy: OriginPolicy, options: HubHandlerOptions): Promise<HubServer> {
+  if (options.trustedProxies?.length && options.tokens === undefined && !options.anonymous) {
+    throw new BusError(
+      "invalid",
+      "cannot serve a hub behind a proxy: other machines can reach it; pass tokens, or anonymous: true",
+    );
+  }
   // A program that uses only `Hub` or `HubBus` needs no package, also in Node and Bun.
   const { HubServer } = await import("./routes/server.ts");
   const server = new HubServer(bus, policy, options);

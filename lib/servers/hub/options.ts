@@ -114,7 +114,8 @@ export interface HubHandlerOptions extends HubOptions {
   readonly allowedOrigins?: readonly string[];
   /**
    * The addresses of proxies, such as `127.0.0.1` and `10.0.0.0/8`. The hub takes the address of a client from their
-   * `X-Forwarded-For`, and ignores this header of others.
+   * `X-Forwarded-For`. They need `tokens` or `anonymous`. Without any, `serveHub` on a loopback address refuses
+   * requests that came through a proxy.
    */
   readonly trustedProxies?: readonly string[];
   /**

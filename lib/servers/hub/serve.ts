@@ -131,7 +131,8 @@ export async function serveHub(bus: Bus, options: ServeHubOptions = {}): Promise
   const { transport = chooseDefaultTransport(hostname, trustedProxies) } = options;
   const { maxConnections = MAX_CONNECTIONS, maxMessageBytes = 1024 * 1024 } = options;
   const { maxTcpConnections = maxConnections + EXTRA_TCP_CONNECTIONS } = options;
-  const server = await startServer(bus, createOriginPolicy("a hub", { ...options, hostname, port }), options);
+  const policy = createOriginPolicy("a hub", { ...options, hostname, port }, trustedProxies);
+  const server = await startServer(bus, policy, options);
   const { hub, handle } = server;
   const listenOptions = {
     hostname,

@@ -4,7 +4,9 @@
  * @module
  */
 import type { Bus } from "../../core/bus/bus.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
 import { runAcceptLoop } from "../../platform/network/accept.ts";
+import { isLoopback } from "../../platform/network/address.ts";
 import { formatNinepAddress, parseNinepAddress } from "../../protocols/ninep/address.ts";
 import { listenAt, type NinepListener } from "./server/listen.ts";
 import { NinepServer, type NinepServerOptions } from "./server/server.ts";
@@ -17,6 +19,12 @@ export interface ServeNinepOptions {
    * Port 0 stands for any free port.
    */
   readonly listen: string | readonly string[];
+  /**
+   * Whether the server may listen at an address that other machines can reach.
+   *
+   * @default {false}
+   */
+  readonly anonymous?: boolean;
   /**
    * Permissions of the socket of a `unix:PATH`, as `chmod` takes them.
    *
@@ -60,7 +68,7 @@ export interface ServedNinep extends AsyncDisposable {
  *
  * @param bus the bus to serve; it stays the caller's
  * @returns a promise of the server, which resolves once clients can connect to all its addresses
- * @throws {BusError} If an address is invalid, or the server cannot listen there.
+ * @throws {BusError} If an address is invalid or needs `anonymous`, or the server cannot listen there.
  *
  * @example
  * ```ts
@@ -83,8 +91,12 @@ export async function serveNinep(bus: Bus, options: ServeNinepOptions): Promise<
   const { listen, mode = 0o600 } = options;
   const listening: NinepListener[] = [];
   try {
-    for (const address of typeof listen === "string" ? [listen] : listen) {
-      listening.push(await listenAt(parseNinepAddress(address), mode));
+    for (const text of typeof listen === "string" ? [listen] : listen) {
+      const address = parseNinepAddress(text);
+      if (address.transport === "tcp" && !isLoopback(address.hostname) && !options.anonymous) {
+        throw new BusError("invalid", `cannot serve 9P on ${text}: other machines can reach it; pass anonymous: true`);
+      }
+      listening.push(await listenAt(address, mode));
     }
   } catch (error) {
     listening.forEach((listener) => listener[Symbol.dispose]());
@@ -102,7 +114,7 @@ export async function serveNinep(bus: Bus, options: ServeNinepOptions): Promise<
 export function serveOnListeners(
   bus: Bus,
   listening: readonly NinepListener[],
-  options: Omit<ServeNinepOptions, "listen" | "mode"> & Pick<NinepServerOptions, "trace">,
+  options: Omit<ServeNinepOptions, "listen" | "mode" | "anonymous"> & Pick<NinepServerOptions, "trace">,
 ): ServedNinep {
   const { maxConnections = 1000, maxFids, trace, retention, log = () => {} } = options;
   const tree = new EventTree(bus, {

@@ -97,20 +97,31 @@ type Address = Pick<ListenOptions, "hostname" | "port">;
  * Returns the policy for the web pages that may use a server.
  *
  * @param protocolName name of the protocol, for the error
+ * @param trustedProxies Only a hub has this list. Its transport depends on it, so tokens alone do not admit a proxy.
  * @throws {BusError} If other machines could use the server without a token, and `anonymous` does not allow it.
  */
-export function createOriginPolicy(protocolName: string, options: ServeOptions & Address): OriginPolicy {
+export function createOriginPolicy(
+  protocolName: string,
+  options: ServeOptions & Address,
+  trustedProxies?: readonly string[],
+): OriginPolicy {
   const { hostname, port, tls, tokens, anonymous = false, allowedOrigins: allowed = [] } = options;
   const ownHost = joinHostPort(hostname, port);
   const loopback = isLoopback(hostname);
-  if (!loopback && tokens === undefined && !anonymous) {
+  const lacksAccessPolicy = tokens === undefined && !anonymous;
+  if (!loopback && lacksAccessPolicy) {
     throw new BusError(
       "invalid",
       `cannot serve ${protocolName} on ${ownHost}: other machines can reach it; pass tokens, or anonymous: true`,
     );
   }
   const addressesOnly = (tokens === undefined || anonymous) && tls === undefined;
-  return new OriginPolicy({ loopback, addressesOnly, allowed, ownHost });
+  const proxyRemedy = loopback && trustedProxies?.length === 0
+    ? "start it with --trust-proxy ADDRESS, and with --tokens FILE or --anonymous"
+    : lacksAccessPolicy
+    ? "start it with --tokens FILE or --anonymous"
+    : undefined;
+  return new OriginPolicy({ loopback, addressesOnly, allowed, ownHost, proxyRemedy });
 }
 
 /**

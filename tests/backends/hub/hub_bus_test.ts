@@ -42,7 +42,8 @@ Deno.test("a HubBus that cannot connect the first time rejects with the reason",
     const [status, token, reason] of [
       [401, undefined, /: the hub requires a token, and none was given \(401\); in the address, write :TOKEN@/],
       [401, "wrong", /: the hub does not accept the token \(401\)$/],
-      [403, undefined, /its operator can allow it with --allow-origin \(403\)$/],
+      [403, undefined, /its operator can allow it with --allow-origin or --trust-proxy \(403\)$/],
+      [431, "t".repeat(9000), /the token is too long/],
       [503, undefined, /\(503\)$/],
       [200, undefined, /accepts no WebSocket \(status 200\)/],
     ] as const

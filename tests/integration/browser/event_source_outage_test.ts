@@ -58,7 +58,12 @@ for (const name of ["nginx", "caddy", "haproxy"] as const) {
     const url = `http://127.0.0.1:${proxy.port}${name === "haproxy" ? "" : "/ollie"}`;
     await using site = serveSite();
     await using bus = await openBus(`sqlite:${directory.path}/bus.db`);
-    const options = { port: proxy.hubPort, allowedOrigins: [site.origin] };
+    const options = {
+      port: proxy.hubPort,
+      allowedOrigins: [site.origin],
+      trustedProxies: ["127.0.0.1"],
+      anonymous: true,
+    };
     await using hub = await serveHub(bus, options);
     await using browser = await startBrowser();
     await bus.publish(TOPIC, "a");

@@ -151,7 +151,7 @@ Deno.test("ollie hub trusts --ca for the URL of --jwks", async () => {
     { hostname: "127.0.0.1", port: 0, cert: made.text("good"), key: made.text("key"), onListen() {} },
     () => Response.json({ keys }),
   );
-  const token = await new SignJWT({ ollie: "sub=>", sub: "ana", aud: "hub" })
+  const token = await new SignJWT({ ollie: "sub=>", sub: "ana", aud: "hub", iss: "login" })
     .setProtectedHeader({ alg: "ES256" }).setExpirationTime("1h").sign(privateKey);
   const statusAt = async ({ url }: HubProcess) => {
     const response = await fetch(`${url}/access`, { headers: { authorization: `Bearer ${token}` } });
@@ -159,7 +159,7 @@ Deno.test("ollie hub trusts --ca for the URL of --jwks", async () => {
     return response.status;
   };
   const host = `localhost:${provider.addr.port}`;
-  const jwks = ["--jwks", `https://${host}/`, "--jwt-audience", "hub"];
+  const jwks = ["--jwks", `https://${host}/`, "--jwt-audience", "hub", "--jwt-issuer", "login"];
   await using trusting = await HubProcess.start(...jwks, "--ca", made.file("ca"));
   await using other = await HubProcess.start(...jwks);
   assert.deepEqual([await statusAt(trusting), await statusAt(other)], [200, 503]);

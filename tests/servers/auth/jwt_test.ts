@@ -3,6 +3,8 @@ import assert from "node:assert/strict";
 import { base64url, exportJWK, generateKeyPair, type JWTPayload, SignJWT } from "jose";
 import { parseKeySet, parseSecret } from "../../../lib/servers/auth/jwt_keys.ts";
 import { type JwtOptions, JwtTokens } from "../../../lib/servers/auth/jwt_tokens.ts";
+import { RemoteKeys } from "../../../lib/servers/auth/remote_keys.ts";
+import { Spoke } from "../../../lib/spoke/mod.ts";
 import { until } from "../../support/deadline.ts";
 import { ollie } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -15,17 +17,17 @@ const ISSUER = "https://login.example";
 /** An identity provider with one key. */
 class Provider {
   readonly #keys: CryptoKeyPair;
-  readonly #kid: string;
+  readonly #kid: string | undefined;
   /** The public key. */
   readonly key: object;
 
-  private constructor(keys: CryptoKeyPair, kid: string, key: object) {
+  private constructor(keys: CryptoKeyPair, kid: string | undefined, key: object) {
     this.#keys = keys;
     this.#kid = kid;
     this.key = { ...key, kid, alg: "ES256" };
   }
 
-  static async make(kid: string): Promise<Provider> {
+  static async make(kid?: string): Promise<Provider> {
     const keys = await generateKeyPair("ES256", { extractable: true });
     return new Provider(keys, kid, await exportJWK(keys.publicKey));
   }
@@ -54,6 +56,7 @@ Deno.test("a signed token has the permissions in its claim, until it expires", a
   );
   using alice = await connect(hub, "plain");
   await alice.subscribe(">");
+  await assert.rejects(connect(hub, await provider.token({ sub: "alice" })), /names a client of --tokens/);
   const exp = Math.floor(Date.now() / 1000) + 4;
   using ann = await connect(hub, await provider.token({ exp }));
   await ann.subscribe("light.north", "direct:ann");
@@ -90,7 +93,15 @@ Deno.test("a token with a wrong claim or signature is refused, and the operator 
       [{ iss: "https://other.example" }, /iss/],
       [{ exp: now - 1 }, /exp/],
       [{ exp: undefined }, /exp/],
-      [{ nbf: now + 600 }, /nbf/],
+      [{ exp: Date.now() }, /"exp" is in milliseconds/],
+      [Object({ exp: "never" }), /exp/],
+      [{ nbf: now + 600 }, /"nbf" is \d+ s in the future; compare the clocks/],
+      [{ iss: undefined }, /"iss" is missing/],
+      [{ aud: undefined, client_id: AUDIENCE }, /"aud" is missing/],
+      [{ aud: "other", token_use: "access", client_id: AUDIENCE }, /"aud" is "other"/],
+      [{ sub: "x".repeat(1001) }, /sub/],
+      [{ ollie: ["offline_access"] }, /"offline_access" is not a permission/],
+      [{ ollie: "sub=chat:hr fans" }, /"fans" is not a permission/],
       [{ sub: undefined }, /sub/],
       [{ sub: "" }, /sub/],
       // The standard requires a text here, but a provider may send something else.
@@ -114,42 +125,122 @@ Deno.test("a token with a wrong claim or signature is refused, and the operator 
   for (const forged of [`${none}.${body}.`, `${none}.${body}.AA`, `${head}.${body}.AA`, "guess"]) {
     assert.equal(await tokens.authenticate(forged), undefined, forged);
   }
+  assert.equal(await tokens.authenticate(`${head}..AA.AA.AA`), undefined);
+  assert.match(reasons.pop() ?? "", /encrypted/);
   const mail = await tokens.authenticate(await provider.token({ sub: "ann@example.com", ollie: ["pub=>"] }));
   assert.equal(mail?.name, "ann@example.com");
   assert(mail.mayPublish("color") && !mail.maySubscribe("color") && !mail.mayWork("resize") && !mail.mayLink);
 });
 
-Deno.test("keys at a URL are read again when a token names an unknown one", async () => {
-  let keys = "";
-  await using server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, () => new Response(keys));
-  const [first, second] = [await Provider.make("1"), await Provider.make("2")];
-  keys = text(first);
-  const url = `http://127.0.0.1:${server.addr.port}/keys`;
-  const tokens = new JwtTokens({ audience: AUDIENCE, claim: "ollie", keys: { url } });
-  assert.equal((await tokens.authenticate(await first.token()))?.name, "ann");
-  keys = text(first, second);
-  // The hub requests the keys at most twice a minute.
-  const { now } = Date;
-  try {
-    Date.now = () => now() + 60_000;
-    assert.equal((await tokens.authenticate(await second.token()))?.name, "ann");
-    Date.now = () => now() + 3_600_000;
-    keys = "back soon";
-    // The token may be valid.
-    await assert.rejects(tokens.authenticate(await second.token()), {
-      name: "BusError",
-      message: "cannot check the token now: the hub cannot read the keys; retry later",
-    });
-  } finally {
-    Date.now = now;
-  }
+for (
+  const [shape, claim, claims] of [
+    ["a clock that is ahead", "ollie", { nbf: Date.now() / 1000 + 59, iat: Date.now() / 1000 + 59 }],
+    ["a namespaced claim", "https://a.example/r", { aud: ["x", AUDIENCE], "https://a.example/r": ["sub=light.>"] }],
+    ["a nested claim", "app_metadata.ollie", { app_metadata: { ollie: "sub=light.>" } }],
+    ["the roles of other services", "roles", { roles: ["offline_access", "sub=light.>"] }],
+    ["Cognito's client_id", "ollie", { aud: undefined, token_use: "access", client_id: AUDIENCE }],
+  ] satisfies [string, string, JWTPayload][]
+) {
+  Deno.test(`a token with ${shape} is accepted`, async () => {
+    const provider = await Provider.make("1");
+    const tokens = new JwtTokens({ audience: AUDIENCE, claim, keys: await parseKeySet(text(provider)) });
+    const token = await provider.token({ ollie: claim === "ollie" ? "sub=light.>" : undefined, ...claims });
+    assert((await tokens.authenticate(token, assert.fail))?.maySubscribe("light.>"));
+  });
+}
 
-  keys = text(second);
-  await using hub = await HubProcess.start("-v", "--jwks", url, "--jwt-audience", AUDIENCE);
-  using _ = await connect(hub, await second.token());
-  await assert.rejects(connect(hub, await second.token({ aud: "x" })), { message: /^HTTP\/1\.1 401 / });
-  await until("the reason", async () => /refused a request: .*aud/.test(await hub.running.stderr.next() ?? ""));
+Deno.test("a token without a kid is checked with each key", async () => {
+  const providers = [await Provider.make(), await Provider.make()];
+  const tokens = new JwtTokens({ audience: AUDIENCE, claim: "ollie", keys: await parseKeySet(text(...providers)) });
+  for (const provider of providers) assert(await tokens.authenticate(await provider.token()));
+  assert.equal(await tokens.authenticate(await (await Provider.make()).token()), undefined);
 });
+
+/** Serves the key of a new provider. A test can replace the `answer`, and set this process's clock forward. */
+async function serveKeys() {
+  const provider = await Provider.make("1");
+  const server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, (): Response => {
+    site.requests++;
+    return new Response(site.answer);
+  });
+  const url = `http://127.0.0.1:${server.addr.port}/keys`;
+  const { now } = Date;
+  const site = {
+    provider,
+    answer: text(provider),
+    requests: 0,
+    tokens: new JwtTokens({ audience: AUDIENCE, claim: "ollie", keys: new RemoteKeys(url) }),
+    args: ["--jwks", url, "--jwt-audience", AUDIENCE, "--jwt-issuer", ISSUER],
+    setHoursAhead: (hours: number) => Date.now = () => now() + hours * 3_600_000,
+    async [Symbol.asyncDispose]() {
+      Date.now = now;
+      await server.shutdown();
+    },
+  };
+  return site;
+}
+
+Deno.test("the first tokens of a new key at a URL are accepted, with one request", async () => {
+  await using site = await serveKeys();
+  assert(await site.tokens.authenticate(await site.provider.token()));
+  const next = await Provider.make("2");
+  site.answer = text(site.provider, next);
+  const tokens = [await next.token(), await next.token(), await (await Provider.make("3")).token()];
+  const results = await Promise.all(tokens.map((token) => site.tokens.authenticate(token)));
+  assert.deepEqual([results.map((access) => access?.name), site.requests], [["ann", "ann", undefined], 2]);
+});
+
+Deno.test("a token that was accepted is refused once the provider has withdrawn its key", async () => {
+  await using site = await serveKeys();
+  const token = await site.provider.token({ exp: Date.now() / 1000 + 1e6 });
+  assert(await site.tokens.authenticate(token));
+  site.answer = text();
+  site.setHoursAhead(0.2);
+  assert.equal(await site.tokens.authenticate(token), undefined);
+});
+
+Deno.test("known keys stay in use for a day while their URL is down", async () => {
+  await using site = await serveKeys();
+  for (const hours of [0, 1, 23]) {
+    site.setHoursAhead(hours);
+    assert(await site.tokens.authenticate(await site.provider.token()));
+    site.answer = "back soon";
+  }
+  const unavailable = { code: "unavailable", message: /the hub cannot read the keys; retry later$/ };
+  await assert.rejects(site.tokens.authenticate(await (await Provider.make("2")).token()), unavailable);
+  site.setHoursAhead(25);
+  await assert.rejects(site.tokens.authenticate(await site.provider.token()), unavailable);
+});
+
+Deno.test("a reload keeps the keys of a URL that is down", async () => {
+  await using site = await serveKeys();
+  await using hub = await HubProcess.start("-v", ...site.args);
+  const awaitLog = (line: RegExp) => until(`${line}`, async () => line.test(await hub.running.stderr.next() ?? ""));
+  await assert.rejects(connect(hub, await site.provider.token({ aud: "x" })), { message: /^HTTP\/1\.1 401 / });
+  await awaitLog(/refused a request: .*aud/);
+  site.answer = "back soon";
+  hub.running.signal("SIGHUP");
+  await awaitLog(/reloaded/);
+  using _ = await connect(hub, await site.provider.token());
+  await awaitLog(/cannot read the keys of --jwks: .*jwks_uri/);
+});
+
+for (const transport of ["deno", "ws"]) {
+  Deno.test(`a Spoke works with a large token, an odd name and an early clock on ${transport}`, async () => {
+    await using site = await serveKeys();
+    await using hub = await HubProcess.start("--transport", transport, ...site.args);
+    const sub = "auth0|f:1/李.%*";
+    const claims = { sub, ollie: "pub=a sub=a", groups: "g".repeat(15_000) };
+    const token = await site.provider.token({ ...claims, nbf: Date.now() / 1000 + 50 });
+    await using spoke = new Spoke(hub.url.replace("http", "ws"), { token });
+    const received = new Promise((resolve) => spoke.addEventListener("a", ({ publisher }) => resolve(publisher)));
+    await spoke.publish("a", 1);
+    const request = { method: "POST", headers: { authorization: `Bearer ${token}` } };
+    await (await fetch(`${hub.url}/pub/a`, { ...request, body: "1" })).text();
+    assert.equal(await received, sub);
+    assert.match(await (await fetch(`${hub.url}/login`, request)).text(), /exceeds a cookie's 4096 bytes/);
+  });
+}
 
 Deno.test("if a provider has no keys, a hub asks it again only after a pause, even if invented tokens keep coming", async () => {
   let requests = 0;
@@ -157,7 +248,7 @@ Deno.test("if a provider has no keys, a hub asks it again only after a pause, ev
     requests++;
     return new Response("back soon", { status: 503 });
   });
-  const keys = { url: `http://127.0.0.1:${server.addr.port}/keys` };
+  const keys = new RemoteKeys(`http://127.0.0.1:${server.addr.port}/keys`);
   const tokens = new JwtTokens({ audience: AUDIENCE, claim: "ollie", keys });
   const invented = await (await Provider.make("1")).token();
   const { now } = performance;
@@ -182,7 +273,7 @@ Deno.test("an endless answer in place of keys is not read to its end", async () 
       },
     });
   await using server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, () => new Response(body()));
-  const keys = { url: `http://127.0.0.1:${server.addr.port}/keys` };
+  const keys = new RemoteKeys(`http://127.0.0.1:${server.addr.port}/keys`);
   const tokens = new JwtTokens({ audience: AUDIENCE, claim: "ollie", keys });
   await assert.rejects(tokens.authenticate(await (await Provider.make("1")).token()), { name: "BusError" });
   // Buffers on the way take some bytes.
@@ -196,6 +287,7 @@ Deno.test("ollie hub reports wrong options for signed tokens", async () => {
   for (
     const [args, code, message] of [
       [["--jwks", file], 2, "--jwks needs --jwt-audience"],
+      [["--jwks", "https://login.example/keys", "--jwt-audience", "a"], 2, "--jwks URL needs --jwt-issuer"],
       [["--jwt-audience", "a"], 2, "--jwt-audience goes with --jwks"],
       [["--jwt-secret-file", file, "--jwt-audience", "a"], 1, "it has 2 bytes, and HS256 needs 32"],
       [["--jwks", "http://login.example/keys", "--jwt-audience", "a"], 2, "--jwks takes a URL with https"],
@@ -236,7 +328,7 @@ Deno.test("neither a public key nor a key at a URL serves as a secret", async ()
   assert.match(await trySecret({ keys: await parseKeySet(text(provider)) }, known), /no secret/);
   const respond = () => Response.json({ keys: [toSecretKey(known)] });
   await using server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, respond);
-  assert.match(await trySecret({ keys: { url: `http://127.0.0.1:${server.addr.port}/` } }, known), /no secret/);
+  assert.match(await trySecret({ keys: new RemoteKeys(`http://127.0.0.1:${server.addr.port}/`) }, known), /no secret/);
   assert.throws(() => parseSecret(known), /PEM or JSON/);
 });
 

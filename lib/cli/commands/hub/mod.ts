@@ -81,7 +81,7 @@ const options = {
     value: "ADDRESS",
     many: true,
     help:
-      "take the addresses of clients from the X-Forwarded-For of the proxy at ADDRESS; it is one such as 127.0.0.1, or a range such as 10.0.0.0/8. Repeat it for several",
+      "accept the proxy at ADDRESS and its X-Forwarded-For; ADDRESS is such as 127.0.0.1 or 10.0.0.0/8; repeat it for several; needs tokens or --anonymous",
   },
   "max-buffer": {
     value: "BYTES",
@@ -152,6 +152,11 @@ export async function run(args: readonly string[]): Promise<number> {
   const { "max-subscriptions": filters } = values;
   const maxSubscriptions = filters === undefined ? undefined : parseCount(filters, "--max-subscriptions");
   const trustedProxies = values["trust-proxy"].map(checkProxy);
+  if (trustedProxies.length > 0 && findTokenFlag(values) === undefined && !values.anonymous) {
+    throw new UsageError(
+      "other machines can reach a hub with --trust-proxy: name the tokens of its clients with --tokens FILE, or accept all with --anonymous",
+    );
+  }
   const transport = parseTransport(values.transport ?? chooseDefaultTransport(hostname, trustedProxies));
   // Iroh takes the same port, so choose it here.
   const port = await reservePort(hostname, requestedPort);

@@ -236,7 +236,7 @@ Deno.test("ollie hub names its transport, which is ws where strangers can reach 
   const cases = [
     ["deno", "-l", "0"],
     ["ws", "-l", "0", "--transport", "ws"],
-    ["ws", "-l", "0", "--trust-proxy", "127.0.0.1"],
+    ["ws", "-l", "0", "--trust-proxy", "127.0.0.1", "--anonymous"],
     ["ws", "-l", "0.0.0.0:0", "--anonymous"],
     ["deno", "-l", "0.0.0.0:0", "--anonymous", "--transport", "deno"],
   ];

@@ -215,12 +215,10 @@ Deno.test("a client that does not read cannot keep serve9p from exiting", async 
   assert.equal((await running.status).code, 0);
 });
 
-Deno.test("serve9p prints its addresses and warns if strangers can reach them", async () => {
+Deno.test("serve9p prints its address", async () => {
   const { running, address } = await startServer("--listen", "tcp:0");
   await using _ = running;
   assert.match(address, /^tcp:127\.0\.0\.1:[1-9]\d*$/);
-  await using open = new Running([...OLLIE, "serve9p", "--listen", "tcp:0.0.0.0:0"]);
-  assert.match((await open.stderr.take(2))[1] ?? "", /warning: tcp:0\.0\.0\.0:\d+ can be reached from other machines/);
 });
 
 Deno.test("serve9p limits connections and fids", async () => {

@@ -34,7 +34,7 @@ Deno.test("a server reports a host name that cannot exist", async () => {
     for (
       const args of [
         ["hub", "--anonymous", "--listen", `${host}:0`],
-        ["serve9p", "--listen", `tcp:${host}:0`],
+        ["serve9p", "--anonymous", "--listen", `tcp:${host}:0`],
         ["hub", "--listen", "0", `tcp:${host}:1`],
       ]
     ) {

@@ -139,7 +139,7 @@ Deno.test("a server in its sandbox reaches its bus through the proxy", async () 
 
 Deno.test("ollie hub names the proxy through which it cannot read --jwks", async () => {
   const port = await freePort();
-  const keys = ["--jwks", `https://${HOST}:8443/keys?secret`, "--jwt-audience", "hub"];
+  const keys = ["--jwks", `https://${HOST}:8443/keys?secret`, "--jwt-audience", "hub", "--jwt-issuer", "login"];
   await using hub = new Running(["env", `ALL_PROXY=${DEAD}`, ...OLLIE, "hub", "--listen", `${port}`, ...keys]);
   await hub.listening();
   const token = `${btoa('{"alg":"ES256"}')}.e30.AA`;

@@ -20,6 +20,8 @@ async function readUntil(response: Response, text: string): Promise<void> {
   assert.fail(`the stream ended after ${read}`);
 }
 
+const TRUST = ["--trust-proxy", "127.0.0.1"];
+
 for (const name of ["nginx", "caddy"] as const) testBehind(name);
 
 function testBehind(name: WebServerName): void {
@@ -31,7 +33,13 @@ function testBehind(name: WebServerName): void {
     const away = await ollie(["pub", "-d", "red", bus, "color"]);
     assert.match(away.stderr, /: the proxy there gets no answer from the hub; start the hub \(502\)\n$/);
 
-    await using _ = await HubProcess.start("--listen", `${server.hubPort}`, `${directory.path}/bus`);
+    await using _ = await HubProcess.start(
+      "--listen",
+      `${server.hubPort}`,
+      ...TRUST,
+      "--anonymous",
+      `${directory.path}/bus`,
+    );
     const checked = await ollie(["doctor", bus]);
     assert.deepEqual([checked.code, checked.stderr], [0, ""], checked.stdout);
     const noSlash = await ollie(["pub", "-d", "red", bus.slice(0, -1), "color"]);
@@ -64,7 +72,7 @@ function testBehind(name: WebServerName): void {
     const site = `https://example.org:${server.port}`;
     const tokens = `${directory.path}/tokens`;
     Deno.writeTextFileSync(tokens, "s3cret ana\n");
-    const options = ["--tokens", tokens, "--allow-origin", site];
+    const options = ["--tokens", tokens, "--allow-origin", site, ...TRUST];
     await using _ = await HubProcess.start("--listen", `${server.hubPort}`, ...options, `${directory.path}/bus`);
     const browser = await startBrowser(
       "--host-resolver-rules=MAP example.org 127.0.0.1",
@@ -97,7 +105,7 @@ function testBehind(name: WebServerName): void {
   Deno.test(`a hub takes the address of a client from ${name}, and not from the client`, async () => {
     using directory = temporaryDirectory();
     await using server = await WebServer.start(name, directory.path);
-    const options = ["--listen", `${server.hubPort}`, "--trust-proxy", "127.0.0.1"];
+    const options = ["--listen", `${server.hubPort}`, ...TRUST, "--anonymous"];
     await using hub = await HubProcess.start(...options, `${directory.path}/bus`);
     // The web server calls the hub from 127.0.0.1, so the client needs another address.
     using client = Deno.createHttpClient({ localAddress: "127.0.0.2" });

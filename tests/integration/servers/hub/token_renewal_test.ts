@@ -194,7 +194,7 @@ Deno.test("a client with a token function", async (t) => {
       });
     }
     assert.equal(closes[0].code, 4401);
-    await until("the refusal", () => errors.some(({ reason }) => reason.endsWith("(401): it has expired")));
+    await until("the refusal", () => errors.some(({ reason }) => reason.includes("(401): it has expired;")));
     return { spoke, events, login, [Symbol.asyncDispose]: () => spoke.close() };
   }
 

@@ -168,7 +168,7 @@ async function checkDifferences(ntfy: string, ollie: string, differences: readon
 
 Deno.test("Ollie answers and delivers as ntfy's server does", async (test) => {
   await using ntfy = await startNtfy();
-  await using ollie = serveDirectory();
+  await using ollie = serveDirectory({ anonymous: true });
   for (const [name, steps] of Object.entries(ALIKE)) {
     await test.step(name, () => compare(ntfy.url, ollie.url, (client) => responsesAndDeliveries(client, steps)));
   }
@@ -197,7 +197,7 @@ Deno.test("Ollie answers and delivers as ntfy's server does", async (test) => {
 
 Deno.test("Ollie differs from ntfy's server where it means to", async (test) => {
   await using ntfy = await startNtfy();
-  await using ollie = serveDirectory();
+  await using ollie = serveDirectory({ anonymous: true });
   for (const [name, differences] of Object.entries(REFUSED)) {
     await test.step(`it refuses ${name}`, () => checkDifferences(ntfy.url, ollie.url, differences));
   }

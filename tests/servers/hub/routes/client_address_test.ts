@@ -78,7 +78,7 @@ Deno.test("the address of a client is the one from which it called the first tru
 Deno.test("a hub lists the addresses of its clients to those that may do everything", async () => {
   await using bus = new MemoryBus();
   const tokens = await Tokens.parse("s3cret ana\n");
-  for (const [trustedProxies, address] of [[["127.0.0.1"], "192.0.2.7"], [[], "127.0.0.1"]] as const) {
+  for (const [trustedProxies, address] of [[["127.0.0.1"], "192.0.2.7"], [["10.0.0.1"], "127.0.0.1"]] as const) {
     await using hub = await serveHub(bus, { port: 0, dashboard: false, trustedProxies, tokens });
     const list = async (token: string): Promise<readonly ConnectionStatus[]> => {
       const headers = { authorization: `Bearer ${token}` };
@@ -95,7 +95,7 @@ Deno.test("a hub lists the addresses of its clients to those that may do everyth
 
 Deno.test("without tokens, a hub lists the addresses only to clients on its machine", async () => {
   await using bus = new MemoryBus();
-  await using hub = await serveHub(bus, { port: 0, dashboard: false, trustedProxies: ["127.0.0.1"] });
+  await using hub = await serveHub(bus, { port: 0, dashboard: false, anonymous: true, trustedProxies: ["127.0.0.1"] });
   using peer = await RawWebSocket.connect(Number(new URL(hub.url).port), {
     headers: { "X-Forwarded-For": "192.0.2.7" },
   });
@@ -106,7 +106,7 @@ Deno.test("without tokens, a hub lists the addresses only to clients on its mach
   };
   assert.equal(await listed({}), "192.0.2.7");
   assert.equal(await listed({ "X-Forwarded-For": "192.0.2.8" }), undefined);
-  await assert.rejects(serveHub(bus, { trustedProxies: ["localhost"] }), {
+  await assert.rejects(serveHub(bus, { anonymous: true, trustedProxies: ["localhost"] }), {
     message: 'cannot trust the proxy "localhost": pass an IP address, or a range such as 10.0.0.0/8',
   });
 });
@@ -114,7 +114,12 @@ Deno.test("without tokens, a hub lists the addresses only to clients on its mach
 Deno.test("a client over a socket in the file system has no address, even if it sends one", async () => {
   using directory = temporaryDirectory();
   await using bus = new MemoryBus();
-  await using hub = await serveHub(bus, { port: 0, dashboard: false, trustedProxies: ["0.0.0.0/0", "::/0"] });
+  await using hub = await serveHub(bus, {
+    port: 0,
+    dashboard: false,
+    anonymous: true,
+    trustedProxies: ["0.0.0.0/0", "::/0"],
+  });
   using listener = Deno.listen({ transport: "unix", path: `${directory.path}/hub` });
   using client = await Deno.connect({ transport: "unix", path: `${directory.path}/hub` });
   hub.accept(await listener.accept());
@@ -135,7 +140,7 @@ Deno.test("ollie hub refuses a proxy that is not an address", async () => {
 
 Deno.test("a hub without tokens lists the addresses of workers only to a client on its machine", async () => {
   await using bus = new MemoryBus();
-  await using hub = await serveHub(bus, { port: 0, dashboard: false, trustedProxies: ["127.0.0.1"] });
+  await using hub = await serveHub(bus, { port: 0, dashboard: false, anonymous: true, trustedProxies: ["127.0.0.1"] });
   await using jobs = bus.work("g", "a", { address: "192.0.2.1" });
   await jobs.ready;
   for (const [client, address] of [["127.0.0.1", "192.0.2.1"], ["192.0.2.7", undefined]] as const) {

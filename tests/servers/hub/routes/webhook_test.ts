@@ -28,7 +28,7 @@ type Fields = Record<string, string>;
 type Body = string | Uint8Array<ArrayBuffer>;
 
 /** Serves a directory with {@linkcode TOKENS}. Its clock can be set forward. */
-async function served(transport?: HubTransport) {
+async function served(transport: HubTransport = "deno") {
   const cleanup = new AsyncDisposableStack();
   const { path } = cleanup.use(temporaryDirectory());
   const clock = { aheadMs: 0 };
@@ -36,7 +36,8 @@ async function served(transport?: HubTransport) {
   const logged: string[] = [];
   const log = (line: string) => void logged.push(line);
   const tokens = await Tokens.parse(TOKENS);
-  const hub = cleanup.use(await serveHub(bus, { port: 0, transport, tokens, dashboard: false, log, onRefused: log }));
+  const options = { port: 0, transport, tokens, trustedProxies: ["127.0.0.1"], dashboard: false, log, onRefused: log };
+  const hub = cleanup.use(await serveHub(bus, options));
   const post = async (target: string, headers: Fields = {}, body: Body = "1") => {
     const response = await fetch(`${hub.url}${target}`, { method: "POST", headers, body });
     return { status: response.status, text: await response.text(), headers: response.headers };
