@@ -8,7 +8,7 @@ import { waitAtMost } from "../../platform/async/timers.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { MAX_TIMER_MS } from "../../platform/time/clock.ts";
 import type { EventHeaders, EventParts } from "../event/event.ts";
-import { REPLY_PREFIX } from "../event/topic.ts";
+import { REPLY_PREFIX, TopicError } from "../event/topic.ts";
 import type { Bus, RequestOptions } from "./bus.ts";
 import { generateIdentity } from "./identity.ts";
 import { REJECT_ON_LOSS } from "./subscription/subscription.ts";
@@ -110,7 +110,7 @@ export async function request<Topic, Payload, Answer extends Pick<EventParts, "h
  * Answers a request.
  *
  * @param bus the bus or the `Spoke` that has received the request
- * @param event the request; an event without a {@linkcode REPLY_TO} that begins with `reply.` gets no answer
+ * @param event the request; an event without a valid {@linkcode REPLY_TO} that begins with `reply.` gets no answer
  * @param payload the answer
  * @param error why there is none, if the request has failed
  * @returns whether the event asked for an answer
@@ -139,7 +139,13 @@ export async function reply<Payload>(
   // A header takes no control characters, and no spaces at its ends.
   // deno-lint-ignore no-control-regex
   const reason = error?.replace(/[\0-\x1f\x7f]+/g, " ").slice(0, MAX_REASON_LENGTH).toWellFormed().trim();
-  await bus.publish(topic, payload, reason === undefined ? {} : { headers: { [REPLY_ERROR]: reason } });
+  try {
+    await bus.publish(topic, payload, reason === undefined ? {} : { headers: { [REPLY_ERROR]: reason } });
+  } catch (error) {
+    // A requester can write any text as the topic, and must not be able to stop the responder.
+    if (error instanceof TopicError) return false;
+    throw error;
+  }
   return true;
 }
 

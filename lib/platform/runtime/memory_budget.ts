@@ -214,6 +214,10 @@ export interface QuotaOptions<Client> {
   readonly clients: () => Iterable<Client>;
   /** Returns how much a client holds. */
   readonly measureUsage: (client: Client) => number;
+  /** Returns the same object for all clients that count together. Any other client is a user of its own. */
+  readonly findUser?: (client: Client) => object | undefined;
+  /** Returns the maximum that the user of a client holds, unless it has only one client. */
+  readonly findUserMax?: (client: Client) => number | undefined;
   /** Closes the connection of a client and drops what it holds. */
   readonly drop: (client: Client) => void;
 }
@@ -230,23 +234,31 @@ export class Quota<Client> {
   }
 
   /**
-   * Records that a client holds more. If all hold too much, drops the client that holds the most. So clients that hold
-   * little are unaffected.
+   * Records that a client holds more. If all hold too much, drops the largest client of the user that holds the most.
+   * So users that hold little are unaffected.
    *
    * @param amount how much more
    */
   add(amount: number): void {
-    const { max, clients, measureUsage, drop } = this.#options;
+    const { max, clients, measureUsage, findUser, findUserMax, drop } = this.#options;
     this.#addedSinceCheck += amount;
     if (this.#addedSinceCheck < max / 100) return;
     this.#addedSinceCheck = 0;
-    const all = [...clients()];
-    let total = all.reduce((sum, client) => sum + measureUsage(client), 0);
-    if (total <= max) return;
-    for (const { owner, held } of sortByUsage(all, measureUsage)) {
+    const heldByUser = new Map<unknown, number>();
+    let total = 0;
+    const holders = [...clients()].filter((client) => measureUsage(client) > 0);
+    // A client ranks by the amount that its user still holds without its larger clients.
+    const ranked = sortByUsage(holders, measureUsage).reverse().map(({ owner, held }) => {
+      const user = findUser?.(owner) ?? owner;
+      const rank = held + (heldByUser.get(user) ?? 0);
+      heldByUser.set(user, rank);
+      total += held;
+      return { owner, held, rank };
+    });
+    for (const { owner, held, rank } of ranked.sort((a, b) => a.rank - b.rank).reverse()) {
+      if (total <= max && rank <= Math.max(held, findUserMax?.(owner) ?? Infinity)) continue;
       drop(owner);
       total -= held;
-      if (total <= max) return;
     }
   }
 }

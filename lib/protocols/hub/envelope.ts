@@ -191,7 +191,11 @@ function parseRef(ref: unknown): unknown {
   if (!isPortableJson(text)) {
     throw new EnvelopeError('"ref" is JSON that strict parsers refuse; use a number or a text');
   }
-  return ref instanceof JsonText ? parseJson(text) : ref;
+  const value = ref instanceof JsonText ? parseJson(text) : ref;
+  if (typeof value !== "object" || value === null) return value;
+  // As objects, a `ref` can take twenty times the memory of its JSON. `text` may be a slice that keeps its frame alive.
+  const json = JSON.stringify(value);
+  return { toJSON: () => parseJson(json) };
 }
 
 /** Whether an envelope is a control message, not an event. */

@@ -71,6 +71,12 @@ export interface ClientEvent {
   readonly options: PublishOptions;
 }
 
+/** A name with limits. It is the same object for all connections of the name. */
+export interface LimitedUser {
+  /** Maximum number of filters of those connections together. */
+  readonly maxFilters: number;
+}
+
 /** A name has met a limit. Over HTTP, the status is 429. */
 export class LimitError extends BusError {
   readonly retryAfterMs: number;
@@ -92,6 +98,10 @@ const LIMITS = {
 
 const BURST_MS = 5000;
 
+/** Otherwise 100 WebSockets with 10,000 filters each would take the whole quota of a hub. */
+const MEAN_FILTERS_PER_CONNECTION = 500;
+const DEFAULT_CONNECTIONS = 100;
+
 /** The server cannot know when a connection or a schedule will end. */
 const RETRY_AFTER_MS = 5000;
 
@@ -99,7 +109,7 @@ const RETRY_AFTER_MS = 5000;
 const SWEEP_INTERVAL_MS = 60_000;
 
 /** The resources that one name uses. */
-class Usage {
+class Usage implements LimitedUser {
   readonly name: string;
   readonly limits: Required<ClientLimits>;
   /** Two token buckets, each as the time at which it is full again (GCRA). */
@@ -143,6 +153,10 @@ class Usage {
     this.schedules = new Map(own.map(({ id, size = 0 }) => [id, size]));
   }
 
+  get maxFilters(): number {
+    return MEAN_FILTERS_PER_CONNECTION * Math.max(DEFAULT_CONNECTIONS, this.limits.connections);
+  }
+
   get isIdle(): boolean {
     const { events, bytes } = this.refilledAt;
     return this.connections === 0 && this.scheduleMutex === undefined && Math.max(events, bytes) < performance.now();
@@ -181,7 +195,7 @@ export class ClientLimiter {
    */
   constructor(options: ClientLimiterOptions = {}) {
     const { names = {}, maxConnections = Infinity, log = () => {} } = options;
-    const connections = Math.min(100, Math.ceil(maxConnections / 4));
+    const connections = Math.min(DEFAULT_CONNECTIONS, Math.ceil(maxConnections / 4));
     const defaults = { events: 1000, bytes: 1024 * 1024, connections, schedules: 100, scheduledBytes: 1024 * 1024 };
     this.#defaults = resolveLimits(options, defaults);
     this.#limitsByName = new Map(
@@ -227,6 +241,11 @@ export class ClientLimiter {
     const usage = this.#findUsage(access);
     if (usage === undefined || usage.connections < usage.limits.connections) return;
     throw new LimitError(`cannot connect: ${this.#recordHit(usage, "connections", "close one")}`, RETRY_AFTER_MS);
+  }
+
+  /** Returns the user that a client counts for in a server's quotas; `undefined` if it has no limits. */
+  findUser(access: Access | undefined): LimitedUser | undefined {
+    return this.#findUsage(access);
   }
 
   /** Counts a connection, until the first call of the returned function. */

@@ -32,6 +32,8 @@ export interface HubContext {
   readonly limits: HubLimits;
   /** Limits of each name. */
   readonly limiter: ClientLimiter;
+  /** For each producer whose events wait for its rate, a function that drops them and closes their connection. */
+  readonly throttledProducers: Map<string, () => void>;
   /** The counters of the hub. */
   readonly counters: HubCounters;
   /** Latency from publication to delivery. */

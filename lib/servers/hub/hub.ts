@@ -30,7 +30,7 @@ import { computeBackoffMs, waitAtMost } from "../../platform/async/timers.ts";
 import { measureUtf8 } from "../../platform/encoding/bytes.ts";
 import { createDropLog } from "../../platform/network/drop_log.ts";
 import { Quota, WriteBudget } from "../../platform/runtime/memory_budget.ts";
-import { BATCH_PROTOCOL, CLOSE_UNAUTHORIZED, PLAIN_PROTOCOL } from "../../protocols/hub/subprotocols.ts";
+import { BATCH_PROTOCOL, PLAIN_PROTOCOL } from "../../protocols/hub/subprotocols.ts";
 import type { Access } from "../auth/access.ts";
 import { ClientLimiter } from "../auth/limiter.ts";
 import type { ConnectionStatus } from "../shared/connection_status.ts";
@@ -119,6 +119,7 @@ export class Hub {
       logDrop: createDropLog(options.log),
       limits: { maxQueueBytes, maxMessageBytes, maxSubscriptions },
       limiter: options.limiter ?? new ClientLimiter({ log: options.log }),
+      throttledProducers: new Map(),
       counters: new HubCounters(),
       deliveryLatency: new LatencyHistogram(),
       scheduler: new Scheduler({
@@ -134,6 +135,7 @@ export class Hub {
         max: MAX_INBOUND_BYTES,
         clients: () => [...this.#clients.values(), ...this.#drainingClients],
         measureUsage: ({ pendingBytes }) => pendingBytes,
+        findUser: ({ user }) => user,
         drop: (client) => client.dropMessages(),
       }),
       frameCache: new FrameCache(),
@@ -235,9 +237,21 @@ export class Hub {
     access: Access | undefined,
     reason = "the token is not valid any more",
   ): Promise<void> {
-    const client = this.#clients.get(socket);
-    if (access === undefined) client?.session.close(CLOSE_UNAUTHORIZED, reason);
+    const client = this.#findClient(socket);
+    if (access === undefined) client?.revokeAccess(reason);
     else await client?.changeAccess(access);
+  }
+
+  /**
+   * Resolves when the bus has taken or refused the events of a socket that has closed. Until then,
+   * {@linkcode Hub.changeAccess} still applies to those that wait for the client's rate.
+   */
+  async waitUntilPublished(socket: HubSocket): Promise<void> {
+    await this.#findClient(socket)?.waitUntilPublished();
+  }
+
+  #findClient(socket: HubSocket): ClientRequests | undefined {
+    return this.#clients.get(socket) ?? this.#drainingClients.values().find(({ session }) => session.socket === socket);
   }
 
   /**

@@ -5,6 +5,7 @@
  * @module
  */
 import { Quota } from "../../platform/runtime/memory_budget.ts";
+import type { LimitedUser } from "../auth/limiter.ts";
 
 /**
  * Maximum number of filters of all clients together. `Hub` raises it to a hundred times the maximum of one client, if
@@ -19,6 +20,8 @@ export const FILTER_QUOTA_REASON = "the clients of this hub have too many filter
 export interface FilterOwner {
   /** Number of its filters. */
   readonly filters: number;
+  /** Its user, if that has limits. */
+  readonly user?: LimitedUser;
   /** Closes its connection, which drops them. */
   dropFilters(): void;
 }
@@ -30,6 +33,13 @@ export class FilterQuota extends Quota<FilterOwner> {
    * @param owners returns all clients
    */
   constructor(max: number, owners: () => Iterable<FilterOwner>) {
-    super({ max, clients: owners, measureUsage: ({ filters }) => filters, drop: (owner) => owner.dropFilters() });
+    super({
+      max,
+      clients: owners,
+      measureUsage: ({ filters }) => filters,
+      findUser: ({ user }) => user,
+      findUserMax: ({ user }) => user?.maxFilters,
+      drop: (owner) => owner.dropFilters(),
+    });
   }
 }

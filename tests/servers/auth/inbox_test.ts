@@ -174,3 +174,13 @@ Deno.test("a batch loses only the line whose answer would go to another client",
   const [, answers] = await ask(`${hub.url}/pub`, { method: "POST", headers, body });
   assert.deepEqual(answers.trim().split("\n").map((line) => JSON.parse(line).code), ["forbidden", undefined]);
 });
+
+Deno.test("a request with an invalid topic for its answer does not make the responder throw", async () => {
+  await using hub = await startHub();
+  const [eve, service] = [hub.connect("eve-t0ken"), hub.connect("service-t0ken")];
+  await using requests = service.subscribe("double");
+  await requests.ready;
+  await eve.publish("double", "21", { headers: { "reply-to": `${await eve.inbox()}.*` } });
+  const [request] = await take(requests, 1);
+  assert.equal(await reply(service, request, "42"), false);
+});

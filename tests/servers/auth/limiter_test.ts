@@ -6,6 +6,7 @@ import { serveMqtt } from "../../../lib/servers/mqtt/mod.ts";
 import { serveNtfy } from "../../../lib/servers/ntfy/mod.ts";
 import { openBus } from "../../../mod.ts";
 import { until } from "../../support/deadline.ts";
+import { measuredBy } from "../../support/garbage.ts";
 import { ollie } from "../../support/ollie.ts";
 import { storedTexts, takeTexts } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -176,4 +177,85 @@ Deno.test("ollie hub takes --limit for all names and for one, and no name gets a
   for (const stream of streams) await stream.body?.cancel();
   assert.deepEqual([...responses, ...streams].map(({ status }) => status), [201, 429, 201, 201, 200, 429, 200, 429]);
   assert.match((await ollie(["hub", "--tokens", tokens, "--limit", "event=1"])).stderr, /takes limits such as events=/);
+});
+
+/** Sends messages on a new WebSocket. Resolves once the hub has handled them, or has closed it. */
+async function sendMessages(url: string, token: string, messages: readonly object[]): Promise<WebSocket> {
+  const socket = new WebSocket(url.replace("http", "ws"), [`ollie.token.${token}`]);
+  await new Promise((resolve) => socket.onopen = resolve);
+  for (const message of [...messages, { type: "__ping", payload: null }]) socket.send(JSON.stringify(message));
+  await new Promise((resolve) => {
+    socket.onmessage = ({ data }) => data.includes("__pong") && resolve(data);
+    socket.onclose = resolve;
+  });
+  return socket;
+}
+
+function untilClosed(...sockets: readonly WebSocket[]) {
+  return until("closed sockets", () => sockets.every(({ readyState }) => readyState === WebSocket.CLOSED));
+}
+
+for (const [change, line] of [["is revoked", ""], ["loses the topic", "eve eve pub=other"]]) {
+  Deno.test(`a hub drops the throttled events of a client that has left when its token ${change}`, async () => {
+    await using served = await serve({ bytes: 1 });
+    for (const token of ["eve", "ann"]) {
+      const events = [LONG_TEXT, token].map((payload) => ({ type: "chat", payload }));
+      const socket = await sendMessages(served.hub.url, token, events);
+      socket.close();
+      await untilClosed(socket);
+    }
+    await until("no connection", () => served.hub.hub.stats.connections === 0);
+    await using events = served.bus.subscribe("chat");
+    await served.hub.changeTokens(await Tokens.parse(`ann ann ${RIGHTS}\n${line}`));
+    await served.hub.close();
+    await served.bus.publish("chat", "end");
+    assert.deepEqual(await takeTexts(events, 2), ["ann", "end"]);
+  });
+}
+
+Deno.test("a throttled producer that reconnects replaces its own queue, and that of no other user", async () => {
+  await using served = await serve({ bytes: 1 });
+  for (const token of ["eve", "ann"]) await post(`${served.hub.url}/pub/chat`, token, LONG_TEXT);
+  await using events = served.bus.subscribe("chat");
+  const sockets = [];
+  for (const token of ["ann", "eve", "eve"]) {
+    const event = { type: "chat", payload: token, producer: { id: "p", sequence: 0, oldest: 0 }, ref: 1 };
+    sockets.push(await sendMessages(served.hub.url, token, [event]));
+  }
+  await served.hub.close();
+  await untilClosed(...sockets);
+  await served.bus.publish("chat", "end");
+  assert.deepEqual(await takeTexts(events, 3), ["ann", "eve", "end"]);
+});
+
+Deno.test("a name cannot multiply its filters by its connections", async () => {
+  await using served = await serve({});
+  const sockets = [];
+  for (const token of ["ann", ...Array(8).fill("eve")]) {
+    const topic = Array.from({ length: 10_000 }, (_, index) => `direct:${token}.${index}`);
+    sockets.push(await sendMessages(served.hub.url, token, [{ type: "__subscribe", payload: { topic } }]));
+  }
+  const names = served.hub.hub.connections.map(({ name }) => name);
+  await served.hub.close();
+  await untilClosed(...sockets);
+  // The quota counts before it adds the filters of a request.
+  assert.deepEqual(names, ["ann", ...Array(6).fill("eve")]);
+});
+
+Deno.test("a waiting event keeps neither its batch nor the objects of its ref in memory", async () => {
+  const bytesPerEvent = await measuredBy(`
+    import { Access, ClientLimiter } from ${JSON.stringify(import.meta.resolve("../../../lib/servers/hub/mod.ts"))};
+    const hub = new Hub(new MemoryBus(), { limiter: new ClientLimiter({ events: 0.01 }) });
+    await hub.ready;
+    const socket = { send() {}, close() {}, bufferedAmount: 0, readyState: 1 };
+    hub.addConnection(socket, { access: new Access({ name: "eve" }) });
+    const event = '{"type":"chat","payload":1.00000000000000000000,"ref":${JSON.stringify(Array(330).fill({}))}}';
+    const before = await heldBytes();
+    for (let index = 0; index < 1000; index++) {
+      const padding = JSON.stringify({ type: "__accept", payload: "x".repeat(30_000) + index });
+      hub.receive(socket, ["", event, padding].join("\\x1e"));
+    }
+    console.log(Math.round((await heldBytes() - before) / 1000));
+    Deno.exit();`);
+  assert(bytesPerEvent < 4000, `${bytesPerEvent} bytes`);
 });

@@ -43,3 +43,11 @@ Deno.test("if all event streams have more than a million filters, the one with t
   for (let i = 0; i < 2; i++) open(10_000);
   assert.deepEqual(ended, [20_000]);
 });
+
+Deno.test("a user who fills the quota with small clients loses those, and a larger client of another stays", () => {
+  const closed: string[] = [];
+  const eve = { filters: 100, user: { maxFilters: Infinity }, dropFilters: () => closed.push("eve") };
+  const ann = { filters: 300, dropFilters: () => closed.push("ann") };
+  new FilterQuota(1000, () => [ann, ...Array.from({ length: 9 }, () => ({ ...eve }))]).add(100);
+  assert.deepEqual(closed, ["eve", "eve"]);
+});

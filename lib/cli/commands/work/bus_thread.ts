@@ -9,7 +9,6 @@ import type { Bus } from "../../../core/bus/bus.ts";
 import { deriveIdentity } from "../../../core/bus/identity.ts";
 import { reply } from "../../../core/bus/request.ts";
 import type { EventParts } from "../../../core/event/event.ts";
-import { TopicError } from "../../../core/event/topic.ts";
 import { isAnswer, type Job, type JobAction, type JobAnswer } from "../../../core/work/job.ts";
 import { sleep } from "../../../platform/async/timers.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
@@ -151,8 +150,6 @@ async function sendReply(bus: Bus, job: Job, { answer, reply: response }: Handle
   try {
     if (response !== undefined) await reply(bus, job, response.payload, response.error);
   } catch (error) {
-    // A publisher can write any text as the topic of the answer.
-    if (error instanceof TopicError) return answer;
     if (!(error instanceof BusError)) throw error;
     return { type: "retry", reason: error.message };
   }

@@ -401,7 +401,7 @@ export class HubServer {
       (changed, reason) => this.hub.changeAccess(socket, changed, reason),
     );
     this.hub.addConnection(socket, { ...options, renewToken });
-    socket.addEventListener?.("close", stop);
+    socket.addEventListener?.("close", () => this.hub.waitUntilPublished(socket).then(stop));
   }
 
   #checkConnectionLimit(): void {

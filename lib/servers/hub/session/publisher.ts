@@ -13,6 +13,8 @@ import { sleep } from "../../../platform/async/timers.ts";
 import { RefusedEventError } from "../../../platform/errors/bus_error.ts";
 import { toErrorCode } from "../../../platform/errors/error_code.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
+import { scopeDeduplicationId } from "../../auth/access.ts";
+import { checkMaySchedule } from "../../auth/client_access.ts";
 import { type ClientEvent, measureEvent } from "../../auth/limiter.ts";
 import type { HubContext } from "../context.ts";
 import type { FanOut } from "../delivery/fan_out.ts";
@@ -47,6 +49,9 @@ export class ClientPublisher {
   #draining: Promise<void> | undefined;
   /** Exists once the client has had to wait for its rate. Aborting it ends that for good. */
   #throttle: AbortController | undefined;
+  #producerId: string | undefined;
+  /** Whether the client has several producers, as a relay has. Not all of them may send their events again. */
+  #hasOtherProducers = false;
 
   /**
    * @param session the session of the client, which receives the answers
@@ -93,18 +98,37 @@ export class ClientPublisher {
     this.#throttle.abort();
   }
 
+  /**
+   * Records the client's producer, and takes it over from a throttled earlier connection. The client sends the queue of
+   * that again. Both would share the rate, and a bus without deduplication would have each event twice.
+   */
+  claimProducer(id: string): void {
+    const { access } = this.#session;
+    if (access?.mayDoEverything !== false) return;
+    const scopedId = scopeDeduplicationId(access, id);
+    if (this.#producerId === undefined) this.#context.throttledProducers.get(scopedId)?.();
+    this.#producerId ??= scopedId;
+    this.#hasOtherProducers ||= scopedId !== this.#producerId;
+  }
+
   /** Publishes an event as soon as the client's limits allow it, and the bus has capacity. */
   publish(event: QueuedEvent): void {
     this.#bytes += event.bytes;
     this.#context.messageQuota.add(event.bytes);
-    if (this.#draining !== undefined) return void this.#queue.push(event);
+    if (this.#draining !== undefined) return this.#enqueue(event);
     const delayMs = this.#reserve(event);
     if (delayMs === 0 && this.#fanOut.backpressure === undefined && !this.#mustCountSchedules(event)) {
       this.#publishNow(event);
     } else {
-      this.#queue.push(event);
+      this.#enqueue(event);
       this.#draining = this.#drainQueue(delayMs);
     }
+  }
+
+  #enqueue(event: QueuedEvent): void {
+    // A short text may be a slice that keeps its whole batch in memory, so a queue that can last has copies.
+    const mustCopy = this.#session.access?.mayDoEverything === false && typeof event.payload === "string";
+    this.#queue.push(mustCopy ? { ...event, payload: JSON.parse(JSON.stringify(event.payload)) } : event);
   }
 
   #reserve({ payload, options }: QueuedEvent): number {
@@ -118,8 +142,17 @@ export class ClientPublisher {
 
   /** @param delayMs is the result of the first event's reservation */
   async #drainQueue(delayMs: number): Promise<void> {
+    const { throttledProducers } = this.#context;
+    const supersede = () => {
+      if (this.#hasOtherProducers) return;
+      this.dropThrottled();
+      this.#session.close(1013, "the client has another connection with this producer");
+    };
     while (this.#queue.size > 0) {
-      if (delayMs > 0) await sleep(delayMs, (this.#throttle ??= new AbortController()).signal);
+      if (delayMs > 0) {
+        if (this.#producerId !== undefined) throttledProducers.set(this.#producerId, supersede);
+        await sleep(delayMs, (this.#throttle ??= new AbortController()).signal);
+      }
       for (let backpressure; (backpressure = this.#fanOut.backpressure) !== undefined;) await backpressure;
       const next = this.#queue.shift();
       if (next === undefined) break;
@@ -129,7 +162,20 @@ export class ClientPublisher {
       await (isTimeSliceOver() ? yieldToEventLoop() : undefined);
       if (this.#queue.first !== undefined) delayMs = this.#reserve(this.#queue.first);
     }
+    if (this.#producerId !== undefined && throttledProducers.get(this.#producerId) === supersede) {
+      throttledProducers.delete(this.#producerId);
+    }
     this.#draining = undefined;
+  }
+
+  /** An event can wait for hours, in which the token may lose its topic. */
+  #recheckAccess({ topic, options }: QueuedEvent): void {
+    const { access } = this.#session;
+    checkMaySchedule(access, topic, options);
+    if (access?.mayPublish(topic) !== false) return;
+    throw new RefusedEventError(`${access.name} may not publish ${JSON.stringify(topic)} any more`, {
+      code: "forbidden",
+    });
   }
 
   #waitForInFlight(): Promise<void> {
@@ -142,6 +188,7 @@ export class ClientPublisher {
     const submit = follows === undefined ? undefined : this.#chain.publish.bind(this.#chain, ref, follows);
     this.#inFlightCount++;
     try {
+      if (this.#throttle !== undefined) this.#recheckAccess(event);
       const { limiter, bus } = this.#context;
       const publish = () => this.#fanOut.publish(topic, payload, options, submit);
       const { id, time } = await limiter.limitSchedules(this.#session.access, bus, event, publish);

@@ -45,6 +45,7 @@ import { CLOSE_UNAUTHORIZED } from "../../../protocols/hub/subprotocols.ts";
 import { hasFoundingForm, parseSubscribe, parseTopic } from "../../../protocols/hub/subscribe_request.ts";
 import { type Access, scopeDeduplicationId } from "../../auth/access.ts";
 import { checkMaySchedule } from "../../auth/client_access.ts";
+import type { LimitedUser } from "../../auth/limiter.ts";
 import { setPublisherHeader } from "../../auth/publisher_header.ts";
 import { type ConnectionStatus, truncateFilterList } from "../../shared/connection_status.ts";
 import { FILTER_QUOTA_REASON, type FilterOwner } from "../../shared/filter_quota.ts";
@@ -69,6 +70,9 @@ export interface ClientRequestsOptions extends Pick<AddConnectionOptions, "renew
   /** Resolves when messages may be handled; `undefined` means at once. */
   readonly started: Promise<void> | undefined;
 }
+
+/** Approximate memory of a header besides its text, in bytes. */
+const HEADER_OVERHEAD_BYTES = 128;
 
 const strictUtf8 = new TextDecoder("utf-8", { fatal: true });
 
@@ -133,11 +137,19 @@ export class ClientRequests implements FilterOwner {
    */
   async changeAccess(access: Access): Promise<void> {
     this.session.access = access;
+    if (!this.session.isOpen) return;
     this.session.areFiltersAuthorized = false;
     this.#context.presence.recheckAccess(this.session);
     const task = this.#recheckAccess(access);
     const shouldContinue = () => this.session.isOpen && this.session.access === access;
     if (!runFewSteps(task)) await this.#context.longTasks.finish(task, shouldContinue);
+  }
+
+  /** Closes the connection, and drops the throttled events, also those of a client that has left. */
+  revokeAccess(reason: string): void {
+    this.session.close(CLOSE_UNAUTHORIZED, reason);
+    this.#clearQueue();
+    this.#publisher.dropThrottled();
   }
 
   *#recheckAccess(access: Access): SlicedTask {
@@ -170,6 +182,10 @@ export class ClientRequests implements FilterOwner {
   /** Number of its filters. */
   get filters(): number {
     return this.#subscriptions.count;
+  }
+
+  get user(): LimitedUser | undefined {
+    return this.#context.limiter.findUser(this.session.access);
   }
 
   /** Bytes of its messages that wait for the hub or the bus. */
@@ -439,13 +455,14 @@ export class ClientRequests implements FilterOwner {
     const originalTime = this.#mayLink && envelope.time !== undefined ? normalizeTime(envelope.time) : undefined;
     const { deduplicationId, producer } = this.#chooseDeduplication(envelope, originalTime !== undefined);
     const headers = setPublisherHeader(content.headers, this.session.access, this.#context.bus);
+    if (envelope.producer !== undefined) this.#publisher.claimProducer(envelope.producer.id);
     this.#publisher.publish({
       topic,
       payload: content.payload,
       options: { via, headers, time: originalTime, deduplicationId, producer, due, cron, timeZone: tz },
       follows: envelope.follows,
       ref,
-      bytes,
+      bytes: bytes + HEADER_OVERHEAD_BYTES * Object.keys(envelope.headers ?? {}).length,
     });
   }
 
