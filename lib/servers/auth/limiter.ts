@@ -98,6 +98,9 @@ const LIMITS = {
 
 const BURST_MS = 5000;
 
+/** Number of bodies of a name that a server reads and decodes at once. */
+const MAX_ACTIVE_UPLOADS = 4;
+
 /** Otherwise 100 WebSockets with 10,000 filters each would take the whole quota of a hub. */
 const MEAN_FILTERS_PER_CONNECTION = 500;
 const DEFAULT_CONNECTIONS = 100;
@@ -115,6 +118,8 @@ class Usage implements LimitedUser {
   /** Two token buckets, each as the time at which it is full again (GCRA). */
   readonly refilledAt = { events: 0, bytes: 0 };
   connections = 0;
+  uploads = 0;
+  uploadSlots: Semaphore | undefined;
   /** The sizes of its schedules by id. Some may have been published or cancelled since `listedAt`. */
   schedules: Map<string, number> | undefined;
   listedAt = 0;
@@ -159,7 +164,8 @@ class Usage implements LimitedUser {
 
   get isIdle(): boolean {
     const { events, bytes } = this.refilledAt;
-    return this.connections === 0 && this.scheduleMutex === undefined && Math.max(events, bytes) < performance.now();
+    return this.connections + this.uploads === 0 && this.scheduleMutex === undefined &&
+      Math.max(events, bytes) < performance.now();
   }
 }
 
@@ -256,6 +262,27 @@ export class ClientLimiter {
       if (usage !== undefined) usage.connections--;
       usage = undefined;
     };
+  }
+
+  /**
+   * Calls `read` for a large body, which takes memory and time before it can count towards a rate. A name has a few such
+   * uploads at once. Each further one waits, and counts as a connection.
+   *
+   * @throws {BusError} With `overloaded`, if the name has too many connections for that.
+   */
+  async limitUploads(access: Access | undefined, read: () => Promise<Uint8Array>): Promise<Uint8Array> {
+    const usage = this.#findUsage(access);
+    if (usage === undefined) return await read();
+    const mustWait = usage.uploads >= MAX_ACTIVE_UPLOADS;
+    if (mustWait) this.checkConnections(access);
+    const removeConnection = mustWait ? this.addConnection(access) : undefined;
+    usage.uploads++;
+    try {
+      return await (usage.uploadSlots ??= new Semaphore(MAX_ACTIVE_UPLOADS)).run(read);
+    } finally {
+      usage.uploads--;
+      removeConnection?.();
+    }
   }
 
   /**

@@ -14,6 +14,8 @@ import { tryDecodeUtf8 } from "../../platform/encoding/bytes.ts";
 import { HttpError } from "../../platform/network/http_error.ts";
 import { errorMessage } from "../../platform/runtime/errors.ts";
 import { type MemoryBudget, ReassemblyBuffer } from "../../platform/runtime/memory_budget.ts";
+import type { Access } from "../auth/access.ts";
+import type { ClientLimiter } from "../auth/limiter.ts";
 import { SMALL_BODY_BYTES } from "./transports/transport.ts";
 
 /** Begins the name of a header that is only for the event: `ollie-header-NAME`. */
@@ -96,6 +98,8 @@ export interface BodyLimits {
   readonly maxBytes: number;
   /** The memory budget that incomplete bodies share. */
   readonly memory: MemoryBudget;
+  /** The limits of the clients. */
+  readonly limiter: ClientLimiter;
 }
 
 /**
@@ -105,7 +109,23 @@ export interface BodyLimits {
  * @param verify receives the body before it is decoded, and rejects to refuse it
  * @throws {HttpError} If it is too large before or after that, has another encoding, or does not arrive.
  */
-export async function readBody(
+export function readBody(
+  request: Request,
+  access: Access | undefined,
+  limits: BodyLimits,
+  verify?: (rawBody: Uint8Array) => Promise<void>,
+): Promise<Uint8Array> {
+  const read = () => readAndDecode(request, limits, verify);
+  return hasSmallBody(request) && !request.headers.has("content-encoding")
+    ? read()
+    : limits.limiter.limitUploads(access, read);
+}
+
+function hasSmallBody({ headers }: Request): boolean {
+  return Number(headers.get("content-length") ?? NaN) <= SMALL_BODY_BYTES && !headers.has("transfer-encoding");
+}
+
+async function readAndDecode(
   request: Request,
   limits: BodyLimits,
   verify?: (rawBody: Uint8Array) => Promise<void>,
@@ -141,7 +161,7 @@ async function readBytes(request: Request, { maxBytes, memory }: BodyLimits): Pr
   const createTruncationError = () => new HttpError(400, "the connection closed before the end of the body");
   const length = Number(request.headers.get("content-length") ?? NaN);
   if (length > maxBytes) throw createTooLargeError(maxBytes);
-  if (length <= SMALL_BODY_BYTES && !request.headers.has("transfer-encoding")) {
+  if (hasSmallBody(request)) {
     // This creates no stream, which is the most expensive part of a small request.
     const bytes = await request.bytes().catch(() => Promise.reject(createTruncationError()));
     // A middleware may have replaced the body, and kept the header.

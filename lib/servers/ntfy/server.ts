@@ -193,17 +193,15 @@ export class NtfyServer {
   /** Checks the token of a request, and then publishes its event. */
   async #handlePublish(request: Request, read: (body: Uint8Array) => NtfyEvent): Promise<Response> {
     const authRequest = this.#toBearerRequest(request);
-    await this.#access.authenticate(authRequest);
-    const limits = { maxBytes: this.#options.maxMessageBytes, memory: this.#memory };
-    const event = read(
-      await readBody(isUnifiedPush(new Parameters(request)) ? stripContentEncoding(request) : request, limits),
-    );
+    const initialAccess = await this.#access.authenticate(authRequest);
+    const { bus, limiter, maxMessageBytes: maxBytes } = this.#options;
+    const source = isUnifiedPush(new Parameters(request)) ? stripContentEncoding(request) : request;
+    const event = read(await readBody(source, initialAccess, { maxBytes, memory: this.#memory, limiter }));
     checkNtfyTopic(event.topic);
     // The permissions may have changed while the body arrived.
     const access = await this.#access.authenticate(authRequest);
     checkMayPublish(access, event.topic);
     checkMaySchedule(access, event.topic, event);
-    const { bus, limiter } = this.#options;
     limiter.admitEvents(access, 1, measureEvent(event.payload, event.headers));
     // A message is text. On a bus without headers it stays unmarked, since ntfy's clients would show the quotes.
     const marked = bus.capabilities.headers ? markText(tryDecodeUtf8(event.payload), event.headers) : event.headers;

@@ -132,6 +132,22 @@ Deno.test("the connections of a name count together, and a client waits for a fr
   await waiting;
 });
 
+Deno.test("the unfinished uploads of a name are limited, and hold up no other user", async () => {
+  await using served = await serve({ connections: 2 });
+  const url = `${served.hub.url}/pub/chat`;
+  const finish = Promise.withResolvers<void>();
+  async function* generateBody() {
+    yield new Uint8Array(1);
+    await finish.promise;
+  }
+  const uploads = Array.from({ length: 7 }, () => post(url, "eve", ReadableStream.from(generateBody())));
+  await served.untilLimited("connections");
+  assert.equal((await post(url, "ann", LONG_TEXT)).status, 201);
+  finish.resolve();
+  const results = await Promise.allSettled(uploads);
+  assert.equal(results.filter((result) => result.status === "fulfilled" && result.value.status === 201).length, 6);
+});
+
 for (const scheme of ["dir:", "sqlite:"]) {
   Deno.test(`pending schedules on ${scheme} count until they are cancelled, also after a restart`, async () => {
     using directory = temporaryDirectory();

@@ -66,7 +66,7 @@ export async function readPublishRequest(
   const contentType = request.headers.get("content-type") ?? "";
   const isStructured = isCloudEvent(contentType);
   let verifiedScheme: WebhookScheme | undefined;
-  const body = await readBody(request, options, async (sent) => {
+  const body = await readBody(request, initialAccess, options, async (sent) => {
     const access = await options.getCurrentAccess();
     if (access?.mustSign) verifiedScheme = await verifyWebhook(request.headers, sent, access.secrets);
   });

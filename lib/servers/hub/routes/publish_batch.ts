@@ -19,8 +19,9 @@ import { tryDecodeUtf8 } from "../../../platform/encoding/bytes.ts";
 import { parsePlainJson } from "../../../platform/encoding/json.ts";
 import { ERROR_CODE_HEADER } from "../../../platform/errors/error_code.ts";
 import { HttpError } from "../../../platform/network/http_error.ts";
+import type { Access } from "../../auth/access.ts";
 import { checkMayPublish, checkMaySchedule } from "../../auth/client_access.ts";
-import { type ClientLimiter, measureEvent } from "../../auth/limiter.ts";
+import { measureEvent } from "../../auth/limiter.ts";
 import { createUncachedResponse, toHttpError } from "../../http/app.ts";
 import {
   type BodyLimits,
@@ -38,8 +39,6 @@ const GROUP_EVENTS = 256;
 
 /** Options of {@linkcode publishBatch}. The limits are those of one event. */
 export interface BatchOptions extends ReadPublishOptions {
-  /** Admits or refuses a batch as a whole. */
-  readonly limiter: ClientLimiter;
   /** Counts bytes as waiting for the bus while `publish` runs. Rejects if too many wait. */
   readonly withReservation: (bytes: number, publish: () => Promise<Response>) => Promise<Response>;
   /** Publishes an event. Synchronous calls keep their order. */
@@ -74,7 +73,7 @@ export async function publishBatch(
   const { query, headers: { "Idempotency-Key": key } } = parseInput();
   const headers = toEventHeaders([...request.headers].filter(([name]) => name !== "content-type"));
   const defaults = { ...query, headers, deduplication_id: key };
-  const body = await readBatchBody(request, options);
+  const body = await readBatchBody(request, access, options);
   const lines = splitLines(body);
   // A batch has no signature, so it must not use up the rate of a webhook's sender.
   if (!access?.mustSign) {
@@ -114,10 +113,10 @@ async function publishLines(
   return response;
 }
 
-async function readBatchBody(request: Request, limits: BodyLimits): Promise<Uint8Array> {
+async function readBatchBody(request: Request, access: Access | undefined, limits: BodyLimits): Promise<Uint8Array> {
   const maxBytes = BATCH_SIZE_FACTOR * limits.maxBytes;
   try {
-    return await readBody(request, { ...limits, maxBytes });
+    return await readBody(request, access, { ...limits, maxBytes });
   } catch (error) {
     throw error instanceof HttpError && error.status === 413 ? createBatchLimitError(`${maxBytes} bytes`) : error;
   }

@@ -127,7 +127,7 @@ export class HubServer {
       { log },
     );
     const memory = new MemoryBudget(Math.max(MAX_PARTIAL_BODY_BYTES, MIN_PARTIAL_BODIES * maxMessageBytes));
-    this.#limits = { maxBytes: maxMessageBytes, memory };
+    this.#limits = { maxBytes: maxMessageBytes, memory, limiter };
     this.#workRoutes = new WorkRoutes(this.#limits, log);
     this.#groupMetrics = new GroupMetrics(bus, log);
     this.#addRoutes(app);
@@ -288,7 +288,6 @@ export class HubServer {
   #publishBatch(request: Request, parseInput: () => PublishInput): Promise<Response> {
     const response = publishBatch(request, parseInput, {
       ...this.#createReadOptions(request),
-      limiter: this.#access.limiter,
       withReservation: (bytes, publish) => this.#withReservation(bytes, publish),
       publish: (event) => this.#publishEvent(event),
       log: (message) => this.#options.log?.(message),

@@ -147,8 +147,8 @@ export class WorkRoutes {
   }
 
   /** Reads the body as text. That may take hours, in which the client may have lost the permission for the group. */
-  async #readText({ request, group, getCurrentAccess }: GroupRequest): Promise<string> {
-    const text = new TextDecoder().decode(await readBody(request, this.#limits));
+  async #readText({ request, access, group, getCurrentAccess }: GroupRequest): Promise<string> {
+    const text = new TextDecoder().decode(await readBody(request, access, this.#limits));
     checkMayWork(await getCurrentAccess(), group);
     return text;
   }

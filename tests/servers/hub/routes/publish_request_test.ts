@@ -5,6 +5,7 @@ import type { PublishOptions } from "../../../../lib/core/bus/bus.ts";
 import { MAX_PAYLOAD_BYTES } from "../../../../lib/core/event/limits.ts";
 import { yieldToEventLoop } from "../../../../lib/platform/async/event_loop.ts";
 import { MemoryBudget } from "../../../../lib/platform/runtime/memory_budget.ts";
+import { ClientLimiter } from "../../../../lib/servers/auth/limiter.ts";
 import { readBody } from "../../../../lib/servers/http/event_message.ts";
 import { createHubHandler, serveHub, Tokens } from "../../../../lib/servers/hub/mod.ts";
 import { MemoryBus } from "../../../../mod.ts";
@@ -116,8 +117,9 @@ Deno.test("a token must allow to publish the type of a CloudEvent", async () => 
 });
 
 Deno.test("a request is refused if other requests need the memory before its body is read", async () => {
-  const limits = { maxBytes: 100_000, memory: new MemoryBudget(150_000) };
-  const read = () => readBody(new Request("http://localhost/", { method: "POST", body: "x".repeat(100_000) }), limits);
+  const limits = { limiter: new ClientLimiter(), maxBytes: 100_000, memory: new MemoryBudget(150_000) };
+  const read = () =>
+    readBody(new Request("http://localhost/", { method: "POST", body: "x".repeat(100_000) }), undefined, limits);
   const [first, second] = await Promise.all([read().catch(({ status }) => status), read()]);
   assert.deepEqual([first, second.length], [503, 100_000]);
   await yieldToEventLoop();

@@ -8,6 +8,7 @@ import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
 import { yieldToEventLoop } from "../../../../lib/platform/async/event_loop.ts";
 import { ReadBuffer } from "../../../../lib/platform/network/byte_stream.ts";
 import { MemoryBudget } from "../../../../lib/platform/runtime/memory_budget.ts";
+import { ClientLimiter } from "../../../../lib/servers/auth/limiter.ts";
 import { type ConnectionHost, MqttConnection } from "../../../../lib/servers/mqtt/connection.ts";
 import { SharedFeeds } from "../../../../lib/servers/mqtt/feed.ts";
 import { serveMqtt, Tokens } from "../../../../lib/servers/mqtt/mod.ts";
@@ -77,6 +78,7 @@ function createHost(bus: MemoryBus, filters: FilterQuota): ConnectionHost {
     bus,
     capabilities: { hasRetained: false, hasHeaders: true, canResume: false },
     sessions: new Sessions(10),
+    limiter: new ClientLimiter(),
     sharedFeeds: new SharedFeeds(),
     memory: new MemoryBudget(10_000),
     preAuthMemory: new MemoryBudget(10_000),
