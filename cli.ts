@@ -6,6 +6,7 @@
 import { HelpRequest, UsageError } from "./lib/cli/errors.ts";
 import { checkEncoding, findClosestMatch, formatList, printHelp } from "./lib/cli/options/args.ts";
 import type { Subcommands } from "./lib/cli/options/command.ts";
+import { locateModule } from "./lib/platform/runtime/deno.ts";
 
 /**
  * All subcommands, in the order of the help and the manual.
@@ -102,7 +103,7 @@ const SPAWNING_SUBCOMMANDS: readonly (string | undefined)[] = ["work", "doctor"]
 
 /** Returns the URL of a module, by its path from this one. */
 function resolveModule(path: string): string {
-  return new URL(path, import.meta.url).href;
+  return locateModule(new URL(path, import.meta.url));
 }
 
 /**

@@ -39,8 +39,8 @@ prototype.prepare = function (sql) {
 // That base refuses a Unix socket among the network permissions of a worker.
 globalThis.Worker = class extends Worker {
   constructor(module, options) {
-    const { permissions } = options.deno;
-    permissions.net = permissions.net.filter((scope) => !scope.startsWith("unix:"));
+    const { permissions } = options.deno ?? {};
+    if (permissions) permissions.net = permissions.net.filter((scope) => !scope.startsWith("unix:"));
     super(module, options);
   }
 };

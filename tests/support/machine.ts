@@ -60,8 +60,8 @@ export class Machine implements Disposable {
   }
 
   /** Starts ollie as a user. */
-  start(user: User, args: string): Running {
-    return new Running(this.#command(user, `exec ollie ${args}`));
+  start(user: User, args: string, variables = ""): Running {
+    return new Running(this.#command(user, `${variables} exec ollie ${args}`));
   }
 
   [Symbol.dispose](): void {

@@ -8,7 +8,7 @@
  *
  * @module
  */
-import { getParentDirectory, ignoreNotFound } from "../../platform/files/paths.ts";
+import { getParentDirectory, ignoreNotFound, statLikelyMissing } from "../../platform/files/paths.ts";
 import { readRegularTextFile } from "../../platform/files/regular_file.ts";
 import { GROUP_WRITE, inheritPermissions, writeFileAtomically } from "../../platform/files/writer.ts";
 import { isOutOfDescriptors, tryOrUndefined } from "../../platform/runtime/errors.ts";
@@ -29,23 +29,19 @@ export class UntrustedFileError extends Error {
 }
 
 /**
- * Returns the name of a shared database. SQLite rolls back any `NAME-journal` that it finds, and a forged one makes it
- * remove any file. This name has 248 bytes, so no user can create that file, while `NAME-wal` still fits into 255.
- */
-export function padDatabaseName(stem: string): string {
-  return `${Deno.build.os === "windows" ? stem : stem.padEnd(245, "_")}.db`;
-}
-
-/**
  * Stats the database and its side files. A missing file yields `undefined`.
  *
  * @throws {UntrustedFileError} If one of them is not a plain file, or is a hard link to a protected file.
  */
 export function checkDatabaseFiles(path: string): (Deno.FileInfo | undefined)[] {
+  // SQLite would roll it back, and a forged one makes a thread that is not confined remove any file.
+  if (statLikelyMissing(`${path}-journal`) !== undefined) {
+    throw new UntrustedFileError(`${path}-journal is the journal of another program`);
+  }
   return DATABASE_SUFFIXES.map((suffix) => {
     const info = ignoreNotFound(() => Deno.lstatSync(path + suffix));
     if (info === undefined || (info.isFile && (!hasHardLinks(info) || isOpenToWriters(info, path)))) return info;
-    throw new UntrustedFileError(`${abbreviatePath(path + suffix)} is a link, or not a plain file`);
+    throw new UntrustedFileError(`${path + suffix} is a link, or not a plain file`);
   });
 }
 
@@ -105,10 +101,5 @@ export function resolveDatabasePath(directory: string, name: string): string {
 export function checkConnection<Connection extends Sqlite>(connection: Connection, path: string): Connection {
   if (Deno.build.os === "windows" || connection.path === path) return connection;
   connection.close();
-  throw new UntrustedFileError(`${abbreviatePath(path)} is behind a symbolic link`);
-}
-
-/** Replaces the padding in the path of a database by `*`, so that it fits into a message and a shell finds it. */
-export function abbreviatePath(path: string): string {
-  return path.replace(/_{200,}/g, "*");
+  throw new UntrustedFileError(`${path} is behind a symbolic link`);
 }

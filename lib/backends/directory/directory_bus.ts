@@ -35,7 +35,7 @@ import type { Jobs, WorkGroups, WorkOptions } from "../../core/work/work.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { toErrorCode } from "../../platform/errors/error_code.ts";
 import { ignoreNotFound } from "../../platform/files/paths.ts";
-import { resolveTrustedSymlink } from "../../platform/files/trusted_symlink.ts";
+import { resolveTrustedSymlink } from "../../platform/files/trust.ts";
 import { errorReason } from "../../platform/runtime/errors.ts";
 import type { Clock } from "../../platform/time/clock.ts";
 import { SharedEventCache } from "../store/event_cache.ts";

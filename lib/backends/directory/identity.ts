@@ -9,7 +9,8 @@ import { BusError } from "../../platform/errors/bus_error.ts";
 import { toErrorCode } from "../../platform/errors/error_code.ts";
 import { ignoreNotFound } from "../../platform/files/paths.ts";
 import { FileTooLargeError, readRegularTextFile } from "../../platform/files/regular_file.ts";
-import { createDirectories, inheritPermissions, writeFileAtomically } from "../../platform/files/writer.ts";
+import { createCheckedDirectories } from "../../platform/files/trust.ts";
+import { inheritPermissions, writeFileAtomically } from "../../platform/files/writer.ts";
 import { errorReason } from "../../platform/runtime/errors.ts";
 
 /** Maximum bytes of the file. Another user may have made it arbitrarily large. */
@@ -55,7 +56,7 @@ function readIdentityFile(path: string): string {
 
 /** Creates the file, unless another process does so at the same moment. Returns its content. */
 function createIdentityFile(busPath: string, path: string): string {
-  createDirectories(busPath);
+  createCheckedDirectories(busPath);
   try {
     writeFileAtomically(path, `${generateIdentity()}\n`, inheritPermissions(Deno.statSync(busPath), "file"), "create")
       .close();

@@ -7,8 +7,10 @@
  *
  * @module
  */
-import { getParentDirectory, ignoreNotFound } from "../../platform/files/paths.ts";
-import { createDirectories, createDirectory, inheritPermissions } from "../../platform/files/writer.ts";
+import { getParentDirectory, ignoreNotFound, statLikelyMissing } from "../../platform/files/paths.ts";
+import { isSharedDirectory } from "../../platform/files/regular_file.ts";
+import { caller, checkPath, createCheckedDirectories } from "../../platform/files/trust.ts";
+import { createDirectory, inheritPermissions } from "../../platform/files/writer.ts";
 
 /** A subdirectory of a bus, or `.` for the bus itself. Check a parent before its children. */
 export type Subdirectory =
@@ -39,12 +41,18 @@ const MAX_DIRECTORY_BYTES = 256 * 1024;
  */
 export const MTIME_GRANULARITY_MS = 2000;
 
+/** Maximum size of {@linkcode checkedDirectories}. */
+const MAX_CHECKED_DIRECTORIES = 1000;
+
+/** The directories whose paths were checked. A bus may appear late, or be removed and created by another user. */
+const checkedDirectories = new Set<string>();
+
 /**
  * Checks that a subdirectory of a bus is a real directory, and returns its metadata.
  *
  * @param subdirectory the path within the bus
  * @throws {Deno.errors.NotFound} If the subdirectory is missing.
- * @throws {Error} If it is a link or another kind of file.
+ * @throws {Error} If it is a link or another kind of file, or `checkPath` refuses the bus.
  */
 export function checkSubdirectory(busPath: string, subdirectory: Subdirectory): Deno.FileInfo {
   const path = `${busPath}/${subdirectory}`;
@@ -53,6 +61,14 @@ export function checkSubdirectory(busPath: string, subdirectory: Subdirectory): 
     throw new Error(`${path} is a symbolic link, which is not followed; link the bus's directory instead`);
   }
   if (!info.isDirectory) throw new Deno.errors.NotADirectory(`${path} is not a directory`);
+  const key = `${info.ino} ${info.uid} ${info.mode} ${path}`;
+  if (!caller.isConfined && !checkedDirectories.has(key)) {
+    checkPath(busPath);
+    // Only root refuses a subdirectory that others can change.
+    if (!caller.uid && (info.uid !== 0 || isSharedDirectory(info))) checkPath(path);
+    if (checkedDirectories.size >= MAX_CHECKED_DIRECTORIES) checkedDirectories.clear();
+    checkedDirectories.add(key);
+  }
   return info;
 }
 
@@ -79,7 +95,7 @@ export function ensureSubdirectory(busPath: string, subdirectory: Subdirectory):
   if (existing !== undefined) return existing;
   const path = `${busPath}/${subdirectory}`;
   try {
-    createDirectories(busPath);
+    createCheckedDirectories(busPath);
   } catch (error) {
     if (!(error instanceof Deno.errors.AlreadyExists)) throw error;
     throw new Error(`${path} is not a directory, or is behind a link without a target`);
@@ -102,16 +118,4 @@ export function isNameInUse(busPath: string, name: string): boolean {
 /** Returns the metadata of an event's file, if it is in `events/`. */
 export function statEvent(busPath: string, name: string): Deno.FileInfo | undefined {
   return statLikelyMissing(`${busPath}/events/${name}`);
-}
-
-/** Returns the metadata of a file that is often missing. It follows no link. */
-export function statLikelyMissing(path: string): Deno.FileInfo | undefined {
-  // For the stack of the expected error, Deno would parse a source map. That takes the executable over a millisecond.
-  const limit = Error.stackTraceLimit;
-  Error.stackTraceLimit = 0;
-  try {
-    return ignoreNotFound(() => Deno.lstatSync(path));
-  } finally {
-    Error.stackTraceLimit = limit;
-  }
 }

@@ -4,6 +4,7 @@
  * @module
  */
 import type { Backend } from "../../core/bus/backend.ts";
+import { locateModule } from "../../platform/runtime/deno.ts";
 
 /** A hub as a bus, over Iroh. */
 export const iroh: Backend = {
@@ -27,7 +28,7 @@ The executable has no library for Iroh: docs/reference/iroh.md shows where to pu
   async open(address) {
     // Only a program that opens such a bus loads `bus.ts`. If its name stood in the import, Deno and bundlers would
     // always load it.
-    const url = new URL("./bus.ts", import.meta.url).href;
+    const url = locateModule(new URL("./bus.ts", import.meta.url));
     const { openIrohBus }: typeof import("./bus.ts") = await import(url);
     return await openIrohBus(address);
   },

@@ -8,6 +8,7 @@
  */
 import process from "node:process";
 import { BusError } from "../../platform/errors/bus_error.ts";
+import { locateModule } from "../../platform/runtime/deno.ts";
 import { errorReason, formatMissingPermission } from "../../platform/runtime/errors.ts";
 
 /** The builds of the library. The keys are target triples. */
@@ -36,7 +37,7 @@ async function importLibrary(): Promise<IrohLibrary> {
   if (build === undefined) throw new BusError("unsupported", `cannot use Iroh: it has no library for ${target}`);
   try {
     // A computed specifier keeps the package out of the static module graph.
-    return await import(new URL("./package.ts", import.meta.url).href);
+    return await import(locateModule(new URL("./package.ts", import.meta.url)));
   } catch (error) {
     // The package reports each failure as a missing file.
     const isAllowed = Deno.permissions.querySync({ name: "ffi" }).state === "granted";

@@ -5,6 +5,7 @@
  */
 import type { Backend } from "../../core/bus/backend.ts";
 import { CA_OPTION } from "../../core/bus/ca_option.ts";
+import { locateModule } from "../../platform/runtime/deno.ts";
 import type { NatsOptions } from "./options.ts";
 
 /** NATS as a bus. */
@@ -61,7 +62,7 @@ Where ollie link copies from NATS to NATS, --stream, --create-stream and --nats-
   async open(address, options) {
     // `nats_bus.ts` brings packages, so only a program that opens such a bus loads it. If its name stood in the import,
     // Deno and bundlers would always load it.
-    const url = new URL("./nats_bus.ts", import.meta.url).href;
+    const url = locateModule(new URL("./nats_bus.ts", import.meta.url));
     const { NatsBus }: typeof import("./nats_bus.ts") = await import(url);
     return await NatsBus.open(address, options);
   },

@@ -5,6 +5,7 @@
  */
 import type { Backend } from "../../core/bus/backend.ts";
 import { CA_OPTION } from "../../core/bus/ca_option.ts";
+import { locateModule } from "../../platform/runtime/deno.ts";
 import type { RedisOptions } from "./options.ts";
 
 /** Redis as a bus. */
@@ -56,7 +57,7 @@ Yoga's event target.`,
   async open(address, options) {
     // `redis_bus.ts` brings a package, so only a program that opens such a bus loads it. If its name stood in the
     // import, Deno and bundlers would always load it.
-    const url = new URL("./redis_bus.ts", import.meta.url).href;
+    const url = locateModule(new URL("./redis_bus.ts", import.meta.url));
     const { RedisBus }: typeof import("./redis_bus.ts") = await import(url);
     return new RedisBus(address, options);
   },

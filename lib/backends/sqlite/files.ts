@@ -5,6 +5,7 @@
  * ```
  * FILE                the database
  * FILE-wal, FILE-shm  SQLite's write-ahead log, and its index
+ * FILE-journal        empty; takes the name in a directory such as /tmp
  * FILE-run/commit     changes after a commit of events, to wake the subscribers of other connections
  * FILE-run/failed     has a byte from an I/O error until the next checkpoint
  * FILE-run/lock       has a shared lock from each connection that may write
@@ -23,6 +24,7 @@ import { toErrorCode } from "../../platform/errors/error_code.ts";
 import { isOnNetworkFileSystem } from "../../platform/files/network_file_system.ts";
 import { getParentDirectory, ignoreNotFound } from "../../platform/files/paths.ts";
 import { NotRegularFileError, openRegularFile } from "../../platform/files/regular_file.ts";
+import { checkPath, resolveTrustedSymlink } from "../../platform/files/trust.ts";
 import {
   copyPermissions,
   createDirectory,
@@ -59,8 +61,12 @@ const FOREIGN_DATABASE_MESSAGE = "it is the database of another program; name an
  * @returns its path without symbolic links
  */
 export function prepareFiles(requestedPath: string, create: boolean): string {
+  resolveTrustedSymlink(requestedPath);
   if (create) createDatabase(requestedPath);
   const path = Deno.realPathSync(requestedPath);
+  // Another user may have taken the name since the first check.
+  checkPath(requestedPath);
+  checkPath(path);
   const file = Deno.lstatSync(path);
   if (!file.isFile) throw new NotRegularFileError(file);
   checkLocalFileSystem(path, file);
@@ -69,16 +75,25 @@ export function prepareFiles(requestedPath: string, create: boolean): string {
   checkMount(path);
   // SQLite would take an empty file for a new database, and delete its WAL.
   if (file.size === 0) throw new Error("the file is empty; restore it from a backup, or remove it to begin a new bus");
-  // A bus has no rollback journal. SQLite would roll back one that another user has forged.
-  const hasJournal = hasDenoPermission("read", `${path}-journal`) && lstatIfExists(`${path}-journal`) !== undefined;
-  if (hasJournal) throw new Error(`another program has left a journal; check and remove ${path}-journal`);
   // Without this file no connection is open, so closing a descriptor of the database releases no lock.
   if (lstatIfExists(`${path}-shm`) === undefined) checkHeader(path);
+  checkJournal(path, file);
   for (const suffix of ["-wal", "-shm"]) {
     createLockFile(path + suffix, copyPermissions(file));
     checkSideFile(path + suffix, file, "isFile");
   }
   return path;
+}
+
+/** A bus has no rollback journal. SQLite would roll back one that another user has forged, but ignores an empty one. */
+function checkJournal(path: string, database: Deno.FileInfo): void {
+  const [directory, journal] = [getParentDirectory(path), `${path}-journal`];
+  if (!hasDenoPermission("read", journal)) return;
+  const isSticky = hasDenoPermission("read", directory) && ((Deno.statSync(directory).mode ?? 0) & STICKY_BIT) !== 0;
+  if (isSticky) createLockFile(journal, copyPermissions(database));
+  const size = lstatIfExists(journal)?.size;
+  if (size) throw new Error(`another program has left a journal; check and remove ${journal}`);
+  if (isSticky || size === 0) checkSideFile(journal, database, "isFile");
 }
 
 /** Creates `FILE-run` with its content. */

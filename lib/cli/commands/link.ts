@@ -20,6 +20,7 @@ import { warnIfBusMissing } from "../options/missing_bus.ts";
 import { NO_SYNC_OPTION, parseSync } from "../options/sync.ts";
 import { logLine } from "../output/failure.ts";
 import { dropPermissionsExcept, listRequiredPermissions } from "../sandbox/permissions.ts";
+import { confineIfExposed, listWrittenFiles } from "../sandbox/written_files.ts";
 import { EXIT_INTERRUPTED, waitForSignal } from "../signals.ts";
 
 const options = {
@@ -79,6 +80,10 @@ export async function run(args: readonly string[]): Promise<number> {
   if (values.cursor === "") throw new UsageError("--cursor needs the name of a file");
   const sync = parseSync(values, locateBus(to));
   const [fromOptions, toOptions] = await readLinkOptions(from, to, backendFlags);
+  await confineIfExposed([
+    ...listWrittenFiles(from, { creates: true, cursor: values.cursor }),
+    ...listWrittenFiles(to, { creates: true }),
+  ]);
   const stop = new AbortController();
   const signalled = waitForSignal().then((signal) => stop.abort(signal));
   const getExitStatus = () => stop.signal.reason === "SIGINT" ? EXIT_INTERRUPTED : 0;

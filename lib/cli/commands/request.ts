@@ -66,7 +66,7 @@ export async function run(args: readonly string[]): Promise<number> {
   const { timeout = "30s" } = values;
   const timeoutMs = parseTimeout(timeout, "--timeout");
   const headers = parseHeaders(values.header);
-  const resolved = await resolveBus(address, backendFlags, { isOneShot: true });
+  const resolved = await resolveBus(address, backendFlags, { isOneShot: true, creates: true });
   await using bus = resolved.path === undefined ? resolved.bus : new DirectoryBus(resolved.path);
   dropPermissionsExcept(...resolved.permissions);
 

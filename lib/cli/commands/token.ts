@@ -19,6 +19,7 @@ import { logLine } from "../output/failure.ts";
 import { printResult } from "../output/stdout.ts";
 import { type Columns, formatAlignedTable, formatTsv } from "../output/terminal.ts";
 import { dropPermissionsExcept } from "../sandbox/permissions.ts";
+import { confineIfExposed } from "../sandbox/written_files.ts";
 
 const ACTIONS = {
   add: "create a token for NAME, and print it",
@@ -90,6 +91,7 @@ export async function run(args: readonly string[]): Promise<number> {
     throw new UsageError(`the options for permissions go with add, not ${action}`);
   }
   if (values.json && action !== "list") throw new UsageError(`--json goes with list, not ${action}`);
+  if (action !== "list") await confineIfExposed([{ kind: "tokens", path: file }]);
   dropPermissionsExcept("read", "write");
 
   if (action === "list") {

@@ -7,6 +7,7 @@
  * @module
  */
 import { resolveParentSegments } from "../../platform/files/paths.ts";
+import { locateModule } from "../../platform/runtime/deno.ts";
 import { HelpRequest, UsageError } from "../errors.ts";
 import type { Choices, Command, Option, OptionTable, OptionValues } from "./command.ts";
 
@@ -191,7 +192,7 @@ export async function printHelp(command: Command): Promise<number> {
   const { printResult } = await import("../output/stdout.ts");
   // Load the descriptions of all backends only for the help.
   const backends: typeof import("../../backends/registry.ts") = await import(
-    new URL("../../backends/registry.ts", import.meta.url).href
+    locateModule(new URL("../../backends/registry.ts", import.meta.url))
   );
   await printResult(`${formatCommandHelp(command, backends.BACKENDS, Deno.stdout)}\n`);
   return 0;

@@ -15,6 +15,7 @@ import { provideSqlite } from "../../platform/sqlite/sqlite.ts";
 import { disableWriterThread } from "../../platform/sqlite/writer_thread.ts";
 import { CommandError, UsageError } from "../errors.ts";
 import { listRequiredPermissions, type PermissionKind } from "../sandbox/permissions.ts";
+import { confineIfExposed, type FileUsage, listWrittenFiles } from "../sandbox/written_files.ts";
 import type { BackendFlags } from "./args.ts";
 import { type Command, isBusOperand, type OptionTable } from "./command.ts";
 import { readOptionalEnv } from "./environment.ts";
@@ -29,7 +30,7 @@ export type ResolvedBus =
   & ({ readonly path: string } | { readonly path?: undefined; readonly bus: Bus });
 
 /** How a subcommand uses its bus. */
-export interface ResolveBusOptions {
+export interface ResolveBusOptions extends FileUsage {
   /** Whether it fails if its server is unresponsive or unreachable, instead of waiting for it. `@default {false}` */
   readonly isOneShot?: boolean;
   /** Whether it publishes many events, so that their latency matters more than its start. `@default {false}` */
@@ -76,6 +77,7 @@ export async function resolveAnyBus(
   const options = await readBusOptions(address, backendFlags);
   const permissions = listRequiredPermissions(await findBackend(address).access(address));
   const { path, database } = locateBus(address);
+  await confineIfExposed(listWrittenFiles(address, usage));
   if (path !== undefined) return { permissions, path };
   if (database !== undefined) provideSqlite(await import("node:sqlite"));
   const open = () => openBus(address, { ...options, sync: usage.sync });

@@ -6,7 +6,9 @@
  */
 import { isPath, quoteAddress } from "../../core/bus/address.ts";
 import { ignoreNotFound, resolveParentSegments } from "../../platform/files/paths.ts";
+import { locateModule } from "../../platform/runtime/deno.ts";
 import { UsageError } from "../errors.ts";
+import { confineIfExposed, listWrittenFiles } from "../sandbox/written_files.ts";
 import { type BackendFlags, findOption, parseArgs, type ParsedArgs } from "./args.ts";
 import type { ResolveBusOptions, ResolvedBus } from "./backend.ts";
 import type { OptionTable } from "./command.ts";
@@ -142,11 +144,12 @@ export async function resolveBus(
   usage?: ResolveBusOptions,
 ): Promise<ResolvedBus> {
   if (isPath(address) && Object.keys(backendFlags).length === 0) {
+    await confineIfExposed(listWrittenFiles(address, usage));
     return { path: address, permissions: ["read", "write"] };
   }
   return await (await loadBackendOptions()).resolveAnyBus(address, backendFlags, usage);
 }
 
 function loadBackendOptions(): Promise<typeof import("./backend.ts")> {
-  return import(new URL("./backend.ts", import.meta.url).href);
+  return import(locateModule(new URL("./backend.ts", import.meta.url)));
 }

@@ -9,6 +9,7 @@ import { OversizedEventError } from "../../core/event/errors.ts";
 import type { BusEvent, EventHead } from "../../core/event/event.ts";
 import { toPrintable, toSingleLine } from "../../platform/encoding/printable.ts";
 import type { BusError } from "../../platform/errors/bus_error.ts";
+import { locateModule } from "../../platform/runtime/deno.ts";
 import { UsageError } from "../errors.ts";
 import type { BackendFlags } from "../options/args.ts";
 import { resolveBus } from "../options/bus.ts";
@@ -69,7 +70,11 @@ export async function printEvents(
   const timedOut = timeout === undefined ? new Promise<never>(() => {}) : abortAfter(timeout, stop);
   // To open a bus on NATS waits for its server.
   const resolved = await Promise.race([
-    resolveBus(address, backendFlags, { isOneShot: isStored && timeout === undefined }),
+    resolveBus(address, backendFlags, {
+      isOneShot: isStored && timeout === undefined,
+      creates: !isStored,
+      cursor: values.cursor,
+    }),
     timedOut,
   ]);
   if (typeof resolved === "number") return resolved;
@@ -138,14 +143,14 @@ function abortAfter(milliseconds: number, stop: AbortController): Promise<number
 
 async function loadPace(speed: string): Promise<ReplayPace | undefined> {
   const { ReplayPace }: typeof import("./replay_pace.ts") = await import(
-    new URL("./replay_pace.ts", import.meta.url).href
+    locateModule(new URL("./replay_pace.ts", import.meta.url))
   );
   return ReplayPace.parse(speed, "--speed");
 }
 
 async function loadReadyNotifier(descriptor: string): Promise<() => void> {
   const { createReadyNotifier }: typeof import("./ready_descriptor.ts") = await import(
-    new URL("./ready_descriptor.ts", import.meta.url).href
+    locateModule(new URL("./ready_descriptor.ts", import.meta.url))
   );
   return createReadyNotifier(descriptor, "--ready-fd");
 }

@@ -8,6 +8,7 @@ import type { BusEvent, EventHead } from "../../core/event/event.ts";
 import { encodeEventJson } from "../../core/event/json.ts";
 import { formatEventText } from "../../core/event/text.ts";
 import { toPrintableBytes } from "../../platform/encoding/printable.ts";
+import { locateModule } from "../../platform/runtime/deno.ts";
 import { UsageError } from "../errors.ts";
 import { findClosestMatch, formatList } from "../options/args.ts";
 import type { BufferedStdout } from "./stdout.ts";
@@ -90,7 +91,7 @@ async function createFormatter(
   // Any text with a brace is a template.
   if (format.includes("{")) {
     const { parseTemplate }: typeof import("./event_template.ts") = await import(
-      new URL("./event_template.ts", import.meta.url).href
+      locateModule(new URL("./event_template.ts", import.meta.url))
     );
     const template = parseTemplate(format, "--format", nul);
     return (event) =>

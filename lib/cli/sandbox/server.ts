@@ -202,8 +202,8 @@ export async function runServer(server: PreparedServer, runOptions: RunOptions =
   const { debug, clients, mode = 0o600 } = runOptions;
   const managerSocket = readNotifySocket();
   const socketCalls = serveSocketCalls();
-  // If this program was loaded over the network, so is the worker.
-  dropPermissionsExcept("read", "write", "net", "import");
+  // If this program was loaded over the network, so is the worker. Landlock needs the C library.
+  dropPermissionsExcept("read", "write", "net", "import", "ffi");
   // Listen for signals before there are sockets to remove.
   const signal = waitForSignal();
   const changes = new MessageChannel();

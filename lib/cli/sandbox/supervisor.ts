@@ -1,20 +1,16 @@
 /**
  * Runs a server in a sandboxed worker, which may use only its bus and the addresses where it listens. So a
  * vulnerability in the code that parses clients' messages does not give access to the rest of the disk or the network.
- * Only a bus that discovers its hosts leaves the network open. This module starts the worker, and `worker.ts` runs in
+ * Only a bus that discovers its hosts leaves the network open. This module supervises the worker, and `worker.ts` runs in
  * it.
  *
  * @module
  */
-import { openBus } from "../../backends/open.ts";
-import { type BusOptions, findBackend, locateBus } from "../../backends/registry.ts";
+import { type BusOptions, locateBus } from "../../backends/registry.ts";
 import type { BusAccess } from "../../core/bus/backend.ts";
-import { resolvePath } from "../../platform/files/paths.ts";
-import { createDirectories } from "../../platform/files/writer.ts";
-import { formatUrlHostPort } from "../../platform/network/address.ts";
+import { caller, identifyCaller } from "../../platform/files/trust.ts";
 import { readProxyVariables } from "../../platform/network/proxy.ts";
-import { formatMissingPermission } from "../../platform/runtime/errors.ts";
-import { findReadableModules } from "../../platform/sqlite/writer_thread.ts";
+import { locateModule } from "../../platform/runtime/deno.ts";
 import type { Timer } from "../../platform/time/clock.ts";
 import { CommandError } from "../errors.ts";
 import type { BackendFlags } from "../options/args.ts";
@@ -24,7 +20,9 @@ import { parseSync } from "../options/sync.ts";
 import { logLine, reportFailure } from "../output/failure.ts";
 import type { LogFormat } from "../output/log.ts";
 import { EXIT_INTERRUPTED } from "../signals.ts";
+import { launchWorker, type WorkerLaunch } from "./launch.ts";
 import type { SandboxReport, ServedBus } from "./worker.ts";
+import { hasExposedFile, listWrittenFiles } from "./written_files.ts";
 
 /**
  * Maximum time for the worker to stop, in milliseconds. It is longer than the time that the worker gives its
@@ -45,6 +43,7 @@ export async function readServedBus(
   backendFlags: BackendFlags,
   values: { readonly retention?: readonly string[]; readonly "no-sync"?: boolean } = {},
 ): Promise<ServedBus> {
+  identifyCaller();
   const options: BusOptions = await readBusOptions(address, backendFlags);
   return {
     address,
@@ -84,9 +83,12 @@ export interface SandboxOptions<Settings, Ready> {
  * @returns the exit status
  */
 export async function runSandboxed<Settings, Ready>(options: SandboxOptions<Settings, Ready>): Promise<number> {
-  const { commandName, module, access, settings, transferred, socketCalls, signal, log, onReady } = options;
-  const served = { ...options.served, address: await prepareBus(options.served.address) };
-  const worker = createSandboxedWorker(module, await findBackend(served.address).access(served.address), ...access);
+  const { commandName, module, served, access, settings, transferred, socketCalls, signal, log, onReady } = options;
+  const { port1: port, port2: remote } = new MessageChannel();
+  const message = { commandName, served, settings, proxies: readProxyVariables(), logFormat: log, socketCalls, caller };
+  const launch = hasExposedFile(listWrittenFiles(served.address)) ? launchConfinedWorker : launchWorker;
+  const ports = [remote, ...socketCalls ? [socketCalls] : [], ...transferred];
+  const worker = await launch({ module: locateModule(module), access, message }, ports);
   let killTimer: Timer | undefined;
   try {
     const ended = Promise.withResolvers<number>();
@@ -95,7 +97,6 @@ export async function runSandboxed<Settings, Ready>(options: SandboxOptions<Sett
       logLine(commandName, `internal error: ${event.message}`, { level: "error" });
       ended.resolve(1);
     });
-    const { port1: port, port2: remote } = new MessageChannel();
     let isStarting = true;
     port.onmessage = async ({ data }: MessageEvent<SandboxReport<Ready>>) => {
       if ("ended" in data) return ended.resolve(data.ended);
@@ -109,11 +110,6 @@ export async function runSandboxed<Settings, Ready>(options: SandboxOptions<Sett
         ended.reject(error);
       }
     };
-    worker.postMessage([commandName, served, settings, readProxyVariables(), log, socketCalls], [
-      remote,
-      ...socketCalls ? [socketCalls] : [],
-      ...transferred,
-    ]);
     const signalOrStatus = await Promise.race([signal, ended.promise]);
     if (typeof signalOrStatus === "number") return signalOrStatus;
     isStarting = false;
@@ -132,102 +128,8 @@ export async function runSandboxed<Settings, Ready>(options: SandboxOptions<Sett
   }
 }
 
-/** Creates the files of a bus, if it has some. Returns the address at which the worker opens the bus. */
-async function prepareBus(address: string): Promise<string> {
-  const { path, database } = locateBus(address);
-  if (database !== undefined) {
-    // The worker may not create files beside the database.
-    await using bus = await openBus(address);
-    await bus.identity();
-    return `sqlite:${resolvePath(database)}`;
-  }
-  if (path === undefined) return address;
-  try {
-    // The worker may not read the parent, from which the directory inherits, and cannot sync it.
-    createDirectories(path);
-  } catch {
-    // The worker meets the same failure, and reports it.
-  }
-  // Deno checks some calls against the path as it is written, and others against the path without links.
-  return `dir:${resolvePath(path)}`;
-}
-
-/** The resources that a worker may use. */
-type WorkerAccess = Required<Omit<BusAccess, "isNative">>;
-
-/**
- * Starts a worker.
- *
- * @param access the resources that it may use
- * @throws {CommandError} If this program may not use one of the resources itself, if the name of a host is invalid, or
- * if the bus does not work in a worker.
- */
-function createSandboxedWorker(module: URL, ...access: readonly BusAccess[]): Worker {
-  if (access.some(({ isNative }) => isNative)) {
-    throw new CommandError(
-      "cannot use this bus here: its library does not run in a Web Worker; " +
-        "copy the events to a directory with ollie link, and name that",
-    );
-  }
-  const mergedAccess: WorkerAccess = {
-    files: access.flatMap(({ files = [] }) => files),
-    sockets: access.flatMap(({ sockets = [] }) => sockets),
-    hosts: access.flatMap(({ hosts = [] }) => hosts),
-    discoversHosts: access.some(({ discoversHosts }) => discoversHosts),
-  };
-  try {
-    return startWorker(module, mergedAccess);
-  } catch (error) {
-    const reason = error instanceof Deno.errors.NotCapable
-      ? describeMissingPermission(mergedAccess)
-      : error instanceof URIError
-      ? error.message
-      : undefined;
-    if (reason === undefined) throw error;
-    throw new CommandError(`cannot start the server: ${reason}`, { cause: error });
-  }
-}
-
-/** Finds the missing permission, since Deno only reports that one is missing. */
-function describeMissingPermission({ files, sockets, hosts }: WorkerAccess): string {
-  const required: readonly (readonly ["read" | "write" | "net", string])[] = [
-    ...[...files, ...sockets].flatMap((path) => [["read", path], ["write", path]] as const),
-    ...hosts.map((host) => ["net", host] as const),
-  ];
-  const missing = required.find(([name, resource]) => {
-    const { state, partial } = Deno.permissions.querySync(
-      name === "net" ? { name, host: resource } : { name, path: resource },
-    );
-    // A path within a directory may be denied.
-    return state !== "granted" || partial;
-  });
-  // Otherwise the network permission for the Unix socket is missing.
-  const [name, resource] = missing ?? ["net", sockets.map(toUnixNetScope).at(0)];
-  return formatMissingPermission(name, resource);
-}
-
-function startWorker(module: URL, { files, sockets, hosts, discoversHosts }: WorkerAccess): Worker {
-  const paths = [...files, ...sockets];
-  const mayStatfs = Deno.permissions.querySync({ name: "sys", kind: "statfs" }).state === "granted";
-  const sys = mayStatfs && files.length > 0 ? ["statfs"] : false;
-  const otherPermissions = { import: listImportHosts(module), env: false, ffi: false, run: false, sys };
-  // Deno cannot widen the permissions of a running worker, and a failover may lead to any host name and port.
-  const net = discoversHosts ? "inherit" : [...hosts, ...sockets.map(toUnixNetScope)];
-  // The worker starts the writer thread, which loads its own modules.
-  const modules = files.length > 0 ? findReadableModules() : undefined;
-  const read = modules === undefined ? paths : [...paths, modules];
-  return new Worker(module, {
-    type: "module",
-    deno: { permissions: { read, write: paths, net, ...otherPermissions } },
-  });
-}
-
-/** Formats a Unix socket for the `net` permission, which requires an absolute path. */
-function toUnixNetScope(path: string): string {
-  return `unix:${path.startsWith("/") ? path : `${Deno.cwd()}/${path}`}`;
-}
-
-/** The host that the program's modules come from, if that is over the network. The worker may load them. */
-function listImportHosts(module: URL): string[] {
-  return module.protocol === "file:" ? [] : [formatUrlHostPort(module)];
+function launchConfinedWorker(launch: WorkerLaunch, ports: MessagePort[]): Worker {
+  const thread = new Worker(locateModule(new URL("./confined_thread.ts", import.meta.url)), { type: "module" });
+  thread.postMessage(launch, ports);
+  return thread;
 }

@@ -11,6 +11,7 @@ import { type BusOptions, findBackend, locateBus } from "../../backends/registry
 import type { Retention } from "../../backends/store/retention/retention.ts";
 import type { PruneRule } from "../../backends/store/retention/rules.ts";
 import type { Bus } from "../../core/bus/bus.ts";
+import { type Caller, caller } from "../../platform/files/trust.ts";
 import { cacheProxyVariables, type ProxyVariables } from "../../platform/network/proxy.ts";
 import { delegateSocketCalls } from "../../platform/network/socket_calls.ts";
 import { logLine, reportFailure } from "../output/failure.ts";
@@ -20,7 +21,15 @@ import { type LogFormat, setLogFormat } from "../output/log.ts";
 export type SandboxReport<Ready> = { readonly ready: Ready } | { readonly ended: number };
 
 /** The first message to the worker. */
-type StartMessage<Settings> = [string, ServedBus, Settings, ProxyVariables, LogFormat?, MessagePort?];
+export interface StartMessage<Settings> {
+  readonly commandName: string;
+  readonly served: ServedBus;
+  readonly settings: Settings;
+  readonly proxies: ProxyVariables;
+  readonly logFormat?: LogFormat;
+  readonly socketCalls?: MessagePort;
+  readonly caller: Caller;
+}
 
 /** The bus that a server serves. */
 export interface ServedBus {
@@ -73,7 +82,9 @@ export function serveSandboxed<Settings, Ready = void>(
   globalThis.addEventListener("message", async (event) => {
     if (!(event instanceof MessageEvent)) return;
     const [port] = event.ports;
-    const [commandName, served, settings, proxies, logFormat, socketCalls]: StartMessage<Settings> = event.data;
+    const message: StartMessage<Settings> = event.data;
+    const { commandName, served, settings, proxies, logFormat, socketCalls } = message;
+    Object.assign(caller, message.caller);
     if (socketCalls !== undefined) delegateSocketCalls(socketCalls);
     cacheProxyVariables(proxies);
     setLogFormat(logFormat);

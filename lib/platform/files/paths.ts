@@ -50,3 +50,15 @@ export function resolveParentSegments(path: string): string {
 export function resolvePath(path: string): string {
   return tryOrUndefined(() => Deno.realPathSync(path)) ?? path;
 }
+
+/** Returns the metadata of a file that is often missing. It follows no link. */
+export function statLikelyMissing(path: string): Deno.FileInfo | undefined {
+  // For the stack of the expected error, Deno would parse a source map. That takes the executable over a millisecond.
+  const limit = Error.stackTraceLimit;
+  Error.stackTraceLimit = 0;
+  try {
+    return ignoreNotFound(() => Deno.lstatSync(path));
+  } finally {
+    Error.stackTraceLimit = limit;
+  }
+}

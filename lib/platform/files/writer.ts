@@ -15,7 +15,7 @@ import { retryWhileOutOfDescriptors } from "./descriptor_retry.ts";
 import { findNameStart, getParentDirectory, ignoreNotFound } from "./paths.ts";
 import { openRegularFile, useDescriptor } from "./regular_file.ts";
 
-const SETGID_BIT = 0o2000;
+export const SETGID_BIT = 0o2000;
 export const STICKY_BIT = 0o1000;
 const GROUP_BITS = 0o070;
 export const GROUP_WRITE = 0o020;
@@ -298,16 +298,21 @@ export function createDirectories(userPath: string): void {
 /**
  * Creates a directory that only this user can enter, unless the name is taken.
  *
+ * @param userId the id of this user, if it is known
  * @returns whether the directory belongs to this user alone
  */
-export function createPrivateDirectory(path: string): boolean {
+export function createPrivateDirectory(path: string, userId = probeUserId(getParentDirectory(path))): boolean {
   createDirectory(path, { ...PRIVATE_FILE, mode: 0o700 });
-  // `Deno.uid` would need another permission.
-  const probe = generateTemporaryPath(path);
+  const { isDirectory, uid, mode } = Deno.lstatSync(path);
+  return isDirectory && (uid ?? 0) === userId && ((mode ?? 0) & 0o022) === 0;
+}
+
+/** Returns the owner of a file that this process creates in a directory. `Deno.uid` needs another permission. */
+export function probeUserId(directory: string): number {
+  const probe = generateTemporaryPath(`${directory}/probe`);
   using file = createFile(probe, "", PRIVATE_FILE);
   removeQuietly(probe);
-  const { isDirectory, uid, mode } = Deno.lstatSync(path);
-  return isDirectory && uid === file.statSync().uid && ((mode ?? 0) & 0o022) === 0;
+  return file.statSync().uid ?? 0;
 }
 
 /** Whether this program holds a permission. To use a path without it would make Deno ask the user. */

@@ -7,6 +7,8 @@
  * @module
  */
 import type { MessagePort as NodeMessagePort } from "node:worker_threads";
+import { caller } from "../files/trust.ts";
+import { locateModule } from "../runtime/deno.ts";
 import { isOutOfDescriptors } from "../runtime/errors.ts";
 import { applyCommand, type Arguments, type Command, type Returned } from "./group_commit.ts";
 import { decodeError, type Writer, type WriterRequest, type WriterResponse } from "./writer_thread_server.ts";
@@ -139,11 +141,12 @@ class WriterThread {
     }
     // Deno would ask the user for the permission.
     if (module.protocol === "file:" && !Deno.build.standalone && !findReadableModules()) return undefined;
+    const url = locateModule(module);
     const { Worker } = globalThis.process.getBuiltinModule("node:worker_threads");
     const worker = new Worker(THREAD_SOURCE, { eval: true, env: {} });
     // The worker's own port visits each byte of a payload, which takes 0.2 s for a megabyte.
     const { port1, port2 } = new MessageChannel();
-    worker.postMessage({ module: module.href, port: port2 }, [port2 as Port]);
+    worker.postMessage({ module: url, port: port2 }, [port2 as Port]);
     // A later error has no listener, so it ends the program, as it would in the caller's thread.
     const [isLoaded] = await globalThis.process.getBuiltinModule("node:events").once(worker, "message");
     worker.unref();
@@ -163,7 +166,7 @@ class WriterThread {
   }
 
   async open(module: URL, path: string): Promise<OpenWriter> {
-    const writer = Number(await this.#request({ type: "open", module: module.href, path }));
+    const writer = Number(await this.#request({ type: "open", module: locateModule(module), path, caller }));
     return {
       call: (command) => this.#request({ type: "call", writer, command }),
       close: () => this.#request({ type: "close", writer }),

@@ -5,6 +5,7 @@
  */
 import { BusError } from "../errors/bus_error.ts";
 import { toErrorCode } from "../errors/error_code.ts";
+import { type Caller, caller } from "../files/trust.ts";
 import { applyCommand, type Command } from "./group_commit.ts";
 import { CorruptDatabaseError } from "./sqlite.ts";
 
@@ -16,7 +17,7 @@ export interface Writer {
 
 /** A request to the thread. `open` calls the function `openWriter` of a module, and returns the writer's number. */
 export type WriterRequest =
-  | { readonly type: "open"; readonly module: string; readonly path: string }
+  | { readonly type: "open"; readonly module: string; readonly caller: Caller; readonly path: string }
   | { readonly type: "call"; readonly writer: number; readonly command: Command }
   /** `done` is shared memory, in which the thread wakes a caller that blocks. */
   | { readonly type: "close"; readonly writer: number; readonly done?: Int32Array };
@@ -39,6 +40,7 @@ export function serveWriters(port: MessagePort): void {
 
   async function handle(id: number, request: WriterRequest): Promise<unknown> {
     if (request.type === "open") {
+      Object.assign(caller, request.caller);
       const { openWriter } = await import(request.module);
       writers.set(id, await openWriter(request.path));
       return id;

@@ -5,7 +5,7 @@
  * @module
  */
 import { openLocked, readLocked, writeLocked } from "../../platform/files/locked_file.ts";
-import { resolveTrustedSymlink } from "../../platform/files/trusted_symlink.ts";
+import { resolveTrustedSymlink } from "../../platform/files/trust.ts";
 import { PRIVATE_FILE } from "../../platform/files/writer.ts";
 import { hashToken, parseTokenLine, parseTokenLines, type TokenLine, TokensError } from "./tokens.ts";
 

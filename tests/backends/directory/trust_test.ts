@@ -1,6 +1,7 @@
 /** Files of other users in a bus's directory: links are not followed, and pipes do not block. */
 import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
 import { UnreadableEventError } from "../../../mod.ts";
+import { assumeConfinement } from "../../support/confinement.ts";
 import { within } from "../../support/deadline.ts";
 import { REJECT_ON_LOSS, takeTexts } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -131,6 +132,7 @@ Deno.test("an event file that is a link, a pipe or a socket is reported, and the
 });
 
 Deno.test("a file that replaces an event between the check and the opening is not read", async () => {
+  using _confinement = assumeConfinement();
   using directory = temporaryDirectory();
   const { path } = directory;
   make(path, names);
@@ -153,6 +155,7 @@ Deno.test("a file that replaces an event between the check and the opening is no
 });
 
 Deno.test("a pipe that replaces an event between the check and the opening does not block", async () => {
+  using _confinement = assumeConfinement();
   using directory = temporaryDirectory();
   const { path } = directory;
   make(path, names);
@@ -203,7 +206,7 @@ Deno.test("a cursor follows a link, but not in a directory where other users may
   await useCursor(`${directory.path}/target`);
   await useCursor(`${own}/cursor`);
   assert(Deno.lstatSync(`${own}/cursor`).isSymlink);
-  Deno.chmodSync(own, 0o1777);
+  Deno.chmodSync(own, 0o777);
   await assert.rejects(useCursor(`${own}/cursor`), /a symbolic link that another user may have created/);
 });
 
@@ -217,6 +220,7 @@ Deno.test("a cursor keeps its permissions", async () => {
 });
 
 Deno.test("only users who may write to a bus can open the files that processes lock", async () => {
+  using _confinement = assumeConfinement();
   for (const [directoryMode, fileMode] of [[0o755, 0o600], [0o2775, 0o660]]) {
     using directory = temporaryDirectory();
     Deno.chmodSync(directory.path, directoryMode);
@@ -242,6 +246,7 @@ Deno.test("only users who may write to a bus can open the files that processes l
 });
 
 Deno.test("files in a directory of a group get the group's permissions with any umask", async () => {
+  using _confinement = assumeConfinement();
   const umask = Deno.umask(0o077);
   try {
     for (const [mode, group] of [[0o2775, 0o070], [0o2750, 0o050], [0o775, 0], [0o2700, 0]]) {

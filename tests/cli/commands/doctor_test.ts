@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import type { Finding } from "../../../lib/cli/commands/doctor/finding.ts";
 import { parseSystemFacts, readSystemFacts } from "../../../lib/cli/commands/doctor/system_facts.ts";
 import { HubProcess } from "../../servers/hub/hub_process.ts";
+import { assumeConfinement } from "../../support/confinement.ts";
 import { ollie } from "../../support/ollie.ts";
 import { freePort } from "../../support/ports.ts";
 import { exists, type TemporaryDirectory, temporaryDirectory } from "../../support/temporary.ts";
@@ -33,6 +34,7 @@ Deno.test("doctor reports a missing bus, and does not create it", async () => {
 });
 
 Deno.test("doctor finds directories that every user may replace", async () => {
+  using _confinement = assumeConfinement();
   using directory = healthyBus();
   Deno.chmodSync(directory.path, 0o777);
   assert.match((await examine(directory.path)).links.found, /every user may replace events\/ and tmp\//);
@@ -46,6 +48,7 @@ Deno.test("doctor finds directories that every user may replace", async () => {
 });
 
 Deno.test("doctor names a file that the group of a bus cannot use", async () => {
+  using _confinement = assumeConfinement();
   using directory = healthyBus();
   const { path } = directory;
   for (const part of ["", "/events", "/tmp"]) Deno.chmodSync(path + part, 0o2775);

@@ -107,6 +107,30 @@ Deno.test("the executable runs no module that another user has put where Deno lo
   assert.match(stderr, /cannot load the library of Iroh, which ollie does not include/);
 });
 
+Deno.test("a user's compiled program runs no module that another user has put there", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  Deno.copyFileSync(new URL("../../../lib/platform/runtime/deno.ts", import.meta.url), `${path}/deno.ts`);
+  Deno.writeTextFileSync(`${path}/own.ts`, "console.log('own');");
+  Deno.writeTextFileSync(
+    `${path}/main.ts`,
+    `import { locateModule } from "./deno.ts";
+    for (const name of ["own.ts", "planted.ts"]) await import(locateModule(new URL(name, import.meta.url)));`,
+  );
+  const old = Deno.env.get("OLD_DENO");
+  const compiler = new Deno.Command(old === undefined ? Deno.execPath() : `${old}/node_modules/.bin/deno`, {
+    args: ["compile", "--no-check", "--include=own.ts", "--output=app", "main.ts"],
+    cwd: path,
+    env: old === undefined ? {} : { DENORT_BIN: `${old}/base` },
+  });
+  assert((await compiler.output()).success);
+  Deno.mkdirSync(`${path}/deno-compile-app`);
+  Deno.writeTextFileSync(`${path}/deno-compile-app/planted.ts`, "Deno.exit(42);");
+  const { stdout, stderr } = await run(`${path}/app`, [], { env: { TMPDIR: path } });
+  assert.equal(stdout, "own\n");
+  assert.match(stderr, /planted.ts: this program lacks it/);
+});
+
 Deno.test("a wrong command line is refused in one line that names the remedy", async () => {
   using directory = temporaryDirectory();
   const output = `${directory.path}/release`;

@@ -27,12 +27,11 @@ import {
   checkDatabaseFiles,
   claimDatabase,
   DATABASE_SUFFIXES,
-  padDatabaseName,
   resolveDatabasePath,
 } from "../database_file.ts";
 
 /** The name of the database of the shared index. */
-export const SHARED_INDEX_FILE: string = padDatabaseName("events");
+export const SHARED_INDEX_FILE = "events.db";
 
 /** Maximum time to wait for another process that creates or closes the database, in milliseconds. It has to sync. */
 export const INDEX_LOCK_TIMEOUT_MS = 5000;

@@ -6,6 +6,7 @@
 import { isOnNetworkFileSystem } from "../../../platform/files/network_file_system.ts";
 import { ignoreNotFound } from "../../../platform/files/paths.ts";
 import { NotRegularFileError, openRegularFile } from "../../../platform/files/regular_file.ts";
+import { caller } from "../../../platform/files/trust.ts";
 import { createPrivateDirectory, hasDenoPermission } from "../../../platform/files/writer.ts";
 import { isOutOfDescriptors, warn } from "../../../platform/runtime/errors.ts";
 import { isCorrupt, isLocked, isOutOfSpaceError } from "../../../platform/sqlite/sqlite.ts";
@@ -26,7 +27,7 @@ export function createMemoryIndex(busPath: string): EventIndex {
  */
 export async function openPrivateIndex(busPath: string, directory: string): Promise<EventIndex> {
   // Another user could forge a journal there, with which SQLite would remove any file.
-  if (!createPrivateDirectory(directory)) {
+  if (!createPrivateDirectory(directory, caller.uid)) {
     throw new Error(`${directory} is a link, or another user's; use the cursor as that user, or name another one`);
   }
   return new EventIndex(busPath, await IndexDatabase.open(directory, "events.db", INDEX_SCHEMA));

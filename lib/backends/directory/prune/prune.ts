@@ -12,6 +12,7 @@ import { toErrorCode } from "../../../platform/errors/error_code.ts";
 import { openLockFile } from "../../../platform/files/locked_file.ts";
 import { ignoreNotFound } from "../../../platform/files/paths.ts";
 import { isSameInode } from "../../../platform/files/regular_file.ts";
+import { caller } from "../../../platform/files/trust.ts";
 import { generateTemporaryPath, syncPath, TEMPORARY_FILE_PREFIX, tryLinkFile } from "../../../platform/files/writer.ts";
 import { errorMessage, errorReason, isDiskFull, tryOrUndefined, warn } from "../../../platform/runtime/errors.ts";
 import { isCorrupt, isLocked, isOutOfSpaceError } from "../../../platform/sqlite/sqlite.ts";
@@ -402,7 +403,8 @@ class DirectoryPruning extends Pruner {
       const link = generateTemporaryPath(`${this.#busPath}/tmp/removed`);
       // The link must not show the file to more users.
       const isPrivate = tmp?.gid === gid && ((tmp.mode ?? 0) & ~(mode ?? 0) & 0o011) === 0;
-      const isLinked = subdirectory !== "tmp" && isPrivate && tryLinkFile(path, link);
+      // Landlock does not bind the other threads.
+      const isLinked = !caller.isConfined && subdirectory !== "tmp" && isPrivate && tryLinkFile(path, link);
       try {
         Deno.removeSync(path, { recursive: name.startsWith(TEMPORARY_FILE_PREFIX) });
         return true;

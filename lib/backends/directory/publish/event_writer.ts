@@ -16,7 +16,7 @@ import type { PublishOptions } from "../../../core/bus/bus.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
 import { Queue } from "../../../platform/async/queue.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
-import { ignoreNotFound } from "../../../platform/files/paths.ts";
+import { ignoreNotFound, statLikelyMissing } from "../../../platform/files/paths.ts";
 import {
   createFile,
   inheritPermissions,
@@ -27,7 +27,7 @@ import {
   tryLinkFile,
 } from "../../../platform/files/writer.ts";
 import { errorReason, isOutOfDescriptors } from "../../../platform/runtime/errors.ts";
-import { checkSubdirectory, ensureSubdirectory, statLikelyMissing } from "../layout.ts";
+import { checkSubdirectory, ensureSubdirectory } from "../layout.ts";
 import type { Origin } from "../name.ts";
 
 /** Maximum number of events in a batch. Each holds a file open. */

@@ -2,7 +2,7 @@
  * A directory as the host of work groups.
  *
  * ```
- * DIR/work/groups___.db   the groups, their jobs and the history
+ * DIR/work/groups.db      the groups, their jobs and the history
  * DIR/work/workers/       a locked file for each process with workers
  * DIR/work/failed         exists from an I/O error until the next checkpoint
  * DIR/work/lock           is locked while the database is created

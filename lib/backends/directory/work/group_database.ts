@@ -14,16 +14,10 @@ import { DurableSqlite } from "../../../platform/sqlite/durable_sqlite.ts";
 import { isOutOfSpaceError, retryWhileLocked, Sqlite } from "../../../platform/sqlite/sqlite.ts";
 import { retryUntilWritable } from "../../store/work/job_client.ts";
 import { JOB_SCHEMA } from "../../store/work/job_store.ts";
-import {
-  checkConnection,
-  checkDatabaseFiles,
-  claimDatabase,
-  padDatabaseName,
-  resolveDatabasePath,
-} from "../database_file.ts";
+import { checkConnection, checkDatabaseFiles, claimDatabase, resolveDatabasePath } from "../database_file.ts";
 import { checkSubdirectory } from "../layout.ts";
 
-const DATABASE_FILE = padDatabaseName("groups");
+const DATABASE_FILE = "groups.db";
 
 /**
  * Size of `DIR/work/reserve` in bytes, and of the steps in which it shrinks. Publishers may fill the disk. If

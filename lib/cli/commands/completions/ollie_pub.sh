@@ -1,6 +1,6 @@
 # ollie_pub [-d TEXT] DIR TOPIC publishes an event from bash 5 or zsh, as `ollie pub` does, but without starting ollie.
-# It leaves all that it does not know to `ollie pub`: other options, buses and topics, a missing directory, and a umask
-# that would hide the event from other users of the bus.
+# It leaves all that it does not know to `ollie pub`: other options, buses and topics, a missing directory, a bus that
+# other users can change, and a umask that would hide the event from its readers.
 # This function was printed by `ollie completions --pub`.
 ollie_pub() {
   local bus='' topic='' name now second file state
@@ -21,7 +21,7 @@ ollie_pub() {
   if [[ -z $bus || $bus == -* || ${bus%%/*} == *[:\!]* || -z ${EPOCHREALTIME-} || -n ${TRACEPARENT-} ||
     ! -d $bus/events || -L $bus/events || ! -d $bus/tmp || -L $bus/tmp ||
     .$topic. == *..* || $topic == -* || $topic == __* || $topic == *[^!-~]* || $topic == *[\*\>]* ||
-    ${#name} -gt 200 || $(umask) != *[0-3][0-3] ]]; then
+    ${#name} -gt 200 || $(umask) != *[0-3][0-3] ]] || ! _ollie_is_private "$bus"; then
     ollie pub "$@"
     return
   fi
@@ -63,4 +63,19 @@ ollie_pub() {
     fi
     now=$((now + 1))
   done
+}
+
+# Succeeds if the way to a bus has no link, and no other user can change it. A shell cannot confine its writes.
+_ollie_is_private() {
+  local bus=$1 directory found
+  local -a parents
+  [[ $bus == /* ]] || bus=$PWD/$bus
+  directory=$bus
+  while [[ -n $directory ]]; do
+    parents+=("$directory")
+    directory=${directory%/*}
+  done
+  # In a sticky directory, other users can add names, but cannot replace ours.
+  found=$(command find "${parents[@]}" "$bus/events" "$bus/tmp" -prune \( -type l -o ! -user 0 ! -user "$EUID" -o \
+    \( -perm -020 -o -perm -002 \) \( ! -perm -1000 -o -samefile "$bus/tmp" \) \) -print 2>&1) && [[ -z $found ]]
 }

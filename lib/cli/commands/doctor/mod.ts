@@ -9,6 +9,7 @@ import { redactSecrets } from "../../../core/bus/address.ts";
 import { formatPortableJson } from "../../../platform/encoding/json.ts";
 import { toPrintable } from "../../../platform/encoding/printable.ts";
 import { preferBuiltInWebSocket } from "../../../platform/network/websocket_client.ts";
+import { locateModule } from "../../../platform/runtime/deno.ts";
 import { errorMessage } from "../../../platform/runtime/errors.ts";
 import { UsageError } from "../../errors.ts";
 import { checkOperands, createFormatOptions, HELP_OPTION, parseArgs } from "../../options/args.ts";
@@ -17,6 +18,7 @@ import { parseBusOperand } from "../../options/bus.ts";
 import type { Command } from "../../options/command.ts";
 import { printResult } from "../../output/stdout.ts";
 import { dropPermissionsExcept, listRequiredPermissions } from "../../sandbox/permissions.ts";
+import { confineIfExposed, listWrittenFiles } from "../../sandbox/written_files.ts";
 import { checkDatabase } from "./database_checks.ts";
 import { checkDirectory } from "./directory_checks.ts";
 import { errorToFinding, type Finding } from "./finding.ts";
@@ -79,6 +81,7 @@ async function runChecks(
 ): Promise<readonly Finding[]> {
   const { path, database } = locateBus(address);
   if (database !== undefined) {
+    await confineIfExposed(listWrittenFiles(address));
     dropPermissionsExcept("read", "write");
     return await checkDatabase(database);
   }
@@ -86,6 +89,7 @@ async function runChecks(
     // Start the shell first, and then drop the permission to start programs. Other users may have written the files
     // that the checks read.
     const facts = readSystemFacts(path);
+    await confineIfExposed(listWrittenFiles(address));
     dropPermissionsExcept("read", "write");
     return await checkDirectory(path, facts);
   }
@@ -113,8 +117,8 @@ async function runChecks(
 async function loadStorageChecks(
   backend: string,
 ): Promise<typeof import("./nats_checks.ts") | typeof import("./redis_checks.ts") | undefined> {
-  if (backend === "nats") return await import(new URL("./nats_checks.ts", import.meta.url).href);
-  if (backend === "redis") return await import(new URL("./redis_checks.ts", import.meta.url).href);
+  if (backend === "nats") return await import(locateModule(new URL("./nats_checks.ts", import.meta.url)));
+  if (backend === "redis") return await import(locateModule(new URL("./redis_checks.ts", import.meta.url)));
 }
 
 function parseMonitor(text: string, address: string): URL {

@@ -4,7 +4,6 @@
  *
  * @module
  */
-import { abbreviatePath } from "../../../backends/directory/database_file.ts";
 import { ignoreNotFound } from "../../../platform/files/paths.ts";
 import { TEMPORARY_FILE_PREFIX } from "../../../platform/files/writer.ts";
 import { type Finding, ok, problem } from "./finding.ts";
@@ -50,7 +49,7 @@ export async function checkPermissions(bus: string, account: Account | undefined
   }
   if (firstViolation === undefined) return ok("files", "the users of the bus can use all its files");
   const { path, info, user } = firstViolation;
-  const displayPath = abbreviatePath(`${bus}/${path}`);
+  const displayPath = `${bus}/${path}`;
   const verb = hasRights(user, info, info.isDirectory ? READ | EXECUTE : READ) ? "write to" : "read";
   const attributes = `owner ${info.uid}, group ${info.gid}, mode ${((info.mode ?? 0) & 0o7777).toString(8)}`;
   const more = count === 1 ? "" : `, and ${count - 1} more ${count === 2 ? "file is" : "files are"} wrong`;

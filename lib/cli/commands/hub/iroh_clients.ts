@@ -5,6 +5,7 @@
  * @module
  */
 import type { DuplexStream } from "../../../platform/network/byte_stream.ts";
+import { locateModule } from "../../../platform/runtime/deno.ts";
 import type { ServedIroh, ServeIrohOptions } from "../../../servers/iroh/serve.ts";
 import { UsageError } from "../../errors.ts";
 import type { OptionTable } from "../../options/command.ts";
@@ -68,7 +69,7 @@ export function parseIrohOptions(values: IrohValues, port: number): ServeIrohOpt
  * @throws {BusError} As `serveIroh` does.
  */
 export async function forwardIrohClients(worker: MessagePort, options: ServeIrohOptions): Promise<ServedIroh> {
-  const url = new URL("../../../servers/iroh/serve.ts", import.meta.url).href;
+  const url = locateModule(new URL("../../../servers/iroh/serve.ts", import.meta.url));
   const { serveIroh }: typeof import("../../../servers/iroh/serve.ts") = await import(url);
   const accept = (stream: DuplexStream) => {
     const { port1, port2 } = new MessageChannel();

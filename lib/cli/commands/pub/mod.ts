@@ -11,6 +11,7 @@ import { MAX_PAYLOAD_BYTES } from "../../../core/event/limits.ts";
 import { RETAIN_HEADER } from "../../../core/event/retained.ts";
 import { checkTopic } from "../../../core/event/topic.ts";
 import { writeAllSync } from "../../../platform/encoding/bytes.ts";
+import { locateModule } from "../../../platform/runtime/deno.ts";
 import { errorReason } from "../../../platform/runtime/errors.ts";
 import { CommandError, UsageError } from "../../errors.ts";
 import { readInput } from "../../input.ts";
@@ -27,6 +28,7 @@ import type { Command, OptionValues } from "../../options/command.ts";
 import { parseTraceparent, readOptionalEnv } from "../../options/environment.ts";
 import { NO_SYNC_OPTION, parseSync } from "../../options/sync.ts";
 import { dropPermissionsExcept } from "../../sandbox/permissions.ts";
+import { confineIfExposed, listWrittenFiles } from "../../sandbox/written_files.ts";
 
 const options = {
   topic: { short: "t", value: "TOPIC", help: "publish under TOPIC; with it, BUS can be left out" },
@@ -125,8 +127,9 @@ export async function run(args: readonly string[]): Promise<number> {
   const needsBus = publishesMany || values.cron !== undefined || Object.keys(backendFlags).length > 0;
   const resolved = address.startsWith("sqlite:") && !needsBus
     ? undefined
-    : await resolveBus(address, backendFlags, { isOneShot: !publishesMany, publishesMany, sync });
+    : await resolveBus(address, backendFlags, { isOneShot: !publishesMany, publishesMany, sync, creates: true });
   if (resolved !== undefined) parseSync(values, resolved);
+  else await confineIfExposed(listWrittenFiles(address, { creates: true }));
   const bus = resolved?.path === undefined ? resolved?.bus : undefined;
   if (values.json || (values.at ?? values.cron) !== undefined) (await loadTimeZone()).initTimeZone();
   const getTimingOptions = (values.in ?? values.at ?? values.cron) === undefined
@@ -281,18 +284,20 @@ export function parseHeaders(texts: readonly string[], isTraced = true): EventHe
 async function openDirectory(path: string, isPlainEvent: boolean, sync: boolean): Promise<Publisher> {
   if (isPlainEvent) return new DirectoryPublisher(path, { sync });
   const complete: typeof import("../../../backends/directory/publish/complete_publisher.ts") = await import(
-    new URL("../../../backends/directory/publish/complete_publisher.ts", import.meta.url).href
+    locateModule(new URL("../../../backends/directory/publish/complete_publisher.ts", import.meta.url))
   );
   return new complete.CompletePublisher(path, { sync });
 }
 
 async function loadTiming(topic: string, values: OptionValues<typeof options>): Promise<() => PublishOptions> {
-  const { parseTiming }: typeof import("./due_time.ts") = await import(new URL("./due_time.ts", import.meta.url).href);
+  const { parseTiming }: typeof import("./due_time.ts") = await import(
+    locateModule(new URL("./due_time.ts", import.meta.url))
+  );
   return await parseTiming(topic, values);
 }
 
 function loadOptional(): Promise<typeof import("./optional.ts")> {
-  return import(new URL("./optional.ts", import.meta.url).href);
+  return import(locateModule(new URL("./optional.ts", import.meta.url)));
 }
 
 async function warn(message: string): Promise<void> {
@@ -313,5 +318,5 @@ function printId(id: string): void {
 }
 
 function loadTimeZone(): Promise<typeof import("../../options/time_zone.ts")> {
-  return import(new URL("../../options/time_zone.ts", import.meta.url).href);
+  return import(locateModule(new URL("../../options/time_zone.ts", import.meta.url)));
 }

@@ -13,14 +13,16 @@
  * starts with a checksum of itself and all lines before it. The cursor ends before the first wrong line, which can
  * only repeat events.
  *
+ * A confined thread may not write to the directory, so it overwrites the file. The position is in the first sector.
+ *
  * @module
  */
 import { writeAllSync } from "../../../platform/encoding/bytes.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { toErrorCode } from "../../../platform/errors/error_code.ts";
-import { openLocked, readLocked, writeLocked } from "../../../platform/files/locked_file.ts";
+import { breakHardLink, openLocked, readLocked, writeLocked } from "../../../platform/files/locked_file.ts";
 import { getParentDirectory, ignoreNotFound } from "../../../platform/files/paths.ts";
-import { resolveTrustedSymlink } from "../../../platform/files/trusted_symlink.ts";
+import { caller, resolveTrustedSymlink } from "../../../platform/files/trust.ts";
 import {
   copyPermissions,
   hasDenoPermission,
@@ -33,6 +35,9 @@ import { errorReason } from "../../../platform/runtime/errors.ts";
 import { type Cursor, type CursorRecord, CursorState } from "./cursor.ts";
 
 const HEADER = "ollie cursor 2";
+
+/** The content of a file that has no position yet. */
+const RESERVED_TEXT = "ollie cursor, unused\n";
 
 /** The file is replaced when the appended lines outnumber the old ones by more than this. */
 const COMPACTION_SLACK_LINES = 1000;
@@ -66,12 +71,15 @@ export class CursorFile implements Cursor {
     let cursor = new CursorFile(path);
     try {
       cursor = new CursorFile(resolveTrustedSymlink(path));
-      using file = await openLocked(cursor.#path);
-      if (file !== undefined) {
-        cursor.#load(readLocked(file));
+      cursor.#file = await openLocked(cursor.#path);
+      const text = cursor.#file === undefined ? RESERVED_TEXT : readLocked(cursor.#file);
+      if (text === RESERVED_TEXT) cursor.#appendedLines = Infinity;
+      else {
+        cursor.#load(text);
         cursor.#rewrite("replace");
       }
     } catch (error) {
+      cursor[Symbol.dispose]();
       throw cursor.#wrapError(error);
     }
     return cursor;
@@ -148,10 +156,22 @@ export class CursorFile implements Cursor {
     this.#appendedLines = 0;
     this.#compactedLines = records.length;
     const text = `${HEADER}\n${records.map((record) => this.#formatNextLine(JSON.stringify(record))).join("")}`;
+    if (caller.isConfined && this.#file !== undefined) {
+      this.#file.seekSync(0, Deno.SeekMode.Start);
+      writeAllSync(this.#file, text);
+      this.#file.syncSync();
+      return this.#file.truncateSync(this.#file.seekSync(0, Deno.SeekMode.Current));
+    }
     const file = writeLocked(this.#path, text, choosePermissions(this.#path), mode);
     this.#file?.close();
     this.#file = file;
   }
+}
+
+/** Prepares a cursor for a thread that will be confined, and can then neither create nor replace the file. */
+export async function reserveCursorFile(path: string): Promise<void> {
+  const file = await openLocked(path, 0) ?? writeLocked(path, RESERVED_TEXT, choosePermissions(path), "create");
+  breakHardLink(path, file).close();
 }
 
 /** A cursor keeps its permissions. A new one is for the users who could replace it. */

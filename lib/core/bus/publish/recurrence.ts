@@ -7,6 +7,7 @@
 import { encodeBase64 } from "../../../platform/encoding/base64.ts";
 import { RefusedEventError } from "../../../platform/errors/bus_error.ts";
 import type { ErrorCode } from "../../../platform/errors/error_code.ts";
+import { locateModule } from "../../../platform/runtime/deno.ts";
 import type { CronSchedule } from "../../../platform/time/cron.ts";
 import { getLocalTimeZone } from "../../../platform/time/parse.ts";
 import type { PublishOptions } from "../bus.ts";
@@ -56,7 +57,7 @@ export function resolveRecurrence(
 export async function loadCronSchedule(topic: string, { cron, timeZone }: Recurrence): Promise<CronSchedule> {
   // Compute the specifier: with a literal one, Deno and bundlers would always load the package.
   const { CronSchedule }: typeof import("../../../platform/time/cron.ts") = await import(
-    new URL("../../../platform/time/cron.ts", import.meta.url).href
+    locateModule(new URL("../../../platform/time/cron.ts", import.meta.url))
   );
   try {
     return new CronSchedule(cron, timeZone);

@@ -5,6 +5,7 @@
  */
 import { formatPortableJson } from "../../../platform/encoding/json.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
+import { locateModule } from "../../../platform/runtime/deno.ts";
 import { addRoute, type App, type AppContext, createUncachedResponse } from "../../http/app.ts";
 import { GET_DOCUMENT } from "../api/hub.ts";
 import { type Input, type Operation, parseInput } from "../api/operation.ts";
@@ -65,7 +66,7 @@ export class Router {
 /** The specifier is computed, since a bundler fails on the optional imports of the generator's packages. */
 async function loadGenerator(): Promise<typeof import("../api/document.ts")> {
   try {
-    return await import(new URL("../api/document.ts", import.meta.url).href);
+    return await import(locateModule(new URL("../api/document.ts", import.meta.url)));
   } catch (cause) {
     throw new BusError(
       "unsupported",

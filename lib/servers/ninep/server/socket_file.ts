@@ -9,6 +9,8 @@ import { BusError } from "../../../platform/errors/bus_error.ts";
 import { toErrorCode } from "../../../platform/errors/error_code.ts";
 import { getParentDirectory, ignoreNotFound } from "../../../platform/files/paths.ts";
 import { isSameInode } from "../../../platform/files/regular_file.ts";
+import { resolveTrustedSymlink } from "../../../platform/files/trust.ts";
+import { generateTemporaryPath } from "../../../platform/files/writer.ts";
 import { errorReason } from "../../../platform/runtime/errors.ts";
 
 /** Maximum bytes of a path: that of the system, less the part that the temporary directory adds. */
@@ -48,6 +50,8 @@ export class SocketFile implements Disposable {
       );
     }
     try {
+      // The mode of a socket can only be set by its path. So other users must not be able to replace a new name there.
+      resolveTrustedSymlink(generateTemporaryPath(path));
       const staleIno = await findStaleInode(path);
       return new SocketFile(path, mode, createSiblingDirectory(path), staleIno);
     } catch (error) {

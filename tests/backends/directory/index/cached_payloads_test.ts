@@ -1,6 +1,7 @@
 /** The index caches small payloads. The files stay the truth, and their permissions hold. */
 import assert from "node:assert/strict";
 import { DirectoryBus, prune } from "../../../../lib/backends/directory/mod.ts";
+import { assumeConfinement } from "../../../support/confinement.ts";
 import { storedTexts } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 
@@ -33,6 +34,7 @@ Deno.test("a replay returns the present content of a file that was changed in pl
 });
 
 Deno.test("an index that a group shares has no payload that the group may not read, or that was removed", async () => {
+  using _confinement = assumeConfinement();
   using directory = temporaryDirectory();
   const { path } = directory;
   Deno.chmodSync(path, 0o770);

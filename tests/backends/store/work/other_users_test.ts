@@ -1,6 +1,7 @@
 /** Other users of a directory's work groups, who may write to their files or replace them. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { assumeConfinement } from "../../../support/confinement.ts";
 import { until } from "../../../support/deadline.ts";
 import { takeJob } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
@@ -40,15 +41,16 @@ Deno.test("a worker writes nothing behind a link in the place of its files", asy
     Deno.writeTextFileSync(victim, "");
     Deno.removeSync(file);
     Deno.symlinkSync(victim, file);
-    await assert.rejects(bus.work("g").next(), /groups\*\.db\S* is a link/);
+    await assert.rejects(bus.work("g").next(), /groups\.db\S* is a link/);
     assert.equal(Deno.readTextFileSync(victim), "");
   }
 });
 
-Deno.test("no user can plant a rollback journal, with which SQLite would remove any file", async () => {
+Deno.test("a worker refuses a planted rollback journal", async () => {
   using directory = temporaryDirectory();
-  await busWithGroup(directory.path);
-  assert.throws(() => Deno.writeTextFileSync(`${databasePath(directory.path)}-journal`, ""), /name too long/i);
+  await using bus = await busWithGroup(directory.path);
+  Deno.writeTextFileSync(`${databasePath(directory.path)}-journal`, "x");
+  await assert.rejects(bus.work("g").next(), /journal of another program/);
 });
 
 Deno.test("a worker refuses a database to which another user has added a trigger", async () => {
@@ -59,6 +61,7 @@ Deno.test("a worker refuses a database to which another user has added a trigger
 });
 
 Deno.test("only the users who may write to work/ can open the database", async () => {
+  using _confinement = assumeConfinement();
   for (const [mode, expected] of [[0o755, 0o600], [0o2775, 0o660]]) {
     using directory = temporaryDirectory();
     Deno.mkdirSync(`${directory.path}/work`);

@@ -49,7 +49,7 @@ Deno.test("prune removes nothing if it cannot read which events a work group has
   const database = databasePath(path);
   Deno.renameSync(database, `${path}/moved`);
   Deno.symlinkSync(`${path}/moved`, database);
-  await assert.rejects(prune(path, { keep: 0 }), /cannot read its work groups: \S+groups\*\.db is a link/);
+  await assert.rejects(prune(path, { keep: 0 }), /cannot read its work groups: \S+groups\.db is a link/);
   assert.equal((await prune(path, { keep: 0, force: true })).events, 1);
 });
 

@@ -1,6 +1,5 @@
 /** Snapshots of a directory by `cp -al`, and hard links that another user plants. */
 import assert from "node:assert/strict";
-import { padDatabaseName } from "../../../../lib/backends/directory/database_file.ts";
 import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
 import { readPayloads } from "../../../backends/directory/bus_files.ts";
 import { GROUP, Machine, USERS } from "../../../support/machine.ts";
@@ -92,8 +91,8 @@ for (const [name, { busMode, gid, mode }] of Object.entries(VICTIMS)) {
     Deno.writeTextFileSync(victim, "precious");
     Deno.chownSync(victim, 0, gid);
     Deno.chmodSync(victim, mode);
-    await runScript(bus, `ln -f ${victim} work/${padDatabaseName("groups")}-shm`);
-    await runScript(bus, `ln -f ${victim} index/${padDatabaseName("events")}-wal`);
+    await runScript(bus, `ln -f ${victim} work/groups.db-shm`);
+    await runScript(bus, `ln -f ${victim} index/events.db-wal`);
     for (const command of [`ollie work -g g --drain ${bus} -- cat`, `ollie events ${bus}`]) {
       assert.match((await shell(command)).stderr, /is a link/);
     }

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 
 const PROGRAM = `
-  import { resolveTrustedSymlink } from "${import.meta.resolve("../../../../lib/platform/files/trusted_symlink.ts")}";
+  import { resolveTrustedSymlink } from "${import.meta.resolve("../../../../lib/platform/files/trust.ts")}";
   try {
     console.log(Deno.readTextFileSync(resolveTrustedSymlink(Deno.args[0])));
   } catch (error) {
@@ -51,7 +51,7 @@ for (
   ]
 ) {
   Deno.test(`a program refuses a planted link ${where}`, async () => {
-    assert.match(await read(path, from), /planted is a symbolic link that another user may have created/);
+    assert.match(await read(path, from), /(planted|inner) is a symbolic link that another user may have created/);
   });
 }
 

@@ -196,7 +196,10 @@ Deno.test("a log that another user has planted in a public directory is refused"
 Deno.test("another user leaves no file beside a database in a public directory", async () => {
   using machine = new Machine(0o1777);
   await machine.succeed("owner", "ollie pub -d 1 sqlite:$bus/bus.db a; chmod -R a+rwX $bus/bus.db*");
-  assert.equal(await machine.succeed("reader", "ollie events sqlite:$bus/bus.db; stat -c %h $bus/bus.db"), "1\n1\n");
+  assert.equal(
+    await machine.succeed("reader", "SUDO_UID=61001 ollie events sqlite:$bus/bus.db; stat -c %h $bus/bus.db"),
+    "1\n1\n",
+  );
 });
 
 Deno.test("publishers go on when the log has taken the room that its checkpoint needs", async () => {

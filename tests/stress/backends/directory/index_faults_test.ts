@@ -22,12 +22,12 @@ async function resume(bus: string, cursor: string, under: readonly string[] = []
 
 const DAMAGES = {
   "removed": "rm -r index",
-  "without its database": "rm index/events*.db",
-  "without its log": "rm index/events*.db-wal",
-  "without its shared memory": "rm index/events*.db-shm",
-  "truncated": "truncate -s 0 index/events*.db*",
-  "truncated in its shared memory": "truncate -s 0 index/events*.db-shm",
-  "overwritten": "for f in index/events*.db*; do head -c 100000 /dev/urandom > $f; done",
+  "without its database": "rm index/events.db",
+  "without its log": "rm index/events.db-wal",
+  "without its shared memory": "rm index/events.db-shm",
+  "truncated": "truncate -s 0 index/events.db*",
+  "truncated in its shared memory": "truncate -s 0 index/events.db-shm",
+  "overwritten": "for f in index/events.db*; do head -c 100000 /dev/urandom > $f; done",
 };
 
 for (const [what, damage] of Object.entries(DAMAGES)) {

@@ -18,7 +18,9 @@ Deno.test("a worker shares a group whose files belong to another user", async ()
     await jobs.ready;
   }
   await bus.close();
-  for (const { name } of Deno.readDirSync(`${path}/work`)) Deno.chownSync(`${path}/work/${name}`, 65_533, 65_533);
+  for (const { name, isFile } of Deno.readDirSync(`${path}/work`)) {
+    if (isFile) Deno.chownSync(`${path}/work/${name}`, 65_533, 65_533);
+  }
   await bus.publish("job.x", "1");
   const handler = new URL("../../../../backends/store/work/handler.ts", import.meta.url).pathname;
   const args = ["run", "--quiet", "--no-check", "--no-prompt", "-A", handler, path, "g", directory.path, "0"];

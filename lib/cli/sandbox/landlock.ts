@@ -1,0 +1,73 @@
+/**
+ * Linux's Landlock. It binds the calling thread and those that it starts later, but not Deno's pool of threads. So code
+ * that changes a file by its path must use the synchronous call. It does not cover `chmod`, `chown` and `utime`, which
+ * must take a descriptor.
+ *
+ * @see https://docs.kernel.org/userspace-api/landlock.html
+ * @module
+ */
+import { tryOrUndefined } from "../../platform/runtime/errors.ts";
+import { LIBC_PATH, O_CLOEXEC, toCString } from "../../platform/runtime/libc.ts";
+
+const SYMBOLS = {
+  createRuleset: { name: "syscall", parameters: ["i64", "buffer", "u64", "u64"], result: "i32" },
+  addRule: { name: "syscall", parameters: ["i64", "i32", "i32", "buffer", "u64"], result: "i32" },
+  restrictSelf: { name: "syscall", parameters: ["i64", "i32", "u64"], result: "i32" },
+  prctl: { parameters: ["i32", "u64", "u64", "u64", "u64"], result: "i32" },
+  openat: { parameters: ["i32", "buffer", "i32"], result: "i32" },
+  close: { parameters: ["i32"], result: "i32" },
+} as const;
+
+type Calls = Deno.DynamicLibrary<typeof SYMBOLS>["symbols"];
+
+const [SYS_CREATE_RULESET, SYS_ADD_RULE, SYS_RESTRICT_SELF] = [444n, 445n, 446n];
+const CREATE_RULESET_VERSION = 1n;
+const RULE_PATH_BENEATH = 1;
+const PR_SET_NO_NEW_PRIVS = 38;
+const O_PATH = 0o10000000;
+const O_NOFOLLOW = Deno.build.arch === "aarch64" ? 0o100000 : 0o400000;
+
+const WRITE_FILE = 1n << 1n;
+const TRUNCATE = 1n << 14n;
+
+/** The rights from `REMOVE_DIR` to `REFER`, except `MAKE_SOCK`: a server listens outside its bus. */
+const CHANGE_DIRECTORY = 0b11_1101_1111_0000n;
+
+/**
+ * Lets this thread write only to some files, and below some directories. A further call can only narrow that.
+ *
+ * @param paths absolute paths. One that is missing or has a link allows nothing
+ * @returns `false` if the system has no Landlock, or this program may not call it
+ */
+export function restrictWrites(paths: readonly string[]): boolean {
+  if (Deno.build.os !== "linux" || Deno.permissions.querySync({ name: "ffi" }).state !== "granted") return false;
+  const library = tryOrUndefined(() => Deno.dlopen(LIBC_PATH, SYMBOLS));
+  if (library === undefined) return false;
+  using resources = new DisposableStack();
+  const calls = resources.adopt(library, () => library.close()).symbols;
+  const version = calls.createRuleset(SYS_CREATE_RULESET, null, 0n, CREATE_RULESET_VERSION);
+  // Version 1 forbids each rename between directories.
+  if (version < 2) return false;
+  const fileRights = version < 3 ? WRITE_FILE : WRITE_FILE | TRUNCATE;
+  const allRights = fileRights | CHANGE_DIRECTORY;
+  const ruleset = calls.createRuleset(SYS_CREATE_RULESET, BigUint64Array.of(allRights), 8n, 0n);
+  resources.adopt(ruleset, calls.close);
+  for (const path of paths) {
+    const file = resources.adopt(openWithoutLinks(calls, path), calls.close);
+    // The system refuses the rights of a directory for another file.
+    [allRights, fileRights].some((rights) =>
+      calls.addRule(SYS_ADD_RULE, ruleset, RULE_PATH_BENEATH, BigInt64Array.of(rights, BigInt(file)), 0n) === 0
+    );
+  }
+  return calls.prctl(PR_SET_NO_NEW_PRIVS, 1n, 0n, 0n, 0n) === 0 &&
+    calls.restrictSelf(SYS_RESTRICT_SELF, ruleset, 0n) === 0;
+}
+
+/** Returns a descriptor, or -1. `openat2` would take one call, but systemd's `RestrictSUIDSGID=` forbids it. */
+function openWithoutLinks(calls: Calls, path: string): number {
+  return ["/", ...path.split("/").filter(Boolean)].reduce((directory, name) => {
+    const file = calls.openat(directory, toCString(name), O_PATH | O_NOFOLLOW | O_CLOEXEC);
+    calls.close(directory);
+    return file;
+  }, -1);
+}

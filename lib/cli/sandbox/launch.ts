@@ -1,0 +1,133 @@
+/**
+ * Starts the worker of a server, with the permissions for its bus and its addresses.
+ *
+ * @module
+ */
+import { openBus } from "../../backends/open.ts";
+import { findBackend, locateBus } from "../../backends/registry.ts";
+import type { BusAccess } from "../../core/bus/backend.ts";
+import { resolvePath } from "../../platform/files/paths.ts";
+import { caller, checkPath, createCheckedDirectories } from "../../platform/files/trust.ts";
+import { formatUrlHostPort } from "../../platform/network/address.ts";
+import { formatMissingPermission } from "../../platform/runtime/errors.ts";
+import { findReadableModules } from "../../platform/sqlite/writer_thread.ts";
+import { CommandError } from "../errors.ts";
+import type { StartMessage } from "./worker.ts";
+import { hasExposedFile, listWrittenFiles } from "./written_files.ts";
+
+/** The description of a worker, in a form that can be sent to another thread. */
+export interface WorkerLaunch {
+  readonly module: string;
+  readonly access: readonly BusAccess[];
+  readonly message: StartMessage<unknown>;
+}
+
+/** Prepares the bus, and starts its worker. The worker reports on the first port. */
+export async function launchWorker({ module, access, message }: WorkerLaunch, ports: MessagePort[]): Promise<Worker> {
+  const address = await prepareBus(message.served.address);
+  const worker = createSandboxedWorker(new URL(module), await findBackend(address).access(address), ...access);
+  worker.postMessage({ ...message, served: { ...message.served, address }, caller }, ports);
+  return worker;
+}
+
+/** Creates the files of a bus, if it has some. Returns the address at which the worker opens the bus. */
+async function prepareBus(address: string): Promise<string> {
+  const { path, database } = locateBus(address);
+  if (database !== undefined) {
+    // The worker may not create files beside the database.
+    await using bus = await openBus(address);
+    await bus.identity();
+    return `sqlite:${resolvePath(database)}`;
+  }
+  if (path === undefined) return address;
+  try {
+    // The worker may not read the parent, from which the directory inherits, and cannot sync it.
+    createCheckedDirectories(path);
+  } catch {
+    // The worker meets the same failure, and reports it.
+  }
+  // Another user may have created it first.
+  hasExposedFile(listWrittenFiles(address), checkPath);
+  // Deno checks some calls against the path as it is written, and others against the path without links.
+  return `dir:${resolvePath(path)}`;
+}
+
+/** The resources that a worker may use. */
+type WorkerAccess = Required<Omit<BusAccess, "isNative">>;
+
+/**
+ * Starts a worker.
+ *
+ * @param access the resources that it may use
+ * @throws {CommandError} If this program may not use one of the resources itself, if the name of a host is invalid, or
+ * if the bus does not work in a worker.
+ */
+function createSandboxedWorker(module: URL, ...access: readonly BusAccess[]): Worker {
+  if (access.some(({ isNative }) => isNative)) {
+    throw new CommandError(
+      "cannot use this bus here: its library does not run in a Web Worker; " +
+        "copy the events to a directory with ollie link, and name that",
+    );
+  }
+  const mergedAccess: WorkerAccess = {
+    files: access.flatMap(({ files = [] }) => files),
+    sockets: access.flatMap(({ sockets = [] }) => sockets),
+    hosts: access.flatMap(({ hosts = [] }) => hosts),
+    discoversHosts: access.some(({ discoversHosts }) => discoversHosts),
+  };
+  try {
+    return startWorker(module, mergedAccess);
+  } catch (error) {
+    const reason = error instanceof Deno.errors.NotCapable
+      ? describeMissingPermission(mergedAccess)
+      : error instanceof URIError
+      ? error.message
+      : undefined;
+    if (reason === undefined) throw error;
+    throw new CommandError(`cannot start the server: ${reason}`, { cause: error });
+  }
+}
+
+/** Finds the missing permission, since Deno only reports that one is missing. */
+function describeMissingPermission({ files, sockets, hosts }: WorkerAccess): string {
+  const required: readonly (readonly ["read" | "write" | "net", string])[] = [
+    ...[...files, ...sockets].flatMap((path) => [["read", path], ["write", path]] as const),
+    ...hosts.map((host) => ["net", host] as const),
+  ];
+  const missing = required.find(([name, resource]) => {
+    const { state, partial } = Deno.permissions.querySync(
+      name === "net" ? { name, host: resource } : { name, path: resource },
+    );
+    // A path within a directory may be denied.
+    return state !== "granted" || partial;
+  });
+  // Otherwise the network permission for the Unix socket is missing.
+  const [name, resource] = missing ?? ["net", sockets.map(toUnixNetScope).at(0)];
+  return formatMissingPermission(name, resource);
+}
+
+function startWorker(module: URL, { files, sockets, hosts, discoversHosts }: WorkerAccess): Worker {
+  const paths = [...files, ...sockets];
+  const mayStatfs = Deno.permissions.querySync({ name: "sys", kind: "statfs" }).state === "granted";
+  const sys = mayStatfs && files.length > 0 ? ["statfs"] : false;
+  const otherPermissions = { import: listImportHosts(module), env: false, ffi: false, run: false, sys };
+  // Deno cannot widen the permissions of a running worker, and a failover may lead to any host name and port.
+  const net = discoversHosts ? "inherit" : [...hosts, ...sockets.map(toUnixNetScope)];
+  // The worker starts the writer thread, which loads its own modules.
+  const modules = files.length > 0 ? findReadableModules() : undefined;
+  const read = modules === undefined ? paths : [...paths, modules];
+  return new Worker(module, {
+    type: "module",
+    deno: { permissions: { read, write: paths, net, ...otherPermissions } },
+  });
+}
+
+/** Formats a Unix socket for the `net` permission, which requires an absolute path. */
+function toUnixNetScope(path: string): string {
+  return `unix:${path.startsWith("/") ? path : `${Deno.cwd()}/${path}`}`;
+}
+
+/** The host that the program's modules come from, if that is over the network. The worker may load them. */
+function listImportHosts(module: URL): string[] {
+  return module.protocol === "file:" ? [] : [formatUrlHostPort(module)];
+}

@@ -1,0 +1,73 @@
+/**
+ * Decides whether a subcommand must confine its writes. One that uses only private files never loads the code for it.
+ *
+ * @module
+ */
+import { isPath, parseDatabasePath } from "../../core/bus/address.ts";
+import { isSharedDirectory } from "../../platform/files/regular_file.ts";
+import { checkPath, identifyCaller, inspectPath, UntrustedPathError } from "../../platform/files/trust.ts";
+import { locateModule } from "../../platform/runtime/deno.ts";
+import { CommandError } from "../errors.ts";
+import type { WrittenFile } from "./confine.ts";
+
+/** How a subcommand uses the files of its bus. */
+export interface FileUsage extends Pick<WrittenFile, "creates"> {
+  /** The file of `--cursor`. */
+  readonly cursor?: string;
+}
+
+/** Returns the files of a bus and of its cursor. */
+export function listWrittenFiles(address: string, { creates, cursor }: FileUsage = {}): WrittenFile[] {
+  const files: WrittenFile[] = [];
+  if (address.startsWith("sqlite:")) files.push({ kind: "database", path: parseDatabasePath(address), creates });
+  else if (isPath(address) || address.startsWith("dir:")) {
+    files.push({ kind: "directory", path: address.replace(/^dir:/, ""), creates });
+  }
+  return cursor === undefined ? files : [...files, { kind: "cursor", path: cursor }];
+}
+
+/**
+ * Whether other users can change one of the files.
+ *
+ * @param inspect `checkPath` also refuses what root must not use unconfined
+ * @throws {CommandError} If another user has prepared one of them.
+ */
+export function hasExposedFile(files: readonly WrittenFile[], inspect = inspectPath): boolean {
+  identifyCaller();
+  return files.filter(({ kind, path }) => {
+    try {
+      const { isExposed, info } = inspect(path);
+      if (isExposed || kind !== "directory" || !info?.isDirectory) return isExposed;
+      // The owner of a bus may open only its subdirectories to others.
+      return Deno.readDirSync(path).some(({ name, isDirectory }) => {
+        if (!isDirectory || !/^(?:events|tmp|index|work)$/.test(name)) return false;
+        const part = Deno.lstatSync(`${path}/${name}`);
+        return (part.uid !== info.uid || isSharedDirectory(part)) && inspect(`${path}/${name}`).isExposed;
+      });
+    } catch (cause) {
+      if (cause instanceof UntrustedPathError) {
+        throw new CommandError(`cannot use ${path}: ${cause.message}`, { cause });
+      }
+      // Another user can cause a failure here, so stay on the safe side. The use of the file reports it.
+      return true;
+    }
+  }).length > 0;
+}
+
+/**
+ * Confines the writes of this thread to some files, if other users can change one of them. Call it before the process
+ * opens them, and before it drops its permissions.
+ *
+ * @throws {CommandError} If another user has prepared one of them, or root cannot be confined.
+ */
+export async function confineIfExposed(files: readonly WrittenFile[]): Promise<void> {
+  if (!hasExposedFile(files)) return;
+  // Without this permission there is no Landlock, and the program may not be allowed to read further modules.
+  if (Deno.permissions.querySync({ name: "ffi" }).state === "granted") {
+    const { confine }: typeof import("./confine.ts") = await import(
+      locateModule(new URL("./confine.ts", import.meta.url))
+    );
+    await confine(files);
+  }
+  hasExposedFile(files, checkPath);
+}

@@ -1,0 +1,154 @@
+/** Attacks of one local user on another, through the files of a bus. */
+import assert from "node:assert/strict";
+import { openBus } from "../../../mod.ts";
+import { Machine, type User } from "../../support/machine.ts";
+import { shell } from "../../support/ollie.ts";
+import { exists, temporaryDirectory } from "../../support/temporary.ts";
+
+/**
+ * Wins each race for an attacker. A rename into a directory `events` arrives in $TARGET, as if a link had replaced that
+ * directory after the last check. With $RIVAL, that user creates a directory `late` just before its victim does.
+ */
+const RACE_SOURCE = `
+  #define _GNU_SOURCE
+  #include <fcntl.h>
+  #include <stdio.h>
+  #include <stdlib.h>
+  #include <string.h>
+  #include <sys/stat.h>
+  #include <unistd.h>
+  int rename(const char *from, const char *to) {
+    return renameat(AT_FDCWD, from, AT_FDCWD, getenv("TARGET") && strstr(to, "/events/") ? getenv("TARGET") : to);
+  }
+  int mkdir(const char *path, mode_t mode) {
+    if (getenv("RIVAL") && !strcmp(basename(path), "late") && !mkdirat(AT_FDCWD, path, 0777)) {
+      chown(path, atoi(getenv("RIVAL")), -1);
+    }
+    return mkdirat(AT_FDCWD, path, mode);
+  }`;
+
+/** Returns a machine with a shared bus, `../race.so`, and `../tmp`, which is like `/tmp`. */
+async function createMachine(): Promise<Machine> {
+  const machine = new Machine(0o2770);
+  Deno.writeTextFileSync(`${machine.path}/race.c`, RACE_SOURCE);
+  await machine.succeed("root", "cd ..; cc -shared -fPIC -o race.so race.c; chmod 755 race.so; mkdir -m 1777 tmp");
+  return machine;
+}
+
+const RACE = "LD_PRELOAD=../race.so";
+
+const REDIRECTS: readonly (readonly [victim: User, place: string, target: string, args: string])[] = [
+  ["root", "its home", "planted", "pub -d x $bus a"],
+  ["member", "its home", "planted", "pub -d x $bus a"],
+  ["root", "the directory of its cursor", "planted", "link --cursor seen ./own $bus"],
+  ["root", "the other bus of a link", "own/events/planted", "link --cursor seen ./own $bus"],
+];
+
+for (const [victim, place, target, args] of REDIRECTS) {
+  Deno.test(`a writer of a bus cannot redirect an event of ${victim} into ${place}`, async () => {
+    using machine = await createMachine();
+    await machine.succeed(victim, "ollie pub -d x ./own a");
+    await using running = machine.start(victim, args, `${RACE} TARGET=${target}`);
+    while (!/permission denied/i.test(await running.stderr.next() ?? assert.fail("it has exited")));
+    assert(!exists(`${machine.path}/${victim}/${target}`));
+  });
+}
+
+Deno.test("a writer of a bus cannot redirect an event of root's hub", async () => {
+  using machine = await createMachine();
+  await using hub = machine.start("root", "hub --listen 0 $bus", `${RACE} TARGET=planted`);
+  await hub.stderr.next();
+  const [url] = /\w+:\/\/\S+/.exec(await hub.stderr.next() ?? assert.fail("it has exited")) ?? assert.fail();
+  assert.match((await machine.run("member", `ollie pub -d x ${url} a`)).stderr, /cannot publish/);
+  assert(!exists(`${machine.path}/root/planted`));
+});
+
+for (const bus of ["$bus", "sqlite:$bus/a.db"]) {
+  Deno.test(`the command of a job stays free on ${bus}`, async () => {
+    using machine = new Machine(0o2770);
+    const job = "sh -c 'grep NoNewPrivs /proc/self/status > seen'";
+    const script = `ollie pub -d x ${bus} a; ollie work -g g --drain ${bus} -- ${job}; cat seen`;
+    assert.equal(await machine.succeed("root", script), "NoNewPrivs:\t0\n");
+  });
+
+  Deno.test(`a confined subscriber resumes at its cursor on ${bus}`, async () => {
+    using machine = new Machine(0o2770);
+    const read = `ollie sub -m -f raw --cursor seen ${bus} -c`;
+    const script = `seq 1200 | ollie pub --lines ${bus} a; ${read} 1100 > /dev/null; ${read} 1`;
+    assert.equal((await machine.succeed("root", script)).trim(), "1101");
+  });
+}
+
+Deno.test("root follows no link that the owner of a directory has planted", async () => {
+  using machine = new Machine(0o2770);
+  await machine.succeed("root", "mkdir secret; ollie pub -d x ./own a");
+  await machine.succeed("owner", "ln -s ../root/secret link; ln -s ../root/secret/file file");
+  for (
+    const args of [
+      "pub -d x ../owner/link a",
+      "pub -d x ../owner/link/bus a",
+      "pub -d x sqlite:../owner/link/a.db a",
+      "sub -c 1 --cursor ../owner/link/seen ./own",
+      "token add ../owner/file alice",
+    ]
+  ) assert.match((await machine.run("root", `ollie ${args}`)).stderr, /link that another user may have created/, args);
+  assert.equal(await machine.succeed("root", "ls secret"), "");
+});
+
+Deno.test("each user refuses a bus whose name another one has taken in a sticky directory", async () => {
+  using machine = await createMachine();
+  await machine.succeed("reader", "cd ../tmp; mkdir -m 777 a a/events a/tmp; ln -s $bus link; touch a.db");
+  for (
+    const script of [
+      ...["pub -d x", "events", "stat", "doctor", "hub --listen 0", "link $bus"].map((args) =>
+        `ollie ${args} ../tmp/a`
+      ),
+      "ollie work -g g --drain ../tmp/a -- true",
+      "ollie pub -d x ../tmp/link/ a",
+      "ollie pub -d x sqlite:../tmp/a.db a",
+      "umask 022; . <(ollie completions --pub); ollie_pub -d x ../tmp/a a",
+    ]
+  ) assert.match((await machine.run("member", script)).stderr, /belongs to the user 61003/, script);
+  const late = await machine.run("root", `${RACE} RIVAL=61003 ollie pub -d x ../tmp/late a`);
+  assert.match(late.stderr, /belongs to the user 61003/);
+  await machine.succeed("root", "SUDO_UID=61003 ollie pub -d x ../tmp/a a");
+});
+
+Deno.test("no user can plant a journal beside a database in a sticky directory", async () => {
+  using machine = await createMachine();
+  await machine.succeed("root", "ollie pub -d x sqlite:../tmp/a.db a; ollie prune --keep 1 sqlite:../tmp/a.db");
+  assert.match((await machine.run("reader", "echo x > ../tmp/a.db-journal")).stderr, /Permission denied/);
+});
+
+Deno.test("root sets the mode of no socket that another user can replace", async () => {
+  using machine = new Machine(0o2770);
+  await using server = machine.start("root", "serve9p --listen unix:../owner/9p ./own");
+  assert.match(await server.stderr.next() ?? assert.fail("it has exited"), /cannot listen .* sudo -u/);
+});
+
+Deno.test("a program of root refuses a bus that others can write", async () => {
+  using directory = temporaryDirectory();
+  Deno.chmodSync(directory.path, 0o770);
+  for (const address of [directory.path, `${directory.path}/new`, `sqlite:${directory.path}/a.db`]) {
+    await using bus = await openBus(address);
+    await assert.rejects(bus.publish("a", "x"), /sudo -u/);
+    await assert.rejects(bus.identity(), /sudo -u/);
+  }
+  assert.deepEqual([...Deno.readDirSync(directory.path)], []);
+});
+
+Deno.test("root refuses a bus that others can write if it cannot use Landlock", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  Deno.chmodSync(path, 0o770);
+  const program = `'${Deno.execPath()}' run -R=${path} -W=${path} ${import.meta.resolve("../../../cli.ts")}`;
+  assert.match((await shell(`${program} pub -d x ${path} a`)).stderr, /sudo -u/);
+});
+
+Deno.test("a waiting subscriber refuses the bus that another user creates in a sticky directory", async () => {
+  using machine = await createMachine();
+  await using subscriber = machine.start("member", "sub ../tmp/a");
+  await subscriber.stderr.next();
+  await machine.succeed("reader", "umask 0; ollie pub -d x ../tmp/a a");
+  assert.match(await subscriber.stderr.next() ?? "", /belongs to the user 61003/);
+});
