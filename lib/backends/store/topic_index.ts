@@ -120,9 +120,8 @@ export function selectFirstKey(search: Search, range = "true"): string {
 /** Selects the first rows of one topic in each tier, in no order. It needs no temporary table, so it starts fast. */
 export function selectFirstOfTiers(columns: string, search: Search, limit: string): string {
   const tiers = [MERGED, RECENT].map((tier) => selectTier(columns, tier, search));
-  return [...tiers, selectLate(columns, search)].map((rows) => `SELECT * FROM (${rows} LIMIT ${limit})`).join(
-    " UNION ALL ",
-  );
+  const queries = [...tiers, selectLate(columns, search)];
+  return queries.map((query) => `SELECT * FROM (${query} LIMIT ${limit})`).join(" UNION ALL ");
 }
 
 function selectTier(columns: string, tier: number, { topics, condition, direction }: Search, range = "true"): string {

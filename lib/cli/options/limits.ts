@@ -11,7 +11,7 @@ import { parseFilters } from "./filters.ts";
 import { parseAge, parseBytes, parseCount } from "./quantity.ts";
 
 /** Limits as the user typed them. */
-export type LimitFlags = { readonly [Name in typeof LIMIT_NAMES[number]]?: string };
+type LimitFlags = { readonly [Name in typeof LIMIT_NAMES[number]]?: string };
 
 /** The backends that take limits. */
 export const PRUNABLE_BACKENDS: readonly string[] = ["directory", "sqlite", "nats"];

@@ -52,12 +52,12 @@ export function restrictWrites(paths: readonly string[]): boolean {
   const allRights = fileRights | CHANGE_DIRECTORY;
   const ruleset = calls.createRuleset(SYS_CREATE_RULESET, BigUint64Array.of(allRights), 8n, 0n);
   resources.adopt(ruleset, calls.close);
+  const addRule = (file: number, rights: bigint) =>
+    calls.addRule(SYS_ADD_RULE, ruleset, RULE_PATH_BENEATH, BigInt64Array.of(rights, BigInt(file)), 0n) === 0;
   for (const path of paths) {
     const file = resources.adopt(openWithoutLinks(calls, path), calls.close);
     // The system refuses the rights of a directory for another file.
-    [allRights, fileRights].some((rights) =>
-      calls.addRule(SYS_ADD_RULE, ruleset, RULE_PATH_BENEATH, BigInt64Array.of(rights, BigInt(file)), 0n) === 0
-    );
+    if (!addRule(file, allRights)) addRule(file, fileRights);
   }
   return calls.prctl(PR_SET_NO_NEW_PRIVS, 1n, 0n, 0n, 0n) === 0 &&
     calls.restrictSelf(SYS_RESTRICT_SELF, ruleset, 0n) === 0;

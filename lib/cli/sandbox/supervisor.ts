@@ -1,8 +1,8 @@
 /**
  * Runs a server in a sandboxed worker, which may use only its bus and the addresses where it listens. So a
  * vulnerability in the code that parses clients' messages does not give access to the rest of the disk or the network.
- * Only a bus that discovers its hosts leaves the network open. This module supervises the worker, and `worker.ts` runs in
- * it.
+ * Only a bus that discovers its hosts leaves the network open. This module supervises the worker, and `worker.ts` runs
+ * in it.
  *
  * @module
  */

@@ -148,9 +148,8 @@ class Usage implements LimitedUser {
   findScheduleLimit(bytes: number, replacedId: string | undefined): "schedules" | "scheduledBytes" | undefined {
     const others = [...this.schedules ?? []].filter(([id]) => id !== replacedId);
     if (others.length >= this.limits.schedules) return "schedules";
-    return others.reduce((sum, [, size]) => sum + size, bytes) > this.limits.scheduledBytes
-      ? "scheduledBytes"
-      : undefined;
+    const totalBytes = others.reduce((sum, [, size]) => sum + size, bytes);
+    return totalBytes > this.limits.scheduledBytes ? "scheduledBytes" : undefined;
   }
 
   loadSchedules(events: readonly AuthoredEvent[]): void {
@@ -265,8 +264,8 @@ export class ClientLimiter {
   }
 
   /**
-   * Calls `read` for a large body, which takes memory and time before it can count towards a rate. A name has a few such
-   * uploads at once. Each further one waits, and counts as a connection.
+   * Calls `read` for a large body, which takes memory and time before it can count towards a rate. A name has a few
+   * such uploads at once. Each further one waits, and counts as a connection.
    *
    * @throws {BusError} With `overloaded`, if the name has too many connections for that.
    */

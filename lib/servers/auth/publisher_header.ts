@@ -1,6 +1,6 @@
 /**
- * Names the publisher of an event in a header that no client can set. So subscribers can trust it, and the
- * address for their answers.
+ * Names the publisher of an event in a header that no client can set. So subscribers can trust it. Also checks the
+ * topic on which a request asks for its answer.
  *
  * @module
  */

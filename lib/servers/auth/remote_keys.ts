@@ -1,6 +1,6 @@
 /**
- * The public keys of an identity provider at a URL. The remote key set of `jose` would lock users out: it drops its keys
- * after ten minutes of an outage, and ignores a new key for up to 30 s.
+ * The public keys of an identity provider at a URL. The remote key set of `jose` would lock users out: it drops its
+ * keys after ten minutes of an outage, and ignores a new key for up to 30 s.
  *
  * @module
  */
@@ -15,7 +15,7 @@ import { createLocalJWKSet, errors, type JWSHeaderParameters } from "./jose.ts";
 export type KeyFinder = (header: JWSHeaderParameters) => Promise<CryptoKey>;
 
 /** Options of {@linkcode RemoteKeys}. */
-export interface RemoteKeysOptions {
+interface RemoteKeysOptions {
   /** Further certificates to trust, PEM. */
   readonly ca?: string;
   /** Is called with the reason when the keys cannot be read, unless it is the same as the last time. */

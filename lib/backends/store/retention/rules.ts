@@ -90,6 +90,8 @@ export function listRules(policy: PrunePolicy): Rule[] {
   return rules;
 }
 
+type TableEnd = ReturnType<EventTable["readEnd"]>;
+
 /** The topics of a {@linkcode RuleEvents}, and their counts. */
 interface Selection extends Counts {
   readonly applies: (topic: string) => boolean;
@@ -106,14 +108,9 @@ export class RuleEvents {
   readonly limits: PruneLimits;
   readonly selection: Selection;
   readonly #table: EventTable;
-  readonly #end: ReturnType<EventTable["readEnd"]>;
+  readonly #end: TableEnd;
 
-  private constructor(
-    table: EventTable,
-    end: ReturnType<EventTable["readEnd"]>,
-    limits: PruneLimits,
-    selection: Selection,
-  ) {
+  private constructor(table: EventTable, end: TableEnd, limits: PruneLimits, selection: Selection) {
     this.#table = table;
     this.#end = end;
     this.limits = limits;
@@ -143,13 +140,8 @@ export class RuleEvents {
       for (const topics of table.countTopics(TOPICS_PER_PAGE, { events: keep, bytes: maxBytes })) {
         for (const { id, topic, events, bytes } of topics.filter(({ topic }) => applies(topic))) {
           const expectedRows = 1 + Math.ceil(Math.max(events - keep, events * (1 - maxBytes / (bytes || 1))));
-          const selection = {
-            events,
-            bytes,
-            applies: (other: string) => other === topic,
-            topicIds: [id],
-            expectedRows,
-          };
+          const isThisTopic = (other: string) => other === topic;
+          const selection = { events, bytes, applies: isThisTopic, topicIds: [id], expectedRows };
           fullTopics.set(topic, new RuleEvents(table, end, rule, selection));
         }
         await afterBatch();
@@ -193,16 +185,11 @@ export class RuleEvents {
   *#readPages(read: (last: Row | undefined, query: RowQuery) => Row[]): Generator<Row[]> {
     const { topicIds: topics, applies, expectedRows = Infinity } = this.selection;
     const maxLimit = Math.max(PRUNE_BATCH_SIZE, Math.ceil((topics?.length ?? 0) / MAX_SEARCHES_PER_ROW));
+    const query = { filters: [">"], topics, upTo: this.#end.upTo, removedAfter: Number.MAX_SAFE_INTEGER };
     let limit = Math.min(expectedRows, maxLimit);
     let last: Row | undefined;
     do {
-      const rows = read(last, {
-        filters: [">"],
-        topics,
-        upTo: this.#end.upTo,
-        removedAfter: Number.MAX_SAFE_INTEGER,
-        limit,
-      });
+      const rows = read(last, { ...query, limit });
       yield rows.filter(({ topic }) => topic !== undefined && applies(topic));
       last = rows[limit - 1];
       limit = Math.min(2 * limit, maxLimit);

@@ -49,13 +49,12 @@ export async function checkPermissions(bus: string, account: Account | undefined
   }
   if (firstViolation === undefined) return ok("files", "the users of the bus can use all its files");
   const { path, info, user } = firstViolation;
-  const displayPath = `${bus}/${path}`;
   const verb = hasRights(user, info, info.isDirectory ? READ | EXECUTE : READ) ? "write to" : "read";
   const attributes = `owner ${info.uid}, group ${info.gid}, mode ${((info.mode ?? 0) & 0o7777).toString(8)}`;
   const more = count === 1 ? "" : `, and ${count - 1} more ${count === 2 ? "file is" : "files are"} wrong`;
   return problem(
     "files",
-    `${user.name} cannot ${verb} ${displayPath} (${attributes})${more}`,
+    `${user.name} cannot ${verb} ${bus}/${path} (${attributes})${more}`,
     suggestRemedy(bus, busInfo, user),
   );
 }

@@ -80,8 +80,8 @@ const options = {
   "trust-proxy": {
     value: "ADDRESS",
     many: true,
-    help:
-      "accept the proxy at ADDRESS and its X-Forwarded-For; ADDRESS is such as 127.0.0.1 or 10.0.0.0/8; repeat it for several; needs tokens or --anonymous",
+    help: "accept the proxy at ADDRESS and its X-Forwarded-For; " +
+      "ADDRESS is such as 127.0.0.1 or 10.0.0.0/8; repeat it for several; needs tokens or --anonymous",
   },
   "max-buffer": {
     value: "BYTES",
@@ -154,7 +154,8 @@ export async function run(args: readonly string[]): Promise<number> {
   const trustedProxies = values["trust-proxy"].map(checkProxy);
   if (trustedProxies.length > 0 && findTokenFlag(values) === undefined && !values.anonymous) {
     throw new UsageError(
-      "other machines can reach a hub with --trust-proxy: name the tokens of its clients with --tokens FILE, or accept all with --anonymous",
+      "other machines can reach a hub with --trust-proxy: " +
+        "name the tokens of its clients with --tokens FILE, or accept all with --anonymous",
     );
   }
   const transport = parseTransport(values.transport ?? chooseDefaultTransport(hostname, trustedProxies));

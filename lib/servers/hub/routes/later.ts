@@ -78,9 +78,8 @@ async function readPage(context: RequestContext, query: DelayedPageQuery): Promi
   const matchesTopic = isLiteral(topic) ? (other: string) => other.includes(topic) : compileFilter(topic);
   const counts = { delayed: 0, recurring: 0, matching: 0 };
   const events: DelayedSummary[] = [];
-  for (
-    const event of await (isRestricted(context) ? listVisibleEvents(context) : requireDelayedEvents(context).list())
-  ) {
+  const listing = isRestricted(context) ? listVisibleEvents(context) : requireDelayedEvents(context).list();
+  for (const event of await listing) {
     if (isTimeSliceOver()) await yieldToEventLoop();
     const eventKind = event.cron === undefined ? "delayed" : "recurring";
     counts[eventKind]++;

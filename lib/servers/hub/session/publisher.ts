@@ -103,9 +103,8 @@ export class ClientPublisher {
    * that again. Both would share the rate, and a bus without deduplication would have each event twice.
    */
   claimProducer(id: string): void {
-    const { access } = this.#session;
-    if (access?.mayDoEverything !== false) return;
-    const scopedId = scopeDeduplicationId(access, id);
+    if (!this.#isRestricted) return;
+    const scopedId = scopeDeduplicationId(this.#session.access, id);
     if (this.#producerId === undefined) this.#context.throttledProducers.get(scopedId)?.();
     this.#producerId ??= scopedId;
     this.#hasOtherProducers ||= scopedId !== this.#producerId;
@@ -116,7 +115,7 @@ export class ClientPublisher {
     this.#bytes += event.bytes;
     this.#context.messageQuota.add(event.bytes);
     if (this.#draining !== undefined) return this.#enqueue(event);
-    const delayMs = this.#reserve(event);
+    const delayMs = this.#reserveEvent(event);
     if (delayMs === 0 && this.#fanOut.backpressure === undefined && !this.#mustCountSchedules(event)) {
       this.#publishNow(event);
     } else {
@@ -125,19 +124,23 @@ export class ClientPublisher {
     }
   }
 
+  get #isRestricted(): boolean {
+    return this.#session.access?.mayDoEverything === false;
+  }
+
   #enqueue(event: QueuedEvent): void {
     // A short text may be a slice that keeps its whole batch in memory, so a queue that can last has copies.
-    const mustCopy = this.#session.access?.mayDoEverything === false && typeof event.payload === "string";
+    const mustCopy = this.#isRestricted && typeof event.payload === "string";
     this.#queue.push(mustCopy ? { ...event, payload: JSON.parse(JSON.stringify(event.payload)) } : event);
   }
 
-  #reserve({ payload, options }: QueuedEvent): number {
+  #reserveEvent({ payload, options }: QueuedEvent): number {
     return this.#context.limiter.reserveEvent(this.#session.access, measureEvent(payload, options.headers));
   }
 
   /** Counting takes time, in which no later event may overtake this one. */
   #mustCountSchedules({ options }: QueuedEvent): boolean {
-    return isScheduled(options) && this.#session.access?.mayDoEverything === false;
+    return isScheduled(options) && this.#isRestricted;
   }
 
   /** @param delayMs is the result of the first event's reservation */
@@ -160,7 +163,7 @@ export class ClientPublisher {
       if (this.#mustCountSchedules(next)) await answered;
       // Yield for fairness: other clients may have waited on the same backpressure.
       await (isTimeSliceOver() ? yieldToEventLoop() : undefined);
-      if (this.#queue.first !== undefined) delayMs = this.#reserve(this.#queue.first);
+      if (this.#queue.first !== undefined) delayMs = this.#reserveEvent(this.#queue.first);
     }
     if (this.#producerId !== undefined && throttledProducers.get(this.#producerId) === supersede) {
       throttledProducers.delete(this.#producerId);
