@@ -6,7 +6,7 @@ import { temporaryDirectory } from "./temporary.ts";
 export function smallDisk(options: string): Disposable & { readonly path: string } {
   const { path } = temporaryDirectory();
   const run = (command: string, ...args: string[]) => new Deno.Command(command, { args }).outputSync().success;
-  assert(run("mount", "-t", "tmpfs", "-o", options, "none", path));
+  assert(run("mount", "-t", "tmpfs", "-o", `mode=755,${options}`, "none", path));
   return {
     path,
     [Symbol.dispose]() {

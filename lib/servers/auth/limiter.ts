@@ -124,6 +124,8 @@ class Usage implements LimitedUser {
   schedules: Map<string, number> | undefined;
   listedAt = 0;
   scheduleMutex: Semaphore | undefined;
+  /** Number of requests that hold or await that mutex. */
+  scheduling = 0;
 
   constructor(name: string, limits: Required<ClientLimits>) {
     this.name = name;
@@ -163,8 +165,7 @@ class Usage implements LimitedUser {
 
   get isIdle(): boolean {
     const { events, bytes } = this.refilledAt;
-    return this.connections + this.uploads === 0 && this.scheduleMutex === undefined &&
-      Math.max(events, bytes) < performance.now();
+    return this.connections + this.uploads + this.scheduling === 0 && Math.max(events, bytes) < performance.now();
   }
 }
 
@@ -200,7 +201,7 @@ export class ClientLimiter {
    */
   constructor(options: ClientLimiterOptions = {}) {
     const { names = {}, maxConnections = Infinity, log = () => {} } = options;
-    const connections = Math.min(DEFAULT_CONNECTIONS, Math.ceil(maxConnections / 4));
+    const connections = Math.min(DEFAULT_CONNECTIONS, Math.max(1, Math.floor(maxConnections / 4)));
     const defaults = { events: 1000, bytes: 1024 * 1024, connections, schedules: 100, scheduledBytes: 1024 * 1024 };
     this.#defaults = resolveLimits(options, defaults);
     this.#limitsByName = new Map(
@@ -298,13 +299,14 @@ export class ClientLimiter {
     const usage = isScheduled(event.options) ? this.#findUsage(access) : undefined;
     if (usage === undefined) return publish();
     const requestedAt = performance.now();
+    usage.scheduling++;
     return (usage.scheduleMutex ??= new Semaphore(1)).run(async () => {
       const payload = toPayloadBytes(event.topic, event.payload);
       await this.#checkSchedules(usage, bus, { ...event, payload }, requestedAt);
       const published = await publish();
       usage.schedules?.set(published.id, payload.length);
       return published;
-    });
+    }).finally(() => usage.scheduling--);
   }
 
   async #checkSchedules(
@@ -359,6 +361,8 @@ export class ClientLimiter {
   #sweep(): void {
     if (performance.now() - this.#sweptAt < SWEEP_INTERVAL_MS) return;
     this.#sweptAt = performance.now();
+    // It lacks the newer schedules of the names that are removed.
+    this.#lastListing = undefined;
     for (const [name, usage] of this.#usageByName) if (usage.isIdle) this.#usageByName.delete(name);
   }
 }

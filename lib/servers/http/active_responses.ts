@@ -80,7 +80,11 @@ export class ActiveResponses {
     () =>
       Array.from(
         this.#clientsByResponse,
-        ([response, { filters }]) => ({ filters, dropFilters: () => this.#drop(response, FILTER_QUOTA_REASON) }),
+        ([response, { filters, reader }]) => ({
+          filters,
+          user: this.#access.limiter.findUser(reader.access),
+          dropFilters: () => this.#drop(response, FILTER_QUOTA_REASON),
+        }),
       ),
   );
   /** All clients, also those between two requests. */

@@ -9,6 +9,7 @@ import { type Endpoint, type Incoming, loadIroh } from "../../backends/iroh/libr
 import { waitAtMost } from "../../platform/async/timers.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { toErrorCode } from "../../platform/errors/error_code.ts";
+import { checkPath, resolveTrustedSymlink } from "../../platform/files/trust.ts";
 import { errorReason } from "../../platform/runtime/errors.ts";
 import type { ServedHub } from "../hub/serve.ts";
 
@@ -172,11 +173,13 @@ async function readKeyFile(path: string): Promise<Uint8Array> {
   try {
     const key = crypto.getRandomValues(new Uint8Array(32));
     try {
-      await Deno.writeTextFile(path, `${key.toHex()}\n`, { createNew: true, mode: 0o600 });
+      await Deno.writeTextFile(resolveTrustedSymlink(path), `${key.toHex()}\n`, { createNew: true, mode: 0o600 });
       return key;
     } catch (error) {
       if (!(error instanceof Deno.errors.AlreadyExists)) throw error;
     }
+    // Another user may have created the file since the first check.
+    checkPath(path);
     const mode = (await Deno.stat(path)).mode ?? 0;
     const text = await Deno.readTextFile(path);
     if ((mode & GROUP_AND_OTHER_BITS) !== 0) {

@@ -10,6 +10,7 @@ import { type ByteStream, closeStream, type DuplexStream } from "../../platform/
 import { HttpError } from "../../platform/network/http_error.ts";
 import { readSubprotocols } from "../../protocols/credentials.ts";
 import { CONNECT } from "../../protocols/mqtt/codec.ts";
+import type { LimitedUser } from "../auth/limiter.ts";
 import type { OriginPolicy } from "../auth/origin_policy.ts";
 import { type App, createApp } from "../http/app.ts";
 import { checkHandshake, isWebSocketUpgrade } from "../http/transports/transport.ts";
@@ -126,6 +127,10 @@ export class MqttClient implements FilterOwner {
 
   get filters(): number {
     return this.#mqtt?.filters ?? 0;
+  }
+
+  get user(): LimitedUser | undefined {
+    return this.#mqtt?.user;
   }
 
   dropFilters(): void {

@@ -13,7 +13,7 @@ import { MqttError, Reason, toConnectReturnCode, toMqttError } from "../../proto
 import { toMqttTopicName } from "../../protocols/mqtt/topic.ts";
 import { Access } from "../auth/access.ts";
 import type { AccessListener } from "../auth/client_access.ts";
-import { type ClientLimiter, LimitError } from "../auth/limiter.ts";
+import { type ClientLimiter, type LimitedUser, LimitError } from "../auth/limiter.ts";
 import type { FilterOwner } from "../shared/filter_quota.ts";
 import type { ClientHost, ConnectedClient } from "./connected_client.ts";
 import { Outbox } from "./outbox.ts";
@@ -90,6 +90,7 @@ interface SessionHandlers {
 
 /** The state of one client connection. */
 export class MqttConnection implements FilterOwner, SessionOwner {
+  user: LimitedUser | undefined;
   readonly #host: ConnectionHost;
   readonly #packets: PacketStream;
   readonly #acceptedAt = performance.now();
@@ -280,7 +281,11 @@ export class MqttConnection implements FilterOwner, SessionOwner {
     // Clients with other tokens cannot take over the session. The name in a token has no space.
     this.#sessionKey = `${access?.name ?? ""} ${id}`;
     const { limiter } = this.#host;
+    // A half-open connection of the same client must not lock it out.
+    await this.#host.sessions.disconnect(this.#sessionKey);
+    if (this.#isClosing) return undefined;
     limiter.checkConnections(access);
+    this.user = limiter.findUser(access);
     this.#closed.promise.then(limiter.addConnection(access));
     this.#packets.memory = this.#host.memory;
     // To resume a thousand subscriptions may take seconds.

@@ -164,6 +164,11 @@ export class Sessions {
     this.#maxOfflineSize = maxOfflineSize;
   }
 
+  /** Closes the connection that has a session, if one has. */
+  async disconnect(name: string): Promise<void> {
+    await this.#owners.get(name)?.takeOver();
+  }
+
   /**
    * Opens the session of a client. Another connection with that name closes.
    *

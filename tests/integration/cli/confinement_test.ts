@@ -114,6 +114,13 @@ Deno.test("each user refuses a bus whose name another one has taken in a sticky 
   await machine.succeed("root", "SUDO_UID=61003 ollie pub -d x ../tmp/a a");
 });
 
+Deno.test("root refuses a key for Iroh that another user has planted", async () => {
+  using machine = await createMachine();
+  await machine.succeed("reader", "umask 077; printf %064d 1 > ../tmp/key");
+  await using hub = machine.start("root", "hub --listen 0 --iroh --iroh-key ../tmp/key");
+  assert.match(await hub.stderr.next() ?? "", /belongs to the user 61003/);
+});
+
 Deno.test("no user can plant a journal beside a database in a sticky directory", async () => {
   using machine = await createMachine();
   await machine.succeed("root", "ollie pub -d x sqlite:../tmp/a.db a; ollie prune --keep 1 sqlite:../tmp/a.db");

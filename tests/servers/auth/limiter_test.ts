@@ -31,7 +31,8 @@ async function serve(limits: ClientLimiterOptions, address = "mem:") {
     hub,
     ntfy: stack.use(serveNtfy(bus, options)),
     connect: (token: string) => stack.use(new HubBus(hub.url.replace("http", "ws"), { token })),
-    connectMqtt: (password: string) => TestClient.connect(mqtt.url, { protocolVersion: 5, username: "x", password }),
+    connectMqtt: (password: string, clientId: string = crypto.randomUUID()) =>
+      TestClient.connect(mqtt.url, { protocolVersion: 5, username: "x", password, clientId }),
     untilLimited: (limit: string) =>
       until(`a hit of ${limit}`, async () => {
         const metrics = await (await send(`${hub.url}/metrics`, "root")).text();
@@ -130,6 +131,13 @@ Deno.test("the connections of a name count together, and a client waits for a fr
   await served.connect("ann").ping();
   await stream.body?.cancel();
   await waiting;
+});
+
+Deno.test("an MQTT client at its limit can replace its own connection", async () => {
+  await using served = await serve({ connections: 1 });
+  await using _stale = await served.connectMqtt("eve", "lamp");
+  await using mqtt = await served.connectMqtt("eve", "lamp");
+  await mqtt.client.publishAsync("chat", "on", { qos: 1 });
 });
 
 Deno.test("the unfinished uploads of a name are limited, and hold up no other user", async () => {
