@@ -122,6 +122,8 @@ export class HubBus extends AbstractBus {
   /** Concurrent callers share one request, and so continue in the order of their calls. */
   #identityRequest: Promise<string> | undefined;
   #reportedCapabilities: readonly string[] | undefined;
+  /** The clients whose last connection the hub has refused with 429. */
+  readonly #limitedClients = new WeakSet<HubClient>();
   #isClosed = false;
 
   /**
@@ -245,6 +247,11 @@ export class HubBus extends AbstractBus {
     }
   }
 
+  /** Whether the bus waits for a connection because the name of its token has too many. */
+  get isAtConnectionLimit(): boolean {
+    return [...this.#clients.keys()].some((client) => !client.connection && this.#limitedClients.has(client));
+  }
+
   /** Closes every subscription and cancels every worker. Published events are still sent, for some seconds at most. */
   protected override async closeBackend(): Promise<void> {
     this.#isClosed = true;
@@ -272,6 +279,10 @@ export class HubBus extends AbstractBus {
     const client = new HubClient(transport, { maxQueueBytes: this.#maxQueueBytes, failsFast: true });
     const load = { subscriptions: 0, filters: 0, bounded: 0 };
     this.#clients.set(client, load);
+    client.observers.add({
+      onDisconnect: ({ status }) =>
+        status === 429 ? this.#limitedClients.add(client) : this.#limitedClients.delete(client),
+    });
     client.closed.then(() => this.#clients.delete(client));
     if (this.#isClosed) client.close();
     return [client, load];

@@ -22,6 +22,9 @@ import { formatEpochMs } from "../../platform/time/clock.ts";
 /** Payload bytes that extend the deadline by one timeout, to allow for a slow network. */
 const BYTES_PER_TIMEOUT = 256 * 1024;
 
+const LIMIT_REASON =
+  "the name of this token has too many connections; close one, or ask the operator for a higher --limit connections=N";
+
 /** A bus on which each wait for the server has the timeout. */
 export class OneShotBus extends AbstractBus {
   readonly groups: Bus["groups"];
@@ -151,6 +154,10 @@ export class OneShotBus extends AbstractBus {
         if (!isTimeout(error)) throw error;
         if (isAlive?.()) continue;
         this.#hasTimedOut = true;
+        // `instanceof` would load the hub's client for each backend.
+        if ("isAtConnectionLimit" in this.#bus && this.#bus.isAtConnectionLimit) {
+          throw new BusError("overloaded", `cannot ${action} ${this.#address}: ${LIMIT_REASON}`, { cause: error });
+        }
         throw new BusError("unavailable", `cannot ${action} ${this.#address}: ${NO_RESPONSE_REASON}`, { cause: error });
       }
     }
