@@ -9,8 +9,9 @@ import { openBus } from "../../backends/open.ts";
 import { findBackend, locateBus } from "../../backends/registry.ts";
 import { formatMissingStream } from "../../core/bus/capabilities.ts";
 import { link } from "../../core/link/link.ts";
+import { caller, inspectPath } from "../../platform/files/trust.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
-import { UsageError } from "../errors.ts";
+import { CommandError, UsageError } from "../errors.ts";
 import { checkOperands, HELP_OPTION, parseArgs } from "../options/args.ts";
 import { checkShared, getBackendOptions, readLinkOptions } from "../options/backend.ts";
 import { parseBusOperand } from "../options/bus.ts";
@@ -20,7 +21,7 @@ import { warnIfBusMissing } from "../options/missing_bus.ts";
 import { NO_SYNC_OPTION, parseSync } from "../options/sync.ts";
 import { logLine } from "../output/failure.ts";
 import { dropPermissionsExcept, listRequiredPermissions } from "../sandbox/permissions.ts";
-import { confineIfExposed, listWrittenFiles } from "../sandbox/written_files.ts";
+import { confineIfExposed, hasExposedFile, listWrittenFiles } from "../sandbox/written_files.ts";
 import { EXIT_INTERRUPTED, waitForSignal } from "../signals.ts";
 
 const options = {
@@ -84,6 +85,12 @@ export async function run(args: readonly string[]): Promise<number> {
     ...listWrittenFiles(from, { creates: true, cursor: values.cursor }),
     ...listWrittenFiles(to, { creates: true }),
   ]);
+  if (caller.isConfined && !sharesWriters(from, to)) {
+    throw new CommandError(
+      `cannot link ${from} to ${to}: other writers of the first could redirect writes into the second; ` +
+        "serve one of them with ollie hub, and name its URL",
+    );
+  }
   const stop = new AbortController();
   const signalled = waitForSignal().then((signal) => stop.abort(signal));
   const getExitStatus = () => stop.signal.reason === "SIGINT" ? EXIT_INTERRUPTED : 0;
@@ -115,6 +122,17 @@ export async function run(args: readonly string[]): Promise<number> {
   }
   await activeLink.finished;
   return getExitStatus();
+}
+
+/** Whether each user who can change the files of FROM can change those of TO. Landlock cannot keep the two apart. */
+function sharesWriters(from: string, to: string): boolean {
+  const [source, target] = [from, to].map((address) => listWrittenFiles(address));
+  if (target.length === 0 || !hasExposedFile(source)) return true;
+  const [first, second] = [source, target].map(([{ path }]) => inspectPath(path).info);
+  if (first === undefined || second === undefined || !hasExposedFile(target)) return false;
+  const writeBits = (first.mode ?? 0) & 0o022;
+  if (writeBits === 0) return first.uid === second.uid;
+  return first.gid === second.gid && ((second.mode ?? 0) & writeBits) === writeBits;
 }
 
 /** Whether a directory has a bus, or may have one. */

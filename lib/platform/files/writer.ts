@@ -10,7 +10,7 @@
  * @module
  */
 import { writeAllSync } from "../encoding/bytes.ts";
-import { hasCode } from "../runtime/errors.ts";
+import { hasCode, tryOrUndefined } from "../runtime/errors.ts";
 import { retryWhileOutOfDescriptors } from "./descriptor_retry.ts";
 import { findNameStart, getParentDirectory, ignoreNotFound } from "./paths.ts";
 import { openRegularFile, useDescriptor } from "./regular_file.ts";
@@ -19,6 +19,9 @@ export const SETGID_BIT = 0o2000;
 export const STICKY_BIT = 0o1000;
 const GROUP_BITS = 0o070;
 export const GROUP_WRITE = 0o020;
+
+/** Maximum difference between the times of a new directory, in milliseconds. */
+const MAX_MKDIR_MS = 100;
 
 /** The name prefix of a temporary file before its rename. A killed process leaves it behind. */
 export const TEMPORARY_FILE_PREFIX = "unfinished-";
@@ -238,7 +241,7 @@ function createDirectoryAtomically(path: string, mode: number, choosePermissions
   try {
     const created = Deno.lstatSync(temporary);
     if (
-      !created.isDirectory || !applyPermissions(temporary, created, choosePermissions((created.mode ?? 0) & 0o7777))
+      !isNewDirectory(created) || !applyPermissions(temporary, created, choosePermissions((created.mode ?? 0) & 0o7777))
     ) {
       // Unlike a rename, this cannot replace the empty directory that another process has just created.
       Deno.removeSync(temporary);
@@ -249,9 +252,18 @@ function createDirectoryAtomically(path: string, mode: number, choosePermissions
   } catch (error) {
     if (!pathExists(path)) throw error;
   } finally {
-    removeQuietly(temporary);
+    // Not recursively: another directory may have this name by now.
+    tryOrUndefined(() => Deno.removeSync(temporary));
   }
   syncParent(path);
+}
+
+/**
+ * `mkdir` returns no descriptor, so another user can rename a private directory into the place of a new one. That sets
+ * its change time, but leaves its other times.
+ */
+function isNewDirectory({ isDirectory, birthtime, mtime, ctime }: Deno.FileInfo): boolean {
+  return isDirectory && Number(ctime) - Math.min(Number(birthtime) || Infinity, Number(mtime)) <= MAX_MKDIR_MS;
 }
 
 /** Creates an empty file for processes to lock, unless the name is taken. It appears with its permissions, too. */

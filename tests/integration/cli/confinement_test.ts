@@ -8,6 +8,7 @@ import { exists, temporaryDirectory } from "../../support/temporary.ts";
 /**
  * Wins each race for an attacker. A rename into a directory `events` arrives in $TARGET, as if a link had replaced that
  * directory after the last check. With $RIVAL, that user creates a directory `late` just before its victim does.
+ * The directory $SWAP replaces a new temporary one.
  */
 const RACE_SOURCE = `
   #define _GNU_SOURCE
@@ -21,6 +22,7 @@ const RACE_SOURCE = `
     return renameat(AT_FDCWD, from, AT_FDCWD, getenv("TARGET") && strstr(to, "/events/") ? getenv("TARGET") : to);
   }
   int mkdir(const char *path, mode_t mode) {
+    if (getenv("SWAP") && strstr(path, "unfinished-") && !rename(getenv("SWAP"), path)) return 0;
     if (getenv("RIVAL") && !strcmp(basename(path), "late") && !mkdirat(AT_FDCWD, path, 0777)) {
       chown(path, atoi(getenv("RIVAL")), -1);
     }
@@ -158,4 +160,20 @@ Deno.test("a waiting subscriber refuses the bus that another user creates in a s
   await subscriber.stderr.next();
   await machine.succeed("reader", "umask 0; ollie pub -d x ../tmp/a a");
   assert.match(await subscriber.stderr.next() ?? "", /belongs to the user 61003/);
+});
+
+Deno.test("root neither gives away nor empties a private directory that replaces its new one", async () => {
+  using machine = await createMachine();
+  await machine.succeed("root", "cd ../owner; mkdir secret; touch secret/key; touch -d yesterday secret");
+  await machine.run("root", `${RACE} SWAP=../owner/secret ollie pub -d x ../owner/new a`);
+  assert.equal(await machine.succeed("root", "stat -c '%u %a' $(find ../owner -name key -printf %h)"), "0 700\n");
+});
+
+Deno.test("a link copies from a shared bus into no private one", async () => {
+  using machine = new Machine(0o2770);
+  for (const to of ["./own", "sqlite:own.db", "../reader/own", "../shared/new"]) {
+    await using link = machine.start("root", `link $bus ${to}`);
+    const line = await link.stderr.next() ?? assert.fail("it has exited");
+    assert.equal(/cannot/.test(line), to !== "../shared/new", line);
+  }
 });
