@@ -1,5 +1,6 @@
 /** Attacks of one local user on another, through the files of a bus. */
 import assert from "node:assert/strict";
+import { reserveCursorFile } from "../../../lib/core/bus/position/cursor_file.ts";
 import { openBus } from "../../../mod.ts";
 import { Machine, type User } from "../../support/machine.ts";
 import { shell } from "../../support/ollie.ts";
@@ -176,4 +177,13 @@ Deno.test("a link copies from a shared bus into no private one", async () => {
     const line = await link.stderr.next() ?? assert.fail("it has exited");
     assert.equal(/cannot/.test(line), to !== "../shared/new", line);
   }
+});
+
+Deno.test("a confined cursor survives a power cut that keeps its new content, but its old size", async () => {
+  using machine = new Machine(0o2770);
+  const path = `${machine.path}/root/seen`;
+  await reserveCursorFile(path);
+  const read = "ollie sub -m -f raw --cursor seen $bus -c 1";
+  const script = `seq 2 | ollie pub --lines $bus a; ${read}; truncate -s ${Deno.statSync(path).size} seen; ${read}`;
+  assert.match(await machine.succeed("root", script), /^1\s*[12]\s*$/);
 });

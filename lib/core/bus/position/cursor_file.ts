@@ -36,8 +36,11 @@ import { type Cursor, type CursorRecord, CursorState } from "./cursor.ts";
 
 const HEADER = "ollie cursor 2";
 
+/** Minimum size of a file that is overwritten. After a power cut, an older size must not cut off a newer position. */
+const SECTOR_BYTES = 512;
+
 /** The content of a file that has no position yet. */
-const RESERVED_TEXT = "ollie cursor, unused\n";
+const RESERVED_TEXT = "ollie cursor, unused\n".padEnd(SECTOR_BYTES);
 
 /** The file is replaced when the appended lines outnumber the old ones by more than this. */
 const COMPACTION_SLACK_LINES = 1000;
@@ -158,9 +161,12 @@ export class CursorFile implements Cursor {
     const text = `${HEADER}\n${records.map((record) => this.#formatNextLine(JSON.stringify(record))).join("")}`;
     if (caller.isConfined && this.#file !== undefined) {
       this.#file.seekSync(0, Deno.SeekMode.Start);
-      writeAllSync(this.#file, text);
+      const padded = text.padEnd(SECTOR_BYTES);
+      writeAllSync(this.#file, padded);
       this.#file.syncSync();
-      return this.#file.truncateSync(this.#file.seekSync(0, Deno.SeekMode.Current));
+      this.#file.truncateSync(this.#file.seekSync(0, Deno.SeekMode.Current));
+      this.#file.seekSync(text.length - padded.length, Deno.SeekMode.Current);
+      return;
     }
     const file = writeLocked(this.#path, text, choosePermissions(this.#path), mode);
     this.#file?.close();
