@@ -16,6 +16,7 @@ const OPTIONS: readonly [keyof Capabilities, PublishOptions][] = [
   ["producers", { producer: { id: "counting", sequence: 0, oldest: 0 } }],
   ["scheduling", { due: "2100-01-01T00:00:00Z" }],
   ["scheduling", { cron: "0 3 1 1 *", timeZone: "UTC" }],
+  ["delayedDeduplication", { due: "2100-01-01T00:00:00Z", deduplicationId: "delayed" }],
   ["sync", { sync: true }],
 ];
 
@@ -28,7 +29,6 @@ const INVALID_OPTIONS: typeof OPTIONS = [
   ["producers", { producer: { id: "counting", sequence: 1024, oldest: 0 } }],
   ["producers", { producer: { id: "counting", sequence: 0, oldest: 0 }, deduplicationId: "short" }],
   ["scheduling", { due: "soon" }],
-  ["scheduling", { due: "2100-01-01T00:00:00Z", deduplicationId: "short" }],
   ["scheduling", { cron: "often", timeZone: "UTC" }],
 ];
 
@@ -54,11 +54,11 @@ export function testCapabilities(backend: Backend): void {
         continue;
       }
       const published = await publish();
-      if (capability === "scheduling") continue;
+      if ((options.deduplicationId ?? options.producer) !== undefined) assert.deepEqual(await publish(), published);
+      if ((options.due ?? options.cron) !== undefined) continue;
       const [event] = await take(events, 1);
       assert.deepEqual([event.text(), event.headers, event.via], [payload, options.headers, options.via]);
       if (options.time !== undefined) assert.equal(event.originalTime ?? event.time, options.time);
-      if ((options.deduplicationId ?? options.producer) !== undefined) assert.deepEqual(await publish(), published);
     }
     // A refused, repeated or scheduled event would come before this one.
     await bus.publish("n", "last");

@@ -33,6 +33,7 @@ const PROTOCOL_CAPABILITIES: Capabilities = {
   headers: true,
   backdating: true,
   deduplication: true,
+  delayedDeduplication: true,
   scheduling: true,
   work: true,
 };

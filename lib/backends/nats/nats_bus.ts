@@ -206,6 +206,7 @@ export class NatsBus extends AbstractBus {
       publishedBy: true,
       deduplication: hasStream,
       longDeduplication: false,
+      delayedDeduplication: false,
       producers: false,
       scheduling: this.#session?.stream === undefined ? hasStream : this.#session.delayed.isSupported,
       sync: false,

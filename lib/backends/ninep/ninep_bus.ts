@@ -31,6 +31,7 @@ const PROTOCOL_CAPABILITIES: Capabilities = {
   headers: true,
   backdating: true,
   deduplication: true,
+  delayedDeduplication: true,
   scheduling: true,
   publishedBy: true,
 };

@@ -94,15 +94,15 @@ export class Batch {
     const { due, time, deduplicationId, producer } = options;
     if (producer !== undefined) return this.#appendOnce(event, producer);
     return this.#deduplicate(options, () => {
-      if (due !== undefined) return this.#addDelayed(event, due);
+      if (due !== undefined) return this.#addDelayed(event, due, deduplicationId);
       return time === undefined ? this.#append(event) : this.#appendCopy(event, time, deduplicationId !== undefined);
     });
   }
 
-  #addDelayed(event: NewEvent, due: string): Published {
+  #addDelayed(event: NewEvent, due: string, key: string | undefined): Published {
     const id = generateDelayedId(due);
-    const insert = "INSERT INTO delayed (id, due, topic, metadata, payload) VALUES (?, ?, ?, ?, ?)";
-    this.#sql.run(insert, id, due, event.topic, formatMetadata(event), event.payload);
+    const insert = "INSERT INTO delayed (id, due, topic, key, metadata, payload) VALUES (?, ?, ?, ?, ?, ?)";
+    this.#sql.run(insert, id, due, event.topic, key ?? null, formatMetadata(event), event.payload);
     return { id, time: due };
   }
 
@@ -119,7 +119,7 @@ export class Batch {
     const select = "SELECT last, since, due FROM delayed WHERE id = ? AND cron = ? AND zone = ? AND since <= ?";
     const existing = this.#sql.get<RecurringTimes>(select, id, cron, timeZone, times.since + MAX_SKEW_MS);
     const { last, since, due } = existing ?? times;
-    const insert = "INSERT OR REPLACE INTO delayed VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)";
+    const insert = "INSERT OR REPLACE INTO delayed VALUES (?, ?, ?, ?, ?, ?, ?, NULL, ?, ?)";
     this.#sql.run(insert, id, due, event.topic, cron, timeZone, last, since, formatMetadata(event), event.payload);
     return { id, time: due };
   }
@@ -173,7 +173,8 @@ export class Batch {
   #deduplicate(options: StoreOptions, publish: () => Published): Published {
     const { deduplicationId, deduplicationWindow: window = "minutes" } = options;
     if (deduplicationId === undefined) return publish();
-    const sql = "SELECT id, time FROM keys WHERE name = ? AND window = ? AND added BETWEEN ? AND ?";
+    const sql = `SELECT id, time FROM keys WHERE name = ?1 AND window = ?2 AND added BETWEEN ?3 AND ?4
+      UNION ALL SELECT id, due FROM delayed WHERE key = ?1`;
     const first = this.#sql.get<Published>(sql, deduplicationId, window, ...computeWindowBounds(window));
     if (first !== undefined) return { id: first.id, time: first.time };
     const { id, time } = publish();

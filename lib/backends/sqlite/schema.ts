@@ -22,7 +22,7 @@ export const APPLICATION_ID = 0x4f6c6c69;
 /**
  * The `user_version` of the file. Raise it with each change of {@linkcode DATABASE_SCHEMA}, also of the shared tables.
  */
-export const SCHEMA_VERSION = 2;
+export const SCHEMA_VERSION = 3;
 
 export const PAGE_BYTES = 4096;
 
@@ -43,8 +43,9 @@ export const DATABASE_SCHEMA: readonly string[] = [
   "CREATE INDEX producers_by_age ON producers (minute)",
   // A recurring event has last occurred or was added at `last`. It is `due` at its first time after `since`.
   `CREATE TABLE delayed (id TEXT NOT NULL UNIQUE, due TEXT NOT NULL, topic TEXT NOT NULL, cron TEXT, zone TEXT,
-    last INTEGER, since INTEGER, metadata TEXT, payload BLOB NOT NULL) STRICT`,
+    last INTEGER, since INTEGER, key TEXT, metadata TEXT, payload BLOB NOT NULL) STRICT`,
   "CREATE INDEX by_due ON delayed (due, id)",
+  "CREATE INDEX delayed_by_key ON delayed (key) WHERE key NOT NULL",
   "CREATE INDEX recurring ON delayed (since) WHERE since NOT NULL",
   // For other programs: docs/reference/sqlite.md.
   `CREATE VIEW events AS SELECT seq, key AS id,

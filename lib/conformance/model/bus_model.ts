@@ -53,13 +53,14 @@ export class BusModel {
       invalid: [
         draft.deduplicationId === "",
         draft.via?.some((identity) => !/^[0-9a-f]{32}$/.test(identity)),
-        has("due") && has("time", "deduplicationId"),
+        has("due") && has("time"),
         has("producer") && has("time", "deduplicationId", "due", "cron"),
         has("cron") ? has("time", "due") : has("timeZone"),
       ],
       unsupported: [
         !can.headers && has("headers", "via", "time"),
         !can.deduplication && has("deduplicationId") && !has("cron"),
+        !can.delayedDeduplication && has("deduplicationId") && isDelayed(draft),
         !can.longDeduplication && draft.deduplicationWindow === "days",
         !can.scheduling && (isDelayed(draft) || has("cron", "timeZone")),
         !can.producers && has("producer"),
@@ -81,7 +82,7 @@ export class BusModel {
 
   /** Takes an event with the bus's answer. Returns it if subscribers receive it. */
   publish(draft: Draft, { id, time }: Published): ModelEvent | undefined {
-    if (draft.cron !== undefined || isDelayed(draft)) return void this.#schedule(draft, id);
+    if (draft.cron !== undefined) return void this.#schedule(draft, id);
     const first = this.#findFirst(draft, id);
     if (first !== undefined) {
       assert.equal(id, first.id, "a repeat returns the first id");
@@ -95,8 +96,9 @@ export class BusModel {
       assert(isTaken ? Date.parse(time) === Date.parse(draft.time) : time === draft.time, "a copy keeps its time");
     }
     const event = { id, time, draft, isRemoved: false };
-    this.log.push(event);
     if (draft.deduplicationId !== undefined) this.#byDeduplicationId.set(draft.deduplicationId, event);
+    if (isDelayed(draft)) return void this.#schedule(draft, id);
+    this.log.push(event);
     for (const group of this.groups.values()) group.add(event);
     return event;
   }

@@ -166,7 +166,7 @@ export interface PublishOptions {
    * A name for the event that stays the same when it is published again. Within the `deduplicationWindow`, only the
    * first event of a name is published, and later calls return its id and time. The name alone decides, whatever the
    * topic, the payload and the `time` are. It must not be empty, and servers take 1000 characters at most. It needs the
-   * capability `deduplication`.
+   * capability `deduplication`. A delayed event needs `delayedDeduplication`, and keeps its name while it waits.
    */
   readonly deduplicationId?: string;
   /**

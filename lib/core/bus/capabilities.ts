@@ -30,6 +30,8 @@ export interface Capabilities {
   readonly deduplication: boolean;
   /** Whether `publish` takes `deduplicationWindow: "days"`. */
   readonly longDeduplication: boolean;
+  /** Whether `publish` takes a `deduplicationId` beside a `due` in the future. */
+  readonly delayedDeduplication: boolean;
   /** Whether `publish` takes a `producer`. */
   readonly producers: boolean;
   /** Whether `publish` takes `cron`, and a `due` in the future. */
@@ -58,6 +60,7 @@ export const NO_CAPABILITIES: Capabilities = {
   publishedBy: false,
   deduplication: false,
   longDeduplication: false,
+  delayedDeduplication: false,
   producers: false,
   scheduling: false,
   sync: false,
@@ -74,6 +77,7 @@ export const FILE_CAPABILITIES: Capabilities = {
   publishedBy: true,
   deduplication: true,
   longDeduplication: true,
+  delayedDeduplication: true,
   producers: true,
   scheduling: true,
   sync: true,

@@ -20,7 +20,7 @@ import { parseEpochNs } from "../../../platform/time/parse.ts";
 import { EventFiles } from "../event_files.ts";
 import { checkSubdirectory, ensureSubdirectory, isNameInUse, type Subdirectory } from "../layout.ts";
 import { formatName, mayBeCopiedByLink, mayHaveHeaders, parseName, parseNameTime } from "../name.ts";
-import { EventWriter, findOrigin } from "../publish/event_writer.ts";
+import { EventWriter, findOrigin, type Naming } from "../publish/event_writer.ts";
 import { RecurringEvents } from "./recurring_events.ts";
 
 /** The delayed events of one directory. */
@@ -49,19 +49,16 @@ export class DirectoryDelayedEvents implements DelayedEvents {
   /**
    * Adds an event.
    *
-   * @param topic The caller has checked it.
-   * @param due when to publish it, in the form of `formatTime`
    * @param options The caller has checked them.
    * @throws {Error} If it cannot be written. Then no part of it is left.
    */
-  async add(topic: string, payload: Uint8Array, due: string, options: PublishOptions): Promise<Published> {
-    const { sync, via, headers } = options;
-    const names = this.#generateNames(due, topic, options);
-    const name = await this.#writer.write({ payload, sync, via, headers, names });
+  async add(payload: Uint8Array, { sync, via, headers }: PublishOptions, naming: Naming): Promise<Published> {
+    const name = await this.#writer.write({ payload, sync, via, headers, ...naming });
     return { id: name, time: parseNameTime(name) };
   }
 
-  *#generateNames(due: string, topic: string, options: PublishOptions): Generator<string, never> {
+  /** Yields the names for an event. `due` has the form of `formatTime`. */
+  *generateNames(due: string, topic: string, options: PublishOptions): Generator<string, never> {
     let timeNs = this.#lastAssigned?.due === due ? this.#lastAssigned.timeNs + 1n : parseEpochNs(due);
     // Many events may be due at the same second. A growing step finds a free name soon, and hardly changes their order.
     for (let step = 1;; step *= 2) {

@@ -12,13 +12,14 @@ import { checkTopic } from "../../../core/event/topic.ts";
 import { isTimeSliceOver } from "../../../platform/async/event_loop.ts";
 import { ignoreNotFound } from "../../../platform/files/paths.ts";
 import { formatFileId, openRegularFile, readRegularFile } from "../../../platform/files/regular_file.ts";
+import { syncIfReadable } from "../../../platform/files/writer.ts";
 import { isOutOfDescriptors } from "../../../platform/runtime/errors.ts";
 import { formatTime } from "../../../platform/time/clock.ts";
 import { parseEpochNs } from "../../../platform/time/parse.ts";
 import { DirectoryDelayedEvents } from "../delayed/delayed_events.ts";
-import { statEvent } from "../layout.ts";
+import { ensureSubdirectory, statEvent } from "../layout.ts";
 import { formatName, ORIGINS } from "../name.ts";
-import { ABANDONED_FILE_AGE_MS, findOrigin, type NewEvent } from "./event_writer.ts";
+import { ABANDONED_FILE_AGE_MS, findOrigin, type Naming } from "./event_writer.ts";
 import { type Claim, KeyFile } from "./key_file.ts";
 import { DirectoryPublisher, type DirectoryPublisherOptions, type WriteOptions } from "./publisher.ts";
 import { removeStaleKeysIfDue } from "./stale_keys.ts";
@@ -57,18 +58,26 @@ export class CompletePublisher extends DirectoryPublisher {
     const bytes = toPayloadBytes(topic, payload);
     const recurrence = resolveRecurrence(topic, options);
     const checkedOptions = { ...normalizePublishOptions(topic, options), sync: options.sync ?? this.sync };
-    const { due, time, deduplicationId, producer } = checkedOptions;
+    const { deduplicationId, producer } = checkedOptions;
     if (recurrence !== undefined) {
       const { recurring } = this.delayed;
       return recurring.add(topic, validatePayload(topic, bytes), { ...checkedOptions, ...recurrence });
     }
-    if (due !== undefined) return this.delayed.add(topic, bytes, due, checkedOptions);
-    const names = time === undefined
-      ? this.generateNames(topic, checkedOptions)
-      : this.#generateCopyNames(topic, bytes, parseEpochNs(time), checkedOptions);
+    const names = this.#chooseNames(topic, bytes, checkedOptions);
     const id = producer?.id ?? deduplicationId;
-    if (id === undefined) return this.write(topic, bytes, checkedOptions, { names });
+    if (id === undefined) return this.#store(topic, bytes, checkedOptions, { names });
     return this.#publishOnce(topic, bytes, names, id, checkedOptions);
+  }
+
+  #chooseNames(topic: string, payload: Uint8Array, options: PublishOptions): Naming["names"] {
+    if (options.due !== undefined) return this.delayed.generateNames(options.due, topic, options);
+    if (options.time === undefined) return this.generateNames(topic, options);
+    return this.#generateCopyNames(topic, payload, parseEpochNs(options.time), options);
+  }
+
+  #store(topic: string, payload: Uint8Array, options: WriteOptions, naming: Naming): Promise<Published> {
+    if (options.due === undefined) return this.write(topic, payload, options, naming);
+    return this.delayed.add(payload, options, naming);
   }
 
   /** Yields the names that a copy may have. Without a deduplication id, returns that of an equal stored event. */
@@ -110,12 +119,18 @@ export class CompletePublisher extends DirectoryPublisher {
   async #publishOnce(
     topic: string,
     payload: Uint8Array,
-    names: NewEvent["names"],
+    names: Naming["names"],
     id: string,
     options: WriteOptions,
   ): Promise<Published> {
     const { sequence = 0, oldest = 0 } = options.producer ?? {};
     const kind = options.producer === undefined ? options.deduplicationWindow ?? "minutes" : "producer";
+    const isDelayed = options.due !== undefined;
+    if (isDelayed) {
+      // A repeat writes no file, but syncs the directory of its writer.
+      ensureSubdirectory(this.path, "later");
+      ensureSubdirectory(this.delayed.path, "events");
+    }
     const mapKey = `${kind} ${id}`;
     const key = this.#keys.get(mapKey) ?? new KeyFile(this.path, id, kind);
     if (key.users++ === 0) this.#keys.set(mapKey, key);
@@ -135,12 +150,13 @@ export class CompletePublisher extends DirectoryPublisher {
       return name === undefined ? names.next() : { done: true, value: name };
     };
     const onStaged = (name: string, file: Deno.FsFile) => {
-      const copy = options.time && { time: formatTime(this.nextTimeNs()), fileId: formatFileId(file.statSync()) };
-      key.record({ name, sequence, oldest, isCommitted: false, ...copy });
+      const dated = (options.time ?? options.due) &&
+        { time: formatTime(this.nextTimeNs()), fileId: formatFileId(file.statSync()) };
+      key.record({ name, sequence, oldest, isDelayed, isCommitted: false, ...dated });
       claim.name = name;
     };
     const store = async () => {
-      const published = await this.write(topic, payload, options, {
+      const published = await this.#store(topic, payload, options, {
         ready: key.ready,
         names: { next },
         onStaged,
@@ -149,6 +165,8 @@ export class CompletePublisher extends DirectoryPublisher {
         findFailure: () => original?.failure,
       });
       if (isClaimed) {
+        // The retry of a delayed event may be overdue. It then has not synced the directory of its original.
+        if (key.isDelayed !== isDelayed) await syncIfReadable(`${isDelayed ? this.path : this.delayed.path}/events`);
         key.commit(sequence);
         if (claim.sync) await key.sync();
       } else await original?.result;

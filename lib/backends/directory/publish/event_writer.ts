@@ -64,6 +64,9 @@ export interface NewEvent extends Pick<PublishOptions, "sync" | "via" | "headers
   readonly onRenamed?: (name: string, stored: Promise<unknown>) => void;
 }
 
+/** The members by which an event gets its name, and is published once. */
+export type Naming = Pick<NewEvent, "names" | "ready" | "onStaged" | "syncFirst" | "onFailed" | "findFailure">;
+
 /** A call of {@linkcode EventWriter.write}. */
 interface PendingWrite {
   readonly event: NewEvent;

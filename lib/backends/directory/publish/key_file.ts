@@ -10,6 +10,7 @@
  * never claims a lost event: without the newline, `events/` shows how far the process came before it stopped.
  *
  * An id that lasts for days counts only while its event is stored. So the limits of a directory bound these files, too.
+ * The id of a delayed event counts for its whole window, and beyond that while the event waits.
  *
  * @module
  */
@@ -49,13 +50,15 @@ const LOCK_TIMEOUT_MS = 10_000;
 const PAUSE_INTERVAL_MS = 100;
 const PAUSE_MS = 5;
 
-/** The record of one event: `NAME/SEQUENCE/OLDEST/TIME/FILE/`, padded with spaces. */
+/** The record of one event: `NAME/SEQUENCE/OLDEST/TIME/FILE/DELAYED/`, padded with spaces. */
 export interface Slot extends Omit<ProducerSequence, "id"> {
   readonly name: string;
-  /** When a copy was published. Its name has the time of the original. */
+  /** When a copy or a delayed event was stored. Its name has another time. */
   readonly time?: string;
-  /** The identity of a copy's file. Another copy may take its name after a kill. */
+  /** The identity of its file. Another such event may take its name after a kill. */
   readonly fileId?: string;
+  /** Whether the name is one in `later/`. */
+  readonly isDelayed: boolean;
   /** Whether the event has been stored, so that a missing event is a removed one. */
   readonly isCommitted: boolean;
 }
@@ -78,9 +81,23 @@ const slotBuffer = new Uint8Array(SLOT_BYTES);
 /** Parses a slot. Returns `undefined` if it names no event, as after a power cut. */
 export function parseSlot(bytes: Uint8Array): Slot | undefined {
   const text = decoder.decode(bytes);
-  const [name, sequence, oldest, time, fileId] = text.split("/");
+  const [name, sequence, oldest, time, fileId, delayed] = text.split("/");
   if (!isEventName(name)) return undefined;
-  return { name, sequence: +sequence || 0, oldest: +oldest || 0, time, fileId, isCommitted: text.endsWith("\n") };
+  return {
+    name,
+    sequence: +sequence || 0,
+    oldest: +oldest || 0,
+    time,
+    fileId,
+    isDelayed: delayed === "later",
+    isCommitted: text.endsWith("\n"),
+  };
+}
+
+/** Whether the event of a slot waits in `later/`. After its cancellation, another one may have taken its name. */
+export function isWaiting(busPath: string, { name, fileId, isDelayed }: Slot): boolean {
+  const file = isDelayed ? statEvent(`${busPath}/later`, name) : undefined;
+  return file !== undefined && fileId === formatFileId(file);
 }
 
 /** The file of one producer or deduplication id. It is locked while this process has claimed one of its events. */
@@ -118,6 +135,11 @@ export class KeyFile {
       // A producer and a deduplication id of the same text get different halves.
       this.#path = `${busPath}/${this.#subdirectory}/${new Uint8Array(hash, kind === "producer" ? 16 : 0, 16).toHex()}`;
     });
+  }
+
+  /** Whether the event of a deduplication id is a delayed one. */
+  get isDelayed(): boolean {
+    return this.#slots[0]?.isDelayed ?? false;
   }
 
   get isLocked(): boolean {
@@ -215,11 +237,13 @@ export class KeyFile {
     checkAwaited(sequence, this.#oldest);
     const slot = this.#slots.find((slot) => slot?.sequence === sequence);
     if (slot === undefined) return undefined;
-    const { name, time, fileId, isCommitted } = slot;
+    const { name, time, fileId, isDelayed, isCommitted } = slot;
+    if (isWaiting(this.#busPath, slot)) return name;
     if (this.#kind !== "producer") {
       const ageMs = parseEpochMs(formatTime(clock())) - parseEpochMs(time || parseNameTime(name));
       if (!(Math.abs(ageMs) < 1000 * DEDUPLICATION_WINDOW_SECONDS[this.#kind])) return undefined;
     }
+    if (isDelayed) return isCommitted ? name : undefined;
     if (isCommitted && this.#kind !== "days") return name;
     const file = statEvent(this.#busPath, name);
     return file !== undefined && (isCommitted || !fileId || fileId === formatFileId(file)) ? name : undefined;
@@ -233,7 +257,8 @@ export class KeyFile {
     if (index < 0) index = this.#slots.findIndex((other) => this.#isFree(other));
     if (index < 0) index = this.#slots.length;
     const { name, sequence, time = "", fileId = "" } = slot;
-    encoder.encodeInto(`${name}/${sequence}/${this.#oldest}/${time}/${fileId}/`, slotBuffer.fill(0x20));
+    const place = slot.isDelayed ? "later" : "";
+    encoder.encodeInto(`${name}/${sequence}/${this.#oldest}/${time}/${fileId}/${place}/`, slotBuffer.fill(0x20));
     if (slot.isCommitted) slotBuffer[SLOT_BYTES - 1] = 0x0a;
     this.#file.seekSync(index * SLOT_BYTES, Deno.SeekMode.Start);
     writeAllSync(this.#file, slotBuffer);

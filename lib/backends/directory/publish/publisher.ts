@@ -12,7 +12,7 @@ import { toErrorCode } from "../../../platform/errors/error_code.ts";
 import { errorReason } from "../../../platform/runtime/errors.ts";
 import { type Clock, createIncreasingClock, systemClock } from "../../../platform/time/clock.ts";
 import { formatName, parseNameTime } from "../name.ts";
-import { EventWriter, findOrigin, type NewEvent } from "./event_writer.ts";
+import { EventWriter, findOrigin, type Naming, type NewEvent } from "./event_writer.ts";
 
 /** Options of a {@linkcode DirectoryPublisher}. */
 export interface DirectoryPublisherOptions {
@@ -96,7 +96,7 @@ export class DirectoryPublisher implements Publisher {
     topic: string,
     payload: Uint8Array,
     { sync = this.sync, via, headers, isChained }: WriteOptions,
-    naming: Pick<NewEvent, "names" | "ready" | "onStaged" | "syncFirst" | "onFailed" | "findFailure">,
+    naming: Naming,
   ): Promise<Published> {
     const onRenamed = (id: string, stored: Promise<unknown>) =>
       this.#onRenamed?.({ id, time: parseNameTime(id), topic, payload, via, headers }, stored);

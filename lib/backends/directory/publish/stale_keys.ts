@@ -10,7 +10,7 @@ import { getParentDirectory, ignoreNotFound } from "../../../platform/files/path
 import { isSameInode, readRegularFile } from "../../../platform/files/regular_file.ts";
 import { createFile, inheritPermissions, syncPath } from "../../../platform/files/writer.ts";
 import { checkSubdirectory, statEvent } from "../layout.ts";
-import { type DeduplicationWindow, KEY_DIRECTORIES, parseSlot, SLOT_BYTES } from "./key_file.ts";
+import { type DeduplicationWindow, isWaiting, KEY_DIRECTORIES, parseSlot, type Slot, SLOT_BYTES } from "./key_file.ts";
 
 /** The form of the time that names a period between two removals of old files. */
 const PERIODS = { minutes: "2026-05-08T12:34", days: "2026-05-08T12" } as const;
@@ -68,7 +68,10 @@ export async function removeStaleKeys(
     const mtimeMs = ignoreNotFound(() => Deno.lstatSync(path))?.mtime?.getTime() ?? Date.now();
     // A time far in the future is from a clock that was wrong.
     const isExpired = Math.abs(Date.now() - mtimeMs) > ttlMs;
-    return isExpired || (window === "days" && isEventRemoved(busPath, path));
+    if (!isExpired && window !== "days") return false;
+    const slot = readSlot(path);
+    if (slot?.isDelayed) return isExpired && !isWaiting(busPath, slot);
+    return isExpired || (slot?.isCommitted === true && statEvent(busPath, slot.name) === undefined);
   };
   const stale: string[] = [];
   let removed = 0;
@@ -94,14 +97,12 @@ export async function removeStaleKeys(
   return removed;
 }
 
-/** Whether the event of a key was stored, and is not any more. */
-function isEventRemoved(busPath: string, path: string): boolean {
+/** Returns `undefined` unless the file is a key that this user may read. Any other is removed when its window ends. */
+function readSlot(path: string): Slot | undefined {
   try {
-    const slot = parseSlot(readRegularFile(path, true, SLOT_BYTES));
-    return slot?.isCommitted === true && statEvent(busPath, slot.name) === undefined;
+    return parseSlot(readRegularFile(path, true, SLOT_BYTES));
   } catch {
-    // It is not a key that this user may read. It is removed when its window ends.
-    return false;
+    return undefined;
   }
 }
 

@@ -49,7 +49,8 @@ const options = {
   retain: { short: "r", help: "keep the event as the state of its topic; new MQTT subscribers receive it" },
   id: {
     value: "KEY",
-    help: "publish once, even if repeated with the same KEY; a bus that stores events remembers KEY for two minutes",
+    help: "publish once, even if repeated with the same KEY; a bus that stores events remembers KEY for two minutes, " +
+      "and while a delayed event waits",
   },
   in: { value: "DURATION", help: "publish later, after DURATION, such as 10m or 2h" },
   at: { value: "TIME", help: "publish at TIME, such as 2026-12-24T18:00 (local)" },
@@ -245,9 +246,6 @@ function checkConflicts(
   }
   const due = delay !== undefined ? "--in" : at !== undefined ? "--at" : undefined;
   if (due !== undefined && json) throw new UsageError(`${due} does not go with --json: each line can have its "due"`);
-  if (due !== undefined && id !== undefined) {
-    throw new UsageError(`${due} and --id do not go together: an id is remembered for two minutes only`);
-  }
   if (tz !== undefined && cron === undefined) throw new UsageError("--tz needs --cron; --at takes its zone in TIME");
   if (cron !== undefined && due !== undefined) {
     throw new UsageError(`--cron and ${due} do not go together: the expression sets all times`);

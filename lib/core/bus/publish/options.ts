@@ -70,15 +70,12 @@ export function isDeduplicationId(value: unknown): value is string {
  * @returns in the form of `formatTime`; `undefined` if the event is to be published now
  * @throws {RefusedEventError} If `due` is not a time, or another option does not go with it.
  */
-function resolveDueTime(topic: string, { due, time, deduplicationId }: PublishOptions): string | undefined {
+function resolveDueTime(topic: string, { due, time }: PublishOptions): string | undefined {
   if (due === undefined) return undefined;
   const createError = (reason: string) =>
     new RefusedEventError(`cannot publish ${JSON.stringify(topic)} later: ${reason}`, { code: "invalid" });
   if (time !== undefined) {
     throw createError('the option "time" is for copies of earlier events; leave out one of due and time');
-  }
-  if (deduplicationId !== undefined) {
-    throw createError("a deduplication id is remembered for two minutes only; leave out the id or the due time");
   }
   if (typeof due !== "string") throw createError("its due time is not a string; for a Date, pass toISOString()");
   const canonical = normalizeTime(due);
@@ -122,6 +119,9 @@ export function checkCapabilities(topic: string, options: PublishOptions, capabi
   }
   if (!capabilities.deduplication && deduplicationId !== undefined && cron === undefined) {
     refuse("deduplication", "leave out the id, or use a bus that stores events");
+  }
+  if (!capabilities.delayedDeduplication && deduplicationId !== undefined && due !== undefined) {
+    refuse("deduplication of delayed events", "leave out the id, or use a directory or a database");
   }
   if (!capabilities.longDeduplication && deduplicationWindow === "days") {
     refuse("deduplication window of days", "leave it out, or use a directory, a database or a stream on Redis");

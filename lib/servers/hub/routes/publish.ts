@@ -87,7 +87,7 @@ export async function readPublishRequest(
   const deliveryId = isWebhook ? readDeliveryId(request.headers, verifiedScheme) : undefined;
   const deduplication = deliveryId === undefined
     ? { deduplicationId: idempotencyKey }
-    : toDeduplicationOptions(resolvedTopic, deliveryId, due);
+    : toDeduplicationOptions(resolvedTopic, deliveryId);
   const recurrence = resolveRecurrence(resolvedTopic, { cron, timeZone: tz, due });
   if (recurrence !== undefined) await loadCronSchedule(resolvedTopic, recurrence);
   if (recurrence !== undefined && (deliveryId ?? verifiedScheme) !== undefined) {
@@ -102,10 +102,7 @@ export async function readPublishRequest(
 }
 
 /** Returns the options with which a bus publishes a webhook once, however often its sender retries. */
-function toDeduplicationOptions(topic: string, deliveryId: string, due: string | undefined): PublishOptions {
-  if (due !== undefined) {
-    throw new HttpError(400, "cannot delay a webhook with a delivery id: it would not be published once; remove due=");
-  }
+function toDeduplicationOptions(topic: string, deliveryId: string): PublishOptions {
   if (deliveryId.length > MAX_DELIVERY_ID_LENGTH) {
     throw new HttpError(400, `the delivery id has more than ${MAX_DELIVERY_ID_LENGTH} characters; send a shorter one`);
   }

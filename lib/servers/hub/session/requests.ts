@@ -470,11 +470,12 @@ export class ClientRequests implements FilterOwner {
   #chooseDeduplication({ deduplication_id, producer, due, cron }: Envelope, isCopy: boolean): PublishOptions {
     const { access } = this.session;
     if (deduplication_id !== undefined) return { deduplicationId: scopeDeduplicationId(access, deduplication_id) };
-    const { deduplication, backdating, producers } = this.#context.bus.capabilities;
+    const { deduplication, delayedDeduplication, backdating, producers } = this.#context.bus.capabilities;
     // A backdated copy is recognized without an id. With one, each run of an import would store it again.
-    if (producer === undefined || !deduplication || (isCopy && backdating) || (due ?? cron) !== undefined) return {};
+    if (producer === undefined || !deduplication || (isCopy && backdating) || cron !== undefined) return {};
+    if (due !== undefined && !delayedDeduplication) return {};
     const id = scopeDeduplicationId(access, producer.id);
-    if (producers && !isCopy) return { producer: selectStripe({ ...producer, id }) };
+    if (producers && !isCopy && due === undefined) return { producer: selectStripe({ ...producer, id }) };
     // Keys with one prefix and a counter lie together in an index.
     return { deduplicationId: `${id} ${producer.sequence.toString(36).padStart(8, "0")}` };
   }

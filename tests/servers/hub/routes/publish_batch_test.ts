@@ -55,7 +55,6 @@ Deno.test("a wrong line gets an error in its place, and the others are published
     { ...event, headers: { prototype: 1 } },
     { ...event, headers: ["a"] },
     { ...event, due: "soon" },
-    { ...event, due: "1h", deduplication_id: "1" },
     { ...event, cron: "often" },
     { ...event, idempotency_key: "misspelled" },
     { ...event, via: ["0".repeat(32)] },

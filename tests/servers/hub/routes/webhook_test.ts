@@ -14,7 +14,7 @@ import { RecordingBus } from "./recording_bus.ts";
 const SECRET = "100% s3cret";
 const STANDARD_KEY = "the key of the shop";
 const TOKENS = `
-plain+t0ken plain pub=hook.> schedule=hook.>
+plain+t0ken plain pub=hook.>
 other-t0ken other pub=hook.>
 github-t0ken github pub=hook.> secret=${encodeURIComponent(SECRET)}
 shop-t0ken shop pub=hook.> secret=whsec_${btoa(STANDARD_KEY)}
@@ -322,7 +322,6 @@ Deno.test("an added header does not replace a signed delivery id", async () => {
 
 Deno.test("a delivery that cannot be published once is refused with the remedy", async () => {
   await using hub = await served();
-  assert.match((await hub.post(`${PLAIN}&due=1h`, { "webhook-id": "a" })).text, /; remove due=\n$/);
   assert.match((await hub.post(PLAIN, { "webhook-id": "a".repeat(257) })).text, /; send a shorter one\n$/);
 });
 

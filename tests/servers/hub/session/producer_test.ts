@@ -77,18 +77,25 @@ Deno.test("a hub refuses an event whose producer no longer awaits it", async () 
   assert.equal((await publish(hub, { producer: FIRST })).code, "conflict");
 });
 
-Deno.test("a hub ignores a producer beside a key or a delay, and on a bus without deduplication", async () => {
+Deno.test("a hub ignores a producer beside a key, and on a bus without deduplication", async () => {
   using directory = temporaryDirectory();
   await using database = await LocalHub.start(`sqlite:${directory.path}/bus`);
   await using memory = await LocalHub.start();
   const ids = new Set<string>();
   for (const deduplication_id of ["a", "b"]) {
-    for (const [hub, members] of [[database, { deduplication_id }], [database, { due: "1h" }], [memory, {}]] as const) {
+    for (const [hub, members] of [[database, { deduplication_id }], [memory, {}]] as const) {
       const { at, reason } = await publish(hub, { producer: FIRST, ...members });
       ids.add(at ?? assert.fail(reason));
     }
   }
-  assert.equal(ids.size, 6);
+  assert.equal(ids.size, 4);
+});
+
+Deno.test("a hub schedules a delayed event once when its producer sends it again", async () => {
+  using directory = temporaryDirectory();
+  await using hub = await LocalHub.start(directory.path);
+  const { at } = await publish(hub, { producer: FIRST, due: "1h" });
+  assert.equal((await publish(hub, { producer: FIRST, due: "1h" })).at, at ?? assert.fail("no id"));
 });
 
 Deno.test("a hub ignores a member producer that a founding client has for its own use", async () => {
