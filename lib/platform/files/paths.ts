@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { tryOrUndefined } from "../runtime/errors.ts";
+import { CWD_REMOVED_REASON, tryOrUndefined } from "../runtime/errors.ts";
 
 /**
  * Returns the directory of a file.
@@ -61,4 +61,12 @@ export function statLikelyMissing(path: string): Deno.FileInfo | undefined {
   } finally {
     Error.stackTraceLimit = limit;
   }
+}
+
+/** Prepends the working directory to a relative path. */
+export function toAbsolutePath(path: string): string {
+  if (path.startsWith("/")) return path;
+  const directory = ignoreNotFound(() => Deno.cwd());
+  if (directory === undefined) throw new Deno.errors.NotFound(CWD_REMOVED_REASON);
+  return `${directory}/${path}`;
 }

@@ -5,7 +5,7 @@
  * @module
  */
 import { hasCode, tryOrUndefined } from "../runtime/errors.ts";
-import { getParentDirectory, statLikelyMissing } from "./paths.ts";
+import { getParentDirectory, statLikelyMissing, toAbsolutePath } from "./paths.ts";
 import { createDirectories, GROUP_WRITE, hasDenoPermission, probeUserId, SETGID_BIT, STICKY_BIT } from "./writer.ts";
 
 /** Linux refuses a path with more links than this. See path_resolution(7). */
@@ -81,7 +81,7 @@ function tryStat(path: string, mayReadAll = false): Deno.FileInfo | undefined {
  */
 export function inspectPath(userPath: string): InspectedPath {
   if (Deno.build.os === "windows") return { path: userPath, isExposed: false };
-  const absolute = userPath.startsWith("/") ? userPath : `${Deno.cwd()}/${userPath}`;
+  const absolute = toAbsolutePath(userPath);
   const root = tryStat("/");
   // In a user namespace, the files of the system's root have another owner.
   const isForeign = (uid: number) => uid !== 0 && uid !== root?.uid && uid !== (findUserId(absolute) ?? uid);

@@ -63,6 +63,9 @@ export function errorStack(thrown: unknown): string {
   return thrown instanceof Error ? thrown.stack ?? thrown.message : String(thrown);
 }
 
+/** Why a relative path cannot be used. */
+export const CWD_REMOVED_REASON = "the working directory has been removed; change to another one";
+
 /** The message of Deno for a relative path if the working directory has been removed. */
 const CWD_REMOVED = /^failed (?:resolving|getting|to get) (?:cwd|current working directory)\b/i;
 
@@ -74,7 +77,7 @@ const CWD_REMOVED = /^failed (?:resolving|getting|to get) (?:cwd|current working
  */
 export function errorReason(error: unknown, directory?: string): string {
   // A query of Deno's permissions throws this as a string.
-  if (CWD_REMOVED.test(errorMessage(error))) return "the working directory has been removed; change to another one";
+  if (CWD_REMOVED.test(errorMessage(error))) return CWD_REMOVED_REASON;
   if (!(error instanceof Error)) return String(error);
   const permissionProblem = explainPermissionError(error.message, directory);
   if (permissionProblem !== undefined) return permissionProblem;
