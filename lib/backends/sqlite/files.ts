@@ -35,6 +35,7 @@ import {
   hasDenoPermission,
   inheritPermissions,
   isMountPoint,
+  OTHERS_WRITE,
   PRIVATE_FILE,
   removeQuietly,
   STICKY_BIT,
@@ -96,14 +97,19 @@ function checkJournal(path: string, database: Deno.FileInfo): void {
   if (isSticky || size === 0) checkSideFile(journal, database, "isFile");
 }
 
-/** Creates `FILE-run` with its content. */
-export function prepareRunDirectory(path: string): void {
+/** Creates `FILE-run` or a directory in it, and does not enter it. */
+export function createRunDirectory(path: string, directory = `${path}-run`): void {
   const file = Deno.statSync(path);
   const { uid, gid, mode } = copyPermissions(file);
-  for (const directory of [`${path}-run`, `${path}-run/workers`]) {
-    createDirectory(directory, { uid, gid, mode: 0o700 | mode | (mode & 0o044) >> 2 });
-    checkSideFile(directory, file, "isDirectory");
-  }
+  createDirectory(directory, { uid, gid, mode: 0o700 | mode | (mode & 0o044) >> 2 });
+  checkSideFile(directory, file, "isDirectory");
+}
+
+/** Creates `FILE-run` with its content. */
+export function prepareRunDirectory(path: string): void {
+  createRunDirectory(path);
+  createRunDirectory(path, `${path}-run/workers`);
+  const file = Deno.statSync(path);
   for (const name of ["commit", "failed", "lock", "reserve"]) {
     createLockFile(`${path}-run/${name}`);
     checkSideFile(`${path}-run/${name}`, file, "isFile");
@@ -189,7 +195,7 @@ function checkSideFile(path: string, database: Deno.FileInfo, kind: "isFile" | "
   const info = Deno.lstatSync(path);
   if (!info[kind]) throw new Error(`a link or another kind of file is in the place of ${path}; remove it`);
   const databaseMode = database.mode ?? 0;
-  const isOwnedByWriter = info.uid === database.uid || info.uid === 0 || (databaseMode & 0o002) !== 0 ||
+  const isOwnedByWriter = info.uid === database.uid || info.uid === 0 || (databaseMode & OTHERS_WRITE) !== 0 ||
     ((databaseMode & GROUP_WRITE) !== 0 && info.gid === database.gid);
   if (!isOwnedByWriter) {
     throw new Error(`the user ${info.uid}, who may not write the database, owns ${path}; change its owner`);

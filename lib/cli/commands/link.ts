@@ -82,7 +82,7 @@ export async function run(args: readonly string[]): Promise<number> {
   const sync = parseSync(values, locateBus(to));
   const [fromOptions, toOptions] = await readLinkOptions(from, to, backendFlags);
   await confineIfExposed([
-    ...listWrittenFiles(from, { creates: true, cursor: values.cursor }),
+    ...listWrittenFiles(from, { creates: true, isSource: true, cursor: values.cursor }),
     ...listWrittenFiles(to, { creates: true }),
   ]);
   if (caller.isConfined && !sharesWriters(from, to)) {

@@ -1,7 +1,8 @@
 /**
- * Confines the writes of a thread to its buses and its named files, in two steps. The first allows the directories in
+ * Confines a thread to its buses and its named files, in two steps. The first allows the directories in
  * which missing files must be created. The second takes those away, before the thread enters a directory of a bus.
- * Otherwise a cursor in `/etc` would let the writers of the bus redirect files there.
+ * Otherwise a cursor in `/etc` would let the writers of the bus redirect files there. The second step also
+ * confines reads, since a link in the place of `events/` could lead to a private bus.
  *
  * @module
  */
@@ -13,7 +14,8 @@ import { caller, inspectPath } from "../../platform/files/trust.ts";
 import { createDirectories, createPrivateDirectory, probeUserId } from "../../platform/files/writer.ts";
 import { errorReason, tryOrUndefined } from "../../platform/runtime/errors.ts";
 import { CommandError } from "../errors.ts";
-import { restrictWrites } from "./landlock.ts";
+import { restrictAccess } from "./landlock.ts";
+import { listRuntimeFiles } from "./runtime_files.ts";
 
 /** A file or a directory that a command line names, and that the subcommand may change. */
 export interface WrittenFile {
@@ -21,6 +23,10 @@ export interface WrittenFile {
   readonly path: string;
   /** Whether the subcommand creates a missing bus. `@default {false}` */
   readonly creates?: boolean;
+  /** Whether it is the bus FROM of `ollie link`. `@default {false}` */
+  readonly isSource?: boolean;
+  /** The directory of the bus that a cursor belongs to. */
+  readonly busPath?: string;
 }
 
 /** Confines this thread, if the system has Landlock. A file that cannot be created fails again at its use. */
@@ -35,37 +41,42 @@ export async function confine(namedFiles: readonly WrittenFile[]): Promise<void>
   const directories = files.map(({ kind, path }) =>
     kind === "directory" ? findExisting(path) : getParentDirectory(path)
   );
-  if (!restrictWrites(directories)) return;
+  if (!restrictAccess(directories)) return;
   caller.isConfined = true;
-  const allowed: string[] = [];
-  for (const [i, file] of files.entries()) allowed.push(...await prepareFile(file, files[i - 1]));
-  const [from, to] = files.filter(({ kind }) => kind !== "cursor");
-  if (from?.kind === "directory" && to !== undefined && hasOtherWriters(to.path, from.path)) {
-    allowed.splice(0, 1, ...prepareSource(from.path));
+  const writable = new Map<WrittenFile, string[]>();
+  for (const file of files) writable.set(file, await prepareFile(file));
+  const buses = files.filter(({ kind }) => kind === "directory" || kind === "database");
+  const from = buses.find(({ isSource }) => isSource);
+  if (from?.kind === "directory" && buses.some((to) => to !== from && hasOtherWriters(to.path, from.path))) {
+    writable.set(from, prepareSource(from.path));
   }
-  caller.isConfined = restrictWrites(allowed);
+  // A subscriber may wait for its bus.
+  const readable = buses.length === 0
+    ? undefined
+    : [...buses.map(({ path }) => findExisting(path)), ...listRuntimeFiles()];
+  if (!restrictAccess([...writable.values()].flat(), readable)) {
+    throw new CommandError(
+      "cannot confine this process: Landlock has refused its rules; run it in fewer nested sandboxes",
+    );
+  }
 }
 
-/**
- * Creates a file if it is missing, and returns the paths that its use changes.
- *
- * @param bus the bus of a cursor
- */
-async function prepareFile({ kind, path, creates = false }: WrittenFile, bus?: WrittenFile): Promise<string[]> {
+/** Creates a file if it is missing, and returns the paths that its use changes. */
+async function prepareFile({ kind, path, creates = false, busPath }: WrittenFile): Promise<string[]> {
   switch (kind) {
     case "directory":
       if (creates) tryOrUndefined(() => createDirectories(path));
       return [path];
     case "database": {
-      const { prepareFiles, prepareRunDirectory } = await import("../../backends/sqlite/files.ts");
+      const { prepareFiles, createRunDirectory } = await import("../../backends/sqlite/files.ts");
       const { retryWhileLocked } = await import("../../platform/sqlite/sqlite.ts");
-      await retryWhileLocked(() => prepareRunDirectory(prepareFiles(path, creates))).catch(() => {});
+      await retryWhileLocked(() => createRunDirectory(prepareFiles(path, creates))).catch(() => {});
       return ["", "-wal", "-shm", "-run"].map((suffix) => path + suffix);
     }
     case "cursor": {
       const { reserveCursorFile } = await import("../../core/bus/position/cursor_file.ts");
       await reserveCursorFile(path).catch(() => {});
-      if (bus?.kind === "directory" && !mayShareIndex(bus.path)) {
+      if (busPath !== undefined && !mayShareIndex(busPath)) {
         tryOrUndefined(() => createPrivateDirectory(`${path}.index`, caller.uid));
       }
       return [path, `${path}.index`];
@@ -101,7 +112,7 @@ function findExisting(path: string): string {
 
 function mayShareIndex(busPath: string): boolean {
   return tryOrUndefined(() => {
-    probeUserId(findExisting(`${busPath}/index`));
+    probeUserId(findExisting(`${inspectPath(busPath).path}/index`));
     return !isOnNetworkFileSystem(busPath, Deno.statSync(busPath));
   }) ?? false;
 }

@@ -1,6 +1,6 @@
 /**
  * Linux's Landlock. It binds the calling thread and those that it starts later, but not Deno's pool of threads. So code
- * that changes a file by its path must use the synchronous call. It does not cover `chmod`, `chown` and `utime`, which
+ * that opens or changes a file by its path must use the synchronous call. It does not cover `chmod`, `chown` and `utime`, which
  * must take a descriptor.
  *
  * @see https://docs.kernel.org/userspace-api/landlock.html
@@ -28,6 +28,7 @@ const O_PATH = 0o10000000;
 const O_NOFOLLOW = Deno.build.arch === "aarch64" ? 0o100000 : 0o400000;
 
 const WRITE_FILE = 1n << 1n;
+const READ_FILE = 1n << 2n;
 const TRUNCATE = 1n << 14n;
 
 /** The rights from `REMOVE_DIR` to `REFER`, except `MAKE_SOCK`: a server listens outside its bus. */
@@ -37,9 +38,10 @@ const CHANGE_DIRECTORY = 0b11_1101_1111_0000n;
  * Lets this thread write only to some files, and below some directories. A further call can only narrow that.
  *
  * @param paths absolute paths. One that is missing or has a link allows nothing
+ * @param readable the only other paths at which it may read files `@default {all}`
  * @returns `false` if the system has no Landlock, or this program may not call it
  */
-export function restrictWrites(paths: readonly string[]): boolean {
+export function restrictAccess(paths: readonly string[], readable?: readonly string[]): boolean {
   if (Deno.build.os !== "linux" || Deno.permissions.querySync({ name: "ffi" }).state !== "granted") return false;
   const library = tryOrUndefined(() => Deno.dlopen(LIBC_PATH, SYMBOLS));
   if (library === undefined) return false;
@@ -48,7 +50,7 @@ export function restrictWrites(paths: readonly string[]): boolean {
   const version = calls.createRuleset(SYS_CREATE_RULESET, null, 0n, CREATE_RULESET_VERSION);
   // Version 1 forbids each rename between directories.
   if (version < 2) return false;
-  const fileRights = version < 3 ? WRITE_FILE : WRITE_FILE | TRUNCATE;
+  const fileRights = WRITE_FILE | (version < 3 ? 0n : TRUNCATE) | (readable === undefined ? 0n : READ_FILE);
   const allRights = fileRights | CHANGE_DIRECTORY;
   const ruleset = calls.createRuleset(SYS_CREATE_RULESET, BigUint64Array.of(allRights), 8n, 0n);
   resources.adopt(ruleset, calls.close);
@@ -59,6 +61,7 @@ export function restrictWrites(paths: readonly string[]): boolean {
     // The system refuses the rights of a directory for another file.
     if (!addRule(file, allRights)) addRule(file, fileRights);
   }
+  for (const path of readable ?? []) addRule(resources.adopt(openWithoutLinks(calls, path), calls.close), READ_FILE);
   return calls.prctl(PR_SET_NO_NEW_PRIVS, 1n, 0n, 0n, 0n) === 0 &&
     calls.restrictSelf(SYS_RESTRICT_SELF, ruleset, 0n) === 0;
 }

@@ -7,13 +7,13 @@ import { openBus } from "../../backends/open.ts";
 import { findBackend, locateBus } from "../../backends/registry.ts";
 import type { BusAccess } from "../../core/bus/backend.ts";
 import { resolvePath } from "../../platform/files/paths.ts";
-import { caller, checkPath, createCheckedDirectories } from "../../platform/files/trust.ts";
+import { caller, createCheckedDirectories } from "../../platform/files/trust.ts";
 import { formatUrlHostPort } from "../../platform/network/address.ts";
 import { formatMissingPermission } from "../../platform/runtime/errors.ts";
 import { findReadableModules } from "../../platform/sqlite/writer_thread.ts";
 import { CommandError } from "../errors.ts";
 import type { StartMessage } from "./worker.ts";
-import { hasExposedFile, listWrittenFiles } from "./written_files.ts";
+import { checkFiles, listWrittenFiles } from "./written_files.ts";
 
 /** The description of a worker, in a form that can be sent to another thread. */
 export interface WorkerLaunch {
@@ -47,7 +47,7 @@ async function prepareBus(address: string): Promise<string> {
     // The worker meets the same failure, and reports it.
   }
   // Another user may have created it first.
-  hasExposedFile(listWrittenFiles(address), checkPath);
+  checkFiles(listWrittenFiles(address));
   // Deno checks some calls against the path as it is written, and others against the path without links.
   return `dir:${resolvePath(path)}`;
 }

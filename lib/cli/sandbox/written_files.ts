@@ -11,51 +11,64 @@ import { CommandError } from "../errors.ts";
 import type { WrittenFile } from "./confine.ts";
 
 /** How a subcommand uses the files of its bus. */
-export interface FileUsage extends Pick<WrittenFile, "creates"> {
+export interface FileUsage extends Pick<WrittenFile, "creates" | "isSource"> {
   /** The file of `--cursor`. */
   readonly cursor?: string;
 }
 
 /** Returns the files of a bus and of its cursor. */
-export function listWrittenFiles(address: string, { creates, cursor }: FileUsage = {}): WrittenFile[] {
+export function listWrittenFiles(address: string, { cursor, creates, isSource }: FileUsage = {}): WrittenFile[] {
   const files: WrittenFile[] = [];
-  if (address.startsWith("sqlite:")) files.push({ kind: "database", path: parseDatabasePath(address), creates });
-  else if (isPath(address) || address.startsWith("dir:")) {
-    files.push({ kind: "directory", path: address.replace(/^dir:/, ""), creates });
+  if (address.startsWith("sqlite:")) {
+    files.push({ kind: "database", path: parseDatabasePath(address), creates, isSource });
+  } else if (isPath(address) || address.startsWith("dir:")) {
+    files.push({ kind: "directory", path: address.replace(/^dir:/, ""), creates, isSource });
   }
-  return cursor === undefined ? files : [...files, { kind: "cursor", path: cursor }];
+  const busPath = files.find(({ kind }) => kind === "directory")?.path;
+  return cursor === undefined ? files : [...files, { kind: "cursor", path: cursor, busPath }];
 }
 
 /**
  * Whether other users can change one of the files.
  *
- * @param inspect `checkPath` also refuses what root must not use unconfined
  * @throws {CommandError} If another user has prepared one of them.
  */
-export function hasExposedFile(files: readonly WrittenFile[], inspect = inspectPath): boolean {
-  identifyCaller();
-  return files.filter(({ kind, path }) => {
-    try {
-      const { isExposed, info } = inspect(path);
-      if (isExposed || kind !== "directory" || !info?.isDirectory) return isExposed;
-      // The owner of a bus may open only its subdirectories to others.
-      return Deno.readDirSync(path).some(({ name, isDirectory }) => {
-        if (!isDirectory || !/^(?:events|tmp|index|work)$/.test(name)) return false;
-        const part = Deno.lstatSync(`${path}/${name}`);
-        return (part.uid !== info.uid || isSharedDirectory(part)) && inspect(`${path}/${name}`).isExposed;
-      });
-    } catch (cause) {
-      if (cause instanceof UntrustedPathError) {
-        throw new CommandError(`cannot use ${path}: ${cause.message}`, { cause });
-      }
-      // Another user can cause a failure here, so stay on the safe side. The use of the file reports it.
-      return true;
-    }
-  }).length > 0;
+export function hasExposedFile(files: readonly WrittenFile[]): boolean {
+  return files.map((file) => inspectFile(file, inspectPath)).includes(true);
 }
 
 /**
- * Confines the writes of this thread to some files, if other users can change one of them. Call it before the process
+ * Checks files that this thread will change.
+ *
+ * @throws {CommandError} If another user has prepared one of them, or can change it while root is not confined.
+ */
+export function checkFiles(files: readonly WrittenFile[]): void {
+  for (const file of files) inspectFile(file, checkPath);
+}
+
+/** Inspects a file and the subdirectories of a bus. Returns whether one of them is exposed. */
+function inspectFile({ kind, path }: WrittenFile, inspect: typeof inspectPath): boolean {
+  identifyCaller();
+  try {
+    const { isExposed, info } = inspect(path);
+    if (isExposed || kind !== "directory" || !info?.isDirectory) return isExposed;
+    // The owner of a bus may open only its subdirectories to others.
+    return Deno.readDirSync(path).some(({ name, isDirectory }) => {
+      if (!isDirectory) return false;
+      const part = Deno.lstatSync(`${path}/${name}`);
+      return (part.uid !== info.uid || isSharedDirectory(part)) && inspect(`${path}/${name}`).isExposed;
+    });
+  } catch (cause) {
+    if (cause instanceof UntrustedPathError) {
+      throw new CommandError(`cannot use ${path}: ${cause.message}`, { cause });
+    }
+    // Another user can cause a failure here, so stay on the safe side. The use of the file reports it.
+    return true;
+  }
+}
+
+/**
+ * Confines this thread to some files, if other users can change one of them. Call it before the process
  * opens them, and before it drops its permissions.
  *
  * @throws {CommandError} If another user has prepared one of them, or root cannot be confined.
@@ -69,5 +82,5 @@ export async function confineIfExposed(files: readonly WrittenFile[]): Promise<v
     );
     await confine(files);
   }
-  hasExposedFile(files, checkPath);
+  checkFiles(files);
 }

@@ -6,12 +6,18 @@
  */
 import { hasCode, tryOrUndefined } from "../runtime/errors.ts";
 import { getParentDirectory, statLikelyMissing, toAbsolutePath } from "./paths.ts";
-import { createDirectories, GROUP_WRITE, hasDenoPermission, probeUserId, SETGID_BIT, STICKY_BIT } from "./writer.ts";
+import {
+  createDirectories,
+  GROUP_WRITE,
+  hasDenoPermission,
+  OTHERS_WRITE,
+  probeUserId,
+  SETGID_BIT,
+  STICKY_BIT,
+} from "./writer.ts";
 
 /** Linux refuses a path with more links than this. See path_resolution(7). */
 const MAX_LINKS = 40;
-
-const OTHERS_WRITE = 0o002;
 
 /** Stands for a group or for all users, in the place of a user id. */
 const SEVERAL_USERS = -1;

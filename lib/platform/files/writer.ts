@@ -19,6 +19,7 @@ export const SETGID_BIT = 0o2000;
 export const STICKY_BIT = 0o1000;
 const GROUP_BITS = 0o070;
 export const GROUP_WRITE = 0o020;
+export const OTHERS_WRITE = 0o002;
 
 /** Maximum difference between the times of a new directory, in milliseconds. */
 const MAX_MKDIR_MS = 100;

@@ -9,7 +9,7 @@ import { exists, temporaryDirectory } from "../../support/temporary.ts";
 /**
  * Wins each race for an attacker. A rename into a directory `events` arrives in $TARGET, as if a link had replaced that
  * directory after the last check. With $RIVAL, that user creates a directory `late` just before its victim does.
- * The directory $SWAP replaces a new temporary one.
+ * The directory $SWAP replaces a new temporary one. A new directory in `FILE-run` arrives in $TARGET, too.
  */
 const RACE_SOURCE = `
   #define _GNU_SOURCE
@@ -23,11 +23,37 @@ const RACE_SOURCE = `
     return renameat(AT_FDCWD, from, AT_FDCWD, getenv("TARGET") && strstr(to, "/events/") ? getenv("TARGET") : to);
   }
   int mkdir(const char *path, mode_t mode) {
+    if (getenv("TARGET") && strstr(path, "-run/")) path = getenv("TARGET");
     if (getenv("SWAP") && strstr(path, "unfinished-") && !rename(getenv("SWAP"), path)) return 0;
     if (getenv("RIVAL") && !strcmp(basename(path), "late") && !mkdirat(AT_FDCWD, path, 0777)) {
       chown(path, atoi(getenv("RIVAL")), -1);
     }
     return mkdirat(AT_FDCWD, path, mode);
+  }`;
+
+/** Uses up all but one of the 16 rulesets that Landlock allows a thread, and runs a command. */
+const NEST_SOURCE = `
+  #include <sys/prctl.h>
+  #include <unistd.h>
+  int main(int count, char **args) {
+    unsigned long long makeBlockDevice = 1 << 11;
+    prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0);
+    for (int i = 0; i < 15; i++) syscall(446, syscall(444, &makeBlockDevice, 8, 0), 0);
+    return execvp(args[1], args + 1);
+  }`;
+
+/** Lets each event's file lead to $SECRET, as if a link had replaced `events` after the last check. */
+const READ_SOURCE = `
+  #define _GNU_SOURCE
+  #include <fcntl.h>
+  #include <stdarg.h>
+  #include <stdlib.h>
+  #include <string.h>
+  #include <unistd.h>
+  int open64(const char *path, int flags, ...) {
+    va_list args;
+    va_start(args, flags);
+    return openat(AT_FDCWD, strstr(path, "/events/") ? getenv("SECRET") : path, flags, va_arg(args, int));
   }`;
 
 /** Returns a machine with a shared bus, `../race.so`, and `../tmp`, which is like `/tmp`. */
@@ -186,4 +212,41 @@ Deno.test("a confined cursor survives a power cut that keeps its new content, bu
   const read = "ollie sub -m -f raw --cursor seen $bus -c 1";
   const script = `seq 2 | ollie pub --lines $bus a; ${read}; truncate -s ${Deno.statSync(path).size} seen; ${read}`;
   assert.match(await machine.succeed("root", script), /^1\s*[12]\s*$/);
+});
+
+for (const args of ["sub -m -c 1 $bus", "link --cursor seen $bus ../shared/copy", "work -g g --drain $bus -- cat"]) {
+  Deno.test(`a writer of a bus cannot make ollie ${args} read a private bus`, async () => {
+    using machine = new Machine(0o2770);
+    // The hard link passes the comparison of inodes, as a file does that is checked and opened behind one link.
+    await machine.succeed(
+      "root",
+      `cc -shared -fPIC -o read.so -xc - <<< '${READ_SOURCE}'
+      ollie pub -d secret $bus a; mkdir own; ln $bus/events/* own/event`,
+    );
+    await using running = machine.start("root", args, "LD_PRELOAD=./read.so SECRET=own/event");
+    while (!/permission denied|1 job has died/i.test(await running.stderr.next() ?? assert.fail("it has exited")));
+  });
+}
+
+Deno.test("a writer of a database cannot redirect its lock files into the directory of a cursor", async () => {
+  using machine = await createMachine();
+  await machine.succeed("root", "mkdir state; ollie pub -d x sqlite:$bus/a.db a; rm -r $bus/a.db-run");
+  await machine.run("root", `${RACE} TARGET=state/planted ollie sub -m -c 1 --cursor state/seen sqlite:$bus/a.db`);
+  assert.equal(await machine.succeed("root", "ls -A state"), "seen\n");
+});
+
+Deno.test("a subcommand exits when Landlock accepts only its first, wide rules", async () => {
+  using machine = new Machine(0o2770);
+  const { stderr } = await machine.run(
+    "member",
+    `TMPDIR=. cc -o nest -xc - <<< '${NEST_SOURCE}'; ./nest ollie pub -d x $bus a`,
+  );
+  assert.match(stderr, /cannot confine/);
+});
+
+Deno.test("a subcommand is confined when others can write only headers/", async () => {
+  using machine = await createMachine();
+  await machine.succeed("member", "ollie pub -d x ./own a; mkdir -m 777 own/headers");
+  const { stderr } = await machine.run("member", `${RACE} TARGET=planted ollie pub -d x ./own a`);
+  assert.match(stderr, /permission denied/i);
 });

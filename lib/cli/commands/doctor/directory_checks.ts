@@ -9,7 +9,7 @@ import { checkSubdirectory, type Subdirectory } from "../../../backends/director
 import { mayBeCopiedByLink, parseNameTime } from "../../../backends/directory/name.ts";
 import { isBusDirectory } from "../../../backends/directory/presence.ts";
 import { ignoreNotFound, resolvePath } from "../../../platform/files/paths.ts";
-import { GROUP_WRITE, STICKY_BIT } from "../../../platform/files/writer.ts";
+import { GROUP_WRITE, OTHERS_WRITE, STICKY_BIT } from "../../../platform/files/writer.ts";
 import { errorReason } from "../../../platform/runtime/errors.ts";
 import { parseEpochMs } from "../../../platform/time/clock.ts";
 import { formatDuration } from "../../../platform/time/duration.ts";
@@ -17,9 +17,6 @@ import { ProgressBar } from "../../output/terminal.ts";
 import { type Finding, note, ok, problem } from "./finding.ts";
 import { checkPermissions } from "./permission_check.ts";
 import type { SystemFacts, Usage } from "./system_facts.ts";
-
-/** The permission of all users to write. */
-const OTHERS_WRITE = 0o002;
 
 /** Parts of a bus where several users may write. */
 const SHARED_PARTS: readonly Subdirectory[] = [
