@@ -28,6 +28,7 @@ const INVALID_OPTIONS: typeof OPTIONS = [
   ["deduplication", { deduplicationId: "" }],
   ["producers", { producer: { id: "counting", sequence: 1024, oldest: 0 } }],
   ["producers", { producer: { id: "counting", sequence: 0, oldest: 0 }, deduplicationId: "short" }],
+  ["expiry", { ttlMs: -1 }],
   ["scheduling", { due: "soon" }],
   ["scheduling", { cron: "often", timeZone: "UTC" }],
 ];

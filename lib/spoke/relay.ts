@@ -168,7 +168,10 @@ class Tab {
 
   async #publish(event: Envelope, text: string): Promise<void> {
     // The event has the tab's key or producer. Of its two members `ref`, JSON takes the last.
-    const { id, time } = await this.#client.events.publish(typeAndIdToTopic(event), text, { deduplicationId: null });
+    const { id, time } = await this.#client.events.publish(typeAndIdToTopic(event), text, {
+      deduplicationId: null,
+      ageMs: event.age_ms,
+    });
     this.#send("__published", { ref: event.ref, at: id, time });
   }
 

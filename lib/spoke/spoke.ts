@@ -68,7 +68,7 @@ export interface SpokeOptions {
 }
 
 /** Options of {@linkcode Spoke.publish}. */
-export interface SpokePublishOptions extends Pick<PublishOptions, "headers" | "due" | "cron" | "timeZone"> {
+export interface SpokePublishOptions extends Pick<PublishOptions, "headers" | "due" | "cron" | "timeZone" | "ttlMs"> {
   /**
    * An idempotency key, with which the bus stores the event once. Without one, the bus recognizes only the retries of
    * this `Spoke`. `null` turns that off, too, so a reconnect may store the event twice.
@@ -381,7 +381,7 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
     options?: SpokePublishOptions,
   ): Promise<Published>;
   async publish(name: string | TypeAndId, payload?: unknown, options: SpokePublishOptions = {}): Promise<Published> {
-    checkOptions("publish", name, options, ["headers", "deduplicationId", "due", "cron", "timeZone"]);
+    checkOptions("publish", name, options, ["headers", "deduplicationId", "due", "cron", "timeZone", "ttlMs"]);
     return await this.#publish(name, payload, options);
   }
 

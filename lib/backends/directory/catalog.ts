@@ -5,6 +5,7 @@
  */
 import type { CatalogEntry } from "../../core/bus/catalog.ts";
 import type { BusEvent, EventHead } from "../../core/event/event.ts";
+import { isExpired } from "../../core/event/expiry.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { toErrorCode } from "../../platform/errors/error_code.ts";
 import { ignoreNotFound } from "../../platform/files/paths.ts";
@@ -48,13 +49,14 @@ export class DirectoryCatalog extends TableCatalog {
 
   async find(name: string): Promise<CatalogEntry | undefined> {
     const entry = this.#statEntry(name);
-    if (entry !== undefined) await this.#syncUnlessIndexed(name);
+    if (entry === undefined || isExpired({ ...entry, headers: this.#files.readHeaders(name) })) return undefined;
+    await this.#syncUnlessIndexed(name);
     return entry;
   }
 
   async read({ id }: EventHead): Promise<BusEvent | undefined> {
     const event = this.#files.read(id);
-    if (typeof event === "string") return undefined;
+    if (typeof event === "string" || isExpired(event)) return undefined;
     await this.#syncUnlessIndexed(id);
     return event;
   }

@@ -35,6 +35,7 @@ const PROTOCOL_CAPABILITIES: Capabilities = {
   deduplication: true,
   delayedDeduplication: true,
   scheduling: true,
+  expiry: true,
   work: true,
 };
 

@@ -11,6 +11,7 @@ import { generateIdentity } from "../../core/bus/identity.ts";
 import { normalizePublishOptions } from "../../core/bus/publish/options.ts";
 import { PRODUCER_WINDOW } from "../../core/bus/publish/producer.ts";
 import { resolveRecurrence } from "../../core/bus/publish/recurrence.ts";
+import { TTL_HEADER } from "../../core/event/expiry.ts";
 import { Queue } from "../../platform/async/queue.ts";
 import { measureUtf8 } from "../../platform/encoding/bytes.ts";
 import { BusError, RefusedEventError, toUnacknowledgedError } from "../../platform/errors/bus_error.ts";
@@ -31,6 +32,8 @@ export interface QueuedEventOptions extends Omit<PublishOptions, "deduplicationI
   readonly deduplicationId?: string | null;
   /** The event fails if an earlier one of the same series does. */
   readonly series?: object;
+  /** Milliseconds for which an expiring event has waited in another queue. */
+  readonly ageMs?: number;
 }
 
 interface PendingEvent extends Omit<PromiseWithResolvers<Published>, "promise"> {
@@ -41,6 +44,8 @@ interface PendingEvent extends Omit<PromiseWithResolvers<Published>, "promise"> 
   readonly sequence: number;
   /** Whether the hub gets that number, to recognize a retry. */
   readonly isNumbered: boolean;
+  /** When its time to live began, in milliseconds since 1970. Unlike `performance.now()`, that counts a suspend. */
+  readonly queuedAt: number | undefined;
   /** Whether it has been sent on any connection. */
   wasSent?: true;
   /** Its `ref` on the last of those; `undefined` at a server without extensions. */
@@ -104,7 +109,11 @@ export class PublishQueue {
     const { promise, resolve, reject } = Promise.withResolvers<Published>();
     const sequence = this.#nextSequence++;
     const isNumbered = options.deduplicationId === undefined;
-    const pending = { topic, envelope, bytes, series: options.series, sequence, isNumbered, resolve, reject };
+    const expires = (options.ageMs ?? options.ttlMs ?? options.headers?.[TTL_HEADER]) !== undefined;
+    const queuedAt = expires && !(options.due ?? options.cron ?? options.time)
+      ? Date.now() - (options.ageMs ?? 0)
+      : undefined;
+    const pending = { topic, envelope, bytes, series: options.series, sequence, isNumbered, queuedAt, resolve, reject };
     this.#bytes += bytes;
     this.#events.add(pending);
     this.#unsent.push(pending);
@@ -116,7 +125,15 @@ export class PublishQueue {
     const options = { ...others, headers: undefined, deduplicationId: deduplicationId ?? undefined };
     const { via, time, due } = normalizePublishOptions(topic, options);
     const { cron, timeZone: tz } = resolveRecurrence(topic, options) ?? {};
-    const members: Partial<Envelope> = { via, time, due, cron, tz, deduplication_id: options.deduplicationId };
+    const members: Partial<Envelope> = {
+      via,
+      time,
+      due,
+      cron,
+      tz,
+      ttl_ms: options.ttlMs,
+      deduplication_id: options.deduplicationId,
+    };
     return JSON.stringify(members);
   }
 
@@ -199,6 +216,7 @@ export class PublishQueue {
 
   #send(connection: ClientConnection, event: PendingEvent): void {
     const members: { -readonly [Name in keyof Envelope]?: Envelope[Name] } = {};
+    if (event.queuedAt) members.age_ms = Math.max(0, Date.now() - event.queuedAt);
     if (event.isNumbered) {
       members.producer = { id: this.#producerId, sequence: event.sequence, oldest: this.#oldestSequence };
     }

@@ -27,6 +27,7 @@ const EXTENSION_MEMBERS: { readonly [Member in keyof Envelope]?: string } = {
   headers: "headers",
   due: "delayed events",
   cron: "recurring events",
+  ttl_ms: "expiry",
   via: "links",
   time: "original times",
   deduplication_id: "deduplication",

@@ -19,6 +19,7 @@ import {
 import { Backlog, QueuedEvent, QueuedSubscription } from "../../core/bus/subscription/queued.ts";
 import { estimateQueuedBytes, EVENT_OVERHEAD_BYTES } from "../../core/bus/subscription/subscription.ts";
 import { BusEvent, type EventParts } from "../../core/event/event.ts";
+import { isExpired } from "../../core/event/expiry.ts";
 import { validatePayload } from "../../core/event/payload.ts";
 import { isRetained } from "../../core/event/retained.ts";
 import { checkTopic } from "../../core/event/topic.ts";
@@ -45,6 +46,7 @@ const CAPABILITIES: Capabilities = {
   headers: true,
   publishedBy: true,
   scheduling: true,
+  expiry: true,
   work: true,
 };
 
@@ -156,7 +158,7 @@ export class MemoryBus extends AbstractBus {
       this.#subscriptionsByFilter.match(event.topic),
       (subscription, timeSlice) => subscription.deliver(queued, timeSlice),
     );
-    this.#host.deliver(queued);
+    if (!isExpired(event)) this.#host.deliver(queued);
     return { id: event.id, time: event.time };
   }
 

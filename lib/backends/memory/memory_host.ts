@@ -6,12 +6,14 @@
  */
 import type { Backlog, QueuedEvent } from "../../core/bus/subscription/queued.ts";
 import type { BusEvent, EventHead } from "../../core/event/event.ts";
+import { findExpiry } from "../../core/event/expiry.ts";
 import { FilterTree } from "../../core/filter/filter.ts";
 import { compileSelector } from "../../core/work/announcements.ts";
 import { BusError, SlowConsumerError } from "../../platform/errors/bus_error.ts";
 import type { BudgetedQueue } from "../../platform/runtime/memory_budget.ts";
 import { Sqlite } from "../../platform/sqlite/sqlite.ts";
 import {
+  type BacklogEvent,
   type EventPage,
   type GroupCursor,
   type GroupDatabase,
@@ -119,7 +121,7 @@ export class MemoryHost implements GroupHost, JobStoreHost {
 
   findBacklogEvent({ name }: GroupCursor, id: string): EventHead | undefined {
     const event = this.read(name, id);
-    return event && toEventHead(event);
+    return event && toBacklogEvent(event);
   }
 
   follow({ name }: GroupCursor, listener: GroupListener, signal: AbortSignal): void {
@@ -197,7 +199,7 @@ class GroupEvents implements BudgetedQueue {
       (_, at) => position + 1 + at,
     );
     const events = sequences.flatMap((sequence) => this.#bySequence.get(sequence) ?? [])
-      .map((event) => ({ ...toEventHead(event), bytes: event.payload.length }));
+      .map(toBacklogEvent);
     return { events, removed: [], position: `${position + sequences.length}` };
   }
 
@@ -243,6 +245,7 @@ class GroupEvents implements BudgetedQueue {
   }
 }
 
-function toEventHead({ id, time, topic }: BusEvent): EventHead {
-  return { id, time, topic };
+function toBacklogEvent(event: BusEvent): BacklogEvent {
+  const { id, time, topic, payload } = event;
+  return { id, time, topic, bytes: payload.length, expires: findExpiry(event) };
 }

@@ -209,6 +209,7 @@ export class NatsBus extends AbstractBus {
       delayedDeduplication: false,
       producers: false,
       scheduling: this.#session?.stream === undefined ? hasStream : this.#session.delayed.isSupported,
+      expiry: false,
       sync: false,
       work: hasStream,
       select: true,

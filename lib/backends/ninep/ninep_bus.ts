@@ -33,6 +33,7 @@ const PROTOCOL_CAPABILITIES: Capabilities = {
   deduplication: true,
   delayedDeduplication: true,
   scheduling: true,
+  expiry: true,
   publishedBy: true,
 };
 
@@ -123,8 +124,9 @@ export class NinepBus extends AbstractBus {
     const payload_base64 = validatePayload(topic, payload).toBase64();
     const { headers, time, due, via, deduplicationId: deduplication_id } = normalizePublishOptions(topic, options);
     const { cron, timeZone: tz } = resolveRecurrence(topic, options) ?? {};
+    const ttl = options.ttlMs === undefined ? undefined : `${Math.ceil(options.ttlMs)}ms`;
     const line = utf8.encode(
-      `${JSON.stringify({ topic, payload_base64, via, headers, time, deduplication_id, due, cron, tz })}\n`,
+      `${JSON.stringify({ topic, payload_base64, via, headers, time, deduplication_id, due, cron, tz, ttl })}\n`,
     );
     if (
       this.#connections.isDisconnected && this.#queuedBytes > 0 && this.#queuedBytes + line.length > MAX_QUEUE_BYTES

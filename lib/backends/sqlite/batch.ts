@@ -15,7 +15,7 @@ import type { Command, Outcome } from "../../platform/sqlite/group_commit.ts";
 import { isCorrupt, isOutOfSpaceError, type Sqlite } from "../../platform/sqlite/sqlite.ts";
 import { formatTime, MAX_SKEW_MS, systemClock } from "../../platform/time/clock.ts";
 import { parseEpochNs } from "../../platform/time/parse.ts";
-import { formatMetadata, type Metadata, type NewRow, parseMetadata } from "../store/event_table.ts";
+import { findRowExpiry, formatMetadata, type Metadata, type NewRow, parseMetadata } from "../store/event_table.ts";
 import { ProducerProgress } from "../store/producer_progress.ts";
 import { boundSeqByKey, selectFirstKey } from "../store/topic_index.ts";
 import type { JobStore } from "../store/work/job_store.ts";
@@ -232,7 +232,8 @@ export class Batch {
   #addRow(event: NewEvent, key: string, stamp: number | null): void {
     const { topic, payload, headers } = event;
     const [seq, bytes, metadata] = [++this.#seq, payload.length, formatMetadata(event)];
-    this.#rows.push({ seq, key, topic, bytes, isRetained: isRetained(headers), stamp, metadata, payload });
+    const expires = findRowExpiry(DATABASE_ID_FORMAT, key, headers);
+    this.#rows.push({ seq, key, topic, bytes, isRetained: isRetained(headers), expires, stamp, metadata, payload });
   }
 }
 

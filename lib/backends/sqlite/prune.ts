@@ -51,7 +51,7 @@ const MIN_RETAINED_EPOCHS = 100_000;
 /**
  * Removes old events from a database, as `ollie prune` does, and shrinks its file.
  *
- * @param options the limits, or rules with limits; without any, all events stay
+ * @param options the limits, or rules with limits; without any, only expired events are removed
  * @returns the counts of removed events and bytes
  * @throws {BusError} If the database cannot be opened or written. The message counts the events removed before.
  * @throws {RangeError} If earlier rules match all events of a rule, or it mixes shared limits and limits per topic.
@@ -80,7 +80,7 @@ export async function prune(path: string, options: PruneOptions): Promise<Pruned
  * Keeps a database within limits until it is closed, as `--retention` of `ollie hub` does.
  *
  * @param path the file, which may be missing at first
- * @param options the limits, or rules with limits; without any, all events stay
+ * @param options the limits, or rules with limits; without any, only expired events are removed
  * @throws {RangeError} If earlier rules match all events of a rule, or it mixes shared limits and limits per topic.
  *
  * @example

@@ -9,6 +9,7 @@ import type { LogQuery } from "../../core/bus/subscription/log.ts";
 import { type TailListener, Tails } from "../../core/bus/subscription/tail.ts";
 import { UnreadableEventError } from "../../core/event/errors.ts";
 import type { BusEvent, EventHead } from "../../core/event/event.ts";
+import { hasPassed, isExpired } from "../../core/event/expiry.ts";
 import { encodeTopic } from "../../core/event/topic.ts";
 import { yieldToEventLoop } from "../../platform/async/event_loop.ts";
 import { Wakeup } from "../../platform/async/timers.ts";
@@ -146,11 +147,12 @@ export class DatabaseCatalog extends TableCatalog {
   async find(name: string): Promise<CatalogEntry | undefined> {
     const row = await this.queryTable((table) => table.find(name.slice(name.lastIndexOf("_") + 1)));
     const entry = row && this.toEntry(row);
-    return entry?.name === name ? entry : undefined;
+    return entry?.name === name && !hasPassed(row?.expires) ? entry : undefined;
   }
 
-  read({ id }: EventHead): Promise<BusEvent | undefined> {
-    return this.queryTable((table) => table.load(table.find(id)));
+  async read({ id }: EventHead): Promise<BusEvent | undefined> {
+    const event = await this.queryTable((table) => table.load(table.find(id)));
+    return event && isExpired(event) ? undefined : event;
   }
 
   protected open(): Promise<EventTable> {

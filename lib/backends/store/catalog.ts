@@ -5,6 +5,7 @@
  */
 import type { CatalogEntry, EventCatalog } from "../../core/bus/catalog.ts";
 import type { BusEvent, EventHead } from "../../core/event/event.ts";
+import { hasPassed } from "../../core/event/expiry.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../platform/async/event_loop.ts";
 import type { BusError } from "../../platform/errors/bus_error.ts";
 import type { EventTable, Row } from "./event_table.ts";
@@ -46,9 +47,14 @@ export abstract class TableCatalog implements EventCatalog {
       // Yield, since thousands of callers may have waited for the same update.
       if (isTimeSliceOver()) await yieldToEventLoop();
       const rows = this.#readAfter(table, key, PAGE_SIZE);
-      yield rows.flatMap((row) => row.key < end ? this.toEntry(row) ?? [] : []);
+      yield rows.flatMap((row) => row.key < end && !hasPassed(row.expires) ? this.toEntry(row) ?? [] : []);
       key = rows[PAGE_SIZE - 1]?.key ?? end;
     }
+  }
+
+  /** Whether the table still has an event that has expired. */
+  async hasExpiredEvents(): Promise<boolean> {
+    return (await this.open())?.readExpired(Date.now(), 1).length === 1;
   }
 
   #readAfter(table: EventTable, key: string, limit: number): Row[] {

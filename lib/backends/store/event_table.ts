@@ -4,6 +4,7 @@
  *
  * - A removed event stays as a tombstone until a later one of its topic is removed. A subscription meets it in its
  *   place, and reports a gap. Each removal takes a number, too, which shows whether it came before a subscription.
+ * - An expired event leaves no tombstone, since no subscriber can miss it.
  * - Each process that writes begins an epoch. After a restored backup or a power cut, sequence numbers are reused, but
  *   in another epoch. So the table knows which positions belong to its own history. The first commit of an epoch is
  *   synced. So after a power cut, the table knows the epoch of each position, and how much of it is lost.
@@ -16,6 +17,7 @@ import type { SQLInputValue } from "node:sqlite";
 import type { BusSummary, TopicCount } from "../../core/bus/catalog.ts";
 import { isVia } from "../../core/bus/identity.ts";
 import type { EventParts } from "../../core/event/event.ts";
+import { findExpiry, hasPassed, TTL_HEADER } from "../../core/event/expiry.ts";
 import { isHeaders } from "../../core/event/headers.ts";
 import { decodeTopic, encodeTopic } from "../../core/event/topic.ts";
 import { isLiteral } from "../../core/filter/filter.ts";
@@ -25,6 +27,7 @@ import {
   boundSeqByKey,
   type Direction,
   FOLLOWS,
+  HAS_ROWS,
   HAS_UNMERGED_ROWS,
   IS_INDEX_COMPLETE,
   LAST_MERGED_SEQ,
@@ -50,11 +53,12 @@ export const LOG_SCHEMA: readonly string[] = [
   "CREATE TABLE topics (id INTEGER PRIMARY KEY, name TEXT NOT NULL UNIQUE, events INTEGER NOT NULL, " +
   "bytes INTEGER NOT NULL, skewed INTEGER NOT NULL, future TEXT NOT NULL) STRICT",
   "CREATE TABLE log (seq INTEGER PRIMARY KEY, key TEXT NOT NULL, topic INTEGER NOT NULL, bytes INTEGER NOT NULL, " +
-  "retained INTEGER NOT NULL, removed INTEGER NOT NULL, late INTEGER NOT NULL, stamp INTEGER, metadata TEXT, " +
-  "payload BLOB) STRICT",
+  "retained INTEGER NOT NULL, removed INTEGER NOT NULL, late INTEGER NOT NULL, expires INTEGER, stamp INTEGER, " +
+  "metadata TEXT, payload BLOB) STRICT",
   "CREATE UNIQUE INDEX by_key ON log (key, removed)",
   "CREATE INDEX retained ON log (topic, key) WHERE retained AND removed = 0",
   "CREATE INDEX tombstones ON log (topic) WHERE removed > 0",
+  "CREATE INDEX expiring ON log (expires) WHERE expires NOT NULL",
   ...TOPIC_INDEX_SCHEMA,
 ];
 
@@ -74,11 +78,12 @@ export const MAX_INLINE_BYTES = 512;
 
 /** Rows in one INSERT statement. Batching halves the time per row. */
 const ROWS_PER_INSERT = 10;
-const VALUES_PER_ROW = 9;
-const INSERT_ONE = "INSERT OR FAIL INTO log VALUES (?, ?, ?, ?, ?, 0, ?, ?, ?, ?)";
-const INSERT_MANY = INSERT_ONE + ", (?, ?, ?, ?, ?, 0, ?, ?, ?, ?)".repeat(ROWS_PER_INSERT - 1);
+const VALUES_PER_ROW = 10;
+const INSERT_ONE = "INSERT OR FAIL INTO log VALUES (?, ?, ?, ?, ?, 0, ?, ?, ?, ?, ?)";
+const INSERT_MANY = INSERT_ONE + ", (?, ?, ?, ?, ?, 0, ?, ?, ?, ?, ?)".repeat(ROWS_PER_INSERT - 1);
 
-const COLUMNS = "seq, key, (SELECT name FROM topics WHERE topics.id = topic) AS name, bytes, retained, removed";
+const COLUMNS =
+  "seq, key, (SELECT name FROM topics WHERE topics.id = topic) AS name, bytes, retained, removed, expires";
 const IS_INLINE = `max(bytes, ifnull(octet_length(metadata), 0)) <= ${MAX_INLINE_BYTES}`;
 const COLUMNS_WITH_CONTENT = `${COLUMNS}, stamp, iif(${IS_INLINE}, metadata, NULL) AS metadata,
   iif(${IS_INLINE}, payload, NULL) AS payload`;
@@ -143,6 +148,8 @@ export interface NewRow extends RowContent {
   readonly bytes: number;
   /** Whether its publisher has marked it as retained. */
   readonly isRetained: boolean;
+  /** When it expires, in milliseconds since 1970. */
+  readonly expires?: number | null;
 }
 
 /** An event in the table, or its tombstone. */
@@ -163,6 +170,7 @@ type StoredRow = readonly [
   bytes: number,
   retained: number,
   removed: number,
+  expires: number | null,
   stamp?: RowContent["stamp"],
   metadata?: RowContent["metadata"],
   payload?: RowContent["payload"],
@@ -281,10 +289,11 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     if (recentRows >= MAX_RECENT_ROWS) this.database.exec(MERGE_TIERS);
     const topics = this.#internTopics(rows.map(({ topic }) => topic));
     const values: SQLInputValue[] = [];
-    for (const [at, { seq, key, bytes, isRetained, stamp = null, metadata = null, payload = null }] of rows.entries()) {
+    for (const [at, row] of rows.entries()) {
+      const { seq, key, bytes, isRetained, expires = null, stamp = null, metadata = null, payload = null } = row;
       const isLate = !isKeyAfter(key, maxKey);
       if (!isLate) maxKey = key;
-      values.push(seq, key, topics[at], bytes, Number(isRetained), Number(isLate), stamp, metadata, payload);
+      values.push(seq, key, topics[at], bytes, Number(isRetained), Number(isLate), expires, stamp, metadata, payload);
       if (values.length === VALUES_PER_ROW * ROWS_PER_INSERT) this.database.run(INSERT_MANY, ...values.splice(0));
     }
     while (values.length > 0) this.database.run(INSERT_ONE, ...values.splice(0, VALUES_PER_ROW));
@@ -299,17 +308,21 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
   }
 
   /**
-   * Turns stored events into tombstones. Returns the bytes of each one that was still stored.
+   * Turns stored events into tombstones, and deletes expired ones. Returns the bytes of each one that was still stored.
    *
    * @param removalSeq a new number
    */
   markRemoved(ids: readonly string[], removalSeq: number): number[] {
-    const rows = this.database.allArrays<[seq: number, topic: number, bytes: number, isCounted: number]>(
-      `SELECT seq, topic, bytes, seq <= ${LAST_MERGED_SEQ} FROM log
+    const rows = this.database.allArrays<
+      [seq: number, topic: number, bytes: number, isCounted: number, expires: number | null]
+    >(
+      `SELECT seq, topic, bytes, seq <= ${LAST_MERGED_SEQ}, expires FROM log
        WHERE key IN (SELECT value FROM json_each(?)) AND removed = 0 ORDER BY +seq`,
       JSON.stringify(ids.map(this.ids.toKey)),
     );
-    const lastSeqs = new Map(rows.map(([seq, topic]) => [topic, seq]));
+    const lastSeqs = new Map(
+      rows.filter(([, , , , expires]) => !hasPassed(expires)).map(([seq, topic]) => [topic, seq]),
+    );
     const select = (isSelected: (row: typeof rows[number]) => unknown) =>
       JSON.stringify(rows.filter(isSelected).map(([seq]) => seq));
     const last = JSON.stringify([...lastSeqs.values()]);
@@ -329,10 +342,14 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
       last,
     );
     this.database.run(
-      `UPDATE OR FAIL log SET removed = ?, metadata = NULL, payload = NULL
+      `UPDATE OR FAIL log SET removed = ?, expires = NULL, metadata = NULL, payload = NULL
        WHERE seq IN (SELECT value FROM json_each(?))`,
       removalSeq,
       last,
+    );
+    this.database.run(
+      `DELETE FROM topics WHERE id IN (SELECT value FROM json_each(?)) AND NOT ${HAS_ROWS}`,
+      JSON.stringify(rows.map(([, topic]) => topic).filter((topic) => !lastSeqs.has(topic))),
     );
     return rows.map(([, , bytes]) => bytes);
   }
@@ -346,7 +363,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     const [id] = topic === undefined ? [0] : this.#internTopics([topic]);
     this.database.run("DELETE FROM log INDEXED BY tombstones WHERE topic = ? AND removed > 0", id);
     // Any row may count as late.
-    this.database.run("INSERT INTO log VALUES (?1, ?2, ?3, 0, 0, ?1, true, NULL, NULL, NULL)", seq, key, id);
+    this.database.run("INSERT INTO log VALUES (?1, ?2, ?3, 0, 0, ?1, true, NULL, NULL, NULL, NULL)", seq, key, id);
   }
 
   /** Whether too many topics have only a tombstone. It needs no transaction. */
@@ -434,6 +451,15 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     return rows.sort(([, key], [, other]) => isKeyAfter(key, other) ? 1 : -1).slice(0, limit).map(this.#toRow);
   }
 
+  /** Returns the events that have expired by a time, in that order, after one of them. */
+  readExpired(now: number, limit: number, after?: Row): Row[] {
+    this.verify();
+    const sql = `SELECT ${COLUMNS} FROM log INDEXED BY expiring
+      WHERE expires <= ? AND (expires, seq) > (?, ?) ORDER BY expires, seq LIMIT ? + 0`;
+    const values = [now, after?.expires ?? Number.MIN_SAFE_INTEGER, after?.seq ?? 0, limit];
+    return this.database.allArrays<StoredRow>(sql, ...values).map(this.#toRow);
+  }
+
   /** Returns the rows before a key, the newest first. */
   readBeforeKey(key: string, query: RowQuery): Row[] {
     return this.#queryRows(query, "beforeKey", key);
@@ -476,7 +502,8 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     const topics = this.#findTopics(filters);
     const pages = topics === undefined ? this.countTopics(limit).map((page) => page.map(({ id }) => id)) : [topics];
     for (const ids of pages) {
-      yield this.database.allArrays<StoredRow>(NEWEST_QUERIES[scope].rows, upTo, JSON.stringify(ids)).map(this.#toRow);
+      const values = [upTo, JSON.stringify(ids), findExpiryCutoff(scope)];
+      yield this.database.allArrays<StoredRow>(NEWEST_QUERIES[scope].rows, ...values).map(this.#toRow);
     }
   }
 
@@ -550,15 +577,15 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
 
   /** Whether an event is the newest one of its topic, or the newest retained one. */
   isLatest({ seq }: Row, scope: Scope = "all"): boolean {
-    return this.database.get(NEWEST_QUERIES[scope].isNewest, seq) !== undefined;
+    return this.database.get(NEWEST_QUERIES[scope].isNewest, seq, findExpiryCutoff(scope)) !== undefined;
   }
 
-  /** Whether a retained event still counts: it is the newest one. An empty one counts only while it hides another. */
+  /** Whether a retained event still counts: it is the newest one. An empty or expired one must also hide another. */
   isEffectiveRetained(row: Row): boolean {
     const other = `SELECT 1 FROM log INDEXED BY retained
       WHERE topic = (SELECT topic FROM log WHERE seq = ?) AND seq != ? AND retained AND removed = 0`;
     return this.isLatest(row, "retained") &&
-      (row.bytes > 0 || this.database.get(other, row.seq, row.seq) !== undefined);
+      ((row.bytes > 0 && !hasPassed(row.expires)) || this.database.get(other, row.seq, row.seq) !== undefined);
   }
 
   /** Returns the tombstones of the events that were stored at a number, and have been removed since. */
@@ -567,12 +594,12 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     return this.database.allArrays<StoredRow>(sql, seq, seq).map(this.#toRow);
   }
 
-  readonly #toRow = ([seq, key, name, bytes, retained, removed, stamp, metadata, payload]: StoredRow): Row => {
+  readonly #toRow = ([seq, key, name, bytes, retained, removed, expires, stamp, metadata, payload]: StoredRow): Row => {
     const { ids } = this;
     const id = ids.toId(key);
     if (!ids.isId(id) || ids.toKey(id) !== key) throw new CorruptDatabaseError("a row is not that of an event");
     const topic = name === null ? undefined : ids.parseTopic?.(id) ?? decodeTopic(name);
-    return { seq, key, id, topic, bytes, isRetained: retained === 1, removed, stamp, metadata, payload };
+    return { seq, key, id, topic, bytes, isRetained: retained === 1, removed, expires, stamp, metadata, payload };
   };
 
   #parseKeyTime(key: string): string {
@@ -610,13 +637,20 @@ function buildPageQueries(column: "seq" | "key", direction: Direction) {
   return { plain: build(COLUMNS), withContent: build(COLUMNS_WITH_CONTENT) };
 }
 
+/** Returns the time up to which expired events are not the newest. A retained one still replaces the earlier ones. */
+function findExpiryCutoff(scope: Scope): number | null {
+  return scope === "all" ? Date.now() : null;
+}
+
 /** Builds the statements for the newest rows up to a number in a list of topics, and for whether a number is such. */
 function buildNewestQueries(scope: Scope) {
   return {
     rows: `SELECT ${COLUMNS} FROM log WHERE removed = 0
-      AND key IN (SELECT ${selectNewestKey(scope, "?1")} FROM topics WHERE id IN (SELECT value FROM json_each(?2)))`,
+      AND key IN (SELECT ${
+      selectNewestKey(scope, "?1", "?3")
+    } FROM topics WHERE id IN (SELECT value FROM json_each(?2)))`,
     isNewest: `SELECT 1 FROM log AS own CROSS JOIN topics ON id = own.topic
-      WHERE seq = ? AND removed = 0 AND key = ${selectNewestKey(scope, "(SELECT last FROM state)")}`,
+      WHERE seq = ?1 AND removed = 0 AND key = ${selectNewestKey(scope, "(SELECT last FROM state)", "?2")}`,
   };
 }
 
@@ -624,10 +658,12 @@ function buildNewestQueries(scope: Scope) {
  * Returns the SQL for the key of the newest stored event of a row of `topics`.
  *
  * @param upTo the SQL for the last number that counts
+ * @param cutoff the SQL for the result of {@linkcode findExpiryCutoff}
  */
-function selectNewestKey(scope: Scope, upTo: string): string {
+function selectNewestKey(scope: Scope, upTo: string, cutoff = "NULL"): string {
   const topics = "topic = topics.id";
-  const stored = `removed = 0 AND +seq <= ${upTo}${scope === "all" ? "" : " AND retained"}`;
+  const stored = `removed = 0 AND +seq <= ${upTo}
+    AND ifnull(expires > ${cutoff}, true)${scope === "all" ? "" : " AND retained"}`;
   const selectLastKey = (condition: string, range?: string) =>
     scope === "all"
       ? selectFirstKey({ topics, condition, direction: "DESC" }, range)
@@ -636,6 +672,12 @@ function selectNewestKey(scope: Scope, upTo: string): string {
   const lastArrived = selectByArrival({ topics, condition: stored, direction: "DESC" }, "true", "1");
   const afterSkew = `(SELECT iif(key > future, key, ${lastUnskewed}) FROM log WHERE seq = (${lastArrived}))`;
   return `(SELECT iif(seq > skewed, key, ${afterSkew}) FROM log WHERE key = ${selectLastKey(stored)} AND removed = 0)`;
+}
+
+/** Returns the column `expires` of an event. */
+export function findRowExpiry(ids: IdFormat, id: string, headers: EventParts["headers"]): number | undefined {
+  // It takes long to parse a time.
+  return headers?.[TTL_HEADER] === undefined ? undefined : findExpiry({ time: ids.parseTime(id), headers });
 }
 
 /** The content of the column `metadata`. */

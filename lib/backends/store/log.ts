@@ -10,6 +10,7 @@ import type { Entry, EventReference, Page } from "../../core/bus/subscription/pa
 import type { Tails } from "../../core/bus/subscription/tail.ts";
 import { GapError } from "../../core/event/errors.ts";
 import type { BusEvent } from "../../core/event/event.ts";
+import { hasPassed } from "../../core/event/expiry.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../platform/async/event_loop.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { isOutOfDescriptors } from "../../platform/runtime/errors.ts";
@@ -97,6 +98,8 @@ export class TableLog implements Log<Offset> {
   }
 
   load({ row }: RowReference): ReturnType<LoadEvent> {
+    // Prune may have removed it since its row was read, which is not a gap.
+    if (hasPassed(row.expires)) return "none";
     try {
       return this.#options.load(row);
     } catch (error) {
@@ -214,8 +217,8 @@ export class TableLog implements Log<Offset> {
     return latest;
   }
 
-  #matches({ topic }: Row): boolean {
-    return topic === undefined || this.#query.matches(topic);
+  #matches({ topic, expires }: Row): boolean {
+    return topic === undefined || (this.#query.matches(topic) && !hasPassed(expires));
   }
 
   // Reading.

@@ -51,6 +51,13 @@ export const RECENT_COUNTS =
 export const HAS_UNMERGED_ROWS = `EXISTS (SELECT 1 FROM by_topic
   WHERE tier IN (${RECENT}, ${LATE}) AND topic = topics.id AND seq > ${LAST_MERGED_SEQ})`;
 
+/** Whether a row of `topics` has an event or a tombstone. */
+export const HAS_ROWS = `EXISTS (SELECT 1 FROM by_topic WHERE tier IN (${[
+  MERGED,
+  RECENT,
+  LATE,
+]}) AND topic = topics.id)`;
+
 /** Empties the recent tier. */
 export const MERGE_TIERS = `
   UPDATE topics SET events = topics.events + recent.events, bytes = topics.bytes + recent.bytes

@@ -41,9 +41,8 @@ const options = {
 export const command: Command = {
   name: "prune",
   operands: [{ value: "BUS", backends: PRUNABLE_BACKENDS }],
-  description:
-    `Remove old events from a directory, a database or NATS: those beyond any of the limits. Give one limit at
-least. Files in a directory's tmp/ that are more than an hour old are removed, too: killed writers have left them there.
+  description: `Remove old events from a directory, a database or NATS: those beyond any of the limits. Except on NATS,
+expired events are always removed. So are the files that killed writers left in a directory's tmp/ over an hour ago.
 
 A subscriber that had yet to receive a removed event gets a gap error, also if it resumes later by --cursor. Events
 dated in the future push out no others. The retained event of each topic stays: see ollie pub --retain.
@@ -77,7 +76,8 @@ export async function run(args: readonly string[]): Promise<number> {
     throw new UsageError(`cannot prune ${address}: it is not a directory, a database or NATS`);
   }
   const limits = parseLimits(values);
-  if (!hasLimit(limits)) throw new UsageError("give a limit: --older-than, --keep or --max-bytes");
+  const needsLimit = values.event.length > 0 || values["keep-latest"] || findBackend(address).name === "nats";
+  if (needsLimit && !hasLimit(limits)) throw new UsageError("give a limit: --older-than, --keep or --max-bytes");
   const filter = parseFilters(values.event);
   checkRules([{ ...limits, filter }]);
   const keepLatest = values["keep-latest"];

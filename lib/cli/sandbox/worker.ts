@@ -16,6 +16,7 @@ import { cacheProxyVariables, type ProxyVariables } from "../../platform/network
 import { delegateSocketCalls } from "../../platform/network/socket_calls.ts";
 import { logLine, reportFailure } from "../output/failure.ts";
 import { type LogFormat, setLogFormat } from "../output/log.ts";
+import { startExpirySweep } from "./expiry_sweep.ts";
 
 /** The reports of the worker: that it is ready, and in the end its exit status. */
 export type SandboxReport<Ready> = { readonly ready: Ready } | { readonly ended: number };
@@ -124,6 +125,11 @@ async function openServedBus(
 ): Promise<OpenedBus> {
   const { path, database } = locateBus(address);
   if (path !== undefined) ensureBusDirectory(path);
+  const addRetention = (bus: Bus, start: () => Retention): OpenedBus => {
+    if (retention.length > 0) return { bus, retention: resources.use(start()) };
+    resources.use(startExpirySweep(bus, start));
+    return { bus };
+  };
   // The worker may read no modules, and modules that depend on packages are imported by computed specifiers. So write
   // the specifiers as literals here: Deno then loads the modules in advance.
   await import("../../platform/time/cron.ts");
@@ -138,8 +144,7 @@ async function openServedBus(
     const sqlite = await import("../../backends/sqlite/mod.ts");
     const bus = resources.use(new sqlite.SqliteBus(database, { sync }));
     await bus.serve(onFailure);
-    if (retention.length === 0) return { bus };
-    return { bus, retention: resources.use(sqlite.startRetention(database, { rules: retention, log })) };
+    return addRetention(bus, () => sqlite.startRetention(database, { rules: retention, log }));
   }
   const bus = resources.use(
     path === undefined
@@ -149,6 +154,6 @@ async function openServedBus(
   // Publish the delayed events when they are due. The bus itself does so only while it has a subscription, and a 9P
   // server has none until a client reads.
   if (path !== undefined) resources.use(new DueScheduler(path));
-  if (path === undefined || retention.length === 0) return { bus };
-  return { bus, retention: resources.use(startRetention(path, { rules: retention, log })) };
+  if (path === undefined) return { bus };
+  return addRetention(bus, () => startRetention(path, { rules: retention, log }));
 }

@@ -2,7 +2,8 @@
  * The reference model of a bus: its specification, as lists in memory. It knows no backend, only capabilities.
  *
  * Most methods return what a bus must answer. Where a bus has a choice, as for an id, the method takes the answer and
- * asserts that it is allowed. No time passes: no deduplication id expires, and no delayed event becomes due.
+ * asserts that it is allowed. No time passes: no deduplication id expires, and no delayed event becomes due. An
+ * event has expired when it arrives, or never does.
  */
 import assert from "node:assert/strict";
 import type { Published, PublishOptions, SubscribeOptions } from "../../core/bus/bus.ts";
@@ -63,6 +64,7 @@ export class BusModel {
         !can.delayedDeduplication && has("deduplicationId") && isDelayed(draft),
         !can.longDeduplication && draft.deduplicationWindow === "days",
         !can.scheduling && (isDelayed(draft) || has("cron", "timeZone")),
+        !can.expiry && has("ttlMs"),
         !can.producers && has("producer"),
         !can.sync && draft.sync,
       ],
@@ -100,7 +102,7 @@ export class BusModel {
     if (isDelayed(draft)) return void this.#schedule(draft, id);
     this.log.push(event);
     for (const group of this.groups.values()) group.add(event);
-    return event;
+    return isExpired(event) ? undefined : event;
   }
 
   /** Returns the event that a draft repeats. */
@@ -118,10 +120,10 @@ export class BusModel {
     return equal.find(({ time }) => time === draft.time) ?? equal.find(({ id }) => id === answeredId);
   }
 
-  #schedule({ topic, payload, headers = {}, cron, timeZone, deduplicationId }: Draft, id: string): void {
+  #schedule({ topic, payload, headers = {}, cron, timeZone, ttlMs, deduplicationId }: Draft, id: string): void {
     const key = cron === undefined
       ? id
-      : JSON.stringify([topic, deduplicationId ?? [cron, timeZone, headers, payload]]);
+      : JSON.stringify([topic, deduplicationId ?? [cron, timeZone, ttlMs, headers, payload]]);
     assert.equal(id, this.scheduled.get(key) ?? id, "a recurring event replaces itself");
     this.scheduled.set(key, id);
   }
@@ -169,13 +171,16 @@ export class BusModel {
     return this.log.findLastIndex((event) => event.id === id);
   }
 
-  /** Removes all but the newest events, as far as no retained state and no job needs them. */
+  /** Removes the expired events, then all but the newest events, as far as no retained state and no job needs them. */
   prune(keep: number, keepLatest: boolean): void {
+    for (const event of this.sortByDate(this.stored).filter(isExpired)) {
+      event.isRemoved = !this.#holdsRetainedState(event);
+    }
     const byDate = this.sortByDate(this.stored);
     const unfinished = [...this.groups.values()].flatMap((group) => group.list("waiting", "dead"));
     for (const event of byDate.slice(0, Math.max(0, byDate.length - keep))) {
       if (this.capabilities.tombstones) {
-        const isLatest = keepLatest && selectLatest(byDate).includes(event);
+        const isLatest = keepLatest && selectLatest(byDate.filter((other) => !isExpired(other))).includes(event);
         if (isLatest || unfinished.includes(event) || this.#holdsRetainedState(event)) continue;
       } else if (unfinished.includes(event)) break;
       event.isRemoved = true;
@@ -192,10 +197,11 @@ export class BusModel {
     return selectLatest(this.sortByDate(this.capabilities.tombstones ? this.stored : this.log).filter(isRetained));
   }
 
-  /** An empty event is needed only while it hides another. */
+  /** An empty or expired event is needed only while it hides another. */
   #holdsRetainedState(event: ModelEvent): boolean {
     const ofTopic = this.stored.filter((other) => isRetained(other) && other.draft.topic === event.draft.topic);
-    return this.#listRetained().includes(event) && (event.draft.payload !== "" || ofTopic.length > 1);
+    return this.#listRetained().includes(event) &&
+      ((event.draft.payload !== "" && !isExpired(event)) || ofTopic.length > 1);
   }
 }
 
@@ -317,9 +323,14 @@ export class GroupModel {
   }
 }
 
-/** Whether an event matches one of the filters. */
-export function matches(filters: readonly string[], { draft }: ModelEvent): boolean {
-  return compileFilters(filters)(draft.topic);
+/** Whether an event matches one of the filters. An expired one matches none, so it is neither a job nor a gap. */
+export function matches(filters: readonly string[], event: ModelEvent): boolean {
+  return compileFilters(filters)(event.draft.topic) && !isExpired(event);
+}
+
+/** A copy expires with its original. */
+function isExpired({ time, draft: { ttlMs = Infinity, time: originalTime = time } }: ModelEvent): boolean {
+  return ttlMs === 0 || Date.parse(originalTime) + ttlMs <= Date.now();
 }
 
 function isBefore({ time }: ModelEvent, until: Query["until"]): boolean {

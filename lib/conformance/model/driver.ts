@@ -238,7 +238,10 @@ class Driver implements AsyncDisposable {
     const keepLatest = step.keepLatest && this.#model.capabilities.tombstones;
     await source.remove(ids, ids.length - step.keep, { keepLatest });
     this.#model.prune(step.keep, keepLatest);
-    assert.deepEqual(await this.#listStoredIds(), this.#model.stored.map(({ id }) => id));
+    assert.deepEqual(
+      await this.#listStoredIds(),
+      this.#model.stored.filter((event) => matches([">"], event)).map(({ id }) => id),
+    );
   }
 
   async #restart(): Promise<void> {
@@ -319,13 +322,18 @@ class Driver implements AsyncDisposable {
 
   #compareEvents(received: readonly BusEvent[], expected: readonly ModelEvent[], from?: StartPosition): void {
     const actual = received.map((event) => {
-      const { id, time, originalTime, topic, headers, via } = event;
-      return { id, time, originalTime, topic, payload: event.text(), headers, via };
+      const { id, time, originalTime, topic, via } = event;
+      const { "ttl-ms": ttl, ...others } = event.headers ?? {};
+      const headers = ttl === undefined ? event.headers : omitEmpty(others);
+      // A hub subtracts the time for which its client has queued the event.
+      const ttlHours = ttl && toHours(Number(ttl));
+      return { id, time, originalTime, topic, payload: event.text(), headers, via, ttlHours };
     });
     const wanted = expected.map(({ id, time, draft }) => {
       const { topic, payload, headers, via } = draft;
       const originalTime = this.#model.capabilities.backdating ? undefined : draft.time;
-      return { id, time, originalTime, topic, payload, headers: omitEmpty(headers), via: omitEmpty(via) };
+      const ttlHours = draft.ttlMs && toHours(draft.ttlMs);
+      return { id, time, originalTime, topic, payload, headers: omitEmpty(headers), via: omitEmpty(via), ttlHours };
     });
     // Retained events come in any order.
     if (from === "retained") assert.deepEqual(new Set(actual), new Set(wanted));
@@ -344,6 +352,10 @@ class Driver implements AsyncDisposable {
     });
     assert.deepEqual(actual, expected.sort((a, b) => a.name < b.name ? -1 : 1));
   }
+}
+
+function toHours(milliseconds: number): number {
+  return Math.round(milliseconds / 3_600_000);
 }
 
 function omitEmpty<Value extends object>(value: Value | undefined): Value | undefined {

@@ -53,6 +53,8 @@ function generateDraft(rarity: number): fc.Arbitrary<Draft> {
     deduplicationId: pickRarely(3, "i", "j", "k", "é /", ""),
     deduplicationWindow: pickRarely(rarity, "minutes", "days"),
     producer: pickRarely(5, ...["i", "é /"].flatMap((id) => [0, 1].map((sequence) => ({ id, sequence, oldest: 0 })))),
+    // An hour has passed only for a copy.
+    ttlMs: pickRarely(4, 0, 3_600_000, 1e13),
     sync: pickRarely(rarity, false, true),
     due: pickRarely(rarity, PAST_TIMES[0], "2100-01-01T00:00:00Z"),
     cron: pickRarely(rarity, "0 3 29 2 *"),

@@ -201,6 +201,11 @@ export interface PublishOptions {
    * @default the zone of this process
    */
   readonly timeZone?: string;
+  /**
+   * Time to live in milliseconds. For a scheduled event, it counts from the publication. An expired event
+   * is not delivered, starts no job and causes no gap. It sets the header `ttl-ms`, and needs the capability `expiry`.
+   */
+  readonly ttlMs?: number;
 }
 
 /** The id and the time that a bus gave to a published event. */
@@ -214,7 +219,8 @@ export interface Published {
 /** Options of a request. */
 export interface RequestOptions extends Pick<PublishOptions, "headers"> {
   /**
-   * Time until the answer must be there, in milliseconds. It includes the time to reach the bus. `@default {30_000}`
+   * Time until the answer must be there, in milliseconds. It includes the time to reach the bus. The request
+   * expires then. `@default {30_000}`
    */
   readonly timeoutMs?: number;
   /** Ends the wait when it is aborted. */

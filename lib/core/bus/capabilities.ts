@@ -36,6 +36,8 @@ export interface Capabilities {
   readonly producers: boolean;
   /** Whether `publish` takes `cron`, and a `due` in the future. */
   readonly scheduling: boolean;
+  /** Whether `publish` takes `ttlMs`. Other buses skip an event by its header, but still count and keep it. */
+  readonly expiry: boolean;
   /** Whether `publish` takes `sync: true`. */
   readonly sync: boolean;
   /** Whether the bus has work groups for `work`. */
@@ -63,6 +65,7 @@ export const NO_CAPABILITIES: Capabilities = {
   delayedDeduplication: false,
   producers: false,
   scheduling: false,
+  expiry: false,
   sync: false,
   work: false,
   select: false,
@@ -80,6 +83,7 @@ export const FILE_CAPABILITIES: Capabilities = {
   delayedDeduplication: true,
   producers: true,
   scheduling: true,
+  expiry: true,
   sync: true,
   work: true,
   select: false,

@@ -8,6 +8,7 @@ import { waitAtMost } from "../../platform/async/timers.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { MAX_TIMER_MS } from "../../platform/time/clock.ts";
 import type { EventHeaders, EventParts } from "../event/event.ts";
+import { readTtlMs, setTtl } from "../event/expiry.ts";
 import { REPLY_PREFIX, TopicError } from "../event/topic.ts";
 import type { Bus, RequestOptions } from "./bus.ts";
 import { generateIdentity } from "./identity.ts";
@@ -21,6 +22,9 @@ export const REPLY_ERROR = "reply-error";
 
 /** Default time to wait for an answer, in milliseconds. */
 const DEFAULT_TIMEOUT_MS = 30_000;
+
+/** Time for which an answer outlives its request at least, in milliseconds. */
+const ANSWER_GRACE_MS = 60_000;
 
 /** Maximum characters of the reason in {@linkcode REPLY_ERROR}. */
 const MAX_REASON_LENGTH = 1000;
@@ -67,6 +71,8 @@ export async function request<Topic, Payload, Answer extends Pick<EventParts, "h
   { timeoutMs = DEFAULT_TIMEOUT_MS, signal, headers }: RequestOptions,
 ): Promise<Answer> {
   signal?.throwIfAborted();
+  const waitMs = Math.min(timeoutMs, MAX_TIMER_MS);
+  const deadline = performance.now() + waitMs;
   let replies: ReturnType<typeof bus.subscribe> | undefined;
   const ended = new AbortController();
   const { promise: aborted, resolve: abort } = Promise.withResolvers<void>();
@@ -79,7 +85,10 @@ export async function request<Topic, Payload, Answer extends Pick<EventParts, "h
     // An answer that was removed or is too long must not look like none.
     replies = bus.subscribe(replyTo, { signal, ...REJECT_ON_LOSS });
     await replies.ready;
-    await bus.publish(topic, payload, { headers: { ...headers, [REPLY_TO]: replyTo } });
+    // A bus without the capability `expiry` would refuse the option, but takes the header.
+    await bus.publish(topic, payload, {
+      headers: { ...setTtl(headers, deadline - performance.now()), [REPLY_TO]: replyTo },
+    });
     response = (await replies.next()).value;
     if (response === undefined) {
       throw new BusError("closed", `no answer to the request ${JSON.stringify(topic)}: the bus is closed`);
@@ -87,7 +96,7 @@ export async function request<Topic, Payload, Answer extends Pick<EventParts, "h
   };
   try {
     // The timeout also covers publishing, which blocks while the server is unreachable.
-    await waitAtMost(Math.min(timeoutMs, MAX_TIMER_MS), Promise.race([sendAndReceive(), aborted]));
+    await waitAtMost(waitMs, Promise.race([sendAndReceive(), aborted]));
     signal?.throwIfAborted();
   } finally {
     ended.abort();
@@ -139,8 +148,10 @@ export async function reply<Payload>(
   // A header takes no control characters, and no spaces at its ends.
   // deno-lint-ignore no-control-regex
   const reason = error?.replace(/[\0-\x1f\x7f]+/g, " ").slice(0, MAX_REASON_LENGTH).toWellFormed().trim();
+  const headers = reason === undefined ? undefined : { [REPLY_ERROR]: reason };
+  const ttlMs = readTtlMs(event.headers);
   try {
-    await bus.publish(topic, payload, reason === undefined ? {} : { headers: { [REPLY_ERROR]: reason } });
+    await bus.publish(topic, payload, { headers: setTtl(headers, ttlMs && ttlMs + ANSWER_GRACE_MS) });
   } catch (error) {
     // A requester can write any text as the topic, and must not be able to stop the responder.
     if (error instanceof TopicError) return false;

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { isExpired } from "../event/expiry.ts";
 import type { Job } from "./job.ts";
 import type { Jobs } from "./work.ts";
 
@@ -102,8 +103,11 @@ export class WorkerJobs implements Jobs {
       return Promise.reject(error);
     }
     if (this.#leaving !== undefined) return Promise.resolve(DONE);
-    const job = this.#prefetched.shift();
-    if (job !== undefined) return Promise.resolve({ done: false, value: job });
+    for (let job; (job = this.#prefetched.shift()) !== undefined;) {
+      if (!isExpired(job)) return Promise.resolve({ done: false, value: job });
+      // The group's next claim ends the job.
+      job.release().catch((error) => this.fail(error));
+    }
     return new Promise((resolve, reject) => {
       this.#pendingReads.push({ resolve, reject });
       this.#source.onDemand();

@@ -65,6 +65,10 @@ export interface Envelope {
   readonly cron?: string;
   /** The time zone of that expression. */
   readonly tz?: string;
+  /** Time to live, in milliseconds. */
+  readonly ttl_ms?: number;
+  /** Milliseconds for which the client has queued the event. The hub subtracts them from the time to live. */
+  readonly age_ms?: number;
   /** `ref` of the event without which this one must not be published; `null` starts such a chain. */
   readonly follows?: number | null;
   /** Asks for an answer, which repeats the value. */
@@ -154,6 +158,8 @@ export function parseEnvelope(text: string): Envelope {
   if (dueTime !== undefined) envelope.due = dueTime;
   if (members.cron !== undefined) envelope.cron = requireString("cron", members.cron);
   if (members.tz !== undefined) envelope.tz = requireString("tz", members.tz);
+  if (members.ttl_ms !== undefined) envelope.ttl_ms = requireMilliseconds("ttl_ms", members.ttl_ms);
+  if (members.age_ms !== undefined) envelope.age_ms = requireMilliseconds("age_ms", members.age_ms);
   if (follows === null || typeof follows === "number") envelope.follows = follows;
   else if (follows !== undefined) throw new EnvelopeError('"follows" takes a number or null');
   if (ref !== undefined) envelope.ref = parseRef(json.getExactMember(ref, "ref"));
@@ -182,6 +188,11 @@ function requireProducer(value: unknown): ProducerSequence {
 function requireString(member: string, value: unknown): string {
   if (typeof value === "string") return value;
   throw new EnvelopeError(`"${member}" takes a string`);
+}
+
+function requireMilliseconds(member: string, value: unknown): number {
+  if (typeof value === "number" && value >= 0) return value;
+  throw new EnvelopeError(`"${member}" takes a number of milliseconds`);
 }
 
 function parseRef(ref: unknown): unknown {

@@ -6,6 +6,7 @@
 import { Buffer } from "node:buffer";
 import { REPLY_TO } from "../../core/bus/request.ts";
 import type { BusEvent, EventHeaders } from "../../core/event/event.ts";
+import { findExpiry, TTL_HEADER } from "../../core/event/expiry.ts";
 import { isHeaders, PUBLISHED_BY } from "../../core/event/headers.ts";
 import { RETAIN_HEADER } from "../../core/event/retained.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
@@ -25,8 +26,7 @@ const Header = {
   qos: "mqtt-qos",
   /** The identifier of the publishing client, percent-encoded, if that client does not want its own messages. */
   client: "mqtt-client",
-  /** When the message expires: ISO 8601. */
-  expires: "mqtt-expires",
+  ttl: TTL_HEADER,
   /** `utf-8`, if the publisher says that the payload is text. */
   payloadFormat: "mqtt-payload-format",
   /** The user properties as JSON, if headers cannot stand for all of them exactly. */
@@ -55,10 +55,7 @@ export function propertiesToHeaders({ properties = {} }: Message): EventHeaders 
     ...toOptionalHeader(Header.responseTopic, responseTopic === undefined ? undefined : toBusTopic(responseTopic)),
     ...toOptionalHeader(Header.correlationData, correlationData?.toString("base64")),
     ...toOptionalHeader(Header.payloadFormat, properties.payloadFormatIndicator ? "utf-8" : undefined),
-    ...toOptionalHeader(
-      Header.expires,
-      expiry === undefined ? undefined : new Date(Date.now() + expiry * 1000).toISOString(),
-    ),
+    ...toOptionalHeader(Header.ttl, expiry === undefined ? undefined : `${expiry * 1000}`),
   };
 }
 
@@ -70,7 +67,9 @@ function userPropertiesToHeaders(properties: Mqtt.UserProperties): EventHeaders 
   const entries = Object.entries(properties).filter(([name]) => name.toLowerCase() !== PUBLISHED_BY);
   const headers = Object.fromEntries(
     entries.map(([name, values]) => [name.toLowerCase(), [values].flat().join(", ")] as const)
-      .filter(([name, value]) => name !== Header.retain && !name.startsWith("mqtt-") && isHeaders({ [name]: value })),
+      .filter(([name, value]) =>
+        name !== Header.retain && name !== Header.ttl && !name.startsWith("mqtt-") && isHeaders({ [name]: value })
+      ),
   );
   const isLossless = entries.every(([name, value]) => headers[name] === value && !FIELD_HEADERS.has(name));
   return isLossless ? headers : { ...headers, [Header.userProperties]: JSON.stringify(Object.fromEntries(entries)) };
@@ -134,9 +133,9 @@ export function getDeliveryQos({ headers }: BusEvent, max: Mqtt.QoS): Mqtt.QoS {
 }
 
 /** Returns the seconds until an event expires: 0 if it has expired, and `undefined` if it never does. */
-export function getSecondsUntilExpiry({ headers }: BusEvent): number | undefined {
-  const expires = Date.parse(headers?.[Header.expires] ?? "");
-  if (Number.isNaN(expires)) return undefined;
+function getSecondsUntilExpiry(event: BusEvent): number | undefined {
+  const expires = findExpiry(event);
+  if (expires === undefined) return undefined;
   return Math.min(Math.max(Math.ceil((expires - Date.now()) / 1000), 0), MAX_EXPIRY_SECONDS);
 }
 

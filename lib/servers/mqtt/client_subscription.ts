@@ -7,10 +7,11 @@
 import type { Subscription } from "../../core/bus/bus.ts";
 import type { Position, StartPosition } from "../../core/bus/position/position.ts";
 import type { BusEvent } from "../../core/event/event.ts";
+import { isExpired } from "../../core/event/expiry.ts";
 import { isRetained } from "../../core/event/retained.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../platform/async/event_loop.ts";
 import { parseEpochMs } from "../../platform/time/clock.ts";
-import { getDeliveryQos, getSecondsUntilExpiry, isPublishedBy } from "../../protocols/mqtt/message.ts";
+import { getDeliveryQos, isPublishedBy } from "../../protocols/mqtt/message.ts";
 import type { ConnectedClient } from "./connected_client.ts";
 import type { FeedReceiver, OfferResult } from "./feed.ts";
 import type { Outbox, Sender } from "./outbox.ts";
@@ -141,6 +142,6 @@ export class ClientSubscription implements FeedReceiver, Sender {
     if (!feed.options.filters.matches(event.topic) || access?.mayReceive(event.topic, event.payload) === false) {
       return false;
     }
-    return getSecondsUntilExpiry(event) !== 0 && !(options.noLocal && isPublishedBy(event, id));
+    return !isExpired(event) && !(options.noLocal && isPublishedBy(event, id));
   }
 }

@@ -56,7 +56,7 @@ Deno.test("ollie prune refuses impossible limits and creates nothing", async () 
   using directory = temporaryDirectory();
   const { path } = directory;
   const mistakes: [code: number, args: string[], message: string][] = [
-    [2, ["prune", path], "ollie prune: give a limit: --older-than, --keep or --max-bytes"],
+    [2, ["prune", "-e", "a", path], "ollie prune: give a limit: --older-than, --keep or --max-bytes"],
     [2, ["prune", "--keep", "1"], "ollie prune: name the bus: ollie prune BUS"],
     [2, ["prune", "--keep", "0", path], '--keep takes a whole number from 1, not "0"'],
     [2, ["prune", "--older-than", "soon", path], "--older-than takes a duration"],

@@ -14,7 +14,14 @@ import { isRetained } from "../../../core/event/retained.ts";
 import { ignoreNotFound } from "../../../platform/files/paths.ts";
 import { tryOrUndefined } from "../../../platform/runtime/errors.ts";
 import { formatEpochMs, MAX_SKEW_MS } from "../../../platform/time/clock.ts";
-import { EventTable, LOG_SCHEMA, MAX_INLINE_BYTES, type NewRow, ROWS_PER_PAGE } from "../../store/event_table.ts";
+import {
+  EventTable,
+  findRowExpiry,
+  LOG_SCHEMA,
+  MAX_INLINE_BYTES,
+  type NewRow,
+  ROWS_PER_PAGE,
+} from "../../store/event_table.ts";
 import { EventFiles, fingerprintFile } from "../event_files.ts";
 import { checkSubdirectory, statEvent } from "../layout.ts";
 import {
@@ -116,7 +123,15 @@ export class EventIndex extends EventTable<IndexDatabase> {
           continue;
         }
         const { headers } = loadedEvents?.get(name) ?? { headers: this.files.readHeaders(name) };
-        rows.push({ seq: ++last, key: toSortKey(name), topic, bytes: info.size, isRetained: isRetained(headers) });
+        const expires = findRowExpiry(this.ids, name, headers);
+        rows.push({
+          seq: ++last,
+          key: toSortKey(name),
+          topic,
+          bytes: info.size,
+          isRetained: isRetained(headers),
+          expires,
+        });
       }
       this.insert(rows);
       return last;

@@ -7,6 +7,7 @@
  *
  * @module
  */
+import { hasPassed } from "../../../core/event/expiry.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { toErrorCode } from "../../../platform/errors/error_code.ts";
 import { openLockFile } from "../../../platform/files/locked_file.ts";
@@ -58,7 +59,7 @@ const TEMPORARY_NAME_PATTERN = new RegExp(`^${TEMPORARY_FILE_PREFIX}.*-[0-9a-f-]
  * Removes old events from a directory, as `ollie prune` does, and the files that killed publishers have left in it.
  *
  * @param directory the path of the bus
- * @param options the limits, or rules with limits; without any, all events stay
+ * @param options the limits, or rules with limits; without any, only expired events are removed
  * @returns the counts of removed events and bytes
  * @throws {BusError} If there is no bus, or a file cannot be removed. The message counts the events removed before.
  * @throws {RangeError} If earlier rules match all events of a rule, or it mixes shared limits and limits per topic.
@@ -315,8 +316,8 @@ class DirectoryPruning extends Pruner {
       if (this.#sharedIndex !== undefined) this.#discardIndex();
     }
     const workedMsBefore = this.timeSlice.busyMs;
-    const removals = this.options.dryRun ? [] : slice.flatMap(({ id: name, seq }) => {
-      const info = statEvent(this.#busPath, name);
+    const removals = this.options.dryRun ? [] : slice.flatMap(({ id: name, seq, expires }) => {
+      const info = hasPassed(expires) ? undefined : statEvent(this.#busPath, name);
       return info === undefined ? [] : { name, seq, time: info.ctime?.getTime() ?? 0 };
     });
     const recordFailure = await this.#recordPruned(removals, index);

@@ -29,7 +29,7 @@ const DELIVERIES_BACKOFF_FACTOR = 20;
  * somewhat more are there than the limits allow, and waits for a directory that does not exist yet.
  *
  * @param directory the path of the bus
- * @param options the limits, or rules with limits; without any, all events stay
+ * @param options the limits, or rules with limits; without any, only expired events are removed
  * @throws {RangeError} If earlier rules match all events of a rule, or it mixes shared limits and limits per topic.
  *
  * @example

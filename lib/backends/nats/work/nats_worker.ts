@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { isExpired } from "../../../core/event/expiry.ts";
 import { enforcePayloadLimit } from "../../../core/event/payload.ts";
 import { Job } from "../../../core/work/job.ts";
 import { WORKER_LOST_REASON } from "../../../core/work/outcomes.ts";
@@ -378,9 +379,11 @@ class NatsWorker implements ConnectionListener, WorkerState {
     if (job.mustStopBy(Date.now())) return this.wakeup.notify();
     this.activeJobs.add(job);
     const event = enforcePayloadLimit(context.consumer.stream.connection.address, delivery.event);
-    if (!(event instanceof Error)) return this.#jobs.deliver(new Job(event, job));
-    // Another attempt would fail, too.
-    job.answer({ type: "fail", reason: event.message }).catch((error) => this.#fail(delivery, error));
+    if (!(event instanceof Error || isExpired(event))) return this.#jobs.deliver(new Job(event, job));
+    // Another attempt would fail, too. An expired job is not dead, since that would keep all later events.
+    job.answer(event instanceof Error ? { type: "fail", reason: event.message } : { type: "done" }).catch((error) =>
+      this.#fail(delivery, error)
+    );
     this.wakeup.notify();
   }
 }

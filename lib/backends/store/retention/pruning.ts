@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { hasPassed } from "../../../core/event/expiry.ts";
 import { TimeSlice } from "../../../platform/async/event_loop.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { toErrorCode } from "../../../platform/errors/error_code.ts";
@@ -131,10 +132,24 @@ export abstract class Pruner implements PruneRun {
     return this.timeSlice.busyMs - this.removalMs;
   }
 
-  /** Removes the events that are beyond the limits. It holds a snapshot at times, so it needs its own connection. */
+  /** Removes expired events, and those beyond the limits. It holds a snapshot, so it needs its own connection. */
   protected async applyRules(table: EventTable, rules: readonly Rule[]): Promise<void> {
+    await this.#removeExpired(table);
     for (const [index, rule] of rules.entries()) {
       if (hasLimit(rule)) await this.#applyRule(table, rule, rules.slice(0, index));
+    }
+  }
+
+  async #removeExpired(table: EventTable): Promise<void> {
+    const now = Date.now();
+    for (let rows: Row[] = []; (rows = table.readExpired(now, this.maxBatchRows, rows.at(-1))).length > 0;) {
+      // The last retained event of a topic can be removed only after the earlier ones, which it hides.
+      const isHiding = (row: Row) => row.isRetained && table.isEffectiveRetained(row);
+      const { first = [], last = [] } = Object.groupBy(rows, (row) => isHiding(row) ? "last" : "first");
+      if (first.length > 0) await this.removeBatch(first, table, undefined);
+      const rest = last.filter((row) => !isHiding(row));
+      if (rest.length > 0) await this.removeBatch(rest, table, undefined);
+      await this.reportStep();
     }
   }
 
@@ -193,7 +208,7 @@ export abstract class Pruner implements PruneRun {
   }
 
   /** Yields the events that are beyond a limit, by date, with `undefined` after each page. */
-  *#selectExpired(
+  *#selectBeyondLimits(
     table: EventTable,
     ruleEvents: RuleEvents,
     excess: Excess,
@@ -254,15 +269,17 @@ export abstract class Pruner implements PruneRun {
     for (const [at, group] of groups.entries()) {
       const { total } = excesses[at];
       let remaining = total;
-      for (const row of this.#selectExpired(table, group, excesses[at], futureKey)) {
+      for (const row of this.#selectBeyondLimits(table, group, excesses[at], futureKey)) {
         if (batch.length === this.maxBatchRows) await flush();
         if (row === undefined) {
           await this.reportStep();
           continue;
         }
+        // A dry run has counted it already.
+        if (this.options.dryRun && hasPassed(row.expires)) continue;
         if (row.isRetained) {
           // An event that clears a topic can be removed only after the earlier ones.
-          if (row.bytes === 0) await flush();
+          if (row.bytes === 0 || hasPassed(row.expires)) await flush();
           if (table.isEffectiveRetained(row)) {
             this.removed.retained++;
             continue;

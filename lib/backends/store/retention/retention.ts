@@ -47,6 +47,9 @@ const BEHIND_RUN_MS = 30_000;
 /** Time for which it then counts as behind, so that a scrape sees it, and between two warnings, in milliseconds. */
 const BEHIND_REPORT_MS = 60_000;
 
+/** Time between two removals of expired events, in milliseconds. */
+const EXPIRY_SWEEP_INTERVAL_MS = 60_000;
+
 /** Time between two removals of orphans, in milliseconds. */
 const ORPHAN_SWEEP_INTERVAL_MS = 3_600_000;
 
@@ -220,9 +223,10 @@ export class RetentionLoop implements Retention {
     return removed.events;
   }
 
-  /** Time between two checks for expired events, in milliseconds. */
+  /** Time between two checks for old and expired events, in milliseconds. */
   get #ageCheckIntervalMs(): number {
-    return Math.min(...this.#rules.map(({ olderThanMs = Infinity }) => olderThanMs)) * OVERSHOOT_TOLERANCE;
+    const maxAgeMs = Math.min(...this.#rules.map(({ olderThanMs = Infinity }) => olderThanMs));
+    return Math.min(EXPIRY_SWEEP_INTERVAL_MS, maxAgeMs * OVERSHOOT_TOLERANCE);
   }
 
   #reportBehind(): void {

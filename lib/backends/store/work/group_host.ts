@@ -30,6 +30,8 @@ export interface GroupCursor {
 export interface BacklogEvent extends EventHead {
   /** The size of its payload, if the host knows it. */
   readonly bytes?: number;
+  /** When it expires, in milliseconds since 1970. */
+  readonly expires?: number | null;
 }
 
 /** Some events after a position. Their topics may not match, and they may have become jobs before. */

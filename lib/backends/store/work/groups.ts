@@ -178,7 +178,7 @@ export class StoredGroups implements WorkGroups {
     const row = findJob(client, name, id);
     if (row === undefined) {
       const event = this.#findBacklogEvent(client, name, id);
-      return event && { ...event, state: "waiting", failures: 0, attempts: [] };
+      return event && { id, time: event.time, topic: event.topic, state: "waiting", failures: 0, attempts: [] };
     }
     const attempts = client.sql.all<AttemptRow>(
       "SELECT * FROM attempts WHERE job = ? ORDER BY number",

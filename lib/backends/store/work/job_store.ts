@@ -58,6 +58,8 @@ import type { BacklogEvent, EventPage, GroupCursor, GroupHost } from "./group_ho
 
 const GROUP_COLUMN = "name TEXT NOT NULL REFERENCES groups ON DELETE CASCADE";
 
+const MAY_EXPIRE = "expires NOT NULL AND state IN ('blocked', 'waiting', 'retrying')";
+
 /** The tables. `name` is always that of a group, and times are milliseconds since 1970. */
 export const JOB_SCHEMA: readonly string[] = [
   // `clock` is about the latest time at which the group has changed. `done` counts the done jobs that it has forgotten.
@@ -74,9 +76,10 @@ export const JOB_SCHEMA: readonly string[] = [
   `CREATE TABLE jobs (number INTEGER PRIMARY KEY AUTOINCREMENT, ${GROUP_COLUMN}, id TEXT NOT NULL, time TEXT NOT NULL,
     topic TEXT NOT NULL, state TEXT NOT NULL, lane TEXT, at INTEGER NOT NULL DEFAULT 0, worker INTEGER,
     attempts INTEGER NOT NULL DEFAULT 0, failures INTEGER NOT NULL DEFAULT 0, reason TEXT NOT NULL DEFAULT '',
-    bytes INTEGER, UNIQUE (name, id)) STRICT`,
+    bytes INTEGER, expires INTEGER, UNIQUE (name, id)) STRICT`,
   "CREATE INDEX by_state ON jobs (name, state, at)",
   "CREATE INDEX by_lane ON jobs (name, lane) WHERE lane NOT NULL",
+  `CREATE INDEX expiring_jobs ON jobs (name, expires) WHERE ${MAY_EXPIRE}`,
   // A running attempt has a row only once it has output.
   `CREATE TABLE attempts (job INTEGER REFERENCES jobs ON DELETE CASCADE, number INTEGER, worker TEXT NOT NULL,
     started INTEGER NOT NULL, ended INTEGER, status TEXT NOT NULL, reason TEXT NOT NULL,
@@ -89,7 +92,7 @@ export const JOB_SCHEMA: readonly string[] = [
   "CREATE TABLE outbox (id TEXT NOT NULL UNIQUE, topic TEXT NOT NULL, payload TEXT NOT NULL) STRICT",
 ];
 
-const JOB_MEMBERS = "number name id time topic state lane at worker attempts failures reason bytes".split(" ");
+const JOB_MEMBERS = "number name id time topic state lane at worker attempts failures reason bytes expires".split(" ");
 const LIST_FIRST_JOBS = `SELECT json_object(${JOB_MEMBERS.map((name) => `'${name}', ${name}`)}) AS json FROM jobs
   WHERE name = ? AND state = ? AND at <= ? ORDER BY at, number LIMIT ? + 0`;
 
@@ -153,6 +156,8 @@ export interface JobRow extends EventHead {
   readonly reason: string;
   /** The size of its payload, if that is known. */
   readonly bytes: number | null;
+  /** When its event expires. */
+  readonly expires: number | null;
 }
 
 /** Why a worker gets no job: the group is empty until an event arrives, or its jobs must wait. */
@@ -394,7 +399,7 @@ export class JobStore {
     this.#getGroup(name);
     const job = this.#sql.get<JobRow & { options: string; duration: number }>(
       `SELECT jobs.*, options, duration FROM jobs JOIN leases USING (worker) JOIN workers ON workers.number = worker
-       WHERE jobs.name = ? AND id = ? AND secret = ? AND expires > ?`,
+       WHERE jobs.name = ? AND id = ? AND secret = ? AND leases.expires > ?`,
       name,
       lease.id,
       lease.secret,
@@ -423,6 +428,7 @@ export class JobStore {
     const { page } = backlog;
     if (page === undefined) return false;
     this.#addJobs(group, page.events);
+    this.#expireJobs(group.name);
     this.#setGroupColumn(group.name, "position", page.position);
     claim.missedId = selectNewEvents(this.#sql, group, page.removed).at(-1)?.id;
     return true;
@@ -430,17 +436,18 @@ export class JobStore {
 
   #addJobs(group: Group, events: readonly BacklogEvent[]): void {
     const lanes = new Set<string>();
-    const rows = selectNewEvents(this.#sql, group, events).map(({ id, time, topic: decoded, bytes }) => {
+    const rows = selectNewEvents(this.#sql, group, events).map(({ id, time, topic: decoded, bytes, expires }) => {
       const topic = encodeTopic(decoded);
       const { state, lane } = lanes.has(topic)
         ? { state: "blocked", lane: topic }
         : this.#chooseQueueState(group, topic);
       if (lane !== null) lanes.add(lane);
-      return [id, time, topic, state, lane, bytes];
+      return [id, time, topic, state, lane, bytes, expires];
     });
     this.#sql.run(
-      `INSERT INTO jobs (name, id, time, topic, state, lane, bytes)
-       SELECT ?, value ->> 0, value ->> 1, value ->> 2, value ->> 3, value ->> 4, value ->> 5 FROM json_each(?)`,
+      `INSERT INTO jobs (name, id, time, topic, state, lane, bytes, expires)
+       SELECT ?, value ->> 0, value ->> 1, value ->> 2, value ->> 3, value ->> 4, value ->> 5, value ->> 6
+       FROM json_each(?)`,
       group.name,
       JSON.stringify(rows),
     );
@@ -457,6 +464,7 @@ export class JobStore {
 
   /** Begins attempts of the next jobs of a group. Workers prefetch in turn, once all other demand is met. */
   claim(name: string, demands: readonly Demand[], backlog: Backlog | undefined): Claim {
+    this.#expireJobs(name);
     const claim: Claim = { jobs: [] };
     const pageSize = Math.min(MAX_PREFETCH_JOBS, demands.reduce((sum, { jobs, prefetch }) => sum + jobs + prefetch, 0));
     const candidates: Candidates = {
@@ -641,6 +649,17 @@ export class JobStore {
 
   #computeDeadline(delayMs: number): number {
     return Math.min(this.#now + Math.ceil(delayMs), MAX_TIME);
+  }
+
+  /** Ends the jobs whose events have expired, unless they run. A job with attempts stays in the history. */
+  #expireJobs(name: string): void {
+    // Blocked jobs come first, since the end of another job would change their state.
+    const sql = `SELECT * FROM jobs INDEXED BY expiring_jobs WHERE name = ? AND expires <= ? AND ${MAY_EXPIRE}
+      ORDER BY state != 'blocked'`;
+    for (const job of this.#sql.all<JobRow>(sql, name, this.#now)) {
+      if (job.attempts === 0) this.#drop(job);
+      else this.#endJob({ ...job, reason: "the event has expired" }, "cancelled");
+    }
   }
 
   // The actions of an operator.

@@ -11,6 +11,7 @@
  */
 import type { SubscribeOptions, Subscription } from "../../../core/bus/bus.ts";
 import type { EventHead } from "../../../core/event/event.ts";
+import { hasPassed } from "../../../core/event/expiry.ts";
 import { getParentDirectory, ignoreNotFound } from "../../../platform/files/paths.ts";
 import { openRegularFile } from "../../../platform/files/regular_file.ts";
 import { createFile, createLockFile, inheritPermissions } from "../../../platform/files/writer.ts";
@@ -64,9 +65,9 @@ export abstract class TableHost {
       });
       if (rows.length === 0) return undefined;
       const page = { events: new Array<BacklogEvent>(), removed: new Array<BacklogEvent>() };
-      for (const { id, seq, removed, bytes, topic = this.#ids.parseTopic?.(id) ?? "" } of rows) {
-        if (position.excludes(id, seq)) continue;
-        page[removed > 0 ? "removed" : "events"].push({ id, time: this.#ids.parseTime(id), topic, bytes });
+      for (const { id, seq, removed, bytes, expires, topic = this.#ids.parseTopic?.(id) ?? "" } of rows) {
+        if (position.excludes(id, seq) || hasPassed(expires)) continue;
+        page[removed > 0 ? "removed" : "events"].push({ id, time: this.#ids.parseTime(id), topic, bytes, expires });
       }
       return {
         ...page,
@@ -75,9 +76,10 @@ export abstract class TableHost {
     });
   }
 
-  findBacklogEvent({ position }: GroupCursor, id: string): EventHead | undefined {
+  findBacklogEvent({ position }: GroupCursor, id: string): BacklogEvent | undefined {
     const event = this.findHead(id);
-    return event && !this.queryTable((table) => new GroupPosition(table, position).hasPassed(id)) ? event : undefined;
+    if (!event || this.queryTable((table) => new GroupPosition(table, position).hasPassed(id))) return undefined;
+    return { ...event, expires: this.queryTable((table) => table.find(id))?.expires };
   }
 
   follow({ filters }: GroupCursor, { onEvents, onError }: GroupListener, signal: AbortSignal): void {

@@ -4,6 +4,7 @@
  * @module
  */
 import type { BusEvent } from "../../../core/event/event.ts";
+import { hasPassed } from "../../../core/event/expiry.ts";
 import { Job, type JobAnswer, JobCancelledError } from "../../../core/work/job.ts";
 import type { Jobs, WorkOptions } from "../../../core/work/work.ts";
 import { LEAVE_TIMEOUT_MS, WorkerJobs } from "../../../core/work/worker_jobs.ts";
@@ -336,7 +337,9 @@ export class Workers {
   }
 
   /** Returns the event of a job, or the answer if it cannot be read. */
-  #readEvent({ name, id }: JobRow): BusEvent | JobAnswer {
+  #readEvent({ name, id, expires }: JobRow): BusEvent | JobAnswer {
+    // It has expired since the claim. The next claim ends the job.
+    if (hasPassed(expires)) return { type: "release" };
     try {
       return this.#host.read(name, id) ??
         { type: "fail", reason: `the event ${JSON.stringify(id)} was removed from the bus` };

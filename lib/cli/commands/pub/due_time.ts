@@ -1,5 +1,5 @@
 /**
- * The options `--in`, `--at` and `--cron` of `ollie pub`, which only a few publishers need.
+ * The options `--in`, `--at`, `--cron` and `--ttl` of `ollie pub`, which only a few publishers need.
  *
  * @module
  */
@@ -13,33 +13,35 @@ import { parseTimeOption } from "../../options/time.ts";
 import { logLine } from "../../output/failure.ts";
 
 /**
- * Reads when events are due.
+ * Reads when events are due, and when they expire.
  *
  * @param topic The error names it.
- * @param values one of the three options, and the zone of `--cron`
+ * @param values at most one of `--in`, `--at` and `--cron`
  * @returns a function that returns the options of an event published now. With `--in`, each line of the input gets a
  * time of its own
  * @throws {UsageError} If the option is not a length of time, a time, or a cron expression that occurs.
  */
 export async function parseTiming(
   topic: string,
-  { in: delay, at, cron, tz }: { readonly [_ in "in" | "at" | "cron" | "tz"]?: string },
+  { in: delay, at, cron, tz, ttl }: { readonly [_ in "in" | "at" | "cron" | "tz" | "ttl"]?: string },
 ): Promise<() => PublishOptions> {
+  const ttlMs = ttl === undefined ? undefined : parseDuration(ttl, "--ttl");
   try {
     const recurrence = resolveRecurrence(topic, { cron, timeZone: tz });
     if (recurrence !== undefined) {
       await loadCronSchedule(topic, recurrence);
-      return () => recurrence;
+      return () => ({ ...recurrence, ttlMs });
     }
   } catch (error) {
     throw error instanceof RefusedEventError ? new UsageError(error.message) : error;
   }
   if (delay !== undefined) {
     const milliseconds = parseDuration(delay, "--in");
-    return () => ({ due: formatEpochMs(Date.now() + milliseconds) });
+    return () => ({ due: formatEpochMs(Date.now() + milliseconds), ttlMs });
   }
-  const due = parseTimeOption(at ?? "", "--at");
+  if (at === undefined) return () => ({ ttlMs });
+  const due = parseTimeOption(at, "--at");
   // A script may compute a time that is overdue, and its event must not be lost.
   if (due < formatEpochMs(Date.now())) logLine("ollie pub", `--at ${at} has passed: publishing now`);
-  return () => ({ due });
+  return () => ({ due, ttlMs });
 }

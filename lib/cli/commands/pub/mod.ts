@@ -56,6 +56,10 @@ const options = {
   at: { value: "TIME", help: "publish at TIME, such as 2026-12-24T18:00 (local)" },
   cron: { value: "EXPRESSION", help: "publish at each time of EXPRESSION, such as '0 3 * * *' for 3:00 each day" },
   tz: { value: "ZONE", help: "read the times of --cron in ZONE, such as Europe/Berlin (default: your time zone)" },
+  ttl: {
+    value: "DURATION",
+    help: "expire DURATION after publication; the event is then not delivered, and starts no job",
+  },
   ...NO_SYNC_OPTION,
   verbose: { short: "v", help: "print each event's id" },
   ...HELP_OPTION,
@@ -133,7 +137,7 @@ export async function run(args: readonly string[]): Promise<number> {
   else await confineIfExposed(listWrittenFiles(address, { creates: true }));
   const bus = resolved?.path === undefined ? resolved?.bus : undefined;
   if (values.json || (values.at ?? values.cron) !== undefined) (await loadTimeZone()).initTimeZone();
-  const getTimingOptions = (values.in ?? values.at ?? values.cron) === undefined
+  const getTimingOptions = (values.in ?? values.at ?? values.cron ?? values.ttl) === undefined
     ? undefined
     : await loadTiming(topic, values);
   const isPlainEvent = headers === undefined && values.id === undefined && !values.json &&
@@ -231,7 +235,7 @@ export function parseTargetAddress(
 
 /** Refuses options that contradict each other. */
 function checkConflicts(
-  { topic, data, lines, json, id, header, retain, in: delay, at, cron, tz }: OptionValues<typeof options>,
+  { topic, data, lines, json, id, header, retain, in: delay, at, cron, tz, ttl }: OptionValues<typeof options>,
   operands: readonly string[],
 ): void {
   if (data !== undefined && (lines || json)) {
@@ -251,6 +255,7 @@ function checkConflicts(
     throw new UsageError(`--cron and ${due} do not go together: the expression sets all times`);
   }
   if (cron !== undefined && json) throw new UsageError('--cron does not go with --json: each line can have its "cron"');
+  if (ttl !== undefined && json) throw new UsageError('--ttl does not go with --json: each line can have its "ttl"');
   if (json && (header.length > 0 || retain)) {
     throw new UsageError(`${retain ? "--retain" : "--header"} does not go with --json: each line has its "headers"`);
   }

@@ -7,6 +7,7 @@
 import { parseBase64 } from "../../../platform/encoding/base64.ts";
 import { extractRawMember, parsePlainJson } from "../../../platform/encoding/json.ts";
 import { errorMessage } from "../../../platform/runtime/errors.ts";
+import { parseDuration } from "../../../platform/time/duration.ts";
 import { normalizeTime, parseDue } from "../../../platform/time/parse.ts";
 import type { EventHeaders } from "../../event/event.ts";
 import { isHeaders } from "../../event/headers.ts";
@@ -18,7 +19,7 @@ import { isDeduplicationId, MAX_DEDUPLICATION_CHARACTERS } from "./options.ts";
 
 /** An event that is to be published. */
 export interface EventLine
-  extends Pick<PublishOptions, "via" | "headers" | "time" | "deduplicationId" | "due" | "cron" | "timeZone"> {
+  extends Pick<PublishOptions, "via" | "headers" | "time" | "deduplicationId" | "due" | "cron" | "timeZone" | "ttlMs"> {
   readonly topic: string;
   readonly payload: Uint8Array | string;
 }
@@ -68,6 +69,7 @@ export function parseEventLine(line: string): EventLine {
       : { time: parseTimeMember(original_time, original_time === time ? "time" : "original_time") },
     ...deduplication_id === undefined ? {} : { deduplicationId: deduplication_id },
     ...due === undefined ? {} : { due: parseDueMember(due) },
+    ...members.ttl === undefined ? {} : { ttlMs: parseTtlMember(members.ttl) },
     ...members.cron === undefined ? {} : { cron: parseStringMember(members.cron, "cron", "0 3 * * *") },
     ...members.tz === undefined ? {} : { timeZone: parseStringMember(members.tz, "tz", "Europe/Berlin") },
   };
@@ -112,6 +114,12 @@ function parseTimeMember(text: unknown, name: string): string {
 function parseStringMember(value: unknown, name: string, example: string): string {
   if (typeof value === "string") return value;
   throw new EventLineError(`${name} takes a text such as "${example}", not ${JSON.stringify(value)}`);
+}
+
+function parseTtlMember(text: unknown): number {
+  const ttl = typeof text === "string" ? parseDuration(text) : undefined;
+  if (ttl !== undefined) return ttl.milliseconds;
+  throw new EventLineError(`ttl takes a length of time such as "30s", not ${JSON.stringify(text)}`);
 }
 
 function parseDueMember(text: unknown): string {

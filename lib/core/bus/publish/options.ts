@@ -6,6 +6,7 @@
 import { RefusedEventError } from "../../../platform/errors/bus_error.ts";
 import { formatTime, systemClock } from "../../../platform/time/clock.ts";
 import { normalizeTime } from "../../../platform/time/parse.ts";
+import { MAX_TTL_MS, setTtl } from "../../event/expiry.ts";
 import { normalizeHeaders } from "../../event/headers.ts";
 import type { PublishOptions } from "../bus.ts";
 import type { Capabilities } from "../capabilities.ts";
@@ -21,7 +22,7 @@ import { isProducerSequence, PRODUCER_RULE } from "./producer.ts";
  * @throws {RefusedEventError} If an option is invalid.
  */
 export function normalizePublishOptions(topic: string, options: PublishOptions): PublishOptions {
-  const { headers, time, due, via, deduplicationId, producer } = options;
+  const { ttlMs, time, due, via, deduplicationId, producer } = options;
   if (deduplicationId === "") refuseOption(topic, "its deduplication id is empty; name the event, or leave out the id");
   if (producer !== undefined) {
     if (!isProducerSequence(producer)) refuseOption(topic, PRODUCER_RULE);
@@ -29,6 +30,10 @@ export function normalizePublishOptions(topic: string, options: PublishOptions):
       refuseOption(topic, '"producer" goes with no deduplication id, time or schedule; leave out one of them');
     }
   }
+  if (ttlMs !== undefined && !(typeof ttlMs === "number" && ttlMs >= 0 && ttlMs <= MAX_TTL_MS)) {
+    refuseOption(topic, `its time to live takes 0 to ${MAX_TTL_MS} ms`);
+  }
+  const headers = setTtl(options.headers, ttlMs);
   if ((headers ?? time ?? due ?? via) === undefined) return options;
   if (via?.length && !isVia(via)) refuseOption(topic, `"via" takes the identities of ${MAX_HOPS} buses at most`);
   const originalTime = time === undefined ? undefined : normalizeTime(time);
@@ -128,6 +133,9 @@ export function checkCapabilities(topic: string, options: PublishOptions, capabi
   }
   if (!capabilities.producers && options.producer !== undefined) {
     refuse("records of producers", "use a deduplication id, or a directory or a database");
+  }
+  if (!capabilities.expiry && options.ttlMs !== undefined) {
+    refuse("expiry", "leave out the time to live, or use a directory or a database");
   }
   if (!capabilities.sync && sync) {
     refuse("control over syncs to disk", 'leave out "sync", or use a directory or a database');

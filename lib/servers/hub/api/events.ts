@@ -8,6 +8,7 @@ import { isDeduplicationId, MAX_DEDUPLICATION_CHARACTERS } from "../../../core/b
 import { PAYLOAD_ENCODINGS } from "../../../core/event/json.ts";
 import { checkTopic } from "../../../core/event/topic.ts";
 import { ERROR_CODES } from "../../../platform/errors/error_code.ts";
+import { parseDuration } from "../../../platform/time/duration.ts";
 import { parseDue } from "../../../platform/time/parse.ts";
 import { DELAYED_KINDS, type DelayedPage, type DelayedSummary } from "../../../protocols/hub/delayed_page.ts";
 import { restorePlusSigns } from "../../http/event_message.ts";
@@ -192,6 +193,13 @@ export const PUBLISH = {
     ),
     cron: describeOptional(v.string(), "Publishes the event at each time of a cron expression, such as `0 3 * * *`."),
     tz: describeOptional(WORD, "The IANA time zone of `cron`, such as `Europe/Berlin`."),
+    ttl: describeOptional(
+      createParsedParameter({
+        expected: "a length of time such as 30s",
+        parse: (text) => parseDuration(text)?.milliseconds,
+      }),
+      "Lets the event expire after a duration such as `30s`, counted from its publication.",
+    ),
   }),
   headers: v.object({
     "Idempotency-Key": describeOptional(

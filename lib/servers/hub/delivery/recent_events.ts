@@ -9,6 +9,7 @@
 import type { Position } from "../../../core/bus/position/position.ts";
 import { estimateQueuedBytes } from "../../../core/bus/subscription/subscription.ts";
 import type { BusEvent } from "../../../core/event/event.ts";
+import { isExpired } from "../../../core/event/expiry.ts";
 
 /** An event in the ring. */
 export interface RecentEvent {
@@ -58,7 +59,7 @@ export class RecentEvents {
   }
 
   /**
-   * Lists the events after a position.
+   * Lists the events after a position, without the expired ones.
    *
    * @param position It may come from any subscription to the same bus.
    * @param firstIndex index of the oldest event that may be among them
@@ -70,7 +71,7 @@ export class RecentEvents {
     while (position !== this.head) {
       const next = this.#events.get(position);
       if (next === undefined || next.index < firstIndex) return undefined;
-      events.push(next);
+      if (!isExpired(next.event)) events.push(next);
       position = next.position;
     }
     return events;

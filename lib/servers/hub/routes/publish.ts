@@ -60,7 +60,7 @@ export async function readPublishRequest(
   options: ReadPublishOptions,
 ): Promise<PublishRequest> {
   const initialAccess = await options.getCurrentAccess();
-  const { params, query: { due, cron, tz }, headers: { "Idempotency-Key": idempotencyKey } } = parseInput();
+  const { params, query: { due, cron, tz, ttl }, headers: { "Idempotency-Key": idempotencyKey } } = parseInput();
   // Refuse at once a topic that no signature would allow.
   if (params !== undefined) checkMayPublish(initialAccess, params.topic, true);
   const contentType = request.headers.get("content-type") ?? "";
@@ -95,7 +95,7 @@ export async function readPublishRequest(
   }
   const marked = contentType === TEXT_MARK ? markText(tryDecodeUtf8(body), headers) : headers;
   const validHeaders = normalizeHeaders(resolvedTopic, marked);
-  const requested = { headers: validHeaders, ...deduplication, ...recurrence, due };
+  const requested = { headers: validHeaders, ...deduplication, ...recurrence, due, ttlMs: ttl };
   // The sender of a webhook cannot leave out its id.
   const supported = isWebhook ? limitDeduplication(requested, options.capabilities) : requested;
   return { topic: resolvedTopic, payload, options: supported, access };

@@ -48,7 +48,7 @@ export interface BatchOptions extends ReadPublishOptions {
 }
 
 /** The options that a line inherits from its request. */
-type LineDefaults = Pick<BatchLine, "headers" | "deduplication_id" | "due" | "cron" | "tz">;
+type LineDefaults = Pick<BatchLine, "headers" | "deduplication_id" | "due" | "cron" | "tz" | "ttl">;
 
 type BatchLine = v.InferOutput<typeof BATCH_LINE>;
 
@@ -141,7 +141,7 @@ function splitLines(body: Uint8Array): string[] {
 async function readLine(line: string, defaults: LineDefaults, options: BatchOptions): Promise<PublishRequest> {
   try {
     const members = parseMembers(line);
-    const { topic, deduplication_id: deduplicationId, due, cron, tz } = { ...defaults, ...members };
+    const { topic, deduplication_id: deduplicationId, due, cron, tz, ttl } = { ...defaults, ...members };
     checkTopic(topic);
     const access = await options.getCurrentAccess();
     checkMayPublish(access, topic);
@@ -152,7 +152,7 @@ async function readLine(line: string, defaults: LineDefaults, options: BatchOpti
     if (payload.length > options.maxBytes) throw createTooLargeError(options.maxBytes);
     const recurrence = resolveRecurrence(topic, { cron, timeZone: tz, due });
     if (recurrence !== undefined) await loadCronSchedule(topic, recurrence);
-    return { topic, payload, options: { headers, deduplicationId, ...recurrence, due }, access };
+    return { topic, payload, options: { headers, deduplicationId, ...recurrence, due, ttlMs: ttl }, access };
   } catch (error) {
     if (!(error instanceof EventLineError || error instanceof SyntaxError)) throw error;
     throw new HttpError(400, `cannot read the line: ${error.message}`);
@@ -173,7 +173,9 @@ function formatIssue(issue: v.GenericIssue): string {
   const name = v.getDotPath(issue);
   if (name === null) return 'it is not an object; write {"topic": ..., "payload": ...}';
   if (issue.input === undefined) return `${name} is missing`;
-  if (issue.expected === "never") return `${name} is unknown; the options are headers, deduplication_id, due, cron, tz`;
+  if (issue.expected === "never") {
+    return `${name} is unknown; the options are headers, deduplication_id, due, cron, tz, ttl`;
+  }
   return `${name} takes ${issue.type === "string" ? "a text" : issue.message}`;
 }
 

@@ -6,6 +6,7 @@
  */
 import { REPLY_ERROR, REPLY_TO } from "../../../core/bus/request.ts";
 import type { EventHeaders } from "../../../core/event/event.ts";
+import { TTL_HEADER } from "../../../core/event/expiry.ts";
 import { isHeaders, MAX_HEADER_CHARACTERS, PUBLISHED_BY } from "../../../core/event/headers.ts";
 import { decodeHeader, type HttpHeader, stripHttpPriority, toEventHeaders } from "../../http/event_message.ts";
 
@@ -28,7 +29,7 @@ const TRANSPORT_HEADER_PATTERNS: readonly RegExp[] = [
 ];
 
 /** Headers that have a meaning to Ollie, and the prefixes that NATS refuses. */
-const RESERVED_NAMES: readonly string[] = [PUBLISHED_BY, REPLY_TO, REPLY_ERROR];
+const RESERVED_NAMES: readonly string[] = [PUBLISHED_BY, REPLY_TO, REPLY_ERROR, TTL_HEADER];
 const RESERVED_PREFIX = /^(?:ollie|nats)-/;
 
 /** Maximum characters of the kept headers. The rest is for the name of the publisher. */

@@ -8,6 +8,7 @@ import type { PublishOptions } from "../../../core/bus/bus.ts";
 import { listCapabilities } from "../../../core/bus/capabilities.ts";
 import { selectStripe } from "../../../core/bus/publish/producer.ts";
 import { EVENT_OVERHEAD_BYTES } from "../../../core/bus/subscription/subscription.ts";
+import { readTtlMs, setTtl } from "../../../core/event/expiry.ts";
 import { adaptTextMark } from "../../../core/event/text_mark.ts";
 import { checkTopic, REPLY_PREFIX, TopicError } from "../../../core/event/topic.ts";
 import { typeAndIdToTopic } from "../../../core/event/type_and_id.ts";
@@ -454,12 +455,15 @@ export class ClientRequests implements FilterOwner {
     }
     const originalTime = this.#mayLink && envelope.time !== undefined ? normalizeTime(envelope.time) : undefined;
     const { deduplicationId, producer } = this.#chooseDeduplication(envelope, originalTime !== undefined);
-    const headers = setPublisherHeader(content.headers, this.session.access, this.#context.bus);
+    const subtractAge = (ttlMs: number | undefined) => ttlMs && Math.max(0, ttlMs - (envelope.age_ms ?? 0));
+    const ttlMs = subtractAge(envelope.ttl_ms);
+    const agedHeaders = setTtl(content.headers, subtractAge(readTtlMs(content.headers)));
+    const headers = setPublisherHeader(agedHeaders, this.session.access, this.#context.bus);
     if (envelope.producer !== undefined) this.#publisher.claimProducer(envelope.producer.id);
     this.#publisher.publish({
       topic,
       payload: content.payload,
-      options: { via, headers, time: originalTime, deduplicationId, producer, due, cron, timeZone: tz },
+      options: { via, headers, time: originalTime, deduplicationId, producer, due, cron, timeZone: tz, ttlMs },
       follows: envelope.follows,
       ref,
       bytes: bytes + HEADER_OVERHEAD_BYTES * Object.keys(envelope.headers ?? {}).length,

@@ -7,6 +7,7 @@
 import type { Bus, Subscription } from "../../../core/bus/bus.ts";
 import type { CatalogEntry, EventCatalog } from "../../../core/bus/catalog.ts";
 import { type BusEvent, type EventHead, isNewer } from "../../../core/event/event.ts";
+import { findExpiry, hasPassed } from "../../../core/event/expiry.ts";
 import { encodeTopic } from "../../../core/event/topic.ts";
 import type { Timer } from "../../../platform/time/clock.ts";
 import { createStandardError } from "../../../protocols/ninep/error.ts";
@@ -66,6 +67,8 @@ export class LatestEvents {
   #loading: Promise<void> | undefined;
   #liveSubscription: Subscription | undefined;
   #expiryTimer: Timer | undefined;
+  /** When the first of the cached events expires, in milliseconds since 1970. */
+  #firstExpiry = Infinity;
 
   /** @param stored its stored events */
   constructor(bus: Bus, stored: SubscribedCatalog) {
@@ -79,6 +82,7 @@ export class LatestEvents {
    * @throws {BusError} If the bus fails.
    */
   async get(): Promise<ReadonlyMap<string, CatalogEntry>> {
+    if (hasPassed(this.#firstExpiry) && this.#expiryTimer !== undefined) this.invalidate();
     await (this.#loading ??= this.#load());
     return this.#entries;
   }
@@ -92,11 +96,12 @@ export class LatestEvents {
   invalidate(): void {
     clearTimeout(this.#expiryTimer);
     this.#liveSubscription?.return();
-    this.#liveSubscription = this.#loading = undefined;
+    this.#liveSubscription = this.#loading = this.#expiryTimer = undefined;
   }
 
   async #load(): Promise<void> {
     this.#entries.clear();
+    this.#firstExpiry = Infinity;
     let live: Subscription | undefined;
     try {
       live = this.#liveSubscription = this.#bus.subscribe(">", { onGap() {}, onUnreadable() {} });
@@ -119,7 +124,9 @@ export class LatestEvents {
     if (live === this.#liveSubscription) this.invalidate();
   }
 
-  #recordEvent({ id, time, topic, payload }: BusEvent): void {
+  #recordEvent(event: BusEvent): void {
+    const { id, time, topic, payload } = event;
+    this.#firstExpiry = Math.min(this.#firstExpiry, findExpiry(event) ?? Infinity);
     this.#updateEntry({ id, time, topic, bytes: payload.length });
   }
 

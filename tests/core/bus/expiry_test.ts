@@ -1,0 +1,138 @@
+/** Events that expire while they are stored or queued. The model covers those that have expired on arrival. */
+import assert from "node:assert/strict";
+import { DirectoryBus, prune as pruneDirectory } from "../../../lib/backends/directory/mod.ts";
+import { MemoryBus } from "../../../lib/backends/memory/memory_bus.ts";
+import { prune as pruneDatabase, SqliteBus } from "../../../lib/backends/sqlite/mod.ts";
+import { REJECT_ON_LOSS, take, takeJob, takeTexts } from "../../../lib/conformance/support/reading.ts";
+import type { Bus, SubscribeOptions } from "../../../lib/core/bus/bus.ts";
+import { reply } from "../../../lib/core/bus/request.ts";
+import { WorkerJobs } from "../../../lib/core/work/worker_jobs.ts";
+import { disableWriterThread } from "../../../lib/platform/sqlite/writer_thread.ts";
+import { serveHub } from "../../../lib/servers/hub/mod.ts";
+import { Spoke } from "../../../lib/spoke/mod.ts";
+import { secondsLater } from "../../servers/mqtt/packet_client.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+
+// Another thread would not see the changed clock.
+disableWriterThread();
+
+const ttlMs = 600_000;
+const STORES = [
+  { name: "a directory", open: (path: string) => new DirectoryBus(path, { sync: false }), prune: pruneDirectory },
+  { name: "a database", open: (path: string) => new SqliteBus(path, { sync: false }), prune: pruneDatabase },
+];
+
+function readStored(bus: Bus, from: SubscribeOptions["from"]) {
+  return takeTexts(bus.subscribe(">", { from, until: "now", ...REJECT_ON_LOSS }), Infinity);
+}
+
+for (const { name, open, prune } of STORES) {
+  Deno.test(`${name} hides expired events, before and after a prune`, async () => {
+    using directory = temporaryDirectory();
+    const path = `${directory.path}/bus`;
+    await using bus = open(path);
+    const headers = { retain: "true" };
+    const first = await bus.publish("a", "stays", { headers });
+    await bus.publish("a", "clears", { headers, ttlMs });
+    const last = await bus.publish("b", "expires", { headers, ttlMs });
+    assert.deepEqual(await readStored(bus, "latest"), ["clears", "expires"]);
+    using _ = secondsLater(1000);
+    for (const removals of [1, 0]) {
+      for (const from of ["start", "latest", { last: 1 }] as const) {
+        assert.deepEqual(await readStored(bus, from), ["stays"]);
+      }
+      for (const from of ["retained", { after: first.id }] as const) assert.deepEqual(await readStored(bus, from), []);
+      assert.equal(await bus.catalog.read({ ...last, topic: "b" }), undefined);
+      const listed = await Array.fromAsync(bus.catalog.listEvents(first.time.slice(0, 10)));
+      assert.deepEqual(listed.flat().map(({ id }) => id), [first.id]);
+      assert.equal((await prune(path, {})).events, removals);
+    }
+  });
+
+  Deno.test(`${name} keeps no topic of an old request or its answer`, async () => {
+    using directory = temporaryDirectory();
+    const path = `${directory.path}/bus`;
+    await using bus = open(path);
+    await using jobs = bus.work("g", "ask");
+    await Promise.all([bus.request("ask", ""), takeJob(jobs).then((job) => reply(bus, job, "42"))]);
+    assert.equal((await bus.summary()).topics.length, 2);
+    using _ = secondsLater(100);
+    await prune(path, {});
+    assert.deepEqual(await bus.summary(), { topics: [], pruned: undefined });
+  });
+}
+
+for (const { name, open } of [...STORES, { name: "memory", open: () => new MemoryBus() }]) {
+  for (const order of ["none", "topic"] as const) {
+    Deno.test(`${name} starts no expired job in the order ${order}, wherever it waits`, async () => {
+      using directory = temporaryDirectory();
+      await using bus = open(`${directory.path}/bus`);
+      await using jobs = bus.work("g", ">", { order });
+      await jobs.ready;
+      for (const text of ["retries", "prefetched", "waits"]) await bus.publish("a", text, { ttlMs });
+      assert(jobs instanceof WorkerJobs);
+      jobs.countSpareCapacity = () => 1;
+      await (await takeJob(jobs)).retry({ delayMs: ttlMs });
+      await bus.publish("a", "in the backlog", { ttlMs });
+      await bus.publish("a", "stays");
+      using _ = secondsLater(1000);
+      assert.equal((await takeJob(jobs)).text(), "stays");
+      const [{ jobs: { waiting, retrying, dead } }] = await bus.groups.list();
+      assert.deepEqual([waiting, retrying, dead], [0, 0, 0]);
+    });
+  }
+
+  Deno.test(`${name} skips an event that expires before a slow subscriber reads it`, async () => {
+    using directory = temporaryDirectory();
+    await using bus = open(`${directory.path}/bus`);
+    await using events = bus.subscribe("a", REJECT_ON_LOSS);
+    await events.ready;
+    await bus.publish("a", "expires", { ttlMs });
+    await bus.publish("a", "stays");
+    using _ = secondsLater(1000);
+    assert.deepEqual(await takeTexts(events, 1), ["stays"]);
+  });
+}
+
+for (const { name, open } of STORES) {
+  Deno.test(`${name} counts the time to live of a scheduled event from its publication`, async () => {
+    using directory = temporaryDirectory();
+    await using bus = open(`${directory.path}/bus`);
+    await bus.publish("a", "", { ttlMs, due: new Date(Date.now() + 60_000).toISOString() });
+    await bus.publish("a", "", { ttlMs, cron: "*/10 * * * *", timeZone: "UTC" });
+    using _ = secondsLater(1000);
+    await using events = bus.subscribe("a", { from: "start" });
+    for (const { headers } of await take(events, 2)) assert.equal(headers?.["ttl-ms"], `${ttlMs}`);
+  });
+}
+
+Deno.test("an event expires in the queue of a Spoke", async () => {
+  await using bus = new MemoryBus();
+  await using hub = await serveHub(bus, { port: 0, dashboard: false });
+  await using events = bus.subscribe("a");
+  await using spoke = new Spoke(hub.url);
+  const queued = [
+    spoke.publish("a", 1, { ttlMs }),
+    spoke.publish("a", 2, { headers: { "ttl-ms": `${ttlMs}` } }),
+    spoke.publish("a", 3, { ttlMs: 3 * ttlMs }),
+  ];
+  using _ = secondsLater(1000);
+  await Promise.all(queued);
+  assert.deepEqual(await takeTexts(events, 1), ["3"]);
+});
+
+Deno.test("a hub takes the time to live from a URL or a line, and not from the headers of a webhook", async () => {
+  await using bus = new MemoryBus();
+  await using hub = await serveHub(bus, { port: 0, dashboard: false });
+  await using events = bus.subscribe("a");
+  const post = async (path: string, body: string, headers = {}) =>
+    await (await fetch(hub.url + path, { method: "POST", body, headers })).text();
+  assert.match(await post("/pub/a?ttl=soon", ""), /^ttl= takes a length of time/);
+  await post("/pub/a?ttl=1h", "");
+  await post("/pub?ttl=2h", '{"topic":"a","payload":1}\n{"topic":"a","payload":1,"ttl":"1d"}', {
+    "content-type": "application/x-ndjson",
+  });
+  await post("/pub/a", "", { "x-github-event": "push", "expires": "0", "ttl-ms": "0" });
+  const ttls = (await take(events, 4)).map(({ headers }) => headers?.["ttl-ms"]);
+  assert.deepEqual(ttls, ["3600000", "7200000", "86400000", undefined]);
+});
