@@ -138,7 +138,7 @@ export async function runPage(page: string, options: PageOptions = {}): Promise<
 }
 
 /** A script that runs until the end of the page. */
-class Background extends Running {
+export class Background extends Running {
   constructor(script: string, home: string) {
     // `timeout` passes a signal on to all programs that the script has started.
     const words = ["timeout", "600", "bash", "-c", `ollie() { ${OLLIE_IN_SHELL} "$@"; }\n${script}wait`];

@@ -16,6 +16,9 @@ const examples = parseExamples("docs/guides/react.md");
 const TOKEN_SECONDS = 5;
 const PAGE_SIZE = 30;
 
+/** Stands in for an operator who changes Ann's rooms in the app's database. */
+const ROOMS_ROUTE = `app.put("/rooms", async (c) => c.json(users[0].rooms = await c.req.json()));`;
+
 /** Returns a command of the guide, with the parent of the project as the home directory. */
 function findCommand(start: string): string {
   const lines = examples.filter(({ language }) => language === "sh").flatMap(({ code }) => code.split("\n"));
@@ -93,6 +96,7 @@ Deno.test("the React app of the guide builds, and works in a browser", async (t)
   await succeed(project, findCommand("openssl"));
   await succeed(project, "npm run build; npm run lint -- --deny-warnings");
   await succeed(project, "npx tsc --ignoreConfig --noEmit --skipLibCheck --module nodenext --types node server.ts");
+  Deno.writeTextFileSync(`${project}/server.ts`, ROOMS_ROUTE, { append: true });
 
   const older = Array.from({ length: 2 * PAGE_SIZE + 5 }, (_, index) => `cat: ${index}`);
   await using bus = new DirectoryBus(`${directory.path}/bus`);
@@ -213,12 +217,38 @@ Deno.test("the React app of the guide builds, and works in a browser", async (t)
     await send(ann, "salaries");
     await expectMessages(ann, ["ann: salaries"]);
     assert.deepEqual(await bob.getByRole("option").allTextContents(), ["garden"]);
-    await bob.getByLabel("Room").evaluate((select) => select.append(new Option("hr")));
+    await bob.route("**/api/session", async (route) => {
+      const session = await (await route.fetch()).json();
+      await route.fulfill({ json: { ...session, rooms: ["garden", "hr"] } });
+    });
     await bob.getByLabel("Room").selectOption("hr");
     await bob.getByRole("alert").getByText("bob may not").waitFor();
     await send(bob, "a raise?");
     await bob.getByRole("alert").getByText("bob may not publish").waitFor();
     assert.doesNotMatch(await bob.locator("body").innerText(), /\bann\b|salaries/);
+    await bob.unrouteAll({ behavior: "wait" });
+    await expectOnline(bob, "bob");
+  });
+
+  async function setRoomsOfAnn(...rooms: string[]): Promise<void> {
+    const request = { method: "PUT", body: JSON.stringify(rooms) };
+    assert.equal(await fetchStatus(`http://127.0.0.1:${ports.backend}/rooms`, request), 200);
+  }
+
+  await t.step("a user who loses the open room moves to another one", async () => {
+    await setRoomsOfAnn("garden");
+    await ann.getByRole("option", { name: "hr" }).waitFor({ state: "detached" });
+    assert.doesNotMatch(await ann.locator("body").innerText(), /salaries|may not/);
+    await expectOnline(ann, "ann, bob");
+    await expectMessages(ann, messages.slice(-PAGE_SIZE));
+  });
+
+  await t.step("a user who loses all rooms enters the next room that the backend grants", async () => {
+    await setRoomsOfAnn();
+    await ann.getByText("No rooms").waitFor();
+    await setRoomsOfAnn("hr");
+    await expectMessages(ann, ["ann: salaries"]);
+    await expectOnline(ann, "ann");
   });
 
   await t.step("the login form returns when the session has ended, and another user can log in", async () => {

@@ -17,7 +17,7 @@ export const BUS = "nats://10.0.0.1,10.0.0.2,10.0.0.3/app";
 
 /** The command of the workers. Each tenth job fails once, so that the faults also hit the records of retries. */
 const HANDLER_SCRIPT = `#!/bin/sh
-read -r order
+order=$(cat)
 sleep 0.2
 case $order/$OLLIE_ATTEMPT in *0/1) exit 1; esac
 echo "$order"
