@@ -261,7 +261,7 @@ function createDirectoryAtomically(path: string, mode: number, choosePermissions
 
 /**
  * `mkdir` returns no descriptor, so another user can rename a private directory into the place of a new one. That sets
- * its change time, but leaves its other times.
+ * its change time, but leaves its other times. Deno rounds the change time down to a second.
  */
 function isNewDirectory({ isDirectory, birthtime, mtime, ctime }: Deno.FileInfo): boolean {
   return isDirectory && Number(ctime) - Math.min(Number(birthtime) || Infinity, Number(mtime)) <= MAX_MKDIR_MS;

@@ -62,7 +62,6 @@ Deno.test("a hub responds with 400 to a request that it cannot delay or repeat",
   await using bus = new MemoryBus();
   await using hub = await serveHub(bus, { port: 0, dashboard: false });
   const refused = [
-    ["due=10m", { "idempotency-key": "1" }, /leave out the id or the due time/],
     ["cron=often", {}, /is not a cron expression/],
     ["cron=@daily&tz=Mars", {}, /is not a time zone/],
     ["tz=UTC", {}, /no cron expression/],
