@@ -328,6 +328,37 @@ export function testOrderedWork(backend: Backend): void {
     assert.equal((await takeJob(jobs)).text(), "2");
   });
 
+  test(backend, "a group in the order of ids lets no priority overtake a retry of the same id", async (bus) => {
+    await using jobs = bus.work("g", ">", { order: "id" });
+    await jobs.ready;
+    const { id } = await bus.publish("inv.created:ann", "");
+    await (await takeJob(jobs)).retry({ delayMs: HOUR_MS });
+    await bus.publish("inv.paid:ann", "", bus.capabilities.priority ? { priority: 9 } : {});
+    await bus.publish("inv.paid:bob", "");
+    assert.equal((await takeJob(jobs)).topic, "inv.paid:bob");
+    await bus.groups.cancel("g", [id]);
+    assert.equal((await takeJob(jobs)).topic, "inv.paid:ann");
+  });
+
+  for (const bulk of [0, -1]) {
+    test(backend, `higher priorities and their retries overtake a backlog of priority ${bulk}`, async (bus) => {
+      await using jobs = bus.work("g");
+      await jobs.ready;
+      if (!bus.capabilities.priority) return;
+      await bus.groups.pause("g");
+      const priorities = [-5, ...Array.from({ length: 300 }, () => bulk), bulk + 1];
+      await Promise.all(priorities.map((priority, at) => bus.publish("a", `${at}`, { priority })));
+      assert.deepEqual((await bus.groups.jobs("g")).map(({ priority = 0 }) => priority), priorities);
+      await bus.groups.resume("g");
+      for (const answer of ["release", "release", "ack"] as const) {
+        const job = await takeJob(jobs);
+        assert.equal(job.text(), "301");
+        await job[answer]();
+      }
+      assert.equal((await takeJob(jobs)).text(), "1");
+    });
+  }
+
   test(backend, "a worker with another order than its group is refused", async (bus) => {
     await using jobs = bus.work("g");
     await jobs.ready;

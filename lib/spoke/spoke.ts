@@ -15,6 +15,7 @@ import { createSocketTransport, toTransport, type Transport } from "../backends/
 import type { Published, PublishOptions, RequestOptions } from "../core/bus/bus.ts";
 import { request } from "../core/bus/request.ts";
 import { normalizeHeaders } from "../core/event/headers.ts";
+import { addPriorityHeader } from "../core/event/priority.ts";
 import { RESERVED_PREFIX } from "../core/event/topic.ts";
 import type { TypeAndId } from "../core/event/type_and_id.ts";
 import {
@@ -68,7 +69,8 @@ export interface SpokeOptions {
 }
 
 /** Options of {@linkcode Spoke.publish}. */
-export interface SpokePublishOptions extends Pick<PublishOptions, "headers" | "due" | "cron" | "timeZone" | "ttlMs"> {
+export interface SpokePublishOptions
+  extends Pick<PublishOptions, "headers" | "priority" | "due" | "cron" | "timeZone" | "ttlMs"> {
   /**
    * An idempotency key, with which the bus stores the event once. Without one, the bus recognizes only the retries of
    * this `Spoke`. `null` turns that off, too, so a reconnect may store the event twice.
@@ -381,7 +383,15 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
     options?: SpokePublishOptions,
   ): Promise<Published>;
   async publish(name: string | TypeAndId, payload?: unknown, options: SpokePublishOptions = {}): Promise<Published> {
-    checkOptions("publish", name, options, ["headers", "deduplicationId", "due", "cron", "timeZone", "ttlMs"]);
+    checkOptions("publish", name, options, [
+      "headers",
+      "priority",
+      "deduplicationId",
+      "due",
+      "cron",
+      "timeZone",
+      "ttlMs",
+    ]);
     return await this.#publish(name, payload, options);
   }
 
@@ -566,7 +576,7 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
 
   #publish(name: string | TypeAndId, payload: unknown, options: SpokePublishOptions): Promise<Published> {
     const { topic, json } = parsePublishArguments(name, [payload]);
-    const headers = normalizeHeaders(topic, options.headers);
+    const headers = normalizeHeaders(topic, addPriorityHeader(topic, options));
     const envelope = appendMembers(formatJsonEnvelope(topic, json), JSON.stringify({ headers }));
     return this.#client.events.publish(topic, envelope, options);
   }

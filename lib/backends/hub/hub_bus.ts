@@ -11,6 +11,7 @@ import { checkCapabilities } from "../../core/bus/publish/options.ts";
 import { BusEvent, createFallbackId } from "../../core/event/event.ts";
 import { normalizeHeaders } from "../../core/event/headers.ts";
 import { enforcePayloadLimit, validatePayload } from "../../core/event/payload.ts";
+import { addPriorityHeader } from "../../core/event/priority.ts";
 import { checkTopic } from "../../core/event/topic.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../core/work/work.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
@@ -37,6 +38,7 @@ const PROTOCOL_CAPABILITIES: Capabilities = {
   scheduling: true,
   expiry: true,
   work: true,
+  priority: true,
 };
 
 /**
@@ -176,7 +178,11 @@ export class HubBus extends AbstractBus {
     // The server refuses the options that its own bus cannot honour.
     checkCapabilities(topic, options, PROTOCOL_CAPABILITIES);
     const content = validatePayload(topic, payload);
-    const envelope = formatEnvelope({ topic, payload: content, headers: normalizeHeaders(topic, options.headers) });
+    const envelope = formatEnvelope({
+      topic,
+      payload: content,
+      headers: normalizeHeaders(topic, addPriorityHeader(topic, options)),
+    });
     return this.#connectPublisher().events.publish(topic, envelope, { ...options, series });
   }
 

@@ -48,6 +48,7 @@ const CAPABILITIES: Capabilities = {
   scheduling: true,
   expiry: true,
   work: true,
+  priority: true,
 };
 
 /** Options of a {@linkcode MemoryBus}. */

@@ -5,8 +5,9 @@
  * @module
  */
 import type { Backlog, QueuedEvent } from "../../core/bus/subscription/queued.ts";
-import type { BusEvent, EventHead } from "../../core/event/event.ts";
+import type { BusEvent } from "../../core/event/event.ts";
 import { findExpiry } from "../../core/event/expiry.ts";
+import { readPriority } from "../../core/event/priority.ts";
 import { FilterTree } from "../../core/filter/filter.ts";
 import { compileSelector } from "../../core/work/announcements.ts";
 import { BusError, SlowConsumerError } from "../../platform/errors/bus_error.ts";
@@ -39,6 +40,7 @@ export class MemoryHost implements GroupHost, JobStoreHost {
   readonly #groupsByFilter = new FilterTree<GroupEvents>();
   readonly #locks = new Set<string>();
   #database: GroupDatabase | undefined;
+  #hasHadUrgentEvent = false;
 
   /** @param backlog the events that the bus keeps */
   constructor(backlog: Backlog, publish: GroupHost["publish"]) {
@@ -49,6 +51,7 @@ export class MemoryHost implements GroupHost, JobStoreHost {
   /** Gives an event to the groups of its topic. */
   deliver(event: QueuedEvent<BusEvent>): void {
     if (this.#groups.size === 0) return;
+    this.#hasHadUrgentEvent ||= readPriority(event.content.headers) > 0;
     for (const group of this.#groupsByFilter.match(event.content.topic)) group.add(event);
   }
 
@@ -115,11 +118,19 @@ export class MemoryHost implements GroupHost, JobStoreHost {
     for (const filter of filters) this.#groupsByFilter.add(filter, events);
   }
 
-  readNextPage({ name, position }: GroupCursor): EventPage | undefined {
-    return this.#groups.get(name)?.readAfter(Number(position));
+  readNextPage({ name, position }: GroupCursor, limit = PAGE_SIZE): EventPage | undefined {
+    return this.#groups.get(name)?.readAfter(Number(position), limit);
   }
 
-  findBacklogEvent({ name }: GroupCursor, id: string): EventHead | undefined {
+  mayHaveUrgentEvents(): boolean {
+    return this.#hasHadUrgentEvent;
+  }
+
+  hasUrgentEvents({ name, position }: GroupCursor): boolean {
+    return (this.#groups.get(name)?.lastUrgentSequence ?? 0) > Number(position);
+  }
+
+  findBacklogEvent({ name }: GroupCursor, id: string): BacklogEvent | undefined {
     const event = this.read(name, id);
     return event && toBacklogEvent(event);
   }
@@ -164,6 +175,8 @@ export class MemoryHost implements GroupHost, JobStoreHost {
 class GroupEvents implements BudgetedQueue {
   readonly filters: readonly string[];
   bufferedBytes = 0;
+  /** The last event with a positive priority. */
+  lastUrgentSequence = 0;
   readonly #backlog: Backlog;
   readonly #isSelected: (topic: string) => boolean;
   readonly #deleteJobs: () => void;
@@ -187,20 +200,21 @@ class GroupEvents implements BudgetedQueue {
     if (!this.#isSelected(event.topic)) return;
     this.#byId.set(event.id, { sequence: ++this.#lastSequence, queued });
     this.#bySequence.set(this.#lastSequence, event);
+    if (readPriority(event.headers) > 0) this.lastUrgentSequence = this.#lastSequence;
     this.bufferedBytes += queued.bytes;
     this.#backlog.add(queued);
     this.#listener?.onEvents();
   }
 
-  readAfter(position: number): EventPage | undefined {
+  readAfter(position: number, limit: number): EventPage | undefined {
     if (position >= this.#lastSequence) return undefined;
     const sequences = Array.from(
-      { length: Math.min(PAGE_SIZE, this.#lastSequence - position) },
+      { length: Math.min(limit, this.#lastSequence - position) },
       (_, at) => position + 1 + at,
     );
     const events = sequences.flatMap((sequence) => this.#bySequence.get(sequence) ?? [])
       .map(toBacklogEvent);
-    return { events, removed: [], position: `${position + sequences.length}` };
+    return { events, removed: [], position: `${position + sequences.length}`, isLast: sequences.length < limit };
   }
 
   read(id: string): BusEvent | undefined {
@@ -247,5 +261,12 @@ class GroupEvents implements BudgetedQueue {
 
 function toBacklogEvent(event: BusEvent): BacklogEvent {
   const { id, time, topic, payload } = event;
-  return { id, time, topic, bytes: payload.length, expires: findExpiry(event) };
+  return {
+    id,
+    time,
+    topic,
+    bytes: payload.length,
+    expires: findExpiry(event),
+    priority: readPriority(event.headers) || undefined,
+  };
 }

@@ -212,6 +212,7 @@ export class NatsBus extends AbstractBus {
       expiry: false,
       sync: false,
       work: hasStream,
+      priority: false,
       select: true,
       missingStream: isMissing ? { address: this.#address.redacted, reason: noStream.explanation } : undefined,
     };

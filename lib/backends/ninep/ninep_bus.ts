@@ -35,6 +35,7 @@ const PROTOCOL_CAPABILITIES: Capabilities = {
   scheduling: true,
   expiry: true,
   publishedBy: true,
+  priority: true,
 };
 
 /**

@@ -9,6 +9,7 @@ import { DEDUPLICATION_WINDOW_SECONDS } from "../../core/bus/publish/options.ts"
 import type { ProducerSequence } from "../../core/bus/publish/producer.ts";
 import type { Recurrence } from "../../core/bus/publish/recurrence.ts";
 import type { EventParts } from "../../core/event/event.ts";
+import { readPriority } from "../../core/event/priority.ts";
 import { isRetained } from "../../core/event/retained.ts";
 import { encodeTopic } from "../../core/event/topic.ts";
 import type { Command, Outcome } from "../../platform/sqlite/group_commit.ts";
@@ -232,8 +233,18 @@ export class Batch {
   #addRow(event: NewEvent, key: string, stamp: number | null): void {
     const { topic, payload, headers } = event;
     const [seq, bytes, metadata] = [++this.#seq, payload.length, formatMetadata(event)];
-    const expires = findRowExpiry(DATABASE_ID_FORMAT, key, headers);
-    this.#rows.push({ seq, key, topic, bytes, isRetained: isRetained(headers), expires, stamp, metadata, payload });
+    this.#rows.push({
+      seq,
+      key,
+      topic,
+      bytes,
+      isRetained: isRetained(headers),
+      priority: readPriority(headers),
+      expires: findRowExpiry(DATABASE_ID_FORMAT, key, headers),
+      stamp,
+      metadata,
+      payload,
+    });
   }
 }
 

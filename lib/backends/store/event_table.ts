@@ -53,12 +53,14 @@ export const LOG_SCHEMA: readonly string[] = [
   "CREATE TABLE topics (id INTEGER PRIMARY KEY, name TEXT NOT NULL UNIQUE, events INTEGER NOT NULL, " +
   "bytes INTEGER NOT NULL, skewed INTEGER NOT NULL, future TEXT NOT NULL) STRICT",
   "CREATE TABLE log (seq INTEGER PRIMARY KEY, key TEXT NOT NULL, topic INTEGER NOT NULL, bytes INTEGER NOT NULL, " +
-  "retained INTEGER NOT NULL, removed INTEGER NOT NULL, late INTEGER NOT NULL, expires INTEGER, stamp INTEGER, " +
-  "metadata TEXT, payload BLOB) STRICT",
+  "retained INTEGER NOT NULL, removed INTEGER NOT NULL, late INTEGER NOT NULL, priority INTEGER, expires INTEGER, " +
+  "stamp INTEGER, metadata TEXT, payload BLOB) STRICT",
   "CREATE UNIQUE INDEX by_key ON log (key, removed)",
   "CREATE INDEX retained ON log (topic, key) WHERE retained AND removed = 0",
   "CREATE INDEX tombstones ON log (topic) WHERE removed > 0",
   "CREATE INDEX expiring ON log (expires) WHERE expires NOT NULL",
+  "CREATE INDEX urgent ON log (seq) WHERE priority > 0",
+  "CREATE INDEX urgent_by_topic ON log (topic) WHERE priority > 0",
   ...TOPIC_INDEX_SCHEMA,
 ];
 
@@ -78,9 +80,9 @@ export const MAX_INLINE_BYTES = 512;
 
 /** Rows in one INSERT statement. Batching halves the time per row. */
 const ROWS_PER_INSERT = 10;
-const VALUES_PER_ROW = 10;
-const INSERT_ONE = "INSERT OR FAIL INTO log VALUES (?, ?, ?, ?, ?, 0, ?, ?, ?, ?, ?)";
-const INSERT_MANY = INSERT_ONE + ", (?, ?, ?, ?, ?, 0, ?, ?, ?, ?, ?)".repeat(ROWS_PER_INSERT - 1);
+const VALUES_PER_ROW = 11;
+const INSERT_ONE = "INSERT OR FAIL INTO log VALUES (?, ?, ?, ?, ?, 0, ?, ?, ?, ?, ?, ?)";
+const INSERT_MANY = INSERT_ONE + ", (?, ?, ?, ?, ?, 0, ?, ?, ?, ?, ?, ?)".repeat(ROWS_PER_INSERT - 1);
 
 const COLUMNS =
   "seq, key, (SELECT name FROM topics WHERE topics.id = topic) AS name, bytes, retained, removed, expires";
@@ -150,10 +152,12 @@ export interface NewRow extends RowContent {
   readonly isRetained: boolean;
   /** When it expires, in milliseconds since 1970. */
   readonly expires?: number | null;
+  /** The priority of its jobs. */
+  readonly priority: number;
 }
 
 /** An event in the table, or its tombstone. */
-export interface Row extends Omit<NewRow, "topic"> {
+export interface Row extends Omit<NewRow, "topic" | "priority"> {
   /** Its id, which has been checked. */
   readonly id: string;
   /** `undefined` for the tombstone that stands for all topics. */
@@ -293,7 +297,8 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
       const { seq, key, bytes, isRetained, expires = null, stamp = null, metadata = null, payload = null } = row;
       const isLate = !isKeyAfter(key, maxKey);
       if (!isLate) maxKey = key;
-      values.push(seq, key, topics[at], bytes, Number(isRetained), Number(isLate), expires, stamp, metadata, payload);
+      values.push(seq, key, topics[at], bytes, Number(isRetained), Number(isLate));
+      values.push(row.priority, expires, stamp, metadata, payload);
       if (values.length === VALUES_PER_ROW * ROWS_PER_INSERT) this.database.run(INSERT_MANY, ...values.splice(0));
     }
     while (values.length > 0) this.database.run(INSERT_ONE, ...values.splice(0, VALUES_PER_ROW));
@@ -342,7 +347,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
       last,
     );
     this.database.run(
-      `UPDATE OR FAIL log SET removed = ?, expires = NULL, metadata = NULL, payload = NULL
+      `UPDATE OR FAIL log SET removed = ?, priority = 0, expires = NULL, metadata = NULL, payload = NULL
        WHERE seq IN (SELECT value FROM json_each(?))`,
       removalSeq,
       last,
@@ -363,7 +368,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     const [id] = topic === undefined ? [0] : this.#internTopics([topic]);
     this.database.run("DELETE FROM log INDEXED BY tombstones WHERE topic = ? AND removed > 0", id);
     // Any row may count as late.
-    this.database.run("INSERT INTO log VALUES (?1, ?2, ?3, 0, 0, ?1, true, NULL, NULL, NULL, NULL)", seq, key, id);
+    this.database.run("INSERT INTO log VALUES (?1, ?2, ?3, 0, 0, ?1, true, 0, NULL, NULL, NULL, NULL)", seq, key, id);
   }
 
   /** Whether too many topics have only a tombstone. It needs no transaction. */
@@ -433,6 +438,24 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
   /** Returns the rows after a number, in order of arrival. */
   readAfterSeq(seq: number, query: RowQuery): Row[] {
     return this.#queryRows(query, "afterSeq", seq);
+  }
+
+  /** Returns the priorities of some rows by their numbers, except those that are 0. */
+  readPriorities(seqs: readonly number[]): Map<number, number> {
+    const sql = "SELECT seq, priority FROM json_each(?) CROSS JOIN log ON seq = value WHERE priority != 0";
+    return new Map(this.database.allArrays<[number, number]>(sql, JSON.stringify(seqs)));
+  }
+
+  /** Returns the last number of an event that has a positive priority and may match. */
+  findLastUrgentSeq(filters: readonly string[]): number | undefined {
+    const select = "SELECT max(seq) FROM log INDEXED BY urgent WHERE priority > 0";
+    const [[last]] = this.database.allArrays<[number | null]>(select);
+    if (last === null) return undefined;
+    const topics = this.#findTopics(filters);
+    if (topics === undefined) return last;
+    const sql = `SELECT max((SELECT max(seq) FROM log INDEXED BY urgent_by_topic WHERE priority > 0 AND topic = value))
+      AS number FROM json_each(?)`;
+    return this.#queryNumber(sql, JSON.stringify(topics));
   }
 
   /** Returns the rows before a number, the last to arrive first. */

@@ -10,6 +10,7 @@ import type { Published, PublishOptions, SubscribeOptions } from "../../core/bus
 import type { Capabilities } from "../../core/bus/capabilities.ts";
 import type { GapError } from "../../core/event/errors.ts";
 import { compileFilters } from "../../core/filter/filter.ts";
+import type { WorkOrder } from "../../core/work/work.ts";
 
 /** The arguments of `publish`. */
 export interface Draft extends PublishOptions {
@@ -53,13 +54,15 @@ export class BusModel {
     return listCodes({
       invalid: [
         draft.deduplicationId === "",
+        !Number.isInteger(draft.priority ?? 0),
         draft.via?.some((identity) => !/^[0-9a-f]{32}$/.test(identity)),
         has("due") && has("time"),
         has("producer") && has("time", "deduplicationId", "due", "cron"),
         has("cron") ? has("time", "due") : has("timeZone"),
       ],
       unsupported: [
-        !can.headers && has("headers", "via", "time"),
+        !can.headers && has("headers", "via", "time", "priority"),
+        !can.priority && Boolean(draft.priority) && !has("time") && !draft.via?.length,
         !can.deduplication && has("deduplicationId") && !has("cron"),
         !can.delayedDeduplication && has("deduplicationId") && isDelayed(draft),
         !can.longDeduplication && draft.deduplicationWindow === "days",
@@ -120,10 +123,13 @@ export class BusModel {
     return equal.find(({ time }) => time === draft.time) ?? equal.find(({ id }) => id === answeredId);
   }
 
-  #schedule({ topic, payload, headers = {}, cron, timeZone, ttlMs, deduplicationId }: Draft, id: string): void {
+  #schedule(
+    { topic, payload, headers = {}, priority, ttlMs, cron, timeZone, deduplicationId }: Draft,
+    id: string,
+  ): void {
     const key = cron === undefined
       ? id
-      : JSON.stringify([topic, deduplicationId ?? [cron, timeZone, ttlMs, headers, payload]]);
+      : JSON.stringify([topic, deduplicationId ?? [cron, timeZone, headers, priority, ttlMs, payload]]);
     assert.equal(id, this.scheduled.get(key) ?? id, "a recurring event replaces itself");
     this.scheduled.set(key, id);
   }
@@ -294,12 +300,22 @@ export type Answer = "ack" | "retry" | "fail" | "release";
 
 type JobState = "waiting" | "dead" | "done";
 
-/** A work group. Each matching event is a job, and a worker gets any job that waits. */
+/** The rules by which a group chooses among its waiting jobs. */
+interface GroupRules {
+  readonly order: WorkOrder;
+  readonly hasPriorities: boolean;
+}
+
+/** A work group. Each matching event is a job. A worker gets one with the highest priority that the order allows. */
 export class GroupModel {
   readonly filters: readonly string[];
   readonly #jobs = new Map<ModelEvent, { state: JobState; failures: number }>();
+  /** The jobs that may be waiting for their backoff. */
+  readonly #retried = new Set<ModelEvent>();
+  readonly rules: GroupRules;
 
-  constructor(filters: readonly string[], stored: readonly ModelEvent[]) {
+  constructor(filters: readonly string[], stored: readonly ModelEvent[], rules: GroupRules) {
+    this.rules = rules;
     this.filters = filters;
     for (const event of stored) this.add(event);
   }
@@ -316,11 +332,31 @@ export class GroupModel {
   settle({ id, attempt }: { id: string; attempt: number }, answer: Answer, retries: number): ModelEvent {
     const [event, job] = [...this.#jobs].findLast(([event]) => event.id === id) ?? assert.fail(`${id} is not a job`);
     assert.deepEqual({ state: "waiting", failures: attempt - 1 }, job);
+    this.#checkTurn(event);
+    if (answer === "retry") this.#retried.add(event);
     if (answer === "retry") job.failures++;
     if (answer === "ack") job.state = "done";
     else if (answer === "fail" || job.failures > retries) job.state = "dead";
     return event;
   }
+
+  #checkTurn(event: ModelEvent): void {
+    const { order, hasPriorities } = this.rules;
+    const lanes = Map.groupBy(
+      this.list("waiting"),
+      ({ id, draft: { topic } }) => ({ none: id, topic, id: topic.replace(/.*:/, ":") })[order],
+    );
+    const unblocked = Array.from(lanes.values(), ([first]) => first);
+    assert(unblocked.includes(event), `${event.id} has overtaken a job of its ${order}`);
+    if (!hasPriorities) return;
+    const higher = unblocked.filter(({ draft }) => (draft.priority ?? 0) > (event.draft.priority ?? 0));
+    assert.deepEqual(higher.filter((other) => !this.#retried.has(other)), [], "the highest priority comes first");
+  }
+}
+
+/** Returns the headers that subscribers receive. */
+export function listHeaders({ headers, priority }: Draft): Draft["headers"] {
+  return priority === undefined ? headers : { ...headers, "job-priority": `${priority}` };
 }
 
 /** Whether an event matches one of the filters. An expired one matches none, so it is neither a job nor a gap. */

@@ -13,6 +13,7 @@ import {
   CursorModel,
   type Draft,
   GroupModel,
+  listHeaders,
   matches,
   type ModelEvent,
   type Query,
@@ -211,11 +212,18 @@ class Driver implements AsyncDisposable {
     await this.#compareRun(cursor.model, { ...cursor.query, until: query.until, cursor: cursor.store }, acks, toEnd);
   }
 
-  async #work({ name, filters, from, answers }: Steps["work"]): Promise<void> {
+  async #work({ name, filters, from, order, answers }: Steps["work"]): Promise<void> {
     const { capabilities, groups, stored } = this.#model;
-    const group = groups.get(name) ?? new GroupModel(filters, from === "start" ? stored : []);
+    // No capability names the orders, but each bus with priorities has them.
+    const rules = { order: capabilities.priority ? order : "none", hasPriorities: capabilities.priority };
+    const group = groups.get(name) ?? new GroupModel(filters, from === "start" ? stored : [], rules);
     const work = async () => {
-      await using jobs = this.#session.client.work(name, group.filters, { from, retries: RETRIES, backoffMs: [1, 1] });
+      await using jobs = this.#session.client.work(name, group.filters, {
+        from,
+        order: group.rules.order,
+        retries: RETRIES,
+        backoffMs: [1, 1],
+      });
       await jobs.ready;
       for (const answer of answers) {
         if (group.list("waiting").length === 0) break;
@@ -330,7 +338,8 @@ class Driver implements AsyncDisposable {
       return { id, time, originalTime, topic, payload: event.text(), headers, via, ttlHours };
     });
     const wanted = expected.map(({ id, time, draft }) => {
-      const { topic, payload, headers, via } = draft;
+      const { topic, payload, via } = draft;
+      const headers = listHeaders(draft);
       const originalTime = this.#model.capabilities.backdating ? undefined : draft.time;
       const ttlHours = draft.ttlMs && toHours(draft.ttlMs);
       return { id, time, originalTime, topic, payload, headers: omitEmpty(headers), via: omitEmpty(via), ttlHours };

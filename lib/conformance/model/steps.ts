@@ -1,9 +1,10 @@
 /** Generates the steps of a run. Each set of values is small, so that topics, times and ids often collide. */
+import type { WorkOrder } from "../../core/work/work.ts";
 import type { Answer, Draft } from "./bus_model.ts";
 import * as fc from "./fast_check.ts";
 
 /** The topics of all events. Each filter matches one at least. */
-export const TOPICS = ["a.x", "a.y", "order:1", "sensor"];
+export const TOPICS = ["a.x", "a.y", "order:1", "a.paid:1", "sensor"];
 
 /** The times of copies. */
 export const PAST_TIMES = [1, 2, 3].map((day) => `2020-01-0${day}T00:00:00.000000000Z`);
@@ -29,7 +30,7 @@ export interface Steps {
   follow: QueryPlan;
   /** Reads with a cursor. `acks` has an element for each event to take; with `toEnd`, the rest is acknowledged. */
   resume: { name: string; plan: QueryPlan; acks: boolean[]; toEnd: boolean };
-  work: { name: string; filters: readonly string[]; from: "start" | "now"; answers: Answer[] };
+  work: { name: string; filters: readonly string[]; from: "start" | "now"; order: WorkOrder; answers: Answer[] };
   prune: { keep: number; keepLatest: boolean };
   restart: null;
 }
@@ -48,6 +49,7 @@ function generateDraft(rarity: number): fc.Arbitrary<Draft> {
     topic: fc.constantFrom(...TOPICS),
     payload: fc.constantFrom("1", "", "é\n"),
     headers: pickRarely<Draft["headers"]>(2, { retain: "true" }, { retain: "true", a: "b" }, { a: "c" }, {}),
+    priority: pickRarely(3, -2, -1, 0, 1, 2, 100, 0.5),
     time: pickRarely(2, ...PAST_TIMES),
     via: pickRarely(6, ["0".repeat(32)], ["1".repeat(32), "2".repeat(32)], [], ["nowhere"]),
     deduplicationId: pickRarely(3, "i", "j", "k", "é /", ""),
@@ -70,6 +72,7 @@ function generateDraft(rarity: number): fc.Arbitrary<Draft> {
 
 const filters = fc.constantFrom([">"], ["*"], ["a.*"], ["order:*"], ["a.x", "sensor"], ["a.>", "*.x"], ["a.x", "a.x"]);
 const name = fc.constantFrom("one", "two");
+const order = fc.constantFrom<WorkOrder>("none", "topic", "id");
 const answers = fc.array(fc.constantFrom<Answer>("ack", "retry", "fail", "release"), { maxLength: 5 });
 const plan = fc.record<QueryPlan>({
   filters,
@@ -95,7 +98,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
     "resume",
     fc.record({ name, plan, acks: fc.array(fc.boolean(), { maxLength: 4 }), toEnd: fc.boolean() }),
   ),
-  weighStep(1, "work", fc.record({ name, filters, from: fc.constantFrom("start", "now"), answers })),
+  weighStep(1, "work", fc.record({ name, filters, from: fc.constantFrom("start", "now"), order, answers })),
   weighStep(2, "prune", fc.record({ keep: fc.nat(6), keepLatest: fc.boolean() })),
   weighStep(1, "restart", fc.constant(null)),
 );

@@ -158,6 +158,13 @@ export interface PublishOptions {
   /** Metadata of the payload, such as its `content-type`: {@linkcode BusEvent.headers}. */
   readonly headers?: EventHeaders;
   /**
+   * A work group runs its waiting jobs with the highest priority first: an integer from -100 to 100. It becomes the
+   * header `job-priority`. Unless it is 0 or the event is a copy, it needs the capability `priority`.
+   *
+   * @default {0}
+   */
+  readonly priority?: number;
+  /**
    * When the event was published first, if it is a copy from another bus: ISO 8601, UTC. A subscriber reads it as
    * `originalTime ?? time`; {@linkcode Capabilities.backdating} states which. It needs the capability `headers`.
    */

@@ -42,6 +42,8 @@ export interface Capabilities {
   readonly sync: boolean;
   /** Whether the bus has work groups for `work`. */
   readonly work: boolean;
+  /** Whether `publish` takes a `priority`. */
+  readonly priority: boolean;
   /** Whether `select` can change the filters of a running subscription. */
   readonly select: boolean;
   /** Present if a bus on NATS or Redis would store events, but has no stream. */
@@ -68,6 +70,7 @@ export const NO_CAPABILITIES: Capabilities = {
   expiry: false,
   sync: false,
   work: false,
+  priority: false,
   select: false,
 };
 
@@ -86,6 +89,7 @@ export const FILE_CAPABILITIES: Capabilities = {
   expiry: true,
   sync: true,
   work: true,
+  priority: true,
   select: false,
 };
 

@@ -112,7 +112,7 @@ export const OPTION_FIELDS: FieldTable<Required<Omit<WorkOptions, "signal" | "ad
   from: ["from", createEnumSyntax("start", "now")],
   retries: ["retries", createIntegerSyntax(0)],
   backoffMs: ["backoff", BACKOFF],
-  order: ["order", createEnumSyntax("none", "topic")],
+  order: ["order", createEnumSyntax("none", "topic", "id")],
   worker: ["worker", createStringSyntax(MAX_WORKER_NAME_LENGTH)],
   graceMs: ["grace", DURATION],
   sync: ["sync", BOOLEAN],

@@ -65,8 +65,8 @@ export interface WorkOptions extends GroupSettings {
    */
   readonly backoffMs?: readonly [first: number, longest: number];
   /**
-   * `"topic"`: the events of one topic are handled in their order, one at a time. This option is the same for all
-   * workers of a group.
+   * `"topic"`: the events of one topic are handled in their order, one at a time. `"id"`: so are all events
+   * that share the id of `type:id`. Order goes before priority. This option is the same for all workers of a group.
    *
    * @default {"none"}
    */
@@ -110,8 +110,8 @@ export interface WorkRequest {
   readonly options: WorkOptions;
 }
 
-/** Whether a group keeps the events of one topic in order. */
-export type WorkOrder = "none" | "topic";
+/** Whether a group keeps the events of one topic, or of one id, in order. */
+export type WorkOrder = "none" | "topic" | "id";
 
 /**
  * The jobs of one worker, to be read with `for await` or by calling `next()`. Several calls of `next()` may wait at
@@ -199,6 +199,8 @@ export interface JobStatus {
   readonly state: JobState;
   /** Number of attempts that have failed. */
   readonly failures: number;
+  /** Priority of its event, unless that is 0. */
+  readonly priority?: number;
   /** Name of the worker that has it, if it is running. */
   readonly worker?: string;
   /** Since when it has been running, dead, done or cancelled: ISO 8601, UTC. */

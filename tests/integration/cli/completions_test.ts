@@ -94,7 +94,7 @@ const OFFERS: Offers = [
   ["ollie 9p -a unix:socket read e", ["error", "event", "event.json"]],
   ["ollie 9p read -a unix:socket p", ["pub", "pub.json"]],
   ["ollie completions ", ["bash", "fish", "zsh"]],
-  ["ollie work --order ", ["none", "topic"]],
+  ["ollie work --order ", ["id", "none", "topic"]],
   ["ollie jobs ret", ["retry"]],
   ["ollie jobs list --state do", ["done"]],
   ["ollie jobs al", ["alpha"]],

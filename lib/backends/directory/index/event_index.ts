@@ -10,6 +10,7 @@
  * @module
  */
 import type { EventParts } from "../../../core/event/event.ts";
+import { readPriority } from "../../../core/event/priority.ts";
 import { isRetained } from "../../../core/event/retained.ts";
 import { ignoreNotFound } from "../../../platform/files/paths.ts";
 import { tryOrUndefined } from "../../../platform/runtime/errors.ts";
@@ -131,6 +132,7 @@ export class EventIndex extends EventTable<IndexDatabase> {
           bytes: info.size,
           isRetained: isRetained(headers),
           expires,
+          priority: readPriority(headers),
         });
       }
       this.insert(rows);

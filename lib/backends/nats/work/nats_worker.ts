@@ -87,10 +87,10 @@ function checkOptions(group: string, options: WorkOptions): void {
       "JetStream's max_ack_pending also counts retrying and dead jobs, which would stop the group",
     );
   }
-  if (options.order === "topic") {
+  if ((options.order ?? "none") !== "none") {
     throw new BusError(
       "unsupported",
-      `cannot work on the group ${group} in the order of topics: JetStream hands the events of one topic to several ` +
+      `cannot work on the group ${group} in the order of ${options.order}s: JetStream hands the events of one topic to several ` +
         "workers at a time; leave the order out, or use a directory",
     );
   }

@@ -32,6 +32,8 @@ export interface BacklogEvent extends EventHead {
   readonly bytes?: number;
   /** When it expires, in milliseconds since 1970. */
   readonly expires?: number | null;
+  /** `undefined` stands for 0. */
+  readonly priority?: number;
 }
 
 /** Some events after a position. Their topics may not match, and they may have become jobs before. */
@@ -41,6 +43,8 @@ export interface EventPage {
   readonly removed: readonly EventHead[];
   /** The position after both. */
   readonly position: string;
+  /** Whether no event followed when it was read. */
+  readonly isLast: boolean;
 }
 
 /** Receives notifications for the workers of one group. */
@@ -76,9 +80,13 @@ export interface GroupHost {
   /** Returns the first position of a new group. */
   createStartPosition(group: Omit<GroupCursor, "position">, from: "start" | "now"): string;
   /** Returns the next events of a group; `undefined` if there are none. */
-  readNextPage(group: GroupCursor): EventPage | undefined;
+  readNextPage(group: GroupCursor, limit?: number): EventPage | undefined;
+  /** Whether any event may have a positive priority. It saves most claims from reading their group. */
+  mayHaveUrgentEvents(): boolean;
+  /** Whether an event with a positive priority may come after the position of a group. */
+  hasUrgentEvents(group: GroupCursor): boolean;
   /** Returns an event, if it is stored and comes after the position of a group. */
-  findBacklogEvent(group: GroupCursor, id: string): EventHead | undefined;
+  findBacklogEvent(group: GroupCursor, id: string): BacklogEvent | undefined;
   /** Notifies a listener of a group's new events until the signal is aborted. */
   follow(group: GroupCursor, listener: GroupListener, signal: AbortSignal): void;
   /**

@@ -24,7 +24,7 @@ import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event
 import { waitAtMost } from "../../../platform/async/timers.ts";
 import { tryOrUndefined } from "../../../platform/runtime/errors.ts";
 import { formatEpochMs } from "../../../platform/time/clock.ts";
-import { type GroupHost, toGroupError } from "./group_host.ts";
+import { type BacklogEvent, type GroupHost, toGroupError } from "./group_host.ts";
 import { JobClient } from "./job_client.ts";
 import {
   countWorkers,
@@ -129,7 +129,7 @@ export class StoredGroups implements WorkGroups {
   }
 
   /** Returns the events that have not become jobs, or jobs with a number above `newest`, in pages. */
-  async *#readBacklog(client: JobClient, group: Group, newest?: number): AsyncGenerator<EventHead[]> {
+  async *#readBacklog(client: JobClient, group: Group, newest?: number): AsyncGenerator<BacklogEvent[]> {
     for (let { position } = group;;) {
       const page = this.#host.readNextPage({ ...group, position });
       if (page !== undefined) {
@@ -152,7 +152,9 @@ export class StoredGroups implements WorkGroups {
       if (states.includes("waiting")) {
         await this.#host.update();
         for await (const events of this.#readBacklog(client, group)) {
-          for (const { id, time, topic } of events) jobs.set(id, { id, time, topic, state: "waiting", failures: 0 });
+          for (const { id, time, topic, priority } of events) {
+            jobs.set(id, { id, time, topic, state: "waiting", failures: 0, ...priority ? { priority } : {} });
+          }
         }
       }
       for (const state of new Set(states.flatMap((state) => STORED_STATES[state]))) {
@@ -329,7 +331,7 @@ function findJob({ sql }: JobClient, name: string, id: string): ListedRow | unde
 
 async function* readPages(client: JobClient, name: string, state: StoredState): AsyncGenerator<ListedRow[]> {
   const sql =
-    `${SELECT_JOBS} WHERE name = ? AND state = ? AND (at, number) > (?, ?) ORDER BY at, number LIMIT ${PAGE_SIZE}`;
+    `${SELECT_JOBS} WHERE name = ? AND state = ? || '' AND (at, number) > (?, ?) ORDER BY at, number LIMIT ${PAGE_SIZE}`;
   for (let last = { at: Number.MIN_SAFE_INTEGER, number: 0 }; last !== undefined;) {
     const rows = client.sql.all<ListedRow>(sql, name, state, last.at, last.number);
     yield rows;

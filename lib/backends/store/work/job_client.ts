@@ -12,12 +12,15 @@ import { CommitQueue, type Outcome, type Transaction } from "../../../platform/s
 import { isLocked, isOutOfSpaceError, type Sqlite } from "../../../platform/sqlite/sqlite.ts";
 import { MAX_SKEW_MS } from "../../../platform/time/clock.ts";
 import type { GroupDatabase, GroupHost } from "./group_host.ts";
-import { type Backlog, findGroup, type Group, type JobStore } from "./job_store.ts";
+import { type Backlog, findGroup, type Group, type JobStore, toQueueRank } from "./job_store.ts";
 
 /** Time between two attempts of a transaction on a full disk, in milliseconds. */
 const RETRY_DELAY_MS = 500;
 
 const clients = new WeakMap<GroupDatabase, JobClient>();
+
+/** Number of events that become jobs at once while a group searches for higher priorities. It must outrun publishers. */
+const SEARCH_PAGE_SIZE = 4096;
 
 /** The groups of one bus. */
 export class JobClient {
@@ -69,11 +72,21 @@ export class JobClient {
     return group;
   }
 
-  /** Reads the next events of a group, unless it has enough waiting jobs for a claim. */
+  /** Reads the next events of a group, unless it has enough waiting jobs for a claim and no event outranks them. */
   readBacklog(name: string, demand: number): Backlog | undefined {
-    const sql = "SELECT 1 FROM jobs WHERE name = ? AND state = 'waiting' LIMIT 1 OFFSET ? - 1";
-    const group = this.sql.get(sql, name, demand) === undefined ? this.findGroup(name) : undefined;
-    return group && { after: group.position, page: this.#host.readNextPage(group) };
+    const sql = "SELECT at FROM jobs WHERE name = ? AND state = 'waiting' ORDER BY at LIMIT 1 OFFSET ? - 1";
+    const lastNeeded = this.sql.get<{ at: number }>(sql, name, demand);
+    const hasEnough = lastNeeded !== undefined && lastNeeded.at <= toQueueRank(0);
+    if (hasEnough && !this.#host.mayHaveUrgentEvents()) return undefined;
+    const group = this.findGroup(name);
+    if (group === undefined) return undefined;
+    const isUrgent = this.#host.hasUrgentEvents(group);
+    if (hasEnough && !isUrgent) return undefined;
+    const isSearching = isUrgent || lastNeeded !== undefined;
+    const page = this.#host.readNextPage(group, isSearching ? SEARCH_PAGE_SIZE : undefined);
+    if (!isUrgent || page === undefined) return { after: group.position, page };
+    const isBeyond = !page.isLast && this.#host.hasUrgentEvents({ ...group, position: page.position });
+    return { after: group.position, page, lastUrgent: isBeyond ? "beyond" : "within" };
   }
 
   /** Whether only a new event could give a claim anything to do. */

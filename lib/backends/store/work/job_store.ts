@@ -3,7 +3,8 @@
  *
  * The bus is the queue. When no job of a group is waiting, a worker makes jobs of the next page of events, and moves
  * the group's position in the same transaction. So no process leads the others, and any of them may be killed at any
- * time.
+ * time. Events also become jobs while one of them may outrank the waiting jobs. They do so in their order, which
+ * the lanes need.
  *
  * ```
  * event → (blocked →) waiting → running → done ─────────────────→ forgotten
@@ -15,7 +16,9 @@
  * @module
  */
 import type { EventHead } from "../../../core/event/event.ts";
+import { MAX_PRIORITY } from "../../../core/event/priority.ts";
 import { decodeTopic, encodeTopic } from "../../../core/event/topic.ts";
+import { topicToTypeAndId } from "../../../core/event/type_and_id.ts";
 import { compileSelector, createAnnouncement } from "../../../core/work/announcements.ts";
 import {
   checkGroupFilters,
@@ -71,13 +74,16 @@ export const JOB_SCHEMA: readonly string[] = [
   `CREATE TABLE leases (worker INTEGER PRIMARY KEY REFERENCES workers ON DELETE CASCADE, secret TEXT NOT NULL,
     duration INTEGER NOT NULL, expires INTEGER NOT NULL) STRICT`,
   "CREATE INDEX by_expiry ON leases (expires)",
-  // `at` is when a retrying job is due, and since when another one has had its state. It is 0 before the first attempt.
-  // In a group that keeps the order, `lane` is the topic of a job that has not ended.
+  // `at` is when a retrying job is due, and since when another one has had its state. For a waiting or blocked
+  // job, it is the result of `toQueueRank`.
+  // In a group that keeps the order, `lane` is the topic or the id of a job that has not ended.
   `CREATE TABLE jobs (number INTEGER PRIMARY KEY AUTOINCREMENT, ${GROUP_COLUMN}, id TEXT NOT NULL, time TEXT NOT NULL,
     topic TEXT NOT NULL, state TEXT NOT NULL, lane TEXT, at INTEGER NOT NULL DEFAULT 0, worker INTEGER,
     attempts INTEGER NOT NULL DEFAULT 0, failures INTEGER NOT NULL DEFAULT 0, reason TEXT NOT NULL DEFAULT '',
-    bytes INTEGER, expires INTEGER, UNIQUE (name, id)) STRICT`,
+    bytes INTEGER, expires INTEGER, priority INTEGER NOT NULL DEFAULT 0, UNIQUE (name, id)) STRICT`,
   "CREATE INDEX by_state ON jobs (name, state, at)",
+  // Compare `state` with `? || ''`. For a bare parameter, this index makes SQLite compile the statement for each call.
+  "CREATE INDEX retries ON jobs (name, priority, at) WHERE state = 'retrying'",
   "CREATE INDEX by_lane ON jobs (name, lane) WHERE lane NOT NULL",
   `CREATE INDEX expiring_jobs ON jobs (name, expires) WHERE ${MAY_EXPIRE}`,
   // A running attempt has a row only once it has output.
@@ -92,9 +98,13 @@ export const JOB_SCHEMA: readonly string[] = [
   "CREATE TABLE outbox (id TEXT NOT NULL UNIQUE, topic TEXT NOT NULL, payload TEXT NOT NULL) STRICT",
 ];
 
-const JOB_MEMBERS = "number name id time topic state lane at worker attempts failures reason bytes expires".split(" ");
-const LIST_FIRST_JOBS = `SELECT json_object(${JOB_MEMBERS.map((name) => `'${name}', ${name}`)}) AS json FROM jobs
-  WHERE name = ? AND state = ? AND at <= ? ORDER BY at, number LIMIT ? + 0`;
+const JOB_MEMBERS = "number name id time topic state lane at worker attempts failures reason bytes expires priority"
+  .split(" ");
+const SELECT_JSON = `SELECT json_object(${JOB_MEMBERS.map((name) => `'${name}', ${name}`)}) AS json FROM jobs`;
+const LIST_FIRST_JOBS = `${SELECT_JSON} WHERE name = ? AND state = ? || '' ORDER BY at, number LIMIT ? + 0`;
+const RETRIES = "INDEXED BY retries WHERE name = ? AND state = 'retrying'";
+const LIST_DUE_RETRIES = `${SELECT_JSON} ${RETRIES} AND priority = ? AND at <= ? ORDER BY at, number LIMIT ? + 0`;
+const FIND_RETRY_PRIORITY = `SELECT max(priority) AS number FROM jobs ${RETRIES} AND priority < ?`;
 
 /** Number of attempts that a job remembers. */
 const MAX_STORED_ATTEMPTS = 25;
@@ -140,7 +150,7 @@ export interface GroupMember {
 /** A row of the table of workers. */
 type WorkerRow = { number: number; name: string; options: string };
 
-/** A state in the table. A `blocked` job waits for another one of its topic, and a `cancelling` one still runs. */
+/** A state in the table. A `blocked` job waits for another one of its lane, and a `cancelling` one still runs. */
 export type StoredState = JobState | "blocked" | "cancelling";
 
 /** A row of the table of jobs. */
@@ -158,6 +168,7 @@ export interface JobRow extends EventHead {
   readonly bytes: number | null;
   /** When its event expires. */
   readonly expires: number | null;
+  readonly priority: number;
 }
 
 /** Why a worker gets no job: the group is empty until an event arrives, or its jobs must wait. */
@@ -171,10 +182,30 @@ type TakeResult = { readonly type: "job"; readonly job: JobRow } | NoJob;
 
 /** The jobs from which one claim chooses. It must begin each job that it takes from them. */
 interface Candidates {
-  waiting: Iterator<JobRow, undefined>;
-  readonly dueRetries: Iterator<JobRow, undefined>;
+  waiting: JobQueue;
+  readonly dueRetries: JobQueue;
   /** Adds waiting jobs. Returns whether there may be any. */
   enqueue(group: Group): boolean;
+  /** The group's position once all its events are jobs, if the claim has brought the last of them. */
+  readonly endPosition: string | undefined;
+}
+
+/** Jobs in order, which are read only when they are needed. */
+class JobQueue {
+  readonly #jobs: Iterator<JobRow, undefined>;
+  #first: IteratorResult<JobRow, undefined> | undefined;
+
+  constructor(jobs: Iterator<JobRow, undefined>) {
+    this.#jobs = jobs;
+  }
+
+  get first(): JobRow | undefined {
+    return (this.#first ??= this.#jobs.next()).value;
+  }
+
+  dropFirst(): void {
+    this.#first = undefined;
+  }
 }
 
 /** A worker's request to join a group. */
@@ -197,6 +228,8 @@ export interface Backlog {
   readonly after: string;
   /** `undefined` if there were none. */
   readonly page: EventPage | undefined;
+  /** Where the last event with a positive priority is, relative to the page. */
+  readonly lastUrgent?: "within" | "beyond";
 }
 
 /** The jobs that a worker wants. */
@@ -223,7 +256,7 @@ export type OperatorAction = "retry" | "drop" | "cancel";
 export interface JobSelection {
   readonly ids: readonly string[];
   /** Those of their events that have yet to become jobs. */
-  readonly backlog: readonly EventHead[];
+  readonly backlog: readonly BacklogEvent[];
   /** Whether to skip a job that is not dead. Another operator may have retried it meanwhile. */
   readonly isDeadOnly: boolean;
 }
@@ -436,28 +469,35 @@ export class JobStore {
 
   #addJobs(group: Group, events: readonly BacklogEvent[]): void {
     const lanes = new Set<string>();
-    const rows = selectNewEvents(this.#sql, group, events).map(({ id, time, topic: decoded, bytes, expires }) => {
+    const rows = selectNewEvents(this.#sql, group, events).map((event) => {
+      const { id, time, topic: decoded, bytes, expires, priority = 0 } = event;
       const topic = encodeTopic(decoded);
-      const { state, lane } = lanes.has(topic)
-        ? { state: "blocked", lane: topic }
-        : this.#chooseQueueState(group, topic);
+      const { state, lane } = this.#chooseQueueState(group, topic, lanes);
       if (lane !== null) lanes.add(lane);
-      return [id, time, topic, state, lane, bytes, expires];
+      return [id, time, topic, state, lane, bytes, expires, priority, toQueueRank(priority)];
     });
     this.#sql.run(
-      `INSERT INTO jobs (name, id, time, topic, state, lane, bytes, expires)
-       SELECT ?, value ->> 0, value ->> 1, value ->> 2, value ->> 3, value ->> 4, value ->> 5, value ->> 6
-       FROM json_each(?)`,
+      `INSERT INTO jobs (name, id, time, topic, state, lane, bytes, expires, priority, at)
+       SELECT ?, value ->> 0, value ->> 1, value ->> 2, value ->> 3, value ->> 4, value ->> 5, value ->> 6,
+         value ->> 7, value ->> 8 FROM json_each(?)`,
       group.name,
       JSON.stringify(rows),
     );
   }
 
   /** Returns the state and the lane with which a job enters the queue. */
-  #chooseQueueState({ name, order }: Group, topic: string): Pick<JobRow, "state" | "lane"> {
+  #chooseQueueState(
+    { name, order }: Group,
+    topic: string,
+    busyLanes?: ReadonlySet<string>,
+  ): Pick<JobRow, "state" | "lane"> {
     if (order === "none") return { state: "waiting", lane: null };
-    const isBusy = this.#sql.get("SELECT 1 FROM jobs WHERE name = ? AND lane = ?", name, topic) !== undefined;
-    return { state: isBusy ? "blocked" : "waiting", lane: topic };
+    const parts = order === "id" ? topicToTypeAndId(topic) : undefined;
+    // No encoded topic has a slash, so an id never shares the lane of a topic.
+    const lane = parts?.id ? `/${topic.slice(parts.type.length)}` : topic;
+    const isBusy = busyLanes?.has(lane) ||
+      this.#sql.get("SELECT 1 FROM jobs WHERE name = ? AND lane = ?", name, lane) !== undefined;
+    return { state: isBusy ? "blocked" : "waiting", lane };
   }
 
   // Attempts.
@@ -466,12 +506,22 @@ export class JobStore {
   claim(name: string, demands: readonly Demand[], backlog: Backlog | undefined): Claim {
     this.#expireJobs(name);
     const claim: Claim = { jobs: [] };
+    // On a full disk, the jobs of a long backlog would take the space that the running ones need.
+    if (backlog?.lastUrgent !== undefined && !this.#host.isLowOnSpace()) {
+      const group = this.#getGroup(name);
+      this.#enqueueNextPage(group, backlog, claim);
+      if (backlog.lastUrgent === "beyond" || backlog.after !== group.position) {
+        return { ...claim, noJob: { type: "wait", until: this.#now } };
+      }
+    }
     const pageSize = Math.min(MAX_PREFETCH_JOBS, demands.reduce((sum, { jobs, prefetch }) => sum + jobs + prefetch, 0));
+    const queueWaiting = () => new JobQueue(this.#takeJobs(LIST_FIRST_JOBS, [name, "waiting"], pageSize));
     const candidates: Candidates = {
-      waiting: this.#takeJobs(name, "waiting", MAX_TIME, pageSize),
-      dueRetries: this.#takeJobs(name, "retrying", this.#now, pageSize),
+      waiting: queueWaiting(),
+      dueRetries: new JobQueue(this.#takeDueRetries(name, pageSize)),
+      endPosition: backlog?.page?.isLast ? backlog.page.position : undefined,
       enqueue: (group) => {
-        candidates.waiting = this.#takeJobs(name, "waiting", MAX_TIME, pageSize);
+        if (backlog?.after === group.position && backlog.page !== undefined) candidates.waiting = queueWaiting();
         return this.#enqueueNextPage(group, backlog, claim);
       },
     };
@@ -508,6 +558,7 @@ export class JobStore {
     const next = this.#chooseNextJob(group, candidates);
     if (next.type !== "job") return next;
     const { job } = next;
+    candidates[job.state === "waiting" ? "waiting" : "dueRetries"].dropFirst();
     if (rate) {
       this.#sql.run("INSERT INTO starts VALUES (?, ?, ?)", name, lastStartNumber + 1, this.#now);
       this.#sql.run("DELETE FROM starts WHERE name = ? AND number <= ?", name, lastStartNumber + 1 - rate.jobs);
@@ -521,31 +572,43 @@ export class JobStore {
     return { type: "job", job: { ...job, state: "running", at: this.#now, worker, attempts } };
   }
 
-  /** Chooses the next job. New jobs and retries alternate, so that neither starves the others. */
+  /** Chooses the next job. Within a priority, new jobs and retries alternate, so that neither starves the others. */
   #chooseNextJob(group: Group, candidates: Candidates): TakeResult {
-    const takeDueRetry = () => candidates.dueRetries.next().value;
     const prefersRetry = this.#groupsPreferringRetry.delete(group.name);
     if (!prefersRetry) this.#groupsPreferringRetry.add(group.name);
-    const job = (prefersRetry ? takeDueRetry() : undefined) ?? candidates.waiting.next().value;
-    if (job !== undefined) return { type: "job", job };
-    // On a full disk, more blocked jobs would take the space that the others need.
-    const mayEnqueue = !this.#host.isLowOnSpace() || this.#findFirstJob(group, "blocked") === undefined;
+    const job = findBestJob(candidates, prefersRetry);
+    // The events that have yet to become jobs may have the priority 0.
+    if (job !== undefined && (job.state === "waiting" || prefersRetry ? job.priority >= 0 : job.priority > 0)) {
+      return { type: "job", job };
+    }
+    // On a full disk, more jobs that cannot begin would take the space that the others need.
+    const mayEnqueue = !this.#host.isLowOnSpace() ||
+      (candidates.waiting.first ?? this.#findFirstJob(group, "blocked")) === undefined;
     const hasEnqueued = mayEnqueue && candidates.enqueue(group);
-    const fallback = (hasEnqueued ? candidates.waiting.next().value : undefined) ?? takeDueRetry();
-    if (fallback !== undefined) return { type: "job", job: fallback };
+    const best = findBestJob(candidates, prefersRetry);
+    const mayHaveEvents = hasEnqueued && this.#getGroup(group.name).position !== candidates.endPosition;
+    if (best !== undefined && (best.priority >= 0 || !mayHaveEvents)) return { type: "job", job: best };
     const until = hasEnqueued ? this.#now : this.#findFirstJob(group, "retrying")?.at;
     return until === undefined && mayEnqueue ? { type: "empty" } : { type: "wait", until: until ?? Infinity };
   }
 
   #findFirstJob({ name }: Group, state: StoredState): JobRow | undefined {
-    return this.#takeJobs(name, state, MAX_TIME, 1).next().value;
+    return this.#takeJobs(LIST_FIRST_JOBS, [name, state], 1).next().value;
   }
 
-  /** Yields the jobs with a state, in order. Each must have left that state before the next one is taken. */
-  *#takeJobs(name: string, state: StoredState, until: number, pageSize: number): Generator<JobRow, undefined> {
+  /** Visits one priority after the other, since a single query would read all retries that are not due. */
+  *#takeDueRetries(name: string, pageSize: number): Generator<JobRow, undefined> {
+    let priority: number | undefined = MAX_PRIORITY + 1;
+    while ((priority = this.#queryNumber(FIND_RETRY_PRIORITY, name, priority)) !== undefined) {
+      yield* this.#takeJobs(LIST_DUE_RETRIES, [name, priority, this.#now], pageSize);
+    }
+  }
+
+  /** Yields the jobs of a query, in order. Each must have left its state before the next one is taken. */
+  *#takeJobs(query: string, values: (string | number)[], pageSize: number): Generator<JobRow, undefined> {
     for (;;) {
       // An object from SQLite is slow to make, to copy, and to send to another thread.
-      const rows = this.#sql.all<{ json: string }>(LIST_FIRST_JOBS, name, state, until, pageSize);
+      const rows = this.#sql.all<{ json: string }>(query, ...values, pageSize);
       for (const { json } of rows) yield JSON.parse(json);
       if (rows.length < pageSize) return;
     }
@@ -636,7 +699,7 @@ export class JobStore {
     if (count > this.#getHistoryLimit(name) / 10) this.#trimHistory(name);
   }
 
-  /** Lets the next job of a topic begin, once one that has left its lane has had the time to stop. */
+  /** Lets the next job of a lane begin, once one that has left its lane has had the time to stop. */
   #unblockLane({ name, lane, state }: JobRow, graceMs = 0): void {
     if (lane === null || state === "blocked") return;
     const sql = "SELECT * FROM jobs WHERE name = ? AND lane = ? ORDER BY number LIMIT 1";
@@ -682,7 +745,7 @@ export class JobStore {
     const queueState = isEnded
       ? this.#chooseQueueState(this.#getGroup(job.name), job.topic)
       : { state: "waiting" as const };
-    this.#updateJob({ ...job, ...queueState, at: 0, failures: 0, reason: "" });
+    this.#updateJob({ ...job, ...queueState, at: toQueueRank(job.priority), failures: 0, reason: "" });
     return true;
   }
 
@@ -713,7 +776,7 @@ export class JobStore {
     this.#endedSinceTrim.delete(name);
     const historyLimit = this.#getHistoryLimit(name);
     const olderJobsSql =
-      "SELECT number FROM jobs WHERE name = ? AND state = ? ORDER BY at DESC, number DESC LIMIT ? + 0 OFFSET ? + 0";
+      "SELECT number FROM jobs WHERE name = ? AND state = ? || '' ORDER BY at DESC, number DESC LIMIT ? + 0 OFFSET ? + 0";
     // A step takes a bounded time and disk space, also when the history has just been shortened.
     const batchSize = this.#host.isLowOnSpace() ? SWEEP_BATCH_SIZE : 1000 + Math.ceil(historyLimit / 10);
     for (const state of ["done", "cancelled"]) {
@@ -819,6 +882,16 @@ export function hasFinished(sql: Sqlite, name: string, id: string): boolean {
   return sql.get(query, name, id, name, id) !== undefined;
 }
 
+/** Returns the column `at` of a waiting job. So the index `by_state` has the highest priority first. */
+export function toQueueRank(priority: number): number {
+  return 0 - priority;
+}
+
+function findBestJob({ waiting, dueRetries }: Candidates, prefersRetry: boolean): JobRow | undefined {
+  const [preferred, other] = prefersRetry ? [dueRetries.first, waiting.first] : [waiting.first, dueRetries.first];
+  return other !== undefined && other.priority > (preferred?.priority ?? -Infinity) ? other : preferred;
+}
+
 function toMember({ number, options }: WorkerRow): GroupMember {
   return { number, options: JSON.parse(options) };
 }
@@ -836,7 +909,7 @@ export function toPublicState({ state, failures, at }: Pick<JobRow, "state" | "f
 
 /** Returns a job as an operator sees it, without the name of its worker. */
 export function toJobStatus(job: JobRow): JobStatus {
-  const { id, time, topic, failures, at, reason } = job;
+  const { id, time, topic, failures, priority, at, reason } = job;
   const state = toPublicState(job);
   return {
     id,
@@ -844,6 +917,7 @@ export function toJobStatus(job: JobRow): JobStatus {
     topic: decodeTopic(topic),
     state,
     failures,
+    ...priority ? { priority } : {},
     ...state === "retrying" ? { due: formatEpochMs(Math.max(at, Date.now())) } : {},
     ...state === "retrying" || state === "waiting" ? {} : { since: formatEpochMs(at) },
     ...reason === "" ? {} : { reason },

@@ -51,7 +51,7 @@ export abstract class TableHost {
     return this.queryTable((table) => GroupPosition.formatInitial(table, since)) ?? since ?? "-";
   }
 
-  readNextPage({ filters, position: text }: GroupCursor): EventPage | undefined {
+  readNextPage({ filters, position: text }: GroupCursor, limit = ROWS_PER_PAGE): EventPage | undefined {
     return this.queryTable((table) => {
       const position = new GroupPosition(table, text);
       const { seq, selection } = position.offset;
@@ -61,25 +61,49 @@ export abstract class TableHost {
         filters,
         upTo: head.seq,
         removedAfter: selection?.upTo ?? 0,
-        limit: ROWS_PER_PAGE,
+        limit,
       });
       if (rows.length === 0) return undefined;
+      const priorities = table.readPriorities(rows.map(({ seq }) => seq));
       const page = { events: new Array<BacklogEvent>(), removed: new Array<BacklogEvent>() };
       for (const { id, seq, removed, bytes, expires, topic = this.#ids.parseTopic?.(id) ?? "" } of rows) {
         if (position.excludes(id, seq) || hasPassed(expires)) continue;
-        page[removed > 0 ? "removed" : "events"].push({ id, time: this.#ids.parseTime(id), topic, bytes, expires });
+        page[removed > 0 ? "removed" : "events"].push({
+          id,
+          time: this.#ids.parseTime(id),
+          topic,
+          bytes,
+          expires,
+          priority: priorities.get(seq),
+        });
       }
       return {
         ...page,
-        position: position.formatWithOffset({ ...head, seq: rows[ROWS_PER_PAGE - 1]?.seq ?? head.seq, selection }),
+        isLast: rows.length < limit,
+        position: position.formatWithOffset({ ...head, seq: rows[limit - 1]?.seq ?? head.seq, selection }),
       };
     });
+  }
+
+  mayHaveUrgentEvents(): boolean {
+    return this.queryTable((table) => table.findLastUrgentSeq([">"])) !== undefined;
+  }
+
+  hasUrgentEvents({ filters, position }: GroupCursor): boolean {
+    return this.queryTable((table) => {
+      // The first search is the cheaper one, and usually finds nothing ahead.
+      const last = table.findLastUrgentSeq([">"]);
+      if (last === undefined) return false;
+      const { seq } = new GroupPosition(table, position).offset;
+      return last > seq && (table.findLastUrgentSeq(filters) ?? 0) > seq;
+    }) ?? false;
   }
 
   findBacklogEvent({ position }: GroupCursor, id: string): BacklogEvent | undefined {
     const event = this.findHead(id);
     if (!event || this.queryTable((table) => new GroupPosition(table, position).hasPassed(id))) return undefined;
-    return { ...event, expires: this.queryTable((table) => table.find(id))?.expires };
+    const [priority] = this.queryTable((table) => table.readPriorities([table.findSeq(id) ?? 0]).values()) ?? [];
+    return { ...event, priority, expires: this.queryTable((table) => table.find(id))?.expires };
   }
 
   follow({ filters }: GroupCursor, { onEvents, onError }: GroupListener, signal: AbortSignal): void {

@@ -74,7 +74,9 @@ export function formatJobTable(jobs: readonly JobStatus[], now: number, isTermin
     ];
   });
   if (!isTerminal) return formatTsv(rows);
-  return formatAlignedTable(JOB_COLUMNS, rows);
+  if (!jobs.some(({ priority }) => priority)) return formatAlignedTable(JOB_COLUMNS, rows);
+  const prioritized = rows.map((row, at) => [`${jobs[at].priority ?? 0}`, ...row]);
+  return formatAlignedTable({ PRIORITY: "number", ...JOB_COLUMNS }, prioritized);
 }
 
 /** A job that the user has looked up. */
@@ -94,9 +96,9 @@ export function formatJobJson({ group, job, payload }: JobWithPayload): Uint8Arr
 
 /** Formats a job for people: a paragraph for the job, and one for each attempt. */
 export function describeJob({ group, job, payload }: JobWithPayload): string {
-  const { id, time, topic, state, failures, worker, since, due, reason } = job;
+  const { id, time, topic, state, priority, failures, worker, since, due, reason } = job;
   const attempts = lacksAttempts(job) ? "(not kept: NATS keeps none, a directory only recent ones)" : undefined;
-  const facts = { id, group, time, topic, state, failures, worker, since, due, reason };
+  const facts = { id, group, time, topic, state, priority, failures, worker, since, due, reason };
   const head = formatFields({ ...facts, payload: formatPayload(payload), attempts });
   return [head, ...job.attempts.map(describeAttempt)].join("\n");
 }

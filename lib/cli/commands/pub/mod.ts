@@ -47,6 +47,7 @@ const options = {
     help: "add a header, such as content-type=image/png; repeat it for several",
   },
   retain: { short: "r", help: "keep the event as the state of its topic; new MQTT subscribers receive it" },
+  priority: { value: "N", help: "run its job before those with a lower N; from -100 to 100 (default: 0)" },
   id: {
     value: "KEY",
     help: "publish once, even if repeated with the same KEY; a bus that stores events remembers KEY for two minutes, " +
@@ -121,7 +122,8 @@ export async function run(args: readonly string[]): Promise<number> {
     throw new UsageError("--cron takes one argument; put the expression in quotes, as in --cron '0 3 * * *'");
   }
   checkConflicts(values, operands);
-  const explicit = values.retain ? [...values.header, `${RETAIN_HEADER}=true`] : values.header;
+  const explicit = values.retain ? [...values.header, `${RETAIN_HEADER}=true`] : [...values.header];
+  if (values.priority !== undefined) explicit.push(await formatPriorityHeader(values.priority));
   // The trace of this process would not be that of a recurring event.
   const headers = values.json ? undefined : parseHeaders(explicit, values.cron === undefined);
   const address = parseTargetAddress("ollie pub", operands, values);
@@ -235,7 +237,9 @@ export function parseTargetAddress(
 
 /** Refuses options that contradict each other. */
 function checkConflicts(
-  { topic, data, lines, json, id, header, retain, in: delay, at, cron, tz, ttl }: OptionValues<typeof options>,
+  { topic, data, lines, json, id, header, retain, priority, in: delay, at, cron, tz, ttl }: OptionValues<
+    typeof options
+  >,
   operands: readonly string[],
 ): void {
   if (data !== undefined && (lines || json)) {
@@ -256,6 +260,9 @@ function checkConflicts(
   }
   if (cron !== undefined && json) throw new UsageError('--cron does not go with --json: each line can have its "cron"');
   if (ttl !== undefined && json) throw new UsageError('--ttl does not go with --json: each line can have its "ttl"');
+  if (json && priority !== undefined) {
+    throw new UsageError('--priority does not go with --json: each line can have its "priority"');
+  }
   if (json && (header.length > 0 || retain)) {
     throw new UsageError(`${retain ? "--retain" : "--header"} does not go with --json: each line has its "headers"`);
   }
@@ -297,6 +304,12 @@ async function loadTiming(topic: string, values: OptionValues<typeof options>): 
     locateModule(new URL("./due_time.ts", import.meta.url))
   );
   return await parseTiming(topic, values);
+}
+
+async function formatPriorityHeader(text: string): Promise<string> {
+  const { parsePriority, PRIORITY_HEADER, PRIORITY_RANGE } = await (await loadOptional()).loadPriority();
+  if (parsePriority(text) !== undefined) return `${PRIORITY_HEADER}=${text}`;
+  throw new UsageError(`--priority takes ${PRIORITY_RANGE}, not ${JSON.stringify(text)}`);
 }
 
 function loadOptional(): Promise<typeof import("./optional.ts")> {

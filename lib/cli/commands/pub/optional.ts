@@ -17,3 +17,8 @@ export async function openDatabase(address: string, sync: boolean): Promise<Publ
   const { createSinglePublisher } = await import("../../../backends/sqlite/single_publisher.ts");
   return createSinglePublisher(parseDatabasePath(address), sync);
 }
+
+/** Loads the parser of `--priority`. */
+export function loadPriority(): Promise<typeof import("../../../core/event/priority.ts")> {
+  return import("../../../core/event/priority.ts");
+}

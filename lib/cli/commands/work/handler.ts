@@ -27,8 +27,8 @@ export const HANDLER_OPTIONS = {
   "dead-on": { value: "STATUS", many: true, help: "do not try again after this exit status" },
   order: {
     value: "ORDER",
-    suggestions: ["none", "topic"],
-    help: "topic: handle one event of each topic at a time; in order",
+    suggestions: ["none", "topic", "id"],
+    help: "topic or id: handle one event of each at a time; in order. An id is that of TYPE:ID",
   },
   rate: { value: "N/PERIOD", help: "limit the attempts of the whole group, such as 10/m; also 5/30s, or none" },
   limit: { value: "N", help: "let the whole group run N jobs at a time; or none" },

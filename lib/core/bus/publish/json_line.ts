@@ -11,6 +11,7 @@ import { parseDuration } from "../../../platform/time/duration.ts";
 import { normalizeTime, parseDue } from "../../../platform/time/parse.ts";
 import type { EventHeaders } from "../../event/event.ts";
 import { isHeaders } from "../../event/headers.ts";
+import { addPriorityHeader, isPriority, PRIORITY_RANGE } from "../../event/priority.ts";
 import { jsonToPayload } from "../../event/readable_payload.ts";
 import { type EventContent, markText } from "../../event/text_mark.ts";
 import type { PublishOptions } from "../bus.ts";
@@ -58,7 +59,9 @@ export function parseEventLine(line: string): EventLine {
   if (deduplication_id !== undefined && !isDeduplicationId(deduplication_id)) {
     throw new EventLineError(`deduplication_id takes a text of 1 to ${MAX_DEDUPLICATION_CHARACTERS} characters`);
   }
-  const content = extractLineContent(line, members, headers);
+  const { priority } = members;
+  if (priority !== undefined && !isPriority(priority)) throw new EventLineError(`priority takes ${PRIORITY_RANGE}`);
+  const content = extractLineContent(line, members, addPriorityHeader(topic, { headers, priority }));
   return {
     topic,
     payload: content.payload,

@@ -8,6 +8,7 @@ import { formatTime, systemClock } from "../../../platform/time/clock.ts";
 import { normalizeTime } from "../../../platform/time/parse.ts";
 import { MAX_TTL_MS, setTtl } from "../../event/expiry.ts";
 import { normalizeHeaders } from "../../event/headers.ts";
+import { addPriorityHeader, readPriority } from "../../event/priority.ts";
 import type { PublishOptions } from "../bus.ts";
 import type { Capabilities } from "../capabilities.ts";
 import { isVia, MAX_HOPS } from "../identity.ts";
@@ -33,7 +34,7 @@ export function normalizePublishOptions(topic: string, options: PublishOptions):
   if (ttlMs !== undefined && !(typeof ttlMs === "number" && ttlMs >= 0 && ttlMs <= MAX_TTL_MS)) {
     refuseOption(topic, `its time to live takes 0 to ${MAX_TTL_MS} ms`);
   }
-  const headers = setTtl(options.headers, ttlMs);
+  const headers = setTtl(addPriorityHeader(topic, options), ttlMs);
   if ((headers ?? time ?? due ?? via) === undefined) return options;
   if (via?.length && !isVia(via)) refuseOption(topic, `"via" takes the identities of ${MAX_HOPS} buses at most`);
   const originalTime = time === undefined ? undefined : normalizeTime(time);
@@ -136,6 +137,10 @@ export function checkCapabilities(topic: string, options: PublishOptions, capabi
   }
   if (!capabilities.expiry && options.ttlMs !== undefined) {
     refuse("expiry", "leave out the time to live, or use a directory or a database");
+  }
+  // A copy keeps its header, since it may be on its way to a bus that has priorities.
+  if (!capabilities.priority && (options.priority ?? readPriority(headers)) !== 0 && (via ?? time) === undefined) {
+    refuse("priorities", "leave out the priority, or use a directory or a database");
   }
   if (!capabilities.sync && sync) {
     refuse("control over syncs to disk", 'leave out "sync", or use a directory or a database');

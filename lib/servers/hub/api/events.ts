@@ -6,6 +6,7 @@
 import type { AuthoredEvent } from "../../../core/bus/delayed.ts";
 import { isDeduplicationId, MAX_DEDUPLICATION_CHARACTERS } from "../../../core/bus/publish/options.ts";
 import { PAYLOAD_ENCODINGS } from "../../../core/event/json.ts";
+import { MAX_PRIORITY, parsePriority, PRIORITY_RANGE } from "../../../core/event/priority.ts";
 import { checkTopic } from "../../../core/event/topic.ts";
 import { ERROR_CODES } from "../../../platform/errors/error_code.ts";
 import { parseDuration } from "../../../platform/time/duration.ts";
@@ -168,6 +169,8 @@ export const BUS_ERRORS = {
 
 const KEY_EXPECTED = `1 to ${MAX_DEDUPLICATION_CHARACTERS} characters; send a text that no other event has`;
 
+const PRIORITY_DESCRIPTION = `Work groups run the highest priority first: ${PRIORITY_RANGE}. The default is 0.`;
+
 /** `POST /pub/TOPIC`. */
 export const PUBLISH = {
   operationId: "publish",
@@ -199,6 +202,10 @@ export const PUBLISH = {
         parse: (text) => parseDuration(text)?.milliseconds,
       }),
       "Lets the event expire after a duration such as `30s`, counted from its publication.",
+    ),
+    priority: describeOptional(
+      createParsedParameter({ expected: PRIORITY_RANGE, parse: parsePriority }),
+      PRIORITY_DESCRIPTION,
     ),
   }),
   headers: v.object({
@@ -242,6 +249,15 @@ export const BATCH_LINE = v.pipe(
       "The `Idempotency-Key` of this event.",
     ),
     ...PUBLISH.query.entries,
+    priority: describeOptional(
+      v.pipe(
+        v.number(PRIORITY_RANGE),
+        v.integer(PRIORITY_RANGE),
+        v.minValue(-MAX_PRIORITY, PRIORITY_RANGE),
+        v.maxValue(MAX_PRIORITY, PRIORITY_RANGE),
+      ),
+      PRIORITY_DESCRIPTION,
+    ),
     id: IGNORED,
     time: IGNORED,
     original_time: IGNORED,

@@ -51,8 +51,8 @@ import * as v from "./valibot.ts";
 export const MAX_IDS = 100_000;
 
 const ORDER = describe(
-  createEnumParameter(["none", "topic"]),
-  "`topic` runs the jobs of a topic in order, one at a time.",
+  createEnumParameter(["none", "topic", "id"]),
+  "`topic` runs the jobs of a topic in order, one at a time. `id` does so for all that share the id of `type:id`.",
 );
 
 /** A work group in a response. */
@@ -86,6 +86,7 @@ export const JOB = defineModel(
     ...EVENT_HEAD,
     state: describe(v.picklist(JOB_STATES), "A `dead` job waits for an operator."),
     failures: describe(COUNT, "Number of attempts that have failed."),
+    priority: describeOptional(v.pipe(v.number(), v.integer()), "Its priority, unless that is 0."),
     worker: describeOptional(v.string(), "Name of the worker that runs it."),
     since: describeOptional(TIME, "Since when it has been running, dead, done or cancelled."),
     due: describeOptional(TIME, "When the next attempt may begin."),

@@ -10,6 +10,7 @@ import { limitDeduplication } from "../../../core/bus/publish/options.ts";
 import { loadCronSchedule, resolveRecurrence } from "../../../core/bus/publish/recurrence.ts";
 import type { EventHeaders } from "../../../core/event/event.ts";
 import { normalizeHeaders } from "../../../core/event/headers.ts";
+import { addPriorityHeader } from "../../../core/event/priority.ts";
 import { markText, TEXT_MARK } from "../../../core/event/text_mark.ts";
 import { checkTopic, TopicError } from "../../../core/event/topic.ts";
 import { tryDecodeUtf8 } from "../../../platform/encoding/bytes.ts";
@@ -60,7 +61,8 @@ export async function readPublishRequest(
   options: ReadPublishOptions,
 ): Promise<PublishRequest> {
   const initialAccess = await options.getCurrentAccess();
-  const { params, query: { due, cron, tz, ttl }, headers: { "Idempotency-Key": idempotencyKey } } = parseInput();
+  const { params, query, headers: { "Idempotency-Key": idempotencyKey } } = parseInput();
+  const { due, cron, tz, ttl, priority } = query;
   // Refuse at once a topic that no signature would allow.
   if (params !== undefined) checkMayPublish(initialAccess, params.topic, true);
   const contentType = request.headers.get("content-type") ?? "";
@@ -94,7 +96,7 @@ export async function readPublishRequest(
     throw new HttpError(400, "cannot repeat a webhook: each delivery is published once; remove cron=");
   }
   const marked = contentType === TEXT_MARK ? markText(tryDecodeUtf8(body), headers) : headers;
-  const validHeaders = normalizeHeaders(resolvedTopic, marked);
+  const validHeaders = normalizeHeaders(resolvedTopic, addPriorityHeader(resolvedTopic, { headers: marked, priority }));
   const requested = { headers: validHeaders, ...deduplication, ...recurrence, due, ttlMs: ttl };
   // The sender of a webhook cannot leave out its id.
   const supported = isWebhook ? limitDeduplication(requested, options.capabilities) : requested;

@@ -13,6 +13,7 @@ import { EVENT_OVERHEAD_BYTES } from "../../../core/bus/subscription/subscriptio
 import { normalizeHeaders } from "../../../core/event/headers.ts";
 import { encodeTerminalSafeJson } from "../../../core/event/json.ts";
 import { toPayloadBytes } from "../../../core/event/payload.ts";
+import { addPriorityHeader } from "../../../core/event/priority.ts";
 import { checkTopic } from "../../../core/event/topic.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
 import { tryDecodeUtf8 } from "../../../platform/encoding/bytes.ts";
@@ -48,7 +49,7 @@ export interface BatchOptions extends ReadPublishOptions {
 }
 
 /** The options that a line inherits from its request. */
-type LineDefaults = Pick<BatchLine, "headers" | "deduplication_id" | "due" | "cron" | "tz" | "ttl">;
+type LineDefaults = Pick<BatchLine, "headers" | "deduplication_id" | "due" | "cron" | "tz" | "ttl" | "priority">;
 
 type BatchLine = v.InferOutput<typeof BATCH_LINE>;
 
@@ -146,7 +147,10 @@ async function readLine(line: string, defaults: LineDefaults, options: BatchOpti
     const access = await options.getCurrentAccess();
     checkMayPublish(access, topic);
     checkMaySchedule(access, topic, { due, cron });
-    const declared = normalizeHeaders(topic, { ...defaults.headers, ...members.headers });
+    const declared = normalizeHeaders(topic, {
+      ...addPriorityHeader(topic, defaults),
+      ...addPriorityHeader(topic, members),
+    });
     const { payload: content, headers } = extractLineContent(line, members, declared);
     const payload = toPayloadBytes(topic, content);
     if (payload.length > options.maxBytes) throw createTooLargeError(options.maxBytes);
@@ -174,7 +178,7 @@ function formatIssue(issue: v.GenericIssue): string {
   if (name === null) return 'it is not an object; write {"topic": ..., "payload": ...}';
   if (issue.input === undefined) return `${name} is missing`;
   if (issue.expected === "never") {
-    return `${name} is unknown; the options are headers, deduplication_id, due, cron, tz, ttl`;
+    return `${name} is unknown; the options are headers, deduplication_id, due, cron, tz, ttl, priority`;
   }
   return `${name} takes ${issue.type === "string" ? "a text" : issue.message}`;
 }

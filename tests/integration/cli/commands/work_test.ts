@@ -307,7 +307,7 @@ Deno.test("ollie work refuses a wrong command line and creates nothing", async (
     [["-g", "g", "-e", "a..b", bus, "--", "true"], 'the filter "a..b" has an empty segment'],
     [["-g", "g", "--dead-on", "256", bus, "--", "true"], "--dead-on takes an exit status up to 255, not 256"],
     [["-g", "g", "--backoff", "5m..1s", bus, "--", "true"], "--backoff takes the shorter time first"],
-    [["-g", "g", "--order", "topics", bus, "--", "true"], "--order takes none or topic"],
+    [["-g", "g", "--order", "topics", bus, "--", "true"], "--order takes none or topic or id"],
     [["-g", "g", "--rate", "10", bus, "--", "true"], "--rate takes a rate such as 10/s, 10/m or 5/30s, or none"],
     [["-g", "g", "--no-sync", "ws://127.0.0.1:1", "--", "true"], "--no-sync needs a directory"],
     [["-g", "g", "mem:", "--", "true"], "cannot use mem: here: it is a bus within one process"],

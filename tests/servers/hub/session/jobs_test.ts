@@ -185,7 +185,7 @@ Deno.test("a wrong request for work is refused with the reason", async () => {
       [{ group: "g", jobs: 1.5 }, '"jobs" takes a whole number from 0 to 1000, not "1.5"'],
       [{ group: "g", jobs: 1001 }, '"jobs" takes a whole number from 0 to 1000, not "1001"'],
       [{ group: "g", backoff: [1] }, '"backoff" takes a string, a number or a boolean'],
-      [{ group: "g", order: "id" }, '"order" takes none or topic, not "id"'],
+      [{ group: "g", order: "time" }, '"order" takes none or topic or id, not "time"'],
       [{ group: "g", limit: 0 }, '"limit" takes a whole number from 1, or none, not "0"'],
       [{ group: "g", history: -1 }, '"history" takes a whole number from 0, not "-1"'],
       [{ group: "g", rate: 10 }, /^"rate" takes a rate such as/],

@@ -1,0 +1,53 @@
+/** Priorities: each way to set one, and backlogs of many pages. */
+import assert from "node:assert/strict";
+import { takeJob } from "../../../../lib/conformance/support/reading.ts";
+import { Spoke } from "../../../../lib/spoke/mod.ts";
+import { MemoryBus } from "../../../../mod.ts";
+import { ServedDirectory } from "../../../servers/hub/served_directory.ts";
+import { ollie } from "../../../support/ollie.ts";
+
+Deno.test("each interface sets a priority, which the header priority does not", async () => {
+  await using served = await ServedDirectory.start();
+  await using spoke = new Spoke(served.url.replace("http", "ws"));
+  const { bus } = served;
+  const post = async (path: string, body = "", headers = {}) => {
+    const response = await fetch(served.url + path, { method: "POST", body, headers });
+    await response.body?.cancel();
+    return response.status;
+  };
+  const ndjson = { "content-type": "application/x-ndjson" };
+  await ollie(["pub", "--priority", "-1", "-d", "", served.path, "flag"]);
+  await post("/pub/plain", "", { priority: "9", "ollie-header-priority": "9" });
+  await post("/pub/query?priority=1");
+  await post("/pub?priority=2", '{"topic":"batch","payload":1}\n{"topic":"line","payload":1,"priority":3}', ndjson);
+  await ollie(["pub", "--json", served.path], { stdin: '{"topic":"json","payload":1,"priority":4}' });
+  await spoke.publish("spoke", 1, { priority: 5 });
+
+  assert.equal(await post("/pub/a?priority=101"), 400);
+  assert.equal(await post("/pub", '{"topic":"a","payload":1,"priority":0.5}', ndjson), 400);
+  assert.match(
+    (await ollie(["pub", "--priority", "high", "-d", "", served.path])).stderr,
+    /--priority takes an integer/,
+  );
+
+  await using jobs = bus.work("g");
+  await jobs.ready;
+  assert.match((await ollie(["jobs", "show", "--state", "waiting", "-g", "g", served.path])).stdout, /^priority +-1$/m);
+  for (const topic of ["spoke", "json", "line", "batch", "query", "plain", "flag"]) {
+    assert.equal((await takeJob(jobs)).topic, topic);
+  }
+});
+
+for (const priority of [0, -1]) {
+  Deno.test(`one claim takes the highest priorities from behind 9,000 jobs of priority ${priority}`, async () => {
+    await using bus = new MemoryBus();
+    await using jobs = bus.work("g");
+    await jobs.ready;
+    await bus.publish("first", "");
+    await takeJob(jobs);
+    for (let at = 0; at < 9000; at++) await bus.publish("bulk", `${at}`, { priority });
+    await bus.publish("urgent", "last", { priority: priority + 1 });
+    const taken = await Promise.all([takeJob(jobs), takeJob(jobs), takeJob(jobs)]);
+    assert.deepEqual(taken.map((job) => job.text()), ["last", "0", "1"]);
+  });
+}
