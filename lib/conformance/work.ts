@@ -146,6 +146,8 @@ export function testWork(backend: Backend): void {
     assert.deepEqual(found.map((job) => job?.state), states);
     const payloads = await Promise.all(ids.map((id) => bus.groups.payload("g", id)));
     assert.deepEqual(payloads.map((payload) => new TextDecoder().decode(payload)), states);
+    const listed = await Array.fromAsync(bus.groups.payloads("g", await bus.groups.jobs("g")));
+    assert.deepEqual(listed.map(([, payload]) => new TextDecoder().decode(payload)), states);
     const unknown = await Promise.all([other.id, "no id"].map((id) => bus.groups.job("g", id)));
     assert.deepEqual(unknown, [undefined, undefined]);
     const [{ jobs: counts, paused }] = await bus.groups.list();

@@ -6,7 +6,7 @@
  */
 import { useEffect, useState } from "preact/hooks";
 import { errorMessage } from "../platform/runtime/errors.ts";
-import { isConnected } from "./state.ts";
+import { isConnected, SEARCH_DEBOUNCE_MS } from "./state.ts";
 
 /** Minimum time between two requests, as a multiple of the time that the hub took to count its jobs or clients. */
 const MIN_POLL_INTERVAL_FACTOR = 20;
@@ -18,6 +18,16 @@ const RETRY_DELAY_MS = 2000;
 export interface PollResult<Value> {
   readonly value?: Value;
   readonly error?: string;
+}
+
+/** Returns a text once the user has stopped typing it. A search is too much work for the hub to do at each key. */
+export function useDebounced(text: string): string {
+  const [settled, setSettled] = useState(text);
+  useEffect(() => {
+    const timer = setTimeout(() => setSettled(text), SEARCH_DEBOUNCE_MS);
+    return () => clearTimeout(timer);
+  }, [text]);
+  return settled;
 }
 
 /**

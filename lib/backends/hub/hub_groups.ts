@@ -22,6 +22,9 @@ import type { Transport } from "./transport.ts";
 /** Number of ids in a request. A hub limits the size of its body. */
 const MAX_IDS_PER_REQUEST = 1000;
 
+/** A job in a hub's list. It has a part of its payload if the request has `search`. */
+export type ListedJob = JobStatus & { readonly preview?: string };
+
 /** The work groups of one hub. */
 export class HubGroups implements WorkGroups {
   readonly #api: HubApi;
@@ -38,13 +41,8 @@ export class HubGroups implements WorkGroups {
     return await this.#api.requestJson("GET", `${formatGroupPath(group)}/workers`);
   }
 
-  /** Lists up to `limit` jobs in some states, the newest first. */
-  listNewestJobs(group: string, states: readonly JobState[], limit: number): Promise<readonly JobStatus[]> {
-    return this.jobs(group, states, { order: "newest", limit: String(limit) });
-  }
-
   /** @param query further parameters of the request */
-  async jobs(group: string, states?: readonly JobState[], query?: Record<string, string>): Promise<JobStatus[]> {
+  async jobs(group: string, states?: readonly JobState[], query?: Record<string, string>): Promise<ListedJob[]> {
     if (states?.length === 0) return [];
     const parameters = new URLSearchParams(query);
     for (const state of states ?? []) parameters.append("state", state);
@@ -58,6 +56,10 @@ export class HubGroups implements WorkGroups {
 
   async payload(group: string, id: string): Promise<Uint8Array | undefined> {
     return (await this.#fetchJobPart(group, "payload", id))?.bytes;
+  }
+
+  async *payloads(group: string, jobs: readonly JobStatus[]): AsyncIterable<[JobStatus, Uint8Array | undefined]> {
+    for (const job of jobs) yield [job, await this.payload(group, job.id)];
   }
 
   async settle(group: string, lease: JobLease, action: LeaseAction): Promise<SettleResult> {

@@ -280,6 +280,14 @@ export interface WorkGroups {
    */
   payload(group: string, id: string): Promise<Uint8Array | undefined>;
   /**
+   * Reads the payloads of many jobs in their order, without looking each job up again.
+   *
+   * @param jobs jobs that {@linkcode jobs} has returned for this group
+   * @returns each job with its payload, which is `undefined` if the event is removed or unreadable
+   * @throws {BusError} If there is no such group.
+   */
+  payloads(group: string, jobs: readonly JobStatus[]): AsyncIterable<[JobStatus, Uint8Array | undefined]>;
+  /**
    * Performs an action on a job under a lease. The result is `lost` if the lease has ended, or has never existed.
    *
    * @param lease the lease, from any process

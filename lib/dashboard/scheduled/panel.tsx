@@ -4,12 +4,12 @@
  * @module
  */
 import { useSignal } from "@preact/signals";
-import { useEffect, useLayoutEffect, useState } from "preact/hooks";
+import { useLayoutEffect, useState } from "preact/hooks";
 import type { DelayedPageQuery, DelayedSummary } from "../../protocols/hub/delayed_page.ts";
 import { toSingleLine } from "../events/payload.ts";
 import { formatCount, formatFullTime, formatRelativeTime, formatSize } from "../format.ts";
-import { usePoll } from "../poll.ts";
-import { connection, currentTime, SEARCH_DEBOUNCE_MS } from "../state.ts";
+import { useDebounced, usePoll } from "../poll.ts";
+import { connection, currentTime } from "../state.ts";
 import { Button, NO_AUTOCORRECT, Panel, RadioGroup, TruncatedName } from "../widgets/controls.tsx";
 import { Scroller } from "../widgets/scroller.tsx";
 import { EventDialog } from "./event_dialog.tsx";
@@ -24,12 +24,7 @@ const PAGE_SIZE = 25;
 export function Scheduled() {
   const kind = useSignal<DelayedPageQuery["kind"]>("all");
   const [typedText, setTypedText] = useState("");
-  const [topic, setTopic] = useState("");
-  useEffect(() => {
-    // The hub lists all events for each request, so not every key may cause one.
-    const timer = setTimeout(() => setTopic(typedText.trim()), SEARCH_DEBOUNCE_MS);
-    return () => clearTimeout(timer);
-  }, [typedText]);
+  const topic = useDebounced(typedText.trim());
   const [offset, setOffset] = useState(0);
   const [openEvent, setOpenEvent] = useState<DelayedSummary>();
   const { value: page, error } = usePoll(

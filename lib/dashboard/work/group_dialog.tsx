@@ -6,12 +6,15 @@
  */
 import { useSignal } from "@preact/signals";
 import { useLayoutEffect, useState } from "preact/hooks";
+import type { ListedJob } from "../../backends/hub/hub_groups.ts";
 import { formatGroupLimits, RECENT_STATES } from "../../core/work/format.ts";
-import type { GroupStatus, JobState, JobStatus } from "../../core/work/work.ts";
+import { type GroupStatus, JOB_STATES, type JobState } from "../../core/work/work.ts";
+import { MAX_SEARCH_TERM_LENGTH } from "../../protocols/hub/envelope.ts";
+import { toSingleLine } from "../events/payload.ts";
 import { formatCount, formatEventTime, pluralize } from "../format.ts";
-import { usePoll } from "../poll.ts";
+import { useDebounced, usePoll } from "../poll.ts";
 import { connection } from "../state.ts";
-import { Button, Dialog, RadioGroup, TruncatedName } from "../widgets/controls.tsx";
+import { Button, Dialog, NO_AUTOCORRECT, RadioGroup, TruncatedName } from "../widgets/controls.tsx";
 import { Scroller } from "../widgets/scroller.tsx";
 import { actionCount, changeJobs, type OperatorAction, togglePause } from "./actions.ts";
 import { Job } from "./job.tsx";
@@ -23,7 +26,7 @@ const MAX_JOBS = 100;
 /** Time between two requests for the jobs, in milliseconds. */
 const POLL_INTERVAL_MS = 1000;
 
-/** A state of jobs. The recent ones are all that are not waiting. */
+/** A state of jobs. The recent ones are all that are not waiting; a search covers those, too. */
 type StateFilter = JobState | "recent";
 
 /** The dialog. */
@@ -31,6 +34,8 @@ export function GroupDialog({ group, onClose }: { group: GroupStatus; onClose():
   const { name, filters, workers, paused, jobs } = group;
   const state = useSignal<StateFilter>("recent");
   const [outcome, setOutcome] = useState("");
+  const [typedText, setTypedText] = useState("");
+  const search = useDebounced(typedText.trim());
   const applyAction = async (action: OperatorAction, ids?: readonly string[]) => {
     // The button is about to be removed, and the focus would be lost with it.
     document.getElementById("jobs-scroller")?.focus();
@@ -38,7 +43,7 @@ export function GroupDialog({ group, onClose }: { group: GroupStatus; onClose():
   };
   const formatLabel = (label: string, count: number) => count === 0 ? label : `${label} ${formatCount(count)}`;
   const states: [StateFilter, string][] = [
-    ["recent", "Recent"],
+    ["recent", search === "" ? "Recent" : "All"],
     ["waiting", formatLabel("Waiting", jobs.waiting)],
     ["running", formatLabel("Running", jobs.running)],
     ["retrying", formatLabel("Retrying", jobs.retrying)],
@@ -60,15 +65,32 @@ export function GroupDialog({ group, onClose }: { group: GroupStatus; onClose():
       <Workers group={name} />
       <div class="bar">
         <RadioGroup id="job-states" legend="State of the jobs" options={states} selected={state} />
+        <input
+          {...NO_AUTOCORRECT}
+          id="job-search"
+          type="text"
+          aria-label="Search jobs"
+          placeholder="Search topics and payloads"
+          maxlength={MAX_SEARCH_TERM_LENGTH}
+          value={typedText}
+          onInput={({ currentTarget }) => setTypedText(currentTarget.value)}
+        />
         <span id="group-note" class="note" role="status">{outcome}</span>
-        {state.value === "dead" && jobs.dead > 0 && (
+        {/* Beside a search, "all" would seem to mean its results. */}
+        {state.value === "dead" && search === "" && jobs.dead > 0 && (
           <span class="tools">
             <Button onClick={() => applyAction("retry")}>Retry all</Button>
             <Button onClick={() => applyAction("drop")}>Drop all</Button>
           </span>
         )}
       </div>
-      <JobList key={state.value} group={name} state={state.value} onChange={applyAction} />
+      <JobList
+        key={`${state.value} ${search}`}
+        search={search}
+        group={name}
+        state={state.value}
+        onChange={applyAction}
+      />
     </Dialog>
   );
 }
@@ -76,13 +98,14 @@ export function GroupDialog({ group, onClose }: { group: GroupStatus; onClose():
 interface JobListProps {
   readonly group: string;
   readonly state: StateFilter;
+  readonly search: string;
   onChange(action: OperatorAction, ids: readonly string[]): Promise<void>;
 }
 
 /** The list of jobs, and beside it the chosen one: at first the newest. */
-function JobList({ group, state, onChange }: JobListProps) {
-  const fetchJobs = () =>
-    connection.groups.listNewestJobs(group, state === "recent" ? RECENT_STATES : [state], MAX_JOBS);
+function JobList({ group, state, search, onChange }: JobListProps) {
+  const states = state !== "recent" ? [state] : search === "" ? RECENT_STATES : JOB_STATES;
+  const fetchJobs = () => connection.groups.jobs(group, states, { order: "newest", limit: String(MAX_JOBS), search });
   const { value: jobs, error } = usePoll(fetchJobs, () => POLL_INTERVAL_MS, [actionCount.value]);
   const [selectedId, setSelectedId] = useState<string>();
   useLayoutEffect(() => setSelectedId((id) => id ?? jobs?.at(0)?.id), [jobs]);
@@ -90,7 +113,9 @@ function JobList({ group, state, onChange }: JobListProps) {
     await onChange(action, [id]);
     if (action === "drop") setSelectedId(undefined);
   };
-  const truncationNote = jobs?.length === MAX_JOBS && `These are the newest ${MAX_JOBS}. “ollie jobs list” has all.`;
+  const emptyNote = search === "" ? `No ${state} jobs.` : "No job matches.";
+  const truncationNote = jobs?.length === MAX_JOBS && `These are the newest ${MAX_JOBS}. A search finds the others.`;
+  const note = jobs === undefined ? search && "Searching…" : jobs.length === 0 ? emptyNote : truncationNote;
   return (
     <div class="panes">
       <Scroller id="jobs" label="Jobs, newest first. Arrow keys walk through them, Enter shows one.">
@@ -104,7 +129,7 @@ function JobList({ group, state, onChange }: JobListProps) {
             />
           ))}
         </ol>
-        <p id="jobs-note" class="empty">{error ?? (jobs?.length === 0 ? `No ${state} jobs.` : truncationNote)}</p>
+        <p id="jobs-note" class="empty" role="status">{error ?? note}</p>
       </Scroller>
       <div id="job" tabindex={0} role="region" aria-label="The chosen job">
         {selectedId && (
@@ -120,8 +145,8 @@ function JobList({ group, state, onChange }: JobListProps) {
   );
 }
 
-function Row({ job, isSelected, onSelect }: { job: JobStatus; isSelected: boolean; onSelect(id: string): void }) {
-  const { id, time, topic, state, failures, reason = "" } = job;
+function Row({ job, isSelected, onSelect }: { job: ListedJob; isSelected: boolean; onSelect(id: string): void }) {
+  const { id, time, topic, state, failures, reason = "", preview } = job;
   const failureSummary = [failures > 0 && pluralize(failures, "failure"), ...reason.split("\n")].filter(Boolean)
     .join(": ");
   return (
@@ -130,6 +155,7 @@ function Row({ job, isSelected, onSelect }: { job: JobStatus; isSelected: boolea
         <b class="state" data-status={state}>{state}</b>
         <TruncatedName class="topic code" name={topic} />
         <span class="time code">{formatEventTime(time)}</span>
+        {preview && <span class="payload code cut">{toSingleLine(preview.replace(/\s+/g, " "))}</span>}
         <span class="note cut">{failureSummary}</span>
       </Button>
     </li>

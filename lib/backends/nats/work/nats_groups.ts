@@ -108,6 +108,11 @@ export class NatsGroups implements WorkGroups {
     return await findJob(group, id) && (await readEvent(group, id))?.payload;
   }
 
+  async *payloads(name: string, jobs: readonly JobStatus[]): AsyncIterable<[JobStatus, Uint8Array | undefined]> {
+    const group = await this.#findGroup(name);
+    for (const job of jobs) yield [job, (await readEvent(group, job.id))?.payload];
+  }
+
   async settle(name: string, lease: JobLease, action: LeaseAction): Promise<SettleResult> {
     const group = await this.#findGroup(name);
     const { records } = group;

@@ -202,6 +202,11 @@ export class StoredGroups implements WorkGroups {
     return await this.job(name, id) && this.#host.read(name, id)?.payload;
   }
 
+  async *payloads(name: string, jobs: readonly JobStatus[]): AsyncIterable<[JobStatus, Uint8Array | undefined]> {
+    await this.#withGroup(name, () => Promise.resolve());
+    for (const job of jobs) yield [job, tryOrUndefined(() => this.#host.read(name, job.id))?.payload];
+  }
+
   settle(name: string, lease: JobLease, action: LeaseAction): Promise<SettleResult> {
     return this.#withGroup(name, async (client) => {
       const sync = !isLeasedWithoutSync(client, name, lease.id);

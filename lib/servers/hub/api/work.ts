@@ -17,6 +17,7 @@ import {
   OPEN_JOB_STATES,
   type WorkerStatus,
 } from "../../../core/work/work.ts";
+import { MAX_SEARCH_TERM_LENGTH } from "../../../protocols/hub/envelope.ts";
 import {
   BODY_ERRORS,
   BUS_ERRORS,
@@ -91,7 +92,8 @@ export const JOB = defineModel(
     since: describeOptional(TIME, "Since when it has been running, dead, done or cancelled."),
     due: describeOptional(TIME, "When the next attempt may begin."),
     reason: describeOptional(v.string(), "Why the last attempt has failed."),
-  } satisfies Members<JobStatus>,
+    preview: describeOptional(v.string(), "In a list with `search`: a part of the payload, if that is text."),
+  } satisfies Members<JobStatus & { preview?: string }>,
 );
 
 const ATTEMPT = defineModel(
@@ -329,6 +331,10 @@ export const LIST_JOBS = {
     state: describeOptional(createList(createEnumParameter(JOB_STATES)), "By default, all but `done` and `cancelled`."),
     limit: describeOptional(createIntegerParameter("a number of jobs, at least 1", 1), "Maximum number of jobs.", 100),
     order: v.optional(describe(createEnumParameter(["oldest", "newest"]), "The event that comes first."), "oldest"),
+    search: describeOptional(
+      v.pipe(v.string(), v.maxLength(MAX_SEARCH_TERM_LENGTH, `at most ${MAX_SEARCH_TERM_LENGTH} characters`)),
+      "Words that a job has in its topic or payload, in upper or lower case. Adds `preview`, even if it is empty.",
+    ),
   }),
   responses: {
     200: {

@@ -4,7 +4,7 @@
  * @module
  */
 import { type LeaseAction, shortenReason } from "../../../core/work/job.ts";
-import { JOB_STATES, type JobDetails, type WorkGroups } from "../../../core/work/work.ts";
+import { JOB_STATES, type JobDetails, type JobStatus, type WorkGroups } from "../../../core/work/work.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
 import { SingleFlight } from "../../../platform/async/single_flight.ts";
 import { formatPortableJson } from "../../../platform/encoding/json.ts";
@@ -33,16 +33,22 @@ import {
   TAKE_JOB,
   type WORKER,
 } from "../api/work.ts";
+import { searchJobs } from "./job_search.ts";
 import { type GroupRequest, HttpJobs } from "./jobs.ts";
 import { PAYLOAD_SECURITY_HEADERS } from "./last_event.ts";
 import { createJsonResponse, type Router } from "./router.ts";
 import type { RequestContext } from "./stream.ts";
+
+/** Number of jobs that a search reads before the next search has its turn. */
+const JOBS_PER_TURN = 256;
 
 /** Answers the requests for the paths of work groups. */
 export class WorkRoutes {
   readonly #limits: BodyLimits;
   readonly #jobs: HttpJobs;
   readonly #singleFlight = new SingleFlight();
+  /** Searches take turns, so that they hold one payload in memory between them. */
+  readonly #searches = new SingleFlight();
 
   /** @param log receives messages for the operator */
   constructor(limits: BodyLimits, log: (message: string) => void) {
@@ -102,21 +108,42 @@ export class WorkRoutes {
   /** Lists the jobs of a group whose events the client may read. */
   async #listJobs(context: GroupRequest, { query }: Input<typeof LIST_JOBS>): Promise<Response> {
     const { group } = context;
-    const { state: requested = [], limit = Infinity, order } = query;
+    const { state: requested = [], limit = Infinity, order, search } = query;
     const states = JOB_STATES.filter((state) => requested.includes(state));
-    const jobs: readonly Output<typeof JOB>[] = await this.#singleFlight.runShared(
+    let jobs: readonly Output<typeof JOB>[] = await this.#singleFlight.runShared(
       [group, ...states].join(" "),
       () => requireGroups(context).jobs(group, requested.length === 0 ? undefined : states),
     );
+    if (order === "newest") jobs = jobs.toReversed();
+    let { access } = context;
+    if (search !== undefined) {
+      jobs = await this.#searchJobs(context, jobs, search, limit);
+      // The permissions may have changed during the search.
+      access = await context.getCurrentAccess();
+      checkMayWork(access, group);
+    }
     return await this.#singleFlight.runExclusive(async () => {
       const formattedJobs: string[] = [];
-      for (const job of order === "newest" ? jobs.toReversed() : jobs) {
+      for (const job of jobs) {
         if (formattedJobs.length >= limit) break;
         if (isTimeSliceOver()) await yieldToEventLoop();
-        if (context.access?.mayRead(job.topic) ?? true) formattedJobs.push(formatPortableJson(job));
+        if (access?.mayRead(job.topic) ?? true) formattedJobs.push(formatPortableJson(job));
       }
       return createUncachedResponse(`[${formattedJobs.join()}]\n`, "application/json");
     });
+  }
+
+  /** Reads only payloads that the client may read, so that the duration reveals nothing of the others. */
+  async #searchJobs(context: GroupRequest, jobs: readonly JobStatus[], search: string, limit: number) {
+    const { group, access, request } = context;
+    const found: Output<typeof JOB>[] = [];
+    for (let at = 0; at < jobs.length && found.length < limit && !request.signal.aborted; at += JOBS_PER_TURN) {
+      if (isTimeSliceOver()) await yieldToEventLoop();
+      const readable = jobs.slice(at, at + JOBS_PER_TURN).filter(({ topic }) => access?.mayRead(topic) ?? true);
+      const payloads = requireGroups(context).payloads(group, readable);
+      found.push(...await this.#searches.runExclusive(() => searchJobs(payloads, search, limit - found.length)));
+    }
+    return found;
   }
 
   /** Looks a job up. A client that may not read its event must not discover that it exists. */

@@ -29,7 +29,7 @@ export class ReplaySearch {
 
   /** @param onProgress called with the time of the first event, and then once a second with that of the next one */
   constructor(texts: readonly string[], frameCache: FrameCache, onProgress: (time: string) => void) {
-    this.#patterns = texts.map((text) => new RegExp(text.replace(/[\^$.*+?()[\]{}|\\/]/g, "\\$&"), "iu"));
+    this.#patterns = texts.map(compileSearchTerm);
     this.#frameCache = frameCache;
     this.#onProgress = onProgress;
   }
@@ -50,17 +50,24 @@ export class ReplaySearch {
     if (event.payload.length > LARGE_MESSAGE_BYTES) await yieldForLongStep();
     const text = extractSearchableText(this.#frameCache.event(event).frame("position").text);
     for (const pattern of unmatchedPatterns) {
-      if (!await contains(text, pattern)) return false;
+      if (await findSearchTerm(text, pattern) < 0) return false;
     }
     return true;
   }
 }
 
-async function contains(text: string, pattern: RegExp): Promise<boolean> {
+/** Returns an expression that finds a text in upper or lower case. */
+export function compileSearchTerm(text: string): RegExp {
+  return new RegExp(text.replace(/[\^$.*+?()[\]{}|\\/]/g, "\\$&"), "iu");
+}
+
+/** Returns the index of the first match, or -1. Yields between time slices. */
+export async function findSearchTerm(text: string, pattern: RegExp): Promise<number> {
   for (let offset = 0; offset < text.length; offset += CHUNK_CHARACTERS) {
     if (isTimeSliceOver()) await yieldToEventLoop();
     // A match may begin in this chunk and end in the next one.
-    if (pattern.test(text.slice(offset, offset + CHUNK_CHARACTERS + MAX_SEARCH_TERM_LENGTH))) return true;
+    const index = text.slice(offset, offset + CHUNK_CHARACTERS + MAX_SEARCH_TERM_LENGTH).search(pattern);
+    if (index >= 0) return offset + index;
   }
-  return false;
+  return -1;
 }
