@@ -6,77 +6,62 @@
  * @module
  */
 import { type Signal, useComputed, useSignal } from "@preact/signals";
-import { useLayoutEffect, useRef } from "preact/hooks";
 import uPlot from "uplot";
 import { parseEpochMs } from "../platform/time/clock.ts";
 import type { Bar } from "./activity.ts";
 import { navigate, view } from "./events/view.ts";
-import { formatCount, formatDuration, formatLocalTime, formatRate, pluralize } from "./format.ts";
+import { formatCount, formatDuration, formatLocalTime, pluralize } from "./format.ts";
 import { activity, canReadHistory, currentTime, liveRate, showsHistory } from "./state.ts";
 import { DescriptionList, RadioGroup } from "./widgets/controls.tsx";
+import { bindColor, Plot, type PlotOptions } from "./widgets/plot.tsx";
 
 /** The spans that the chart can cover, in milliseconds. */
 const TIME_SPANS = [[120_000, "2 min"], [3_600_000, "1 h"], [Infinity, "All"]] as const;
 
-/** Height of the chart, in pixels. */
-const HEIGHT_PX = 96;
-
-/** The rate of live events over the last two minutes. */
-export function RateStats() {
-  const { now, mean, peak } = liveRate.summarize(Math.floor(currentTime.value.getTime() / 1000));
-  return (
-    <div class="figures">
-      <h2>Live events a second</h2>
-      <DescriptionList
-        facts={[
-          ["now", <b key="now" id="rate-now">{formatCount(now)}</b>],
-          ["mean", formatRate(mean)],
-          ["peak", formatCount(peak)],
-          ["received", <span key="received" id="received">{formatCount(liveRate.received)}</span>],
-        ]}
-      />
-    </div>
-  );
-}
-
-/** The chart, with a line that says what it covers. */
+/** The chart, with a line that says what it covers. The peak and the total are those of its bars. */
 export function Chart() {
   const span = useSignal<number>(Infinity);
   const bars = useComputed(() => activity.bars(currentTime.value.getTime(), span.value));
   const pointer = useSignal<Pointer>();
-  const container = useRef<HTMLDivElement>(null);
-  const plot = useRef<uPlot | undefined>(undefined);
-  useLayoutEffect(() => {
-    if (container.current === null) return;
-    const instance = plot.current = new uPlot(
-      createPlotOptions(() => bars.value, pointer),
-      [[], [], [], []],
-      container.current,
-    );
-    new ResizeObserver(([{ contentRect }]) => instance.setSize({ width: contentRect.width, height: HEIGHT_PX }))
-      .observe(container.current);
-  }, []);
   const data = useComputed(() => toPlotData(bars.value)).value;
-  useLayoutEffect(() => plot.current?.setData(data), [data]);
 
   const [{ since, until }] = bars.value;
   const total = bars.value.reduce((sum, { count }) => sum + count, 0);
   const barDuration = formatDuration(until - since);
   const summary = `${pluralize(total, "event")} since ${formatLocalTime(since)}, in bars of ${barDuration}`;
   const limit = activity.storedLimit;
+  const peak = Math.max(...bars.value.map(({ count }) => count));
+  const rate = liveRate.getRate(Math.floor(currentTime.value.getTime() / 1000));
   return (
-    <div class="plot">
-      <div class="line">
-        <p id="chart-note" class="note">
-          {summary}
-          {limit !== undefined && `. Only the last ${pluralize(limit, "stored event")} and new ones are counted`}
-          {canReadHistory.value && <span class="with-mouse">. Drag to list a time</span>}
-        </p>
-        <RadioGroup legend="Range of the chart" options={TIME_SPANS} selected={span} />
+    <section class="activity" aria-label="Activity">
+      <div class="figures">
+        <h2>Activity</h2>
+        <DescriptionList
+          facts={[
+            ["now", <b key="now" id="rate-now">{formatCount(rate)}/s</b>],
+            ["peak", <span key="peak" id="peak">{formatCount(peak)} in {barDuration}</span>],
+            ["total", <span key="total" id="total">{formatCount(total)}</span>],
+          ]}
+        />
       </div>
-      <div id="chart" ref={container} role="img" aria-label={`Chart of ${summary}`} />
-      <Tooltip bars={bars.value} pointer={pointer} />
-    </div>
+      <div class="plot">
+        <div class="line">
+          <p id="chart-note" class="note">
+            {summary}
+            {limit !== undefined && `. Only the last ${pluralize(limit, "stored event")} and new ones are counted`}
+            {canReadHistory.value && <span class="with-mouse">. Drag to list a time</span>}
+          </p>
+          <RadioGroup legend="Range of the chart" options={TIME_SPANS} selected={span} />
+        </div>
+        <Plot
+          id="chart"
+          label={`Chart of ${summary}`}
+          data={data}
+          createOptions={() => createPlotOptions(() => bars.value, pointer)}
+        />
+        <Tooltip bars={bars.value} pointer={pointer} />
+      </div>
+    </section>
   );
 }
 
@@ -110,26 +95,18 @@ function toPlotData(bars: readonly Bar[]): uPlot.AlignedData {
   ];
 }
 
-function createPlotOptions(bars: () => readonly Bar[], pointer: Signal<Pointer>): uPlot.Options {
-  // A canvas does not follow the style sheet, so each drawing asks for the colours.
-  const color = (name: string) => () => getComputedStyle(document.body).getPropertyValue(name);
+function createPlotOptions(bars: () => readonly Bar[], pointer: Signal<Pointer>): PlotOptions {
   const series = (scale: string, fill: string, size: number): uPlot.Series => ({
     scale,
-    fill: color(fill),
-    stroke: color(fill),
+    fill: bindColor(fill),
+    stroke: bindColor(fill),
     // The outline keeps a single event visible beside thousands.
     width: 1,
     points: { show: false },
     paths: uPlot.paths.bars?.({ size: [size, Infinity] }),
   });
-  const axis = { stroke: color("--soft"), font: "11px system-ui, sans-serif", ticks: { show: false }, gap: 4 };
   const compact = new Intl.NumberFormat("en", { notation: "compact" });
   return {
-    width: 0,
-    height: HEIGHT_PX,
-    ms: 1,
-    padding: [6, 24, 0, 0],
-    legend: { show: false },
     cursor: { y: false, points: { show: false }, drag: { setScale: false, dist: 3 } },
     series: [{}, series("mark", "--raised", 1), series("mark", "--selected", 1), series("y", "--bar", 0.75)],
     scales: {
@@ -138,16 +115,7 @@ function createPlotOptions(bars: () => readonly Bar[], pointer: Signal<Pointer>)
       y: { range: (_plot, _min, max) => [0, Math.max(4, max)] },
       mark: { range: [0, 1] },
     },
-    axes: [
-      { ...axis, size: 18, space: 90, grid: { show: false }, values: TICK_FORMATS },
-      {
-        ...axis,
-        size: 38,
-        space: 24,
-        grid: { stroke: color("--line"), width: 1 },
-        values: (_plot, counts) => counts.map((count) => compact.format(count)),
-      },
-    ],
+    yAxis: { size: 38, values: (_plot, counts) => counts.map((count) => compact.format(count)) },
     hooks: {
       setCursor: [(plot) => {
         const { left = -1 } = plot.cursor;
@@ -164,11 +132,3 @@ function createPlotOptions(bars: () => readonly Bar[], pointer: Signal<Pointer>)
     },
   };
 }
-
-/** Formats of the time axis, by the minimum distance of its ticks in milliseconds. A new day shows its date. */
-const TICK_FORMATS = [
-  [28 * 86_400_000, "{YYYY}-{MM}"],
-  [86_400_000, "{MM}-{DD}"],
-  [60_000, "{HH}:{mm}", null, null, "{MM}-{DD} {HH}:{mm}", null, null, null, 0],
-  [0, "{HH}:{mm}:{ss}"],
-];

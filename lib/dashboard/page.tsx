@@ -6,7 +6,7 @@
  */
 import { useSignal } from "@preact/signals";
 import { render } from "preact";
-import { Chart, RateStats } from "./chart.tsx";
+import { Chart } from "./chart.tsx";
 import { Clients, ClientsButton, useAccessInfo } from "./clients.tsx";
 import { EventsPanel } from "./events/panel.tsx";
 import { PublishForm } from "./publisher.tsx";
@@ -40,10 +40,7 @@ function Page() {
       <Notice />
       <SearchBar />
       <main>
-        <section class="activity" aria-label="Activity">
-          <RateStats />
-          <Chart />
-        </section>
+        <Chart />
         <div class="hub">
           <Groups />
           <Scheduled />

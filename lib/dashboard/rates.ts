@@ -4,35 +4,19 @@
  * @module
  */
 
-/** Number of seconds that the mean and the peak cover. */
-const RATE_WINDOW_SECONDS = 120;
-
 /** Counts live events by the second in which they are received, so the clock of the hub does not matter. */
 export class LiveRate {
-  /** Number of events received, live or not. */
-  received = 0;
   readonly #counts = new Map<number, number>();
-  readonly #start: number;
-
-  /** @param start the present second, since 1970 */
-  constructor(start: number) {
-    this.#start = start;
-  }
 
   /** Counts an event that is received in a second. */
-  add(second: number, isLive: boolean): void {
-    this.received++;
-    if (isLive) this.#counts.set(second, (this.#counts.get(second) ?? 0) + 1);
+  add(second: number): void {
+    this.#counts.set(second, (this.#counts.get(second) ?? 0) + 1);
   }
 
-  /** Returns the events a second: in the one before the present second, and over the last two minutes. */
-  summarize(currentSecond: number): { now: number; mean: number; peak: number } {
-    for (const second of this.#counts.keys()) {
-      if (second < currentSecond - RATE_WINDOW_SECONDS) this.#counts.delete(second);
-    }
-    const length = Math.max(1, Math.min(RATE_WINDOW_SECONDS, currentSecond - this.#start));
-    const counts = Array.from({ length }, (_, ago) => this.#counts.get(currentSecond - 1 - ago) ?? 0);
-    return { now: counts[0], mean: counts.reduce((sum, count) => sum + count) / length, peak: Math.max(...counts) };
+  /** Returns the number of events in the second before the present one. */
+  getRate(currentSecond: number): number {
+    for (const second of this.#counts.keys()) if (second < currentSecond - 1) this.#counts.delete(second);
+    return this.#counts.get(currentSecond - 1) ?? 0;
   }
 }
 

@@ -53,8 +53,8 @@ const topicsClock = signal(new Date());
 
 /** The counts for the chart. */
 export const activity = new Activity(Date.now());
-/** The counts for the figures beside the chart. */
-export const liveRate = new LiveRate(toEpochSecond(Date.now()));
+/** The counts for the rate beside the chart. */
+export const liveRate = new LiveRate();
 /** The last event and the rate of each topic. */
 export const topics = new Topics(MAX_TOPICS, toEpochSecond(Date.now()));
 /** The topics that match the search, as of the last second. */
@@ -79,7 +79,7 @@ export const connection: Connection = new Connection({
     const second = toEpochSecond(Date.now());
     topics.advance(second);
     topics.add(event, isLive);
-    liveRate.add(second, isLive);
+    if (isLive) liveRate.add(second);
     activity.add(event);
     tail.add(event);
   },

@@ -110,7 +110,7 @@ function Row({ topic, index, isSelected }: { topic: Topic; index: number; isSele
     <tr aria-rowindex={index + 2} class={recent === 0 ? "quiet" : ""} onClick={toggleSelection}>
       <th scope="row">
         <button type="button" tabindex={-1} aria-label={name} aria-pressed={isSelected}>
-          <TruncatedName name={name} />
+          <TruncatedName name={name} shared={topics.getSharedLength(name)} />
         </button>
       </th>
       <td class="payload code cut">{useMemo(() => formatPayloadPreview(line), [line])}</td>

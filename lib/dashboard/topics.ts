@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { splitName } from "./format.ts";
 import { copyString } from "../platform/encoding/copy_string.ts";
 import { isInFuture } from "../platform/time/clock.ts";
 import { formatPayloadPreview } from "./events/payload.ts";
@@ -35,6 +36,8 @@ export interface Topic {
 export class Topics {
   /** The topics by name. The one that received an event last is at the end. */
   readonly #topics = new Map<string, Topic>();
+  /** The start that similar topics share, by {@linkcode toSimilarityKey}. */
+  readonly #sharedStarts = new Map<string, string>();
   /** Counts of the present second. */
   #currentCounts = new Map<Topic, number>();
   /** Counts of the {@linkcode SPARKLINE_SECONDS} before, the oldest first. */
@@ -73,6 +76,7 @@ export class Topics {
    */
   add({ topic: name, time, line }: PageEvent, isLive: boolean): void {
     let topic = this.#topics.get(name);
+    if (topic === undefined) this.#addName(name);
     if (topic === undefined) topic = { name, line: "", time: "", recent: 0 };
     else this.#topics.delete(name);
     this.#topics.set(name, topic);
@@ -88,7 +92,22 @@ export class Topics {
     for (const oldest of this.#topics.keys()) {
       if (this.#topics.size <= this.#maxTopics * 0.9) break;
       this.#topics.delete(oldest);
+      this.#sharedStarts.delete(toSimilarityKey(oldest));
     }
+  }
+
+  #addName(name: string): void {
+    const key = toSimilarityKey(name);
+    const shared = this.#sharedStarts.get(key) ?? name;
+    let length = 0;
+    while (length < shared.length && shared.codePointAt(length) === name.codePointAt(length)) length++;
+    this.#sharedStarts.set(key, shared.slice(0, length));
+  }
+
+  /** Returns the length of the start that a topic shares with similar ones, less the word in which they differ. */
+  getSharedLength(name: string): number {
+    const shared = this.#sharedStarts.get(toSimilarityKey(name)) ?? name;
+    return shared === name ? 0 : shared.search(/[.:/]?[^.:/]{0,6}$/u);
   }
 
   /**
@@ -116,6 +135,11 @@ export class Topics {
   listMatching({ matches }: Pick<Search, "matches">): Topic[] {
     return [...this.#topics.values()].filter(({ name, line }) => matches(name, line));
   }
+}
+
+/** Returns the same key for names that could look alike if they were cut in the middle. */
+function toSimilarityKey(name: string): string {
+  return `${name.slice(0, 8)} ${splitName(name)[1]}`;
 }
 
 /**

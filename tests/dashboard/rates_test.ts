@@ -2,12 +2,10 @@
 import assert from "node:assert/strict";
 import { CompletionRates, LiveRate } from "../../lib/dashboard/rates.ts";
 
-Deno.test("LiveRate counts the live events of the last two minutes, without the present second", () => {
-  const rate = new LiveRate(100);
-  for (const second of [100, 100, 100, 101, 102]) rate.add(second, true);
-  rate.add(101, false);
-  assert.deepEqual([rate.summarize(102), rate.received], [{ now: 1, mean: 2, peak: 3 }, 6]);
-  assert.deepEqual(rate.summarize(221), { now: 0, mean: 2 / 120, peak: 1 });
+Deno.test("LiveRate counts the events of the last whole second", () => {
+  const rate = new LiveRate();
+  for (const second of [100, 100, 100, 101, 102]) rate.add(second);
+  assert.deepEqual([101, 102, 104].map((second) => rate.getRate(second)), [3, 1, 0]);
 });
 
 Deno.test("the rate is the mean of the last ten seconds", () => {

@@ -6,13 +6,14 @@
  */
 import { useLayoutEffect, useMemo, useState } from "preact/hooks";
 import { formatCount, formatEventTime } from "../format.ts";
-import { historyPager, liveRate, showsHistory, tail } from "../state.ts";
+import { historyPager, showsHistory, tail, topics } from "../state.ts";
 import { Button, Panel, TruncatedName } from "../widgets/controls.tsx";
 import { Scroller, useViewport } from "../widgets/scroller.tsx";
 import { EventDetail } from "./detail.tsx";
 import { formatPayloadPreview } from "./payload.ts";
 import type { PageEvent } from "./ring.ts";
 import { MAX_ROWS } from "./tail.ts";
+import { ValuePlot } from "./value_plot.tsx";
 import { LIVE_PERIOD, navigate, selectedTopic } from "./view.ts";
 
 const KEYBOARD_HINT = "Arrow keys walk through them, Enter opens one.";
@@ -28,13 +29,18 @@ export function EventsPanel() {
           aria-description="Shows the events of all topics"
           onClick={() => navigate({ topic: undefined })}
         >
-          <TruncatedName name={topic} />
+          <TruncatedName name={topic} shared={topics.getSharedLength(topic)} />
         </Button>
       )}
       {showsHistory.value ? <HistoryToolbar /> : <TailToolbar />}
     </>
   );
-  return <Panel id="events" title="Events" toolbar={bar}>{showsHistory.value ? <HistoryList /> : <TailList />}</Panel>;
+  return (
+    <Panel id="events" title="Events" toolbar={bar}>
+      {topic !== undefined && <ValuePlot key={topic} />}
+      {showsHistory.value ? <HistoryList /> : <TailList />}
+    </Panel>
+  );
 }
 
 function TailToolbar() {
@@ -69,7 +75,7 @@ function TailList() {
   useLayoutEffect(() => {
     if (!tail.isPaused.value) viewport.ref.current?.scrollTo(0, 0);
   }, [tail.isPaused.value]);
-  const emptyMessage = liveRate.received === 0 ? "No events yet." : "No event matches so far.";
+  const emptyMessage = topics.size === 0 ? "No events yet." : "No event matches so far.";
   return (
     <Scroller id="tail" label={`Events, newest first. ${KEYBOARD_HINT}`} viewport={viewport} onMove={pause}>
       <ol id="tail" style={{ paddingBottom: `${(events.length - renderedEvents.length) * viewport.rowHeight}px` }}>
@@ -118,15 +124,16 @@ function Row({ event, onOpen }: { event: PageEvent; onOpen?: () => void }) {
     if (!isOpen) onOpen?.();
     setOpened(isOpen ? undefined : event);
   };
+  const shared = topics.getSharedLength(event.topic);
   // A list may have a thousand rows, and is drawn again for each one that the user scrolls to.
   return useMemo(() => (
     <li>
       <button type="button" class="event code" tabindex={-1} aria-expanded={isOpen} onClick={toggle}>
-        <span class="time cut">{formatEventTime(event.time)}</span> <TruncatedName class="topic" name={event.topic} />
-        {" "}
+        <span class="time cut">{formatEventTime(event.time)}</span>{" "}
+        <TruncatedName class="topic" name={event.topic} shared={shared} />{" "}
         <span class="payload cut">{formatPayloadPreview(event.line)}</span>
       </button>
       {isOpen && <EventDetail event={event} />}
     </li>
-  ), [event, isOpen]);
+  ), [event, isOpen, shared]);
 }

@@ -16,6 +16,8 @@ const MAX_PREVIEW_CHARACTERS = 300;
 const MAX_SPACED_JSON_CHARACTERS = 4000;
 /** Maximum characters of a payload in full. */
 const MAX_DISPLAY_CHARACTERS = 100_000;
+/** Maximum characters of an envelope that is parsed to look for a number. */
+const MAX_NUMBER_ENVELOPE_CHARACTERS = 4000;
 
 /** A payload, read from an envelope. */
 interface DecodedPayload {
@@ -74,6 +76,17 @@ export function formatFullPayload(line: string): FullPayload {
     kind: value === undefined ? "text" : "JSON",
     size,
   };
+}
+
+/**
+ * Returns the value of a payload that is a decimal number of up to 15 digits before its point. A longer one is rather
+ * an id, and the ticks of an axis could not be counted exactly.
+ *
+ * @param line the event's envelope
+ */
+export function parseNumericPayload(line: string): number | undefined {
+  const text = line.length > MAX_NUMBER_ENVELOPE_CHARACTERS ? "" : decodeLine(line).text?.trim() ?? "";
+  return /^[-+.\de]+$/i.test(text) && Math.abs(Number(text)) < 1e15 ? Number(text) : undefined;
 }
 
 function decodeLine(line: string): DecodedPayload {

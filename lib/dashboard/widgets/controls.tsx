@@ -17,13 +17,23 @@ export function Button(props: ComponentProps<"button">) {
   return <button type="button" {...props} />;
 }
 
+interface TruncatedNameProps {
+  readonly name: string;
+  /** Length of a start that similar names have, too. It is cut first, so that their difference stays in view. */
+  readonly shared?: number;
+  readonly class?: string;
+}
+
 /** A topic, or the name of a group or a client. A narrow column cuts it in the middle. */
-export function TruncatedName({ name, class: className = "" }: { name: string; class?: string }) {
+export function TruncatedName({ name, shared = 0, class: className = "" }: TruncatedNameProps) {
   const [start, end] = splitName(name);
   if (end === "") return <span class={`cut ${className}`} title={name}>{name}</span>;
+  // The style sheet gives each part room for three characters.
+  const cut = shared < 3 ? 0 : Math.min(shared, start.length - 3);
   return (
     <span class={`name ${className}`} title={name}>
-      <span>{start}</span>
+      {cut > 0 && <span>{start.slice(0, cut)}</span>}
+      <span>{start.slice(cut)}</span>
       <span>{end}</span>
     </span>
   );

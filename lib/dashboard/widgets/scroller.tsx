@@ -37,7 +37,8 @@ export function useViewport(): Viewport {
   const measure = () => {
     if (ref.current === null) return;
     const { scrollTop, clientHeight } = ref.current;
-    const height = ref.current.querySelector<HTMLElement>(ROW_SELECTOR)?.offsetHeight || DEFAULT_ROW_HEIGHT_PX;
+    const button = ref.current.querySelector<HTMLElement>(ROW_SELECTOR);
+    const height = (button?.closest("tr") ?? button)?.offsetHeight || DEFAULT_ROW_HEIGHT_PX;
     setStart(Math.max(0, Math.floor(scrollTop / height) - OVERSCAN_ROWS));
     setEnd(Math.ceil((scrollTop + clientHeight) / height) + OVERSCAN_ROWS);
     setRowHeight(height);

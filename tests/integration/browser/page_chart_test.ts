@@ -63,6 +63,11 @@ Deno.test({ name: "the chart of the dashboard" }, async (t) => {
     assert(await hasBar(page, at(6, 12, 30)));
   });
 
+  await t.step("the figures beside it are those of its bars", async () => {
+    await says(page, "#peak", "60 in 1 h");
+    await says(page, "#total", "66");
+  });
+
   await t.step("it shows the value under the pointer", async () => {
     await pointAt(page, at(6, 12, 30));
     await says(page, "#chart-value", "60 events 01-06 12:00:00 to 01-06 13:00:00");

@@ -38,7 +38,7 @@ Deno.test({ name: "the dashboard" }, async (t) => {
     await one.getByRole("button", { name: "Publish" }).click();
     await tailIs(other, ['color.wall { "n": 12345678901234567890, "list": [ 1.0 ] }', "color.wall red"]);
 
-    await says(other, "#received", "2");
+    await says(other, "#total", "2");
     await until("a rate", async () => await other.locator("#topics .rate").textContent() !== "0");
     await says(other, "#chart-note", /^2 events since /);
   });
@@ -71,7 +71,7 @@ Deno.test({ name: "the dashboard" }, async (t) => {
     await page.locator("#publish-payload").fill("{");
     await page.locator("#publish-button").click();
     await says(page, "#publish-outcome", /^This is not JSON: /);
-    await says(page, "#received", "1");
+    await says(page, "#total", "1");
   });
 
   await t.step("a search applies to earlier and new events, and an invalid filter shows why", async () => {
@@ -252,7 +252,7 @@ Deno.test({ name: "the dashboard" }, async (t) => {
       };
       let published = 0;
       await publishUntil(100);
-      await says(page, "#received", "101");
+      await says(page, "#total", "101");
       for (let round = 1; round <= 2; round++) {
         const goingOn = publishUntil(published + 200);
         await hub.kill();
@@ -267,7 +267,7 @@ Deno.test({ name: "the dashboard" }, async (t) => {
         await connected(page);
         await alsoGoingOn;
       }
-      await says(page, "#received", "601");
+      await says(page, "#total", "601");
       await tailIs(page, Array.from({ length: 601 }, (_, i) => `n ${600 - i}`));
       assert(await page.locator("#notice").isHidden());
     },
@@ -392,7 +392,7 @@ Deno.test({ name: "the dashboard" }, async (t) => {
     await enter("0ther");
     await send("2");
     await tailIs(page, ["n 2", "n 1"]);
-    await says(page, "#received", "2");
+    await says(page, "#total", "2");
   });
 
   await t.step("the page fits on a phone", async () => {
