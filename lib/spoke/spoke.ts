@@ -383,15 +383,8 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
     options?: SpokePublishOptions,
   ): Promise<Published>;
   async publish(name: string | TypeAndId, payload?: unknown, options: SpokePublishOptions = {}): Promise<Published> {
-    checkOptions("publish", name, options, [
-      "headers",
-      "priority",
-      "deduplicationId",
-      "due",
-      "cron",
-      "timeZone",
-      "ttlMs",
-    ]);
+    const known = ["headers", "priority", "deduplicationId", "due", "cron", "timeZone", "ttlMs"] as const;
+    checkOptions("publish", name, options, known);
     return await this.#publish(name, payload, options);
   }
 

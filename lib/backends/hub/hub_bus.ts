@@ -178,11 +178,8 @@ export class HubBus extends AbstractBus {
     // The server refuses the options that its own bus cannot honour.
     checkCapabilities(topic, options, PROTOCOL_CAPABILITIES);
     const content = validatePayload(topic, payload);
-    const envelope = formatEnvelope({
-      topic,
-      payload: content,
-      headers: normalizeHeaders(topic, addPriorityHeader(topic, options)),
-    });
+    const headers = normalizeHeaders(topic, addPriorityHeader(topic, options));
+    const envelope = formatEnvelope({ topic, payload: content, headers });
     return this.#connectPublisher().events.publish(topic, envelope, { ...options, series });
   }
 

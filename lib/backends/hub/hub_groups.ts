@@ -11,6 +11,7 @@ import {
   type JobDetails,
   type JobState,
   type JobStatus,
+  type ListedJob,
   type WorkerStatus,
   type WorkGroups,
 } from "../../core/work/work.ts";
@@ -21,9 +22,6 @@ import type { Transport } from "./transport.ts";
 
 /** Number of ids in a request. A hub limits the size of its body. */
 const MAX_IDS_PER_REQUEST = 1000;
-
-/** A job in a hub's list. It has a part of its payload if the request has `search`. */
-export type ListedJob = JobStatus & { readonly preview?: string };
 
 /** The work groups of one hub. */
 export class HubGroups implements WorkGroups {

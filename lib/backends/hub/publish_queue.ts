@@ -109,8 +109,8 @@ export class PublishQueue {
     const { promise, resolve, reject } = Promise.withResolvers<Published>();
     const sequence = this.#nextSequence++;
     const isNumbered = options.deduplicationId === undefined;
-    const expires = (options.ageMs ?? options.ttlMs ?? options.headers?.[TTL_HEADER]) !== undefined;
-    const queuedAt = expires && !(options.due ?? options.cron ?? options.time)
+    const hasTtl = (options.ageMs ?? options.ttlMs ?? options.headers?.[TTL_HEADER]) !== undefined;
+    const queuedAt = hasTtl && !(options.due ?? options.cron ?? options.time)
       ? Date.now() - (options.ageMs ?? 0)
       : undefined;
     const pending = { topic, envelope, bytes, series: options.series, sequence, isNumbered, queuedAt, resolve, reject };
@@ -125,15 +125,8 @@ export class PublishQueue {
     const options = { ...others, headers: undefined, deduplicationId: deduplicationId ?? undefined };
     const { via, time, due } = normalizePublishOptions(topic, options);
     const { cron, timeZone: tz } = resolveRecurrence(topic, options) ?? {};
-    const members: Partial<Envelope> = {
-      via,
-      time,
-      due,
-      cron,
-      tz,
-      ttl_ms: options.ttlMs,
-      deduplication_id: options.deduplicationId,
-    };
+    const { ttlMs: ttl_ms, deduplicationId: deduplication_id } = options;
+    const members: Partial<Envelope> = { via, time, due, cron, tz, ttl_ms, deduplication_id };
     return JSON.stringify(members);
   }
 

@@ -212,8 +212,7 @@ class GroupEvents implements BudgetedQueue {
       { length: Math.min(limit, this.#lastSequence - position) },
       (_, at) => position + 1 + at,
     );
-    const events = sequences.flatMap((sequence) => this.#bySequence.get(sequence) ?? [])
-      .map(toBacklogEvent);
+    const events = sequences.flatMap((sequence) => this.#bySequence.get(sequence) ?? []).map(toBacklogEvent);
     return { events, removed: [], position: `${position + sequences.length}`, isLast: sequences.length < limit };
   }
 
@@ -260,13 +259,6 @@ class GroupEvents implements BudgetedQueue {
 }
 
 function toBacklogEvent(event: BusEvent): BacklogEvent {
-  const { id, time, topic, payload } = event;
-  return {
-    id,
-    time,
-    topic,
-    bytes: payload.length,
-    expires: findExpiry(event),
-    priority: readPriority(event.headers) || undefined,
-  };
+  const { id, time, topic, payload, headers } = event;
+  return { id, time, topic, bytes: payload.length, priority: readPriority(headers), expires: findExpiry(event) };
 }

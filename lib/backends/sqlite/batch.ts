@@ -9,14 +9,12 @@ import { DEDUPLICATION_WINDOW_SECONDS } from "../../core/bus/publish/options.ts"
 import type { ProducerSequence } from "../../core/bus/publish/producer.ts";
 import type { Recurrence } from "../../core/bus/publish/recurrence.ts";
 import type { EventParts } from "../../core/event/event.ts";
-import { readPriority } from "../../core/event/priority.ts";
-import { isRetained } from "../../core/event/retained.ts";
 import { encodeTopic } from "../../core/event/topic.ts";
 import type { Command, Outcome } from "../../platform/sqlite/group_commit.ts";
 import { isCorrupt, isOutOfSpaceError, type Sqlite } from "../../platform/sqlite/sqlite.ts";
 import { formatTime, MAX_SKEW_MS, systemClock } from "../../platform/time/clock.ts";
 import { parseEpochNs } from "../../platform/time/parse.ts";
-import { findRowExpiry, formatMetadata, type Metadata, type NewRow, parseMetadata } from "../store/event_table.ts";
+import { formatMetadata, type Metadata, type NewRow, parseMetadata, readHeaderColumns } from "../store/event_table.ts";
 import { ProducerProgress } from "../store/producer_progress.ts";
 import { boundSeqByKey, selectFirstKey } from "../store/topic_index.ts";
 import type { JobStore } from "../store/work/job_store.ts";
@@ -233,18 +231,8 @@ export class Batch {
   #addRow(event: NewEvent, key: string, stamp: number | null): void {
     const { topic, payload, headers } = event;
     const [seq, bytes, metadata] = [++this.#seq, payload.length, formatMetadata(event)];
-    this.#rows.push({
-      seq,
-      key,
-      topic,
-      bytes,
-      isRetained: isRetained(headers),
-      priority: readPriority(headers),
-      expires: findRowExpiry(DATABASE_ID_FORMAT, key, headers),
-      stamp,
-      metadata,
-      payload,
-    });
+    const { isRetained, priority, expires } = readHeaderColumns(DATABASE_ID_FORMAT, key, headers);
+    this.#rows.push({ seq, key, topic, bytes, isRetained, priority, expires, stamp, metadata, payload });
   }
 }
 

@@ -19,6 +19,8 @@ import { isVia } from "../../core/bus/identity.ts";
 import type { EventParts } from "../../core/event/event.ts";
 import { findExpiry, hasPassed, TTL_HEADER } from "../../core/event/expiry.ts";
 import { isHeaders } from "../../core/event/headers.ts";
+import { readPriority } from "../../core/event/priority.ts";
+import { isRetained } from "../../core/event/retained.ts";
 import { decodeTopic, encodeTopic } from "../../core/event/topic.ts";
 import { isLiteral } from "../../core/filter/filter.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
@@ -85,7 +87,7 @@ const INSERT_ONE = "INSERT OR FAIL INTO log VALUES (?, ?, ?, ?, ?, 0, ?, ?, ?, ?
 const INSERT_MANY = INSERT_ONE + ", (?, ?, ?, ?, ?, 0, ?, ?, ?, ?, ?, ?)".repeat(ROWS_PER_INSERT - 1);
 
 const COLUMNS =
-  "seq, key, (SELECT name FROM topics WHERE topics.id = topic) AS name, bytes, retained, removed, expires";
+  "seq, key, (SELECT name FROM topics WHERE topics.id = topic) AS name, bytes, retained, removed, priority, expires";
 const IS_INLINE = `max(bytes, ifnull(octet_length(metadata), 0)) <= ${MAX_INLINE_BYTES}`;
 const COLUMNS_WITH_CONTENT = `${COLUMNS}, stamp, iif(${IS_INLINE}, metadata, NULL) AS metadata,
   iif(${IS_INLINE}, payload, NULL) AS payload`;
@@ -157,7 +159,7 @@ export interface NewRow extends RowContent {
 }
 
 /** An event in the table, or its tombstone. */
-export interface Row extends Omit<NewRow, "topic" | "priority"> {
+export interface Row extends Omit<NewRow, "topic"> {
   /** Its id, which has been checked. */
   readonly id: string;
   /** `undefined` for the tombstone that stands for all topics. */
@@ -174,6 +176,7 @@ type StoredRow = readonly [
   bytes: number,
   retained: number,
   removed: number,
+  priority: number,
   expires: number | null,
   stamp?: RowContent["stamp"],
   metadata?: RowContent["metadata"],
@@ -318,9 +321,8 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
    * @param removalSeq a new number
    */
   markRemoved(ids: readonly string[], removalSeq: number): number[] {
-    const rows = this.database.allArrays<
-      [seq: number, topic: number, bytes: number, isCounted: number, expires: number | null]
-    >(
+    type RemovedRow = [seq: number, topic: number, bytes: number, isCounted: number, expires: number | null];
+    const rows = this.database.allArrays<RemovedRow>(
       `SELECT seq, topic, bytes, seq <= ${LAST_MERGED_SEQ}, expires FROM log
        WHERE key IN (SELECT value FROM json_each(?)) AND removed = 0 ORDER BY +seq`,
       JSON.stringify(ids.map(this.ids.toKey)),
@@ -328,7 +330,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     const lastSeqs = new Map(
       rows.filter(([, , , , expires]) => !hasPassed(expires)).map(([seq, topic]) => [topic, seq]),
     );
-    const select = (isSelected: (row: typeof rows[number]) => unknown) =>
+    const select = (isSelected: (row: RemovedRow) => unknown) =>
       JSON.stringify(rows.filter(isSelected).map(([seq]) => seq));
     const last = JSON.stringify([...lastSeqs.values()]);
     this.database.run(
@@ -438,12 +440,6 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
   /** Returns the rows after a number, in order of arrival. */
   readAfterSeq(seq: number, query: RowQuery): Row[] {
     return this.#queryRows(query, "afterSeq", seq);
-  }
-
-  /** Returns the priorities of some rows by their numbers, except those that are 0. */
-  readPriorities(seqs: readonly number[]): Map<number, number> {
-    const sql = "SELECT seq, priority FROM json_each(?) CROSS JOIN log ON seq = value WHERE priority != 0";
-    return new Map(this.database.allArrays<[number, number]>(sql, JSON.stringify(seqs)));
   }
 
   /** Returns the last number of an event that has a positive priority and may match. */
@@ -617,12 +613,26 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     return this.database.allArrays<StoredRow>(sql, seq, seq).map(this.#toRow);
   }
 
-  readonly #toRow = ([seq, key, name, bytes, retained, removed, expires, stamp, metadata, payload]: StoredRow): Row => {
+  readonly #toRow = (row: StoredRow): Row => {
+    const [seq, key, name, bytes, retained, removed, priority, expires, stamp, metadata, payload] = row;
     const { ids } = this;
     const id = ids.toId(key);
     if (!ids.isId(id) || ids.toKey(id) !== key) throw new CorruptDatabaseError("a row is not that of an event");
     const topic = name === null ? undefined : ids.parseTopic?.(id) ?? decodeTopic(name);
-    return { seq, key, id, topic, bytes, isRetained: retained === 1, removed, expires, stamp, metadata, payload };
+    return {
+      seq,
+      key,
+      id,
+      topic,
+      bytes,
+      isRetained: retained === 1,
+      removed,
+      priority,
+      expires,
+      stamp,
+      metadata,
+      payload,
+    };
   };
 
   #parseKeyTime(key: string): string {
@@ -667,11 +677,10 @@ function findExpiryCutoff(scope: Scope): number | null {
 
 /** Builds the statements for the newest rows up to a number in a list of topics, and for whether a number is such. */
 function buildNewestQueries(scope: Scope) {
+  const newestKey = selectNewestKey(scope, "?1", "?3");
   return {
     rows: `SELECT ${COLUMNS} FROM log WHERE removed = 0
-      AND key IN (SELECT ${
-      selectNewestKey(scope, "?1", "?3")
-    } FROM topics WHERE id IN (SELECT value FROM json_each(?2)))`,
+      AND key IN (SELECT ${newestKey} FROM topics WHERE id IN (SELECT value FROM json_each(?2)))`,
     isNewest: `SELECT 1 FROM log AS own CROSS JOIN topics ON id = own.topic
       WHERE seq = ?1 AND removed = 0 AND key = ${selectNewestKey(scope, "(SELECT last FROM state)", "?2")}`,
   };
@@ -697,10 +706,15 @@ function selectNewestKey(scope: Scope, upTo: string, cutoff = "NULL"): string {
   return `(SELECT iif(seq > skewed, key, ${afterSkew}) FROM log WHERE key = ${selectLastKey(stored)} AND removed = 0)`;
 }
 
-/** Returns the column `expires` of an event. */
-export function findRowExpiry(ids: IdFormat, id: string, headers: EventParts["headers"]): number | undefined {
+/** Returns the columns that the headers of an event determine. */
+export function readHeaderColumns(
+  ids: IdFormat,
+  id: string,
+  headers: EventParts["headers"],
+): Pick<NewRow, "isRetained" | "priority" | "expires"> {
   // It takes long to parse a time.
-  return headers?.[TTL_HEADER] === undefined ? undefined : findExpiry({ time: ids.parseTime(id), headers });
+  const expires = headers?.[TTL_HEADER] === undefined ? undefined : findExpiry({ time: ids.parseTime(id), headers });
+  return { isRetained: isRetained(headers), priority: readPriority(headers), expires };
 }
 
 /** The content of the column `metadata`. */

@@ -52,11 +52,8 @@ export const HAS_UNMERGED_ROWS = `EXISTS (SELECT 1 FROM by_topic
   WHERE tier IN (${RECENT}, ${LATE}) AND topic = topics.id AND seq > ${LAST_MERGED_SEQ})`;
 
 /** Whether a row of `topics` has an event or a tombstone. */
-export const HAS_ROWS = `EXISTS (SELECT 1 FROM by_topic WHERE tier IN (${[
-  MERGED,
-  RECENT,
-  LATE,
-]}) AND topic = topics.id)`;
+export const HAS_ROWS =
+  `EXISTS (SELECT 1 FROM by_topic WHERE tier IN (${MERGED}, ${RECENT}, ${LATE}) AND topic = topics.id)`;
 
 /** Empties the recent tier. */
 export const MERGE_TIERS = `

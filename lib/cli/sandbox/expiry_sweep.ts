@@ -17,19 +17,20 @@ const INTERVAL_FACTOR = 200;
 /** Starts a retention once an event has expired. Until then, the server removes nothing and opens nothing for it. */
 export function startExpirySweep({ catalog }: Bus, startRetention: () => Retention): AsyncDisposable {
   const stop = new AbortController();
-  const waitAndStart = async () => {
-    for (let elapsedMs = 0; catalog instanceof TableCatalog;) {
+  let retention: Retention | undefined;
+  const waitAndStart = async (catalog: TableCatalog) => {
+    let elapsedMs = 0;
+    while (retention === undefined) {
       await sleep(Math.max(CHECK_INTERVAL_MS, elapsedMs * INTERVAL_FACTOR), stop.signal);
       if (stop.signal.aborted) return;
       const startedAt = performance.now();
       // The server's health check reports a bus that cannot be read.
       const hasExpired = await catalog.hasExpiredEvents().catch(() => false);
-      if (hasExpired && !stop.signal.aborted) return void (retention = startRetention());
       elapsedMs = performance.now() - startedAt;
+      if (hasExpired && !stop.signal.aborted) retention = startRetention();
     }
   };
-  let retention: Retention | undefined;
-  waitAndStart();
+  if (catalog instanceof TableCatalog) waitAndStart(catalog);
   return {
     async [Symbol.asyncDispose]() {
       stop.abort();

@@ -1,7 +1,7 @@
 /**
  * Linux's Landlock. It binds the calling thread and those that it starts later, but not Deno's pool of threads. So code
- * that opens or changes a file by its path must use the synchronous call. It does not cover `chmod`, `chown` and `utime`, which
- * must take a descriptor.
+ * that opens or changes a file by its path must use the synchronous call. It does not cover `chmod`, `chown` and
+ * `utime`, which must take a descriptor.
  *
  * @see https://docs.kernel.org/userspace-api/landlock.html
  * @module

@@ -8,7 +8,7 @@ import { waitAtMost } from "../../platform/async/timers.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { MAX_TIMER_MS } from "../../platform/time/clock.ts";
 import type { EventHeaders, EventParts } from "../event/event.ts";
-import { readTtlMs, setTtl } from "../event/expiry.ts";
+import { addTtlHeader, readTtlMs } from "../event/expiry.ts";
 import { REPLY_PREFIX, TopicError } from "../event/topic.ts";
 import type { Bus, RequestOptions } from "./bus.ts";
 import { generateIdentity } from "./identity.ts";
@@ -87,7 +87,7 @@ export async function request<Topic, Payload, Answer extends Pick<EventParts, "h
     await replies.ready;
     // A bus without the capability `expiry` would refuse the option, but takes the header.
     await bus.publish(topic, payload, {
-      headers: { ...setTtl(headers, deadline - performance.now()), [REPLY_TO]: replyTo },
+      headers: { ...addTtlHeader(headers, deadline - performance.now()), [REPLY_TO]: replyTo },
     });
     response = (await replies.next()).value;
     if (response === undefined) {
@@ -151,7 +151,7 @@ export async function reply<Payload>(
   const headers = reason === undefined ? undefined : { [REPLY_ERROR]: reason };
   const ttlMs = readTtlMs(event.headers);
   try {
-    await bus.publish(topic, payload, { headers: setTtl(headers, ttlMs && ttlMs + ANSWER_GRACE_MS) });
+    await bus.publish(topic, payload, { headers: addTtlHeader(headers, ttlMs && ttlMs + ANSWER_GRACE_MS) });
   } catch (error) {
     // A requester can write any text as the topic, and must not be able to stop the responder.
     if (error instanceof TopicError) return false;

@@ -22,7 +22,7 @@ export function readTtlMs(headers: EventHeaders | undefined): number | undefined
 }
 
 /** Returns headers with a time to live. A negative one counts as 0. */
-export function setTtl(headers: EventHeaders | undefined, ttlMs: number | undefined): EventHeaders | undefined {
+export function addTtlHeader(headers: EventHeaders | undefined, ttlMs: number | undefined): EventHeaders | undefined {
   return ttlMs === undefined ? headers : { ...headers, [TTL_HEADER]: `${Math.max(0, Math.ceil(ttlMs))}` };
 }
 
@@ -30,7 +30,7 @@ export function setTtl(headers: EventHeaders | undefined, ttlMs: number | undefi
 export function findExpiry(event: DatedEvent): number | undefined {
   const ttlMs = readTtlMs(event.headers);
   if (ttlMs === undefined) return undefined;
-  // An event without any time to live has expired, even if its date is ahead of this clock.
+  // An event with a time to live of 0 has expired, even if its date is ahead of this clock.
   return ttlMs === 0 ? 0 : Math.floor(parseEpochMs(event.originalTime ?? event.time)) + ttlMs;
 }
 

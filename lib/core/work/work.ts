@@ -211,6 +211,9 @@ export interface JobStatus {
   readonly reason?: string;
 }
 
+/** A job in a hub's list. It has a part of its payload if the request has `search`. */
+export type ListedJob = JobStatus & { readonly preview?: string };
+
 /** One attempt of a job. */
 export interface Attempt {
   /** Its number among all attempts of the job, from 1 on. Unlike `Job.attempt`, this also counts released ones. */

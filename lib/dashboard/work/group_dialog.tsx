@@ -6,9 +6,8 @@
  */
 import { useSignal } from "@preact/signals";
 import { useLayoutEffect, useState } from "preact/hooks";
-import type { ListedJob } from "../../backends/hub/hub_groups.ts";
 import { formatGroupLimits, RECENT_STATES } from "../../core/work/format.ts";
-import { type GroupStatus, JOB_STATES, type JobState } from "../../core/work/work.ts";
+import { type GroupStatus, JOB_STATES, type JobState, type ListedJob } from "../../core/work/work.ts";
 import { MAX_SEARCH_TERM_LENGTH } from "../../protocols/hub/envelope.ts";
 import { toSingleLine } from "../events/payload.ts";
 import { formatCount, formatEventTime, pluralize } from "../format.ts";

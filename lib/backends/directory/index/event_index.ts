@@ -10,17 +10,15 @@
  * @module
  */
 import type { EventParts } from "../../../core/event/event.ts";
-import { readPriority } from "../../../core/event/priority.ts";
-import { isRetained } from "../../../core/event/retained.ts";
 import { ignoreNotFound } from "../../../platform/files/paths.ts";
 import { tryOrUndefined } from "../../../platform/runtime/errors.ts";
 import { formatEpochMs, MAX_SKEW_MS } from "../../../platform/time/clock.ts";
 import {
   EventTable,
-  findRowExpiry,
   LOG_SCHEMA,
   MAX_INLINE_BYTES,
   type NewRow,
+  readHeaderColumns,
   ROWS_PER_PAGE,
 } from "../../store/event_table.ts";
 import { EventFiles, fingerprintFile } from "../event_files.ts";
@@ -124,16 +122,8 @@ export class EventIndex extends EventTable<IndexDatabase> {
           continue;
         }
         const { headers } = loadedEvents?.get(name) ?? { headers: this.files.readHeaders(name) };
-        const expires = findRowExpiry(this.ids, name, headers);
-        rows.push({
-          seq: ++last,
-          key: toSortKey(name),
-          topic,
-          bytes: info.size,
-          isRetained: isRetained(headers),
-          expires,
-          priority: readPriority(headers),
-        });
+        const { isRetained, priority, expires } = readHeaderColumns(this.ids, name, headers);
+        rows.push({ seq: ++last, key: toSortKey(name), topic, bytes: info.size, isRetained, priority, expires });
       }
       this.insert(rows);
       return last;

@@ -6,7 +6,7 @@
  */
 import { isExpired } from "../../../core/event/expiry.ts";
 import { enforcePayloadLimit } from "../../../core/event/payload.ts";
-import { Job } from "../../../core/work/job.ts";
+import { Job, type JobAnswer } from "../../../core/work/job.ts";
 import { WORKER_LOST_REASON } from "../../../core/work/outcomes.ts";
 import { computeJobBackoffMs, type Jobs, type WorkOptions, type WorkRequest } from "../../../core/work/work.ts";
 import { LEAVE_TIMEOUT_MS, WorkerJobs } from "../../../core/work/worker_jobs.ts";
@@ -90,8 +90,8 @@ function checkOptions(group: string, options: WorkOptions): void {
   if ((options.order ?? "none") !== "none") {
     throw new BusError(
       "unsupported",
-      `cannot work on the group ${group} in the order of ${options.order}s: JetStream hands the events of one topic to several ` +
-        "workers at a time; leave the order out, or use a directory",
+      `cannot work on the group ${group} in the order of ${options.order}s: JetStream hands the events of one ` +
+        "topic to several workers at a time; leave the order out, or use a directory",
     );
   }
 }
@@ -381,9 +381,8 @@ class NatsWorker implements ConnectionListener, WorkerState {
     const event = enforcePayloadLimit(context.consumer.stream.connection.address, delivery.event);
     if (!(event instanceof Error || isExpired(event))) return this.#jobs.deliver(new Job(event, job));
     // Another attempt would fail, too. An expired job is not dead, since that would keep all later events.
-    job.answer(event instanceof Error ? { type: "fail", reason: event.message } : { type: "done" }).catch((error) =>
-      this.#fail(delivery, error)
-    );
+    const answer: JobAnswer = event instanceof Error ? { type: "fail", reason: event.message } : { type: "done" };
+    job.answer(answer).catch((error) => this.#fail(delivery, error));
     this.wakeup.notify();
   }
 }

@@ -335,8 +335,8 @@ function findJob({ sql }: JobClient, name: string, id: string): ListedRow | unde
 }
 
 async function* readPages(client: JobClient, name: string, state: StoredState): AsyncGenerator<ListedRow[]> {
-  const sql =
-    `${SELECT_JOBS} WHERE name = ? AND state = ? || '' AND (at, number) > (?, ?) ORDER BY at, number LIMIT ${PAGE_SIZE}`;
+  const sql = `${SELECT_JOBS} WHERE name = ? AND state = ? || '' AND (at, number) > (?, ?)
+    ORDER BY at, number LIMIT ${PAGE_SIZE}`;
   for (let last = { at: Number.MIN_SAFE_INTEGER, number: 0 }; last !== undefined;) {
     const rows = client.sql.all<ListedRow>(sql, name, state, last.at, last.number);
     yield rows;

@@ -19,7 +19,7 @@ const RETRY_DELAY_MS = 500;
 
 const clients = new WeakMap<GroupDatabase, JobClient>();
 
-/** Number of events that become jobs at once while a group searches for higher priorities. It must outrun publishers. */
+/** Number of events that become jobs at once in a search for higher priorities. It must outrun publishers. */
 const SEARCH_PAGE_SIZE = 4096;
 
 /** The groups of one bus. */

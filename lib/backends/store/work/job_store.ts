@@ -775,8 +775,8 @@ export class JobStore {
   #trimHistory(name: string): void {
     this.#endedSinceTrim.delete(name);
     const historyLimit = this.#getHistoryLimit(name);
-    const olderJobsSql =
-      "SELECT number FROM jobs WHERE name = ? AND state = ? || '' ORDER BY at DESC, number DESC LIMIT ? + 0 OFFSET ? + 0";
+    const olderJobsSql = `SELECT number FROM jobs WHERE name = ? AND state = ? || ''
+      ORDER BY at DESC, number DESC LIMIT ? + 0 OFFSET ? + 0`;
     // A step takes a bounded time and disk space, also when the history has just been shortened.
     const batchSize = this.#host.isLowOnSpace() ? SWEEP_BATCH_SIZE : 1000 + Math.ceil(historyLimit / 10);
     for (const state of ["done", "cancelled"]) {

@@ -64,18 +64,11 @@ export abstract class TableHost {
         limit,
       });
       if (rows.length === 0) return undefined;
-      const priorities = table.readPriorities(rows.map(({ seq }) => seq));
       const page = { events: new Array<BacklogEvent>(), removed: new Array<BacklogEvent>() };
-      for (const { id, seq, removed, bytes, expires, topic = this.#ids.parseTopic?.(id) ?? "" } of rows) {
+      for (const { id, seq, removed, bytes, priority, expires, topic = this.#ids.parseTopic?.(id) ?? "" } of rows) {
         if (position.excludes(id, seq) || hasPassed(expires)) continue;
-        page[removed > 0 ? "removed" : "events"].push({
-          id,
-          time: this.#ids.parseTime(id),
-          topic,
-          bytes,
-          expires,
-          priority: priorities.get(seq),
-        });
+        const time = this.#ids.parseTime(id);
+        page[removed > 0 ? "removed" : "events"].push({ id, time, topic, bytes, priority, expires });
       }
       return {
         ...page,
@@ -102,8 +95,8 @@ export abstract class TableHost {
   findBacklogEvent({ position }: GroupCursor, id: string): BacklogEvent | undefined {
     const event = this.findHead(id);
     if (!event || this.queryTable((table) => new GroupPosition(table, position).hasPassed(id))) return undefined;
-    const [priority] = this.queryTable((table) => table.readPriorities([table.findSeq(id) ?? 0]).values()) ?? [];
-    return { ...event, priority, expires: this.queryTable((table) => table.find(id))?.expires };
+    const { priority, expires } = this.queryTable((table) => table.find(id)) ?? {};
+    return { ...event, priority, expires };
   }
 
   follow({ filters }: GroupCursor, { onEvents, onError }: GroupListener, signal: AbortSignal): void {

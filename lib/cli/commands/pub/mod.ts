@@ -236,12 +236,8 @@ export function parseTargetAddress(
 }
 
 /** Refuses options that contradict each other. */
-function checkConflicts(
-  { topic, data, lines, json, id, header, retain, priority, in: delay, at, cron, tz, ttl }: OptionValues<
-    typeof options
-  >,
-  operands: readonly string[],
-): void {
+function checkConflicts(values: OptionValues<typeof options>, operands: readonly string[]): void {
+  const { topic, data, lines, json, id, header, retain, in: delay, at, cron, tz } = values;
   if (data !== undefined && (lines || json)) {
     const other = lines ? "--lines" : "--json";
     throw new UsageError(`--data and ${other} do not go together: ${other} reads standard input`);
@@ -258,10 +254,9 @@ function checkConflicts(
   if (cron !== undefined && due !== undefined) {
     throw new UsageError(`--cron and ${due} do not go together: the expression sets all times`);
   }
-  if (cron !== undefined && json) throw new UsageError('--cron does not go with --json: each line can have its "cron"');
-  if (ttl !== undefined && json) throw new UsageError('--ttl does not go with --json: each line can have its "ttl"');
-  if (json && priority !== undefined) {
-    throw new UsageError('--priority does not go with --json: each line can have its "priority"');
+  const perLine = (["cron", "ttl", "priority"] as const).find((name) => values[name] !== undefined);
+  if (json && perLine) {
+    throw new UsageError(`--${perLine} does not go with --json: each line can have its "${perLine}"`);
   }
   if (json && (header.length > 0 || retain)) {
     throw new UsageError(`${retain ? "--retain" : "--header"} does not go with --json: each line has its "headers"`);
@@ -300,8 +295,8 @@ async function openDirectory(path: string, isPlainEvent: boolean, sync: boolean)
 }
 
 async function loadTiming(topic: string, values: OptionValues<typeof options>): Promise<() => PublishOptions> {
-  const { parseTiming }: typeof import("./due_time.ts") = await import(
-    locateModule(new URL("./due_time.ts", import.meta.url))
+  const { parseTiming }: typeof import("./timing.ts") = await import(
+    locateModule(new URL("./timing.ts", import.meta.url))
   );
   return await parseTiming(topic, values);
 }

@@ -6,7 +6,7 @@
 import { RefusedEventError } from "../../../platform/errors/bus_error.ts";
 import { formatTime, systemClock } from "../../../platform/time/clock.ts";
 import { normalizeTime } from "../../../platform/time/parse.ts";
-import { MAX_TTL_MS, setTtl } from "../../event/expiry.ts";
+import { addTtlHeader, MAX_TTL_MS } from "../../event/expiry.ts";
 import { normalizeHeaders } from "../../event/headers.ts";
 import { addPriorityHeader, readPriority } from "../../event/priority.ts";
 import type { PublishOptions } from "../bus.ts";
@@ -34,7 +34,7 @@ export function normalizePublishOptions(topic: string, options: PublishOptions):
   if (ttlMs !== undefined && !(typeof ttlMs === "number" && ttlMs >= 0 && ttlMs <= MAX_TTL_MS)) {
     refuseOption(topic, `its time to live takes 0 to ${MAX_TTL_MS} ms`);
   }
-  const headers = setTtl(addPriorityHeader(topic, options), ttlMs);
+  const headers = addTtlHeader(addPriorityHeader(topic, options), ttlMs);
   if ((headers ?? time ?? due ?? via) === undefined) return options;
   if (via?.length && !isVia(via)) refuseOption(topic, `"via" takes the identities of ${MAX_HOPS} buses at most`);
   const originalTime = time === undefined ? undefined : normalizeTime(time);

@@ -13,7 +13,7 @@ import {
   type GroupStatus,
   JOB_STATES,
   type JobDetails,
-  type JobStatus,
+  type ListedJob,
   OPEN_JOB_STATES,
   type WorkerStatus,
 } from "../../../core/work/work.ts";
@@ -93,7 +93,7 @@ export const JOB = defineModel(
     due: describeOptional(TIME, "When the next attempt may begin."),
     reason: describeOptional(v.string(), "Why the last attempt has failed."),
     preview: describeOptional(v.string(), "In a list with `search`: a part of the payload, if that is text."),
-  } satisfies Members<JobStatus & { preview?: string }>,
+  } satisfies Members<ListedJob>,
 );
 
 const ATTEMPT = defineModel(

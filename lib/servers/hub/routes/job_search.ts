@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { JobStatus } from "../../../core/work/work.ts";
+import type { JobStatus, ListedJob } from "../../../core/work/work.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
 import { tryDecodeUtf8 } from "../../../platform/encoding/bytes.ts";
 import { compileSearchTerm, findSearchTerm } from "../session/search.ts";
@@ -17,7 +17,7 @@ export async function searchJobs(
   payloads: AsyncIterable<[JobStatus, Uint8Array | undefined]>,
   search: string,
   limit: number,
-): Promise<(JobStatus & { preview?: string })[]> {
+): Promise<ListedJob[]> {
   const patterns = search.match(/\S+/g)?.map(compileSearchTerm) ?? [];
   const found = [];
   for await (const [job, payload] of payloads) {

@@ -8,7 +8,7 @@ import type { PublishOptions } from "../../../core/bus/bus.ts";
 import { listCapabilities } from "../../../core/bus/capabilities.ts";
 import { selectStripe } from "../../../core/bus/publish/producer.ts";
 import { EVENT_OVERHEAD_BYTES } from "../../../core/bus/subscription/subscription.ts";
-import { readTtlMs, setTtl } from "../../../core/event/expiry.ts";
+import { addTtlHeader, readTtlMs } from "../../../core/event/expiry.ts";
 import { adaptTextMark } from "../../../core/event/text_mark.ts";
 import { checkTopic, REPLY_PREFIX, TopicError } from "../../../core/event/topic.ts";
 import { typeAndIdToTopic } from "../../../core/event/type_and_id.ts";
@@ -457,7 +457,7 @@ export class ClientRequests implements FilterOwner {
     const { deduplicationId, producer } = this.#chooseDeduplication(envelope, originalTime !== undefined);
     const subtractAge = (ttlMs: number | undefined) => ttlMs && Math.max(0, ttlMs - (envelope.age_ms ?? 0));
     const ttlMs = subtractAge(envelope.ttl_ms);
-    const agedHeaders = setTtl(content.headers, subtractAge(readTtlMs(content.headers)));
+    const agedHeaders = addTtlHeader(content.headers, subtractAge(readTtlMs(content.headers)));
     const headers = setPublisherHeader(agedHeaders, this.session.access, this.#context.bus);
     if (envelope.producer !== undefined) this.#publisher.claimProducer(envelope.producer.id);
     this.#publisher.publish({

@@ -66,7 +66,7 @@ export class LatestEvents {
   readonly #entries = new Map<string, CatalogEntry>();
   #loading: Promise<void> | undefined;
   #liveSubscription: Subscription | undefined;
-  #expiryTimer: Timer | undefined;
+  #cacheTimer: Timer | undefined;
   /** When the first of the cached events expires, in milliseconds since 1970. */
   #firstExpiry = Infinity;
 
@@ -82,7 +82,7 @@ export class LatestEvents {
    * @throws {BusError} If the bus fails.
    */
   async get(): Promise<ReadonlyMap<string, CatalogEntry>> {
-    if (hasPassed(this.#firstExpiry) && this.#expiryTimer !== undefined) this.invalidate();
+    if (hasPassed(this.#firstExpiry) && this.#cacheTimer !== undefined) this.invalidate();
     await (this.#loading ??= this.#load());
     return this.#entries;
   }
@@ -94,9 +94,9 @@ export class LatestEvents {
 
   /** Invalidates the cache, and cancels its subscription. */
   invalidate(): void {
-    clearTimeout(this.#expiryTimer);
+    clearTimeout(this.#cacheTimer);
     this.#liveSubscription?.return();
-    this.#liveSubscription = this.#loading = this.#expiryTimer = undefined;
+    this.#liveSubscription = this.#loading = this.#cacheTimer = undefined;
   }
 
   async #load(): Promise<void> {
@@ -108,7 +108,7 @@ export class LatestEvents {
       await live.ready;
       this.#follow(live);
       for await (const event of this.#stored.replayEvents({ from: "latest", until: "now" })) this.#recordEvent(event);
-      if (live === this.#liveSubscription) this.#expiryTimer = setTimeout(() => this.invalidate(), CACHE_TTL_MS);
+      if (live === this.#liveSubscription) this.#cacheTimer = setTimeout(() => this.invalidate(), CACHE_TTL_MS);
     } catch (error) {
       if (live === this.#liveSubscription) this.invalidate();
       throw error;
