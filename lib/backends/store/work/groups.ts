@@ -5,7 +5,6 @@
  *
  * @module
  */
-import type { EventHead } from "../../../core/event/event.ts";
 import { createMissingGroupError } from "../../../core/work/errors.ts";
 import { isAnswer, type JobLease, type LeaseAction, type SettleResult } from "../../../core/work/job.ts";
 import { toLeaseStatus } from "../../../core/work/outcomes.ts";
@@ -152,9 +151,7 @@ export class StoredGroups implements WorkGroups {
       if (states.includes("waiting")) {
         await this.#host.update();
         for await (const events of this.#readBacklog(client, group)) {
-          for (const { id, time, topic, priority } of events) {
-            jobs.set(id, { id, time, topic, state: "waiting", failures: 0, ...priority ? { priority } : {} });
-          }
+          for (const event of events) jobs.set(event.id, toWaitingJob(event));
         }
       }
       for (const state of new Set(states.flatMap((state) => STORED_STATES[state]))) {
@@ -180,7 +177,7 @@ export class StoredGroups implements WorkGroups {
     const row = findJob(client, name, id);
     if (row === undefined) {
       const event = this.#findBacklogEvent(client, name, id);
-      return event && { id, time: event.time, topic: event.topic, state: "waiting", failures: 0, attempts: [] };
+      return event && { ...toWaitingJob(event), attempts: [] };
     }
     const attempts = client.sql.all<AttemptRow>(
       "SELECT * FROM attempts WHERE job = ? ORDER BY number",
@@ -192,7 +189,7 @@ export class StoredGroups implements WorkGroups {
     return { ...toListedStatus(row), attempts: attempts.map(toAttempt) };
   }
 
-  #findBacklogEvent(client: JobClient, name: string, id: string): EventHead | undefined {
+  #findBacklogEvent(client: JobClient, name: string, id: string): BacklogEvent | undefined {
     const group = client.getGroup(name);
     const event = this.#host.findBacklogEvent(group, id);
     return event && selectNewEvents(client.sql, group, [event]).at(0);
@@ -332,6 +329,10 @@ function listWorkers({ sql }: JobClient, name: string): WorkerStatus[] {
 
 function findJob({ sql }: JobClient, name: string, id: string): ListedRow | undefined {
   return sql.get(`${SELECT_JOBS} WHERE name = ? AND id = ?`, name, id);
+}
+
+function toWaitingJob({ id, time, topic, priority }: BacklogEvent): JobStatus {
+  return { id, time, topic, state: "waiting", failures: 0, ...priority ? { priority } : {} };
 }
 
 async function* readPages(client: JobClient, name: string, state: StoredState): AsyncGenerator<ListedRow[]> {
