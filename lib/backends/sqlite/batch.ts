@@ -90,10 +90,10 @@ export class Batch {
 
   /** Adds an event, a delayed one, or a copy. */
   publish(event: NewEvent, options: StoreOptions = {}): Published {
-    const { due, time, deduplicationId, producer } = options;
+    const { due, time, deduplicationId, deduplicationWindow: window = "minutes", producer } = options;
     if (producer !== undefined) return this.#appendOnce(event, producer);
     return this.#deduplicate(options, () => {
-      if (due !== undefined) return this.#addDelayed(event, due, deduplicationId);
+      if (due !== undefined) return this.#addDelayed(event, due, deduplicationId && `${window} ${deduplicationId}`);
       return time === undefined ? this.#append(event) : this.#appendCopy(event, time, deduplicationId !== undefined);
     });
   }
@@ -173,7 +173,7 @@ export class Batch {
     const { deduplicationId, deduplicationWindow: window = "minutes" } = options;
     if (deduplicationId === undefined) return publish();
     const sql = `SELECT id, time FROM keys WHERE name = ?1 AND window = ?2 AND added BETWEEN ?3 AND ?4
-      UNION ALL SELECT id, due FROM delayed WHERE key = ?1`;
+      UNION ALL SELECT id, due FROM delayed WHERE key = ?2 || ' ' || ?1`;
     const first = this.#sql.get<Published>(sql, deduplicationId, window, ...computeWindowBounds(window));
     if (first !== undefined) return { id: first.id, time: first.time };
     const { id, time } = publish();

@@ -285,7 +285,7 @@ export interface WorkGroups {
   /**
    * Reads the payloads of many jobs in their order, without looking each job up again.
    *
-   * @param jobs jobs that {@linkcode jobs} has returned for this group
+   * @param jobs jobs that {@linkcode WorkGroups.jobs} has returned for this group
    * @returns each job with its payload, which is `undefined` if the event is removed or unreadable
    * @throws {BusError} If there is no such group.
    */

@@ -52,7 +52,14 @@ export class DirectoryDelayedEvents implements DelayedEvents {
    * @param options The caller has checked them.
    * @throws {Error} If it cannot be written. Then no part of it is left.
    */
-  async add(payload: Uint8Array, { sync, via, headers }: PublishOptions, naming: Naming): Promise<Published> {
+  async add(
+    topic: string,
+    payload: Uint8Array,
+    due: string,
+    options: PublishOptions,
+    naming: Naming = { names: this.generateNames(due, topic, options) },
+  ): Promise<Published> {
+    const { sync, via, headers } = options;
     const name = await this.#writer.write({ payload, sync, via, headers, ...naming });
     return { id: name, time: parseNameTime(name) };
   }

@@ -77,7 +77,7 @@ export class CompletePublisher extends DirectoryPublisher {
 
   #store(topic: string, payload: Uint8Array, options: WriteOptions, naming: Naming): Promise<Published> {
     if (options.due === undefined) return this.write(topic, payload, options, naming);
-    return this.delayed.add(payload, options, naming);
+    return this.delayed.add(topic, payload, options.due, options, naming);
   }
 
   /** Yields the names that a copy may have. Without a deduplication id, returns that of an equal stored event. */
