@@ -145,7 +145,7 @@ export class NatsGroups implements WorkGroups {
       throw new BusError(
         "unsupported",
         `cannot cancel the job ${JSON.stringify(id)} of the group ${name}: NATS cancels a job only between two ` +
-          "attempts; to cancel a waiting or running job, use a directory",
+          "attempts; to cancel a waiting or running job, use a directory or a database",
       );
     }
     return await terminateJobs(group, selectRecords(idle, ids).filter(({ state }) => state !== "dead"));
@@ -213,7 +213,7 @@ export class NatsGroups implements WorkGroups {
 function createNoHistoryError(action: string): BusError {
   return new BusError(
     "unsupported",
-    `cannot ${action}: NATS keeps no finished jobs; for a history of jobs, use a directory`,
+    `cannot ${action}: NATS keeps no finished jobs; for a history of jobs, use a directory or a database`,
   );
 }
 

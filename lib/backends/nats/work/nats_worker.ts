@@ -75,7 +75,8 @@ function checkOptions(group: string, options: WorkOptions): void {
   const createOptionError = (option: string, reason: string) =>
     new BusError(
       "unsupported",
-      `cannot work on the group ${group} with the option ${option}: ${reason}; leave it out, or use a directory`,
+      `cannot work on the group ${group} with the option ${option}: ${reason}; ` +
+        "leave it out, or use a directory or a database",
     );
   if (options.rate) throw createOptionError("rate", "NATS does not limit the rate of jobs");
   if (options.announce) throw createOptionError("announce", "NATS does not publish the end of a job");
@@ -91,7 +92,7 @@ function checkOptions(group: string, options: WorkOptions): void {
     throw new BusError(
       "unsupported",
       `cannot work on the group ${group} in the order of ${options.order}s: JetStream hands the events of one ` +
-        "topic to several workers at a time; leave the order out, or use a directory",
+        "topic to several workers at a time; leave the order out, or use a directory or a database",
     );
   }
 }

@@ -28,7 +28,7 @@ export const HANDLER_OPTIONS = {
   order: {
     value: "ORDER",
     suggestions: ["none", "topic", "id"],
-    help: "topic or id: handle one event of each at a time; in order. An id is that of TYPE:ID",
+    help: "keep order by topic, or by the id of TYPE:ID; one event of each runs at a time",
   },
   rate: { value: "N/PERIOD", help: "limit the attempts of the whole group, such as 10/m; also 5/30s, or none" },
   limit: { value: "N", help: "let the whole group run N jobs at a time; or none" },
