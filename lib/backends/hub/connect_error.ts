@@ -5,7 +5,7 @@
  * @module
  */
 import { isTimeout, NO_RESPONSE_REASON } from "../../platform/network/response_timeout.ts";
-import { errorMessage, explainPermissionError, formatRootCause } from "../../platform/runtime/errors.ts";
+import { errorMessage, formatRootCause } from "../../platform/runtime/errors.ts";
 import { TOKEN_REFUSAL_PREFIX } from "../../protocols/credentials.ts";
 import type { HubAddress } from "./address.ts";
 import { denoNetwork } from "./deno_network.ts";
@@ -44,7 +44,7 @@ export async function explainConnectFailure(
   status: number | undefined,
 ): Promise<string> {
   // A proxy may refuse a tunnel, and still pass the request below.
-  const knownReason = explainPermissionError(reason) ?? denoNetwork?.webSocketReason(address.url, reason);
+  const knownReason = denoNetwork?.explainPermissionError(reason) ?? denoNetwork?.webSocketReason(address.url, reason);
   if (knownReason !== undefined) return knownReason;
   const proxy = denoNetwork?.proxyName(address.url);
   let probeStatus: number;
@@ -82,7 +82,7 @@ export async function explainRequestFailure(
 ): Promise<string> {
   // A further request would take as long again.
   if (isTimeout(error)) return formatTimeoutReason(address);
-  return explainPermissionError(errorMessage(error)) ?? denoNetwork?.requestReason(address.url, error) ??
+  return denoNetwork?.explainPermissionError(errorMessage(error)) ?? denoNetwork?.requestReason(address.url, error) ??
     await detectSchemeMismatch(address) ?? `no hub answers there (${reason})`;
 }
 

@@ -13,6 +13,7 @@ import {
   selectProxy,
 } from "../../platform/network/proxy.ts";
 import { openWebSocket } from "../../platform/network/websocket_client.ts";
+import { explainPermissionError } from "../../platform/runtime/errors.ts";
 
 /**
  * The functions that need Deno; `undefined` in another runtime. The bundles for browsers define `globalThis.Deno`, and
@@ -21,6 +22,7 @@ import { openWebSocket } from "../../platform/network/websocket_client.ts";
 export const denoNetwork = (globalThis as { readonly Deno?: unknown }).Deno === undefined ? undefined : {
   caProblem: findCaProblem,
   certificateProblem: explainCertificateError,
+  explainPermissionError,
   fetchWithProxyAndCa: fetchWithProxy,
   openWebSocket,
   proxyName,
