@@ -19,7 +19,7 @@ import {
 import { Backlog, QueuedEvent, QueuedSubscription } from "../../core/bus/subscription/queued.ts";
 import { estimateQueuedBytes, EVENT_OVERHEAD_BYTES } from "../../core/bus/subscription/subscription.ts";
 import { BusEvent, type EventParts } from "../../core/event/event.ts";
-import { isExpired } from "../../core/event/expiry.ts";
+import { findExpiry, hasPassed, isExpired } from "../../core/event/expiry.ts";
 import { validatePayload } from "../../core/event/payload.ts";
 import { isRetained } from "../../core/event/retained.ts";
 import { checkTopic } from "../../core/event/topic.ts";
@@ -90,6 +90,8 @@ export class MemoryBus extends AbstractBus {
   /** The retained events by topic. */
   readonly #retained = new Map<string, BusEvent>();
   #retainedBytes = 0;
+  /** No retained event expires before this time. */
+  #firstRetainedExpiry = Infinity;
   readonly #backlog: Backlog;
   readonly #clock: Clock;
   readonly #identity = generateIdentity();
@@ -166,6 +168,12 @@ export class MemoryBus extends AbstractBus {
   #checkRetainedLimit(topic: string, length: number): void {
     const otherTopicsBytes = this.#retainedBytes - this.#countRetainedBytes(topic);
     if (length === 0 || otherTopicsBytes + length + EVENT_OVERHEAD_BYTES <= this.#backlog.maxQueueBytes) return;
+    if (hasPassed(this.#firstRetainedExpiry)) {
+      this.#firstRetainedExpiry = Infinity;
+      // This drops the expired events, and keeps the order of the others.
+      for (const event of [...this.#retained.values()]) this.#retain(event);
+      return this.#checkRetainedLimit(topic, length);
+    }
     throw new RefusedEventError(
       `cannot retain ${JSON.stringify(topic)}: other retained events take ${otherTopicsBytes} bytes; ` +
         "clear some, use a directory, or raise maxQueueBytes",
@@ -175,7 +183,9 @@ export class MemoryBus extends AbstractBus {
   #retain(event: BusEvent): void {
     this.#retainedBytes -= this.#countRetainedBytes(event.topic);
     this.#retained.delete(event.topic);
-    if (event.payload.length === 0) return;
+    const expires = findExpiry(event) ?? Infinity;
+    if (event.payload.length === 0 || hasPassed(expires)) return;
+    this.#firstRetainedExpiry = Math.min(this.#firstRetainedExpiry, expires);
     this.#retained.set(event.topic, event);
     this.#retainedBytes += estimateQueuedBytes(event);
   }

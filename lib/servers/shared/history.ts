@@ -8,6 +8,7 @@ import type { Bus } from "../../core/bus/bus.ts";
 import type { StartPosition } from "../../core/bus/position/position.ts";
 import { estimateQueuedBytes } from "../../core/bus/subscription/subscription.ts";
 import type { BusEvent } from "../../core/event/event.ts";
+import { isExpired } from "../../core/event/expiry.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../platform/async/event_loop.ts";
 
 /** Number of events on a page, unless the client names another. */
@@ -52,7 +53,7 @@ export async function readHistoryPage(bus: Bus, query: HistoryQuery): Promise<Hi
   for (let windowSize = query.limit + 1;; windowSize *= 2) {
     const { events, hasMore, firstId } = await readWindow(bus, query, windowSize);
     // A short window does not mark the start: the bus also counts events that it then withholds, or finds removed.
-    const isComplete = hasMore || firstId === await findFirstId(bus, query, "start");
+    const isComplete = hasMore || firstId === (await findFirst(bus, query, "start"))?.id;
     query.signal.throwIfAborted();
     if (isComplete || windowSize > MAX_WINDOW_EVENTS) return { events, hasMore };
   }
@@ -66,12 +67,14 @@ async function readWindow(bus: Bus, query: HistoryQuery, last: number) {
   try {
     await stored.ready;
     // The event of the cursor may have been removed, or have another topic. Then its successor ends the page.
-    const successorId = before === undefined ? undefined : await findFirstId(bus, query, { after: before });
+    const successor = before === undefined ? undefined : await findFirst(bus, query, { after: before });
     let firstId: string | undefined;
     let bytes = 0;
     for await (const event of stored) {
       firstId ??= event.id;
-      if (event.id === before || event.id === successorId) break;
+      if (event.id === before || event.id === successor?.id) break;
+      // The successor may have expired since. Then only its date is left.
+      if (successor !== undefined && event.time >= successor.time && isExpired(successor)) break;
       if (isTimeSliceOver()) await yieldToEventLoop();
       if (!mayReceive(event)) continue;
       page.events.push(event);
@@ -88,10 +91,10 @@ async function readWindow(bus: Bus, query: HistoryQuery, last: number) {
   }
 }
 
-async function findFirstId(
+async function findFirst(
   bus: Bus,
   { filters, signal }: HistoryQuery,
   from: StartPosition,
-): Promise<string | undefined> {
-  for await (const { id } of bus.subscribe(filters, { ...READ_OPTIONS, signal, from })) return id;
+): Promise<BusEvent | undefined> {
+  for await (const event of bus.subscribe(filters, { ...READ_OPTIONS, signal, from })) return event;
 }

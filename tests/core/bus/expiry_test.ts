@@ -9,6 +9,7 @@ import { reply } from "../../../lib/core/bus/request.ts";
 import { WorkerJobs } from "../../../lib/core/work/worker_jobs.ts";
 import { disableWriterThread } from "../../../lib/platform/sqlite/writer_thread.ts";
 import { serveHub } from "../../../lib/servers/hub/mod.ts";
+import { readHistoryPage } from "../../../lib/servers/shared/history.ts";
 import { Spoke } from "../../../lib/spoke/mod.ts";
 import { secondsLater } from "../../servers/mqtt/packet_client.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -49,6 +50,35 @@ for (const { name, open, prune } of STORES) {
     }
   });
 
+  Deno.test(`${name} counts no expired event towards a limit, also in a dry run`, async () => {
+    using directory = temporaryDirectory();
+    const path = `${directory.path}/bus`;
+    await using bus = open(path);
+    for (const text of ["1", "2", "3"]) {
+      await bus.publish("a", text);
+      await bus.publish("a", "x", { ttlMs: 0 });
+    }
+    for (const limits of [{ keep: 2 }, { maxBytes: 2 }, { keepPerTopic: 2 }]) {
+      assert.equal((await prune(path, { ...limits, dryRun: true })).events, 4);
+    }
+    assert.equal((await prune(path, { keep: 2 })).events, 4);
+    assert.deepEqual(await readStored(bus, "start"), ["2", "3"]);
+  });
+
+  Deno.test(`${name} ends a page of history at its cursor, while the events there expire`, async () => {
+    using directory = temporaryDirectory();
+    await using bus = open(`${directory.path}/bus`);
+    await bus.publish("a", "older");
+    const { id: before } = await bus.publish("a", "cursor", { ttlMs });
+    await bus.publish("a", "successor", { ttlMs });
+    await bus.publish("a", "newer");
+    using clock = new DisposableStack();
+    const mayReceive = () => Boolean(clock.use(secondsLater(1000)));
+    const { signal } = new AbortController();
+    const { events } = await readHistoryPage(bus, { filters: ["a"], before, limit: 5, mayReceive, signal });
+    assert.deepEqual(events.map((event) => event.text()), ["older"]);
+  });
+
   Deno.test(`${name} keeps no topic of an old request or its answer`, async () => {
     using directory = temporaryDirectory();
     const path = `${directory.path}/bus`;
@@ -82,6 +112,50 @@ for (const { name, open } of [...STORES, { name: "memory", open: () => new Memor
     });
   }
 
+  Deno.test(`${name} starts no expired job of a long queue`, async () => {
+    using directory = temporaryDirectory();
+    await using bus = open(`${directory.path}/bus`);
+    await using jobs = bus.work("g", ">", { order: "id" });
+    await jobs.ready;
+    await Promise.all(Array.from({ length: 300 }, (_, at) => bus.publish(`a:${at % 3}`, "expires", { ttlMs })));
+    await bus.publish("b:1", "stays");
+    await bus.publish("c", "turns the backlog into jobs", { priority: 1 });
+    // This waits until a directory has indexed the events.
+    await bus.groups.list();
+    await (await takeJob(jobs)).ack();
+    using _ = secondsLater(1000);
+    assert.equal((await takeJob(jobs)).text(), "stays");
+    assert.deepEqual(await bus.groups.jobs("g", ["waiting", "cancelled"]), []);
+  });
+
+  Deno.test(`${name} frees a lane when its retrying job expires, before the retry is due`, async () => {
+    using directory = temporaryDirectory();
+    await using bus = open(`${directory.path}/bus`);
+    await using jobs = bus.work("g", ">", { order: "id" });
+    await jobs.ready;
+    await bus.publish("created:ann", "expires", { ttlMs });
+    await bus.publish("paid:ann", "follows");
+    await (await takeJob(jobs)).retry({ delayMs: 100 * ttlMs });
+    const next = takeJob(jobs);
+    using _ = secondsLater(1000);
+    assert.equal((await next).text(), "follows");
+  });
+
+  Deno.test(`${name} holds the lane of an expired job while its lost attempt may still run`, async () => {
+    using directory = temporaryDirectory();
+    await using bus = open(`${directory.path}/bus`);
+    await using jobs = bus.work("g", ">", { order: "id", graceMs: 3 * ttlMs });
+    await jobs.ready;
+    await bus.publish("created:ann", "expires", { ttlMs });
+    await bus.publish("paid:ann", "follows");
+    await (await takeJob(jobs)).perform({ type: "abandon" });
+    await bus.publish("paid:bob", "other");
+    using _expired = secondsLater(1000);
+    assert.equal((await takeJob(jobs)).text(), "other");
+    using _stopped = secondsLater(2000);
+    assert.equal((await takeJob(jobs)).text(), "follows");
+  });
+
   Deno.test(`${name} skips an event that expires before a slow subscriber reads it`, async () => {
     using directory = temporaryDirectory();
     await using bus = open(`${directory.path}/bus`);
@@ -105,6 +179,15 @@ for (const { name, open } of STORES) {
     for (const { headers } of await take(events, 2)) assert.equal(headers?.["ttl-ms"], `${ttlMs}`);
   });
 }
+
+Deno.test("expired retained events leave their space in memory to others", async () => {
+  await using bus = new MemoryBus({ maxQueueBytes: 15_000 });
+  const retain = (topic: string) => bus.publish(topic, "x".repeat(10_000), { headers: { retain: "true" }, ttlMs });
+  await retain("a");
+  await assert.rejects(retain("b"), /cannot retain/);
+  using _ = secondsLater(1000);
+  await retain("b");
+});
 
 Deno.test("an event expires in the queue of a Spoke", async () => {
   await using bus = new MemoryBus();

@@ -8,7 +8,7 @@ import { TimeSlice } from "../../../platform/async/event_loop.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { toErrorCode } from "../../../platform/errors/error_code.ts";
 import { formatEpochMs } from "../../../platform/time/clock.ts";
-import type { EventTable, Row } from "../event_table.ts";
+import type { Counts, EventTable, Row } from "../event_table.ts";
 import { hasLimit, PRUNE_BATCH_SIZE, type PrunePolicy, type Rule, RuleEvents } from "./rules.ts";
 
 /** Number of keys that one query skips, in about a millisecond. */
@@ -108,6 +108,8 @@ export abstract class Pruner implements PruneRun {
   /** Maximum number of events that are removed at once. */
   protected maxBatchRows: number = PRUNE_BATCH_SIZE;
   #steps = 0;
+  /** The expired events that a dry run has counted. A real run has removed them before it applies the limits. */
+  readonly #countedSeqs = new Set<number>();
 
   constructor(options: RunOptions) {
     this.options = options;
@@ -149,6 +151,7 @@ export abstract class Pruner implements PruneRun {
       if (first.length > 0) await this.removeBatch(first, table, undefined);
       const rest = last.filter((row) => !isHiding(row));
       if (rest.length > 0) await this.removeBatch(rest, table, undefined);
+      if (this.options.dryRun) [...first, ...rest].forEach(({ seq }) => this.#countedSeqs.add(seq));
       await this.reportStep();
     }
   }
@@ -180,6 +183,7 @@ export abstract class Pruner implements PruneRun {
       for (const rows of pages) {
         for (const row of rows) {
           if (events <= keep && bytes <= maxBytes) return last;
+          if (this.#countedSeqs.has(row.seq)) continue;
           last = row;
           events--;
           bytes -= row.bytes;
@@ -188,21 +192,25 @@ export abstract class Pruner implements PruneRun {
       }
       return last;
     };
-    let { events, bytes } = selection;
-    for (const rows of ruleEvents.readByDate(futureKey)) {
-      events -= rows.length;
-      for (const row of rows) bytes -= row.bytes;
-      await this.reportStep();
-    }
+    const subtract = async ({ events, bytes }: Counts, afterKey: string, isSelected: (row: Row) => boolean) => {
+      for (const rows of ruleEvents.readByDate(afterKey)) {
+        for (const row of rows.filter(isSelected)) [events, bytes] = [events - 1, bytes - row.bytes];
+        await this.reportStep();
+      }
+      return { events, bytes };
+    };
+    const counted = this.#countedSeqs;
+    const stored = counted.size === 0 ? selection : await subtract(selection, "", ({ seq }) => counted.has(seq));
+    const { events, bytes } = await subtract(stored, futureKey, ({ seq }) => !counted.has(seq));
     let lastKey = "";
-    if (selection.areAll && bytes <= maxBytes) {
+    if (selection.areAll && counted.size === 0 && bytes <= maxBytes) {
       for (let excess = Math.ceil(events - keep); excess > 0; excess -= KEYS_PER_STEP) {
         lastKey = table.findKeyAfter(lastKey, Math.min(excess, KEYS_PER_STEP)) ?? lastKey;
         await this.reportStep();
       }
     } else lastKey = (await findLastExcess(ruleEvents.readByDate(""), events, bytes))?.key ?? "";
-    const byArrival = events < selection.events
-      ? await findLastExcess(ruleEvents.readByArrival(), selection.events, selection.bytes)
+    const byArrival = events < stored.events
+      ? await findLastExcess(ruleEvents.readByArrival(), stored.events, stored.bytes)
       : undefined;
     return { total: events, lastKey, lastSeq: byArrival?.seq ?? 0 };
   }
@@ -275,8 +283,7 @@ export abstract class Pruner implements PruneRun {
           await this.reportStep();
           continue;
         }
-        // A dry run has counted it already.
-        if (this.options.dryRun && hasPassed(row.expires)) continue;
+        if (this.#countedSeqs.has(row.seq)) continue;
         if (row.isRetained) {
           // An event that clears a topic can be removed only after the earlier ones.
           if (row.bytes === 0 || hasPassed(row.expires)) await flush();

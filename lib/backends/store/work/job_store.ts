@@ -116,7 +116,7 @@ const MAX_PREFETCH_BYTES = 256 * 1024;
 /** Number of forgotten events that one sweep step checks against the bus. */
 const SWEEP_BATCH_SIZE = 16;
 
-/** Number of expired leases that one transaction ends. */
+/** Number of expired leases or jobs that one command ends. */
 const EXPIRY_BATCH_SIZE = 256;
 
 /** The latest time that a client can parse: RFC 3339 has four digits for the year. */
@@ -461,7 +461,7 @@ export class JobStore {
     const { page } = backlog;
     if (page === undefined) return false;
     this.#addJobs(group, page.events);
-    this.#expireJobs(group.name);
+    this.#expireJobs(group.name, page.events.length);
     this.#setGroupColumn(group.name, "position", page.position);
     claim.missedId = selectNewEvents(this.#sql, group, page.removed).at(-1)?.id;
     return true;
@@ -504,7 +504,9 @@ export class JobStore {
 
   /** Begins attempts of the next jobs of a group. Workers prefetch in turn, once all other demand is met. */
   claim(name: string, demands: readonly Demand[], backlog: Backlog | undefined): Claim {
-    this.#expireJobs(name);
+    if (this.#expireJobs(name, EXPIRY_BATCH_SIZE) === EXPIRY_BATCH_SIZE) {
+      return { jobs: [], noJob: { type: "wait", until: this.#now } };
+    }
     const claim: Claim = { jobs: [] };
     // On a full disk, the jobs of a long backlog would take the space that the running ones need.
     if (backlog?.lastUrgent !== undefined && !this.#host.isLowOnSpace()) {
@@ -664,7 +666,8 @@ export class JobStore {
     if (delayMs === undefined) return this.#endJob(ended, "dead", graceMs);
     // Reading the group corrects the other due times first, if the clock has been set back.
     this.#getGroup(job.name);
-    const at = this.#computeDeadline(Math.max(delayMs || 0, graceMs));
+    const remainingTtlMs = (job.expires ?? Infinity) - this.#now;
+    const at = this.#computeDeadline(Math.max(Math.min(delayMs || 0, remainingTtlMs), graceMs));
     this.#updateJob({ ...ended, state: "retrying", at });
     // An immediate retry must not starve new jobs.
     if (at === this.#now) this.#groupsPreferringRetry.delete(job.name);
@@ -714,15 +717,23 @@ export class JobStore {
     return Math.min(this.#now + Math.ceil(delayMs), MAX_TIME);
   }
 
-  /** Ends the jobs whose events have expired, unless they run. A job with attempts stays in the history. */
-  #expireJobs(name: string): void {
+  /** Ends some jobs whose events have expired, and returns their number. A job with attempts stays in the history. */
+  #expireJobs(name: string, limit: number): number {
+    // Until `at`, a lost attempt may still run, so the lane must stay blocked.
+    const expired = `SELECT * FROM jobs INDEXED BY expiring_jobs
+      WHERE name = ?1 AND expires <= ?2 AND at <= ?2 AND ${MAY_EXPIRE} LIMIT ?3 + 0`;
     // Blocked jobs come first, since the end of another job would change their state.
-    const sql = `SELECT * FROM jobs INDEXED BY expiring_jobs WHERE name = ? AND expires <= ? AND ${MAY_EXPIRE}
-      ORDER BY state != 'blocked'`;
-    for (const job of this.#sql.all<JobRow>(sql, name, this.#now)) {
+    const jobs = this.#sql.all<JobRow>(
+      `SELECT * FROM (${expired}) ORDER BY state != 'blocked'`,
+      name,
+      this.#now,
+      limit,
+    );
+    for (const job of jobs) {
       if (job.attempts === 0) this.#drop(job);
       else this.#endJob({ ...job, reason: "the event has expired" }, "cancelled");
     }
+    return jobs.length;
   }
 
   // The actions of an operator.

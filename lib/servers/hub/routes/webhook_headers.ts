@@ -8,6 +8,7 @@ import { REPLY_ERROR, REPLY_TO } from "../../../core/bus/request.ts";
 import type { EventHeaders } from "../../../core/event/event.ts";
 import { TTL_HEADER } from "../../../core/event/expiry.ts";
 import { isHeaders, MAX_HEADER_CHARACTERS, PUBLISHED_BY } from "../../../core/event/headers.ts";
+import { PRIORITY_HEADER } from "../../../core/event/priority.ts";
 import { decodeHeader, type HttpHeader, stripHttpPriority, toEventHeaders } from "../../http/event_message.ts";
 
 /** Matches a name that only senders of webhooks use, such as `x-github-event` or `stripe-signature`. */
@@ -29,7 +30,7 @@ const TRANSPORT_HEADER_PATTERNS: readonly RegExp[] = [
 ];
 
 /** Headers that have a meaning to Ollie, and the prefixes that NATS refuses. */
-const RESERVED_NAMES: readonly string[] = [PUBLISHED_BY, REPLY_TO, REPLY_ERROR, TTL_HEADER];
+const RESERVED_NAMES: readonly string[] = [PUBLISHED_BY, REPLY_TO, REPLY_ERROR, TTL_HEADER, PRIORITY_HEADER];
 const RESERVED_PREFIX = /^(?:ollie|nats)-/;
 
 /** Maximum characters of the kept headers. The rest is for the name of the publisher. */

@@ -235,7 +235,7 @@ Deno.test("an event keeps a signature that the hub has not verified", async () =
 
 Deno.test("a webhook cannot set the headers of Ollie", async () => {
   await using hub = await served();
-  const names = ["published-by", "reply-to", "reply-error", "ollie-via", "nats-rollup"];
+  const names = ["published-by", "reply-to", "reply-error", "job-priority", "ollie-via", "nats-rollup"];
   const forged = names.flatMap((name) => [[name, "forged"], [`ollie-header-${name}`, "forged"]]);
   await hub.post(PLAIN, Object.fromEntries(forged));
   const headers = await hub.headersOfLast();
