@@ -219,3 +219,14 @@ Deno.test("a hub takes the time to live from a URL or a line, and not from the h
   const ttls = (await take(events, 4)).map(({ headers }) => headers?.["ttl-ms"]);
   assert.deepEqual(ttls, ["3600000", "7200000", "86400000", undefined]);
 });
+
+Deno.test("an expired event in the backlog of a group is not a job", async () => {
+  using directory = temporaryDirectory();
+  await using bus = await openBus(`sqlite:${directory.path}/bus`);
+  {
+    await using jobs = bus.work("g", "n");
+    await jobs.ready;
+  }
+  const { id } = await bus.publish("n", "late", { ttlMs: 0 });
+  assert.deepEqual([await bus.groups?.job("g", id), await bus.groups?.payload("g", id)], [undefined, undefined]);
+});

@@ -5,6 +5,7 @@
  *
  * @module
  */
+import { hasPassed } from "../../../core/event/expiry.ts";
 import { createMissingGroupError } from "../../../core/work/errors.ts";
 import { isAnswer, type JobLease, type LeaseAction, type SettleResult } from "../../../core/work/job.ts";
 import { toLeaseStatus } from "../../../core/work/outcomes.ts";
@@ -192,7 +193,8 @@ export class StoredGroups implements WorkGroups {
   #findBacklogEvent(client: JobClient, name: string, id: string): BacklogEvent | undefined {
     const group = client.getGroup(name);
     const event = this.#host.findBacklogEvent(group, id);
-    return event && selectNewEvents(client.sql, group, [event]).at(0);
+    if (event === undefined || hasPassed(event.expires)) return undefined;
+    return selectNewEvents(client.sql, group, [event]).at(0);
   }
 
   async payload(name: string, id: string): Promise<Uint8Array | undefined> {
