@@ -222,11 +222,11 @@ Deno.test("a hub takes the time to live from a URL or a line, and not from the h
 
 Deno.test("an expired event in the backlog of a group is not a job", async () => {
   using directory = temporaryDirectory();
-  await using bus = await openBus(`sqlite:${directory.path}/bus`);
+  await using bus = new SqliteBus(`${directory.path}/bus`);
   {
     await using jobs = bus.work("g", "n");
     await jobs.ready;
   }
   const { id } = await bus.publish("n", "late", { ttlMs: 0 });
-  assert.deepEqual([await bus.groups?.job("g", id), await bus.groups?.payload("g", id)], [undefined, undefined]);
+  assert.deepEqual([await bus.groups.job("g", id), await bus.groups.payload("g", id)], [undefined, undefined]);
 });
