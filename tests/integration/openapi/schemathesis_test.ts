@@ -33,7 +33,7 @@ Deno.test("Schemathesis finds no server error, and no response outside the docum
   const { success, stdout, stderr } = await new Deno.Command("schemathesis", {
     args: [
       "run",
-      `${url}/openapi.json`,
+      `${url}/openapi.json?forms=all`,
       `--header=Authorization: ${authorization}`,
       `--checks=${CHECKS.join()}`,
       "--phases=examples,coverage,fuzzing",

@@ -27,6 +27,9 @@ const RETRYABLE_CODES = Object.entries(ERROR_CODES).filter(([, { retryable }]) =
 const INTRODUCTION = `Publish events, read them, and work on them as jobs. A request with \`Upgrade: websocket\` opens \
 the hub's WebSocket protocol, which this document does not describe.
 
+\`/openapi.json\` has one form of each operation, for generators of clients. \`/openapi.json?forms=all\` adds the others, \
+such as batches and payloads of any media type.
+
 A **duration** is a number and a unit, such as \`500ms\`, \`10s\`, \`2m\`, \`1h\` or \`7d\`. A body of **NDJSON** has \
 one JSON value on each line; its schema is the array of these values.
 

@@ -16,7 +16,7 @@ import { restorePlusSigns } from "../../http/event_message.ts";
 import { DEFAULT_PAGE_EVENTS, MAX_PAGE_EVENTS } from "../../shared/history.ts";
 import type { Operation } from "./operation.ts";
 import {
-  BYTES,
+  BINARY_CONTENT,
   COUNT,
   createCheckedName,
   createEnumParameter,
@@ -171,6 +171,8 @@ const KEY_EXPECTED = `1 to ${MAX_DEDUPLICATION_CHARACTERS} characters; send a te
 
 const PRIORITY_DESCRIPTION = `Work groups run the highest priority first: ${PRIORITY_RANGE}. The default is 0.`;
 
+const JSON_CONTENT = { "application/json": describe(v.unknown(), "Any JSON.", { n: 5 }) };
+
 /** `POST /pub/TOPIC`. */
 export const PUBLISH = {
   operationId: "publish",
@@ -218,14 +220,15 @@ export const PUBLISH = {
   body: {
     description: "The payload, to the byte and of any type; or a CloudEvent. The hub decodes `Content-Encoding: gzip`.",
     content: {
-      "application/octet-stream": BYTES,
-      "application/json": describe(v.unknown(), "Any JSON.", { n: 5 }),
+      ...BINARY_CONTENT,
+      ...JSON_CONTENT,
       "text/plain": describe(v.string(), "Any text.", "red"),
       [CLOUD_EVENT_TYPE]: CLOUD_EVENT,
     },
   },
   responses: { 201: { description: "The bus has taken the event.", content: { "application/json": RECEIPT } } },
   errors: { ...BUS_ERRORS, ...BODY_ERRORS },
+  plain: { body: { description: "The payload. `POST /pub` takes text and bytes, too.", content: JSON_CONTENT } },
 } satisfies Operation;
 
 /** Maximum number of events in a batch. It bounds the response. */
@@ -294,7 +297,18 @@ export const PUBLISH_EVENTS = {
     },
   },
   errorContent: { "application/x-ndjson": createList(v.union([RECEIPT, LINE_ERROR])) },
+  plain: {
+    description: "The type of a CloudEvent is its topic.",
+    body: { description: "One event.", content: { [CLOUD_EVENT_TYPE]: CLOUD_EVENT } },
+    responses: PUBLISH.responses,
+    errorContent: undefined,
+  },
 } satisfies Operation;
+
+const STREAM_RESPONSE = {
+  description: "The events. Without `wait`, a stream of lines has an empty one every 15 seconds while it is idle.",
+  headers: { "Ollie-Position": describe(v.string(), "The first position, in percent-encoding for `after=`.") },
+};
 
 /** `GET /sub`. */
 export const SUBSCRIBE_MANY = {
@@ -345,12 +359,12 @@ export const SUBSCRIBE_MANY = {
   }),
   responses: {
     200: {
-      description: "The events. Without `wait`, a stream of lines has an empty one every 15 seconds while it is idle.",
-      headers: { "Ollie-Position": describe(v.string(), "The first position, in percent-encoding for `after=`.") },
+      ...STREAM_RESPONSE,
       content: { "application/x-ndjson": createList(STREAM_LINE), "text/event-stream": SERVER_SENT_EVENT },
     },
   },
   errors: BUS_ERRORS,
+  plain: { responses: { 200: { ...STREAM_RESPONSE, content: { "text/event-stream": v.string() } } } },
 } satisfies Operation;
 
 /** `GET /sub/FILTER`. */
@@ -415,6 +429,8 @@ export const EVENT_RESPONSE = {
   content: { "*/*": undefined, [CLOUD_EVENT_TYPE]: CLOUD_EVENT },
 };
 
+const NOT_MODIFIED = { description: "The client has the last event." };
+
 /** `GET /last/TOPIC`. */
 export const GET_LAST_EVENT = {
   operationId: "getLastEvent",
@@ -435,8 +451,9 @@ export const GET_LAST_EVENT = {
       "wait=30",
     ),
   }),
-  responses: { 200: EVENT_RESPONSE, 304: { description: "The client has the last event." } },
+  responses: { 200: EVENT_RESPONSE, 304: NOT_MODIFIED },
   errors: { ...BUS_ERRORS, 404: "The bus has no event of this topic.", 410: "The event was removed meanwhile." },
+  plain: { responses: { 200: { ...EVENT_RESPONSE, content: BINARY_CONTENT }, 304: NOT_MODIFIED } },
 } satisfies Operation;
 
 const DELAYED_EVENT = defineModel(

@@ -6,7 +6,9 @@
 import type { ConnectionStatus } from "../../shared/connection_status.ts";
 import type { Operation } from "./operation.ts";
 import {
+  BINARY_CONTENT,
   COUNT,
+  createEnumParameter,
   createList,
   defineModel,
   describe,
@@ -141,6 +143,9 @@ export const GET_DOCUMENT = {
   tag: "hub",
   summary: "Read this document",
   security: "none",
+  query: v.object({
+    forms: v.optional(describe(createEnumParameter(["plain", "all"]), "One form of each operation, or all."), "plain"),
+  }),
   responses: {
     200: { description: "OpenAPI 3.1.", content: { "application/json": v.object({ openapi: v.string() }) } },
   },
@@ -165,5 +170,8 @@ function defineFile(path: string, operationId: string, type: string, summary: st
     200: { description: "The file.", content: { [type]: v.string() } },
     304: { description: "`If-None-Match` has the `ETag` of the file." },
   };
-  return { operationId, method: "GET", path, tag: "pages", summary, security: "none", responses };
+  const plain = type.startsWith("text/")
+    ? {}
+    : { responses: { ...responses, 200: { ...responses[200], content: BINARY_CONTENT } } };
+  return { operationId, method: "GET", path, tag: "pages", summary, security: "none", responses, plain };
 }

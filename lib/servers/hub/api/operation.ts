@@ -45,6 +45,11 @@ export interface Operation {
   readonly errors?: Readonly<Record<number, string>>;
   /** The bodies that an error can have besides plain text. */
   readonly errorContent?: Body["content"];
+  /**
+   * Overrides that describe one form of the operation, for generators of clients. Those take one media type for a
+   * body: JSON or bytes, and in a response also text.
+   */
+  readonly plain?: Partial<Pick<Operation, "description" | "query" | "body" | "responses" | "errorContent">>;
 }
 
 /** The validated parameters of a request. */

@@ -82,8 +82,8 @@ export const TIME = v.pipe(v.string(), v.isoTimestamp());
 /** A whole number from 0 in a response. */
 export const COUNT = v.pipe(v.number(), v.integer(), v.minValue(0));
 
-/** A body of any bytes. */
-export const BYTES = v.pipe(v.string(), v.metadata({ format: "binary" }));
+/** The content of a body of any bytes. */
+export const BINARY_CONTENT = { "application/octet-stream": v.pipe(v.string(), v.metadata({ format: "binary" })) };
 
 /** The content of a body of plain text. */
 export const TEXT_CONTENT = { "text/plain": v.string() };

@@ -31,7 +31,7 @@ import {
 import { CONNECTION } from "./hub.ts";
 import type { Body, Operation } from "./operation.ts";
 import {
-  BYTES,
+  BINARY_CONTENT,
   COUNT,
   createCheckedName,
   createEnumParameter,
@@ -42,7 +42,6 @@ import {
   describe,
   describeOptional,
   type Members,
-  TEXT_CONTENT,
   TIME,
   WORD,
 } from "./schemas.ts";
@@ -143,6 +142,75 @@ const GROUP_OPERATION = {
   errors: BUS_ERRORS,
 } satisfies Partial<Operation>;
 
+const TAKE_QUERY = v.strictObject({
+  filter: describeOptional(createList(WORD), "The events of the group. By default, those that it has.", ["image.*"]),
+  from: describeOptional(
+    createEnumParameter(["start", "now"]),
+    "Where a new group begins. By default `start`, if the bus keeps events.",
+  ),
+  retries: describeOptional(WHOLE_NUMBER, "Number of attempts after the first, until the job is dead. By default 5."),
+  backoff: describeOptional(
+    createParsedParameter(OPTION_FIELDS.backoffMs[1]),
+    "The first and the longest duration between attempts. It doubles with each failure. By default `1s..5m`.",
+    "1s..5m",
+  ),
+  order: v.optional(ORDER),
+  worker: describeOptional(createParsedParameter(OPTION_FIELDS.worker[1]), "The worker's name, for the operator."),
+  grace: describeOptional(
+    createParsedParameter(OPTION_FIELDS.graceMs[1]),
+    "A duration in which no worker gets the job, after its lease has expired or the client's token was revoked.",
+    "1m",
+  ),
+  sync: describeOptional(
+    createParsedParameter(OPTION_FIELDS.sync[1]),
+    "With `no`, an answer does not wait for the disk.",
+    "yes",
+  ),
+  proxy: describeOptional(
+    createParsedParameter(OPTION_FIELDS.proxy[1]),
+    "`yes` if the worker only passes jobs on, so that its death does not count as a failure.",
+    "no",
+  ),
+  rate: describeOptional(
+    createParsedParameter(OPTION_FIELDS.rate[1]),
+    "Maximum attempts in a duration, or `none`.",
+    "10/s",
+    "5/30s",
+  ),
+  limit: describeOptional(
+    createParsedParameter(OPTION_FIELDS.limit[1]),
+    "Maximum jobs that run at once, or `none`.",
+    "4",
+  ),
+  announce: describeOptional(
+    createParsedParameter(OPTION_FIELDS.announce[1]),
+    "With `yes`, the end of each job is an event of `ollie.job.GROUP.STATE`.",
+    "no",
+  ),
+  history: describeOptional(WHOLE_NUMBER, `Number of finished jobs to remember. At first ${DEFAULT_JOB_HISTORY}.`),
+  wait: v.optional(
+    describe(
+      createIntegerParameter(`a number of seconds from 1 to ${MAX_WAIT_SECONDS}`, 1, MAX_WAIT_SECONDS),
+      "How long to wait for a job, in seconds.",
+    ),
+    30,
+  ),
+  lease: v.optional(describe(LEASE_TIME, "The duration for which the client has the job, at most `24h`."), "60s"),
+  format: describeOptional(
+    createEnumParameter([...FORMAT.options, "json"]),
+    "`json` and `ndjson` return a line of JSON, and `cloudevents` a CloudEvent. `Accept` can select the last two.",
+  ),
+  payload: PAYLOAD_ENCODING,
+});
+
+const LEASED_JOB = defineModel("LeasedJob", "A job that the client must answer.", {
+  ...EVENT_MEMBERS,
+  attempt: ATTEMPT_NUMBER,
+  job: LEASE_TOKEN,
+});
+
+const NO_JOB = { description: "No job has come in time." };
+
 /** `POST /work/GROUP`. */
 export const TAKE_JOB = {
   ...GROUP_OPERATION,
@@ -153,66 +221,7 @@ export const TAKE_JOB = {
   description: "Creates the group if it is missing. If the client has not answered when the lease ends, the attempt " +
     "has failed. The bus stores the lease, so it outlives a restart, and each hub of the bus accepts its token.\n\n" +
     "`rate`, `limit`, `announce` and `history` change the whole group, and stay until a worker changes them again.",
-  query: v.strictObject({
-    filter: describeOptional(createList(WORD), "The events of the group. By default, those that it has.", ["image.*"]),
-    from: describeOptional(
-      createEnumParameter(["start", "now"]),
-      "Where a new group begins. By default `start`, if the bus keeps events.",
-    ),
-    retries: describeOptional(WHOLE_NUMBER, "Number of attempts after the first, until the job is dead. By default 5."),
-    backoff: describeOptional(
-      createParsedParameter(OPTION_FIELDS.backoffMs[1]),
-      "The first and the longest duration between attempts. It doubles with each failure. By default `1s..5m`.",
-      "1s..5m",
-    ),
-    order: v.optional(ORDER),
-    worker: describeOptional(createParsedParameter(OPTION_FIELDS.worker[1]), "The worker's name, for the operator."),
-    grace: describeOptional(
-      createParsedParameter(OPTION_FIELDS.graceMs[1]),
-      "A duration in which no worker gets the job, after its lease has expired or the client's token was revoked.",
-      "1m",
-    ),
-    sync: describeOptional(
-      createParsedParameter(OPTION_FIELDS.sync[1]),
-      "With `no`, an answer does not wait for the disk.",
-      "yes",
-    ),
-    proxy: describeOptional(
-      createParsedParameter(OPTION_FIELDS.proxy[1]),
-      "`yes` if the worker only passes jobs on, so that its death does not count as a failure.",
-      "no",
-    ),
-    rate: describeOptional(
-      createParsedParameter(OPTION_FIELDS.rate[1]),
-      "Maximum attempts in a duration, or `none`.",
-      "10/s",
-      "5/30s",
-    ),
-    limit: describeOptional(
-      createParsedParameter(OPTION_FIELDS.limit[1]),
-      "Maximum jobs that run at once, or `none`.",
-      "4",
-    ),
-    announce: describeOptional(
-      createParsedParameter(OPTION_FIELDS.announce[1]),
-      "With `yes`, the end of each job is an event of `ollie.job.GROUP.STATE`.",
-      "no",
-    ),
-    history: describeOptional(WHOLE_NUMBER, `Number of finished jobs to remember. At first ${DEFAULT_JOB_HISTORY}.`),
-    wait: v.optional(
-      describe(
-        createIntegerParameter(`a number of seconds from 1 to ${MAX_WAIT_SECONDS}`, 1, MAX_WAIT_SECONDS),
-        "How long to wait for a job, in seconds.",
-      ),
-      30,
-    ),
-    lease: v.optional(describe(LEASE_TIME, "The duration for which the client has the job, at most `24h`."), "60s"),
-    format: describeOptional(
-      FORMAT,
-      "`ndjson` returns a line of JSON, and `cloudevents` a CloudEvent, as `Accept` can.",
-    ),
-    payload: PAYLOAD_ENCODING,
-  }),
+  query: TAKE_QUERY,
   responses: {
     200: {
       description: "The job: its payload with headers, a CloudEvent with headers, or one line that has everything.",
@@ -224,16 +233,18 @@ export const TAKE_JOB = {
       },
       content: {
         ...EVENT_RESPONSE.content,
-        "application/x-ndjson": createList(
-          defineModel("LeasedJob", "A job that the client must answer.", {
-            ...EVENT_MEMBERS,
-            attempt: ATTEMPT_NUMBER,
-            job: LEASE_TOKEN,
-          }),
-        ),
+        "application/x-ndjson": createList(LEASED_JOB),
       },
     },
-    204: { description: "No job has come in time." },
+    204: NO_JOB,
+  },
+  plain: {
+    query: v.strictObject({
+      ...TAKE_QUERY.entries,
+      // Required, since most generated clients do not send a default.
+      format: describe(v.pipe(v.picklist(["json"]), v.metadata({ default: "json" })), "Returns the job as JSON."),
+    }),
+    responses: { 200: { description: "The job.", content: { "application/json": LEASED_JOB } }, 204: NO_JOB },
   },
 } satisfies Operation;
 
@@ -283,8 +294,8 @@ function defineJobAction(
 
 const NO_QUERY = GROUP_OPERATION.query;
 const DELAY_QUERY = v.pick(ACTION_QUERY, ["delay"]);
-const REASON = { description: "The reason, for the operator.", content: TEXT_CONTENT };
-const OUTPUT = { description: "The output to add.", content: TEXT_CONTENT };
+const REASON = { description: "The reason in UTF-8, for the operator.", content: BINARY_CONTENT };
+const OUTPUT = { description: "The output to add, in UTF-8.", content: BINARY_CONTENT };
 const ACKNOWLEDGE = defineJobAction("done", "acknowledgeJob", "Acknowledge a job", NO_QUERY);
 
 /** `POST /work/GROUP/JOB/ACTION`. */
@@ -394,7 +405,7 @@ export const GET_JOB_PAYLOAD = {
   operationId: "getJobPayload",
   path: "/work/:group/payload",
   summary: "Download the payload of a job",
-  responses: { 200: { description: "The payload.", content: { "application/octet-stream": BYTES } } },
+  responses: { 200: { description: "The payload.", content: BINARY_CONTENT } },
 } satisfies Operation;
 
 /** `POST /work/GROUP/retry`, `drop` and `cancel`. */
@@ -412,7 +423,7 @@ export const JOB_CHANGES = ([
   body: {
     description: `Up to ${MAX_IDS} ids of events, one a line` +
       (action === "cancel" ? "." : "; or `*` for all dead jobs."),
-    content: TEXT_CONTENT,
+    content: BINARY_CONTENT,
   },
   responses: { 200: { description: "The jobs have changed.", content: { "application/json": CHANGED_JOBS } } },
   errors: { ...BUS_ERRORS, ...BODY_ERRORS },

@@ -62,9 +62,10 @@ export class HttpJobs {
    */
   async take(context: GroupRequest, { query }: Input<typeof TAKE_JOB>): Promise<Response> {
     const { request, group, address, bus, responses } = context;
-    const { filter: filters, wait, lease: leaseMs, format: _, payload: encoding, backoff, grace, ...options } = query;
+    const { filter: filters, wait, lease: leaseMs, format: named, payload: encoding, backoff, grace, ...options } =
+      query;
     const workRequest = { group, filters, options: { ...options, backoffMs: backoff, graceMs: grace } };
-    const format = negotiateFormat(request, query);
+    const format = named === "json" ? named : negotiateFormat(request, { format: named, payload: encoding });
     if (this.#leaseWatches.size >= MAX_WATCHED_LEASES) {
       throw new HttpError(503, "the hub keeps too many jobs of HTTP clients; retry later", { "retry-after": "5" });
     }
@@ -98,8 +99,8 @@ export class HttpJobs {
       // To format a large job takes long.
       if (isTimeSliceOver()) await yieldToEventLoop();
       const token = formatLeaseToken(lease);
-      return format === "ndjson"
-        ? formatJobLine(job, token, encoding)
+      return format === "json" || format === "ndjson"
+        ? formatJobLine(job, token, encoding, format)
         : addJobHeaders(createEventResponse(job, source), job, token);
     } finally {
       await session.close().catch((error) => this.#logFailure(group, error));
@@ -178,10 +179,10 @@ function addJobHeaders(response: Response, { topic, attempt }: Job, token: strin
 }
 
 /** Formats a job as an event on a line, with its token and its attempt. */
-function formatJobLine(job: Job, token: string, encoding: PayloadEncoding): Response {
+function formatJobLine(job: Job, token: string, encoding: PayloadEncoding, format: "json" | "ndjson"): Response {
   const members = encodeTerminalSafeJson(`,"attempt":${job.attempt},"job":"${token}"}\n`);
   return createUncachedResponse(
     concatBytes([encodeEventJson(job, encoding).subarray(0, -1), members]),
-    "application/x-ndjson",
+    format === "json" ? "application/json" : "application/x-ndjson",
   );
 }

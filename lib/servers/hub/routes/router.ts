@@ -19,11 +19,13 @@ export type Context = AppContext<TextSocket>;
 
 type Reply = Response | Promise<Response>;
 
+type Forms = Input<typeof GET_DOCUMENT>["query"]["forms"];
+
 /** The routes of a hub. */
 export class Router {
   readonly #authenticate: (context: Context) => Promise<RequestContext>;
   readonly #handlers = new Map<Operation, (context: Context) => Reply>();
-  #document: Promise<Uint8Array> | undefined;
+  readonly #documents: Partial<Record<Forms, Promise<Uint8Array>>> = {};
 
   /** @param authenticate finds the client of a request, and rejects to refuse it */
   constructor(authenticate: (context: Context) => Promise<RequestContext>) {
@@ -48,18 +50,20 @@ export class Router {
 
   /** Adds the operations and their document to an app. If two paths match a request, the earlier one gets it. */
   mount(app: App<TextSocket>): void {
-    this.addUnauthenticated(GET_DOCUMENT, async () => {
-      this.#document ??= this.#generateDocument();
-      return createUncachedResponse(await this.#document, "application/json");
+    this.addUnauthenticated(GET_DOCUMENT, async (_, parse) => {
+      const { forms } = parse().query;
+      const document = this.#documents[forms] ??= this.#generateDocument(forms);
+      return createUncachedResponse(await document, "application/json");
     });
     for (const [path, routes] of Map.groupBy(this.#handlers, ([{ path }]) => path)) {
       addRoute(app, path, Object.fromEntries(routes.map(([{ method }, handle]) => [method, handle])));
     }
   }
 
-  async #generateDocument(): Promise<Uint8Array> {
+  async #generateDocument(forms: Forms): Promise<Uint8Array> {
     const { generateDocument } = await loadGenerator();
-    return new TextEncoder().encode(await generateDocument([...this.#handlers.keys()]));
+    const operations = [...this.#handlers.keys()].map((all) => forms === "all" ? all : { ...all, ...all.plain });
+    return new TextEncoder().encode(await generateDocument(operations));
   }
 }
 
