@@ -23,7 +23,7 @@ const ESBUILD_FLAGS = [
 ];
 
 /** The packages in the dashboard. */
-const PACKAGES = ["preact", "@preact/signals", "@preact/signals-core", "uplot"];
+export const PACKAGES = ["preact", "@preact/signals", "@preact/signals-core", "uplot"];
 
 /** The module with the text of each file that a hub serves, by its name. */
 const SERVED_JSON_PATH = "lib/dashboard/served.json";
@@ -68,7 +68,7 @@ export async function buildServedFiles(): Promise<Record<string, string>> {
 }
 
 /** Returns where Deno keeps a package. */
-function resolvePackageDirectory(name: string): string {
+export function resolvePackageDirectory(name: string): string {
   return fileURLToPath(import.meta.resolve(name).replace(/\/dist\/[^/]+$/, ""));
 }
 

@@ -6,6 +6,8 @@
 import served from "../../lib/dashboard/served.json" with { type: "json" };
 import type { ArchivedFile } from "./archive.ts";
 import { CLIENT_SCRIPTS } from "./browsers.ts";
+import { writeBundle } from "./bundle.ts";
+import { generateNotices, NOTICES } from "./notices.ts";
 import { ENTRY, ROOT } from "./program.ts";
 
 /** Files that belong in the archives although no document links to them. */
@@ -63,7 +65,17 @@ export async function collectExtraFiles(): Promise<ArchivedFile[]> {
     content: new TextEncoder().encode(text),
     executable: false,
   }));
-  return await Promise.all([...copied, ...generated, ...scripts]);
+  return await Promise.all([...copied, ...generated, ...scripts, buildNoticesFile()]);
+}
+
+async function buildNoticesFile(): Promise<ArchivedFile> {
+  const bundle = await Deno.makeTempDir({ prefix: "ollie-bundle-" });
+  try {
+    await writeBundle(bundle);
+    return { path: NOTICES, content: new TextEncoder().encode(generateNotices(bundle)), executable: false };
+  } finally {
+    await Deno.remove(bundle, { recursive: true });
+  }
 }
 
 /** Returns the output of ollie from its source, since the executable may be for another machine. */

@@ -1,6 +1,6 @@
 /**
  * The container image for the processor of this machine, which `docker load` and `podman load` read. Podman makes it,
- * without a registry.
+ * without a registry, from the libraries of this Debian or Ubuntu.
  *
  * ```sh
  * deno run --allow-all tools/release/image.ts   # from the archive in dist/release, into the same directory
@@ -9,6 +9,7 @@
  * @module
  */
 import { PACKAGE_METADATA } from "./about.ts";
+import { generateLibraryNotices, NOTICES } from "./notices.ts";
 import { ROOT } from "./program.ts";
 import { getDirectoryName, TARGETS } from "./targets.ts";
 import { ARCHIVE_DIRECTORY, run, unpack } from "./unpack.ts";
@@ -18,19 +19,24 @@ const CONTAINERFILE = new URL("tools/release/image/Containerfile", ROOT).pathnam
 /**
  * Writes the image.
  *
- * @param executable the executable for this machine
+ * @param unpacked the directory of the unpacked archive for this machine
  * @param output the file to write, which does not exist
- * @throws {Error} If `ldd` or `podman` fails. They print the reason.
+ * @throws {Error} If `ldd`, `dpkg-query` or `podman` fails. They print the reason.
  */
-export async function writeImage(executable: string, output: string): Promise<void> {
+export async function writeImage(unpacked: string, output: string): Promise<void> {
   const directory = await Deno.makeTempDir({ prefix: "ollie-image-" });
   // Podman accepts 50 characters at most for this path, and TMPDIR may be longer.
   const state = await Deno.makeTempDir({ dir: "/tmp", prefix: "ollie-" });
   const podman = ["podman", "--root", `${directory}/storage`, "--runroot", state, "--storage-driver", "vfs"];
   const name = `ollie:${PACKAGE_METADATA.version}`;
   try {
-    for (const file of await listSharedLibraries(executable)) await copy(file, `${directory}/context/root${file}`);
-    await copy(executable, `${directory}/context/root/usr/bin/ollie`);
+    const root = `${directory}/context/root`;
+    const libraries = await listSharedLibraries(`${unpacked}/ollie`);
+    for (const file of libraries) await copy(file, `${root}${file}`);
+    await copy(`${unpacked}/ollie`, `${root}/usr/bin/ollie`);
+    const licenses = `${root}/usr/share/licenses/ollie`;
+    for (const file of ["LICENSE", NOTICES]) await copy(`${unpacked}/${file}`, `${licenses}/${file}`);
+    await Deno.writeTextFile(`${licenses}/${NOTICES}`, generateLibraryNotices(libraries), { append: true });
     await Deno.mkdir(`${directory}/context/bus`);
     // Only this format of images has a health check.
     const options = ["--format", "docker", "--timestamp", "0", "--tag", name, "--file", CONTAINERFILE];
@@ -59,7 +65,7 @@ if (import.meta.main) {
   const directory = await Deno.makeTempDir({ prefix: "ollie-image-" });
   try {
     const output = `${ARCHIVE_DIRECTORY}/${getDirectoryName(target)}-image.tar`;
-    await writeImage(`${await unpack(target, directory)}/${target.executable}`, output);
+    await writeImage(await unpack(target, directory), output);
     await run("gzip", "--no-name", output);
   } finally {
     await Deno.remove(directory, { recursive: true });

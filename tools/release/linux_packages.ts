@@ -10,6 +10,7 @@
  * @module
  */
 import { PACKAGE_METADATA } from "./about.ts";
+import { NOTICES } from "./notices.ts";
 import { ROOT } from "./program.ts";
 import { getDirectoryName, type Target, TARGETS } from "./targets.ts";
 import { ARCHIVE_DIRECTORY, run, unpack } from "./unpack.ts";
@@ -42,8 +43,11 @@ const INSTALLED_FILES = [
   ...SYSTEMD_UNITS.map((unit) => ({ src: `docs/systemd/${unit}`, dst: `/usr/lib/systemd/system/${unit}` })),
   { src: "docs/systemd/ollie.conf", dst: "/usr/lib/sysusers.d/ollie.conf" },
   { src: "LICENSE", dst: "/usr/share/doc/ollie/copyright" },
+  // Small systems tell dpkg to leave out most of /usr/share/doc.
+  { src: NOTICES, dst: `/usr/share/licenses/ollie/${NOTICES}` },
   // rpm removes only directories that a package names.
   { dst: "/usr/share/doc/ollie", type: "dir" },
+  { dst: "/usr/share/licenses/ollie", type: "dir" },
 ] as const;
 
 /**

@@ -12,6 +12,7 @@
  */
 import { PACKAGE_METADATA } from "./about.ts";
 import { packNpmPackage } from "./archive.ts";
+import { NOTICES } from "./notices.ts";
 import { buildClientPackage } from "./npm_client.ts";
 import { ROOT } from "./program.ts";
 import { getDirectoryName, type Target, TARGETS } from "./targets.ts";
@@ -57,6 +58,7 @@ export async function buildPlatformPackage(target: Target, unpacked: string, rep
   }, [
     { path: executable, content: await Deno.readFile(`${unpacked}/${executable}`), executable: true },
     { path: "LICENSE", content: await Deno.readFile(`${unpacked}/LICENSE`), executable: false },
+    { path: NOTICES, content: await Deno.readFile(`${unpacked}/${NOTICES}`), executable: false },
   ]);
 }
 
@@ -69,7 +71,7 @@ export async function buildPlatformPackage(target: Target, unpacked: string, rep
  */
 export async function buildMainPackage(unpacked: string, repository?: string): Promise<Uint8Array> {
   const launcher = await Deno.readFile(new URL("tools/release/npm/ollie.cjs", ROOT));
-  const copied = ["LICENSE", "README.md", "ollie.1"].map(async (path) => {
+  const copied = ["LICENSE", NOTICES, "README.md", "ollie.1"].map(async (path) => {
     return { path, content: await Deno.readFile(`${unpacked}/${path}`), executable: false };
   });
   return await packNpmPackage({

@@ -4,7 +4,7 @@ import { PACKAGE_METADATA } from "../../../tools/release/about.ts";
 import { writeImage } from "../../../tools/release/image.ts";
 import { until } from "../../support/deadline.ts";
 import { OPTIONS as COMMON, Podman } from "./podman.ts";
-import { executable } from "./unpacked.ts";
+import { unpackTo } from "./unpacked.ts";
 
 const IMAGE = `localhost/ollie:${PACKAGE_METADATA.version}`;
 
@@ -12,7 +12,8 @@ const OPTIONS = ["--read-only", "--cap-drop=all", ...COMMON];
 
 Deno.test("the image serves a healthy hub, and stops it on SIGTERM", async () => {
   await using podman = new Podman();
-  await writeImage(executable, `${podman.path}/image.tar`);
+  await unpackTo(`${podman.path}/unpacked`);
+  await writeImage(`${podman.path}/unpacked`, `${podman.path}/image.tar`);
   assert.equal((await podman.run("load", "--quiet", "--input", `${podman.path}/image.tar`)).code, 0);
 
   const help = await podman.run("run", "--rm", ...OPTIONS, IMAGE, "--version");
@@ -25,6 +26,12 @@ Deno.test("the image serves a healthy hub, and stops it on SIGTERM", async () =>
   const started = await podman.run("run", "--detach", "--name", "hub", ...OPTIONS, "--volume", volume, IMAGE);
   assert.equal(started.code, 0, started.stderr);
   await until("a healthy hub", async () => (await podman.run("healthcheck", "run", "hub")).code === 0);
+
+  await podman.run("cp", "hub:/usr/share/licenses/ollie/THIRD_PARTY_NOTICES", podman.path);
+  const notices = Deno.readTextFileSync(`${podman.path}/THIRD_PARTY_NOTICES`);
+  for (const text of ["the Deno authors", "\nlibc6 ", "GCC RUNTIME LIBRARY EXCEPTION", "Version 2.1, February 1999"]) {
+    assert(notices.includes(text), text);
+  }
 
   const ollie = ["exec", "hub", "/usr/bin/ollie"];
   const hub = "ws://:secret@127.0.0.1:8080";

@@ -25,6 +25,7 @@ for (const format of ["deb", "rpm"] as const) {
     await run(`${install} /mnt/ollie.${format}`);
     assert.equal(await run("ollie --version; command -v ollie"), `ollie ${PACKAGE_METADATA.version}\n/usr/bin/ollie`);
     assert.match(await run("man --where ollie"), /^\/usr\/share\/man\/man1\/ollie\.1$/m);
+    assert.match(await run("grep Deno /usr/share/licenses/ollie/THIRD_PARTY_NOTICES"), /the Deno authors/);
     const completed = `bash -c '. /usr/share/bash-completion/completions/ollie; complete -p ollie'`;
     assert.match(await run(completed), /^complete .* ollie$/);
 

@@ -51,6 +51,7 @@ Deno.test("the Nix flake has a package for each system of Nixpkgs, and its ollie
   assert.equal(await nix(path, "run", flake, "--", "--version"), `ollie ${PACKAGE_METADATA.version}\n`);
   const completions = Array.from(Deno.readDirSync(`${path}/result/share/completions`), ({ name }) => name);
   assert.deepEqual(completions.sort(), ["_ollie", "ollie.bash", "ollie.fish"]);
+  assert.match(Deno.readTextFileSync(`${path}/result/share/licenses/ollie/THIRD_PARTY_NOTICES`), /the Deno authors/);
 
   // Nix makes its files read-only, so that only root could remove them.
   await run("chmod", "-R", "u+w", `${path}/store`);

@@ -17,7 +17,7 @@ async function publishAll(registry: NpmRegistry, directory: string): Promise<voi
   for (const other of TARGETS) {
     if (other !== target) {
       Deno.mkdirSync(`${directory}/${other.triple}`);
-      for (const name of [other.executable, "LICENSE"]) {
+      for (const name of [other.executable, "LICENSE", "THIRD_PARTY_NOTICES"]) {
         Deno.writeTextFileSync(`${directory}/${other.triple}/${name}`, "");
       }
     }
@@ -67,6 +67,7 @@ Deno.test("npm installs the executable for this machine without scripts, and npx
     assert.equal((await run(project, "npm", "install", PACKAGE_METADATA.name)).code, 0);
     const installed = Array.from(Deno.readDirSync(`${project}/node_modules/@ollie`), ({ name }) => name).sort();
     assert.deepEqual(installed, [`${target?.os}-${target?.cpu}`, "ollie"]);
+    for (const name of installed) assert(exists(`${project}/node_modules/@ollie/${name}/THIRD_PARTY_NOTICES`), name);
     const linked = Deno.realPathSync(`${project}/node_modules/.bin/ollie`);
     assert.equal(linked, Deno.realPathSync(`${project}/node_modules/@ollie/${installed[0]}/ollie`));
     assert.deepEqual(await run(project, "npx", "ollie", "--version"), version);

@@ -1,6 +1,7 @@
 /** An unpacked release for this machine, for tests of the packages that are built from it. */
 import { GENERATED_FILES, UNLINKED_FILES } from "../../../tools/release/contents.ts";
-import { ROOT } from "../../../tools/release/program.ts";
+import { generateNotices, NOTICES } from "../../../tools/release/notices.ts";
+import { BUNDLE, ROOT } from "../../../tools/release/program.ts";
 import { TARGETS } from "../../../tools/release/targets.ts";
 
 /** The target of this machine. */
@@ -16,6 +17,7 @@ const COPIED = ["LICENSE", "README.md", ...UNLINKED_FILES];
 export async function unpackTo(directory: string): Promise<void> {
   for (const path of ["completions", "docs/systemd"]) Deno.mkdirSync(`${directory}/${path}`, { recursive: true });
   for (const path of COPIED) Deno.copyFileSync(new URL(path, ROOT), `${directory}/${path}`);
+  Deno.writeTextFileSync(`${directory}/${NOTICES}`, generateNotices(BUNDLE));
   Deno.copyFileSync(executable, `${directory}/ollie`);
   for (const [path, args] of Object.entries(GENERATED_FILES)) {
     const { stdout } = await new Deno.Command(executable, { args: [...args] }).output();

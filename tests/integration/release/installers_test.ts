@@ -181,7 +181,7 @@ Deno.test("the formula for Homebrew is valid Ruby, and has the files and the sum
   assert.equal(pairs.length, 4);
   for (const pair of pairs) assert(sums.includes(`${pair}\n`), pair);
   const installed = Array.from(formula.matchAll(/\.install "([^"]+)"/g), ([, path]) => path);
-  assert.deepEqual(installed.sort(), ["ollie", ...Object.keys(GENERATED_FILES)].sort());
+  assert.deepEqual(installed.sort(), ["ollie", "THIRD_PARTY_NOTICES", ...Object.keys(GENERATED_FILES)].sort());
   // The URL contains the version. `brew audit` rejects a formula that states it again.
   assert.doesNotMatch(formula, /^ *version /m);
   assert.match(formula, new RegExp(`/releases/download/v${PACKAGE_METADATA.version}/`));

@@ -72,6 +72,14 @@ Deno.test("a release for this machine is an archive with a correct checksum, whi
   for (const file of ["LICENSE", "README.md"]) {
     assert.equal(Deno.readTextFileSync(`${unpacked}/${file}`), Deno.readTextFileSync(new URL(file, ROOT)));
   }
+  const sections = Deno.readTextFileSync(`${unpacked}/THIRD_PARTY_NOTICES`).split(/^={100}\n/m);
+  const findNotice = (name: string) => sections.find((section) => section.startsWith(`${name} `)) ?? "";
+  // The runtime, a package, a package's package, one of the dashboard, and one without a license file.
+  for (const name of ["Deno", "hono", "readable-stream", "uplot", "@redis/client"]) {
+    assert.match(findNotice(name), /Permission is hereby granted/, name);
+  }
+  assert.match(findNotice("@nats-io/jetstream"), /Apache License/);
+  assert.equal(findNotice("esbuild"), "");
   const executable = `${unpacked}/${target.executable}`;
   const printed = {
     "ollie.1": ["manual"],

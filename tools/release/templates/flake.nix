@@ -30,6 +30,7 @@
           dontPatchELF = true;
           installPhase = ''
             install -D ollie $out/bin/ollie
+            install -D -m 644 -t $out/share/licenses/ollie LICENSE THIRD_PARTY_NOTICES
             installManPage ollie.1
             installShellCompletion completions/ollie.bash completions/ollie.fish --zsh completions/_ollie
           '' + pkgs.lib.optionalString isLinux ''

@@ -28,6 +28,7 @@ class Ollie < Formula
 
   def install
     bin.install "ollie"
+    prefix.install "THIRD_PARTY_NOTICES"
     man1.install "ollie.1"
     bash_completion.install "completions/ollie.bash" => "ollie"
     fish_completion.install "completions/ollie.fish"
