@@ -8,6 +8,7 @@ import { errorReason } from "../platform/runtime/errors.ts";
 import { CommandError } from "./errors.ts";
 
 const NEWLINE = 10;
+const CARRIAGE_RETURN = 13;
 const READ_BUFFER_BYTES = 64 * 1024;
 
 /**
@@ -67,8 +68,10 @@ export async function* readInputLineBatches(): AsyncGenerator<Uint8Array[]> {
     const lines: Uint8Array[] = [];
     let start = 0;
     for (let end; (end = chunk.indexOf(NEWLINE, start)) >= 0; start = end + 1) {
-      const line = chunk.subarray(start, end);
-      lines.push(partialLine.length === 0 ? line : concatBytes([...partialLine, line]));
+      const rest = chunk.subarray(start, end);
+      const line = partialLine.length === 0 ? rest : concatBytes([...partialLine, rest]);
+      // On Windows, a newline is CRLF. Elsewhere, the CR belongs to the payload.
+      lines.push(Deno.build.os === "windows" && line.at(-1) === CARRIAGE_RETURN ? line.subarray(0, -1) : line);
       partialLine = [];
     }
     if (start < chunk.length) partialLine.push(chunk.slice(start));

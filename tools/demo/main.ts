@@ -11,7 +11,7 @@ import { waitForSignal } from "../../lib/cli/signals.ts";
 import { openBus } from "../../mod.ts";
 import { ENTRY, PERMISSIONS, ROOT } from "../release/program.ts";
 import { startInvoices } from "./invoices.ts";
-import { DemoServers, quoteShellWord } from "./servers.ts";
+import { DemoServers, IS_WINDOWS, quoteShellWord } from "./servers.ts";
 import { runServices } from "./services.ts";
 
 /** The port of the dashboard, unless another program uses it. */
@@ -37,7 +37,8 @@ async function main(): Promise<number> {
   const executable = Deno.env.get("OLLIE");
   try {
     await using servers = new DemoServers(executable === undefined ? FROM_SOURCE : [Deno.realPathSync(executable)]);
-    const signal = await Promise.race([stopSignal, waitForParentExit(), runDemo(servers)]);
+    await using resources = new AsyncDisposableStack();
+    const signal = await Promise.race([stopSignal, waitForParentExit(), runDemo(servers, resources)]);
     return signal === "SIGINT" ? 130 : 0;
   } catch (error) {
     printError(`demo: ${error instanceof Error ? error.message : error}`);
@@ -46,12 +47,14 @@ async function main(): Promise<number> {
 }
 
 /** Starts the servers and publishes events until a server receives a signal, or something fails. */
-async function runDemo(servers: DemoServers): Promise<Deno.Signal> {
-  const path = `${servers.directory}/bus`;
-  const socket = await servers.start("serve9p", "--listen", `unix:${servers.directory}/9p`, path);
+async function runDemo(servers: DemoServers, resources: AsyncDisposableStack): Promise<Deno.Signal> {
+  const path = IS_WINDOWS ? `sqlite:${servers.directory}/bus.db` : `${servers.directory}/bus`;
+  const socket = await servers.start("serve9p", "--listen", IS_WINDOWS ? "0" : `unix:${servers.directory}/9p`, path);
   const startHub = (port: string) => servers.start("hub", "--listen", port, "--retention", RETENTION, path);
   const url = await startHub(PORT).catch(() => startHub("0"));
   await using bus = await openBus(path);
+  // Windows cannot remove an open database.
+  if (IS_WINDOWS) resources.use(bus);
   const { working } = await startInvoices(bus, JOB_STEP_MS);
   console.log(formatInstructions(servers, path, socket, url));
   return await Promise.race([servers.exited, runServices(bus), working.then(() => servers.exited)]);
@@ -59,7 +62,10 @@ async function runDemo(servers: DemoServers): Promise<Deno.Signal> {
 
 function formatInstructions(servers: DemoServers, path: string, socket: string, url: string): string {
   const ollie = quoteShellWord(servers.ollie);
-  return `A shop, a chat, agents, sensors and a build publish to one bus now. Watch them in a browser, at ${url}/
+  const introduction =
+    `A shop, a chat, agents, sensors and a build publish to one bus now. Watch them in a browser, at ${url}/`;
+  if (IS_WINDOWS) return `${introduction}\nor with: deno task ollie sub -m -n -f text ${socket}\n\nCtrl-C ends this.`;
+  return `${introduction}
 or in another terminal, with any of these:
 
 # what sessions are up to, from the directory ${path}

@@ -15,6 +15,9 @@ while read -r server; do servers="\${server:+$servers $server}"; done
 kill -KILL $servers
 rm -rf "$1"`;
 
+/** Windows has no shell for the watchdog, no bus in a directory, and no Unix sockets. */
+export const IS_WINDOWS = Deno.build.os === "windows";
+
 /** A directory and the servers in it. Disposing stops the servers and removes the directory. */
 export class DemoServers implements AsyncDisposable {
   /** The path of the directory. */
@@ -22,8 +25,8 @@ export class DemoServers implements AsyncDisposable {
   /** The path of an `ollie` in the directory that users can type. */
   readonly ollie: string;
   readonly #command: readonly string[];
-  readonly #watchdog: Deno.ChildProcess;
-  readonly #pids: WritableStreamDefaultWriter<Uint8Array>;
+  readonly #watchdog?: Deno.ChildProcess;
+  readonly #pids?: WritableStreamDefaultWriter<Uint8Array>;
   readonly #servers: Deno.ChildProcess[] = [];
   readonly #exited = Promise.withResolvers<Deno.Signal>();
   #isDisposed = false;
@@ -32,6 +35,9 @@ export class DemoServers implements AsyncDisposable {
   constructor(command: readonly string[]) {
     this.#command = command;
     this.directory = makeDirectory();
+    this.#exited.promise.catch(() => {});
+    this.ollie = `${this.directory}/ollie`;
+    if (IS_WINDOWS) return;
     this.#watchdog = new Deno.Command("sh", {
       args: ["-c", WATCHDOG_SCRIPT, "keeper", this.directory],
       stdin: "piped",
@@ -39,8 +45,6 @@ export class DemoServers implements AsyncDisposable {
       stderr: "null",
     }).spawn();
     this.#pids = this.#watchdog.stdin.getWriter();
-    this.#exited.promise.catch(() => {});
-    this.ollie = `${this.directory}/ollie`;
     Deno.writeTextFileSync(this.ollie, `#!/bin/sh\nexec ${command.map(quoteShellWord).join(" ")} "$@"\n`, {
       mode: 0o700,
     });
@@ -71,7 +75,7 @@ export class DemoServers implements AsyncDisposable {
       stderr: "piped",
     }).spawn();
     this.#servers.push(server);
-    await this.#pids.write(new TextEncoder().encode(`${server.pid}\n`));
+    await this.#pids?.write(new TextEncoder().encode(`${server.pid}\n`));
     const stderr = server.stderr.pipeThrough(new TextDecoderStream());
     const address = await waitForAddress(stderr, `ollie ${args[0]}`);
     server.status.then(({ code, signal }) => {
@@ -88,11 +92,11 @@ export class DemoServers implements AsyncDisposable {
     for (const server of this.#servers) sendSignal(server, "SIGTERM");
     await Promise.all(this.#servers.map((server) => server.status));
     // The watchdog forgets the process ids, which other programs may use by now. This fails if it was killed.
-    await this.#pids.write(new TextEncoder().encode("\n")).catch(() => {});
+    await this.#pids?.write(new TextEncoder().encode("\n")).catch(() => {});
     // Synchronously, since a publisher in this process would create the directory again.
     Deno.removeSync(this.directory, { recursive: true });
     // The watchdog is last: another signal may kill the demo at any moment before.
-    sendSignal(this.#watchdog, "SIGKILL");
+    if (this.#watchdog !== undefined) sendSignal(this.#watchdog, "SIGKILL");
   }
 }
 

@@ -3,7 +3,7 @@
  * systems: sockets, paths, locks, watches and child processes. It prints the name of each check before it runs.
  *
  * ```sh
- * deno run --allow-all tools/release/smoke.ts [--skip CHECK]... dist/ollie
+ * deno run --allow-all tools/release/smoke.ts [--skip CHECK]... [--] PROGRAM [ARGUMENT]...
  * ```
  *
  * @module
@@ -13,18 +13,19 @@ import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import project from "../../deno.json" with { type: "json" };
 
-/** Time after which a process is killed, in milliseconds. So a lost event fails its check. */
-const TIMEOUT_MS = 120_000;
+/** Time after which a process is killed, in milliseconds. So a lost event fails its check. Emulators are slow. */
+const TIMEOUT_MS = 480_000;
 
 const IS_WINDOWS = Deno.build.os === "windows";
 
-const { values: { skip = [] }, positionals: [path] } = parseArgs({
+const { values: { skip = [] }, positionals: [path, ...leadingArgs] } = parseArgs({
   options: { skip: { type: "string", multiple: true } },
   allowPositionals: true,
 });
 const executable = resolve(IS_WINDOWS && !path.endsWith(".exe") ? `${path}.exe` : path);
 
-function spawnOllie(args: string[]): Deno.ChildProcess {
+function spawnOllie(ownArgs: string[]): Deno.ChildProcess {
+  const args = [...leadingArgs, ...ownArgs];
   const signal = AbortSignal.timeout(TIMEOUT_MS);
   return new Deno.Command(executable, { args, signal, stdin: "null", stdout: "piped", stderr: "piped" }).spawn();
 }
@@ -95,6 +96,28 @@ async function checkWork(bus: string): Promise<void> {
   assert.equal(await runOllie(...args), "", "a done job ran again");
 }
 
+async function checkRefusals(path: string): Promise<void> {
+  await assert.rejects(runOllie("pub", "--data", "red", path, "color"), /write sqlite:FILE/);
+  for (const name of ["hub", "doctor"]) await assert.rejects(runOllie(name, `dir:${path}`), /write sqlite:FILE/);
+  await assert.rejects(runOllie("serve9p", "--listen", `unix:${path}`, "mem:"), /write tcp:HOST:PORT/);
+  assert.throws(() => Deno.lstatSync(path), Deno.errors.NotFound);
+}
+
+/** Checks the files that Ollie replaces while it holds their locks. */
+async function checkFiles(directory: string): Promise<void> {
+  const [database, cursor, tokens, secret] = ["files.db", "cursor", "tokens", "secret"].map((name) =>
+    join(directory, name)
+  );
+  const bus = `sqlite:${database}`;
+  Deno.writeTextFileSync(secret, `${crypto.randomUUID()}\r\n`);
+  for (const color of ["red", "blue"]) {
+    await runOllie("pub", "--data", color, bus, "color");
+    assert.equal(await runOllie("sub", "--cursor", cursor, "--format", "text", bus), `color ${color}\n`);
+    await runOllie("token", "add", tokens, color, "--pub", "color", "--secret-file", secret);
+  }
+  assert.match(await runOllie("doctor", bus), /it is sound, and has 2 events/);
+}
+
 async function runCheck(name: string, check: () => Promise<void>): Promise<void> {
   if (skip.includes(name)) return;
   console.log(name);
@@ -116,7 +139,10 @@ try {
   await runCheck("database", () => checkStorage(`sqlite:${join(link, "bus.db")}`));
   await runCheck("9p-tcp", () => checkNinep(`sqlite:${join(link, "9p.db")}`, "tcp:127.0.0.1:0"));
   // Windows allows no colon in the name of an event's file, and has neither Deno's Unix sockets nor `ollie work`.
-  if (!IS_WINDOWS) {
+  if (IS_WINDOWS) {
+    await runCheck("refusals", () => checkRefusals(join(link, "bus")));
+    await runCheck("files", () => checkFiles(link));
+  } else {
     await runCheck("directory", () => checkStorage(join(link, "bus")));
     await runCheck("9p-unix", () => checkNinep(join(link, "9p"), `unix:${join(link, "socket")}`));
     await runCheck("work", () => checkWork(join(link, "jobs")));

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { checkDirectorySupport } from "../../core/bus/address.ts";
 import type { Backend } from "../../core/bus/backend.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 
@@ -39,10 +40,11 @@ Only a directory and a database take --no-sync.`,
  * Returns the path of a directory.
  *
  * @param address `PATH` or `dir:PATH`
- * @throws {BusError} If the path is empty.
+ * @throws {BusError} If the path is empty, or on Windows.
  */
 export function parseDirectoryPath(address: string): string {
   const path = address.replace(/^dir:/, "");
   if (path === "") throw new BusError("invalid", "the path of the bus is empty: for the current directory, write .");
+  checkDirectorySupport(path);
   return path;
 }

@@ -99,7 +99,7 @@ export function resolveDatabasePath(directory: string, name: string): string {
  * @throws {UntrustedFileError} If SQLite has followed a link.
  */
 export function checkConnection<Connection extends Sqlite>(connection: Connection, path: string): Connection {
-  if (Deno.build.os === "windows" || connection.path === path) return connection;
+  if (connection.path === path) return connection;
   connection.close();
   throw new UntrustedFileError(`${path} is behind a symbolic link`);
 }

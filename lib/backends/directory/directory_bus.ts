@@ -21,6 +21,7 @@
  *
  * @module
  */
+import { checkDirectorySupport } from "../../core/bus/address.ts";
 import { AbstractBus } from "../../core/bus/abstract_bus.ts";
 import type { Published, PublishOptions, SubscribeOptions, Subscription } from "../../core/bus/bus.ts";
 import { type Capabilities, FILE_CAPABILITIES } from "../../core/bus/capabilities.ts";
@@ -131,6 +132,7 @@ export class DirectoryBus extends AbstractBus {
    */
   constructor(path: string, options: DirectoryBusOptions = {}) {
     super();
+    checkDirectorySupport(path);
     this.#path = path;
     this.#sync = options.sync;
     this.#onProgress = options.onProgress;

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { isPath, quoteAddress } from "../../core/bus/address.ts";
+import { checkDirectorySupport, isPath, quoteAddress } from "../../core/bus/address.ts";
 import { ignoreNotFound, resolveParentSegments } from "../../platform/files/paths.ts";
 import { locateModule } from "../../platform/runtime/deno.ts";
 import { UsageError } from "../errors.ts";
@@ -54,6 +54,7 @@ export function parseBusOperand(operand: string | undefined, { defaultAddress, h
   if (isPath(address) && /\.(?:db|sqlite3?)$/i.test(address) && isMissingDirectory(address)) {
     throw createError(`a database needs its prefix; write ${quoteShellWord(`sqlite:${address}`)}`);
   }
+  if (isPath(address) && !HOST_AND_PORT.test(address)) checkDirectorySupport(address);
   const isAbsolute = /^(?:[a-z]:)?[/\\](?!\/)/i.test(address);
   if (isAbsolute || address === "") return address;
   const [, host, port] = HOST_AND_PORT.exec(address) ?? [];

@@ -14,7 +14,8 @@ import { CommandError } from "../errors.ts";
  */
 export async function readOptionFile(option: string, path: string): Promise<string> {
   try {
-    return await Deno.readTextFile(path);
+    // Unlike `Deno.readTextFile`, this drops the byte order mark that some editors on Windows write.
+    return new TextDecoder().decode(await Deno.readFile(path));
   } catch (error) {
     throw new CommandError(`cannot read ${option} ${path}: ${errorReason(error)}`, { cause: error });
   }

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { toErrorCode } from "../../platform/errors/error_code.ts";
 import { errorMessage } from "../../platform/runtime/errors.ts";
 import { type NinepAddress, parseNinepAddress } from "../../protocols/ninep/address.ts";
 import { UsageError } from "../errors.ts";
@@ -21,7 +22,8 @@ export type TcpAddress = Extract<NinepAddress, { transport: "tcp" }>;
 export function parseListen(option: string, text: string, hostname?: string): NinepAddress {
   try {
     return parseNinepAddress(/^(tcp|unix)[:!]/.test(text) ? text : `tcp:${text}`, hostname);
-  } catch {
+  } catch (error) {
+    if (toErrorCode(error) === "unsupported") throw new UsageError(errorMessage(error));
     throw new UsageError(
       `${option} takes HOST:PORT or PORT (65535 at most), such as 8080, 0.0.0.0:8080 (every address) or [::1]:8080, ` +
         `not ${JSON.stringify(text)}; 9P also takes unix:PATH`,

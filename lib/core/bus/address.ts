@@ -68,3 +68,16 @@ export function parseDatabasePath(address: string): string {
   }
   return path;
 }
+
+/**
+ * Checks that this system can keep a bus in a directory.
+ *
+ * @throws {BusError} On Windows, which allows no colon in the name of an event's file.
+ */
+export function checkDirectorySupport(path: string): void {
+  if (globalThis.Deno?.build.os !== "windows") return;
+  throw new BusError(
+    "unsupported",
+    `cannot use ${quoteAddress(path)} as a bus: on Windows, a bus cannot be a directory; write sqlite:FILE`,
+  );
+}

@@ -68,6 +68,11 @@ export function inheritPermissions({ uid, gid, mode }: Deno.FileInfo, kind: File
   }
 }
 
+/** Whether a file has one of some mode bits. Never on Windows, where Deno reports the same bits for all users. */
+export function hasModeBit({ mode }: Deno.FileInfo, bits: number): boolean {
+  return Deno.build.os !== "windows" && ((mode ?? 0) & bits) !== 0;
+}
+
 /** Returns the permissions of a file, for another one that replaces or copies it. */
 export function copyPermissions({ uid, gid, mode }: Deno.FileInfo): Permissions {
   return { uid, gid, mode: (mode ?? 0o600) & 0o666 };
@@ -351,7 +356,10 @@ export function syncPath(path: string): Promise<void> {
     next.isWaiting = false;
     try {
       using file = await retryWhileOutOfDescriptors(() => Promise.resolve(openToSync(path)));
-      await file.sync().catch(ignoreUnsupported);
+      await file.sync().catch((error) => {
+        if (!file.statSync().isDirectory) throw error;
+        ignoreUnsupported(error);
+      });
     } finally {
       if (lastSyncByPath.get(path) === next) lastSyncByPath.delete(path);
     }
@@ -384,7 +392,7 @@ function openToSync(path: string): Deno.FsFile {
 
 /** Some network file systems cannot sync a directory. Their servers store each name at once. */
 function ignoreUnsupported(error: unknown): void {
-  if (!hasCode(error, "EINVAL")) throw error;
+  if (!hasCode(error, "EINVAL", "ENOTSUP")) throw error;
 }
 
 function ignoreUnreadable(error: unknown): void {

@@ -51,7 +51,7 @@ export function formatCauseChain(thrown: unknown): string {
  */
 export function formatRootCause(thrown: unknown): string {
   const last = formatCauseChain(thrown).split(/\n|: /).at(-1) ?? "";
-  return last.replace(/ \(os error \d+\)$/, "").replace(/^[A-Z](?=[a-z])/, (letter) => letter.toLowerCase());
+  return last.replace(/\.? \(os error \d+\)$/, "").replace(/^[A-Z](?=[a-z])/, (letter) => letter.toLowerCase());
 }
 
 /**
@@ -81,7 +81,7 @@ export function errorReason(error: unknown, directory?: string): string {
   if (!(error instanceof Error)) return String(error);
   const permissionProblem = explainPermissionError(error.message, directory);
   if (permissionProblem !== undefined) return permissionProblem;
-  const reason = /^(.+?) \(os error \d+\)/.exec(error.message)?.[1];
+  const reason = /^(.+?)\.? \(os error \d+\)/.exec(error.message)?.[1];
   if (reason === undefined) return error.message;
   if (error.name === "NotADirectory") return "it is not a directory";
   return reason[0].toLowerCase() + reason.slice(1);
@@ -100,9 +100,13 @@ export function isOutOfDescriptors(error: unknown): boolean {
   return isExhausted || isOutOfDescriptors(error.cause);
 }
 
+/** The numbers of a full disk and of an exceeded quota, where they differ from those of Linux. */
+const DISK_FULL_NUMBERS: Readonly<Record<string, readonly number[]>> = { darwin: [28, 69], windows: [39, 112, 1295] };
+
 /** Whether an error means that the disk is full: no block, no inode, or none left in the user's quota. */
 export function isDiskFull(error: unknown): boolean {
-  return error instanceof Error && /\(os error (?:28|122)\)/.test(error.message);
+  const numbers = DISK_FULL_NUMBERS[getDenoRuntime()?.build.os ?? ""] ?? [28, 122];
+  return error instanceof Error && numbers.some((number) => error.message.includes(`(os error ${number})`));
 }
 
 /**

@@ -21,7 +21,7 @@ const LOOPBACK = "127.0.0.1";
  *
  * @param address `unix:PATH`, `tcp:HOST:PORT` or `tcp:PORT`; with `!` in place of each `:`, as Plan 9 writes it, too
  * @param hostname the host of an address that has none
- * @throws {BusError} If it has another form.
+ * @throws {BusError} If it has another form, or is a Unix socket on Windows.
  *
  * @example
  * ```ts
@@ -34,6 +34,10 @@ const LOOPBACK = "127.0.0.1";
  */
 export function parseNinepAddress(address: string, hostname: string = LOOPBACK): NinepAddress {
   const [, path] = /^unix[:!](.+)$/s.exec(address) ?? [];
+  if (path !== undefined && globalThis.Deno?.build.os === "windows") {
+    const reason = "Deno has no Unix sockets on Windows; write tcp:HOST:PORT";
+    throw new BusError("unsupported", `cannot use ${quoteAddress(address)}: ${reason}`);
+  }
   if (path !== undefined) return { transport: "unix", path };
   const [, explicitHost, digits] = /^tcp[:!](?:(\[[^\]]+\]|[^:!]*)[:!])?(\d+)$/.exec(address) ?? [];
   const port = Number(digits);

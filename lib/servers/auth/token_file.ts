@@ -6,7 +6,7 @@
  */
 import { openLocked, readLocked, writeLocked } from "../../platform/files/locked_file.ts";
 import { resolveTrustedSymlink } from "../../platform/files/trust.ts";
-import { PRIVATE_FILE } from "../../platform/files/writer.ts";
+import { hasModeBit, PRIVATE_FILE } from "../../platform/files/writer.ts";
 import { hashToken, parseTokenLine, parseTokenLines, type TokenLine, TokensError } from "./tokens.ts";
 
 /** Random bytes in a token: 192 bits, and 32 characters. */
@@ -52,9 +52,9 @@ export async function addToken(path: string, name: string, words: readonly strin
   }
   const line = [`sha256:${hashToken(token)}`, name, ...words].join(" ");
   const hasSecret = parseTokenLine(line)?.access.mustSign;
-  await rewriteTokenFile(path, (text = HEADER, mode = 0) => {
+  await rewriteTokenFile(path, (text = HEADER, info) => {
     listTokens(text);
-    if (hasSecret && (mode & OTHERS_READ) !== 0) {
+    if (hasSecret && info !== undefined && hasModeBit(info, OTHERS_READ)) {
       throw new TokensError(`cannot add a secret: all users can read the file; run chmod o-r ${path}`);
     }
     return `${text}${text === "" || text.endsWith("\n") ? "" : "\n"}${line}\n`;
@@ -87,12 +87,12 @@ export async function revokeTokens(path: string, nameOrId: string): Promise<read
   return revoked;
 }
 
-async function rewriteTokenFile(path: string, change: (text?: string, mode?: number) => string): Promise<void> {
+async function rewriteTokenFile(path: string, change: (text?: string, info?: Deno.FileInfo) => string): Promise<void> {
   const target = resolveTrustedSymlink(path);
   using file = await openLocked(target);
   const oldInfo = file?.statSync();
   const oldText = file && readLocked(file);
-  const text = change(oldText, oldInfo?.mode ?? undefined);
+  const text = change(oldText, oldInfo);
   if (text === oldText) return;
   const content = text.trim() === "" ? HEADER : text;
   if (oldInfo === undefined) return writeLocked(target, content, PRIVATE_FILE, "create").close();

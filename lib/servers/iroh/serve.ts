@@ -10,6 +10,7 @@ import { waitAtMost } from "../../platform/async/timers.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { toErrorCode } from "../../platform/errors/error_code.ts";
 import { checkPath, resolveTrustedSymlink } from "../../platform/files/trust.ts";
+import { hasModeBit } from "../../platform/files/writer.ts";
 import { errorReason } from "../../platform/runtime/errors.ts";
 import type { ServedHub } from "../hub/serve.ts";
 
@@ -161,7 +162,7 @@ async function authenticateClient(incoming: Incoming, secret: string): Promise<I
 const GROUP_AND_OTHER_BITS = 0o077;
 
 /** The key as it is in the file. */
-const KEY_PATTERN = /^[\da-f]{64}\n?$/;
+const KEY_PATTERN = /^[\da-f]{64}(?:\r?\n)?$/;
 
 /**
  * Reads a key. Makes the file, with a new key, if it is missing.
@@ -180,9 +181,9 @@ async function readKeyFile(path: string): Promise<Uint8Array> {
     }
     // Another user may have created the file since the first check.
     checkPath(path);
-    const mode = (await Deno.stat(path)).mode ?? 0;
+    const info = await Deno.stat(path);
     const text = await Deno.readTextFile(path);
-    if ((mode & GROUP_AND_OTHER_BITS) !== 0) {
+    if (hasModeBit(info, GROUP_AND_OTHER_BITS)) {
       throw new Error(`other users may read it; make a new key, or chmod 600 ${path}`);
     }
     if (!KEY_PATTERN.test(text)) throw new Error("it does not have 64 hexadecimal digits; name a new file");

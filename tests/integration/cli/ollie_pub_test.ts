@@ -75,6 +75,12 @@ const TOPICS = [
 for (const shell of ["bash", "zsh"] as const) {
   const test = (name: string, fn: () => Promise<void>) => Deno.test({ name: `ollie_pub in ${shell} ${name}`, fn });
 
+  test("leaves the event to ollie pub on macOS, whose sync does not wait for the disk", async () => {
+    using bus = await newBus();
+    const { stdout } = await run(shell, 'OSTYPE=darwin24; ollie_pub -d red "$1" color', [bus.path]);
+    assert.equal(stdout, `<pub><-d><red><${bus.path}><color>`);
+  });
+
   test("names events as ollie pub does, for any topic", async () => {
     using bus = await newBus();
     const script = `bus=$1; shift; for topic; do ollie_pub -d "$topic" "$bus" "$topic"; done`;

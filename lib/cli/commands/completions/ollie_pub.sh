@@ -1,6 +1,6 @@
 # ollie_pub [-d TEXT] DIR TOPIC publishes an event from bash 5 or zsh, as `ollie pub` does, but without starting ollie.
-# It leaves all that it does not know to `ollie pub`: other options, buses and topics, a missing directory, a bus that
-# other users can change, and a umask that would hide the event from its readers.
+# It leaves all that it does not know to `ollie pub`: other systems, options, buses and topics, a missing directory, a
+# bus that other users can change, and a umask that would hide the event from its readers.
 # This function was printed by `ollie completions --pub`.
 ollie_pub() {
   local bus='' topic='' name now second file state
@@ -18,7 +18,9 @@ ollie_pub() {
   esac
   name=${topic//[%]/%25}
   name=${name//[\/]/%2F}
-  if [[ -z $bus || $bus == -* || ${bus%%/*} == *[:\!]* || -z ${EPOCHREALTIME-} || -n ${TRACEPARENT-} ||
+  # Only on Linux does `sync` take a file, and wait for the disk.
+  if [[ $OSTYPE != linux* ||
+    -z $bus || $bus == -* || ${bus%%/*} == *[:\!]* || -z ${EPOCHREALTIME-} || -n ${TRACEPARENT-} ||
     ! -d $bus/events || -L $bus/events || ! -d $bus/tmp || -L $bus/tmp ||
     .$topic. == *..* || $topic == -* || $topic == __* || $topic == *[^!-~]* || $topic == *[\*\>]* ||
     ${#name} -gt 200 || $(umask) != *[0-3][0-3] ]] || ! _ollie_is_private "$bus"; then
