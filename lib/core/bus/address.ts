@@ -4,6 +4,7 @@
  * @module
  */
 import { BusError } from "../../platform/errors/bus_error.ts";
+import { getDenoRuntime } from "../../platform/runtime/deno.ts";
 
 /**
  * Whether an address is certainly a path, because it does not begin like a scheme. Others can be paths, too: only the
@@ -75,7 +76,7 @@ export function parseDatabasePath(address: string): string {
  * @throws {BusError} On Windows, which allows no colon in the name of an event's file.
  */
 export function checkDirectorySupport(path: string): void {
-  if (globalThis.Deno?.build.os !== "windows") return;
+  if (getDenoRuntime()?.build.os !== "windows") return;
   throw new BusError(
     "unsupported",
     `cannot use ${quoteAddress(path)} as a bus: on Windows, a bus cannot be a directory; write sqlite:FILE`,

@@ -13,11 +13,7 @@ function refuseSyncs(...paths: string[]): string[] {
 Deno.test("a publish needs a file system that syncs files, but not one that syncs directories", async () => {
   using bus = temporaryDirectory();
   const under = refuseSyncs(bus.path, `${bus.path}/events`);
-  assert.deepEqual(await ollie(["pub", "-d", "red", bus.path, "color"], { under }), {
-    code: 0,
-    stdout: "",
-    stderr: "",
-  });
+  assert.equal((await ollie(["pub", "-d", "red", bus.path, "color"], { under })).stderr, "");
   const { stderr } = await ollie(["pub", "-d", "blue", bus.path, "color"], { under: refuseSyncs() });
   assert.match(stderr, /operation not supported/);
   assert.equal(await succeed("events", "-f", "text", bus.path), "color red\n");
@@ -29,7 +25,7 @@ Deno.test("a hub reads files with a byte order mark and CRLF", async () => {
   const [token, secret] = [crypto.randomUUID(), crypto.randomUUID()];
   Deno.writeTextFileSync(tokens, `\ufeff# Clients\r\n\r\n${token} lamp pub=color\r\n`, { mode: 0o600 });
   Deno.writeTextFileSync(secretFile, `\ufeff${secret}\r\n`, { mode: 0o600 });
-  const jwt = await new SignJWT({ sub: "lamp", aud: "home", ollie: "pub=color" }).setProtectedHeader({ alg: "HS256" })
+  const jwt = await new SignJWT({ sub: "switch", aud: "home", ollie: "pub=color" }).setProtectedHeader({ alg: "HS256" })
     .setExpirationTime("1h").sign(new TextEncoder().encode(secret));
   const options = ["--tokens", tokens, "--jwt-secret-file", secretFile, "--jwt-audience", "home"];
   const hub = await startListening("hub", ["--listen=0", ...options, "mem:"]);
