@@ -116,6 +116,7 @@ async function checkFiles(directory: string): Promise<void> {
     await runOllie("token", "add", tokens, color, "--pub", "color", "--secret-file", secret);
   }
   assert.match(await runOllie("doctor", bus), /it is sound, and has 2 events/);
+  assert.deepEqual([...Deno.readDirSync(directory)].filter(({ name }) => name.startsWith("unfinished-")), []);
 }
 
 async function runCheck(name: string, check: () => Promise<void>): Promise<void> {

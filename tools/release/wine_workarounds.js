@@ -18,7 +18,7 @@ if (!globalThis.hasWineWorkarounds) {
       renameSync(from, to);
     } catch (error) {
       if (!(error instanceof Deno.errors.PermissionDenied)) throw error;
-      renameSync(to, `${from}.old`);
+      renameSync(to, `${to}.${crypto.randomUUID()}`);
       renameSync(from, to);
     }
   };

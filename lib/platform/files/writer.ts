@@ -199,6 +199,8 @@ export function tryLinkFile(existing: string, path: string): boolean {
  * have that of its directory, and a file of an overlay may have another one.
  */
 export function isMountPoint(path: string): boolean {
+  // Windows mounts only directories, and may refuse to remove the link while SQLite has the file open.
+  if (Deno.build.os === "windows") return false;
   const probe = generateTemporaryPath(path);
   try {
     // In a directory such as /tmp, only the owner of the file could remove the link.
