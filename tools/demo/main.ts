@@ -37,8 +37,7 @@ async function main(): Promise<number> {
   const executable = Deno.env.get("OLLIE");
   try {
     await using servers = new DemoServers(executable === undefined ? FROM_SOURCE : [Deno.realPathSync(executable)]);
-    await using resources = new AsyncDisposableStack();
-    const signal = await Promise.race([stopSignal, waitForParentExit(), runDemo(servers, resources)]);
+    const signal = await Promise.race([stopSignal, waitForParentExit(), runDemo(servers)]);
     return signal === "SIGINT" ? 130 : 0;
   } catch (error) {
     printError(`demo: ${error instanceof Error ? error.message : error}`);
@@ -47,14 +46,13 @@ async function main(): Promise<number> {
 }
 
 /** Starts the servers and publishes events until a server receives a signal, or something fails. */
-async function runDemo(servers: DemoServers, resources: AsyncDisposableStack): Promise<Deno.Signal> {
+async function runDemo(servers: DemoServers): Promise<Deno.Signal> {
   const path = IS_WINDOWS ? `sqlite:${servers.directory}/bus.db` : `${servers.directory}/bus`;
   const socket = await servers.start("serve9p", "--listen", IS_WINDOWS ? "0" : `unix:${servers.directory}/9p`, path);
   const startHub = (port: string) => servers.start("hub", "--listen", port, "--retention", RETENTION, path);
   const url = await startHub(PORT).catch(() => startHub("0"));
-  await using bus = await openBus(path);
-  // Windows cannot remove an open database.
-  if (IS_WINDOWS) resources.use(bus);
+  // Windows could not remove a database that this process has open.
+  await using bus = await openBus(IS_WINDOWS ? url.replace("http:", "ws:") : path);
   const { working } = await startInvoices(bus, JOB_STEP_MS);
   console.log(formatInstructions(servers, path, socket, url));
   return await Promise.race([servers.exited, runServices(bus), working.then(() => servers.exited)]);
