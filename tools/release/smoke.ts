@@ -13,8 +13,8 @@ import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import project from "../../deno.json" with { type: "json" };
 
-/** Time after which a process is killed, in milliseconds. So a lost event fails its check. Emulators are slow. */
-const TIMEOUT_MS = 480_000;
+/** Time after which a process is killed, in milliseconds. So a lost event fails its check. */
+const TIMEOUT_MS = 120_000;
 
 const IS_WINDOWS = Deno.build.os === "windows";
 
