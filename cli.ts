@@ -4,15 +4,16 @@
  * @module
  */
 import { HelpRequest, UsageError } from "./lib/cli/errors.ts";
+import { importModule } from "./lib/cli/modules.ts";
 import { checkEncoding, findClosestMatch, formatList, printHelp } from "./lib/cli/options/args.ts";
 import type { Subcommands } from "./lib/cli/options/command.ts";
-import { locateModule } from "./lib/platform/runtime/deno.ts";
+import { cronerLoader } from "./lib/platform/time/croner_loader.ts";
 
 /**
  * All subcommands, in the order of the help and the manual.
  *
  * Deno loads every module that a program names in an `import()`, before it starts. That is right for `ollie pub`, which
- * starts most often. The other subcommands would delay it by a millisecond, so `resolveModule` hides their specifiers
+ * starts most often. The other subcommands would delay it by a millisecond, so `importPath` hides their specifiers
  * from static analysis.
  */
 const SUBCOMMANDS: Subcommands = {
@@ -21,90 +22,97 @@ const SUBCOMMANDS: Subcommands = {
     summary: "publish an event",
     load: () => import("./lib/cli/commands/pub/mod.ts"),
   },
-  sub: { summary: "print events", load: () => import(resolveModule("./lib/cli/commands/sub.ts")) },
+  sub: { summary: "print events", load: () => importPath("./lib/cli/commands/sub.ts") },
   serve9p: {
     summary: "serve a bus as files, over 9P",
-    load: () => import(resolveModule("./lib/cli/commands/serve9p.ts")),
+    load: () => importPath("./lib/cli/commands/serve9p.ts"),
   },
   hub: {
     summary: "serve a bus to browsers and services, over WebSocket and HTTP",
-    load: () => import(resolveModule("./lib/cli/commands/hub/mod.ts")),
+    load: () => importPath("./lib/cli/commands/hub/mod.ts"),
   },
 
   request: {
     heading: "Requests, jobs and delayed events",
     summary: "publish a request, and print the answer",
-    load: () => import(resolveModule("./lib/cli/commands/request.ts")),
+    load: () => importPath("./lib/cli/commands/request.ts"),
   },
   work: {
     summary: "run a command for each event, as a job",
-    load: () => import(resolveModule("./lib/cli/commands/work/mod.ts")),
+    load: () => importPath("./lib/cli/commands/work/mod.ts"),
   },
   jobs: {
     summary: "look up jobs and their output; cancel, retry or pause them",
-    load: () => import(resolveModule("./lib/cli/commands/jobs/mod.ts")),
+    load: () => importPath("./lib/cli/commands/jobs/mod.ts"),
   },
   later: {
     summary: "list and cancel delayed and recurring events",
-    load: () => import(resolveModule("./lib/cli/commands/later.ts")),
+    load: () => importPath("./lib/cli/commands/later.ts"),
   },
   tick: {
     summary: "publish the delayed events that are due",
-    load: () => import(resolveModule("./lib/cli/commands/tick.ts")),
+    load: () => importPath("./lib/cli/commands/tick.ts"),
   },
 
   mqtt: {
     heading: "Other protocols and buses",
     summary: "serve a bus to MQTT clients",
-    load: () => import(resolveModule("./lib/cli/commands/mqtt.ts")),
+    load: () => importPath("./lib/cli/commands/mqtt.ts"),
   },
-  ntfy: { summary: "serve a bus to ntfy clients", load: () => import(resolveModule("./lib/cli/commands/ntfy.ts")) },
+  ntfy: { summary: "serve a bus to ntfy clients", load: () => importPath("./lib/cli/commands/ntfy.ts") },
   "9p": {
     summary: "read and write files of a 9P server",
-    load: () => import(resolveModule("./lib/cli/commands/ninep.ts")),
+    load: () => importPath("./lib/cli/commands/ninep.ts"),
   },
   link: {
     summary: "copy events from one bus to another",
-    load: () => import(resolveModule("./lib/cli/commands/link.ts")),
+    load: () => importPath("./lib/cli/commands/link.ts"),
   },
 
   events: {
     heading: "Inspect, maintain and set up",
     summary: "print the stored events",
-    load: () => import(resolveModule("./lib/cli/commands/events.ts")),
+    load: () => importPath("./lib/cli/commands/events.ts"),
   },
   topics: {
     summary: "list the topics of the stored events",
-    load: () => import(resolveModule("./lib/cli/commands/topics.ts")),
+    load: () => importPath("./lib/cli/commands/topics.ts"),
   },
-  stat: { summary: "describe a bus", load: () => import(resolveModule("./lib/cli/commands/stat.ts")) },
-  clients: { summary: "list the clients of a hub", load: () => import(resolveModule("./lib/cli/commands/clients.ts")) },
+  stat: { summary: "describe a bus", load: () => importPath("./lib/cli/commands/stat.ts") },
+  clients: { summary: "list the clients of a hub", load: () => importPath("./lib/cli/commands/clients.ts") },
   doctor: {
     summary: "check a bus for problems",
-    load: () => import(resolveModule("./lib/cli/commands/doctor/mod.ts")),
+    load: () => importPath("./lib/cli/commands/doctor/mod.ts"),
   },
   prune: {
     summary: "remove old events",
-    load: () => import(resolveModule("./lib/cli/commands/prune.ts")),
+    load: () => importPath("./lib/cli/commands/prune.ts"),
   },
   token: {
     summary: "add, list and revoke the tokens of a hub",
-    load: () => import(resolveModule("./lib/cli/commands/token.ts")),
+    load: () => importPath("./lib/cli/commands/token.ts"),
   },
   completions: {
     summary: "print what a shell needs to complete ollie's command lines",
-    load: () => import(resolveModule("./lib/cli/commands/completions/mod.ts")),
+    load: () => importPath("./lib/cli/commands/completions/mod.ts"),
   },
-  manual: { summary: "print the manual page", load: () => import(resolveModule("./lib/cli/commands/manual/mod.ts")) },
+  manual: { summary: "print the manual page", load: () => importPath("./lib/cli/commands/manual/mod.ts") },
 };
 
 /** The only subcommands that start programs: `work` runs commands of the user, and `doctor` runs a shell. */
 const SPAWNING_SUBCOMMANDS: readonly (string | undefined)[] = ["work", "doctor"];
 
-/** Returns the URL of a module, by its path from this one. */
-function resolveModule(path: string): string {
-  return locateModule(new URL(path, import.meta.url));
+/** Imports a module, by its path from this one. */
+function importPath<Module>(path: string): Promise<Module> {
+  return importModule(new URL(path, import.meta.url));
 }
+
+cronerLoader.load = async () => {
+  const { importCroner }: typeof import("./lib/platform/time/croner.ts") = await importPath(
+    "./lib/platform/time/croner.ts",
+  );
+  return await importCroner();
+};
 
 /**
  * Runs a command line. All subcommands but `work` and `doctor` first drop the permission of the process to start
@@ -133,9 +141,7 @@ export async function main(args: readonly string[]): Promise<number> {
     const subcommand = await SUBCOMMANDS[name].load();
     // The programs that ollie starts must get the user's own $TZ. `pub` resolves the zone only if it parses a time.
     if (!SPAWNING_SUBCOMMANDS.includes(name) && name !== "pub") {
-      const zone: typeof import("./lib/cli/options/time_zone.ts") = await import(
-        resolveModule("./lib/cli/options/time_zone.ts")
-      );
+      const zone: typeof import("./lib/cli/options/time_zone.ts") = await importPath("./lib/cli/options/time_zone.ts");
       zone.initTimeZone();
     }
     return await subcommand.run(rest, SUBCOMMANDS).catch((error) => {
@@ -167,9 +173,7 @@ async function runTopLevel(name: string | undefined, rest: readonly string[]): P
         return await printAndSucceed(formatOverview(SUBCOMMANDS, Deno.stdout));
       }
       if (Object.hasOwn(SUBCOMMANDS, helpTopic)) return await main([helpTopic, "--help"]);
-      const { BACKENDS }: typeof import("./lib/backends/registry.ts") = await import(
-        resolveModule("./lib/backends/registry.ts")
-      );
+      const { BACKENDS }: typeof import("./lib/backends/registry.ts") = await importPath("./lib/backends/registry.ts");
       // A subcommand can have the name of a backend, such as 9p. So `help` also takes the start of an address, such as
       // `tcp:`.
       const backend = BACKENDS.find(({ name, addresses }) =>

@@ -19,7 +19,7 @@ function readCode(path: string): string {
 function findImports(path: string): string[] {
   const url = new URL(path, ROOT);
   const names = readCode(path).matchAll(
-    /(?:\bfrom |^import |\bimport\(|\bresolveModule\(|\bnew URL\()"(\.[^"]+\.[jt]sx?)"/gm,
+    /(?:\bfrom |^import |\bimport\(|\bimportPath\(\s*|\bnew URL\()"(\.[^"]+\.[jt]sx?)"/gm,
   );
   return Array.from(names, ([, name]) => new URL(name, url).href.slice(ROOT.href.length));
 }
@@ -42,8 +42,13 @@ Deno.test("the picture has the folders of lib, and only mod.ts and cli.ts are ou
 });
 
 Deno.test("each module that is loaded late exists", () => {
-  assert(IMPORTS.get("lib/backends/nats/backend.ts")?.includes("lib/backends/nats/nats_bus.ts"));
+  assert(IMPORTS.get("lib/cli/options/open_bus.ts")?.includes("lib/backends/nats/mod.ts"));
   for (const [from, imports] of IMPORTS) for (const to of imports) assert(IMPORTS.has(to), `${from} imports ${to}`);
+});
+
+Deno.test("only the command line and the start of the writer thread import by a computed name", () => {
+  const found = [...IMPORTS.keys()].filter((path) => /\bimport\((?!\s*(\/\*.*?\*\/ )?")/.test(readCode(path)));
+  assert.deepEqual(found.sort(), ["lib/cli/modules.ts", "lib/platform/sqlite/writer_thread.ts"]);
 });
 
 Deno.test("no modules import each other", () => {

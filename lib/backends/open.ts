@@ -7,6 +7,7 @@ import { redactSecrets } from "../core/bus/address.ts";
 import type { Bus } from "../core/bus/bus.ts";
 import { BusError } from "../platform/errors/bus_error.ts";
 import { findCaProblem } from "../platform/network/certificates.ts";
+import "../platform/time/register_croner.ts";
 import { BACKENDS, type BusOptions, findBackend, listSchemes } from "./registry.ts";
 
 /**
@@ -23,6 +24,8 @@ import { BACKENDS, type BusOptions, findBackend, listSchemes } from "./registry.
  * | `nats://HOST:PORT/PREFIX`, `tls://…` | NATS, below a prefix; with a login, `USER:PASSWORD@HOST` | Deno |
  * | `redis://HOST:PORT/KEY`, `rediss://…` | a stream of Redis or Valkey; with a login, `USER:PASSWORD@HOST` | Deno |
  * | `redis+sentinel://HOST:PORT/NAME/KEY`, `redis+unix:///PATH?key=KEY` | the same, by Sentinel or socket | Deno |
+ *
+ * For NATS, Redis or Iroh, first import `@ollie/ollie/nats`, `@ollie/ollie/redis` or `@ollie/ollie/iroh`.
  *
  * @param options options that are not in the address
  * @returns the bus, which has created nothing yet. Only a bus on NATS may have connected, to search for its stream

@@ -1,5 +1,6 @@
 /** The backends without recurring events refuse them, and do not publish them once instead. */
 import assert from "node:assert/strict";
+import "../../lib/backends/redis/mod.ts";
 import { openBus } from "../../mod.ts";
 
 for (const address of ["redis://127.0.0.1:1/app", "redis://127.0.0.1:1"]) {

@@ -24,7 +24,7 @@ function readCode(entry: string): string {
 Deno.test("ollie pub and ollie sub load no package from the bundle", () => {
   const hasPackage = (entry: string) => readCode(entry).includes("// npm:");
   assert.deepEqual(["cli.js", "lib-cli-commands-sub.js"].map(hasPackage), [false, false]);
-  assert.deepEqual(["lib-backends-nats-nats_bus.js", "lib-backends-redis-redis_bus.js"].map(hasPackage), [true, true]);
+  assert.deepEqual(["lib-backends-nats-mod.js", "lib-backends-redis-mod.js"].map(hasPackage), [true, true]);
 });
 
 Deno.test("a stack trace of the bundle names the function, the file and the line of the source", async () => {

@@ -10,6 +10,7 @@
  * ```
  */
 import { parseArgs } from "node:util";
+import "../../lib/backends/nats/mod.ts";
 import { Spoke } from "../../lib/spoke/mod.ts";
 import { openBus } from "../../mod.ts";
 import { until, within } from "../../tests/support/deadline.ts";

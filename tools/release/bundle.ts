@@ -19,7 +19,7 @@ import { BUNDLE, ENTRY, IMPORT_MAP, ROOT } from "./program.ts";
 const root = fileURLToPath(ROOT);
 
 /** The path of another file in a module. `cli.ts` has a function for it. */
-const FILE_REFERENCE = /(?<=resolveModule\(")[^"]+|(?<=new URL\(")[^"]+(?=", import\.meta\.url)/g;
+const FILE_REFERENCE = /(?<=importPath\(\s*")[^"]+|(?<=new URL\(")[^"]+(?=", import\.meta\.url)/g;
 
 /** The path of a module that another one loads lazily by a literal name. */
 const DYNAMIC_IMPORT = /(?<=(?<!typeof )import\(")\.[^"]+/g;
@@ -33,13 +33,8 @@ const PUB_MODULE = join(root, "lib/cli/commands/pub/mod.ts");
 /** The package with the native library of Iroh, 20 MB. The executable loads that from a file beside itself. */
 const NATIVE_PACKAGE = "npm:@number0/iroh";
 
-/** Optional packages that Ollie does not use. */
-const OPTIONAL_PACKAGES = [
-  // Two helpers of `ws`, two of the Redis client, and one of `debug`.
-  ...["bufferutil", "utf-8-validate", "@node-rs/xxhash", "@opentelemetry/api", "supports-color"],
-  // The converters that `hono-openapi` would load. The hub passes its own.
-  ...["@valibot/to-json-schema", "effect", "sury", "zod/v4/core", "zod-openapi", "zod-to-json-schema"],
-];
+/** Optional packages that Ollie does not use: two helpers of `ws`, two of the Redis client, and one of `debug`. */
+const OPTIONAL_PACKAGES = ["bufferutil", "utf-8-validate", "@node-rs/xxhash", "@opentelemetry/api", "supports-color"];
 
 /**
  * Writes the bundle.

@@ -14,6 +14,7 @@
  *
  * @module
  */
+import "../../platform/time/register_croner.ts";
 export { DirectoryBus, type DirectoryBusOptions } from "./directory_bus.ts";
 export type { DirectoryOptions } from "./backend.ts";
 export { prune } from "./prune/prune.ts";

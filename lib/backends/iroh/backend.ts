@@ -4,7 +4,10 @@
  * @module
  */
 import type { Backend } from "../../core/bus/backend.ts";
-import { locateModule } from "../../platform/runtime/deno.ts";
+import { createUnregisteredDriver, type Driver } from "../../core/bus/driver.ts";
+
+/** Importing `@ollie/ollie/iroh` registers it. */
+export const driver: Driver<unknown> = createUnregisteredDriver("iroh");
 
 /** A hub as a bus, over Iroh. */
 export const iroh: Backend = {
@@ -25,11 +28,5 @@ The executable has no library for Iroh: docs/reference/iroh.md shows where to pu
     ["ollie sub -m iroh://SECRET@ENDPOINT", "print its events on another machine"],
   ],
   access: () => ({ isNative: true }),
-  async open(address) {
-    // Only a program that opens such a bus loads `bus.ts`. If its name stood in the import, Deno and bundlers would
-    // always load it.
-    const url = locateModule(new URL("./bus.ts", import.meta.url));
-    const { openIrohBus }: typeof import("./bus.ts") = await import(url);
-    return await openIrohBus(address);
-  },
+  open: async (address, options) => await driver.open(address, options),
 };

@@ -5,8 +5,15 @@
  */
 import type { Bus } from "../../core/bus/bus.ts";
 import { HubBus } from "../hub/hub_bus.ts";
+import { driver } from "./backend.ts";
 import { irohTransport, waitForEndpointsToClose } from "./client.ts";
-import { loadIroh } from "./library.ts";
+import { type IrohLibrary, loadIroh, provideIrohPackage } from "./library.ts";
+
+/** Enables Iroh in this thread, for clients and servers. */
+export function registerIroh(importPackage: () => Promise<IrohLibrary>): void {
+  provideIrohPackage(importPackage);
+  driver.open = openIrohBus;
+}
 
 /**
  * Opens the bus of a hub. It connects when it is first used, but loads the library at once, while the program may do
@@ -14,7 +21,7 @@ import { loadIroh } from "./library.ts";
  *
  * @throws {BusError} If it is not an address, or the library cannot be loaded.
  */
-export async function openIrohBus(address: string): Promise<Bus> {
+async function openIrohBus(address: string): Promise<Bus> {
   const transport = irohTransport(address);
   await loadIroh();
   return new IrohBus(transport);

@@ -8,7 +8,6 @@
  */
 import process from "node:process";
 import { BusError } from "../../platform/errors/bus_error.ts";
-import { locateModule } from "../../platform/runtime/deno.ts";
 import { errorReason, formatMissingPermission } from "../../platform/runtime/errors.ts";
 
 /** The builds of the library. The keys are target triples. */
@@ -21,6 +20,12 @@ const BUILDS_BY_TARGET: Readonly<Record<string, string>> = {
 };
 
 let loaded: Promise<IrohLibrary> | undefined;
+let importPackage = (): Promise<IrohLibrary> => Promise.reject(new Error('import "@ollie/ollie/iroh" first'));
+
+/** Sets how to import the npm package. If this module named it, the executable would include it. */
+export function provideIrohPackage(load: () => Promise<IrohLibrary>): void {
+  importPackage = load;
+}
 
 /**
  * Loads the library, once. A program needs no permission to use it afterwards.
@@ -36,8 +41,7 @@ async function importLibrary(): Promise<IrohLibrary> {
   const build = BUILDS_BY_TARGET[target];
   if (build === undefined) throw new BusError("unsupported", `cannot use Iroh: it has no library for ${target}`);
   try {
-    // A computed specifier keeps the package out of the static module graph.
-    return await import(locateModule(new URL("./package.ts", import.meta.url)));
+    return await importPackage();
   } catch (error) {
     // The package reports each failure as a missing file.
     const isAllowed = Deno.permissions.querySync({ name: "ffi" }).state === "granted";

@@ -9,13 +9,9 @@ import type { Published, PublishOptions, SubscribeOptions, Subscription } from "
 import { type Capabilities, NO_CAPABILITIES } from "../../core/bus/capabilities.ts";
 import { type DelayedEvent, type DelayedEvents, generateDelayedId } from "../../core/bus/delayed.ts";
 import { generateIdentity } from "../../core/bus/identity.ts";
+import { loadCronSchedule } from "../../core/bus/publish/cron_schedule.ts";
 import { checkCapabilities, normalizePublishOptions } from "../../core/bus/publish/options.ts";
-import {
-  createRecurrenceError,
-  deriveRecurringId,
-  loadCronSchedule,
-  resolveRecurrence,
-} from "../../core/bus/publish/recurrence.ts";
+import { createRecurrenceError, deriveRecurringId, resolveRecurrence } from "../../core/bus/publish/recurrence.ts";
 import { Backlog, QueuedEvent, QueuedSubscription } from "../../core/bus/subscription/queued.ts";
 import { estimateQueuedBytes, EVENT_OVERHEAD_BYTES } from "../../core/bus/subscription/subscription.ts";
 import { BusEvent, type EventParts } from "../../core/event/event.ts";
@@ -37,6 +33,7 @@ import {
   systemClock,
   type Timer,
 } from "../../platform/time/clock.ts";
+import "../../platform/time/register_croner.ts";
 import { StoredGroups } from "../store/work/groups.ts";
 import { Workers } from "../store/work/workers.ts";
 import { MemoryHost } from "./memory_host.ts";

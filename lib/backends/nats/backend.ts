@@ -5,8 +5,11 @@
  */
 import type { Backend } from "../../core/bus/backend.ts";
 import { CA_OPTION } from "../../core/bus/ca_option.ts";
-import { locateModule } from "../../platform/runtime/deno.ts";
+import { createUnregisteredDriver, type Driver } from "../../core/bus/driver.ts";
 import type { NatsOptions } from "./options.ts";
+
+/** Importing `@ollie/ollie/nats` registers it. */
+export const driver: Driver<NatsOptions> = createUnregisteredDriver("nats");
 
 /** NATS as a bus. */
 export const nats: Backend<NatsOptions> = {
@@ -59,11 +62,5 @@ Where ollie link copies from NATS to NATS, --stream, --create-stream and --nats-
     const { parseNatsAddress } = await import("./address.ts");
     return { hosts: parseNatsAddress(address).servers, discoversHosts: true };
   },
-  async open(address, options) {
-    // `nats_bus.ts` brings packages, so only a program that opens such a bus loads it. If its name stood in the import,
-    // Deno and bundlers would always load it.
-    const url = locateModule(new URL("./nats_bus.ts", import.meta.url));
-    const { NatsBus }: typeof import("./nats_bus.ts") = await import(url);
-    return await NatsBus.open(address, options);
-  },
+  open: async (address, options) => await driver.open(address, options),
 };

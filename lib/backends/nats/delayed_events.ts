@@ -22,17 +22,18 @@ import {
   generateDelayedId,
   parseDueTime,
 } from "../../core/bus/delayed.ts";
+import { loadCronSchedule } from "../../core/bus/publish/cron_schedule.ts";
 import {
   createRecurrenceError,
   deriveRecurringId,
   isRecurringId,
-  loadCronSchedule,
   type Recurrence,
 } from "../../core/bus/publish/recurrence.ts";
 import type { EventParts } from "../../core/event/event.ts";
 import { isRetained } from "../../core/event/retained.ts";
 import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
 import { formatEpochMs, parseEpochMs } from "../../platform/time/clock.ts";
+import "../../platform/time/register_croner.ts";
 import { encodeHeaders, findHeaderValue, type HeaderLine, parseStoredHeaders, readHeaders } from "./headers.ts";
 import { RetentionPolicy, type StreamConfig } from "./library.ts";
 import type { NatsRetainedEvents } from "./retained_events.ts";

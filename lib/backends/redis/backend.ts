@@ -5,8 +5,11 @@
  */
 import type { Backend } from "../../core/bus/backend.ts";
 import { CA_OPTION } from "../../core/bus/ca_option.ts";
-import { locateModule } from "../../platform/runtime/deno.ts";
+import { createUnregisteredDriver, type Driver } from "../../core/bus/driver.ts";
 import type { RedisOptions } from "./options.ts";
+
+/** Importing `@ollie/ollie/redis` registers it. */
+export const driver: Driver<RedisOptions> = createUnregisteredDriver("redis");
 
 /** Redis as a bus. */
 export const redis: Backend<RedisOptions> = {
@@ -54,11 +57,5 @@ Yoga's event target.`,
     const names = servers.map(formatEndpoint);
     return "path" in servers[0] ? { sockets: names } : { hosts: names, discoversHosts: true };
   },
-  async open(address, options) {
-    // `redis_bus.ts` brings a package, so only a program that opens such a bus loads it. If its name stood in the
-    // import, Deno and bundlers would always load it.
-    const url = locateModule(new URL("./redis_bus.ts", import.meta.url));
-    const { RedisBus }: typeof import("./redis_bus.ts") = await import(url);
-    return new RedisBus(address, options);
-  },
+  open: async (address, options) => await driver.open(address, options),
 };

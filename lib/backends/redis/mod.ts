@@ -1,7 +1,6 @@
 /**
- * A bus on Redis or Valkey: {@linkcode RedisBus}. `openBus("redis://…")` of the main module loads it, too, but by an
- * import that bundlers and `deno compile` do not see. So a program that is bundled or compiled imports it from here. It
- * brings the package `@redis/client`, which no other module of Ollie loads.
+ * A bus on Redis or Valkey: {@linkcode RedisBus}. Importing this module also lets `openBus` open `redis://…`.
+ * It brings the package `@redis/client`, which no other module of Ollie loads.
  *
  * ```ts ignore
  * import { RedisBus } from "@ollie/ollie/redis";
@@ -12,5 +11,10 @@
  *
  * @module
  */
-export { RedisBus } from "./redis_bus.ts";
+import { driver } from "./backend.ts";
+import { RedisBus } from "./redis_bus.ts";
+
+export { RedisBus };
 export type { RedisOptions } from "./options.ts";
+
+driver.open = (address, options) => new RedisBus(address, options);

@@ -6,12 +6,14 @@
  */
 import type { Published, PublishOptions } from "../../core/bus/bus.ts";
 import type { DelayedEvent, DelayedEvents } from "../../core/bus/delayed.ts";
-import { deriveRecurringId, loadCronSchedule, type Recurrence } from "../../core/bus/publish/recurrence.ts";
+import { loadCronSchedule } from "../../core/bus/publish/cron_schedule.ts";
+import { deriveRecurringId, type Recurrence } from "../../core/bus/publish/recurrence.ts";
 import type { EventParts } from "../../core/event/event.ts";
 import { Wakeup } from "../../platform/async/timers.ts";
 import { errorMessage, warn } from "../../platform/runtime/errors.ts";
 import type { CommitQueue } from "../../platform/sqlite/group_commit.ts";
 import { formatEpochMs, formatTime, MAX_SKEW_MS, parseEpochMs, systemClock } from "../../platform/time/clock.ts";
+import "../../platform/time/register_croner.ts";
 import { type Batch, type NewEvent, type Occurrence, readDelayedEvent } from "./batch.ts";
 import type { Connection } from "./connection.ts";
 import { toBusError } from "./files.ts";

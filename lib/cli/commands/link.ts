@@ -5,7 +5,6 @@
  */
 import { hasIdentity } from "../../backends/directory/identity.ts";
 import { isBusDirectory } from "../../backends/directory/presence.ts";
-import { openBus } from "../../backends/open.ts";
 import { findBackend, locateBus } from "../../backends/registry.ts";
 import { formatMissingStream } from "../../core/bus/capabilities.ts";
 import { link } from "../../core/link/link.ts";
@@ -18,6 +17,7 @@ import { parseBusOperand } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
 import { FILTER_OPTION, parseFilters } from "../options/filters.ts";
 import { warnIfBusMissing } from "../options/missing_bus.ts";
+import { openAnyBus } from "../options/open_bus.ts";
 import { NO_SYNC_OPTION, parseSync } from "../options/sync.ts";
 import { logLine } from "../output/failure.ts";
 import { dropPermissionsExcept, listRequiredPermissions } from "../sandbox/permissions.ts";
@@ -95,7 +95,7 @@ export async function run(args: readonly string[]): Promise<number> {
   const signalled = waitForSignal().then((signal) => stop.abort(signal));
   const getExitStatus = () => stop.signal.reason === "SIGINT" ? EXIT_INTERRUPTED : 0;
   // To open a bus on NATS waits for its server.
-  const opening = Promise.all([openBus(from, fromOptions), openBus(to, { ...toOptions, sync })]);
+  const opening = Promise.all([openAnyBus(from, fromOptions), openAnyBus(to, { ...toOptions, sync })]);
   const buses = await Promise.race([opening, signalled]);
   if (buses === undefined) return getExitStatus();
   const { path, database } = locateBus(from);

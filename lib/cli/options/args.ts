@@ -7,8 +7,8 @@
  * @module
  */
 import { resolveParentSegments } from "../../platform/files/paths.ts";
-import { locateModule } from "../../platform/runtime/deno.ts";
 import { HelpRequest, UsageError } from "../errors.ts";
+import { importModule } from "../modules.ts";
 import type { Choices, Command, Option, OptionTable, OptionValues } from "./command.ts";
 
 /** The option of every subcommand. */
@@ -191,8 +191,8 @@ export async function printHelp(command: Command): Promise<number> {
   const { formatCommandHelp } = await import("../output/help.ts");
   const { printResult } = await import("../output/stdout.ts");
   // Load the descriptions of all backends only for the help.
-  const backends: typeof import("../../backends/registry.ts") = await import(
-    locateModule(new URL("../../backends/registry.ts", import.meta.url))
+  const backends: typeof import("../../backends/registry.ts") = await importModule(
+    new URL("../../backends/registry.ts", import.meta.url),
   );
   await printResult(`${formatCommandHelp(command, backends.BACKENDS, Deno.stdout)}\n`);
   return 0;

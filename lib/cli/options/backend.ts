@@ -3,7 +3,6 @@
  *
  * @module
  */
-import { openBus } from "../../backends/open.ts";
 import { BACKENDS, type BusFiles, type BusOptions, findBackend, locateBus } from "../../backends/registry.ts";
 import type { BackendOption } from "../../core/bus/backend.ts";
 import type { Bus } from "../../core/bus/bus.ts";
@@ -21,6 +20,7 @@ import { type Command, isBusOperand, type OptionTable } from "./command.ts";
 import { readOptionalEnv } from "./environment.ts";
 import { readOptionFile } from "./file.ts";
 import { OneShotBus } from "./one_shot_bus.ts";
+import { openAnyBus } from "./open_bus.ts";
 import { parseCount } from "./quantity.ts";
 
 /** The BUS of a command line: a directory, which the subcommand opens itself, or a bus that is open. */
@@ -80,7 +80,7 @@ export async function resolveAnyBus(
   await confineIfExposed(listWrittenFiles(address, usage));
   if (path !== undefined) return { permissions, path };
   if (database !== undefined) provideSqlite(await import("node:sqlite"));
-  const open = () => openBus(address, { ...options, sync: usage.sync });
+  const open = () => openAnyBus(address, { ...options, sync: usage.sync });
   const bus = await open();
   return {
     permissions,

@@ -6,8 +6,8 @@
  */
 import { checkDirectorySupport, isPath, quoteAddress } from "../../core/bus/address.ts";
 import { ignoreNotFound, resolveParentSegments } from "../../platform/files/paths.ts";
-import { locateModule } from "../../platform/runtime/deno.ts";
 import { UsageError } from "../errors.ts";
+import { importModule } from "../modules.ts";
 import { confineIfExposed, listWrittenFiles } from "../sandbox/written_files.ts";
 import { type BackendFlags, findOption, parseArgs, type ParsedArgs } from "./args.ts";
 import type { ResolveBusOptions, ResolvedBus } from "./backend.ts";
@@ -152,5 +152,5 @@ export async function resolveBus(
 }
 
 function loadBackendOptions(): Promise<typeof import("./backend.ts")> {
-  return import(locateModule(new URL("./backend.ts", import.meta.url)));
+  return importModule(new URL("./backend.ts", import.meta.url));
 }

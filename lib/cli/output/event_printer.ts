@@ -9,8 +9,8 @@ import { OversizedEventError } from "../../core/event/errors.ts";
 import type { BusEvent, EventHead } from "../../core/event/event.ts";
 import { toPrintable, toSingleLine } from "../../platform/encoding/printable.ts";
 import type { BusError } from "../../platform/errors/bus_error.ts";
-import { locateModule } from "../../platform/runtime/deno.ts";
 import { UsageError } from "../errors.ts";
+import { importModule } from "../modules.ts";
 import type { BackendFlags } from "../options/args.ts";
 import { resolveBus } from "../options/bus.ts";
 import { parseRange, type RangeOptions } from "../options/event_range.ts";
@@ -142,15 +142,15 @@ function abortAfter(milliseconds: number, stop: AbortController): Promise<number
 }
 
 async function loadPace(speed: string): Promise<ReplayPace | undefined> {
-  const { ReplayPace }: typeof import("./replay_pace.ts") = await import(
-    locateModule(new URL("./replay_pace.ts", import.meta.url))
+  const { ReplayPace }: typeof import("./replay_pace.ts") = await importModule(
+    new URL("./replay_pace.ts", import.meta.url),
   );
   return ReplayPace.parse(speed, "--speed");
 }
 
 async function loadReadyNotifier(descriptor: string): Promise<() => void> {
-  const { createReadyNotifier }: typeof import("./ready_descriptor.ts") = await import(
-    locateModule(new URL("./ready_descriptor.ts", import.meta.url))
+  const { createReadyNotifier }: typeof import("./ready_descriptor.ts") = await importModule(
+    new URL("./ready_descriptor.ts", import.meta.url),
   );
   return createReadyNotifier(descriptor, "--ready-fd");
 }

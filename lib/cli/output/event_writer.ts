@@ -8,8 +8,8 @@ import type { BusEvent, EventHead } from "../../core/event/event.ts";
 import { encodeEventJson } from "../../core/event/json.ts";
 import { formatEventText } from "../../core/event/text.ts";
 import { toPrintableBytes } from "../../platform/encoding/printable.ts";
-import { locateModule } from "../../platform/runtime/deno.ts";
 import { UsageError } from "../errors.ts";
+import { importModule } from "../modules.ts";
 import { findClosestMatch, formatList } from "../options/args.ts";
 import type { BufferedStdout } from "./stdout.ts";
 
@@ -90,8 +90,8 @@ async function createFormatter(
 ): Promise<Formatter> {
   // Any text with a brace is a template.
   if (format.includes("{")) {
-    const { parseTemplate }: typeof import("./event_template.ts") = await import(
-      locateModule(new URL("./event_template.ts", import.meta.url))
+    const { parseTemplate }: typeof import("./event_template.ts") = await importModule(
+      new URL("./event_template.ts", import.meta.url),
     );
     const template = parseTemplate(format, "--format", nul);
     return (event) =>

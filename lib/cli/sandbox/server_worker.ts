@@ -53,9 +53,6 @@ export interface ReadyReport extends Pick<Bus, "capabilities"> {
   readonly addresses: readonly string[];
 }
 
-/** Makes Deno preload a module that the hub imports by a computed specifier. The export keeps it in a bundle. */
-export const preloadOpenApi = (): Promise<unknown> => import("../../servers/hub/api/document.ts");
-
 /** The topic of the probe subscription. It works with or without events. */
 const PROBE_TOPIC = "ollie";
 

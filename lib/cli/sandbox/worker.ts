@@ -130,16 +130,14 @@ async function openServedBus(
     resources.use(startExpirySweep(bus, start));
     return { bus };
   };
-  // The worker may read no modules, and modules that depend on packages are imported by computed specifiers. So write
-  // the specifiers as literals here: Deno then loads the modules in advance.
-  await import("../../platform/time/cron.ts");
+  // The worker may read no modules. Deno loads those with literal specifiers in advance.
   if (findBackend(address).name === "nats") {
     const { NatsBus } = await import("../../backends/nats/nats_bus.ts");
     const bus = resources.use(await NatsBus.open(address, options));
     if (retention.length > 0) await bus.setRetention({ rules: retention, log });
     return { bus };
   }
-  if (findBackend(address).name === "redis") await import("../../backends/redis/redis_bus.ts");
+  if (findBackend(address).name === "redis") await import("../../backends/redis/mod.ts");
   if (database !== undefined) {
     const sqlite = await import("../../backends/sqlite/mod.ts");
     const bus = resources.use(new sqlite.SqliteBus(database, { sync }));

@@ -6,8 +6,8 @@
 import { isPath, parseDatabasePath } from "../../core/bus/address.ts";
 import { isSharedDirectory } from "../../platform/files/regular_file.ts";
 import { checkPath, identifyCaller, inspectPath, UntrustedPathError } from "../../platform/files/trust.ts";
-import { locateModule } from "../../platform/runtime/deno.ts";
 import { CommandError } from "../errors.ts";
+import { importModule } from "../modules.ts";
 import type { WrittenFile } from "./confine.ts";
 
 /** How a subcommand uses the files of its bus. */
@@ -77,9 +77,7 @@ export async function confineIfExposed(files: readonly WrittenFile[]): Promise<v
   if (!hasExposedFile(files)) return;
   // Without this permission there is no Landlock, and the program may not be allowed to read further modules.
   if (Deno.permissions.querySync({ name: "ffi" }).state === "granted") {
-    const { confine }: typeof import("./confine.ts") = await import(
-      locateModule(new URL("./confine.ts", import.meta.url))
-    );
+    const { confine }: typeof import("./confine.ts") = await importModule(new URL("./confine.ts", import.meta.url));
     await confine(files);
   }
   checkFiles(files);

@@ -13,7 +13,6 @@ export interface DenoRuntime {
     delete(name: string): void;
   };
   readonly permissions: { querySync(descriptor: { name: "env"; variable: string }): { readonly state: string } };
-  statSync(path: URL): unknown;
   connect(
     options: { hostname: string; port: number; signal?: AbortSignal },
   ): Promise<DenoConnection & { setNoDelay(): void }>;
@@ -36,20 +35,4 @@ export interface DenoConnection {
 export function getDenoRuntime(): DenoRuntime | undefined {
   // The types of other runtimes lack this member.
   return (globalThis as { readonly Deno?: DenoRuntime }).Deno;
-}
-
-/**
- * Returns the specifier for a computed import. A compiled program would look for a module that it lacks in `/tmp`,
- * where any user can put one. Its `stat` sees only the embedded files. Ollie's own bundle has an import map instead.
- *
- * @throws {Error} If this is a compiled program without that module.
- */
-export function locateModule(url: URL): string {
-  const deno = getDenoRuntime();
-  try {
-    if (deno?.build.standalone && url.protocol === "file:" && url.pathname.endsWith(".ts")) deno.statSync(url);
-  } catch (cause) {
-    throw new Error(`cannot load ${url}: this program lacks it; add it with deno compile --include`, { cause });
-  }
-  return url.href;
 }

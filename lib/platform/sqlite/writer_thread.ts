@@ -8,7 +8,6 @@
  */
 import type { MessagePort as NodeMessagePort } from "node:worker_threads";
 import { caller } from "../files/trust.ts";
-import { locateModule } from "../runtime/deno.ts";
 import { isOutOfDescriptors } from "../runtime/errors.ts";
 import { applyCommand, type Arguments, type Command, type Returned } from "./group_commit.ts";
 import { decodeError, type Writer, type WriterRequest, type WriterResponse } from "./writer_thread_server.ts";
@@ -16,7 +15,8 @@ import { decodeError, type Writer, type WriterRequest, type WriterResponse } fro
 /** Only a thread of `node:worker_threads` can be unreferenced, and that takes no `https:` URL as its module. */
 const THREAD_SOURCE = `
   const { parentPort } = require("node:worker_threads");
-  parentPort.on("message", ({ module, port }) => import(module).then(({ serveWriters }) => serveWriters(port))
+  parentPort.on("message", ({ module, port }) => import(module)
+    .then(({ serveWriters }) => serveWriters(port, (url) => import(url)))
     .then(() => parentPort.postMessage(true), () => parentPort.postMessage(false)));`;
 
 /** In Deno, a port of the web also has `ref` and `unref`, and Node's workers take it. Its type lacks that. */
@@ -54,7 +54,7 @@ export function findReadableModules(): URL | undefined {
 
 /** Describes how to open a writer. */
 export interface WriterSource<Target extends Writer> {
-  /** The module from which the thread imports `openWriter`. */
+  /** The module from which the thread imports `openWriter`. The caller imports it too, so a compiled program has it. */
   readonly module: URL;
   readonly openWriter: (path: string) => Promise<Target>;
   readonly path: string;
@@ -141,12 +141,11 @@ class WriterThread {
     }
     // Deno would ask the user for the permission.
     if (module.protocol === "file:" && !Deno.build.standalone && !findReadableModules()) return undefined;
-    const url = locateModule(module);
     const { Worker } = globalThis.process.getBuiltinModule("node:worker_threads");
     const worker = new Worker(THREAD_SOURCE, { eval: true, env: {} });
     // The worker's own port visits each byte of a payload, which takes 0.2 s for a megabyte.
     const { port1, port2 } = new MessageChannel();
-    worker.postMessage({ module: url, port: port2 }, [port2 as Port]);
+    worker.postMessage({ module: module.href, port: port2 }, [port2 as Port]);
     // A later error has no listener, so it ends the program, as it would in the caller's thread.
     const [isLoaded] = await globalThis.process.getBuiltinModule("node:events").once(worker, "message");
     worker.unref();
@@ -166,7 +165,7 @@ class WriterThread {
   }
 
   async open(module: URL, path: string): Promise<OpenWriter> {
-    const writer = Number(await this.#request({ type: "open", module: locateModule(module), path, caller }));
+    const writer = Number(await this.#request({ type: "open", module: module.href, path, caller }));
     return {
       call: (command) => this.#request({ type: "call", writer, command }),
       close: () => this.#request({ type: "close", writer }),

@@ -35,13 +35,16 @@ interface ErrorData {
 }
 
 /** Answers the requests that arrive at a port. */
-export function serveWriters(port: MessagePort): void {
+export function serveWriters(
+  port: MessagePort,
+  importWriter: (url: string) => Promise<{ openWriter(path: string): Promise<Writer> }>,
+): void {
   const writers = new Map<number, Writer>();
 
   async function handle(id: number, request: WriterRequest): Promise<unknown> {
     if (request.type === "open") {
       Object.assign(caller, request.caller);
-      const { openWriter } = await import(request.module);
+      const { openWriter } = await importWriter(request.module);
       writers.set(id, await openWriter(request.path));
       return id;
     }

@@ -1,7 +1,5 @@
-// deno-lint-ignore-file no-import-prefix -- a program that imports a checkout lacks the import map
 /**
- * The times of a cron expression in a time zone. Only this module names the library `croner`, and only a process that
- * meets a recurring event loads it.
+ * The times of a cron expression in a time zone.
  *
  * Where daylight saving changes, croner runs `0 2,14 * * *` twice at 2:00, or not at all. So it only finds the times on
  * the wall clock, and this module finds their instants. An expression that matches every hour is an interval. For that,
@@ -9,8 +7,8 @@
  *
  * @module
  */
-import { Cron, CronPattern } from "npm:croner@^11.2.0";
 import { errorMessage } from "../runtime/errors.ts";
+import type { Croner } from "./croner.ts";
 
 /** Excludes the year field, which would let a recurring event end by itself. */
 const CRON_MODE = "5-or-6-parts";
@@ -25,21 +23,23 @@ const offsetFormats = new Map<string, Intl.DateTimeFormat>();
 
 /** A cron expression in a time zone. All instants are in milliseconds since 1970. */
 export class CronSchedule {
-  readonly #cron: Cron;
+  readonly #cron: Croner.Cron;
   readonly #offsetFormat: Intl.DateTimeFormat;
   readonly #isInterval: boolean;
   readonly #expression: string;
+  readonly #pattern: Croner.CronPattern;
 
   /** @throws {RangeError} If the expression or the zone is invalid, or the expression never occurs. */
-  constructor(expression: string, timeZone: string) {
+  constructor(croner: typeof Croner, expression: string, timeZone: string) {
     this.#expression = expression;
     this.#offsetFormat = getOffsetFormat(timeZone);
-    this.#isInterval = parsePattern(expression).hour.every((matches) => matches === 1);
+    this.#pattern = parsePattern(croner, expression);
+    this.#isInterval = this.#pattern.hour.every((matches) => matches === 1);
     // In crontab(5), a day must match both DAY and WEEKDAY if one of them begins with a star, and otherwise either.
     const [day, , weekday = ""] = expression.split(" ").slice(-3);
     const domAndDow = day.startsWith("*") || weekday.startsWith("*");
     const zone = this.#isInterval ? { timezone: timeZone } : { utcOffset: 0 };
-    this.#cron = new Cron(expression, { mode: CRON_MODE, domAndDow, ...zone });
+    this.#cron = new croner.Cron(expression, { mode: CRON_MODE, domAndDow, ...zone });
     this.#findNextMatch(Date.now());
   }
 
@@ -66,7 +66,7 @@ export class CronSchedule {
       ? ["*"]
       : this.#expression.split(" ").slice(-3);
     if (/[LW]/i.test(dayText) || /[L#+]/i.test(weekdayText)) return undefined;
-    const { second, minute, hour, day, month, dayOfWeek } = parsePattern(this.#expression);
+    const { second, minute, hour, day, month, dayOfWeek } = this.#pattern;
     const days = [formatField(day, 1), formatField(dayOfWeek, 0)];
     const needsBoth = /^[*?]/.test(dayText) || /^[*?]/.test(weekdayText);
     if (needsBoth && !days.includes("*")) return undefined;
@@ -108,12 +108,12 @@ function formatField(flags: readonly number[], first: number): string {
   return flags.every(Boolean) ? "*" : flags.flatMap((flag, index) => flag ? [first + index] : []).join(",");
 }
 
-function parsePattern(expression: string): CronPattern {
+function parsePattern(croner: typeof Croner, expression: string): Croner.CronPattern {
   if (expression.length > MAX_EXPRESSION_LENGTH) {
     throw new RangeError(`the cron expression has more than ${MAX_EXPRESSION_LENGTH} characters; ${SYNTAX_HINT}`);
   }
   try {
-    return new CronPattern(expression, undefined, { mode: CRON_MODE });
+    return new croner.CronPattern(expression, undefined, { mode: CRON_MODE });
   } catch (error) {
     const count = expression.split(" ").length;
     const reason = count === 5 || count === 6 ? ` (${errorMessage(error).replace(/^CronPattern: |\.$/g, "")})` : "";

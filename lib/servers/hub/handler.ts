@@ -10,6 +10,7 @@ import { isLoopback } from "../../platform/network/address.ts";
 import type { TokenVerifier } from "../auth/access.ts";
 import { OriginPolicy } from "../auth/origin_policy.ts";
 import { createDenoPeer } from "../http/transports/deno.ts";
+import { requireDeno } from "../shared/runtime.ts";
 import type { Hub } from "./hub.ts";
 import { DRAIN_TIMEOUT_MS, type HubHandlerOptions } from "./options.ts";
 import type { HubServer } from "./routes/server.ts";
@@ -72,6 +73,7 @@ export interface HubHandler extends HubControls {
  * ```
  */
 export async function createHubHandler(bus: Bus, options: HubHandlerOptions = {}): Promise<HubHandler> {
+  requireDeno("serve a hub", 'run ollie hub, and connect with openBus("ws://HOST:PORT")');
   const { tokens, anonymous = false, allowedOrigins: allowed = [] } = options;
   const loopback = tokens === undefined && !anonymous;
   const remedy = "its program can pass tokens, or anonymous: true";

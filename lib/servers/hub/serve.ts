@@ -12,6 +12,7 @@ import { serveOnDeno } from "../http/transports/deno.ts";
 import type { HttpServer } from "../http/transports/transport.ts";
 import type { WsConnections } from "../http/transports/ws.ts";
 import { changeCertificate, createOriginPolicy, startListening } from "../shared/listening.ts";
+import { requireDeno } from "../shared/runtime.ts";
 import { type HubControls, startServer } from "./handler.ts";
 import {
   chooseDefaultTransport,
@@ -127,6 +128,7 @@ const HANDOVER_MS = 3000;
  * ```
  */
 export async function serveHub(bus: Bus, options: ServeHubOptions = {}): Promise<ServedHub> {
+  requireDeno("serve a hub", 'run ollie hub, and connect with openBus("ws://HOST:PORT")');
   const { hostname = "127.0.0.1", port = 8080, tls, reusePort = false, trustedProxies = [], log = () => {} } = options;
   const { transport = chooseDefaultTransport(hostname, trustedProxies) } = options;
   const { maxConnections = MAX_CONNECTIONS, maxMessageBytes = 1024 * 1024 } = options;

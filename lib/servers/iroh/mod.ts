@@ -1,8 +1,7 @@
 /**
  * A hub over Iroh: QUIC between peers that need no public address. {@linkcode serveIroh} does what `ollie hub --iroh`
- * does, and {@linkcode irohTransport} connects a `Spoke` or a `HubBus` to such a hub. `openBus("iroh://…")` of the main
- * module loads Iroh, too, but by an import that bundlers and `deno compile` do not see. So a program that is bundled or
- * compiled imports this module.
+ * does, and {@linkcode irohTransport} connects a `Spoke` or a `HubBus` to such a hub. Importing this module also lets
+ * `openBus` open `iroh://…`.
  *
  * It brings the native library of Iroh, which needs `--allow-ffi`. The library can use the network even if the program
  * may not.
@@ -20,10 +19,12 @@
  *
  * @module
  */
-// Without these imports, `deno compile` would leave out the modules that `openBus` loads for an address of Iroh.
-import "../../backends/iroh/bus.ts";
-import "../../backends/iroh/package.ts";
+import { registerIroh } from "../../backends/iroh/bus.ts";
+import * as library from "../../backends/iroh/package.ts";
+
 export { irohTransport } from "../../backends/iroh/client.ts";
 export { type ServedIroh, serveIroh, type ServeIrohOptions } from "./serve.ts";
 export type { ServedHub } from "../hub/serve.ts";
 export type { Transport } from "../../backends/hub/transport.ts";
+
+registerIroh(() => Promise.resolve(library));

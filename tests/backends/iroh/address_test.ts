@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { deriveSecret, parseIrohAddress } from "../../../lib/backends/iroh/address.ts";
 import { formatIrohError } from "../../../lib/backends/iroh/endpoint.ts";
 import { type IrohLibrary, loadIroh } from "../../../lib/backends/iroh/library.ts";
+import "../../../lib/servers/iroh/mod.ts";
 
 const SECRET = "0123456789abcdef".repeat(2);
 const ENDPOINT = "endpointaacxrv6645wm55nu3hniuismaakhvreosriuhfme2wq4iovnavyxaaqbab7qaaab";

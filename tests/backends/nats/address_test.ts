@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { parseNatsAddress } from "../../../lib/backends/nats/address.ts";
+import "../../../lib/backends/nats/mod.ts";
 import { redactSecrets } from "../../../lib/core/bus/address.ts";
 import { BusError, openBus } from "../../../mod.ts";
 

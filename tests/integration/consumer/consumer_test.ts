@@ -8,6 +8,8 @@ import { type RunningHub, startHub } from "../../servers/hub/running_hub.ts";
 import { Running } from "../../support/ollie.ts";
 import { SyncGate } from "../../support/sync_gate.ts";
 import { type TemporaryDirectory, temporaryDirectory } from "../../support/temporary.ts";
+import { NatsServer } from "../backends/nats/nats_server.ts";
+import { TestRedis } from "../backends/redis/redis_server.ts";
 import { startBrowser } from "../browser/browser.ts";
 import { bun, node } from "../runtimes.ts";
 import { copyTo, exports, PackageServer, programFor, publishedFiles, version } from "./published.ts";
@@ -122,6 +124,41 @@ Deno.test("a program in Deno uses hub and spoke by URL and bundled", async () =>
   await says([Deno.execPath(), "run", ...permissions, "bundle.js", hub.url], elsewhere.path, IN_DENO);
 });
 
+/** Bundles a program, and checks its output where neither sources nor packages are. */
+async function checkBundled(program: string, args: readonly string[], expected: readonly string[]): Promise<void> {
+  using elsewhere = temporaryDirectory();
+  {
+    using directory = temporaryDirectory();
+    await using server = new PackageServer();
+    const source = write(directory, program, server.url);
+    await says(deno("bundle", server, "--output", `${elsewhere.path}/app.js`, source), directory.path, []);
+  }
+  await says([Deno.execPath(), "run", "--allow-all", "--cached-only", "app.js", ...args], elsewhere.path, expected);
+}
+
+Deno.test("a bundled program has schedules, jobs, requests, cursors and a hub on each embedded store", async () => {
+  const addresses = ["./bus", "sqlite:bus.db", "mem:"];
+  await checkBundled("features.ts", addresses, [
+    ...addresses.map(() => "cron due job answer cron due job answer 3.1.0 <!DOCTYPE html>"),
+    ...["nats", "redis", "iroh"].map((name) => `add import "@ollie/ollie/${name}" to the program`),
+  ]);
+});
+
+Deno.test("a bundled program opens NATS and Redis once it imports their subpaths", async () => {
+  await using nats = await NatsServer.start();
+  await using redis = await TestRedis.start();
+  await checkBundled("drivers.ts", [nats.url(), redis.url()], ["red", "red"]);
+});
+
+Deno.test("a new checkout downloads no package to publish, or to read a directory", async () => {
+  using directory = temporaryDirectory();
+  const ollie = [Deno.execPath(), "run", "--allow-all", new URL("../../../cli.ts", import.meta.url).pathname];
+  for (const args of ["pub -d red sqlite:bus.db", "pub -d red ./bus", "pub --in 1h -d red ./bus", "sub ./bus"]) {
+    const { code, errors } = await run([...ollie, ...args.split(" ")], directory.path);
+    assert.deepEqual([code, errors], [0, []], args);
+  }
+});
+
 for (const form of ["by URL", "bundled"] as const) {
   Deno.test(`a program in Deno uses a database ${form}, and exits by itself`, async () => {
     using directory = temporaryDirectory();
@@ -183,6 +220,11 @@ for (
     await using hub = await startHub();
     const program = write(directory, "anywhere.js", "./ollie/");
     await says([executable, program, hub.url], directory.path, ELSEWHERE);
+    const serve =
+      'import("./ollie/lib/servers/hub/mod.ts").then((hub) => hub.serveHub()).catch((e) => console.log(e.message))';
+    await says([executable, "-e", serve], directory.path, [
+      'cannot serve a hub: that needs Deno; run ollie hub, and connect with openBus("ws://HOST:PORT")',
+    ]);
   });
 }
 

@@ -1,5 +1,6 @@
 /** The table in docs/reference/permissions.md: its flags suffice, and each of their values is needed. */
 import assert from "node:assert/strict";
+import "../../../lib/servers/iroh/mod.ts";
 import { openBus } from "../../../mod.ts";
 import {
   formatFlags,

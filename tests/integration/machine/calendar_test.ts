@@ -1,8 +1,11 @@
 /** Local times and crontab lines mean what they mean to `date` and to cron. */
 import assert from "node:assert/strict";
 import { CronSchedule } from "../../../lib/platform/time/cron.ts";
+import { importCroner } from "../../../lib/platform/time/croner.ts";
 import { OLLIE_IN_SHELL, shell } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
+
+const croner = await importCroner();
 
 const DAY_MS = 86_400_000;
 
@@ -68,7 +71,7 @@ Deno.test("an expression occurs on the days that crontab(5) describes", () => {
         +matchesDay(date.getUTCDate()) + +matchesWeekday(date.getUTCDay()) >= needed
       );
       for (const expression of [`0 0 ${day} * ${weekday}`, `0 0 0 ${day} * ${weekday}`]) {
-        const schedule = new CronSchedule(expression, "UTC");
+        const schedule = new CronSchedule(croner, expression, "UTC");
         let last = start - 1;
         assert.deepEqual(expected.map(() => new Date(last = schedule.next(last))), expected, expression);
       }

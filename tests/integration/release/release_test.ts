@@ -118,12 +118,12 @@ Deno.test("the executable runs no module that another user has put where Deno lo
 Deno.test("a user's compiled program runs no module that another user has put there", async () => {
   using directory = temporaryDirectory();
   const { path } = directory;
-  Deno.copyFileSync(new URL("../../../lib/platform/runtime/deno.ts", import.meta.url), `${path}/deno.ts`);
+  Deno.copyFileSync(new URL("../../../lib/cli/modules.ts", import.meta.url), `${path}/modules.ts`);
   Deno.writeTextFileSync(`${path}/own.ts`, "console.log('own');");
   Deno.writeTextFileSync(
     `${path}/main.ts`,
-    `import { locateModule } from "./deno.ts";
-    for (const name of ["own.ts", "planted.ts"]) await import(locateModule(new URL(name, import.meta.url)));`,
+    `import { importModule } from "./modules.ts";
+    for (const name of ["own.ts", "planted.ts"]) await importModule(new URL(name, import.meta.url));`,
   );
   const old = Deno.env.get("OLD_DENO");
   const compiler = new Deno.Command(old === undefined ? Deno.execPath() : `${old}/node_modules/.bin/deno`, {

@@ -1,6 +1,9 @@
 /** The times of cron expressions, above all where daylight saving changes. */
 import assert from "node:assert/strict";
 import { CronSchedule } from "../../../lib/platform/time/cron.ts";
+import { importCroner } from "../../../lib/platform/time/croner.ts";
+
+const croner = await importCroner();
 
 const BERLIN = "Europe/Berlin";
 /** Its clocks change by half an hour. */
@@ -11,7 +14,7 @@ type Case = readonly [cron: string, zone: string, after: string, ...expected: st
 
 function check(...cases: Case[]): void {
   for (const [cron, zone, after, ...expected] of cases) {
-    const schedule = new CronSchedule(cron, zone);
+    const schedule = new CronSchedule(croner, cron, zone);
     let moment = Date.parse(`2027-${after}Z`);
     const found = expected.map(() => new Date(moment = schedule.next(moment)).toISOString());
     assert.deepEqual(found, expected.map((time) => `2027-${time}:00.000Z`), `${cron} in ${zone} after ${after}`);
@@ -73,7 +76,7 @@ Deno.test("a schedule names what is wrong with its expression or its zone", () =
     ["0 * 31 4 *", BERLIN, /never occurs/],
     ["0 3 * * *", "Berlin", /^"Berlin" is not a time zone; name one such as Europe\/Berlin/],
   ] as const;
-  for (const [cron, zone, message] of refused) assert.throws(() => new CronSchedule(cron, zone), { message });
+  for (const [cron, zone, message] of refused) assert.throws(() => new CronSchedule(croner, cron, zone), { message });
 });
 
 Deno.test("a plain expression has the same days, or is missing", () => {
@@ -88,6 +91,6 @@ Deno.test("a plain expression has the same days, or is missing", () => {
     "0 0 * * 5#2": undefined,
   };
   for (const [cron, plain] of Object.entries(cases)) {
-    assert.equal(new CronSchedule(cron, "UTC").toPlainExpression(), plain, cron);
+    assert.equal(new CronSchedule(croner, cron, "UTC").toPlainExpression(), plain, cron);
   }
 });

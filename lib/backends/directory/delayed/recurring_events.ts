@@ -24,13 +24,9 @@
  */
 import type { Published, PublishOptions } from "../../../core/bus/bus.ts";
 import type { DelayedEvent } from "../../../core/bus/delayed.ts";
+import { loadCronSchedule } from "../../../core/bus/publish/cron_schedule.ts";
 import { type EventLine, parseEventLine } from "../../../core/bus/publish/json_line.ts";
-import {
-  deriveRecurringId,
-  isRecurringId,
-  loadCronSchedule,
-  type Recurrence,
-} from "../../../core/bus/publish/recurrence.ts";
+import { deriveRecurringId, isRecurringId, type Recurrence } from "../../../core/bus/publish/recurrence.ts";
 import type { EventParts } from "../../../core/event/event.ts";
 import { MAX_PAYLOAD_BYTES } from "../../../core/event/limits.ts";
 import { checkTopic } from "../../../core/event/topic.ts";

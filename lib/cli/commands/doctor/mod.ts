@@ -3,19 +3,19 @@
  *
  * @module
  */
-import { openBus } from "../../../backends/open.ts";
 import { findBackend, locateBus } from "../../../backends/registry.ts";
 import { redactSecrets } from "../../../core/bus/address.ts";
 import { formatPortableJson } from "../../../platform/encoding/json.ts";
 import { toPrintable } from "../../../platform/encoding/printable.ts";
 import { preferBuiltInWebSocket } from "../../../platform/network/websocket_client.ts";
-import { locateModule } from "../../../platform/runtime/deno.ts";
 import { errorMessage } from "../../../platform/runtime/errors.ts";
 import { UsageError } from "../../errors.ts";
+import { importModule } from "../../modules.ts";
 import { checkOperands, createFormatOptions, HELP_OPTION, parseArgs } from "../../options/args.ts";
 import { BACKEND_OPTIONS, checkShared, readBusOptions } from "../../options/backend.ts";
 import { parseBusOperand } from "../../options/bus.ts";
 import type { Command } from "../../options/command.ts";
+import { openAnyBus } from "../../options/open_bus.ts";
 import { printResult } from "../../output/stdout.ts";
 import { dropPermissionsExcept, listRequiredPermissions } from "../../sandbox/permissions.ts";
 import { confineIfExposed, listWrittenFiles } from "../../sandbox/written_files.ts";
@@ -99,7 +99,7 @@ async function runChecks(
   const permissions = listRequiredPermissions(await backend.access(address));
   preferBuiltInWebSocket();
   // To open a bus may load modules, so it comes first. The checks report its failure.
-  const bus = openBus(address, options);
+  const bus = openAnyBus(address, options);
   await Promise.allSettled([bus]);
   const storage = await loadStorageChecks(backend.name);
   dropPermissionsExcept(...permissions);
@@ -117,8 +117,8 @@ async function runChecks(
 async function loadStorageChecks(
   backend: string,
 ): Promise<typeof import("./nats_checks.ts") | typeof import("./redis_checks.ts") | undefined> {
-  if (backend === "nats") return await import(locateModule(new URL("./nats_checks.ts", import.meta.url)));
-  if (backend === "redis") return await import(locateModule(new URL("./redis_checks.ts", import.meta.url)));
+  if (backend === "nats") return await importModule(new URL("./nats_checks.ts", import.meta.url));
+  if (backend === "redis") return await importModule(new URL("./redis_checks.ts", import.meta.url));
 }
 
 function parseMonitor(text: string, address: string): URL {

@@ -5,9 +5,9 @@
  * @module
  */
 import type { DuplexStream } from "../../../platform/network/byte_stream.ts";
-import { locateModule } from "../../../platform/runtime/deno.ts";
 import type { ServedIroh, ServeIrohOptions } from "../../../servers/iroh/serve.ts";
 import { UsageError } from "../../errors.ts";
+import { importModule } from "../../modules.ts";
 import type { OptionTable } from "../../options/command.ts";
 import { parseListenPort } from "../../options/network.ts";
 import { exposeStream } from "../../sandbox/stream_port.ts";
@@ -69,8 +69,9 @@ export function parseIrohOptions(values: IrohValues, port: number): ServeIrohOpt
  * @throws {BusError} As `serveIroh` does.
  */
 export async function forwardIrohClients(worker: MessagePort, options: ServeIrohOptions): Promise<ServedIroh> {
-  const url = locateModule(new URL("../../../servers/iroh/serve.ts", import.meta.url));
-  const { serveIroh }: typeof import("../../../servers/iroh/serve.ts") = await import(url);
+  const { serveIroh }: typeof import("../../options/iroh.ts") = await importModule(
+    new URL("../../options/iroh.ts", import.meta.url),
+  );
   const accept = (stream: DuplexStream) => {
     const { port1, port2 } = new MessageChannel();
     exposeStream(stream, port1);

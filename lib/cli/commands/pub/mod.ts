@@ -11,10 +11,10 @@ import { MAX_PAYLOAD_BYTES } from "../../../core/event/limits.ts";
 import { RETAIN_HEADER } from "../../../core/event/retained.ts";
 import { checkTopic } from "../../../core/event/topic.ts";
 import { writeAllSync } from "../../../platform/encoding/bytes.ts";
-import { locateModule } from "../../../platform/runtime/deno.ts";
 import { errorReason } from "../../../platform/runtime/errors.ts";
 import { CommandError, UsageError } from "../../errors.ts";
 import { readInput } from "../../input.ts";
+import { importModule } from "../../modules.ts";
 import { HELP_OPTION, JSON_OPTION } from "../../options/args.ts";
 import {
   BUS_VARIABLE,
@@ -288,16 +288,14 @@ export function parseHeaders(texts: readonly string[], isTraced = true): EventHe
 /** Opens a directory. Most publishers do not need the modules for headers, keys and copies. */
 async function openDirectory(path: string, isPlainEvent: boolean, sync: boolean): Promise<Publisher> {
   if (isPlainEvent) return new DirectoryPublisher(path, { sync });
-  const complete: typeof import("../../../backends/directory/publish/complete_publisher.ts") = await import(
-    locateModule(new URL("../../../backends/directory/publish/complete_publisher.ts", import.meta.url))
+  const complete: typeof import("../../../backends/directory/publish/complete_publisher.ts") = await importModule(
+    new URL("../../../backends/directory/publish/complete_publisher.ts", import.meta.url),
   );
   return new complete.CompletePublisher(path, { sync });
 }
 
 async function loadTiming(topic: string, values: OptionValues<typeof options>): Promise<() => PublishOptions> {
-  const { parseTiming }: typeof import("./timing.ts") = await import(
-    locateModule(new URL("./timing.ts", import.meta.url))
-  );
+  const { parseTiming }: typeof import("./timing.ts") = await importModule(new URL("./timing.ts", import.meta.url));
   return await parseTiming(topic, values);
 }
 
@@ -308,7 +306,7 @@ async function formatPriorityHeader(text: string): Promise<string> {
 }
 
 function loadOptional(): Promise<typeof import("./optional.ts")> {
-  return import(locateModule(new URL("./optional.ts", import.meta.url)));
+  return importModule(new URL("./optional.ts", import.meta.url));
 }
 
 async function warn(message: string): Promise<void> {
@@ -329,5 +327,5 @@ function printId(id: string): void {
 }
 
 function loadTimeZone(): Promise<typeof import("../../options/time_zone.ts")> {
-  return import(locateModule(new URL("../../options/time_zone.ts", import.meta.url)));
+  return importModule(new URL("../../options/time_zone.ts", import.meta.url));
 }

@@ -4,7 +4,8 @@
  * @module
  */
 import type { PublishOptions } from "../../../core/bus/bus.ts";
-import { loadCronSchedule, resolveRecurrence } from "../../../core/bus/publish/recurrence.ts";
+import { loadCronSchedule } from "../../../core/bus/publish/cron_schedule.ts";
+import { resolveRecurrence } from "../../../core/bus/publish/recurrence.ts";
 import { RefusedEventError } from "../../../platform/errors/bus_error.ts";
 import { formatEpochMs } from "../../../platform/time/clock.ts";
 import { UsageError } from "../../errors.ts";

@@ -7,8 +7,6 @@
 import { encodeBase64 } from "../../../platform/encoding/base64.ts";
 import { RefusedEventError } from "../../../platform/errors/bus_error.ts";
 import type { ErrorCode } from "../../../platform/errors/error_code.ts";
-import { locateModule } from "../../../platform/runtime/deno.ts";
-import type { CronSchedule } from "../../../platform/time/cron.ts";
 import { getLocalTimeZone } from "../../../platform/time/parse.ts";
 import type { PublishOptions } from "../bus.ts";
 
@@ -21,7 +19,7 @@ export interface Recurrence {
 }
 
 /**
- * Returns when an event recurs. {@linkcode loadCronSchedule} checks the expression and the zone.
+ * Returns when an event recurs. `loadCronSchedule` checks the expression and the zone.
  *
  * @param topic the event's topic, for the error
  * @returns `undefined` if it does not recur
@@ -46,24 +44,6 @@ export function resolveRecurrence(
     throw createRecurrenceError(topic, "the local time zone is unknown; name a zone, such as Europe/Berlin or UTC");
   }
   return { cron: cron.trim().replace(/\s+/g, " "), timeZone: zone };
-}
-
-/**
- * Returns the times of a recurring event. The first call loads `croner`.
- *
- * @param topic the event's topic, for the error
- * @throws {RefusedEventError} If the expression or the zone is invalid, or the expression never occurs.
- */
-export async function loadCronSchedule(topic: string, { cron, timeZone }: Recurrence): Promise<CronSchedule> {
-  // Compute the specifier: with a literal one, Deno and bundlers would always load the package.
-  const { CronSchedule }: typeof import("../../../platform/time/cron.ts") = await import(
-    locateModule(new URL("../../../platform/time/cron.ts", import.meta.url))
-  );
-  try {
-    return new CronSchedule(cron, timeZone);
-  } catch (error) {
-    throw error instanceof RangeError ? createRecurrenceError(topic, error.message) : error;
-  }
 }
 
 /** Returns the error for a recurring event that a bus refuses. */

@@ -1,5 +1,5 @@
 /**
- * Generates the OpenAPI document from the operations. A hub loads this module and its packages for the first request
+ * Generates the OpenAPI document from the operations. A hub loads this module and its package for the first request
  * of `/openapi.json`, so they cost nothing at its start.
  *
  * @see https://spec.openapis.org/oas/v3.1.0
@@ -7,17 +7,8 @@
  */
 import { ERROR_CODES } from "../../../platform/errors/error_code.ts";
 import { VERSION } from "../../../platform/runtime/version.ts";
-import { Hono } from "../../http/hono.ts";
 import { ERROR_CODE } from "./events.ts";
-import {
-  describeRoute,
-  type DescribeRouteOptions,
-  generateSpecs,
-  loadVendor,
-  resolver,
-  toJsonSchema,
-  validator,
-} from "./hono_openapi.ts";
+import { convertSchema, type Models } from "./json_schema.ts";
 import type { Body, Operation } from "./operation.ts";
 import { COUNT, describe, TEXT_CONTENT } from "./schemas.ts";
 import type * as v from "./valibot.ts";
@@ -71,43 +62,36 @@ const COMMON_ERRORS = {
   503: "The hub is overloaded or stopping, or cannot use its bus.",
 };
 
-// The library's own converter describes the text of a parameter, not its value, and refuses shared parsers.
-loadVendor("valibot", {
-  toJSONSchema: (schema) =>
-    // The library passes only schemas of this vendor, and has its own type for the same JSON Schema.
-    toJsonSchema(schema as v.GenericSchema, {
-      typeMode: "output",
-      ignoreActions: ["transform", "raw_transform", "raw_check"],
-      overrideAction: ({ valibotAction, jsonSchema }) =>
-        "metadata" in valibotAction ? Object.assign(jsonSchema, valibotAction.metadata) : undefined,
-    }) as object,
-});
-
 /** Returns the document as JSON. */
-export async function generateDocument(operations: readonly Operation[]): Promise<string> {
-  // The hub's own app lacks this middleware: it validates a request only after it has checked the token.
-  const app = new Hono();
+export function generateDocument(operations: readonly Operation[]): string {
+  const paths: Record<string, Record<string, unknown>> = {};
+  const models: Models = {};
   for (const operation of operations) {
-    const { method, path, params, query, headers } = operation;
-    app.on(method, path, describeRoute(describeOperation(operation)));
-    if (params !== undefined) app.on(method, path, validator("param", params));
-    if (query !== undefined) app.on(method, path, validator("query", query));
-    if (headers !== undefined) app.on(method, path, validator("header", headers));
+    const methods = paths[operation.path.replace(/:(\w+)(\{.*?\})?/g, "{$1}")] ??= {};
+    methods[operation.method.toLowerCase()] = describeOperation(operation, models);
   }
-  const document = await generateSpecs(app, {
-    excludeStaticFile: false,
-    documentation: {
-      info: { title: "Ollie hub", version: VERSION, description: INTRODUCTION },
-      // Relative to the document, since a proxy may serve the hub in a folder.
-      servers: [{ url: "." }],
-      tags: Object.entries(TAGS).map(([name, description]) => ({ name, description })),
-      components: { securitySchemes: SECURITY_SCHEMES },
-    },
-  });
+  const document = {
+    openapi: "3.1.0",
+    info: { title: "Ollie hub", version: VERSION, description: INTRODUCTION },
+    // Relative to the document, since a proxy may serve the hub in a folder.
+    servers: [{ url: "." }],
+    tags: Object.entries(TAGS).map(([name, description]) => ({ name, description })),
+    paths,
+    components: { securitySchemes: SECURITY_SCHEMES, schemas: models },
+  };
   return `${JSON.stringify(document)}\n`;
 }
 
-function describeOperation(operation: Operation): DescribeRouteOptions {
+function describeParameters(location: string, parameters: v.GenericSchema | undefined, models: Models) {
+  if (parameters === undefined) return [];
+  const { properties = {}, required = [] } = convertSchema(parameters, models);
+  return Object.entries(properties).map(([name, property]) => {
+    const { description, ...schema } = typeof property === "object" ? property : {};
+    return { in: location, name, description, schema, required: required.includes(name) || undefined };
+  });
+}
+
+function describeOperation(operation: Operation, models: Models) {
   const { operationId, tag, summary, description, security = "client", body } = operation;
   const errors = {
     ...COMMON_ERRORS,
@@ -116,12 +100,17 @@ function describeOperation(operation: Operation): DescribeRouteOptions {
   };
   const errorResponses = mapValues(errors, (reason, status) => describeError(reason, status, operation.errorContent));
   const responses: Operation["responses"] = { ...operation.responses, ...errorResponses };
+  const parameters = Object.entries({ path: operation.params, query: operation.query, header: operation.headers })
+    .flatMap(([location, schema]) => describeParameters(location, schema, models));
+  const resolveSchemas = (schemas: Body["content"] = {}) =>
+    mapValues(schemas, (schema) => ({ schema: schema && convertSchema(schema, models) }));
   return {
     operationId,
     tags: [tag],
     summary,
     description,
     security: ACCEPTED_SCHEMES[security].map((scheme) => ({ [scheme]: [] })),
+    parameters: parameters.length > 0 ? parameters : undefined,
     requestBody: body && { description: body.description, content: resolveSchemas(body.content) },
     responses: mapValues(responses, ({ description, headers, content }) => ({
       description,
@@ -139,10 +128,6 @@ function describeError(description: string, status: string, content: Body["conte
     headers: { "Ollie-Error-Code": ERROR_CODE, ...retry },
     content: { ...TEXT_CONTENT, ...content },
   };
-}
-
-function resolveSchemas(schemas: Body["content"] = {}) {
-  return mapValues(schemas, (schema) => schema === undefined ? {} : { schema: resolver(schema) });
 }
 
 function mapValues<From, To>(record: Readonly<Record<string, From>>, map: (value: From, key: string) => To) {

@@ -6,8 +6,9 @@
  */
 import type { PublishOptions } from "../../../core/bus/bus.ts";
 import type { Capabilities } from "../../../core/bus/capabilities.ts";
+import { loadCronSchedule } from "../../../core/bus/publish/cron_schedule.ts";
 import { limitDeduplication } from "../../../core/bus/publish/options.ts";
-import { loadCronSchedule, resolveRecurrence } from "../../../core/bus/publish/recurrence.ts";
+import { resolveRecurrence } from "../../../core/bus/publish/recurrence.ts";
 import type { EventHeaders } from "../../../core/event/event.ts";
 import { normalizeHeaders } from "../../../core/event/headers.ts";
 import { addPriorityHeader } from "../../../core/event/priority.ts";
@@ -15,6 +16,7 @@ import { markText, TEXT_MARK } from "../../../core/event/text_mark.ts";
 import { checkTopic, TopicError } from "../../../core/event/topic.ts";
 import { tryDecodeUtf8 } from "../../../platform/encoding/bytes.ts";
 import { HttpError } from "../../../platform/network/http_error.ts";
+import "../../../platform/time/register_croner.ts";
 import { readHeaderToken, readUrlToken } from "../../../protocols/credentials.ts";
 import type { Access } from "../../auth/access.ts";
 import { checkMayPublish, checkMaySchedule } from "../../auth/client_access.ts";

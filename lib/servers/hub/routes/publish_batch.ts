@@ -7,8 +7,9 @@
  * @module
  */
 import type { Published } from "../../../core/bus/bus.ts";
+import { loadCronSchedule } from "../../../core/bus/publish/cron_schedule.ts";
 import { EventLineError, extractLineContent } from "../../../core/bus/publish/json_line.ts";
-import { loadCronSchedule, resolveRecurrence } from "../../../core/bus/publish/recurrence.ts";
+import { resolveRecurrence } from "../../../core/bus/publish/recurrence.ts";
 import { EVENT_OVERHEAD_BYTES } from "../../../core/bus/subscription/subscription.ts";
 import { normalizeHeaders } from "../../../core/event/headers.ts";
 import { encodeTerminalSafeJson } from "../../../core/event/json.ts";

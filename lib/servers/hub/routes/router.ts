@@ -4,8 +4,6 @@
  * @module
  */
 import { formatPortableJson } from "../../../platform/encoding/json.ts";
-import { BusError } from "../../../platform/errors/bus_error.ts";
-import { locateModule } from "../../../platform/runtime/deno.ts";
 import { addRoute, type App, type AppContext, createUncachedResponse } from "../../http/app.ts";
 import { GET_DOCUMENT } from "../api/hub.ts";
 import { type Input, type Operation, parseInput } from "../api/operation.ts";
@@ -67,17 +65,9 @@ export class Router {
   }
 }
 
-/** The specifier is computed, since a bundler fails on the optional imports of the generator's packages. */
-async function loadGenerator(): Promise<typeof import("../api/document.ts")> {
-  try {
-    return await import(locateModule(new URL("../api/document.ts", import.meta.url)));
-  } catch (cause) {
-    throw new BusError(
-      "unsupported",
-      "cannot describe the API: this program cannot load Ollie's module for that; get /openapi.json from ollie hub",
-      { cause },
-    );
-  }
+/** Most hubs are never asked for the document. */
+function loadGenerator() {
+  return import("../api/document.ts");
 }
 
 /** Returns a response of JSON. The type argument is the schema that the document promises for it. */

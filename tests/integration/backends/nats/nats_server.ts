@@ -1,5 +1,6 @@
 /** Runs a real `nats-server` on a free port. It can be killed and restarted with its data. */
 import { jetstreamManager, type NatsConnection } from "../../../../lib/backends/nats/library.ts";
+import "../../../../lib/backends/nats/mod.ts";
 import { connect, DenoTransport } from "../../../../lib/backends/nats/transport.ts";
 import { until } from "../../../support/deadline.ts";
 import { freePort } from "../../../support/ports.ts";

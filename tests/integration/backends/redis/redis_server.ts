@@ -2,6 +2,7 @@
  * Runs a real server on a free port: `redis-server`, or the one that $REDIS_SERVER names. Tests can kill it, and
  * restart it with its data.
  */
+import "../../../../lib/backends/redis/mod.ts";
 import { until } from "../../../support/deadline.ts";
 import { freePort } from "../../../support/ports.ts";
 import { ServerProcess } from "../../../support/server_process.ts";

@@ -1,5 +1,6 @@
 /** A hub over Iroh: its clients are processes of their own, and QUIC goes over the loopback interface. */
 import assert from "node:assert/strict";
+import "../../../../lib/servers/iroh/mod.ts";
 import { openBus } from "../../../../mod.ts";
 import { ollie, Running, succeed } from "../../../support/ollie.ts";
 import { exists, temporaryDirectory } from "../../../support/temporary.ts";

@@ -1,0 +1,12 @@
+/**
+ * Lets an entry point choose how `croner` loads. The library imports `register_croner.ts`, which bundlers follow. The
+ * command line does not, since `ollie sub` in a new checkout would first download all packages of `deno.lock`.
+ *
+ * @module
+ */
+import type { Croner } from "./croner.ts";
+
+/** The entry point replaces `load`. */
+export const cronerLoader = {
+  load: (): Promise<typeof Croner> => Promise.reject(new Error('cannot load croner: import "@ollie/ollie" first')),
+};
