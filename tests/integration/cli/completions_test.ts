@@ -28,7 +28,21 @@ const ADDRESSES = BACKENDS.filter(({ name, isShared }) => isShared && name !== "
 const BUS = ["--ca", "--channels", "--create-stream", "--replicas", "--keep-events", "--nats-creds", "--stream"];
 
 /** Options of `ollie pub` that none of the lines below has used. */
-const PUB = ["--at", "--cron", "--format", "-f", "--header", "--id", "--in", "--json", "--retain", "-r", "--tz"];
+const PUB = [
+  "--at",
+  "--cron",
+  "--format",
+  "-f",
+  "--header",
+  "--id",
+  "--in",
+  "--json",
+  "--retain",
+  "-r",
+  "--ttl",
+  "--priority",
+  "--tz",
+];
 
 const OFFERS: Offers = [
   ["ollie pu", ["pub"]],
