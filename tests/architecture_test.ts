@@ -46,9 +46,9 @@ Deno.test("each module that is loaded late exists", () => {
   for (const [from, imports] of IMPORTS) for (const to of imports) assert(IMPORTS.has(to), `${from} imports ${to}`);
 });
 
-Deno.test("only the command line and the start of the writer thread import by a computed name", () => {
+Deno.test("only the command line imports by a computed name", () => {
   const found = [...IMPORTS.keys()].filter((path) => /\bimport\((?!\s*(\/\*.*?\*\/ )?")/.test(readCode(path)));
-  assert.deepEqual(found.sort(), ["lib/cli/modules.ts", "lib/platform/sqlite/writer_thread.ts"]);
+  assert.deepEqual(found.sort(), ["lib/cli/modules.ts"]);
 });
 
 Deno.test("no modules import each other", () => {

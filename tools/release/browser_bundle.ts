@@ -1,6 +1,5 @@
 /**
- * Bundles modules for browsers, which cannot run TypeScript. `deno task page` packs the files that a hub serves into a
- * module. It is kept in the repository, since a hub that runs from source also serves them.
+ * Bundles modules for browsers, which cannot run TypeScript.
  *
  * @module
  */
@@ -25,9 +24,6 @@ const ESBUILD_FLAGS = [
 /** The packages in the dashboard. */
 export const PACKAGES = ["preact", "@preact/signals", "@preact/signals-core", "uplot"];
 
-/** The module with the text of each file that a hub serves, by its name. */
-const SERVED_JSON_PATH = "lib/dashboard/served.json";
-
 /**
  * Bundles a module with all its imports.
  *
@@ -36,9 +32,14 @@ const SERVED_JSON_PATH = "lib/dashboard/served.json";
  * @returns the JavaScript
  * @throws {Error} If esbuild fails. It prints the reason.
  */
-export async function bundle(entry: string, ...flags: readonly string[]): Promise<string> {
+export function bundle(entry: string, ...flags: readonly string[]): Promise<string> {
+  return runEsbuild(entry, ...ESBUILD_FLAGS, ...flags);
+}
+
+/** Runs esbuild with these flags alone, and returns its output. */
+export async function runEsbuild(entry: string, ...flags: readonly string[]): Promise<string> {
   const command = new Deno.Command(Deno.execPath(), {
-    args: ["run", "--quiet", "--allow-all", project.imports.esbuild, entry, ...ESBUILD_FLAGS, ...flags],
+    args: ["run", "--quiet", "--allow-all", project.imports.esbuild, entry, ...flags],
     cwd: ROOT,
     stdin: "null",
     stderr: "inherit",
@@ -76,11 +77,4 @@ export function resolvePackageDirectory(name: string): string {
 function readLicenseComment(name: string): string {
   const license = Deno.readTextFileSync(`${resolvePackageDirectory(name)}/LICENSE`).replaceAll("\r", "").trim();
   return `/*! ${name}\n\n${license}\n*/\n`;
-}
-
-if (import.meta.main) {
-  await Deno.writeTextFile(
-    new URL(SERVED_JSON_PATH, ROOT),
-    `${JSON.stringify(await buildServedFiles(), undefined, 2)}\n`,
-  );
 }

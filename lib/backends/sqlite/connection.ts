@@ -7,8 +7,8 @@ import { isSameInode, openRegularFile } from "../../platform/files/regular_file.
 import { hasCode, tryOrUndefined, warn } from "../../platform/runtime/errors.ts";
 import { CommitQueue, type Outcome, type Transaction } from "../../platform/sqlite/group_commit.ts";
 import { isCorrupt, retryWhileLocked, Sqlite } from "../../platform/sqlite/sqlite.ts";
-import { WriterHandle } from "../../platform/sqlite/writer_thread.ts";
 import type { GroupDatabase } from "../store/work/group_host.ts";
+import { WriterHandle } from "../store/writer_handle.ts";
 import type { Batch } from "./batch.ts";
 import { CommitSignal } from "./commit_signal.ts";
 import { checkSchema, lstatIfExists, prepareFiles, prepareRunDirectory } from "./files.ts";
@@ -79,8 +79,7 @@ export class Connection implements GroupDatabase, AsyncDisposable {
     checkSchema(this.sql);
     this.sql.exec("PRAGMA cache_size = -8000; PRAGMA temp_store = MEMORY");
     this.table = new DatabaseTable(this.sql);
-    const module = new URL("./writer.ts", import.meta.url);
-    this.#writer = new WriterHandle({ module, openWriter, path, probePath: `${path}-wal` });
+    this.#writer = new WriterHandle({ kind: "bus", openWriter, path, probePath: `${path}-wal` });
     this.#lock = openLock(path, resources);
     const commitFile = this.#lock instanceof Error ? undefined : openRegularFile(`${path}-run/commit`, { write: true });
     this.commitSignal = new CommitSignal(path, resources.use(commitFile));

@@ -9,7 +9,7 @@ import { normalizePublishOptions } from "../../core/bus/publish/options.ts";
 import { validatePayload } from "../../core/event/payload.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { provideSqlite } from "../../platform/sqlite/sqlite.ts";
-import { disableWriterThread } from "../../platform/sqlite/writer_thread.ts";
+import { disableWriterThread } from "../store/writer_handle.ts";
 import type { Batch } from "./batch.ts";
 import { Connection } from "./connection.ts";
 import { toBusError } from "./files.ts";

@@ -4,6 +4,7 @@
  * @module
  */
 import { BACKENDS, type BusFiles, type BusOptions, findBackend, locateBus } from "../../backends/registry.ts";
+import { disableWriterThread } from "../../backends/store/writer_handle.ts";
 import type { BackendOption } from "../../core/bus/backend.ts";
 import type { Bus } from "../../core/bus/bus.ts";
 import { CA_OPTION } from "../../core/bus/ca_option.ts";
@@ -11,7 +12,6 @@ import { findCaProblem } from "../../platform/network/certificates.ts";
 import { freezeProxySettings } from "../../platform/network/proxy.ts";
 import { preferBuiltInWebSocket } from "../../platform/network/websocket_client.ts";
 import { provideSqlite } from "../../platform/sqlite/sqlite.ts";
-import { disableWriterThread } from "../../platform/sqlite/writer_thread.ts";
 import { CommandError, UsageError } from "../errors.ts";
 import { listRequiredPermissions, type PermissionKind } from "../sandbox/permissions.ts";
 import { confineIfExposed, type FileUsage, listWrittenFiles } from "../sandbox/written_files.ts";

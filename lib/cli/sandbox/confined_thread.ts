@@ -4,8 +4,8 @@
  *
  * @module
  */
+import { disableWriterThread } from "../../backends/store/writer_handle.ts";
 import { caller } from "../../platform/files/trust.ts";
-import { disableWriterThread } from "../../platform/sqlite/writer_thread.ts";
 import { reportFailure } from "../output/failure.ts";
 import { setLogFormat } from "../output/log.ts";
 import { launchWorker, type WorkerLaunch } from "./launch.ts";

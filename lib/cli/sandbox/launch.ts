@@ -10,7 +10,6 @@ import { resolvePath } from "../../platform/files/paths.ts";
 import { caller, createCheckedDirectories } from "../../platform/files/trust.ts";
 import { formatUrlHostPort } from "../../platform/network/address.ts";
 import { formatMissingPermission } from "../../platform/runtime/errors.ts";
-import { findReadableModules } from "../../platform/sqlite/writer_thread.ts";
 import { CommandError } from "../errors.ts";
 import type { StartMessage } from "./worker.ts";
 import { checkFiles, listWrittenFiles } from "./written_files.ts";
@@ -113,12 +112,9 @@ function startWorker(module: URL, { files, sockets, hosts, discoversHosts }: Wor
   const otherPermissions = { import: listImportHosts(module), env: false, ffi: false, run: false, sys };
   // Deno cannot widen the permissions of a running worker, and a failover may lead to any host name and port.
   const net = discoversHosts ? "inherit" : [...hosts, ...sockets.map(toUnixNetScope)];
-  // The worker starts the writer thread, which loads its own modules.
-  const modules = files.length > 0 ? findReadableModules() : undefined;
-  const read = modules === undefined ? paths : [...paths, modules];
   return new Worker(module, {
     type: "module",
-    deno: { permissions: { read, write: paths, net, ...otherPermissions } },
+    deno: { permissions: { read: paths, write: paths, net, ...otherPermissions } },
   });
 }
 

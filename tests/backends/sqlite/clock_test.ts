@@ -1,7 +1,7 @@
 /** A database as time passes, and under a clock that jumps. */
 import assert from "node:assert/strict";
 import { prune, SqliteBus } from "../../../lib/backends/sqlite/mod.ts";
-import { disableWriterThread } from "../../../lib/platform/sqlite/writer_thread.ts";
+import { disableWriterThread } from "../../../lib/backends/store/writer_handle.ts";
 import { readTexts, testOnDatabase as test } from "./database.ts";
 
 const DAY_MS = 86_400_000;

@@ -167,20 +167,17 @@ for (const form of ["by URL", "bundled"] as const) {
     const { path } = directory;
     const [source, bundle] = [write(directory, "database.ts", server.url), `${path}/bundle.js`];
     if (form === "bundled") await says(deno("bundle", server, "--output", bundle, source), path, []);
-    Deno.writeTextFileSync(`${path}/writer_thread_server.ts`, 'console.log("planted");');
     const permissions = ["--no-prompt", `--allow-read=${path}`, `--allow-write=${path}`];
     const command = deno("run", server, ...permissions, form === "bundled" ? bundle : source, "bus.db");
     await using program = new Running([...gate.under, "env", "-C", path, `DENO_DIR=${path}/cache`, ...command]);
     assert.equal(await program.stdout.next(), "red");
-    if (form === "by URL") {
-      // Its event loop runs during a sync.
-      gate.hold();
-      await program.write("green");
-      await gate.awaitSync(program.pid);
-      await program.write("blue");
-      assert.deepEqual(await program.stdout.take(2), ["sent", "sent"]);
-      gate.open();
-    }
+    // Its event loop runs during a sync.
+    gate.hold();
+    await program.write("green");
+    await gate.awaitSync(program.pid);
+    await program.write("blue");
+    assert.deepEqual(await program.stdout.take(2), ["sent", "sent"]);
+    gate.open();
     await program.closeInput();
     assert.deepEqual([await program.stderr.rest(), (await program.status).code], [[], 0]);
     assert.equal(Deno.statSync(`${path}/bus.db-wal`).size, 0);

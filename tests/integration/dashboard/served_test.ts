@@ -3,10 +3,10 @@ import assert from "node:assert/strict";
 import { buildServedFiles } from "../../../tools/release/browser_bundle.ts";
 import served from "../../../lib/dashboard/served.json" with { type: "json" };
 
-Deno.test("the files that a hub serves are the output of `deno task page`", async () => {
+Deno.test("the files that a hub serves are the output of `deno task pack`", async () => {
   assert(
     JSON.stringify(served) === JSON.stringify(await buildServedFiles()),
-    "served.json is old: run `deno task page`",
+    "served.json is old: run `deno task pack`",
   );
 });
 

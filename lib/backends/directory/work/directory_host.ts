@@ -18,9 +18,9 @@ import { SingleFlight } from "../../../platform/async/single_flight.ts";
 import { ignoreNotFound } from "../../../platform/files/paths.ts";
 import { errorReason } from "../../../platform/runtime/errors.ts";
 import { isCorrupt } from "../../../platform/sqlite/sqlite.ts";
-import { WriterHandle } from "../../../platform/sqlite/writer_thread.ts";
 import type { GroupCursor, GroupDatabase, GroupHost, GroupListener } from "../../store/work/group_host.ts";
 import { TableHost } from "../../store/work/table_host.ts";
+import { WriterHandle } from "../../store/writer_handle.ts";
 import type { DirectoryFollower } from "../follower.ts";
 import type { EventIndex } from "../index/event_index.ts";
 import { checkSubdirectory, ensureSubdirectory } from "../layout.ts";
@@ -55,8 +55,7 @@ interface GroupConnection extends GroupDatabase {
 
 async function connect(busPath: string, create: boolean): Promise<GroupConnection> {
   const reader = await DirectoryGroupDatabase.open(busPath, create);
-  const module = new URL("./group_writer.ts", import.meta.url);
-  const writer = new WriterHandle({ module, openWriter, path: busPath, probePath: busPath });
+  const writer = new WriterHandle({ kind: "groups", openWriter, path: busPath, probePath: busPath });
   return {
     sql: reader.sql,
     get isRemoved() {

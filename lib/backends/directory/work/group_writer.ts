@@ -6,8 +6,8 @@
  */
 import { ignoreNotFound } from "../../../platform/files/paths.ts";
 import type { Outcome, Transaction } from "../../../platform/sqlite/group_commit.ts";
-import type { Writer } from "../../../platform/sqlite/writer_thread_server.ts";
 import { JobStore } from "../../store/work/job_store.ts";
+import type { Writer } from "../../store/writer_thread.ts";
 import { EventFiles } from "../event_files.ts";
 import { isEventName } from "../name.ts";
 import { DirectoryGroupDatabase } from "./group_database.ts";

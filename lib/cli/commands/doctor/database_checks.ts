@@ -7,8 +7,8 @@ import { Connection } from "../../../backends/sqlite/connection.ts";
 import { describeError, lstatIfExists } from "../../../backends/sqlite/files.ts";
 import { SCHEMA_VERSION } from "../../../backends/sqlite/schema.ts";
 import { MAX_WAL_BYTES } from "../../../backends/sqlite/writer.ts";
+import { disableWriterThread } from "../../../backends/store/writer_handle.ts";
 import { CorruptDatabaseError } from "../../../platform/sqlite/sqlite.ts";
-import { disableWriterThread } from "../../../platform/sqlite/writer_thread.ts";
 import { checkTemporaryDirectory } from "./directory_checks.ts";
 import { type Finding, note, ok, problem } from "./finding.ts";
 

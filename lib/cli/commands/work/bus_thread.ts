@@ -5,6 +5,7 @@
  * @module
  */
 import { DirectoryBus } from "../../../backends/directory/directory_bus.ts";
+import { disableWriterThread } from "../../../backends/store/writer_handle.ts";
 import type { Bus } from "../../../core/bus/bus.ts";
 import { deriveIdentity } from "../../../core/bus/identity.ts";
 import { reply } from "../../../core/bus/request.ts";
@@ -13,7 +14,6 @@ import { isAnswer, type Job, type JobAction, type JobAnswer } from "../../../cor
 import { sleep } from "../../../platform/async/timers.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { throttleLog } from "../../../platform/network/accept.ts";
-import { disableWriterThread } from "../../../platform/sqlite/writer_thread.ts";
 import { JobSession, type TakenJob } from "../../../servers/shared/job_session.ts";
 import { logLine } from "../../output/failure.ts";
 import { serveSandboxed } from "../../sandbox/worker.ts";

@@ -1,5 +1,5 @@
 /**
- * Serves the dashboard, and the client for other pages. `deno task page` packs their files into a module, so a hub
+ * Serves the dashboard, and the client for other pages. `deno task pack` packs their files into a module, so a hub
  * needs no permission to read them.
  *
  * @module

@@ -1,7 +1,7 @@
 /** Work groups under a clock that jumps. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
-import { disableWriterThread } from "../../../../lib/platform/sqlite/writer_thread.ts";
+import { disableWriterThread } from "../../../../lib/backends/store/writer_handle.ts";
 import { takeJob } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 
