@@ -42,7 +42,7 @@ Deno.test("the picture has the folders of lib, and only mod.ts and cli.ts are ou
 });
 
 Deno.test("each module that is loaded late exists", () => {
-  assert(IMPORTS.get("lib/cli/options/open_bus.ts")?.includes("lib/backends/nats/mod.ts"));
+  assert(IMPORTS.get("lib/cli/options/backend.ts")?.includes("lib/backends/nats/mod.ts"));
   for (const [from, imports] of IMPORTS) for (const to of imports) assert(IMPORTS.has(to), `${from} imports ${to}`);
 });
 

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { openBus } from "../../backends/open.ts";
 import { BACKENDS, type BusFiles, type BusOptions, findBackend, locateBus } from "../../backends/registry.ts";
 import { disableWriterThread } from "../../backends/store/writer_handle.ts";
 import type { BackendOption } from "../../core/bus/backend.ts";
@@ -13,6 +14,7 @@ import { freezeProxySettings } from "../../platform/network/proxy.ts";
 import { preferBuiltInWebSocket } from "../../platform/network/websocket_client.ts";
 import { provideSqlite } from "../../platform/sqlite/sqlite.ts";
 import { CommandError, UsageError } from "../errors.ts";
+import { importModule } from "../modules.ts";
 import { listRequiredPermissions, type PermissionKind } from "../sandbox/permissions.ts";
 import { confineIfExposed, type FileUsage, listWrittenFiles } from "../sandbox/written_files.ts";
 import type { BackendFlags } from "./args.ts";
@@ -20,7 +22,6 @@ import { type Command, isBusOperand, type OptionTable } from "./command.ts";
 import { readOptionalEnv } from "./environment.ts";
 import { readOptionFile } from "./file.ts";
 import { OneShotBus } from "./one_shot_bus.ts";
-import { openAnyBus } from "./open_bus.ts";
 import { parseCount } from "./quantity.ts";
 
 /** The BUS of a command line: a directory, which the subcommand opens itself, or a bus that is open. */
@@ -87,6 +88,15 @@ export async function resolveAnyBus(
     database,
     bus: usage.isOneShot && database === undefined ? new OneShotBus(bus, address, open) : bus,
   };
+}
+
+/** Imports the backend of an address, then opens the bus as {@linkcode openBus} does. */
+export async function openAnyBus(address: string, options: BusOptions): Promise<Bus> {
+  const { name } = findBackend(address);
+  if (name === "nats") await importModule(new URL("../../backends/nats/mod.ts", import.meta.url));
+  if (name === "redis") await importModule(new URL("../../backends/redis/mod.ts", import.meta.url));
+  if (name === "iroh") await importModule(new URL("./iroh.ts", import.meta.url));
+  return await openBus(address, options);
 }
 
 /**
