@@ -59,15 +59,10 @@ export class Router {
   }
 
   async #generateDocument(forms: Forms): Promise<Uint8Array> {
-    const { generateDocument } = await loadGenerator();
+    const { generateDocument } = await import("../api/document.ts");
     const operations = [...this.#handlers.keys()].map((all) => forms === "all" ? all : { ...all, ...all.plain });
-    return new TextEncoder().encode(await generateDocument(operations));
+    return new TextEncoder().encode(generateDocument(operations));
   }
-}
-
-/** Most hubs are never asked for the document. */
-function loadGenerator() {
-  return import("../api/document.ts");
 }
 
 /** Returns a response of JSON. The type argument is the schema that the document promises for it. */
