@@ -132,7 +132,7 @@ async function openServedBus(
   };
   // The worker may read no modules. Deno loads those with literal specifiers in advance.
   if (findBackend(address).name === "nats") {
-    const { NatsBus } = await import("../../backends/nats/nats_bus.ts");
+    const { NatsBus } = await import("../../backends/nats/mod.ts");
     const bus = resources.use(await NatsBus.open(address, options));
     if (retention.length > 0) await bus.setRetention({ rules: retention, log });
     return { bus };
