@@ -21,8 +21,8 @@
  *
  * @module
  */
-import { checkDirectorySupport } from "../../core/bus/address.ts";
 import { AbstractBus } from "../../core/bus/abstract_bus.ts";
+import { checkDirectorySupport } from "../../core/bus/address.ts";
 import type { Published, PublishOptions, SubscribeOptions, Subscription } from "../../core/bus/bus.ts";
 import { type Capabilities, FILE_CAPABILITIES } from "../../core/bus/capabilities.ts";
 import type { BusSummary, EventCatalog } from "../../core/bus/catalog.ts";
@@ -129,6 +129,7 @@ export class DirectoryBus extends AbstractBus {
    * Creates no files yet. The first published event creates them.
    *
    * @param path the directory, which may be missing
+   * @throws {BusError} On Windows.
    */
   constructor(path: string, options: DirectoryBusOptions = {}) {
     super();

@@ -9,7 +9,11 @@ import { BusError } from "../errors/bus_error.ts";
 
 export type { Croner };
 
-/** @throws {BusError} If the program lacks the package. */
+/**
+ * Imports the package.
+ *
+ * @throws {BusError} If the program lacks it.
+ */
 export async function importCroner(): Promise<typeof Croner> {
   try {
     // Only Deno's tools resolve this name. esbuild skips it because of the `try`, and Vite 8 because of the comment.

@@ -1,6 +1,6 @@
 /**
- * Lets an entry point choose how `croner` loads. The library imports `register_croner.ts`, which bundlers follow. The
- * command line does not, since `ollie sub` in a new checkout would first download all packages of `deno.lock`.
+ * Lets an entry point choose how `croner` loads. The library imports `register_croner.ts`, which bundlers follow. On a
+ * directory, the command line avoids that module: a new checkout would first download all packages of `deno.lock`.
  *
  * @module
  */
