@@ -118,7 +118,9 @@ Deno.test("the executable runs no module that another user has put where Deno lo
 Deno.test("a user's compiled program runs no module that another user has put there", async () => {
   using directory = temporaryDirectory();
   const { path } = directory;
-  Deno.copyFileSync(new URL("../../../lib/cli/modules.ts", import.meta.url), `${path}/modules.ts`);
+  for (const name of ["modules.ts", "errors.ts"]) {
+    Deno.copyFileSync(new URL(`../../../lib/cli/${name}`, import.meta.url), `${path}/${name}`);
+  }
   Deno.writeTextFileSync(`${path}/own.ts`, "console.log('own');");
   Deno.writeTextFileSync(
     `${path}/main.ts`,
