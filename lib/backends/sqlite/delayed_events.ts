@@ -6,10 +6,11 @@
  */
 import type { Published, PublishOptions } from "../../core/bus/bus.ts";
 import type { DelayedEvent, DelayedEvents } from "../../core/bus/delayed.ts";
-import { loadCronSchedule } from "../../core/bus/publish/cron_schedule.ts";
+import { createUnreadableScheduleError, loadCronSchedule } from "../../core/bus/publish/cron_schedule.ts";
 import { deriveRecurringId, type Recurrence } from "../../core/bus/publish/recurrence.ts";
 import type { EventParts } from "../../core/event/event.ts";
 import { Wakeup } from "../../platform/async/timers.ts";
+import type { BusError } from "../../platform/errors/bus_error.ts";
 import { errorMessage, warn } from "../../platform/runtime/errors.ts";
 import type { CommitQueue } from "../../platform/sqlite/group_commit.ts";
 import { formatEpochMs, formatTime, MAX_SKEW_MS, parseEpochMs, systemClock } from "../../platform/time/clock.ts";
@@ -32,6 +33,14 @@ type DelayedRow =
     readonly last: number;
     readonly since: number;
   });
+
+/** The result of publishing the events that are due. */
+interface DueResult {
+  readonly ids: readonly string[];
+  readonly nextDue: string | undefined;
+  /** The error of the first unreadable schedule. */
+  readonly failure: BusError | undefined;
+}
 
 const SELECT_DELAYED = "SELECT id, due, topic, cron, zone, last, since, length(payload) AS bytes FROM delayed";
 
@@ -88,26 +97,51 @@ export class DatabaseDelayedEvents implements DelayedEvents {
     return this.#withConnection("cancel one of", ({ removals }) => removals.run("removeDelayed", [id]));
   }
 
-  /** @param signal ends the call early */
-  publishDue(signal?: AbortSignal): Promise<readonly string[]> {
+  async publishDue(): Promise<readonly string[]> {
+    const { ids, failure } = await this.#publishReadable();
+    if (failure !== undefined) throw failure;
+    return ids;
+  }
+
+  /** Publishes the events that are due. A schedule that this process cannot read stays, and delays no other event. */
+  #publishReadable(signal?: AbortSignal): Promise<DueResult> {
     return this.#withConnection("publish", async ({ sql }) => {
       const ids: (string | undefined)[] = [];
+      const unreadable = new Map<string, BusError>();
+      const selectRows = (condition: string, ...values: (string | number)[]) =>
+        sql.all<DelayedRow>(
+          `${SELECT_DELAYED} WHERE id NOT IN (SELECT value FROM json_each(?)) ${condition}`,
+          JSON.stringify([...unreadable.keys()]),
+          ...values,
+        );
       const now = formatTime(systemClock());
       while (!signal?.aborted) {
         const rows = [
-          ...sql.all<DelayedRow>(`${SELECT_DELAYED} WHERE since > ? LIMIT ${DUE_BATCH_SIZE}`, Date.now() + MAX_SKEW_MS),
-          ...sql.all<DelayedRow>(`${SELECT_DELAYED} WHERE due <= ? ORDER BY due, id LIMIT ${DUE_BATCH_SIZE}`, now),
+          ...selectRows(`AND since > ? LIMIT ${DUE_BATCH_SIZE}`, Date.now() + MAX_SKEW_MS),
+          ...selectRows(`AND due <= ? ORDER BY due, id LIMIT ${DUE_BATCH_SIZE}`, now),
         ];
         if (rows.length === 0) break;
-        const plans = await Promise.all(rows.map((row) => row.cron === null ? undefined : planOccurrence(row)));
-        const published = rows.map((row, at) =>
-          row.cron === null || plans[at] === undefined
-            ? this.#commits.run("publishDelayed", [row.id], { bytes: row.bytes })
-            : this.#commits.run("advanceRecurring", [row.id, row.since, plans[at]], { bytes: row.bytes })
-        );
+        const plans = new Map<DelayedRow, Occurrence>();
+        for (const row of rows) {
+          try {
+            if (row.cron !== null) plans.set(row, await planOccurrence(row));
+          } catch (error) {
+            unreadable.set(row.id, createUnreadableScheduleError(row.id, this.#name, error));
+          }
+        }
+        const published = rows.map((row) => {
+          if (row.cron === null) return this.#commits.run("publishDelayed", [row.id], { bytes: row.bytes });
+          const plan = plans.get(row);
+          return plan && this.#commits.run("advanceRecurring", [row.id, row.since, plan], { bytes: row.bytes });
+        });
         ids.push(...await Promise.all(published));
       }
-      return ids.filter((id) => id !== undefined);
+      const [failure] = unreadable.values();
+      return {
+        ids: ids.filter((id) => id !== undefined),
+        nextDue: selectRows("ORDER BY due LIMIT 1").at(0)?.due,
+        failure,
+      };
     });
   }
 
@@ -121,9 +155,9 @@ export class DatabaseDelayedEvents implements DelayedEvents {
     while (!signal.aborted && connection !== undefined && connection.writeError === undefined) {
       let waitMs = POLL_INTERVAL_MS;
       try {
-        await this.publishDue(signal);
-        const next = connection.sql.get<{ due: string }>("SELECT due FROM delayed ORDER BY due LIMIT 1");
-        if (next !== undefined) waitMs = Math.min(waitMs, parseEpochMs(next.due) + 1 - Date.now());
+        const { nextDue, failure } = await this.#publishReadable(signal);
+        if (nextDue !== undefined) waitMs = Math.min(waitMs, parseEpochMs(nextDue) + 1 - Date.now());
+        if (failure !== undefined) throw failure;
         lastWarning = undefined;
       } catch (error) {
         if (errorMessage(error) !== lastWarning) warn({ message: `delayed events wait: ${errorMessage(error)}` });

@@ -12,6 +12,7 @@ import type { DelayedEvent } from "../../../core/bus/delayed.ts";
 import { encodeTopic } from "../../../core/event/topic.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
 import { ignoreNotFound } from "../../../platform/files/paths.ts";
+import { errorMessage, warn } from "../../../platform/runtime/errors.ts";
 import {
   type Clock,
   formatTime,
@@ -177,6 +178,8 @@ export class DueScheduler implements AsyncDisposable {
   #nextListingAt = -Infinity;
   /** Time of the last poll, in milliseconds since 1970. */
   #polledAt = 0;
+  /** The failures of the last listing, which have been reported. */
+  #warnings = new Set<string>();
   #timer: Timer | undefined;
   #running: Promise<void> | undefined;
   #isClosed = false;
@@ -238,8 +241,16 @@ export class DueScheduler implements AsyncDisposable {
       return;
     }
     this.#listedMtime = Math.abs(Date.now() - latestMtime) > MTIME_GRANULARITY_MS ? latestMtime : undefined;
-    // The next listing may be able to read an event that this one cannot.
-    this.#events = await delayed.list(() => this.#listedMtime = undefined);
+    const warnings = new Set<string>();
+    this.#events = await delayed.list((error) => {
+      // The next listing may be able to read the event.
+      this.#listedMtime = undefined;
+      // A private event is for its owner's processes to publish.
+      if (error instanceof Error && error.cause instanceof Deno.errors.PermissionDenied) return;
+      warnings.add(errorMessage(error));
+    });
+    for (const message of warnings.difference(this.#warnings)) warn({ message });
+    this.#warnings = warnings;
     this.#nextListingAt = performance.now();
     for (const { cron } of this.#events) {
       this.#nextListingAt += LISTING_PAUSE_MS[cron === undefined ? "delayed" : "recurring"];

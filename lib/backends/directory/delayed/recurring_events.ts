@@ -24,15 +24,13 @@
  */
 import type { Published, PublishOptions } from "../../../core/bus/bus.ts";
 import type { DelayedEvent } from "../../../core/bus/delayed.ts";
-import { loadCronSchedule } from "../../../core/bus/publish/cron_schedule.ts";
+import { createUnreadableScheduleError, loadCronSchedule } from "../../../core/bus/publish/cron_schedule.ts";
 import { type EventLine, parseEventLine } from "../../../core/bus/publish/json_line.ts";
 import { deriveRecurringId, isRecurringId, type Recurrence } from "../../../core/bus/publish/recurrence.ts";
 import type { EventParts } from "../../../core/event/event.ts";
 import { MAX_PAYLOAD_BYTES } from "../../../core/event/limits.ts";
 import { checkTopic } from "../../../core/event/topic.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
-import { BusError } from "../../../platform/errors/bus_error.ts";
-import { toErrorCode } from "../../../platform/errors/error_code.ts";
 import { ignoreNotFound } from "../../../platform/files/paths.ts";
 import { isSharedDirectory, readRegularFile } from "../../../platform/files/regular_file.ts";
 import {
@@ -45,7 +43,7 @@ import {
   syncIfReadable,
   syncPath,
 } from "../../../platform/files/writer.ts";
-import { errorReason, hasCode } from "../../../platform/runtime/errors.ts";
+import { hasCode } from "../../../platform/runtime/errors.ts";
 import { type Clock, formatEpochMs, formatTime, MAX_SKEW_MS, parseEpochMs } from "../../../platform/time/clock.ts";
 import { checkSubdirectory, ensureSubdirectory, readSmallDirectory } from "../layout.ts";
 
@@ -283,12 +281,7 @@ export class RecurringEvents {
       return { event: { ...event, cron, timeZone, time }, files, claim, nextDue };
     } catch (error) {
       if (this.#statEventDirectory(id)?.ino !== directory.ino) return undefined;
-      throw new BusError(
-        toErrorCode(error),
-        `cannot read the recurring event ${id} in ${this.#busPath}: ${errorReason(error, this.#busPath)}; ` +
-          "to remove it, run ollie later cancel",
-        { cause: error },
-      );
+      throw createUnreadableScheduleError(id, this.#busPath, error);
     }
   }
 
