@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { encodeHex } from "../../platform/encoding/bytes.ts";
 
 /** Maximum number of buses that an event may have been on. More can only be a mistake. */
 export const MAX_HOPS = 64;
@@ -56,8 +57,4 @@ export function parseVia(text: string): readonly string[] | undefined {
   // Splitting a text of a hundred megabytes would take the memory of the process.
   const via = text.length < MAX_HOPS * (2 * IDENTITY_BYTES + 1) ? text.split(" ") : undefined;
   return isVia(via) ? via : undefined;
-}
-
-function encodeHex(bytes: Uint8Array): string {
-  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
 }

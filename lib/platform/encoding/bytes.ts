@@ -24,6 +24,11 @@ export function tryDecodeUtf8(bytes: Uint8Array): string | undefined {
   return text?.includes("\ufffd") === false ? text : tryOrUndefined(() => strictUtf8.decode(bytes));
 }
 
+/** Encodes bytes as hexadecimal digits. Node 22 lacks `toHex`. */
+export function encodeHex(bytes: Uint8Array): string {
+  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
+}
+
 /**
  * Joins byte strings.
  *

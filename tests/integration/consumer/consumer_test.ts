@@ -4,6 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { findLinkedFiles } from "../../../tools/release/contents.ts";
+import { runEsbuild } from "../../../tools/release/browser_bundle.ts";
 import { type RunningHub, startHub } from "../../servers/hub/running_hub.ts";
 import { Running } from "../../support/ollie.ts";
 import { SyncGate } from "../../support/sync_gate.ts";
@@ -148,6 +149,28 @@ Deno.test("a bundled program opens NATS and Redis once it imports their subpaths
   await using nats = await NatsServer.start();
   await using redis = await TestRedis.start();
   await checkBundled("drivers.ts", [nats.url(), redis.url()], ["red", "red"]);
+});
+
+Deno.test("a user's bundle of the command line runs no module that is beside it", async () => {
+  using directory = temporaryDirectory();
+  await using server = new PackageServer();
+  const { path } = directory;
+  await says(deno("bundle", server, "--output", "app.js", `${server.url}cli.ts`), path, []);
+  Deno.mkdirSync(`${path}/lib/cli/commands`, { recursive: true });
+  Deno.writeTextFileSync(`${path}/lib/cli/commands/sub.ts`, "Deno.exit(42);");
+  const { code, errors } = await run([Deno.execPath(), "run", "--allow-all", "app.js", "sub"], path);
+  assert.equal(code, 1);
+  assert.match(errors.join(), /^ollie sub: cannot load .*: a bundler has left it out; /);
+});
+
+Deno.test("a program in Node has recurring events", async () => {
+  using directory = temporaryDirectory();
+  await using server = new PackageServer();
+  const { path } = directory;
+  await says(deno("bundle", server, "--output", "app.js", write(directory, "cron.js", server.url)), path, []);
+  // Node 22 lacks `using`.
+  await runEsbuild(`${path}/app.js`, "--target=node22", `--outfile=${path}/app.mjs`, "--log-level=error");
+  await says([node, "app.mjs"], path, ["tick"]);
 });
 
 Deno.test("a new checkout downloads no package to publish, or to read a directory", async () => {

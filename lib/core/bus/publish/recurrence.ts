@@ -5,6 +5,7 @@
  * @module
  */
 import { encodeBase64 } from "../../../platform/encoding/base64.ts";
+import { encodeHex } from "../../../platform/encoding/bytes.ts";
 import { RefusedEventError } from "../../../platform/errors/bus_error.ts";
 import type { ErrorCode } from "../../../platform/errors/error_code.ts";
 import { getLocalTimeZone } from "../../../platform/time/parse.ts";
@@ -75,7 +76,7 @@ export function deriveRecurringId(
  */
 export async function hashRecurringKey(topic: string, key: string | readonly unknown[]): Promise<string> {
   const hash = await crypto.subtle.digest("SHA-256", new TextEncoder().encode(JSON.stringify([topic, key])));
-  return `cron-${new Uint8Array(hash, 0, 10).toHex()}`;
+  return `cron-${encodeHex(new Uint8Array(hash, 0, 10))}`;
 }
 
 /** Whether a text is the id of a recurring event. */
