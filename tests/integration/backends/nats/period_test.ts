@@ -293,9 +293,12 @@ async function whilePublishing(
     }
   };
   const publishing = Promise.all([publish(bus), publish(other)]);
-  await run(() => stored);
-  isDone = true;
-  await within(publishing, "the publishers");
+  try {
+    await run(() => stored);
+  } finally {
+    isDone = true;
+    await within(publishing, "the publishers");
+  }
   return await readAll(bus, ">", { from: "start", until: "now" });
 }
 
