@@ -54,6 +54,3 @@ if (Deno.args[0] === "hub" && !Deno.args.includes("--transport")) {
 Number.prototype.unref = function () {
   Deno.unrefTimer(Number(this));
 };
-
-// Its ports always keep the program running. The command line exits explicitly.
-MessagePort.prototype.ref = MessagePort.prototype.unref = () => {};
