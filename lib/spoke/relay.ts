@@ -109,7 +109,7 @@ export class SpokeRelay {
   }
 
   /**
-   * Closes the connection and the ports of subscribers. Published events are still sent, for some seconds at most.
+   * Closes the connection and the ports of subscribers. Published events are still sent, unless the hub stalls.
    *
    * @returns when the connection has closed
    */

@@ -540,9 +540,9 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
   }
 
   /**
-   * Closes the `Spoke`, and cancels its subscriptions. Published events are still sent, for some seconds at most. An
-   * `__error` or a rejection of `publish` reports each event that could not be sent; nothing else is dispatched any
-   * more. A `Worker` is not terminated.
+   * Closes the `Spoke`, and cancels its subscriptions. Published events are still sent, unless the hub acknowledges
+   * none for five to ten seconds. An `__error` or a rejection of `publish` reports each event that could not be sent;
+   * nothing else is dispatched any more. A `Worker` is not terminated.
    *
    * @returns when the connection has closed
    */

@@ -257,7 +257,7 @@ export class HubBus extends AbstractBus {
     return [...this.#clients.keys()].some((client) => !client.connection && this.#limitedClients.has(client));
   }
 
-  /** Closes every subscription and cancels every worker. Published events are still sent, for some seconds at most. */
+  /** Closes every subscription and cancels every worker. Published events are still sent, unless the hub stalls. */
   protected override async closeBackend(): Promise<void> {
     this.#isClosed = true;
     await Promise.all([

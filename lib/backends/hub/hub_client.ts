@@ -12,7 +12,7 @@ import {
   INITIAL_RETRY_DELAY_MS,
   MAX_RETRY_DELAY_MS,
   sleep,
-  waitAtMost,
+  waitForDrain,
   Wakeup,
 } from "../../platform/async/timers.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
@@ -39,7 +39,7 @@ export interface ClientTiming extends ConnectionTimeouts {
   readonly retryMs: number;
   /** Maximum wait between two attempts. */
   readonly maxRetryMs: number;
-  /** Maximum time that `HubClient.close` waits for the hub to acknowledge events. */
+  /** `HubClient.close` gives up after a period of this length without an acknowledgement. */
   readonly drainMs: number;
 }
 
@@ -97,6 +97,7 @@ export class HubClient {
   #isHub = false;
   /** Whether any connection has opened, and was not closed at once. */
   #hasConnected = false;
+  #failedAttempts = 0;
   #isProbing = false;
   #mayBatch: boolean;
   #inbox: string | undefined;
@@ -203,7 +204,7 @@ export class HubClient {
   }
 
   /**
-   * Closes the client. No event is received from then on. Published events are still sent, for some seconds at most.
+   * Closes the client. No event is received from then on. Published events are still sent, unless the hub stalls.
    *
    * @returns when the connection has closed
    */
@@ -216,7 +217,12 @@ export class HubClient {
     const error = this.#failure = new BusError("closed", `the connection to ${this.name} was closed`);
     this.subscriptions.close(error);
     const drained = this.events.drain(error);
-    if (drained !== undefined) await waitAtMost(this.#timing.drainMs, drained);
+    if (drained !== undefined) {
+      // After an outage, the backoff alone could outlast the timeout.
+      this.#failedAttempts = 0;
+      this.reconnectNow();
+      await waitForDrain(this.#timing.drainMs, drained, () => this.events.size);
+    }
     await this.#stop(error);
   }
 
@@ -237,7 +243,7 @@ export class HubClient {
 
   async #runReconnectLoop(failsFast: boolean): Promise<void> {
     const { signal } = this.#stopController;
-    for (let failures = 0; !signal.aborted; failures++) {
+    while (!signal.aborted) {
       const closeInfo = await this.#runConnection();
       if (signal.aborted) return;
       // With 429, the hub asks the client to wait until its name has a connection to spare.
@@ -247,8 +253,8 @@ export class HubClient {
         if (closeInfo.opened) this.#reportDisconnect(closeInfo);
         return await this.#stop(error);
       }
-      if (this.#connection?.hasAnswered) failures = 0;
-      const delayMs = computeBackoffMs(failures, this.#timing.retryMs, this.#timing.maxRetryMs);
+      if (this.#connection?.hasAnswered) this.#failedAttempts = 0;
+      const delayMs = computeBackoffMs(this.#failedAttempts++, this.#timing.retryMs, this.#timing.maxRetryMs);
       this.#reportDisconnect(closeInfo, delayMs);
       if (isImpatient && !closeInfo.opened) this.#failNewSubscriptions(closeInfo);
       if (!closeInfo.opened && this.#connection !== undefined) this.#probeToken(closeInfo);

@@ -273,6 +273,11 @@ export class NatsDelayedEvents implements DelayedEvents {
     return `${this.#sideStream.prefix}.schedule.${kind}.${id}.${this.#busStream.prefix}.>`;
   }
 
+  /** Number of events that are being added. */
+  get pendingCount(): number {
+    return this.#pendingAdds.size;
+  }
+
   /** Resolves when the server has answered for the events that are being added. */
   async waitUntilIdle(): Promise<void> {
     await Promise.allSettled(this.#pendingAdds);

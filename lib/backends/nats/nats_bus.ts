@@ -29,7 +29,7 @@ import type { PullSubscription } from "../../core/bus/subscription/subscription.
 import { validatePayload } from "../../core/event/payload.ts";
 import { checkTopic } from "../../core/event/topic.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../core/work/work.ts";
-import { waitAtMost } from "../../platform/async/timers.ts";
+import { waitForDrain } from "../../platform/async/timers.ts";
 import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
 import { awaitResponse } from "../../platform/network/response_timeout.ts";
 import type { Pruned, PruneOptions } from "../store/retention/pruning.ts";
@@ -54,7 +54,7 @@ import { JobRecords } from "./work/job_records.ts";
 import { type GroupSource, NatsGroups } from "./work/nats_groups.ts";
 import { startNatsWorker } from "./work/nats_worker.ts";
 
-/** Maximum time for published events to arrive when the bus is closed, in milliseconds. */
+/** A closing bus gives up after a period of this length without an acknowledgement, in milliseconds. */
 const CLOSE_TIMEOUT_MS = 5000;
 
 const STREAM_NOT_NAMED: NoStream = {
@@ -359,7 +359,7 @@ export class NatsBus extends AbstractBus {
     }
   }
 
-  /** Ends all subscriptions. Published events have some seconds to arrive. */
+  /** Ends all subscriptions. Published events are still sent, unless the server stalls. */
   protected override async closeBackend(): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;
@@ -372,9 +372,12 @@ export class NatsBus extends AbstractBus {
     this.#session = undefined;
     if (session === undefined) return;
     const jetStream = session.stream === undefined ? undefined : session;
-    const senders = [session.publisher, jetStream?.delayed, jetStream?.retained];
-    await waitAtMost(CLOSE_TIMEOUT_MS, Promise.all(senders.map((sender) => sender?.waitUntilIdle())));
-    for (const sender of senders) sender?.close();
+    const senders = [session.publisher, jetStream?.delayed, jetStream?.retained].filter((sender) =>
+      sender !== undefined
+    );
+    const drained = Promise.all(senders.map((sender) => sender.waitUntilIdle()));
+    await waitForDrain(CLOSE_TIMEOUT_MS, drained, () => senders.reduce((sum, sender) => sum + sender.pendingCount, 0));
+    for (const sender of senders) sender.close();
     jetStream?.records.close();
     await session.connection.close();
   }

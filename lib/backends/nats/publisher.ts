@@ -232,6 +232,11 @@ export class NatsPublisher {
     });
   }
 
+  /** Number of unacknowledged events. */
+  get pendingCount(): number {
+    return this.#pending.size;
+  }
+
   /** Resolves when the queue is empty. */
   async waitUntilIdle(): Promise<void> {
     if (this.#pending.size > 0) await this.#idle.promise;

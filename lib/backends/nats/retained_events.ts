@@ -45,8 +45,7 @@ export class NatsRetainedEvents {
   readonly #busStream: Stream;
   readonly #publisher: NatsPublisher;
   readonly #sideStream: SideStream;
-  /** Resolves when the retained events so far have their copies. */
-  #pendingCopies: Promise<unknown> = Promise.resolve();
+  readonly #pendingCopies = new Set<Promise<Published>>();
   /** The subjects whose copies are being stored. Of a subject's queued events, only the last needs a copy. */
   readonly #writesBySubject = new Map<
     string,
@@ -70,7 +69,9 @@ export class NatsRetainedEvents {
       async (published) =>
         isDuplicate ? await this.#fetchOriginal(published) : { ...published, topic, payload, options },
     );
-    this.#pendingCopies = Promise.allSettled([this.#pendingCopies, copying]).then(() => {});
+    this.#pendingCopies.add(copying);
+    const remove = () => this.#pendingCopies.delete(copying);
+    copying.then(remove, remove);
     return copying;
   }
 
@@ -197,9 +198,14 @@ export class NatsRetainedEvents {
     }
   }
 
+  /** Number of copies that the server has yet to store. */
+  get pendingCount(): number {
+    return this.#pendingCopies.size;
+  }
+
   /** Resolves when the server has stored all copies. */
   async waitUntilIdle(): Promise<void> {
-    await this.#pendingCopies;
+    await Promise.allSettled(this.#pendingCopies);
   }
 
   /** Closes the stream. */

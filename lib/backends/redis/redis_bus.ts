@@ -22,7 +22,7 @@ import type { PullSubscription } from "../../core/bus/subscription/subscription.
 import { Tails } from "../../core/bus/subscription/tail.ts";
 import { validatePayload } from "../../core/event/payload.ts";
 import { checkTopic } from "../../core/event/topic.ts";
-import { waitAtMost } from "../../platform/async/timers.ts";
+import { waitForDrain } from "../../platform/async/timers.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { findAddressTemplate, parseRedisAddress, type RedisAddress } from "./address.ts";
 import { ChannelPublisher } from "./channels/publisher.ts";
@@ -47,7 +47,7 @@ const STREAM_CAPABILITIES: Capabilities = {
   longDeduplication: true,
 };
 
-/** Maximum time for published events to arrive when the bus is closed, in milliseconds. */
+/** A closing bus gives up after a period of this length without an acknowledgement, in milliseconds. */
 const CLOSE_TIMEOUT_MS = 5000;
 
 /** The parts of a bus with a stream. */
@@ -235,7 +235,7 @@ export class RedisBus extends AbstractBus {
     });
   }
 
-  /** Ends all subscriptions. Published events have some seconds to arrive. */
+  /** Ends all subscriptions. Published events are still sent, unless the server stalls. */
   protected override async closeBackend(): Promise<void> {
     if (this.#isClosed) return;
     let closing: Promise<unknown> | undefined;
@@ -243,7 +243,7 @@ export class RedisBus extends AbstractBus {
       // Events that were published before this call are in the queue from here on.
       await this.#connected.catch(() => {});
       closing = this.#publisher.waitUntilIdle().then(() => this.#stream?.publisher.close()).catch(() => {});
-      await waitAtMost(CLOSE_TIMEOUT_MS, closing);
+      await waitForDrain(CLOSE_TIMEOUT_MS, closing, () => this.#publisher.pendingCount);
     }
     this.#isClosed = true;
     for (const subscription of this.#subscriptions) subscription.end();

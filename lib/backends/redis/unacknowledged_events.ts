@@ -90,6 +90,11 @@ export class UnacknowledgedEvents {
     }
   }
 
+  /** Number of events. */
+  get size(): number {
+    return this.#events.size;
+  }
+
   /** Resolves when the queue is empty. */
   async waitUntilIdle(): Promise<void> {
     if (this.#events.size > 0) await this.#idle.promise;

@@ -21,6 +21,20 @@ export async function waitAtMost(milliseconds: number, promise: Promise<unknown>
   }
 }
 
+/**
+ * Waits until a queue has drained, or has not shrunk during one timeout. A limit on the total time would drop the events
+ * of a server that is only slow.
+ *
+ * @param drained resolves when the queue is empty
+ */
+export async function waitForDrain(timeoutMs: number, drained: Promise<unknown>, getSize: () => number): Promise<void> {
+  let sizeBefore: number;
+  do {
+    sizeBefore = getSize();
+    await waitAtMost(timeoutMs, drained);
+  } while (getSize() < sizeBefore);
+}
+
 /** Waits for some milliseconds, or until the signal is aborted. */
 export function sleep(milliseconds: number, signal?: AbortSignal): Promise<void> {
   if (signal?.aborted) return Promise.resolve();

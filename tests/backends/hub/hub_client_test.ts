@@ -378,6 +378,18 @@ Deno.test("a client that is closed sends its queued events first", async () => {
   assert.equal(hub.size, 0);
 });
 
+Deno.test("a client that is closed during its backoff connects at once, to send its events", async () => {
+  await using hub = new ScriptedHub();
+  const recorder = new Recorder(hub.url, { timing: { retryMs: 3_600_000, maxRetryMs: 3_600_000 } });
+  await hub.next();
+  await recorder.until("opened");
+  await recorder.client.connection?.close();
+  const published = recorder.client.events.publish("n", envelope("last"));
+  const received = hub.next().then((peer) => peer.publish());
+  await Promise.all([recorder.client.close(), published]);
+  assert.equal(await received, "last");
+});
+
 Deno.test("a client that is closed does not wait forever for a silent hub", async () => {
   await using hub = new ScriptedHub();
   const recorder = new Recorder(hub.url, { timing: { drainMs: 20 } });

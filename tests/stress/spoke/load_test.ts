@@ -102,12 +102,9 @@ Deno.test("a Spoke loses no event that it publishes when the hub is killed and r
   publish(1);
   await within(spoke.close(), "the end");
   await using bus = await openBus(directory.path);
-  const got: number[] = [];
-  for await (const { payload } of bus.subscribe("n", { from: "start" })) {
-    got.push(Number(new TextDecoder().decode(payload)));
-    if (got.at(-1) === published - 1) break;
-  }
+  const stored = bus.subscribe("n", { from: "start", until: "now" });
+  const numbers = await Array.fromAsync(stored, (event) => Number(event.text()));
   // An event may be repeated if the hub was killed between publishing and acknowledging it. Otherwise all are there, in
   // order.
-  assert.deepEqual([...new Set(got)], Array.from({ length: published }, (_, i) => i));
+  assert.deepEqual([...new Set(numbers)], Array.from({ length: published }, (_, i) => i));
 });

@@ -51,6 +51,11 @@ export class ChannelPublisher {
     return event.result.promise;
   }
 
+  /** Number of unacknowledged events. */
+  get pendingCount(): number {
+    return this.#unacknowledged.size;
+  }
+
   /** Resolves when the queue is empty. */
   waitUntilIdle(): Promise<void> {
     return this.#unacknowledged.waitUntilIdle();

@@ -165,6 +165,11 @@ export class RedisPublisher {
     return event.result.promise;
   }
 
+  /** Number of unacknowledged events. */
+  get pendingCount(): number {
+    return this.#unacknowledged.size;
+  }
+
   /** Resolves when the queue is empty. */
   async waitUntilIdle(): Promise<void> {
     await this.#running;
