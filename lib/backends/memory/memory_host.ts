@@ -12,6 +12,7 @@ import { FilterTree } from "../../core/filter/filter.ts";
 import { compileSelector } from "../../core/work/announcements.ts";
 import { BusError, SlowConsumerError } from "../../platform/errors/bus_error.ts";
 import type { BudgetedQueue } from "../../platform/runtime/memory_budget.ts";
+import { CommitQueue } from "../../platform/sqlite/group_commit.ts";
 import { Sqlite } from "../../platform/sqlite/sqlite.ts";
 import {
   type BacklogEvent,
@@ -68,10 +69,8 @@ export class MemoryHost implements GroupHost, JobStoreHost {
       const sql = new Sqlite(":memory:");
       sql.exec(JOB_SCHEMA.join(";"));
       const store = new JobStore(sql, this);
-      this.#database = {
-        sql,
-        commitJobs: ({ commands }) => new Promise((resolve) => resolve(sql.transaction(() => store.apply(commands)))),
-      };
+      const queue = new CommitQueue((changes) => sql.transaction(() => store.applyAll(changes)));
+      this.#database = { sql, changeJobs: (change) => queue.run(() => change(store), { kind: "work" }) };
     }
     return this.#database;
   }

@@ -1,24 +1,53 @@
 /**
- * An open database. It reads in the caller's thread, and hands each transaction to a writer (`writer.ts`).
+ * An open database. It reads and commits on the event loop, through one connection.
+ *
+ * A commit of events only appends to the log. The checks around it run now and then: that the files are still in place,
+ * and that a reserve holds enough disk space. On a full disk, even a removal needs space in the write-ahead log (WAL),
+ * and a checkpoint needs space in the file.
  *
  * @module
  */
+import { sleep } from "../../platform/async/timers.ts";
+import { writeAllSync } from "../../platform/encoding/bytes.ts";
+import type { ErrorCode } from "../../platform/errors/error_code.ts";
 import { isSameInode, openRegularFile } from "../../platform/files/regular_file.ts";
 import { hasCode, tryOrUndefined, warn } from "../../platform/runtime/errors.ts";
-import { CommitQueue, type Outcome, type Transaction } from "../../platform/sqlite/group_commit.ts";
-import { isCorrupt, retryWhileLocked, Sqlite } from "../../platform/sqlite/sqlite.ts";
+import { DurableSqlite } from "../../platform/sqlite/durable_sqlite.ts";
+import { type Change, type ChangeOptions, CommitQueue } from "../../platform/sqlite/group_commit.ts";
+import { isCorrupt, isFailedSync, isOutOfSpaceError, retryWhileLocked, Sqlite } from "../../platform/sqlite/sqlite.ts";
 import type { GroupDatabase } from "../store/work/group_host.ts";
-import { WriterHandle } from "../store/writer_handle.ts";
-import type { Batch } from "./batch.ts";
+import { JobStore } from "../store/work/job_store.ts";
+import { type AppendedEvents, Appender } from "./appender.ts";
 import { CommitSignal } from "./commit_signal.ts";
 import { checkSchema, lstatIfExists, prepareFiles, prepareRunDirectory } from "./files.ts";
-import type { Removals } from "./removals.ts";
-import { DatabaseTable } from "./schema.ts";
-import { StampChecker, verifyIfUnused } from "./stamp.ts";
-import { DatabaseWriter, MAX_WAL_BYTES, openWriter, type TransactionKind } from "./writer.ts";
+import { DatabaseTable, PAGE_BYTES } from "./schema.ts";
+import { identifyFiles, type Inodes, StampChecker, verifyIfUnused, writeStamp } from "./stamp.ts";
 
-/** Time in which the check after one commit is also the check before the next, in milliseconds. */
-const RECHECK_MS = 5;
+/** Size of the WAL in bytes at which it is recycled. Its checkpoint blocks the event loop for some milliseconds. */
+export const MAX_WAL_BYTES = 8 * 1024 * 1024;
+
+/**
+ * The kinds of changes, with the reserved bytes that each must leave for those listed after it. Prune can only remove
+ * events whose jobs have ended.
+ */
+const HEADROOM_BYTES = { publish: 1024 * 1024, work: 512 * 1024, remove: 0 } as const;
+
+type ChangeKind = keyof typeof HEADROOM_BYTES;
+
+/** Time in milliseconds, and bytes of changes, after which a commit checks the files and the reserve again. */
+const CHECK_INTERVAL = { ms: 100, bytes: 256 * 1024 } as const;
+
+/** Bytes by which the reserve grows at once. */
+const RESERVE_STEP_BYTES = 64 * 1024;
+
+/** Number of retries of a removal on a full disk. Its checkpoint fails while a refused publisher runs another one. */
+const REMOVAL_RETRIES = 8;
+
+/** Time for which the disk counts as full after a failed transaction, in milliseconds. */
+const DISK_FULL_WINDOW_MS = 5000;
+
+/** Maximum time for which emptying the WAL waits for the transactions of other connections, in milliseconds. */
+const CHECKPOINT_TIMEOUT_MS = 100;
 
 /** The files of an open database were removed, replaced or overwritten. A commit would be lost. */
 export class ReplacedFilesError extends Error {
@@ -29,29 +58,58 @@ export class ReplacedFilesError extends Error {
   }
 }
 
+/** The files of a connection that may write. */
+interface WriteAccess {
+  readonly sql: DurableSqlite;
+  /** `FILE-run/lock`, on which it has a shared lock. */
+  readonly lock: Deno.FsFile;
+  readonly reserve: Deno.FsFile;
+  readonly commitFile: Deno.FsFile;
+  readonly inodes: Inodes;
+}
+
+/** A transaction that has checked the files, written a stamp, and filled the reserve. */
+interface Check {
+  /** When it ran, on the clock of `performance.now()`. */
+  readonly at: number;
+  /** The result of `readVersion`. */
+  readonly version: number;
+  /** The kind of change whose headroom it has reserved. */
+  readonly kind: ChangeKind;
+  /** The bytes of the changes after it. */
+  bytesSince: number;
+}
+
 /** A connection to one database. Its methods throw the errors of SQLite and of the system. */
 export class Connection implements GroupDatabase, AsyncDisposable {
   /** The path of the file, without symbolic links. */
   readonly path: string;
-  /** Can only read. It closes after the writer, so SQLite does not remove the side files. */
+  /** For queries, and for changes while their transaction runs. Hold no snapshot of it across an `await`. */
   readonly sql: Sqlite;
+  /** A second connection, for long snapshots. It closes last and can only read, so SQLite leaves the side files. */
+  readonly readOnlySql: Sqlite;
   readonly table: DatabaseTable;
   readonly commitSignal: CommitSignal;
-  readonly removals: CommitQueue<Removals> = new CommitQueue((transaction) => this.commit("remove", transaction));
-  /** The queue in which the bus of this connection publishes. */
-  events: CommitQueue<Batch> | undefined;
-  readonly #writer: WriterHandle<DatabaseWriter>;
+  /** Is called after each commit that has moved the end of the log, with the events if it has added any. */
+  onCommit: ((appended: AppendedEvents | undefined) => void) | undefined;
+  readonly #queue = new CommitQueue<ChangeKind>((changes) => this.#commit(changes));
+  readonly #appender: Appender;
+  readonly #jobs: JobStore;
+  /** The reason if this process may only read. */
+  readonly #writeAccess: WriteAccess | Error;
   readonly #file: Deno.FileInfo;
   readonly #wal: Deno.FileInfo;
-  #stamps: StampChecker | undefined;
-  /** `FILE-run/lock`, or the reason why this process may only read. */
-  readonly #lock: Deno.FsFile | Error;
   readonly #resources: DisposableStack;
+  /** The changes that SQLite has rolled back after a failed sync. The next process may recover them from the WAL. */
+  readonly #unsyncedChanges = new WeakSet<Change<ChangeKind>>();
+  #stamps: StampChecker | undefined;
   /** The error that has shown the file to be damaged. */
   #damage: Error | undefined;
   #isWalOversized = false;
-  /** When the last commit was checked, on the clock of `performance.now()`. */
-  #committedAt = -Infinity;
+  #lastAppend: Promise<unknown> | undefined;
+  #lastCheck: Check | undefined;
+  /** When a worker or prune last found the disk full, on the clock of `performance.now()`. */
+  #diskFullAt = -Infinity;
 
   /** @param purpose A bus creates a missing database, and completes the commit of a killed process. */
   static open(path: string, purpose: "bus" | "maintenance"): Promise<Connection> {
@@ -75,33 +133,44 @@ export class Connection implements GroupDatabase, AsyncDisposable {
           "it has the last events of the old file, so to read them, put both into another directory",
       );
     }
-    this.sql = resources.adopt(new Sqlite(path, { readOnly: true }), (sql) => sql.close());
-    checkSchema(this.sql);
+    this.readOnlySql = resources.adopt(new Sqlite(path, { readOnly: true }), (sql) => sql.close());
+    checkSchema(this.readOnlySql);
+    const access = this.#writeAccess = openForWriting(path, resources);
+    this.sql = access instanceof Error ? this.readOnlySql : access.sql;
     this.sql.exec("PRAGMA cache_size = -8000; PRAGMA temp_store = MEMORY");
-    this.table = new DatabaseTable(this.sql);
-    this.#writer = new WriterHandle({ kind: "bus", openWriter, path, probePath: `${path}-wal` });
-    this.#lock = openLock(path, resources);
-    const commitFile = this.#lock instanceof Error ? undefined : openRegularFile(`${path}-run/commit`, { write: true });
-    this.commitSignal = new CommitSignal(path, resources.use(commitFile));
-    if (!(this.#lock instanceof Error)) {
-      // SQLite recovers the commit of a process that was killed before its sync. No subscriber may see that unsynced.
-      const needsRecovery = recovers && this.#wal.size > 0 && this.#lock.tryLockSync(true);
-      if (needsRecovery || !this.sql.usesWal) {
-        this.#checkpoint();
-        checkSchema(this.sql);
-      }
-      if (needsRecovery) this.#lock.unlockSync();
-      if (!this.#lock.tryLockSync(false)) throw new Deno.errors.Busy();
-    }
+    this.commitSignal = new CommitSignal(path, access instanceof Error ? undefined : access.commitFile);
+    if (!(access instanceof Error)) this.#joinWriters(access, recovers);
+    const table = this.table = new DatabaseTable(this.sql);
+    this.#appender = new Appender(table);
+    this.#jobs = new JobStore(this.sql, {
+      isLowOnSpace: () => this.isLowOnSpace,
+      isStored: (id) => table.has(id),
+      read: (_group, id) => table.load(table.find(id)),
+    });
     // A program may exit without closing its bus.
-    const release = () => {
-      this.#writer.closeSync();
-      this.#release();
-    };
+    const release = () => this.#release();
     globalThis.addEventListener("unload", release);
     resources.defer(() => globalThis.removeEventListener("unload", release));
     this.#resources = resources.move();
   }
+
+  #joinWriters(access: WriteAccess, recovers: boolean): void {
+    const { sql, lock } = access;
+    if (!this.readOnlySql.usesWal) {
+      // A copy by VACUUM INTO has another journal mode.
+      sql.exec("PRAGMA fullfsync = ON; PRAGMA journal_mode = WAL");
+      // Reading joins the new WAL. Otherwise `sql` would be its last connection, and remove it.
+      checkSchema(this.readOnlySql);
+    }
+    // SQLite recovers the commit of a process that was killed before its sync. No subscriber may see that unsynced.
+    if (recovers && this.#wal.size > 0 && lock.tryLockSync(true)) {
+      emptyWal(access, "publish");
+      lock.unlockSync();
+    }
+    if (!lock.tryLockSync(false)) throw new Deno.errors.Busy();
+  }
+
+  // Checks.
 
   /**
    * Makes {@linkcode checkFiles} read the file, too. The thread must last as long as its process: the end of a Worker
@@ -113,7 +182,7 @@ export class Connection implements GroupDatabase, AsyncDisposable {
 
   /** Why this connection may not write; otherwise `undefined`. */
   get writeError(): Error | undefined {
-    return this.#lock instanceof Error ? this.#lock : this.#damage;
+    return this.#writeAccess instanceof Error ? this.#writeAccess : this.#damage;
   }
 
   /** Stops all writes if an error shows that the file is damaged, also the checkpoint at the end. */
@@ -126,6 +195,11 @@ export class Connection implements GroupDatabase, AsyncDisposable {
     return tryOrUndefined(() => this.checkFiles()) === undefined;
   }
 
+  /** Whether a worker or a removal of this connection has lately found the disk full. */
+  get isLowOnSpace(): boolean {
+    return performance.now() - this.#diskFullAt < DISK_FULL_WINDOW_MS;
+  }
+
   /**
    * Returns the size of the WAL.
    *
@@ -135,8 +209,9 @@ export class Connection implements GroupDatabase, AsyncDisposable {
     if (this.#resources.disposed) throw new Error("the bus was closed");
     const [file, wal] = [lstatIfExists(this.path), lstatIfExists(`${this.path}-wal`)];
     const isInPlace = file?.size && isSameInode(file, this.#file) && wal && isSameInode(wal, this.#wal);
-    if (!isInPlace || this.#stamps?.verify() === false) throw new ReplacedFilesError();
-    return { walBytes: wal.size };
+    if (isInPlace && this.#stamps?.verify() !== false) return { walBytes: wal.size };
+    this.#lastCheck = undefined;
+    throw new ReplacedFilesError();
   }
 
   /** Checks the files, and that no damage has stopped the writes. */
@@ -145,78 +220,180 @@ export class Connection implements GroupDatabase, AsyncDisposable {
     if (this.#damage !== undefined) throw this.#damage;
   }
 
-  /** Runs a transaction. It fails if the database stays locked, or the disk is full. */
-  async commit(kind: TransactionKind, transaction: Transaction): Promise<Outcome[]> {
-    if (this.writeError !== undefined) throw this.writeError;
-    if (performance.now() - this.#committedAt > RECHECK_MS) this.checkFiles();
-    const outcomes = await this.#writer.call("commit", kind, transaction).catch((error) => {
-      this.stopWritesIfCorrupt(error);
-      if (!hasCode(error, "unknown-outcome")) this.checkFiles();
-      throw error;
-    });
-    if (kind === "publish") this.commitSignal.send();
-    // Check again, since the writer may have waited for seconds.
-    const isWalOversized = this.checkFiles().walBytes > 4 * MAX_WAL_BYTES;
-    if (isWalOversized && !this.#isWalOversized) {
+  // Changes. Each resolves once it is stored, and fails if the database stays locked or the disk is full.
+
+  /** Adds events. */
+  append<Result>(
+    change: (appender: Appender) => Result,
+    options?: Omit<ChangeOptions<never>, "kind">,
+  ): Promise<Result> {
+    return this.#lastAppend = this.#queue.run(() => change(this.#appender), { ...options, kind: "publish" });
+  }
+
+  /** Changes work groups. The change sees the events of its transaction. */
+  changeJobs<Result>(change: (jobs: JobStore) => Result, sync: boolean): Promise<Result> {
+    return this.#queue.run(() => change(this.#jobs), { kind: "work", sync });
+  }
+
+  /** Removes rows. That makes room, so it may use all of the reserve on a full disk. */
+  remove<Result>(change: (table: DatabaseTable) => Result): Promise<Result> {
+    return this.#queue.run(() => change(this.table), { kind: "remove" });
+  }
+
+  /** Commits a transaction. On a full disk, it frees space and tries again. */
+  async #commit(changes: readonly Change<ChangeKind>[]): Promise<void> {
+    const kinds = Object.groupBy(changes, ({ kind }) => kind);
+    const kind = kinds.publish ? "publish" : kinds.work ? "work" : "remove";
+    for (let retries = 0;; retries++) {
+      try {
+        return await retryWhileLocked(() => this.#commitOnce(changes, kind, retries > 0));
+      } catch (error) {
+        this.#lastCheck = undefined;
+        this.stopWritesIfCorrupt(error);
+        if (isFailedSync(error)) kinds.publish?.forEach((change) => this.#unsyncedChanges.add(change));
+        if (!isOutOfSpaceError(error) || retries === (kind === "remove" ? REMOVAL_RETRIES : 1)) {
+          if (changes.some((change) => this.#unsyncedChanges.has(change))) throw toUnknownOutcome(error);
+          this.checkFiles();
+          throw error;
+        }
+        if (kind !== "publish") this.#diskFullAt = performance.now();
+        if (retries > 0) await sleep(retries);
+        await this.reclaimSpace(kind);
+      }
+    }
+  }
+
+  #commitOnce(changes: readonly Change<ChangeKind>[], kind: ChangeKind, isFull: boolean): void {
+    const access = this.#requireWriteAccess();
+    const { sql } = access;
+    const last = this.#lastCheck;
+    if (last !== undefined) { for (const { bytes } of changes) last.bytesSince += bytes; }
+    const isCheckDue = last === undefined || last.bytesSince > CHECK_INTERVAL.bytes ||
+      performance.now() - last.at > CHECK_INTERVAL.ms || HEADROOM_BYTES[kind] > HEADROOM_BYTES[last.kind];
+    if (isCheckDue) this.#warnOfLongWal(this.checkFiles().walBytes);
+    const { publish, work, remove } = Object.groupBy(changes, ({ kind }) => kind);
+    const movesEnd = (publish ?? remove) !== undefined;
+    const sync = changes.some(({ sync }) => sync) || (movesEnd && !this.table.hasEpoch);
+    const appended = sql.commit(() => {
+      const appended = publish && this.#appender.appendAll(() => publish.forEach(({ apply }) => apply()));
+      const changesBefore = movesEnd ? undefined : sql.countChanges();
+      if (work !== undefined) this.#jobs.applyAll(work);
+      remove?.forEach(({ apply }) => apply());
+      // An idle worker must not write.
+      if (!movesEnd && sql.countChanges() === changesBefore) return undefined;
+      const version = sql.readVersion();
+      // Another process may have restarted the WAL. A repeat must write, to sync an original that had `sync: false`.
+      if (isCheckDue || version !== last.version || appended?.events.length === 0) {
+        writeStamp(sql, access.inodes);
+        this.#fillReserve(access, kind, isFull);
+        this.#lastCheck = { at: isCheckDue ? performance.now() : last.at, version, kind, bytesSince: 0 };
+      }
+      return appended;
+    }, sync);
+    if (publish !== undefined) this.commitSignal.send();
+    if (movesEnd) this.onCommit?.(appended);
+    if (sql.recycleWal(() => this.checkFiles())) {
+      this.#lastCheck = undefined;
+      tryOrUndefined(() => this.#stamps?.acceptCheckpoint());
+    }
+  }
+
+  #requireWriteAccess(): WriteAccess {
+    if (this.#resources.disposed) throw new Error("the bus was closed");
+    if (this.#writeAccess instanceof Error) throw this.#writeAccess;
+    if (this.#damage !== undefined) throw this.#damage;
+    return this.#writeAccess;
+  }
+
+  #warnOfLongWal(walBytes: number): void {
+    const isOversized = walBytes > 8 * MAX_WAL_BYTES;
+    if (isOversized && !this.#isWalOversized) {
       warn({ message: `${this.path}-wal grows: another program keeps a transaction open; end it, or let it finish` });
     }
-    this.#isWalOversized = isWalOversized;
-    this.#committedAt = performance.now();
-    return outcomes;
+    this.#isWalOversized = isOversized;
   }
 
-  /** While events are being published, the changes join their next transaction. */
-  async commitJobs({ commands, sync }: Transaction): Promise<Outcome[]> {
-    const shared = this.events?.running && this.events.run("applyJobs", [commands], { sync });
-    // By themselves, they may use more of a full disk.
-    return await shared?.catch(() => undefined) ?? await this.commit("work", { commands, sync });
+  /** Reserves the space by which the next checkpoint grows the file, and the headroom of a kind of change. */
+  #fillReserve({ sql, reserve }: WriteAccess, kind: ChangeKind, isFull: boolean): void {
+    const growth = Math.max(0, sql.readPragma("page_count") * PAGE_BYTES - Deno.lstatSync(this.path).size);
+    const neededBytes = growth + HEADROOM_BYTES[kind];
+    // Publishers refill the reserve, but not while this transaction holds the lock.
+    resizeReserve(reserve, neededBytes, isFull ? neededBytes : neededBytes + MAX_WAL_BYTES);
   }
 
-  /** Whether a worker or a removal of this connection has lately found the disk full. */
-  isLowOnSpace(): Promise<boolean> {
-    return this.#writer.call("isLowOnSpace");
+  /** Tries to return the space of the WAL to the file system, and the part of the reserve that a kind may use. */
+  async reclaimSpace(kind: ChangeKind): Promise<void> {
+    this.#lastCheck = undefined;
+    await retryWhileLocked(() => {
+      this.checkFiles();
+      if (emptyWal(this.#requireWriteAccess(), kind) === "busy") throw new Deno.errors.Busy();
+    }, { timeoutMs: CHECKPOINT_TIMEOUT_MS }).catch(() => {});
   }
 
-  /** Returns the space of the WAL to the file system, and most of the reserve. */
-  reclaimSpace(): Promise<void> {
-    return this.#writer.call("reclaimSpace", "publish");
-  }
-
-  /** Empties the WAL in the caller's thread, so that the file alone holds the bus. */
-  #checkpoint(): void {
-    using writer = new DatabaseWriter(this.path);
-    // Reading joins a new WAL. Otherwise the writer would be its last connection, and remove it.
-    this.table.head();
-    writer.reclaimSpace("publish");
-  }
-
-  /** Closes the connection. The last one empties the WAL. */
+  /** Closes the connection, after the events that wait. Other changes fail. The last one empties the WAL. */
   async [Symbol.asyncDispose](): Promise<void> {
-    await this.#writer.close();
+    await this.#lastAppend?.catch(() => {});
     this.#release();
   }
 
   #release(): void {
     if (this.#resources.disposed) return;
+    const access = this.#writeAccess;
     using _resources = this.#resources;
-    if (this.#lock instanceof Error) return;
-    this.#lock.unlockSync();
-    if (!this.#lock.tryLockSync(true)) return;
+    if (access instanceof Error) return;
+    access.lock.unlockSync();
+    if (!access.lock.tryLockSync(true)) return;
     // After a failure, the WAL stays for the next process.
-    if (this.#damage === undefined) tryOrUndefined(() => this.checkFiles().walBytes > 0 && this.#checkpoint());
+    if (this.#damage === undefined) tryOrUndefined(() => this.checkFiles().walBytes > 0 && emptyWal(access, "publish"));
+    // Closing the file releases the locks of this process. Without them, `sql` would count as the last connection.
+    access.sql.close();
     this.#stamps?.closeFile();
   }
 }
 
-/** Opens the lock of the connections that may write. Returns the reason if this process may only read. */
-function openLock(path: string, resources: DisposableStack): Deno.FsFile | Error {
+/** Opens the files that a writer needs. Returns the reason if this process may only read. */
+function openForWriting(path: string, resources: DisposableStack): WriteAccess | Error {
+  const open = (name: string) => resources.use(openRegularFile(`${path}-run/${name}`, { read: true, write: true }));
+  let lock: Deno.FsFile;
   try {
     openRegularFile(`${path}-wal`, { read: true, write: true }).close();
     prepareRunDirectory(path);
-    return resources.use(openRegularFile(`${path}-run/lock`, { read: true, write: true }));
+    lock = open("lock");
   } catch (error) {
     const isRefused = error instanceof Deno.errors.PermissionDenied || error instanceof Deno.errors.NotCapable;
     if (error instanceof Error && (isRefused || hasCode(error, "EROFS"))) return error;
     throw error;
   }
+  const options = { getFailureMarker: () => `${path}-run/failed`, maxWalBytes: MAX_WAL_BYTES };
+  const sql = resources.adopt(new DurableSqlite(path, options), (sql) => sql.close());
+  return { sql, lock, reserve: open("reserve"), commitFile: open("commit"), inodes: identifyFiles(path) };
+}
+
+/** Tries to empty the WAL, so that the file alone holds the bus. Frees the part of the reserve that a kind may use. */
+function emptyWal({ sql, reserve }: WriteAccess, kind: ChangeKind): "empty" | "busy" | "failed" {
+  // Another writer may take the released space. The next transaction refills the reserve from the space of the WAL.
+  for (const reserveBytes of [HEADROOM_BYTES[kind], 0]) {
+    resizeReserve(reserve, 0, reserveBytes);
+    try {
+      return sql.checkpoint("TRUNCATE") ? "empty" : "busy";
+    } catch (error) {
+      if (!isOutOfSpaceError(error)) break;
+    }
+  }
+  return "failed";
+}
+
+function resizeReserve(file: Deno.FsFile, minBytes: number, maxBytes: number): void {
+  let size = file.seekSync(0, Deno.SeekMode.End);
+  for (; size < minBytes; size += RESERVE_STEP_BYTES) {
+    // Random bytes, since some file systems allocate no blocks for zeros.
+    writeAllSync(file, crypto.getRandomValues(new Uint8Array(RESERVE_STEP_BYTES)));
+  }
+  if (size > maxBytes) file.truncateSync(maxBytes);
+}
+
+function toUnknownOutcome(cause: unknown): Error {
+  const message = "the disk has failed to sync, so the event may or may not be stored; check the disk and its space";
+  // The caller wraps it in a `BusError`, which names the database and keeps this code.
+  return Object.assign(new Error(message, { cause }), { code: "unknown-outcome" satisfies ErrorCode });
 }

@@ -12,10 +12,10 @@ import type { EventParts } from "../../core/event/event.ts";
 import { Wakeup } from "../../platform/async/timers.ts";
 import type { BusError } from "../../platform/errors/bus_error.ts";
 import { errorMessage, warn } from "../../platform/runtime/errors.ts";
-import type { CommitQueue } from "../../platform/sqlite/group_commit.ts";
+import { ROW_OVERHEAD_BYTES } from "../../platform/sqlite/group_commit.ts";
 import { formatEpochMs, formatTime, MAX_SKEW_MS, parseEpochMs, systemClock } from "../../platform/time/clock.ts";
 import "../../platform/time/register_croner.ts";
-import { type Batch, type NewEvent, type Occurrence, readDelayedEvent } from "./batch.ts";
+import { type NewEvent, type Occurrence, readDelayedEvent } from "./appender.ts";
 import type { Connection } from "./connection.ts";
 import { toBusError } from "./files.ts";
 
@@ -48,14 +48,12 @@ const SELECT_DELAYED = "SELECT id, due, topic, cron, zone, last, since, length(p
 export class DatabaseDelayedEvents implements DelayedEvents {
   readonly #name: string;
   readonly #connect: () => Promise<Connection>;
-  readonly #commits: CommitQueue<Batch>;
   /** Wakes the loop of {@linkcode runScheduler}. */
   #wakeup: Wakeup | undefined;
 
-  constructor(name: string, connect: () => Promise<Connection>, commits: CommitQueue<Batch>) {
+  constructor(name: string, connect: () => Promise<Connection>) {
     this.#name = name;
     this.#connect = connect;
-    this.#commits = commits;
   }
 
   /** Wakes the scheduler, after this process has added an event. */
@@ -71,9 +69,13 @@ export class DatabaseDelayedEvents implements DelayedEvents {
     const id = await deriveRecurringId(topic, payload, options);
     const now = Date.now();
     const times = { last: now, since: now, due: formatEpochMs(schedule.next(now)) };
-    const published = await this.#commits.run("addRecurring", [id, event, { cron, timeZone }, times], {
-      bytes: payload.length,
-    });
+    const published = await this.#withConnection(
+      "add to",
+      (connection) =>
+        connection.append((appender) => appender.addRecurring(id, event, { cron, timeZone }, times), {
+          bytes: payload.length + ROW_OVERHEAD_BYTES,
+        }),
+    );
     this.wake();
     return published;
   }
@@ -94,7 +96,12 @@ export class DatabaseDelayedEvents implements DelayedEvents {
   }
 
   cancel(id: string): Promise<boolean> {
-    return this.#withConnection("cancel one of", ({ removals }) => removals.run("removeDelayed", [id]));
+    return this.#withConnection("cancel one of", (connection) =>
+      connection.remove(({ database }) => {
+        if (database.run("DELETE FROM delayed WHERE id = ?", id) === 0) return false;
+        database.run("DELETE FROM keys WHERE id = ?", id);
+        return true;
+      }));
   }
 
   async publishDue(): Promise<readonly string[]> {
@@ -105,7 +112,8 @@ export class DatabaseDelayedEvents implements DelayedEvents {
 
   /** Publishes the events that are due. A schedule that this process cannot read stays, and delays no other event. */
   #publishReadable(signal?: AbortSignal): Promise<DueResult> {
-    return this.#withConnection("publish", async ({ sql }) => {
+    return this.#withConnection("publish", async (connection) => {
+      const { sql } = connection;
       const ids: (string | undefined)[] = [];
       const unreadable = new Map<string, BusError>();
       const selectRows = (condition: string, ...values: (string | number)[]) =>
@@ -130,9 +138,10 @@ export class DatabaseDelayedEvents implements DelayedEvents {
           }
         }
         const published = rows.map((row) => {
-          if (row.cron === null) return this.#commits.run("publishDelayed", [row.id], { bytes: row.bytes });
+          const options = { bytes: row.bytes + ROW_OVERHEAD_BYTES };
+          if (row.cron === null) return connection.append((appender) => appender.publishDelayed(row.id), options);
           const plan = plans.get(row);
-          return plan && this.#commits.run("advanceRecurring", [row.id, row.since, plan], { bytes: row.bytes });
+          return plan && connection.append((appender) => appender.advanceRecurring(row.id, row.since, plan), options);
         });
         ids.push(...await Promise.all(published));
       }

@@ -4,7 +4,6 @@
  * @module
  */
 import { sleep } from "../../platform/async/timers.ts";
-import type { Arguments, Returned } from "../../platform/sqlite/group_commit.ts";
 import { isOutOfSpaceError } from "../../platform/sqlite/sqlite.ts";
 import type { EventTable, Row } from "../store/event_table.ts";
 import { type Pruned, type PruneOptions, Pruner, type PruneRun, type RunOptions } from "../store/retention/pruning.ts";
@@ -16,9 +15,10 @@ import {
 } from "../store/retention/retention.ts";
 import { listRules, PRUNE_BATCH_SIZE, type Rule } from "../store/retention/rules.ts";
 import { compileUnfinished } from "../store/work/unfinished_events.ts";
+import { removeExpiredKeys } from "./appender.ts";
 import { Connection } from "./connection.ts";
 import { describeError, lstatIfExists, toBusError } from "./files.ts";
-import type { Removals } from "./removals.ts";
+import { DatabaseTable } from "./schema.ts";
 
 /** Maximum bytes that one transaction removes. SQLite reads each page that it frees. */
 const MAX_REMOVED_BYTES = 8 * 1024 * 1024;
@@ -112,7 +112,7 @@ class DatabaseTarget implements RetentionTarget {
   }
 
   readVersion(): number | undefined {
-    return this.#connection?.sql.readPragma("data_version");
+    return this.#connection?.readOnlySql.readPragma("data_version");
   }
 
   async prune(rules: readonly Rule[], options: RunOptions): Promise<PruneRun> {
@@ -145,12 +145,12 @@ class DatabasePruning extends Pruner {
   }
 
   async run(rules: readonly Rule[]): Promise<void> {
-    const { table } = this.#connection;
+    const table = new DatabaseTable(this.#connection.readOnlySql);
     await this.applyRules(table, rules);
     if (this.options.dryRun) return;
-    while (table.hasTooManyEmptyTopics) await this.#write("mergeEmptyTopics");
+    while (table.hasTooManyEmptyTopics) await this.#write((table) => table.mergeEmptyTopics());
     if (!this.options.isQuick) {
-      while (await this.#write("removeExpiredKeys", PRUNE_BATCH_SIZE));
+      while (await this.#write(({ database }) => removeExpiredKeys(database, PRUNE_BATCH_SIZE)));
       await this.#removeEmptyEpochs();
     }
     await this.#vacuum();
@@ -167,7 +167,7 @@ class DatabasePruning extends Pruner {
     };
     const isLarge = slice.reduce((sum, { bytes }) => sum + bytes, 0) > MAX_REMOVED_BYTES;
     if (isLarge && slice.length > 1) return await removeHalves();
-    const remove = () => this.#write("removeEvents", slice.map(({ id }) => id));
+    const remove = () => this.#write((table) => removeEvents(table, slice.map(({ id }) => id)));
     try {
       for (const bytes of this.options.dryRun ? slice.map(({ bytes }) => bytes) : await remove()) {
         this.removed.events++;
@@ -196,7 +196,8 @@ class DatabasePruning extends Pruner {
     while (end !== undefined) {
       const epochs = sql.all<{ first: number; isEmpty: number }>(select, end.first);
       const empty = epochs.filter(({ isEmpty }) => isEmpty);
-      if (empty.length > 0) await this.#write("removeEpochs", empty.map(({ first }) => first));
+      const remove = "DELETE FROM epochs WHERE first = ?";
+      if (empty.length > 0) await this.#write(() => empty.forEach(({ first }) => sql.run(remove, first)));
       end = epochs[PRUNE_BATCH_SIZE - 1];
     }
   }
@@ -207,19 +208,20 @@ class DatabasePruning extends Pruner {
     const allowedFreePages = Math.max(MIN_FREE_PAGES, sql.readPragma("page_count") * FREE_PAGE_RATIO);
     const freePages = sql.readPragma("freelist_count");
     if (freePages === 0) return;
-    const isLowOnSpace = await this.timeSlice.awaitUntimed(this.#connection.isLowOnSpace());
+    const { isLowOnSpace } = this.#connection;
     if (this.options.isQuick && !isLowOnSpace && freePages <= allowedFreePages) return;
     let step = isLowOnSpace ? FULL_DISK_VACUUM_PAGES : VACUUM_PAGES;
     for (let done = 0; done < freePages;) {
       try {
-        await this.#write("vacuum", step);
+        // The statement frees one page for each row that is read.
+        await this.#write(() => sql.all(`PRAGMA incremental_vacuum(${step})`));
         done += step;
       } catch (error) {
         if (!isOutOfSpaceError(error) || step === FULL_DISK_VACUUM_PAGES) throw error;
         step = FULL_DISK_VACUUM_PAGES;
       }
     }
-    await this.timeSlice.awaitUntimed(this.#connection.reclaimSpace());
+    await this.timeSlice.awaitUntimed(this.#connection.reclaimSpace("publish"));
   }
 
   /** Sleeps, so that the publishers of other processes can take the lock, too. */
@@ -231,12 +233,18 @@ class DatabasePruning extends Pruner {
     this.#timeSliceEnd = now + Math.min(MAX_SLICE_MS, WORK_TO_WAIT_RATIO * (now - startedAt));
   }
 
-  async #write<Method extends keyof Removals>(
-    method: Method,
-    ...args: Arguments<Removals[Method]>
-  ): Promise<Returned<Removals[Method]>> {
+  async #write<Result>(change: (table: DatabaseTable) => Result): Promise<Result> {
     this.options.signal?.throwIfAborted();
     await this.yieldIfExpired();
-    return await this.timeSlice.awaitUntimed(this.#connection.removals.run(method, args));
+    return await this.timeSlice.awaitUntimed(this.#connection.remove(change));
   }
+}
+
+/** Returns the bytes of each event that was still stored. */
+function removeEvents(table: DatabaseTable, ids: readonly string[]): number[] {
+  const removalSeq = table.head().seq + 1;
+  table.allocateSeqs(() => removalSeq);
+  const sql = "DELETE FROM keys WHERE id IN (SELECT value FROM json_each(?)) AND +window = 'days'";
+  table.database.run(sql, JSON.stringify(ids));
+  return table.markRemoved(ids, removalSeq);
 }

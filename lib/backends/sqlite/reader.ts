@@ -20,19 +20,13 @@ import { SharedEventCache } from "../store/event_cache.ts";
 import type { EventTable, Row, TableHead } from "../store/event_table.ts";
 import { type LoadEvent, readNewRows, type TableReader } from "../store/log.ts";
 import type { Offset } from "../store/position.ts";
+import type { AppendedEvents } from "./appender.ts";
 import type { Connection } from "./connection.ts";
 import { describeError, toBusError } from "./files.ts";
 import { DATABASE_ID_FORMAT, type DatabaseTable } from "./schema.ts";
 
 /** Time between two polls in milliseconds. They find the commit of a killed publisher, and replace a missing watch. */
 const POLL_INTERVAL_MS = 500;
-
-/** The events of one commit, which have consecutive numbers in a known epoch. */
-export interface AddedEvents {
-  /** The number before the first one. */
-  readonly after: number;
-  readonly events: readonly BusEvent[];
-}
 
 /** Reads through one connection. */
 export class DatabaseReader implements TableReader {
@@ -48,14 +42,11 @@ export class DatabaseReader implements TableReader {
   constructor(name: string, connection: Connection) {
     this.name = name;
     this.#connection = connection;
+    connection.onCommit = (appended) => this.#handleCommit(appended);
   }
 
-  /**
-   * Hands the events of a commit of this process to the tail, which then need not read them back.
-   *
-   * @param added `undefined` if they are unknown
-   */
-  handleCommit(added: AddedEvents | undefined): void {
+  /** Hands the events of a commit of this connection to the tail, which then need not read them back. */
+  #handleCommit(added: AppendedEvents | undefined): void {
     const { epoch, seq } = this.head;
     if (this.#tail === undefined || added?.after !== seq) return this.#tail?.wakeup.notify();
     const entries = added.events.map((content, at) => ({ offset: { epoch, seq: seq + at + 1 }, content }));

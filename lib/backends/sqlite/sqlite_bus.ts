@@ -13,13 +13,13 @@ import { isIdentity } from "../../core/bus/identity.ts";
 import { normalizePublishOptions } from "../../core/bus/publish/options.ts";
 import { resolveRecurrence } from "../../core/bus/publish/recurrence.ts";
 import { LogSubscription } from "../../core/bus/subscription/log_subscription.ts";
-import { BusEvent, type EventHead } from "../../core/event/event.ts";
+import type { BusEvent, EventHead } from "../../core/event/event.ts";
 import { validatePayload } from "../../core/event/payload.ts";
 import { checkTopic } from "../../core/event/topic.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../core/work/work.ts";
-import type { BusError } from "../../platform/errors/bus_error.ts";
+import { BusError } from "../../platform/errors/bus_error.ts";
 import { warn } from "../../platform/runtime/errors.ts";
-import { type Command, CommitQueue, type Outcome, type Transaction } from "../../platform/sqlite/group_commit.ts";
+import { catchRefusal, ROW_OVERHEAD_BYTES } from "../../platform/sqlite/group_commit.ts";
 import { CorruptDatabaseError, isCorrupt } from "../../platform/sqlite/sqlite.ts";
 import type { Timer } from "../../platform/time/clock.ts";
 import { TableLog } from "../store/log.ts";
@@ -28,11 +28,11 @@ import type { GroupHost } from "../store/work/group_host.ts";
 import { StoredGroups } from "../store/work/groups.ts";
 import { TableHost } from "../store/work/table_host.ts";
 import { Workers } from "../store/work/workers.ts";
-import type { Batch, NewEvent } from "./batch.ts";
+import type { NewEvent } from "./appender.ts";
 import { Connection, ReplacedFilesError } from "./connection.ts";
 import { DatabaseDelayedEvents } from "./delayed_events.ts";
 import { describeError, toBusError } from "./files.ts";
-import { type AddedEvents, DatabaseCatalog, DatabaseReader } from "./reader.ts";
+import { DatabaseCatalog, DatabaseReader } from "./reader.ts";
 import { DATABASE_ID_FORMAT, type DatabaseTable } from "./schema.ts";
 
 /** Time between two checks of a served database, in milliseconds. */
@@ -71,7 +71,6 @@ export class SqliteBus extends AbstractBus {
   readonly #path: string;
   readonly #name: string;
   readonly #sync: boolean;
-  readonly #commits = new CommitQueue<Batch>((transaction) => this.#commit(transaction));
   readonly #catalog: DatabaseCatalog;
   readonly #delayed: DatabaseDelayedEvents;
   readonly #workers: Workers;
@@ -97,7 +96,7 @@ export class SqliteBus extends AbstractBus {
     this.#path = path;
     this.#sync = sync;
     this.catalog = this.#catalog = new DatabaseCatalog(name, connect);
-    this.later = this.#delayed = new DatabaseDelayedEvents(name, connect, this.#commits);
+    this.later = this.#delayed = new DatabaseDelayedEvents(name, connect);
     const host = new DatabaseHost(name, connect, this);
     this.#workers = new Workers(host);
     this.groups = new StoredGroups(host);
@@ -137,25 +136,27 @@ export class SqliteBus extends AbstractBus {
     const bytes = validatePayload(topic, payload);
     const recurrence = resolveRecurrence(topic, rawOptions);
     const options = normalizePublishOptions(topic, rawOptions);
-    const { headers, via, due, time, deduplicationId, deduplicationWindow, producer, sync = this.#sync } = options;
+    const { headers, via } = options;
     // The caller may change its bytes before they are written.
     const event = { topic, payload: bytes === payload ? new Uint8Array(bytes) : bytes, headers, via };
     if (recurrence !== undefined) return this.#track(this.#delayed.addRecurring(event, { ...options, ...recurrence }));
-    const needsOptions = (due ?? time ?? deduplicationId) !== undefined;
-    const storeOptions = needsOptions ? { due, time, deduplicationId, deduplicationWindow } : producer && { producer };
-    const published = this.#commits.run("publish", [event, storeOptions], { sync, bytes: bytes.length });
-    return due === undefined ? published : published.finally(() => this.#delayed.wake());
+    return this.#store([{ event, options }]).then(([result]) =>
+      result instanceof BusError ? Promise.reject(result) : result
+    );
   }
 
-  async #commit({ commands, sync }: Transaction): Promise<Outcome[]> {
+  /** Stores checked events in one transaction. Returns the result or the refusal of each. */
+  async #store(batch: readonly { event: NewEvent; options: PublishOptions }[]): Promise<(Published | BusError)[]> {
+    const sync = batch.some(({ options }) => options.sync ?? this.#sync);
+    const bytes = batch.reduce((sum, { event }) => sum + event.payload.length + ROW_OVERHEAD_BYTES, 0);
     try {
       const connection = await this.#connect();
-      connection.events = this.#commits;
-      const eventCount = commands.filter(([method]) => method !== "applyJobs").length;
-      const findStart = ["findStart" satisfies keyof Batch, eventCount] as const;
-      const outcomes = await connection.commit("publish", { commands: [...commands, findStart], sync });
-      this.#reader?.handleCommit(listAddedEvents(commands, outcomes));
-      return outcomes.slice(0, -1);
+      const results = await connection.append(
+        (appender) => batch.map(({ event, options }) => catchRefusal(() => appender.publish(event, options))),
+        { sync, bytes },
+      );
+      if (batch.some(({ options }) => options.due !== undefined)) this.#delayed.wake();
+      return results;
     } catch (error) {
       throw toBusError(`publish to ${this.#name}`, error);
     }
@@ -194,7 +195,7 @@ export class SqliteBus extends AbstractBus {
   }
 
   /**
-   * Prepares the bus for a server. Opens the file, starts its writer, and publishes delayed events until the bus is
+   * Prepares the bus for a server. Opens the file, and publishes delayed events until the bus is
    * closed.
    *
    * @param onFailure Is called once if the files are replaced or damaged. The bus then takes no more events, so the
@@ -204,7 +205,7 @@ export class SqliteBus extends AbstractBus {
     const connection = await this.#connect();
     connection.detectOverwrites();
     // On a full disk, the server must still start and prune.
-    if (connection.writeError === undefined) await this.#commit({ commands: [], sync: true }).catch(warn);
+    if (connection.writeError === undefined) await this.#store([]).catch(warn);
     this.#checkTimer ??= setInterval(() => {
       try {
         connection.checkHealth();
@@ -271,27 +272,10 @@ export class SqliteBus extends AbstractBus {
     for (const subscription of this.#subscriptions) subscription.end();
     this.#updateScheduler();
     await Promise.allSettled(this.#tasks);
-    await this.#commits.running;
     const connection = this.#connection;
     this.#connection = this.#reader = undefined;
     await (await connection?.catch(() => undefined))?.[Symbol.asyncDispose]();
   }
-}
-
-/** Returns the events of a transaction that ends with `findStart`, if each other command has added its own event. */
-function listAddedEvents(commands: readonly Command[], outcomes: readonly Outcome[]): AddedEvents | undefined {
-  const results = outcomes.map((outcome) => "result" in outcome ? outcome.result : undefined);
-  const after = results.pop();
-  if (typeof after !== "number") return undefined;
-  const events: BusEvent[] = [];
-  for (const [at, [method, event]] of commands.entries()) {
-    if (method === "applyJobs") continue;
-    if (method !== "publish") return undefined;
-    // Commands and their results have no types. These are those of `Batch.publish`.
-    const [{ topic, payload, headers, via }, { id, time }] = [event as NewEvent, results[at] as Published];
-    events.push(new BusEvent({ id, time, topic, payload, headers, via }));
-  }
-  return { after, events };
 }
 
 /** A database as the host of work groups. Their tables are in the same file as the events. */

@@ -2,8 +2,9 @@
  * Detects a database file that does not belong to its write-ahead log (WAL), such as a backup that was moved or copied
  * over it. SQLite would apply the WAL to any file, and corrupt it.
  *
- * Each commit writes a stamp, which names the stamp before it. So the WAL names each stamp that its own file can have,
- * wherever a checkpoint has got to. SQLite shows only the two files combined, so this module reads them itself.
+ * The first commit of a WAL writes a stamp, which names the stamp before it, and so do some later ones. So the WAL names
+ * each stamp that its own file can have, wherever a checkpoint has got to. SQLite shows only the two files combined, so
+ * this module reads them itself.
  *
  * @see https://sqlite.org/fileformat.html, sections 1.3 and 4.1
  * @see https://sqlite.org/howtocorrupt.html, sections 1.4 and 2.2
@@ -12,6 +13,7 @@
 import { computeHashPair } from "../../platform/encoding/hash.ts";
 import { formatFileId, openRegularFile } from "../../platform/files/regular_file.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
+import { FRAME_HEADER, readAt, readUint32, WAL_HEADER } from "../../platform/sqlite/durable_sqlite.ts";
 import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
 import { PAGE_BYTES } from "./schema.ts";
 
@@ -20,8 +22,6 @@ const STAMP_PAGE = 3;
 const MAX_STAMP_BYTES = 256;
 
 const FILE_HEADER = { bytes: 100, writeVersion: 18, schemaCookie: 40 } as const;
-const WAL_HEADER = { bytes: 32, salt: 16, checksum: 24 } as const;
-const FRAME_HEADER = { bytes: 24, pageCount: 4, salt: 8, checksum: 16 } as const;
 const FRAME_BYTES = FRAME_HEADER.bytes + PAGE_BYTES;
 
 /** The identities of a file and its WAL. A WAL has a new one once it is copied or moved. */
@@ -31,7 +31,7 @@ export interface Inodes {
 }
 
 interface Stamp extends Inodes {
-  /** The number of the commit, a dash, and a random text. */
+  /** The number of the stamp, a dash, and a random text. */
   readonly id: string;
   readonly parent: string;
   /** A backup by SQLite has the stamp of its source, but another cookie. */
@@ -92,9 +92,7 @@ export class StampChecker {
       if (isSameState(state, this.#verified)) return true;
       using wal = openRegularFile(`${this.#path}-wal`);
       const header = readAt(wal, 0, WAL_HEADER.bytes);
-      const matches = () =>
-        this.#isCheckpointed(state, wal, header) || this.#matchesFrames(state, readFrames(wal, header));
-      if (!this.#hasRegressed(state) && matches()) {
+      if (!this.#hasRegressed(state) && this.#matchesFrames(state, readFrames(wal, header))) {
         this.#verified = state;
         return true;
       }
@@ -104,16 +102,15 @@ export class StampChecker {
     }
   }
 
+  /** Accepts the file as a checkpoint of this connection has left it. To verify that would read the whole WAL. */
+  acceptCheckpoint(): void {
+    this.#verified = this.#readFileState();
+  }
+
   /** Reveals a backup even beside an empty WAL. */
   #hasRegressed({ id, usesWal }: FileState): boolean {
     const before = this.#verified;
     return before !== undefined && (parseInt(id) < parseInt(before.id) || (before.usesWal && !usesWal));
-  }
-
-  /** Whether a checkpoint has just copied a full WAL. To read that from its start would stall a server for 30 ms. */
-  #isCheckpointed({ id, schemaCookie }: FileState, wal: Deno.FsFile, header: Uint8Array): boolean {
-    const last = this.#verified && readLastStamp(wal, header);
-    return last?.id === id && last.schemaCookie === schemaCookie && last.file === this.#inodes.file;
   }
 
   #matchesFrames(state: FileState, frames: Iterable<Frame>): boolean {
@@ -200,25 +197,4 @@ function* readFrames(wal: Deno.FsFile, header: Uint8Array): Generator<Frame> {
       pageCount: readUint32(frame, FRAME_HEADER.pageCount),
     };
   }
-}
-
-/** Returns the last stamp of a WAL whose frames reach the end of its file. */
-function readLastStamp(wal: Deno.FsFile, header: Uint8Array): Stamp | undefined {
-  for (let offset = wal.statSync().size - FRAME_BYTES; offset >= WAL_HEADER.bytes; offset -= FRAME_BYTES) {
-    const frame = readAt(wal, offset, FRAME_HEADER.bytes);
-    if (readUint32(frame, FRAME_HEADER.salt) !== readUint32(header, WAL_HEADER.salt)) return undefined;
-    if (readUint32(frame, 0) === STAMP_PAGE) return parseStamp(readAt(wal, offset, FRAME_BYTES));
-  }
-}
-
-/** Reads a part of a file. The bytes beyond its end are zero. */
-function readAt(file: Deno.FsFile, offset: number, length: number): Uint8Array {
-  const bytes = new Uint8Array(length);
-  file.seekSync(offset, Deno.SeekMode.Start);
-  file.readSync(bytes);
-  return bytes;
-}
-
-function readUint32(bytes: Uint8Array, offset: number): number {
-  return new DataView(bytes.buffer, bytes.byteOffset).getUint32(offset);
 }

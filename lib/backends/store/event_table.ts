@@ -245,7 +245,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
       "SELECT (SELECT id FROM epochs ORDER BY first DESC LIMIT 1) AS epoch, last AS seq FROM state WHERE last > 0",
     ) ?? { epoch: "0", seq: 0 };
     if (head.seq < this.#lastSeq || !/^\w+$/.test(head.epoch)) throw new CorruptDatabaseError("it has lost events");
-    this.#lastSeq = head.seq;
+    if (!this.database.isWriting) this.#lastSeq = head.seq;
     return head;
   }
 
@@ -578,10 +578,12 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     }
   }
 
-  /** Returns the last sequence number that was assigned, and the highest key. */
-  readEnd(): { readonly upTo: number; readonly maxKey: string } {
+  /** Returns the last sequence number that was assigned, the highest key, and the key of the last row. */
+  readEnd(): { readonly upTo: number; readonly maxKey: string; readonly lastKey?: string | null } {
     this.verify();
-    return this.database.get("SELECT last AS upTo, (SELECT ifnull(max(key), '') FROM log) AS maxKey FROM state") ??
+    return this.database.get(
+      "SELECT last AS upTo, (SELECT ifnull(max(key), '') FROM log) AS maxKey, (SELECT key FROM log ORDER BY seq DESC LIMIT 1) AS lastKey FROM state",
+    ) ??
       { upTo: 0, maxKey: "" };
   }
 

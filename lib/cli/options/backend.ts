@@ -5,7 +5,6 @@
  */
 import { openBus } from "../../backends/open.ts";
 import { BACKENDS, type BusFiles, type BusOptions, findBackend, locateBus } from "../../backends/registry.ts";
-import { disableWriterThread } from "../../backends/store/writer_handle.ts";
 import type { BackendOption } from "../../core/bus/backend.ts";
 import type { Bus } from "../../core/bus/bus.ts";
 import { CA_OPTION } from "../../core/bus/ca_option.ts";
@@ -72,8 +71,6 @@ export async function resolveAnyBus(
   usage: ResolveBusOptions = {},
 ): Promise<ResolvedBus> {
   checkShared(address);
-  // Unlike a server, such a subcommand has nothing else to do while it waits for the disk.
-  disableWriterThread();
   if (!usage.publishesMany) preferBuiltInWebSocket();
   const options = await readBusOptions(address, backendFlags);
   const permissions = listRequiredPermissions(await findBackend(address).access(address));

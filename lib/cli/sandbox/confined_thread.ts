@@ -4,7 +4,6 @@
  *
  * @module
  */
-import { disableWriterThread } from "../../backends/store/writer_handle.ts";
 import { caller } from "../../platform/files/trust.ts";
 import { reportFailure } from "../output/failure.ts";
 import { setLogFormat } from "../output/log.ts";
@@ -17,7 +16,6 @@ globalThis.addEventListener("message", async (event) => {
   const { commandName, served, logFormat } = launch.message;
   Object.assign(caller, launch.message.caller);
   setLogFormat(logFormat);
-  disableWriterThread();
   try {
     await confineIfExposed(listWrittenFiles(served.address, { creates: true }));
     await launchWorker(launch, [...event.ports]);

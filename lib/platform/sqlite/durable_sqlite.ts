@@ -15,18 +15,22 @@ import { createLockFile, removeQuietly } from "../files/writer.ts";
 import { tryOrUndefined } from "../runtime/errors.ts";
 import { isIoError, Sqlite } from "./sqlite.ts";
 
-/** Maximum time for which a checkpoint waits for the transactions of other connections, in milliseconds. */
-const CHECKPOINT_TIMEOUT_MS = 100;
+/** The layout of a WAL, in bytes. See https://sqlite.org/fileformat.html, section 4.1. */
+export const WAL_HEADER = { bytes: 32, pageSize: 8, salt: 16, checksum: 24 } as const;
+export const FRAME_HEADER = { bytes: 24, pageCount: 4, salt: 8, checksum: 16 } as const;
+
+/** Factor by which a WAL grows before the next checkpoint, if a transaction of another connection has prevented one. */
+const CHECKPOINT_BACKOFF = 1.25;
 
 /** Options of a {@linkcode DurableSqlite}. */
 export interface DurableSqliteOptions {
   /** Returns the path of the file that has a byte from an I/O error until the next checkpoint. It may be missing. */
   getFailureMarker(): string;
-  /** Size of the WAL in bytes from which on a checkpoint precedes a commit. */
+  /** Size of the WAL in bytes at which it is recycled. */
   readonly maxWalBytes: number;
 }
 
-/** An open database. Its methods block while they sync. */
+/** An open database. Its methods block while they sync, but never wait for a lock. */
 export class DurableSqlite extends Sqlite {
   readonly #walPath: string;
   readonly #options: DurableSqliteOptions;
@@ -34,8 +38,12 @@ export class DurableSqlite extends Sqlite {
   #sync: boolean | undefined;
   /** Stands in for the marker, which a full disk may refuse. */
   #hasFailed = false;
-  /** The size of the WAL when a reader last prevented a checkpoint. */
-  #blockedWalBytes = 0;
+  #isClosed = false;
+  /** The marker and the WAL stay open, since each commit reads them and Deno takes long to resolve a path. */
+  #marker: Deno.FsFile | undefined;
+  #wal: Deno.FsFile | undefined;
+  /** The salt of the last WAL that was full, and the size at which it is full again. */
+  #fullWal: { readonly salt: number; readonly bytes: number } | undefined;
 
   constructor(path: string, options: DurableSqliteOptions) {
     super(path);
@@ -53,7 +61,6 @@ export class DurableSqlite extends Sqlite {
     if (this.#hasFailed || this.#isMarked) {
       if (!this.checkpoint("TRUNCATE")) throw new Deno.errors.Busy();
     }
-    this.#limitWal();
     return this.#recordIoError(() => this.transaction(change));
   }
 
@@ -64,12 +71,7 @@ export class DurableSqlite extends Sqlite {
    */
   checkpoint(mode: "RESTART" | "TRUNCATE"): boolean {
     this.#configure(this.#sync ?? true);
-    this.exec(`PRAGMA busy_timeout = ${CHECKPOINT_TIMEOUT_MS}`);
-    try {
-      if (this.#recordIoError(() => this.get<{ busy: number }>(`PRAGMA wal_checkpoint(${mode})`))?.busy) return false;
-    } finally {
-      this.exec("PRAGMA busy_timeout = 0");
-    }
+    if (this.#recordIoError(() => this.get<{ busy: number }>(`PRAGMA wal_checkpoint(${mode})`))?.busy) return false;
     if (mode === "TRUNCATE") {
       this.#hasFailed = false;
       if (this.#isMarked) tryOrUndefined(() => this.#setMarker(false));
@@ -77,8 +79,47 @@ export class DurableSqlite extends Sqlite {
     return true;
   }
 
+  /**
+   * Runs a checkpoint if the WAL is full, so that the next commit overwrites it from its start. Call it right after a
+   * commit, when other writers are unlikely to have the lock. It does not throw, since that commit has succeeded.
+   *
+   * @param prepare is called before a checkpoint, which it can prevent by throwing
+   * @returns whether it has run a checkpoint
+   */
+  recycleWal(prepare?: () => void): boolean {
+    return tryOrUndefined(() => {
+      const wal = this.#wal ??= openRegularFile(this.#walPath);
+      const header = readAt(wal, 0, WAL_HEADER.bytes);
+      const salt = readUint32(header, WAL_HEADER.salt);
+      const bytes = this.#fullWal?.salt === salt ? this.#fullWal.bytes : this.#options.maxWalBytes;
+      // A recycled file keeps its size. It is full once its last frame has the salt of its header.
+      const frameBytes = FRAME_HEADER.bytes + readUint32(header, WAL_HEADER.pageSize);
+      const frame = readAt(wal, WAL_HEADER.bytes + bytes - bytes % frameBytes, FRAME_HEADER.bytes);
+      if (readUint32(frame, 0) === 0 || readUint32(frame, FRAME_HEADER.salt) !== salt) return false;
+      this.#fullWal = { salt, bytes: Math.ceil(CHECKPOINT_BACKOFF * bytes) };
+      prepare?.();
+      this.checkpoint("RESTART");
+      return true;
+    }) ?? false;
+  }
+
+  /** Closes the connection, unless it is closed already. */
+  override close(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.#marker?.close();
+    this.#wal?.close();
+    super.close();
+  }
+
   get #isMarked(): boolean {
-    return Boolean(ignoreNotFound(() => Deno.lstatSync(this.#options.getFailureMarker()))?.size);
+    const opened = this.#marker?.statSync();
+    if (opened?.nlink === 1) return opened.size > 0;
+    const path = this.#options.getFailureMarker();
+    const info = ignoreNotFound(() => Deno.lstatSync(path));
+    this.#marker?.close();
+    this.#marker = info && tryOrUndefined(() => openRegularFile(path));
+    return Boolean(info?.size);
   }
 
   /** An empty file is faster to check than a missing one, and grows by a hole even on a full disk. */
@@ -95,16 +136,8 @@ export class DurableSqlite extends Sqlite {
     if (sync === this.#sync) return;
     // On macOS, only `fullfsync` empties the drive's cache. An automatic checkpoint would hide its I/O errors.
     this.exec(`PRAGMA synchronous = ${sync ? "FULL" : "NORMAL"}; PRAGMA fullfsync = ON;
-      PRAGMA wal_autocheckpoint = 0; PRAGMA journal_size_limit = ${this.#options.maxWalBytes}`);
+      PRAGMA wal_autocheckpoint = 0; PRAGMA journal_size_limit = ${2 * this.#options.maxWalBytes}`);
     this.#sync = sync;
-  }
-
-  #limitWal(): void {
-    const walBytes = ignoreNotFound(() => Deno.lstatSync(this.#walPath))?.size ?? 0;
-    if (walBytes < this.#blockedWalBytes) this.#blockedWalBytes = 0;
-    // Back off, since each attempt waits for the reader.
-    if (walBytes <= Math.max(this.#options.maxWalBytes, 1.25 * this.#blockedWalBytes)) return;
-    if (!this.checkpoint("RESTART")) this.#blockedWalBytes = walBytes;
   }
 
   #recordIoError<Result>(write: () => Result): Result {
@@ -118,4 +151,17 @@ export class DurableSqlite extends Sqlite {
       throw error;
     }
   }
+}
+
+/** Reads a part of a file. The bytes beyond its end are zero. */
+export function readAt(file: Deno.FsFile, offset: number, length: number): Uint8Array {
+  const bytes = new Uint8Array(length);
+  file.seekSync(offset, Deno.SeekMode.Start);
+  file.readSync(bytes);
+  return bytes;
+}
+
+/** Reads a number of SQLite's file format, which is big-endian. */
+export function readUint32(bytes: Uint8Array, offset: number): number {
+  return (bytes[offset] << 24 | bytes[offset + 1] << 16 | bytes[offset + 2] << 8 | bytes[offset + 3]) >>> 0;
 }

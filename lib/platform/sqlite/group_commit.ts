@@ -1,133 +1,99 @@
 /**
- * Group commit: the changes that arrive during one transaction share the next one, and its sync. A change is a command,
- * which is plain data, so that another thread can commit it.
+ * Group commit on the event loop: the changes of one turn share a transaction and its sync. Those that arrive during
+ * that sync share the next.
  *
  * @module
  */
 import { queueMacrotask } from "../async/event_loop.ts";
-import { Queue } from "../async/queue.ts";
 import { BusError } from "../errors/bus_error.ts";
+import { isLocked } from "./sqlite.ts";
 
-/** Maximum number of commands in a transaction, and the bytes after which it takes no more. It holds the lock. */
-const MAX_TRANSACTION_COMMANDS = 1000;
+/** Bytes after which a transaction takes no more changes. It holds the lock, and blocks the event loop. */
 const MAX_TRANSACTION_BYTES = 1024 * 1024;
 
-/** The parameters of a method. */
-export type Arguments<Method> = Method extends (...args: infer Args) => unknown ? Args : never;
+/** Bytes that a row counts besides its payload. */
+export const ROW_OVERHEAD_BYTES = 1024;
 
-/** The awaited result of a method. */
-export type Returned<Method> = Method extends (...args: never) => infer Result ? Awaited<Result> : never;
-
-/** A call of a method, as data. */
-export type Command = readonly [method: PropertyKey, ...args: unknown[]];
-
-/** Commands that are stored together, or not at all. */
-export interface Transaction {
-  readonly commands: readonly Command[];
-  /** Whether the commit waits for the disk. */
-  readonly sync: boolean;
-}
-
-/** The result of a command, or the reason why it was refused. */
-export type Outcome = { readonly result: unknown } | { readonly refusal: Pick<BusError, "code" | "message"> };
-
-/** Calls a method. The compiler has checked the call where the command was made. */
-export function applyCommand(target: object, [method, ...args]: Command): unknown {
-  return Reflect.apply(Reflect.get(target, method), target, args);
-}
-
-/** Applies the commands of a transaction. Each may refuse with a `BusError`, before it changes anything. */
-export function applyCommands(target: object, commands: readonly Command[]): Outcome[] {
-  return commands.map((command) => {
-    try {
-      return { result: applyCommand(target, command) };
-    } catch (error) {
-      // Any other failure may come after a change, and must undo the transaction.
-      if (!(error instanceof BusError && ["invalid", "not-found", "conflict"].includes(error.code))) throw error;
-      return { refusal: { code: error.code, message: error.message } };
-    }
-  });
-}
-
-/** Options of a command. */
-export interface CommandOptions {
+/** Options of a change. */
+export interface ChangeOptions<Kind> {
+  /** Changes of one kind keep their order, and fail together. The failure of one kind does not fail another. */
+  readonly kind: Kind;
   /** Whether its transaction waits for the disk. `@default {true}` */
   readonly sync?: boolean;
-  /** The size of its payload. `@default {0}` */
+  /** The approximate bytes that it writes. `@default {ROW_OVERHEAD_BYTES}` */
   readonly bytes?: number;
+  /** Whether to commit without waiting for other changes. The first wait loads Node's timers. `@default {false}` */
+  readonly isAlone?: boolean;
 }
 
-interface PendingCommand extends Required<CommandOptions> {
-  build(): Command;
-  resolve(result: unknown): void;
+/** A change that waits for its transaction. */
+export interface Change<Kind> extends Required<Omit<ChangeOptions<Kind>, "isAlone">> {
+  /** Changes the database, in a transaction. After a rollback, it may be called again. */
+  apply(): void;
+}
+
+interface PendingChange<Kind> extends Change<Kind> {
+  /** Reports the result of the last call of `apply`. */
+  settle(): void;
   reject(error: unknown): void;
 }
 
-/**
- * Commits commands in their order. If a transaction fails, so do the commands that wait behind it.
- *
- * @typeParam Target The object whose methods the commands call.
- */
-export class CommitQueue<Target> {
-  /** The loop that commits, while commands wait. It does not reject. */
-  running: Promise<void> | undefined;
-  readonly #commit: (transaction: Transaction) => Promise<readonly Outcome[]>;
-  readonly #pending = new Queue<PendingCommand>();
+/** Runs a change that may refuse before it has changed anything. Any other error must undo the transaction. */
+export function catchRefusal<Result>(change: () => Result): Result | BusError {
+  try {
+    return change();
+  } catch (error) {
+    if (error instanceof BusError && ["invalid", "not-found", "conflict"].includes(error.code)) return error;
+    throw error;
+  }
+}
 
-  constructor(commit: (transaction: Transaction) => Promise<readonly Outcome[]>) {
+/** The changes that wait for one connection. */
+export class CommitQueue<Kind> {
+  readonly #commit: (changes: readonly Change<Kind>[]) => void | Promise<void>;
+  #pending: PendingChange<Kind>[] = [];
+  #isCommitting = false;
+
+  /** @param commit applies changes in one transaction */
+  constructor(commit: (changes: readonly Change<Kind>[]) => void | Promise<void>) {
     this.#commit = commit;
   }
 
-  /**
-   * Calls a method in the next transaction, and resolves once that is stored.
-   *
-   * @param args If this is a function, it returns the arguments just before that transaction.
-   */
-  run<Method extends keyof Target>(
-    method: Method,
-    args: Arguments<Target[Method]> | (() => Arguments<Target[Method]>),
-    { sync = true, bytes = 0 }: CommandOptions = {},
-  ): Promise<Returned<Target[Method]>> {
+  /** Calls a function in the next transaction, and resolves with its result once that is stored. */
+  run<Result>(change: () => Result, options: ChangeOptions<Kind>): Promise<Result> {
+    const { kind, sync = true, bytes = ROW_OVERHEAD_BYTES, isAlone = false } = options;
     return new Promise((resolve, reject) => {
-      const build = (): Command => [method, ...Array.isArray(args) ? args : args()];
-      this.#pending.push({ build, sync, bytes, resolve, reject });
-      this.running ??= this.#commitAll();
+      let outcome: Result | BusError;
+      const apply = () => outcome = catchRefusal(change);
+      const settle = () => outcome instanceof BusError ? reject(outcome) : resolve(outcome);
+      this.#pending.push({ kind, sync, bytes, apply, settle, reject });
+      if (!this.#isCommitting) this.#commitAll(isAlone);
     });
   }
 
-  async #commitAll(): Promise<void> {
-    // The other commands of this turn of the event loop can then join the first transaction.
-    await new Promise<void>(queueMacrotask);
-    let nextTurn: Promise<void> | undefined;
-    while (this.#pending.size > 0) {
-      const batch = this.#takeBatch();
-      try {
-        const commands = batch.map(({ build }) => build());
-        const outcomes = await this.#commit({ commands, sync: batch.some(({ sync }) => sync) });
-        for (const [at, outcome] of outcomes.entries()) {
-          if ("result" in outcome) batch[at].resolve(outcome.result);
-          else batch[at].reject(new BusError(outcome.refusal.code, outcome.refusal.message));
-        }
-      } catch (error) {
-        for (const { reject } of batch) reject(error);
-        for (let command; (command = this.#pending.shift()) !== undefined;) command.reject(error);
-      }
-      if (this.#pending.size === 0) break;
-      // A writer in this thread would starve timers and sockets. With another thread, that turn has passed already.
-      await nextTurn;
-      nextTurn = new Promise(queueMacrotask);
-    }
-    this.running = undefined;
+  async #commitAll(isAlone: boolean): Promise<void> {
+    this.#isCommitting = true;
+    do {
+      if (!isAlone) await new Promise<void>(queueMacrotask);
+      let bytes = 0;
+      const last = this.#pending.findIndex((change) => (bytes += change.bytes) >= MAX_TRANSACTION_BYTES);
+      await this.#commitChanges(this.#pending.splice(0, last < 0 ? Infinity : last + 1));
+    } while (this.#pending.length > 0);
+    this.#isCommitting = false;
   }
 
-  #takeBatch(): PendingCommand[] {
-    const batch: PendingCommand[] = [];
-    for (let bytes = 0; bytes < MAX_TRANSACTION_BYTES && batch.length < MAX_TRANSACTION_COMMANDS;) {
-      const command = this.#pending.shift();
-      if (command === undefined) break;
-      batch.push(command);
-      bytes += command.bytes;
+  async #commitChanges(changes: readonly PendingChange<Kind>[]): Promise<void> {
+    try {
+      await this.#commit(changes);
+      for (const { settle } of changes) settle();
+    } catch (error) {
+      const kinds = Map.groupBy(changes, ({ kind }) => kind);
+      if (kinds.size > 1 && !isLocked(error)) {
+        for (const sameKind of kinds.values()) await this.#commitChanges(sameKind);
+        return;
+      }
+      for (const { kind, reject } of [...changes, ...this.#pending]) if (kinds.has(kind)) reject(error);
+      this.#pending = this.#pending.filter(({ kind }) => !kinds.has(kind));
     }
-    return batch;
   }
 }

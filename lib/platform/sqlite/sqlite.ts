@@ -102,8 +102,11 @@ export function provideSqlite(module: typeof sqlite): void {
 
 /** An open database. Each statement is prepared once. No method waits for a lock: see {@linkcode isLocked}. */
 export class Sqlite {
+  /** Whether {@linkcode transaction} is running, so that a rollback may undo what a query returns. */
+  isWriting = false;
   readonly #connection: DatabaseSync;
   readonly #statements = new Map<string, StatementSync>();
+  #rollbacks = 0;
 
   /**
    * @param location the path of the file, or `:memory:`
@@ -130,6 +133,11 @@ export class Sqlite {
   /** Returns the value of a pragma that is a number, such as `page_count`. */
   readPragma(name: string): number {
     return this.get<Record<string, number>>(`PRAGMA ${name}`)?.[name] ?? 0;
+  }
+
+  /** Returns a number that changes with each rollback, and each commit of another connection. Caches depend on it. */
+  readVersion(): number {
+    return this.readPragma("data_version") + this.#rollbacks;
   }
 
   /** Whether the database has a write-ahead log. */
@@ -176,14 +184,18 @@ export class Sqlite {
   /** Runs a transaction that writes. If anything throws, nothing has changed. */
   transaction<Result>(change: () => Result): Result {
     this.run("BEGIN IMMEDIATE");
+    this.isWriting = true;
     try {
       const result = change();
       this.run("COMMIT");
       return result;
     } catch (error) {
+      this.#rollbacks++;
       // After some errors, SQLite has rolled back already.
       this.tryExec("ROLLBACK");
       throw error;
+    } finally {
+      this.isWriting = false;
     }
   }
 

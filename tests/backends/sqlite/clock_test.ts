@@ -1,14 +1,10 @@
 /** A database as time passes, and under a clock that jumps. */
 import assert from "node:assert/strict";
 import { prune, SqliteBus } from "../../../lib/backends/sqlite/mod.ts";
-import { disableWriterThread } from "../../../lib/backends/store/writer_handle.ts";
 import { readTexts, testOnDatabase as test } from "./database.ts";
 
 const DAY_MS = 86_400_000;
 const OLD = "2020-05-08T12:34:56.123456789Z";
-
-// A test can move only the clock of its own thread.
-disableWriterThread();
 
 /** Moves the clock of this process during an action. */
 async function withClock<Result>(aheadMs: number, action: () => Promise<Result>): Promise<Result> {

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { prune, type SqliteBus } from "../../../lib/backends/sqlite/mod.ts";
 import { take, takeJob, takeTexts } from "../../support/reading.ts";
-import { readTexts, runSql, testOnDatabase as test } from "./database.ts";
+import { readTexts, runSql, testOnDatabase as test, waitForFileCheck } from "./database.ts";
 
 const OLD = "2020-05-08T12:34:56.123456789Z";
 
@@ -87,9 +87,10 @@ test("a cursor that is ahead of a restored backup gets a gap, and skips no new e
 });
 
 for (const ending of ["", "-wal"]) {
-  test(`a bus acknowledges nothing once FILE${ending} is removed`, async (bus, path) => {
+  test(`a bus acknowledges nothing from 100 ms after FILE${ending} is removed`, async (bus, path) => {
     await bus.publish("a", "1");
     Deno.removeSync(path + ending);
+    await waitForFileCheck();
     await assert.rejects(bus.publish("a", "2"), /its files were removed or replaced/);
   });
 }

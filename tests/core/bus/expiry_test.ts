@@ -3,7 +3,6 @@ import assert from "node:assert/strict";
 import { DirectoryBus, prune as pruneDirectory } from "../../../lib/backends/directory/mod.ts";
 import { MemoryBus } from "../../../lib/backends/memory/memory_bus.ts";
 import { prune as pruneDatabase, SqliteBus } from "../../../lib/backends/sqlite/mod.ts";
-import { disableWriterThread } from "../../../lib/backends/store/writer_handle.ts";
 import { REJECT_ON_LOSS, take, takeJob, takeTexts } from "../../../lib/conformance/support/reading.ts";
 import type { Bus, SubscribeOptions } from "../../../lib/core/bus/bus.ts";
 import { reply } from "../../../lib/core/bus/request.ts";
@@ -13,9 +12,6 @@ import { readHistoryPage } from "../../../lib/servers/shared/history.ts";
 import { Spoke } from "../../../lib/spoke/mod.ts";
 import { secondsLater } from "../../servers/mqtt/packet_client.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-
-// Another thread would not see the changed clock.
-disableWriterThread();
 
 const ttlMs = 600_000;
 const STORES = [

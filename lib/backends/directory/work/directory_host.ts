@@ -17,16 +17,17 @@ import type { BusEvent, EventHead } from "../../../core/event/event.ts";
 import { SingleFlight } from "../../../platform/async/single_flight.ts";
 import { ignoreNotFound } from "../../../platform/files/paths.ts";
 import { errorReason } from "../../../platform/runtime/errors.ts";
+import { CommitQueue } from "../../../platform/sqlite/group_commit.ts";
 import { isCorrupt } from "../../../platform/sqlite/sqlite.ts";
 import type { GroupCursor, GroupDatabase, GroupHost, GroupListener } from "../../store/work/group_host.ts";
+import { JobStore } from "../../store/work/job_store.ts";
 import { TableHost } from "../../store/work/table_host.ts";
-import { WriterHandle } from "../../store/writer_handle.ts";
+import { EventFiles } from "../event_files.ts";
 import type { DirectoryFollower } from "../follower.ts";
 import type { EventIndex } from "../index/event_index.ts";
 import { checkSubdirectory, ensureSubdirectory } from "../layout.ts";
-import { FILE_NAME_ID_FORMAT, parseName } from "../name.ts";
+import { FILE_NAME_ID_FORMAT, isEventName, parseName } from "../name.ts";
 import { DirectoryGroupDatabase } from "./group_database.ts";
-import { openWriter } from "./group_writer.ts";
 
 const WORK_SUBDIRECTORIES = ["work", "work/workers"] as const;
 
@@ -47,22 +48,33 @@ export interface GroupBus extends Pick<GroupHost, "publish"> {
   subscribe(filters: readonly string[], options: SubscribeOptions): Subscription;
 }
 
-/** The database of the groups, with its writer. */
+/** The database of the groups, with the queue of its changes. */
 interface GroupConnection extends GroupDatabase {
   readonly isRemoved: boolean;
   close(): Promise<void>;
 }
 
 async function connect(busPath: string, create: boolean): Promise<GroupConnection> {
-  const reader = await DirectoryGroupDatabase.open(busPath, create);
-  const writer = new WriterHandle({ kind: "groups", openWriter, path: busPath, probePath: busPath });
-  return {
-    sql: reader.sql,
-    get isRemoved() {
-      return reader.isRemoved;
+  const database = await DirectoryGroupDatabase.open(busPath, create);
+  const files = new EventFiles(busPath);
+  const store = new JobStore(database.sql, {
+    isLowOnSpace: () => database.isLowOnSpace,
+    isStored: (id) => isEventName(id) && ignoreNotFound(() => Deno.lstatSync(`${busPath}/events/${id}`)) !== undefined,
+    read(_group, id) {
+      const event = files.read(id);
+      return typeof event === "string" ? undefined : event;
     },
-    commitJobs: (transaction) => writer.call("commit", transaction),
-    close: () => writer.close().finally(() => reader[Symbol.dispose]()),
+  });
+  const queue = new CommitQueue((changes) =>
+    database.write(() => store.applyAll(changes), changes.some(({ sync }) => sync))
+  );
+  return {
+    sql: database.sql,
+    get isRemoved() {
+      return database.isRemoved;
+    },
+    changeJobs: (change, sync) => queue.run(() => change(store), { kind: "work", sync }),
+    close: () => Promise.resolve(database[Symbol.dispose]()),
   };
 }
 

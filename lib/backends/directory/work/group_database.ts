@@ -12,7 +12,7 @@ import { isSameInode, openRegularFile } from "../../../platform/files/regular_fi
 import { createLockFile, inheritPermissions, writeFileAtomically } from "../../../platform/files/writer.ts";
 import { DurableSqlite } from "../../../platform/sqlite/durable_sqlite.ts";
 import { isOutOfSpaceError, retryWhileLocked, Sqlite } from "../../../platform/sqlite/sqlite.ts";
-import { retryUntilWritable } from "../../store/work/job_client.ts";
+import { WriteRetrier } from "../../store/work/job_client.ts";
 import { JOB_SCHEMA } from "../../store/work/job_store.ts";
 import { checkConnection, checkDatabaseFiles, claimDatabase, resolveDatabasePath } from "../database_file.ts";
 import { checkSubdirectory } from "../layout.ts";
@@ -32,7 +32,7 @@ const DISK_FULL_RETRY_MS = 500;
 /** Time after which a process reports that it waits for the lock, in milliseconds. */
 const LOCK_WARNING_DELAY_MS = 5000;
 
-/** Size of the WAL in bytes from which on a writer runs a checkpoint. */
+/** Size of the WAL in bytes at which it is recycled. */
 const MAX_WAL_BYTES = 1024 * 1024;
 
 /** The database of one directory. */
@@ -90,7 +90,7 @@ export class DirectoryGroupDatabase implements Disposable {
     const database = new DirectoryGroupDatabase(busPath, path, file);
     try {
       const prepare = () => database.#runWithReserve(() => database.#prepare());
-      await (create ? retryUntilWritable(busPath, prepare) : prepare());
+      await (create ? new WriteRetrier(busPath).write(prepare) : prepare());
       return database;
     } catch (error) {
       database.sql.close();
@@ -130,6 +130,7 @@ export class DirectoryGroupDatabase implements Disposable {
    */
   async write<Result>(change: () => Result, sync: boolean): Promise<Result> {
     const result = await this.#runWithReserve(() => this.sql.commit(change, sync));
+    this.sql.recycleWal();
     this.#reserve.fill();
     return result;
   }

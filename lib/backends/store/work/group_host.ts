@@ -7,15 +7,15 @@ import type { BusEvent, EventHead } from "../../../core/event/event.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { toErrorCode } from "../../../platform/errors/error_code.ts";
 import { errorReason } from "../../../platform/runtime/errors.ts";
-import type { Outcome, Transaction } from "../../../platform/sqlite/group_commit.ts";
 import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
+import type { JobStore } from "./job_store.ts";
 
 /** The database of the groups. */
 export interface GroupDatabase {
   /** For queries. */
   readonly sql: Sqlite;
-  /** Commits commands for a `JobStore`. It fails if the database stays locked, or the disk is full. */
-  commitJobs(transaction: Transaction): Promise<Outcome[]>;
+  /** Runs a change in the next transaction. It fails if the database stays locked, or the disk is full. */
+  changeJobs<Result>(change: (jobs: JobStore) => Result, sync: boolean): Promise<Result>;
 }
 
 /** A group's filters, and its position in the log of its bus. */

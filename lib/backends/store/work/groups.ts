@@ -209,7 +209,7 @@ export class StoredGroups implements WorkGroups {
   settle(name: string, lease: JobLease, action: LeaseAction): Promise<SettleResult> {
     return this.#withGroup(name, async (client) => {
       const sync = !isLeasedWithoutSync(client, name, lease.id);
-      const standing = await client.changes.run("settle", [name, lease, action], { sync });
+      const standing = await client.change((store) => store.settle(name, lease, action), sync);
       if (isAnswer(action)) await awaitCleanup(client.announce());
       return standing;
     });
@@ -243,7 +243,9 @@ export class StoredGroups implements WorkGroups {
       });
       let count = 0;
       for (let offset = 0; offset < ids.length; offset += PAGE_SIZE) {
-        count += await client.changes.run("applyAction", [name, action, select(ids.slice(offset, offset + PAGE_SIZE))]);
+        count += await client.change((store) =>
+          store.applyAction(name, action, select(ids.slice(offset, offset + PAGE_SIZE)))
+        );
       }
       if (action === "cancel") await awaitCleanup(client.announce());
       return count;
@@ -251,15 +253,15 @@ export class StoredGroups implements WorkGroups {
   }
 
   pause(name: string): Promise<void> {
-    return this.#withGroup(name, (client) => client.changes.run("setPaused", [name, true]));
+    return this.#withGroup(name, (client) => client.change((store) => store.setPaused(name, true)));
   }
 
   resume(name: string): Promise<void> {
-    return this.#withGroup(name, (client) => client.changes.run("setPaused", [name, false]));
+    return this.#withGroup(name, (client) => client.change((store) => store.setPaused(name, false)));
   }
 
   delete(name: string): Promise<void> {
-    return this.#withGroup(name, (client) => client.changes.run("deleteGroup", [name]));
+    return this.#withGroup(name, (client) => client.change((store) => store.deleteGroup(name)));
   }
 
   async #withGroup<Result>(name: string, use: (client: JobClient, group: Group) => Promise<Result>): Promise<Result> {

@@ -1,6 +1,6 @@
 /**
- * The work groups of a bus, as the event loop uses them. It queries their tables directly, and sends each change as a
- * command to the {@linkcode JobStore} of the database's writer.
+ * The work groups of a bus, as the event loop uses them. It queries their tables directly, and queues each change of the
+ * {@linkcode JobStore} for the next commit.
  *
  * @module
  */
@@ -8,7 +8,6 @@ import { createMissingGroupError } from "../../../core/work/errors.ts";
 import { SingleFlight } from "../../../platform/async/single_flight.ts";
 import { sleep } from "../../../platform/async/timers.ts";
 import { warn } from "../../../platform/runtime/errors.ts";
-import { CommitQueue, type Outcome, type Transaction } from "../../../platform/sqlite/group_commit.ts";
 import { isLocked, isOutOfSpaceError, type Sqlite } from "../../../platform/sqlite/sqlite.ts";
 import { MAX_SKEW_MS } from "../../../platform/time/clock.ts";
 import type { GroupDatabase, GroupHost } from "./group_host.ts";
@@ -26,7 +25,7 @@ const SEARCH_PAGE_SIZE = 4096;
 export class JobClient {
   /** For queries. */
   readonly sql: Sqlite;
-  readonly changes: CommitQueue<JobStore> = new CommitQueue((transaction) => this.#commit(transaction));
+  readonly #retrier: WriteRetrier;
   readonly #host: GroupHost;
   readonly #database: GroupDatabase;
   readonly #announcing = new SingleFlight();
@@ -42,12 +41,14 @@ export class JobClient {
     this.#host = host;
     this.#database = database;
     this.sql = database.sql;
+    this.#retrier = new WriteRetrier(host.name);
   }
 
-  #commit({ commands, sync }: Transaction): Promise<Outcome[]> {
+  /** Runs a change in the next transaction. It waits while the database is locked or the disk is full. */
+  change<Result>(change: (jobs: JobStore) => Result, sync = true): Promise<Result> {
     // The end of a job must be stored before an event announces it.
     sync ||= this.sql.get("SELECT 1 FROM groups WHERE definition ->> '$.settings.announce'") !== undefined;
-    return retryUntilWritable(this.#host.name, () => this.#database.commitJobs({ commands, sync }));
+    return this.#retrier.write(() => this.#database.changeJobs(change, sync));
   }
 
   /** Runs queries that see no change of another process. Node 22 would not parse a `using` declaration. */
@@ -118,9 +119,11 @@ export class JobClient {
   async removeDeadWorkers(): Promise<void> {
     const processes = this.sql.all<{ process: string }>("SELECT DISTINCT process FROM workers WHERE process NOT NULL");
     for (const { process } of processes) {
-      if (!this.#host.isAlive(process)) await this.changes.run("removeProcess", [process]);
+      if (!this.#host.isAlive(process)) await this.change((store) => store.removeProcess(process));
     }
-    if (this.sql.get("SELECT 1 FROM leases WHERE expires <= ?", Date.now())) await this.changes.run("expireLeases", []);
+    if (this.sql.get("SELECT 1 FROM leases WHERE expires <= ?", Date.now())) {
+      await this.change((store) => store.expireLeases());
+    }
   }
 
   /** Publishes the ends of jobs. Several processes may do so at once, since the bus deduplicates them by id. */
@@ -135,23 +138,39 @@ export class JobClient {
       );
       if (events.length === 0) return;
       for (const { id, topic, payload } of events) await this.#host.publish(topic, payload, { deduplicationId: id });
-      await this.changes.run("removeAnnouncements", [events.map(({ id }) => id)]);
+      await this.change((store) => store.removeAnnouncements(events.map(({ id }) => id)));
     }
   }
 }
 
-/** Repeats a write that has timed out or found the disk full, with one warning. A lost result would repeat a job. */
-export async function retryUntilWritable<Result>(bus: string, write: () => Promise<Result>): Promise<Result> {
-  for (let attempt = 1;; attempt++) {
-    try {
-      return await write();
-    } catch (error) {
-      if (!isLocked(error) && !isOutOfSpaceError(error)) throw error;
-      const reason = isLocked(error)
-        ? "another process holds their lock; if that process is stopped, continue or kill it"
-        : "their database cannot be written; if the disk is full, make room with ollie prune";
-      if (attempt === 1) warn({ message: `the work groups of ${bus} wait: ${reason}` });
-      await sleep(RETRY_DELAY_MS);
+/** Repeats the writes that have timed out or found the disk full, with one warning. A lost result would repeat a job. */
+export class WriteRetrier {
+  readonly #busName: string;
+  /** The time until the next attempt. New writes wait for it too, and so keep their order. */
+  #delay: Promise<void> | undefined;
+  #hasWarned = false;
+
+  constructor(busName: string) {
+    this.#busName = busName;
+  }
+
+  /** Resolves with the result of the first attempt that succeeds. */
+  async write<Result>(attempt: () => Promise<Result>): Promise<Result> {
+    for (;;) {
+      if (this.#delay !== undefined) await this.#delay;
+      try {
+        const result = await attempt();
+        this.#hasWarned = false;
+        return result;
+      } catch (error) {
+        if (!isLocked(error) && !isOutOfSpaceError(error)) throw error;
+        const reason = isLocked(error)
+          ? "another process holds their lock; if that process is stopped, continue or kill it"
+          : "their database cannot be written; if the disk is full, make room with ollie prune";
+        if (!this.#hasWarned) warn({ message: `the work groups of ${this.#busName} wait: ${reason}` });
+        this.#hasWarned = true;
+        this.#delay ??= sleep(RETRY_DELAY_MS).then(() => this.#delay = undefined);
+      }
     }
   }
 }

@@ -54,7 +54,6 @@ import {
   type WorkOrder,
 } from "../../../core/work/work.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
-import { applyCommands, type Command, type Outcome } from "../../../platform/sqlite/group_commit.ts";
 import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
 import { formatEpochMs, MAX_SKEW_MS } from "../../../platform/time/clock.ts";
 import type { BacklogEvent, EventPage, GroupCursor, GroupHost } from "./group_host.ts";
@@ -271,7 +270,7 @@ export interface JobStoreHost extends Pick<GroupHost, "read"> {
   release?(group: string, id?: string): void;
 }
 
-/** The groups of one bus. Its other public methods are the commands of {@linkcode JobStore.apply}. */
+/** The groups of one bus. Call its methods within {@linkcode JobStore.applyAll}. */
 export class JobStore {
   readonly #host: JobStoreHost;
   readonly #sql: Sqlite;
@@ -291,11 +290,11 @@ export class JobStore {
     this.#host = host;
   }
 
-  /** Applies the commands of one transaction, which the caller has begun. */
-  apply(commands: readonly Command[]): Outcome[] {
+  /** Applies the changes of a transaction, which the caller has begun. */
+  applyAll(changes: readonly { apply(): void }[]): void {
     this.#groupCache.clear();
     this.#now = Date.now();
-    return applyCommands(this, commands);
+    for (const { apply } of changes) apply();
   }
 
   // Groups.
@@ -609,7 +608,7 @@ export class JobStore {
   /** Yields the jobs of a query, in order. Each must have left its state before the next one is taken. */
   *#takeJobs(query: string, values: (string | number)[], pageSize: number): Generator<JobRow, undefined> {
     for (;;) {
-      // An object from SQLite is slow to make, to copy, and to send to another thread.
+      // An object from SQLite is slow to make and to copy.
       const rows = this.#sql.all<{ json: string }>(query, ...values, pageSize);
       for (const { json } of rows) yield JSON.parse(json);
       if (rows.length < pageSize) return;

@@ -115,7 +115,7 @@ export class Workers {
         options.from ?? "start",
       );
       const request = { filters, position, process: lock.key, ...splitOptions(options) };
-      worker.member = await client.changes.run("join", [group.name, request], { sync: worker.syncs });
+      worker.member = await client.change((store) => store.join(group.name, request), worker.syncs);
       if (!group.ended.signal.aborted) group.dispatching ??= this.#followGroup(group, client);
       await this.#host.update();
       worker.isReady = true;
@@ -172,7 +172,7 @@ export class Workers {
     const resources = await this.#resources?.catch(() => {});
     if (member === undefined || resources === undefined) return;
     const release = { type: "release", reason: "the worker left" } as const;
-    await resources.client.changes.run("leave", [name, member, release], { sync: syncs }).catch(this.#throwGroupError);
+    await resources.client.change((store) => store.leave(name, member, release), syncs).catch(this.#throwGroupError);
     await this.#announce(resources.client);
     this.#groups.get(name)?.wakeup.notify();
   }
@@ -271,7 +271,8 @@ export class Workers {
     const takers: Omit<ClaimedJob, "row">[] = [];
     const sync = workers.values().some(({ syncs }) => syncs);
     // Count the demand as late as possible, so that one transaction serves all of it.
-    const { jobs, noJob, missedId } = await client.changes.run("claim", () => {
+    const { jobs, noJob, missedId } = await client.change((store) => {
+      takers.length = 0;
       for (const worker of workers) {
         const { member, jobs, isReady } = worker;
         if (isReady && member !== undefined && jobs.demand > 0) takers.push({ worker, member });
@@ -280,8 +281,8 @@ export class Workers {
         { worker: member.number, jobs: jobs.demand, prefetch: Math.max(0, jobs.countSpareCapacity?.() ?? 0) }
       ));
       const total = demands.reduce((sum, { jobs, prefetch }) => sum + jobs + prefetch, 0);
-      return [name, demands, backlog ?? client.readBacklog(name, total)];
-    }, { sync });
+      return store.claim(name, demands, backlog ?? client.readBacklog(name, total));
+    }, sync);
     if (missedId !== undefined) {
       warn({ message: `${this.#host.name}: events up to ${missedId} were removed before the group ${name} took them` });
     }
@@ -309,7 +310,7 @@ export class Workers {
       }
       // The worker may never be able to handle this job. So the other workers come first from now on.
       if (answer.type === "release" && group.workers.delete(worker)) group.workers.add(worker);
-      const recorded = client.changes.run("answer", [row, answer, member.options], { sync });
+      const recorded = client.change((store) => store.answer(row, answer, member.options), sync);
       // The end of a job may let another one begin.
       group.wakeup.notify();
       await recorded.catch(this.#throwGroupError);
@@ -330,7 +331,7 @@ export class Workers {
       signal: running.stop.signal,
       answer,
       extend: () => Promise.resolve(),
-      log: (output) => client.changes.run("log", [row, output, member.options], { sync }),
+      log: (output) => client.change((store) => store.log(row, output, member.options), sync),
     });
     if (jobs.demand > 0) jobs.deliver(job);
     else jobs.addPrefetched(job);

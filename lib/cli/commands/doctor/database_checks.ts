@@ -3,11 +3,9 @@
  *
  * @module
  */
-import { Connection } from "../../../backends/sqlite/connection.ts";
+import { Connection, MAX_WAL_BYTES } from "../../../backends/sqlite/connection.ts";
 import { describeError, lstatIfExists } from "../../../backends/sqlite/files.ts";
 import { SCHEMA_VERSION } from "../../../backends/sqlite/schema.ts";
-import { MAX_WAL_BYTES } from "../../../backends/sqlite/writer.ts";
-import { disableWriterThread } from "../../../backends/store/writer_handle.ts";
 import { CorruptDatabaseError } from "../../../platform/sqlite/sqlite.ts";
 import { checkTemporaryDirectory } from "./directory_checks.ts";
 import { type Finding, note, ok, problem } from "./finding.ts";
@@ -17,14 +15,13 @@ export async function checkDatabase(path: string): Promise<Finding[]> {
   if (lstatIfExists(path) === undefined) {
     return [problem("database", `there is no file ${path}`, "check the path, or publish an event to create it")];
   }
-  disableWriterThread();
   try {
     await using connection = await Connection.open(path, "maintenance");
     const { table, writeError } = connection;
     const { walBytes } = connection.checkFiles();
     checkIntegrity(connection);
     const lockError = writeError ??
-      await connection.commit("publish", { commands: [], sync: true }).then(() => undefined, (error: unknown) => error);
+      await connection.append(() => {}).then(() => undefined, (error: unknown) => error);
     return [
       ok(
         "database",
@@ -33,7 +30,7 @@ export async function checkDatabase(path: string): Promise<Finding[]> {
       lockError === undefined
         ? ok("publish", "you can publish")
         : toFinding(writeError ? note : problem, "publish", lockError),
-      walBytes <= 2 * MAX_WAL_BYTES
+      walBytes <= 4 * MAX_WAL_BYTES
         ? ok("log", `its write-ahead log has ${walBytes} bytes`)
         : note("log", `its write-ahead log has ${walBytes} bytes`, "end the program that keeps a transaction open"),
       checkTemporaryDirectory(path),

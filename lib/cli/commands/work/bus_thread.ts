@@ -5,7 +5,6 @@
  * @module
  */
 import { DirectoryBus } from "../../../backends/directory/directory_bus.ts";
-import { disableWriterThread } from "../../../backends/store/writer_handle.ts";
 import type { Bus } from "../../../core/bus/bus.ts";
 import { deriveIdentity } from "../../../core/bus/identity.ts";
 import { reply } from "../../../core/bus/request.ts";
@@ -172,8 +171,6 @@ async function serveWorker(bus: Bus, worker: StartWorkerMessage): Promise<void> 
 }
 
 serveSandboxed<MessagePort>(async (port, supervisor) => {
-  // The commands run in another thread, so this one can wait for the disk.
-  disableWriterThread();
   const { bus } = await Promise.race([supervisor.openBus(), supervisor.stopped]) ?? {};
   if (bus === undefined) return;
   port.onmessage = ({ data }: MessageEvent<StartWorkerMessage>) => serveWorker(bus, data);

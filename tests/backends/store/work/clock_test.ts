@@ -1,12 +1,8 @@
 /** Work groups under a clock that jumps. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
-import { disableWriterThread } from "../../../../lib/backends/store/writer_handle.ts";
 import { takeJob } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
-
-// A test can move only the clock of its own thread.
-disableWriterThread();
 
 Deno.test("a job does not wait for a clock that has been set back by a day", async () => {
   using directory = temporaryDirectory();

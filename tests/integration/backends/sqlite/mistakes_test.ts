@@ -3,7 +3,13 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { Worker } from "node:worker_threads";
 import { SqliteBus } from "../../../../lib/backends/sqlite/mod.ts";
-import { publishMany, readTexts, temporaryDatabase, testOnDatabase } from "../../../backends/sqlite/database.ts";
+import {
+  publishMany,
+  readTexts,
+  temporaryDatabase,
+  testOnDatabase,
+  waitForFileCheck,
+} from "../../../backends/sqlite/database.ts";
 import { within } from "../../../support/deadline.ts";
 import { ollie, shell, startListening, succeed } from "../../../support/ollie.ts";
 
@@ -78,6 +84,7 @@ for (const [method, backUp] of Object.entries(BACKUPS)) {
     await using bus = new SqliteBus(path);
     await bus.publish("a", "newest");
     await runScript(directory, "cp backup.db bus.db");
+    await waitForFileCheck();
     await assert.rejects(bus.publish("a", "refused"), /removed or replaced/);
     await bus.close();
     await runScript(directory, "cmp backup.db bus.db");

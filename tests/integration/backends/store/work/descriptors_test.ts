@@ -21,7 +21,7 @@ const PROGRAM = `
   console.log((await bus.work("g").next()).value.text());
   Deno.exit();`;
 
-Deno.test("a process survives when the writer thread would get no file descriptor", async () => {
+Deno.test("a worker starts after an earlier one has found too few file descriptors", async () => {
   using directory = temporaryDirectory();
   const script = `ulimit -n 100; '${Deno.execPath()}' run --allow-all -`;
   const { stdout, stderr } = await shell(script, { stdin: PROGRAM, cwd: directory.path });

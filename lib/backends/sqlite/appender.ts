@@ -1,5 +1,5 @@
 /**
- * The commands that add events to a database. An event commits together with its headers and its idempotency key.
+ * Adds events to a database. An event commits together with its headers and its idempotency key.
  *
  * @module
  */
@@ -8,16 +8,14 @@ import { generateDelayedId } from "../../core/bus/delayed.ts";
 import { DEDUPLICATION_WINDOW_SECONDS } from "../../core/bus/publish/options.ts";
 import type { ProducerSequence } from "../../core/bus/publish/producer.ts";
 import type { Recurrence } from "../../core/bus/publish/recurrence.ts";
-import type { EventParts } from "../../core/event/event.ts";
+import { BusEvent, type EventParts } from "../../core/event/event.ts";
 import { encodeTopic } from "../../core/event/topic.ts";
-import type { Command, Outcome } from "../../platform/sqlite/group_commit.ts";
-import { isCorrupt, isOutOfSpaceError, type Sqlite } from "../../platform/sqlite/sqlite.ts";
+import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
 import { formatTime, MAX_SKEW_MS, systemClock } from "../../platform/time/clock.ts";
 import { parseEpochNs } from "../../platform/time/parse.ts";
 import { formatMetadata, type Metadata, type NewRow, parseMetadata, readHeaderColumns } from "../store/event_table.ts";
 import { ProducerProgress } from "../store/producer_progress.ts";
 import { boundSeqByKey, selectFirstKey } from "../store/topic_index.ts";
-import type { JobStore } from "../store/work/job_store.ts";
 import { DATABASE_ID_FORMAT, type DatabaseTable, formatCopyId, formatId, isCopyId } from "./schema.ts";
 
 /** How far one query searches for the end of a series of equal copies, in nanoseconds. */
@@ -38,7 +36,10 @@ export interface NewEvent extends Metadata {
 }
 
 /** The options that decide whether and when an event is stored. They have been checked. */
-type StoreOptions = Pick<PublishOptions, "due" | "time" | "deduplicationId" | "deduplicationWindow" | "producer">;
+export type StoreOptions = Pick<
+  PublishOptions,
+  "due" | "time" | "deduplicationId" | "deduplicationWindow" | "producer"
+>;
 
 /** The times of a recurring event, as the table `delayed` has them. */
 interface RecurringTimes {
@@ -53,39 +54,62 @@ export interface Occurrence extends RecurringTimes {
   readonly occurs: boolean;
 }
 
-/** The events of one transaction. */
-export class Batch {
+/** The events of one transaction, which have consecutive numbers. */
+export interface AppendedEvents {
+  /** The number before the first one; `undefined` if they begin an epoch. */
+  readonly after: number | undefined;
+  readonly events: readonly BusEvent[];
+}
+
+/** Adds the events of one connection. Call its other methods within {@linkcode appendAll}. */
+export class Appender {
   readonly #sql: Sqlite;
   readonly #table: DatabaseTable;
-  readonly #jobs: JobStore;
-  readonly #hasEpoch: boolean;
-  /** The rows that have yet to be inserted. */
-  readonly #rows: NewRow[] = [];
-  #seq: number;
+  /** The events of the transaction, and the rows that have yet to be inserted. */
+  #events: BusEvent[] = [];
+  #rows: NewRow[] = [];
+  #seq = 0;
   /** The time of the next event, in nanoseconds since 1970. */
-  #nextTimeNs = systemClock();
+  #nextTimeNs = 0n;
   /** No stored key is higher. */
-  readonly #maxKey: string;
+  #maxKey = "";
   #addedIdempotencyKeys = 0;
   readonly #producers = new Map<string, ProducerProgress>();
 
-  constructor(table: DatabaseTable, jobs: JobStore, hasEpoch: boolean) {
-    this.#jobs = jobs;
-    this.#hasEpoch = hasEpoch;
+  constructor(table: DatabaseTable) {
     this.#table = table;
     this.#sql = table.database;
-    const { seq, maxKey, lastKey } =
-      this.#sql.get<{ seq: number | null; maxKey: string | null; lastKey: string | null }>(
-        `SELECT (SELECT last FROM state) AS seq, (SELECT max(key) FROM log) AS maxKey,
-        (SELECT key FROM log ORDER BY seq DESC LIMIT 1) AS lastKey`,
-      ) ?? {};
-    this.#seq = seq ?? 0;
-    this.#maxKey = maxKey ?? "";
+  }
+
+  /** Stores the events that a function adds, in the caller's transaction. */
+  appendAll(addEvents: () => void): AppendedEvents {
+    const table = this.#table;
+    const { hasEpoch } = table;
+    const { upTo: after, maxKey, lastKey } = table.readEnd();
+    const events = this.#events = [];
+    [this.#rows, this.#seq, this.#maxKey, this.#addedIdempotencyKeys] = [[], after, maxKey, 0];
+    this.#producers.clear();
+    this.#nextTimeNs = systemClock();
     // The clocks of processes differ by a millisecond. Times still rise with the sequence numbers, unless a clock was
     // wrong.
     if (lastKey && !isCopyId(lastKey) && lastKey >= DATABASE_ID_FORMAT.toKeyPrefix(formatTime(this.#nextTimeNs))) {
       if (lastKey < table.findFutureKey()) this.#nextTimeNs = parseEpochNs(DATABASE_ID_FORMAT.parseTime(lastKey)) + 1n;
     }
+    table.allocateSeqs(() => {
+      addEvents();
+      table.insert(this.#rows.splice(0));
+      // The first transaction of a connection always allocates a sequence number, to begin the epoch.
+      return this.#seq > after || hasEpoch ? this.#seq : after + 1;
+    });
+    for (const [id, progress] of this.#producers) {
+      const values = [id, toMinute(Date.now()), progress.format()];
+      if (this.#sql.run("UPDATE producers SET progress = ?3 WHERE id = ?1 AND minute = ?2", ...values) > 0) continue;
+      this.#sql.run("INSERT OR REPLACE INTO producers VALUES (?, ?, ?)", ...values);
+      this.#addedIdempotencyKeys++;
+    }
+    if (this.#addedIdempotencyKeys > 0) removeExpiredKeys(this.#sql, 2 * this.#addedIdempotencyKeys);
+    this.#events = [];
+    return { after: hasEpoch ? after : undefined, events };
   }
 
   /** Adds an event, a delayed one, or a copy. */
@@ -137,7 +161,7 @@ export class Batch {
       const time = formatTime(this.#nextTimeNs++);
       const id = formatId(time);
       if (id <= this.#maxKey && this.#table.findSeq(id) !== undefined) continue;
-      this.#addRow(event, id, null);
+      this.#addRow(event, id, time, null);
       return { id, time };
     }
   }
@@ -152,7 +176,7 @@ export class Batch {
     const duplicate = this.#findLastEqual(event, time, time);
     if (duplicate === undefined) {
       const id = formatCopyId(time, this.#seq + 1);
-      this.#addRow(event, id, Date.now());
+      this.#addRow(event, id, time, Date.now());
       return { id, time };
     }
     if (!isDistinct) return { id: duplicate, time };
@@ -195,44 +219,12 @@ export class Batch {
     return published;
   }
 
-  /** Applies changes of work groups, so that they share the sync of the events. Returns `undefined` if they fail. */
-  applyJobs(commands: readonly Command[]): Outcome[] | undefined {
-    this.#sql.run("SAVEPOINT jobs");
-    try {
-      const outcomes = this.#jobs.apply(commands);
-      this.#sql.run("RELEASE jobs");
-      return outcomes;
-    } catch (error) {
-      // A worker must not fail the events of others. Its changes run again by themselves, which reports the error.
-      if (isOutOfSpaceError(error) || isCorrupt(error) || !this.#sql.tryExec("ROLLBACK TO jobs")) throw error;
-      return undefined;
-    }
-  }
-
-  /** Returns the number before the new rows, if there are exactly `count` of them and they begin no epoch. */
-  findStart(count: number): number | undefined {
-    return this.#rows.length === count && this.#hasEpoch ? this.#seq - count : undefined;
-  }
-
-  /** Stores the events. */
-  finish(): void {
-    for (const [id, progress] of this.#producers) {
-      const values = [id, toMinute(Date.now()), progress.format()];
-      if (this.#sql.run("UPDATE producers SET progress = ?3 WHERE id = ?1 AND minute = ?2", ...values) > 0) continue;
-      this.#sql.run("INSERT OR REPLACE INTO producers VALUES (?, ?, ?)", ...values);
-      this.#addedIdempotencyKeys++;
-    }
-    this.#table.insert(this.#rows);
-    // The first transaction of a connection always allocates a sequence number, to begin the epoch.
-    this.#table.allocateSeqs((last) => this.#seq > last || this.#hasEpoch ? this.#seq : last + 1);
-    if (this.#addedIdempotencyKeys > 0) removeExpiredKeys(this.#sql, 2 * this.#addedIdempotencyKeys);
-  }
-
-  #addRow(event: NewEvent, key: string, stamp: number | null): void {
-    const { topic, payload, headers } = event;
+  #addRow(event: NewEvent, key: string, time: string, stamp: number | null): void {
+    const { topic, payload, headers, via } = event;
     const [seq, bytes, metadata] = [++this.#seq, payload.length, formatMetadata(event)];
     const { isRetained, priority, expires } = readHeaderColumns(DATABASE_ID_FORMAT, key, headers);
     this.#rows.push({ seq, key, topic, bytes, isRetained, priority, expires, stamp, metadata, payload });
+    this.#events.push(new BusEvent({ id: key, time, topic, payload, headers, via }));
   }
 }
 
