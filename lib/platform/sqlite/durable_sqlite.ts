@@ -115,10 +115,9 @@ export class DurableSqlite extends Sqlite {
   get #isMarked(): boolean {
     const opened = this.#marker?.statSync();
     if (opened?.nlink === 1) return opened.size > 0;
-    const path = this.#options.getFailureMarker();
-    const info = ignoreNotFound(() => Deno.lstatSync(path));
+    const info = ignoreNotFound(() => Deno.lstatSync(this.#options.getFailureMarker()));
     this.#marker?.close();
-    this.#marker = info && tryOrUndefined(() => openRegularFile(path));
+    this.#marker = info && tryOrUndefined(() => openRegularFile(this.#options.getFailureMarker()));
     return Boolean(info?.size);
   }
 
