@@ -14,20 +14,18 @@ import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
 import { formatTime, MAX_SKEW_MS, systemClock } from "../../platform/time/clock.ts";
 import { parseEpochNs } from "../../platform/time/parse.ts";
 import { formatMetadata, type Metadata, type NewRow, parseMetadata, readHeaderColumns } from "../store/event_table.ts";
-import { ProducerProgress } from "../store/producer_progress.ts";
-import { boundSeqByKey, selectFirstKey } from "../store/topic_index.ts";
+import { LoggedProducers, type ProducerRun } from "../store/producer_progress.ts";
 import { DATABASE_ID_FORMAT, type DatabaseTable, formatCopyId, formatId, isCopyId } from "./schema.ts";
 
 /** How far one query searches for the end of a series of equal copies, in nanoseconds. */
 const MAX_COPY_SHIFT_NS = 999_999n;
 
-/** Finds the last key with a topic, between two texts, and with a payload. */
-const LAST_EQUAL_KEY = selectFirstKey(
-  { topics: "topic = topics.id", condition: "key BETWEEN ?2 AND ?3 AND payload = ?4", direction: "DESC" },
-  `${boundSeqByKey("ASC", "?2")} AND ${boundSeqByKey("DESC", "?3")}`,
-);
-const FIND_LAST_EQUAL = `SELECT ${LAST_EQUAL_KEY} AS found FROM topics
-  WHERE name = ?1 AND (SELECT 1 FROM log WHERE key BETWEEN ?2 AND ?3)`;
+/** Finds the last stored key between two texts that has a topic and a payload. */
+const FIND_LAST_EQUAL = `SELECT key FROM log INDEXED BY by_key WHERE key BETWEEN ? AND ? AND removed = 0
+  AND topic = (SELECT id FROM topics WHERE name = ?) AND payload = ? ORDER BY key DESC LIMIT 1`;
+
+/** Number of events after which the progress of their producers is saved. A new process reads at most so many. */
+const MAX_UNSAVED_EVENTS = 4096;
 
 /** An event whose parts have been checked. */
 export interface NewEvent extends Metadata {
@@ -68,17 +66,20 @@ export class Appender {
   /** The events of the transaction, and the rows that have yet to be inserted. */
   #events: BusEvent[] = [];
   #rows: NewRow[] = [];
+  /** The runs of producers among those rows. */
+  #runs: { id: string; sequence: number; oldest: number; firstSeq: number; events: number }[] = [];
   #seq = 0;
   /** The time of the next event, in nanoseconds since 1970. */
   #nextTimeNs = 0n;
   /** No stored key is higher. */
   #maxKey = "";
   #addedIdempotencyKeys = 0;
-  readonly #producers = new Map<string, ProducerProgress>();
+  readonly #producers: LoggedProducers;
 
   constructor(table: DatabaseTable) {
     this.#table = table;
     this.#sql = table.database;
+    this.#producers = new LoggedProducers(this.#sql);
   }
 
   /** Stores the events that a function adds, in the caller's transaction. */
@@ -88,7 +89,7 @@ export class Appender {
     const { upTo: after, maxKey, lastKey } = table.readEnd();
     const events = this.#events = [];
     [this.#rows, this.#seq, this.#maxKey, this.#addedIdempotencyKeys] = [[], after, maxKey, 0];
-    this.#producers.clear();
+    this.#runs = [];
     this.#nextTimeNs = systemClock();
     // The clocks of processes differ by a millisecond. Times still rise with the sequence numbers, unless a clock was
     // wrong.
@@ -97,16 +98,11 @@ export class Appender {
     }
     table.allocateSeqs(() => {
       addEvents();
-      table.insert(this.#rows.splice(0));
+      this.#insertRows();
       // The first transaction of a connection always allocates a sequence number, to begin the epoch.
       return this.#seq > after || hasEpoch ? this.#seq : after + 1;
     });
-    for (const [id, progress] of this.#producers) {
-      const values = [id, toMinute(Date.now()), progress.format()];
-      if (this.#sql.run("UPDATE producers SET progress = ?3 WHERE id = ?1 AND minute = ?2", ...values) > 0) continue;
-      this.#sql.run("INSERT OR REPLACE INTO producers VALUES (?, ?, ?)", ...values);
-      this.#addedIdempotencyKeys++;
-    }
+    if (this.#seq - after > this.#seq % MAX_UNSAVED_EVENTS) this.saveProducers(this.#seq);
     if (this.#addedIdempotencyKeys > 0) removeExpiredKeys(this.#sql, 2 * this.#addedIdempotencyKeys);
     this.#events = [];
     return { after: hasEpoch ? after : undefined, events };
@@ -187,9 +183,9 @@ export class Appender {
   /** Returns the id of the last event with the same topic and payload between two times, inclusive. */
   #findLastEqual({ topic, payload }: NewEvent, earliest: string, latest: string): string | undefined {
     const [low, high] = [DATABASE_ID_FORMAT.toKeyPrefix(earliest), `${DATABASE_ID_FORMAT.toKeyPrefix(latest)}~`];
-    if (this.#rows.some(({ key }) => key >= low && key <= high)) this.#table.insert(this.#rows.splice(0));
-    const values = [encodeTopic(topic), low, high, payload];
-    return this.#sql.get<{ found: string | null }>(FIND_LAST_EQUAL, ...values)?.found ?? undefined;
+    if (this.#rows.some(({ key }) => key >= low && key <= high)) this.#insertRows();
+    const values = [low, high, encodeTopic(topic), payload];
+    return this.#sql.get<{ key: string }>(FIND_LAST_EQUAL, ...values)?.key;
   }
 
   /** Calls `publish` only for the first event with a deduplication id, and returns the first result. */
@@ -207,16 +203,35 @@ export class Appender {
   }
 
   #appendOnce(event: NewEvent, producer: ProducerSequence): Published {
-    let progress = this.#producers.get(producer.id);
-    if (progress === undefined) {
-      const row = this.#sql.get<{ progress: string }>("SELECT progress FROM producers WHERE id = ?", producer.id);
-      this.#producers.set(producer.id, progress = new ProducerProgress(row?.progress));
-    }
+    if (this.#runs.length === 0) this.#producers.catchUp();
+    const progress = this.#producers.get(producer.id);
     const id = progress.find(producer);
     if (id !== undefined) return { id, time: DATABASE_ID_FORMAT.parseTime(id) };
     const published = this.#append(event);
     progress.add(producer, published.id);
+    const run = this.#runs.at(-1);
+    const isNext = run?.id === producer.id && run.sequence + run.events === producer.sequence &&
+      run.firstSeq + run.events === this.#seq;
+    if (isNext) {
+      run.events++;
+      run.oldest = Math.max(run.oldest, producer.oldest);
+    } else this.#runs.push({ ...producer, firstSeq: this.#seq, events: 1 });
     return published;
+  }
+
+  /** Saves the progress of the producers, in the caller's transaction. Call it before events are removed. */
+  saveProducers(end: number): void {
+    this.#producers.catchUp();
+    const count = this.#producers.save(end);
+    if (count > 0) removeExpiredKeys(this.#sql, 2 * count);
+  }
+
+  #insertRows(): void {
+    const rows = this.#rows.splice(0);
+    for (const { id, sequence, oldest, events, firstSeq } of this.#runs.splice(0)) {
+      rows[firstSeq - rows[0].seq].producer = JSON.stringify([id, sequence, oldest, events] satisfies ProducerRun);
+    }
+    this.#table.insert(rows);
   }
 
   #addRow(event: NewEvent, key: string, time: string, stamp: number | null): void {
@@ -240,18 +255,14 @@ function computeWindowBounds(window: keyof typeof DEDUPLICATION_WINDOW_SECONDS):
   return [Date.now() - DEDUPLICATION_WINDOW_SECONDS[window] * 1000, Date.now() + MAX_SKEW_MS];
 }
 
-function toMinute(epochMs: number): number {
-  return Math.floor(epochMs / 60_000);
-}
-
 /** Removes some expired idempotency keys and producers, in a transaction. Returns whether there were any. */
 export function removeExpiredKeys(sql: Sqlite, limit: number): boolean {
   const expired = `SELECT name FROM keys WHERE window = ?1 AND added < ?2
     UNION ALL SELECT name FROM keys WHERE window = ?1 AND added > ?3 LIMIT ?4 + 0`;
   const remove = `DELETE FROM keys WHERE +window = ?1 AND name IN (${expired})`;
   let count = sql.run(
-    "DELETE FROM producers WHERE rowid IN (SELECT rowid FROM producers WHERE minute < ? OR minute > ? LIMIT ? + 0)",
-    ...computeWindowBounds("minutes").map(toMinute),
+    "DELETE FROM producers WHERE rowid IN (SELECT rowid FROM producers WHERE saved < ? OR saved > ? LIMIT ? + 0)",
+    ...computeWindowBounds("minutes"),
     limit,
   );
   for (const window of ["minutes", "days"] as const) {

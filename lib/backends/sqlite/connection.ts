@@ -240,6 +240,19 @@ export class Connection implements GroupDatabase, AsyncDisposable {
     return this.#queue.run(() => change(this.table), { kind: "remove" });
   }
 
+  /** Removes events by their numbers. Returns the bytes of each one that was still stored. */
+  removeEvents(seqs: readonly number[]): Promise<number[]> {
+    return this.remove((table) => {
+      const { seq } = table.head();
+      this.#appender.saveProducers(seq);
+      table.allocateSeqs(() => seq + 1);
+      const ids = "SELECT log.key FROM json_each(?) CROSS JOIN log ON seq = value";
+      const hasKeys = this.sql.get("SELECT 1 FROM keys WHERE window = 'days'") !== undefined;
+      if (hasKeys) this.sql.run(`DELETE FROM keys WHERE id IN (${ids}) AND +window = 'days'`, JSON.stringify(seqs));
+      return table.markRemoved(seqs, seq + 1);
+    });
+  }
+
   /** Commits a transaction. On a full disk, it frees space and tries again. */
   async #commit(changes: readonly Change<ChangeKind>[]): Promise<void> {
     const kinds = Object.groupBy(changes, ({ kind }) => kind);

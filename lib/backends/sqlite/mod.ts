@@ -1,6 +1,6 @@
 /**
  * A SQLite database as a bus: {@linkcode SqliteBus}. {@linkcode prune} removes old events from it once, and
- * {@linkcode startRetention} for as long as a program runs.
+ * {@linkcode SqliteBus.startRetention} for as long as a program runs.
  *
  * ```ts
  * import { SqliteBus } from "@ollie/ollie/sqlite";
@@ -12,7 +12,7 @@
  * @module
  */
 export { SqliteBus, type SqliteBusOptions } from "./sqlite_bus.ts";
-export { prune, startRetention } from "./prune.ts";
+export { prune } from "./prune.ts";
 export type { Pruned, PruneOptions, PruneProgress } from "../store/retention/pruning.ts";
 export type { Retention, RetentionOptions } from "../store/retention/retention.ts";
 export type { PruneLimits, PrunePolicy, PruneRule } from "../store/retention/rules.ts";

@@ -7,43 +7,36 @@ import { sleep } from "../../platform/async/timers.ts";
 import { isOutOfSpaceError } from "../../platform/sqlite/sqlite.ts";
 import type { EventTable, Row } from "../store/event_table.ts";
 import { type Pruned, type PruneOptions, Pruner, type PruneRun, type RunOptions } from "../store/retention/pruning.ts";
-import {
-  type Retention,
-  RetentionLoop,
-  type RetentionOptions,
-  type RetentionTarget,
-} from "../store/retention/retention.ts";
+import type { RetentionTarget } from "../store/retention/retention.ts";
 import { listRules, PRUNE_BATCH_SIZE, type Rule } from "../store/retention/rules.ts";
 import { compileUnfinished } from "../store/work/unfinished_events.ts";
 import { removeExpiredKeys } from "./appender.ts";
 import { Connection } from "./connection.ts";
-import { describeError, lstatIfExists, toBusError } from "./files.ts";
+import { describeError, toBusError } from "./files.ts";
 import { DatabaseTable } from "./schema.ts";
 
 /** Maximum bytes that one transaction removes. SQLite reads each page that it frees. */
 const MAX_REMOVED_BYTES = 8 * 1024 * 1024;
 
-/** Bounds of the events that one transaction removes. The publishers of a server wait for it. */
-const MIN_BATCH_ROWS = 512;
+/** Maximum number of events that one transaction removes. */
 const MAX_BATCH_ROWS = 4096;
 
-/** Prune alternates with the publishers. Its transactions grow with theirs, so that it keeps up at a low cost. */
-const REMOVALS_PER_NEW_EVENT = 32;
-
 /** Number of pages that one transaction frees, and the number that fits into the reserve of a full disk. */
-const VACUUM_PAGES = 512;
+const VACUUM_PAGES = 256;
 const FULL_DISK_VACUUM_PAGES = 32;
 
 /** The free pages that a server keeps for new events: a share of all pages, and a minimum. */
 const FREE_PAGE_RATIO = 0.25;
-const MIN_FREE_PAGES = 256;
+const MIN_FREE_PAGES = 2048;
 
 /**
- * A run works three times as long as it has waited for publishers, so that it removes events faster than they come. It
- * blocks the event loop meanwhile, so a time slice has a maximum, in milliseconds.
+ * A server removes events in short steps between its commits. Under load, the steps grow with the work of the
+ * publishers between them, by this factor, so that it removes events faster than they come.
  */
-const WORK_TO_WAIT_RATIO = 3;
-const MAX_SLICE_MS = 50;
+const CATCH_UP_FACTOR = 3;
+
+/** Bounds of the time for which a run searches without a pause, in milliseconds. */
+const TIME_SLICE_MS = { min: 1, max: 50 } as const;
 
 /** Number of the newest epochs that stay, also without events. Each `ollie pub` begins one, of about 40 bytes. */
 const MIN_RETAINED_EPOCHS = 100_000;
@@ -68,70 +61,43 @@ const MIN_RETAINED_EPOCHS = 100_000;
  * ```
  */
 export async function prune(path: string, options: PruneOptions): Promise<Pruned> {
-  const target = new DatabaseTarget(path);
-  try {
-    return (await target.prune(listRules(options), options)).removed;
-  } finally {
-    await target.close();
-  }
+  const [name, rules] = [`sqlite:${path}`, listRules(options)];
+  await using connection = await Connection.open(path, "maintenance").catch((error) => {
+    throw toBusError(`prune ${name}`, error);
+  });
+  return (await pruneOnce(name, connection, rules, options)).removed;
 }
 
 /**
- * Keeps a database within limits until it is closed, as `--retention` of `ollie hub` does.
+ * Returns a database as the target of a retention loop.
  *
- * @param path the file, which may be missing at first
- * @param options the limits, or rules with limits; without any, only expired events are removed
- * @throws {RangeError} If earlier rules match all events of a rule, or it mixes shared limits and limits per topic.
- *
- * @example
- * ```ts
- * import { startRetention, SqliteBus } from "@ollie/ollie/sqlite";
- *
- * const path = `${Deno.makeTempDirSync()}/bus.db`;
- * await using bus = new SqliteBus(path);
- * await using _retention = startRetention(path, { keep: 1_000_000 });
- * await bus.publish("color", "red");
- * ```
+ * @param connect returns the connection of its bus, whose commits the removals share
  */
-export function startRetention(path: string, options: RetentionOptions): Retention {
-  return new RetentionLoop(new DatabaseTarget(path), options);
+export function createRetentionTarget(name: string, connect: () => Promise<Connection>): RetentionTarget {
+  let connection: Connection | undefined;
+  return {
+    name,
+    exists: () => true,
+    readVersion: () => connection?.readOnlySql.readVersion(),
+    prune: async (rules, options) => pruneOnce(name, connection = await connect(), rules, options),
+    close() {},
+  };
 }
 
-class DatabaseTarget implements RetentionTarget {
-  readonly name: string;
-  readonly #path: string;
-  #connection: Connection | undefined;
-
-  constructor(path: string) {
-    this.name = `sqlite:${path}`;
-    this.#path = path;
-  }
-
-  exists(): boolean {
-    return lstatIfExists(this.#path) !== undefined;
-  }
-
-  readVersion(): number | undefined {
-    return this.#connection?.readOnlySql.readPragma("data_version");
-  }
-
-  async prune(rules: readonly Rule[], options: RunOptions): Promise<PruneRun> {
-    this.#connection ??= await Connection.open(this.#path, "maintenance").catch((error) => {
-      throw toBusError(`prune ${this.name}`, error);
-    });
-    const pruning = new DatabasePruning(this.#connection, options);
-    await pruning.run(rules).catch((error) => pruning.fail(this.name, describeError(error), error));
-    return pruning;
-  }
-
-  async close(): Promise<void> {
-    await this.#connection?.[Symbol.asyncDispose]();
-  }
+async function pruneOnce(
+  name: string,
+  connection: Connection,
+  rules: readonly Rule[],
+  options: RunOptions,
+): Promise<PruneRun> {
+  const pruning = new DatabasePruning(connection, options);
+  await pruning.run(rules).catch((error) => pruning.fail(name, describeError(error), error));
+  return pruning;
 }
 
 /** One run over one database. */
 class DatabasePruning extends Pruner {
-  protected override maxBatchRows = this.options.isQuick ? MIN_BATCH_ROWS : MAX_BATCH_ROWS;
+  protected override maxBatchRows = this.options.isQuick ? PRUNE_BATCH_SIZE : MAX_BATCH_ROWS;
   readonly #connection: Connection;
   /** When the time slice ends, on the clock of `performance.now()`. */
   #timeSliceEnd = 0;
@@ -148,12 +114,15 @@ class DatabasePruning extends Pruner {
     const table = new DatabaseTable(this.#connection.readOnlySql);
     await this.applyRules(table, rules);
     if (this.options.dryRun) return;
-    while (table.hasTooManyEmptyTopics) await this.#write((table) => table.mergeEmptyTopics());
     if (!this.options.isQuick) {
       while (await this.#write(({ database }) => removeExpiredKeys(database, PRUNE_BATCH_SIZE)));
       await this.#removeEmptyEpochs();
     }
     await this.#vacuum();
+  }
+
+  protected deleteTopics(ids: readonly number[], upTo: number): Promise<void> {
+    return this.#write((table) => table.deleteTopics(ids, upTo));
   }
 
   protected findUnfinished(table: EventTable): Promise<(row: Row) => boolean> {
@@ -167,7 +136,7 @@ class DatabasePruning extends Pruner {
     };
     const isLarge = slice.reduce((sum, { bytes }) => sum + bytes, 0) > MAX_REMOVED_BYTES;
     if (isLarge && slice.length > 1) return await removeHalves();
-    const remove = () => this.#write((table) => removeEvents(table, slice.map(({ id }) => id)));
+    const remove = () => this.#commit(() => this.#connection.removeEvents(slice.map(({ seq }) => seq)));
     try {
       for (const bytes of this.options.dryRun ? slice.map(({ bytes }) => bytes) : await remove()) {
         this.removed.events++;
@@ -176,7 +145,9 @@ class DatabasePruning extends Pruner {
       const { seq } = table.head();
       const added = seq - this.#lastSeq;
       this.#lastSeq = seq;
-      this.maxBatchRows = Math.min(MAX_BATCH_ROWS, Math.max(this.maxBatchRows, REMOVALS_PER_NEW_EVENT * added));
+      if (this.options.isQuick) {
+        this.maxBatchRows = Math.min(MAX_BATCH_ROWS, Math.max(PRUNE_BATCH_SIZE, CATCH_UP_FACTOR * added));
+      }
       this.options.onProgress?.({ phase: "removing", done: this.removed.events, total });
     } catch (error) {
       if (!isOutOfSpaceError(error) || slice.length === 1) throw error;
@@ -225,26 +196,22 @@ class DatabasePruning extends Pruner {
   }
 
   /** Sleeps, so that the publishers of other processes can take the lock, too. */
-  protected override async yieldIfExpired(): Promise<void> {
+  protected override yieldIfExpired(): Promise<void> | undefined {
     const startedAt = performance.now();
-    if (startedAt < this.#timeSliceEnd) return;
-    await this.timeSlice.awaitUntimed(sleep(1));
-    const now = performance.now();
-    this.#timeSliceEnd = now + Math.min(MAX_SLICE_MS, WORK_TO_WAIT_RATIO * (now - startedAt));
+    if (startedAt < this.#timeSliceEnd) return undefined;
+    return this.timeSlice.awaitUntimed(sleep(1)).then(() => {
+      const [now, { min, max }] = [performance.now(), TIME_SLICE_MS];
+      this.#timeSliceEnd = now + Math.max(min, Math.min(max, CATCH_UP_FACTOR * (now - startedAt - 2 * min)));
+    });
   }
 
-  async #write<Result>(change: (table: DatabaseTable) => Result): Promise<Result> {
+  #write<Result>(change: (table: DatabaseTable) => Result): Promise<Result> {
+    return this.#commit(() => this.#connection.remove(change));
+  }
+
+  async #commit<Result>(commit: () => Promise<Result>): Promise<Result> {
     this.options.signal?.throwIfAborted();
     await this.yieldIfExpired();
-    return await this.timeSlice.awaitUntimed(this.#connection.remove(change));
+    return await this.timeSlice.awaitUntimed(commit());
   }
-}
-
-/** Returns the bytes of each event that was still stored. */
-function removeEvents(table: DatabaseTable, ids: readonly string[]): number[] {
-  const removalSeq = table.head().seq + 1;
-  table.allocateSeqs(() => removalSeq);
-  const sql = "DELETE FROM keys WHERE id IN (SELECT value FROM json_each(?)) AND +window = 'days'";
-  table.database.run(sql, JSON.stringify(ids));
-  return table.markRemoved(ids, removalSeq);
 }

@@ -14,6 +14,7 @@ import {
   type Row,
   type RowContent,
 } from "../store/event_table.ts";
+import { PRODUCER_SCHEMA } from "../store/producer_progress.ts";
 import { JOB_SCHEMA } from "../store/work/job_store.ts";
 
 /** `Olli` in ASCII, in the header of the file. See https://sqlite.org/pragma.html#pragma_application_id. */
@@ -22,7 +23,7 @@ export const APPLICATION_ID = 0x4f6c6c69;
 /**
  * The `user_version` of the file. Raise it with each change of {@linkcode DATABASE_SCHEMA}, also of the shared tables.
  */
-export const SCHEMA_VERSION = 4;
+export const SCHEMA_VERSION = 5;
 
 export const PAGE_BYTES = 4096;
 
@@ -38,9 +39,7 @@ export const DATABASE_SCHEMA: readonly string[] = [
     PRIMARY KEY (name, window)) STRICT, WITHOUT ROWID`,
   "CREATE INDEX keys_by_age ON keys (window, added)",
   "CREATE INDEX keys_by_event ON keys (id)",
-  // `minute` is when the producer last published, in minutes since 1970. So most commits leave the index alone.
-  "CREATE TABLE producers (id TEXT NOT NULL UNIQUE, minute INTEGER NOT NULL, progress TEXT NOT NULL) STRICT",
-  "CREATE INDEX producers_by_age ON producers (minute)",
+  ...PRODUCER_SCHEMA,
   // A recurring event has last occurred or was added at `last`. It is `due` at its first time after `since`.
   `CREATE TABLE delayed (id TEXT NOT NULL UNIQUE, due TEXT NOT NULL, topic TEXT NOT NULL, cron TEXT, zone TEXT,
     last INTEGER, since INTEGER, key TEXT, metadata TEXT, payload BLOB NOT NULL) STRICT`,
@@ -69,7 +68,10 @@ export const DATABASE_ID_FORMAT: IdFormat = {
     const day = `${id.slice(0, 4)}-${id.slice(4, 6)}-${id.slice(6, 8)}`;
     return `${day}T${id.slice(8, 10)}:${id.slice(10, 12)}:${id.slice(12, 14)}.${id.slice(14, 23)}Z`;
   },
-  toKeyPrefix: (time) => time.replace(/\D/g, ""),
+  toKeyPrefix(time) {
+    const day = time.slice(0, 4) + time.slice(5, 7) + time.slice(8, 10);
+    return day + time.slice(11, 13) + time.slice(14, 16) + time.slice(17, 19) + time.slice(20, 29);
+  },
 };
 
 /** Returns the id of an event that this bus has dated. */

@@ -24,6 +24,7 @@ import { CorruptDatabaseError, isCorrupt } from "../../platform/sqlite/sqlite.ts
 import type { Timer } from "../../platform/time/clock.ts";
 import { TableLog } from "../store/log.ts";
 import { type Offset, parsePosition } from "../store/position.ts";
+import { type Retention, RetentionLoop, type RetentionOptions } from "../store/retention/retention.ts";
 import type { GroupHost } from "../store/work/group_host.ts";
 import { StoredGroups } from "../store/work/groups.ts";
 import { TableHost } from "../store/work/table_host.ts";
@@ -32,6 +33,7 @@ import type { NewEvent } from "./appender.ts";
 import { Connection, ReplacedFilesError } from "./connection.ts";
 import { DatabaseDelayedEvents } from "./delayed_events.ts";
 import { describeError, toBusError } from "./files.ts";
+import { createRetentionTarget } from "./prune.ts";
 import { DatabaseCatalog, DatabaseReader } from "./reader.ts";
 import { DATABASE_ID_FORMAT, type DatabaseTable } from "./schema.ts";
 
@@ -75,6 +77,7 @@ export class SqliteBus extends AbstractBus {
   readonly #delayed: DatabaseDelayedEvents;
   readonly #workers: Workers;
   readonly #subscriptions = new Set<LogSubscription<Offset>>();
+  readonly #retentions: Retention[] = [];
   /** The tasks that closing waits for. */
   readonly #tasks = new Set<Promise<unknown>>();
   #connection: Promise<Connection> | undefined;
@@ -218,6 +221,28 @@ export class SqliteBus extends AbstractBus {
     this.#updateScheduler();
   }
 
+  /**
+   * Keeps the bus within limits until the result or the bus is closed, as `--retention` of `ollie hub` does. It removes
+   * events in short steps, which share the commits of new events.
+   *
+   * @param options the limits, or rules with limits; without any, only expired events are removed
+   * @throws {RangeError} If earlier rules match all events of a rule, or it mixes shared limits and limits per topic.
+   *
+   * @example
+   * ```ts
+   * import { SqliteBus } from "@ollie/ollie/sqlite";
+   *
+   * await using bus = new SqliteBus(`${Deno.makeTempDirSync()}/bus.db`);
+   * await using _retention = bus.startRetention({ keep: 1_000_000 });
+   * await bus.publish("color", "red");
+   * ```
+   */
+  startRetention(options: RetentionOptions): Retention {
+    const retention = new RetentionLoop(createRetentionTarget(this.#name, () => this.#connect()), options);
+    this.#retentions.push(retention);
+    return retention;
+  }
+
   #updateScheduler(): void {
     if (this.#checkTimer === undefined && this.#subscriptions.size === 0) {
       this.#schedulerController?.abort();
@@ -266,6 +291,7 @@ export class SqliteBus extends AbstractBus {
 
   /** Cancels all subscriptions and workers, waits for the events that are being written, and closes the file. */
   protected override async closeBackend(): Promise<void> {
+    await Promise.all(this.#retentions.splice(0).map((retention) => retention.close()));
     await this.#workers.close();
     clearInterval(this.#checkTimer);
     this.#checkTimer = undefined;

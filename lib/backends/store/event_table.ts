@@ -23,48 +23,46 @@ import { readPriority } from "../../core/event/priority.ts";
 import { isRetained } from "../../core/event/retained.ts";
 import { decodeTopic, encodeTopic } from "../../core/event/topic.ts";
 import { isLiteral } from "../../core/filter/filter.ts";
+import { copyString } from "../../platform/encoding/copy_string.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import { CorruptDatabaseError, type Sqlite } from "../../platform/sqlite/sqlite.ts";
-import {
-  boundSeqByKey,
-  type Direction,
-  FOLLOWS,
-  HAS_ROWS,
-  HAS_UNMERGED_ROWS,
-  IS_INDEX_COMPLETE,
-  LAST_MERGED_SEQ,
-  MAX_RECENT_ROWS,
-  MERGE_TIERS,
-  RECENT_COUNTS,
-  selectByArrival,
-  selectByDate,
-  selectFirstKey,
-  selectFirstOfTiers,
-  TOPIC_INDEX_SCHEMA,
-  UNCOUNTED_ROWS,
-} from "./topic_index.ts";
+import { type Counts, type Direction, Summaries, SUMMARY_SCHEMA } from "./summaries.ts";
+
+/** The rows of the sparse index that maps a date to a number. With a prime, topics that alternate all have some. */
+const IS_SAMPLE = "NOT late AND seq % 31 = 0";
 
 /**
- * The tables. `removed` is 0 for a stored event. The topic 0 stands for all topics. `skewed` is the last sequence
- * number that was assigned while the topic had an event dated in the future, which then began after the key `future`.
- * `topic_index.ts` explains `merged` and `late`.
+ * The tables. An ordinary event writes only `log` and `by_key`, at their ends.
+ *
+ * - `state.last` is the last number that was assigned without a row. `summaries.ts` explains `summarized` and `late`.
+ * - `log.removed` is 0 for a stored event. The topic 0 stands for all topics.
+ * - `topics.skewed` is the last number that was assigned while the topic had an event dated in the future, which then
+ *   began after the key `future`.
  */
 export const LOG_SCHEMA: readonly string[] = [
-  "CREATE TABLE state (id INTEGER PRIMARY KEY, last INTEGER NOT NULL, merged INTEGER NOT NULL) STRICT",
+  "CREATE TABLE state (id INTEGER PRIMARY KEY, last INTEGER NOT NULL, summarized INTEGER NOT NULL) STRICT",
   "CREATE TABLE epochs (first INTEGER PRIMARY KEY, id TEXT NOT NULL UNIQUE) STRICT",
-  "CREATE TABLE topics (id INTEGER PRIMARY KEY, name TEXT NOT NULL UNIQUE, events INTEGER NOT NULL, " +
-  "bytes INTEGER NOT NULL, skewed INTEGER NOT NULL, future TEXT NOT NULL) STRICT",
+  "CREATE TABLE topics (id INTEGER PRIMARY KEY, name TEXT NOT NULL UNIQUE, skewed INTEGER, future TEXT) STRICT",
   "CREATE TABLE log (seq INTEGER PRIMARY KEY, key TEXT NOT NULL, topic INTEGER NOT NULL, bytes INTEGER NOT NULL, " +
-  "retained INTEGER NOT NULL, removed INTEGER NOT NULL, late INTEGER NOT NULL, priority INTEGER, expires INTEGER, " +
-  "stamp INTEGER, metadata TEXT, payload BLOB) STRICT",
+  "retained INTEGER NOT NULL DEFAULT 0, removed INTEGER NOT NULL DEFAULT 0, late INTEGER NOT NULL DEFAULT 0, " +
+  "priority INTEGER DEFAULT 0, expires INTEGER, stamp INTEGER, producer TEXT, metadata TEXT, payload BLOB) STRICT",
   "CREATE UNIQUE INDEX by_key ON log (key, removed)",
+  `CREATE INDEX samples ON log (key) WHERE ${IS_SAMPLE}`,
+  "CREATE INDEX late ON log (topic, key) WHERE late AND removed = 0",
   "CREATE INDEX retained ON log (topic, key) WHERE retained AND removed = 0",
   "CREATE INDEX tombstones ON log (topic) WHERE removed > 0",
   "CREATE INDEX expiring ON log (expires) WHERE expires NOT NULL",
   "CREATE INDEX urgent ON log (seq) WHERE priority > 0",
   "CREATE INDEX urgent_by_topic ON log (topic) WHERE priority > 0",
-  ...TOPIC_INDEX_SCHEMA,
+  SUMMARY_SCHEMA,
 ];
+
+/** The last sequence number that was assigned. */
+const LAST_SEQ = "max(ifnull((SELECT max(seq) FROM log), 0), ifnull((SELECT last FROM state), 0))";
+
+/** A number and a key after all others. */
+const MAX_SEQ = Number.MAX_SAFE_INTEGER;
+export const MAX_KEY = "~";
 
 /** With more filters or topics than this, it is faster to read all rows than to look each topic up. */
 const MAX_LOOKUP_FILTERS = 100;
@@ -72,7 +70,9 @@ const MAX_LOOKUP_TOPICS = 1000;
 
 /** Maximum number of topics that have only a tombstone. Older ones are merged into one tombstone for all topics. */
 const MAX_EMPTY_TOPICS = 100_000;
-const TOPIC_MERGE_BATCH_SIZE = 10_000;
+
+/** Maximum number of topics whose ids a writer keeps in memory. */
+const MAX_CACHED_TOPICS = 10_000;
 
 /** Number of rows that are read at once. */
 export const ROWS_PER_PAGE = 256;
@@ -82,28 +82,17 @@ export const MAX_INLINE_BYTES = 512;
 
 /** Rows in one INSERT statement. Batching halves the time per row. */
 const ROWS_PER_INSERT = 10;
-const VALUES_PER_ROW = 11;
-const INSERT_ONE = "INSERT OR FAIL INTO log VALUES (?, ?, ?, ?, ?, 0, ?, ?, ?, ?, ?, ?)";
-const INSERT_MANY = INSERT_ONE + ", (?, ?, ?, ?, ?, 0, ?, ?, ?, ?, ?, ?)".repeat(ROWS_PER_INSERT - 1);
+const VALUES_PER_ROW = 12;
+const ROW_VALUES = "(?, ?, ?, ?, ?, 0, ?, ?, ?, ?, ?, ?, ?)";
+const INSERT_ONE = `INSERT OR FAIL INTO log VALUES ${ROW_VALUES}`;
+const INSERT_MANY = INSERT_ONE + `, ${ROW_VALUES}`.repeat(ROWS_PER_INSERT - 1);
 
 const COLUMNS =
-  "seq, key, (SELECT name FROM topics WHERE topics.id = topic) AS name, bytes, retained, removed, priority, expires";
+  "seq, key, topic, (SELECT name FROM topics WHERE topics.id = topic), bytes, retained, removed, priority, expires";
 const IS_INLINE = `max(bytes, ifnull(octet_length(metadata), 0)) <= ${MAX_INLINE_BYTES}`;
 const COLUMNS_WITH_CONTENT = `${COLUMNS}, stamp, iif(${IS_INLINE}, metadata, NULL) AS metadata,
   iif(${IS_INLINE}, payload, NULL) AS payload`;
 const FIND_BY_KEY = `SELECT ${COLUMNS_WITH_CONTENT} FROM log WHERE key = ? AND removed = 0`;
-const FIND_OLDEST = selectFirstOfTiers(COLUMNS, {
-  topics: "topic = ?1",
-  condition: "removed = 0 AND +seq <= ?2",
-  direction: "ASC",
-}, "?3 + 0");
-
-const IS_EMPTY_TOPIC = `events = 0 AND id NOT IN (SELECT topic FROM ${UNCOUNTED_ROWS})`;
-
-/** The keys of the first and the last stored event of a row of `topics`. */
-const [FIRST_KEY, LAST_KEY] = (["ASC", "DESC"] as const).map((direction) =>
-  selectFirstKey({ topics: "topic = topics.id", condition: "removed = 0", direction })
-);
 
 /** The statements that read a page, by order. */
 const PAGE_QUERIES = {
@@ -113,10 +102,10 @@ const PAGE_QUERIES = {
   beforeKey: buildPageQueries("key", "DESC"),
 };
 
+type Order = keyof typeof PAGE_QUERIES;
+
 /** Whether all events of a topic count, or only the retained ones. */
 type Scope = "all" | "retained";
-
-const NEWEST_QUERIES = { all: buildNewestQueries("all"), retained: buildNewestQueries("retained") };
 
 /** The ids of a store's events, and their keys. A key is a text that orders events by date. */
 export interface IdFormat {
@@ -156,14 +145,17 @@ export interface NewRow extends RowContent {
   readonly expires?: number | null;
   /** The priority of its jobs. */
   readonly priority: number;
+  /** The progress of its producer: `producer_progress.ts`. */
+  producer?: string;
 }
 
 /** An event in the table, or its tombstone. */
-export interface Row extends Omit<NewRow, "topic"> {
+export interface Row extends Omit<NewRow, "topic" | "producer"> {
   /** Its id, which has been checked. */
   readonly id: string;
   /** `undefined` for the tombstone that stands for all topics. */
   readonly topic: string | undefined;
+  readonly topicId: number;
   /** The sequence number of its removal; 0 if it is stored. */
   readonly removed: number;
 }
@@ -172,6 +164,7 @@ export interface Row extends Omit<NewRow, "topic"> {
 type StoredRow = readonly [
   seq: number,
   key: string,
+  topicId: number,
   encodedTopic: string | null,
   bytes: number,
   retained: number,
@@ -182,18 +175,6 @@ type StoredRow = readonly [
   metadata?: RowContent["metadata"],
   payload?: RowContent["payload"],
 ];
-
-/** A number of events, and the bytes of their payloads. */
-export interface Counts {
-  readonly events: number;
-  readonly bytes: number;
-}
-
-/** The stored events of one topic. */
-interface TopicCounts extends Counts {
-  readonly id: number;
-  readonly topic: string;
-}
 
 /** The end of a table. */
 export interface TableHead {
@@ -206,15 +187,19 @@ export interface TableHead {
 export interface RowQuery {
   readonly filters: readonly string[];
   /** The ids of the topics to search, in place of those that the filters select. */
-  readonly topics?: readonly number[];
+  readonly topics?: ReadonlySet<number>;
   /** The last number to return. */
   readonly upTo: number;
   /** Tombstones up to this number are left out. */
   readonly removedAfter: number;
+  /** Events that have expired by this time are left out, in milliseconds since 1970. */
+  readonly expiredBy?: number;
   readonly limit: number;
   /** Whether the rows of small events have their {@linkcode RowContent}. `@default {false}` */
   readonly withContent?: boolean;
 }
+
+type EndQuery = Pick<RowQuery, "upTo" | "expiredBy">;
 
 /** The events of one bus. Its methods throw the errors of SQLite, and never wait for a lock. */
 export abstract class EventTable<Database extends Sqlite = Sqlite> {
@@ -222,11 +207,16 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
   readonly ids: IdFormat;
   /** The epoch that the first change through this object begins. */
   readonly #epoch = (crypto.getRandomValues(new BigUint64Array(1))[0] >> 16n).toString(36);
+  readonly #summaries: Summaries;
+  /** The ids of the topics that were written lately. They hold for one result of `readVersion`. */
+  #topicIds = { version: -1, byName: new Map<string, number>() };
+  #hasEpoch = false;
   #lastSeq = 0;
 
   constructor(database: Database, ids: IdFormat) {
     this.database = database;
     this.ids = ids;
+    this.#summaries = new Summaries(database);
   }
 
   /** Returns the key after which events are dated in the future. */
@@ -242,7 +232,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
   head(): TableHead {
     this.verify();
     const head = this.database.get<TableHead>(
-      "SELECT (SELECT id FROM epochs ORDER BY first DESC LIMIT 1) AS epoch, last AS seq FROM state WHERE last > 0",
+      `SELECT id AS epoch, ${LAST_SEQ} AS seq FROM epochs ORDER BY first DESC LIMIT 1`,
     ) ?? { epoch: "0", seq: 0 };
     if (head.seq < this.#lastSeq || !/^\w+$/.test(head.epoch)) throw new CorruptDatabaseError("it has lost events");
     if (!this.database.isWriting) this.#lastSeq = head.seq;
@@ -254,7 +244,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     if (epoch === "0") return 0;
     this.verify();
     return this.database.get<{ last: number }>(
-      `SELECT coalesce((SELECT min(first) - 1 FROM epochs WHERE first > own.first), (SELECT last FROM state)) AS last
+      `SELECT coalesce((SELECT min(first) - 1 FROM epochs WHERE first > own.first), ${LAST_SEQ}) AS last
        FROM epochs AS own WHERE id = ?`,
       epoch,
     )?.last;
@@ -263,56 +253,52 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
   /** Whether the tables are intact and agree with each other. It takes seconds for a million events. */
   isConsistent(): boolean {
     const [check] = this.database.all<{ integrity_check: string }>("PRAGMA integrity_check(1)");
-    return check.integrity_check === "ok" && this.database.get(
-          `SELECT 1 WHERE (SELECT max(seq) FROM log) > (SELECT total(last) FROM state)
-       OR (SELECT count(*) FROM log WHERE removed = 0 AND seq <= ${LAST_MERGED_SEQ})
-         != (SELECT total(events) FROM topics)
-       OR NOT (${IS_INDEX_COMPLETE})`,
-        ) === undefined;
+    return check.integrity_check === "ok" && this.database.withSnapshot(() => this.#summaries.isConsistent());
   }
 
   // Changes. Call them in a transaction.
 
   /** Whether its epoch has begun. Until then, a transaction that takes numbers must be synced before it is visible. */
   get hasEpoch(): boolean {
-    return this.findEpochEnd(this.#epoch) !== undefined;
+    const hasEpoch = this.#hasEpoch || this.findEpochEnd(this.#epoch) !== undefined;
+    if (!this.database.isWriting) this.#hasEpoch = hasEpoch;
+    return hasEpoch;
   }
 
   /** Allocates sequence numbers. `change` receives the last number, and returns the new last one. */
   allocateSeqs(change: (last: number) => number): void {
-    const before = this.database.get<{ last: number }>("SELECT last FROM state")?.last ?? 0;
+    const before = this.#queryNumber(`SELECT ${LAST_SEQ} AS number`) ?? 0;
     const last = change(before);
     if (last === before) return;
-    this.database.run("INSERT OR IGNORE INTO epochs VALUES (?, ?)", before + 1, this.#epoch);
-    this.database.run("INSERT INTO state VALUES (1, ?, 0) ON CONFLICT DO UPDATE SET last = excluded.last", last);
+    if (!this.#hasEpoch) this.database.run("INSERT OR IGNORE INTO epochs VALUES (?, ?)", before + 1, this.#epoch);
+    this.database.run(
+      `INSERT INTO state SELECT 1, ?1, 0 WHERE ?1 > ifnull((SELECT max(seq) FROM log), 0)
+       ON CONFLICT DO UPDATE SET last = ?1`,
+      last,
+    );
+    this.#summaries.extend(last);
   }
 
   /** Adds events with new numbers, in their order. */
   insert(rows: readonly NewRow[]): void {
     if (rows.length === 0) return;
-    let { maxKey = "", recentRows = 0 } = this.database.get<{ maxKey: string; recentRows: number }>(
-      "SELECT (SELECT ifnull(max(key), '') FROM log) AS maxKey, (SELECT total(last - merged) FROM state) AS recentRows",
-    ) ?? {};
-    if (recentRows >= MAX_RECENT_ROWS) this.database.exec(MERGE_TIERS);
-    const topics = this.#internTopics(rows.map(({ topic }) => topic));
+    let { maxKey } = this.readEnd();
+    const topics = this.#internTopics(rows);
     const values: SQLInputValue[] = [];
     for (const [at, row] of rows.entries()) {
-      const { seq, key, bytes, isRetained, expires = null, stamp = null, metadata = null, payload = null } = row;
+      const { seq, key, bytes, isRetained, priority, expires = null, stamp = null, producer = null } = row;
       const isLate = !isKeyAfter(key, maxKey);
       if (!isLate) maxKey = key;
-      values.push(seq, key, topics[at], bytes, Number(isRetained), Number(isLate));
-      values.push(row.priority, expires, stamp, metadata, payload);
+      values.push(seq, key, topics[at], bytes, Number(isRetained), Number(isLate), priority, expires, stamp, producer);
+      values.push(row.metadata ?? null, row.payload ?? null);
       if (values.length === VALUES_PER_ROW * ROWS_PER_INSERT) this.database.run(INSERT_MANY, ...values.splice(0));
     }
     while (values.length > 0) this.database.run(INSERT_ONE, ...values.splice(0, VALUES_PER_ROW));
     const future = this.findFutureKey();
     if (maxKey <= future) return;
-    this.database.run(
-      `UPDATE topics SET skewed = ?1, future = ?2 WHERE id IN (SELECT value FROM json_each(?3)) AND ${LAST_KEY} > ?2`,
-      rows[rows.length - 1].seq,
-      future,
-      JSON.stringify(topics),
-    );
+    const newest = runToEnd(this.#findEnds(new Set(topics), "afterKey", future, { upTo: MAX_SEQ }));
+    const sql = "UPDATE topics SET skewed = ?, future = ? WHERE id IN (SELECT value FROM json_each(?))";
+    this.database.run(sql, rows[rows.length - 1].seq, future, formatList(newest.keys()));
   }
 
   /**
@@ -320,43 +306,27 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
    *
    * @param removalSeq a new number
    */
-  markRemoved(ids: readonly string[], removalSeq: number): number[] {
-    type RemovedRow = [seq: number, topic: number, bytes: number, isCounted: number, expires: number | null];
-    const rows = this.database.allArrays<RemovedRow>(
-      `SELECT seq, topic, bytes, seq <= ${LAST_MERGED_SEQ}, expires FROM log
-       WHERE key IN (SELECT value FROM json_each(?)) AND removed = 0 ORDER BY +seq`,
-      JSON.stringify(ids.map(this.ids.toKey)),
+  markRemoved(seqs: readonly number[], removalSeq: number): number[] {
+    const rows = this.database.allArrays<[seq: number, topic: number, bytes: number, expires: number | null]>(
+      `SELECT seq, topic, bytes, expires FROM ${selectListedRows("?")} WHERE removed = 0`,
+      formatList(new Float64Array(new Set(seqs)).sort()),
     );
-    const lastSeqs = new Map(
-      rows.filter(([, , , , expires]) => !hasPassed(expires)).map(([seq, topic]) => [topic, seq]),
-    );
-    const select = (isSelected: (row: RemovedRow) => unknown) =>
-      JSON.stringify(rows.filter(isSelected).map(([seq]) => seq));
-    const last = JSON.stringify([...lastSeqs.values()]);
-    this.database.run(
-      `UPDATE topics SET events = events - gone.count, bytes = bytes - gone.size
-       FROM (SELECT topic, count(*) AS count, sum(bytes) AS size FROM json_each(?) CROSS JOIN log ON seq = value
-         GROUP BY topic) AS gone
-       WHERE id = gone.topic`,
-      select(([, , , isCounted]) => isCounted),
-    );
+    this.#summaries.remove(new Map(rows.map(([seq, , bytes]) => [seq, bytes])));
+    const lastSeqs = new Map(rows.filter(([, , , expires]) => !hasPassed(expires)).map(([seq, topic]) => [topic, seq]));
+    const last = formatList(lastSeqs.values());
     this.database.run(
       `DELETE FROM log WHERE seq IN (SELECT value FROM json_each(?) UNION ALL
          SELECT older.seq FROM json_each(?) CROSS JOIN log AS own ON own.seq = value
          CROSS JOIN log AS older INDEXED BY tombstones ON older.topic = own.topic AND older.seq < own.seq
          WHERE older.removed > 0)`,
-      select(([seq, topic]) => seq !== lastSeqs.get(topic)),
+      formatList(rows.filter(([seq, topic]) => seq !== lastSeqs.get(topic)).map(([seq]) => seq)),
       last,
     );
     this.database.run(
-      `UPDATE OR FAIL log SET removed = ?, priority = 0, expires = NULL, metadata = NULL, payload = NULL
+      `UPDATE OR FAIL log SET removed = ?, priority = 0, expires = NULL, producer = NULL, metadata = NULL, payload = NULL
        WHERE seq IN (SELECT value FROM json_each(?))`,
       removalSeq,
       last,
-    );
-    this.database.run(
-      `DELETE FROM topics WHERE id IN (SELECT value FROM json_each(?)) AND NOT ${HAS_ROWS}`,
-      JSON.stringify(rows.map(([, topic]) => topic).filter((topic) => !lastSeqs.has(topic))),
     );
     return rows.map(([, , bytes]) => bytes);
   }
@@ -367,38 +337,44 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
    * @param topic `undefined` stands for all topics
    */
   protected addTombstone(seq: number, key: string, topic: string | undefined): void {
-    const [id] = topic === undefined ? [0] : this.#internTopics([topic]);
+    const [id] = topic === undefined ? [0] : this.#internTopics([{ topic }]);
     this.database.run("DELETE FROM log INDEXED BY tombstones WHERE topic = ? AND removed > 0", id);
     // Any row may count as late.
-    this.database.run("INSERT INTO log VALUES (?1, ?2, ?3, 0, 0, ?1, true, 0, NULL, NULL, NULL, NULL)", seq, key, id);
+    const insert = "INSERT INTO log (seq, key, topic, bytes, removed, late) VALUES (?1, ?2, ?3, 0, ?1, true)";
+    this.database.run(insert, seq, key, id);
   }
 
-  /** Whether too many topics have only a tombstone. It needs no transaction. */
-  get hasTooManyEmptyTopics(): boolean {
-    const offset = MAX_EMPTY_TOPICS + TOPIC_MERGE_BATCH_SIZE - 1;
-    return this.database.get(`SELECT 1 FROM topics WHERE ${IS_EMPTY_TOPIC} LIMIT 1 OFFSET ${offset}`) !== undefined;
+  /**
+   * Deletes topics, and merges their tombstones into the one for all topics.
+   *
+   * @param ids some results of {@linkcode findUnusedTopics}
+   * @param upTo the last number that it has seen. A topic with a later row stays
+   */
+  deleteTopics(ids: readonly number[], upTo: number): void {
+    const unused = "SELECT value FROM json_each(?1) WHERE value NOT IN (SELECT topic FROM log WHERE seq > ?2)";
+    this.database.run(`DELETE FROM topics WHERE id IN (${unused})`, formatList(ids), upTo);
+    this.database.run(`UPDATE log SET topic = 0 WHERE removed > 0 AND topic IN (${unused})`, formatList(ids), upTo);
+    const merged = "FROM log INDEXED BY tombstones WHERE topic = 0 AND removed > 0";
+    this.database.run(`DELETE ${merged} AND seq < (SELECT max(seq) ${merged})`);
+    this.#topicIds.byName.clear();
   }
 
-  /** Merges the tombstones of some of these topics. */
-  mergeEmptyTopics(): void {
-    // The merged tombstone is a gap for all subscribers before it, so it should be as early as possible.
-    const oldestEmptyTopicsSql = `SELECT id FROM topics WHERE ${IS_EMPTY_TOPIC}
-      ORDER BY (SELECT max(seq) FROM log WHERE topic = id AND removed > 0) LIMIT ${TOPIC_MERGE_BATCH_SIZE}`;
-    this.database.exec(`
-      UPDATE log SET topic = 0 WHERE removed > 0 AND topic IN (${oldestEmptyTopicsSql});
-      DELETE FROM topics WHERE id IN (${oldestEmptyTopicsSql});
-      DELETE FROM log WHERE topic = 0 AND removed > 0
-        AND seq < (SELECT max(seq) FROM log WHERE topic = 0 AND removed > 0)`);
-  }
-
-  /** Returns the ids of some topics, and adds the new ones. */
-  #internTopics(topics: readonly string[]): number[] {
-    const names = JSON.stringify(topics.map(encodeTopic));
-    const select = "SELECT topics.id FROM json_each(?) CROSS JOIN topics ON name = value";
-    const ids = this.database.allArrays<[number]>(select, names);
-    if (ids.length === topics.length) return ids.map(([id]) => id);
-    this.database.run("INSERT OR IGNORE INTO topics SELECT NULL, value, 0, 0, 0, '' FROM json_each(?)", names);
-    return this.database.allArrays<[number]>(select, names).map(([id]) => id);
+  /** Returns the ids of the topics of some events, and adds the new ones. */
+  #internTopics(events: readonly { readonly topic: string }[]): number[] {
+    const version = this.database.readVersion();
+    if (version !== this.#topicIds.version || this.#topicIds.byName.size > MAX_CACHED_TOPICS) {
+      this.#topicIds = { version, byName: new Map() };
+    }
+    const { byName } = this.#topicIds;
+    return events.map(({ topic }) => {
+      let id = byName.get(topic);
+      if (id !== undefined) return id;
+      const name = encodeTopic(topic);
+      id = this.#queryNumber("SELECT id AS number FROM topics WHERE name = ?", name) ??
+        this.database.insert("INSERT INTO topics (name) VALUES (?)", name);
+      byName.set(copyString(topic), id);
+      return id;
+    });
   }
 
   // Queries.
@@ -451,7 +427,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     if (topics === undefined) return last;
     const sql = `SELECT max((SELECT max(seq) FROM log INDEXED BY urgent_by_topic WHERE priority > 0 AND topic = value))
       AS number FROM json_each(?)`;
-    return this.#queryNumber(sql, JSON.stringify(topics));
+    return this.#queryNumber(sql, formatList(topics));
   }
 
   /** Returns the rows before a number, the last to arrive first. */
@@ -462,12 +438,6 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
   /** Returns the rows after a key, by date. */
   readAfterKey(key: string, query: RowQuery): Row[] {
     return this.#queryRows(query, "afterKey", key);
-  }
-
-  /** Returns the first stored events of one topic, by date. For a few, it is much faster than `readAfterKey`. */
-  readOldest(topicId: number, { upTo, limit }: Pick<RowQuery, "upTo" | "limit">): Row[] {
-    const rows = this.database.allArrays<StoredRow>(FIND_OLDEST, topicId, upTo, limit);
-    return rows.sort(([, key], [, other]) => isKeyAfter(key, other) ? 1 : -1).slice(0, limit).map(this.#toRow);
   }
 
   /** Returns the events that have expired by a time, in that order, after one of them. */
@@ -484,129 +454,217 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     return this.#queryRows(query, "beforeKey", key);
   }
 
-  #queryRows(query: RowQuery, order: keyof typeof PAGE_QUERIES, start: string | number): Row[] {
+  #queryRows(query: RowQuery, order: Order, start: string | number): Row[] {
     this.verify();
+    const { column, direction, [query.withContent ? "withContent" : "plain"]: statements } = PAGE_QUERIES[order];
+    const { upTo, removedAfter, expiredBy = null, limit } = query;
+    const read = (sql: string, ...values: (string | number)[]) =>
+      this.database.allArrays<StoredRow>(sql, start, upTo, removedAfter, expiredBy, ...values);
     const topics = query.topics ?? this.#findTopics(query.filters);
-    const { allTopics, someTopics } = PAGE_QUERIES[order][query.withContent ? "withContent" : "plain"];
-    const values = [start, query.upTo, query.removedAfter, query.limit];
-    const rows = topics === undefined
-      ? this.database.allArrays<StoredRow>(allTopics, ...values)
-      : this.database.allArrays<StoredRow>(someTopics, ...values, JSON.stringify([0, ...topics]));
-    return rows.map(this.#toRow);
+    if (topics === undefined) return read(statements.all, limit).map(this.#toRow);
+    return this.database.withSnapshot(() => {
+      const rows: StoredRow[] = [];
+      for (const found of this.#search(topics, order, start, upTo)) {
+        if (found.length === 0) continue;
+        const seqs = new Float64Array(found.flatMap(({ seqs }) => seqs)).sort();
+        rows.push(
+          ...read(statements.listed, limit - rows.length, formatList(direction === "ASC" ? seqs : seqs.reverse())),
+        );
+        if (rows.length === limit) break;
+      }
+      const others = [
+        ...column === "key" && this.#hasLateEvents ? read(statements.late, limit, formatList(topics)) : [],
+        ...removedAfter < MAX_SEQ ? read(statements.tombstones, limit, formatList([0, ...topics])) : [],
+      ];
+      if (others.length === 0) return rows;
+      const isAfter = (a: StoredRow, b: StoredRow) => column === "seq" ? a[0] > b[0] : isKeyAfter(a[1], b[1]);
+      return [...rows, ...others].sort((a, b) => isAfter(a, b) === (direction === "ASC") ? 1 : -1).slice(0, limit);
+    }).map(this.#toRow);
   }
 
-  /** Returns the ids of the topics that may match; `undefined` if there are too many. */
-  #findTopics(filters: readonly string[]): number[] | undefined {
+  /** Searches the summaries for the events after a start, and a few before it. By date, it leaves out the late ones. */
+  #search(topics: ReadonlySet<number>, order: Order, start: string | number, upTo: number) {
+    const { column, direction, findSample } = PAGE_QUERIES[order];
+    const bound = typeof start === "number" ? start : this.#queryNumber(findSample, start);
+    const range = direction === "ASC" ? { after: bound ?? 0, upTo } : { after: 0, upTo: Math.min(upTo, bound ?? upTo) };
+    return this.#summaries.find({ topics, withLate: column === "seq", direction, ...range });
+  }
+
+  get #hasLateEvents(): boolean {
+    return this.database.get("SELECT 1 FROM log INDEXED BY late WHERE late AND removed = 0") !== undefined;
+  }
+
+  /** Returns the ids of the topics that may match; `undefined` if there are too many, or all may. */
+  #findTopics(filters: readonly string[], limit = MAX_LOOKUP_TOPICS): Set<number> | undefined {
     if (filters.length > MAX_LOOKUP_FILTERS || filters.includes(">") || filters.includes("*")) return undefined;
-    const ids: number[] = [];
+    const ids = new Set<number>();
     for (const filter of filters) {
       const encoded = encodeTopic(filter);
       // With a bare parameter as the pattern, SQLite would compile the statement for each call.
       const found = isLiteral(filter)
         ? this.database.allArrays<[number]>("SELECT id FROM topics WHERE name = ?", encoded)
         : this.database.allArrays<[number]>(
-          `SELECT id FROM topics WHERE name BETWEEN ?1 AND ?1 || x'ff' AND name GLOB ?2 || ''
-           LIMIT ${MAX_LOOKUP_TOPICS + 1}`,
+          "SELECT id FROM topics WHERE name BETWEEN ?1 AND ?1 || x'ff' AND name GLOB ?2 || '' LIMIT ?3 + 1",
           encoded.split(/[*>]/, 1)[0],
           encoded.replace(/[?[]/g, "[$&]").replace(/>$/, "*"),
+          limit,
         );
-      if (ids.push(...found.map(([id]) => id)) > MAX_LOOKUP_TOPICS) return undefined;
+      for (const [id] of found) ids.add(id);
+      if (ids.size > limit) return undefined;
     }
     return ids;
   }
 
-  /** Returns the newest stored event of each topic that may match, or the newest retained one, in pages. */
-  *readLatest({ filters, upTo, limit }: Omit<RowQuery, "removedAfter">, scope: Scope = "all"): Generator<Row[]> {
+  // The newest events, and counts. A generator yields after each short step, so that its caller can pause.
+
+  /** Returns the newest stored event of each topic that may match, or the newest retained one. */
+  *findLatest(filters: readonly string[], upTo: number, scope: Scope = "all"): Generator<undefined, Row[]> {
     this.verify();
-    const topics = this.#findTopics(filters);
-    const pages = topics === undefined ? this.countTopics(limit).map((page) => page.map(({ id }) => id)) : [topics];
-    for (const ids of pages) {
-      const values = [upTo, JSON.stringify(ids), findExpiryCutoff(scope)];
-      yield this.database.allArrays<StoredRow>(NEWEST_QUERIES[scope].rows, ...values).map(this.#toRow);
+    const listAll = scope === "all"
+      ? "SELECT json_group_array(id) AS ids FROM topics"
+      : "SELECT json_group_array(DISTINCT topic) AS ids FROM log INDEXED BY retained WHERE retained AND removed = 0";
+    const topics = this.#findTopics(filters, scope === "all" ? MAX_SEQ - 1 : undefined) ??
+      new Set<number>(JSON.parse(this.database.get<{ ids: string }>(listAll)?.ids ?? "[]"));
+    if (scope === "all") return yield* this.#findNewest(topics, { upTo, expiredBy: Date.now() });
+    const rows: Row[] = [];
+    for (const topic of topics) {
+      const row = this.#findNewestRetained(topic, upTo);
+      if (row !== undefined) rows.push(row);
+      yield;
     }
+    return rows;
+  }
+
+  *#findNewest(topics: ReadonlySet<number>, query: EndQuery): Generator<undefined, Row[]> {
+    const newest = yield* this.#findEnds(topics, "beforeKey", MAX_KEY, query);
+    if (!this.#hasLateEvents) return [...newest.values()];
+    const rows: Row[] = [];
+    for (const [topic, row] of newest) {
+      const lastQuery = { ...query, filters: [], topics: new Set([topic]), removedAfter: MAX_SEQ, limit: 1 };
+      rows.push(this.#correctSkew(row, (order, start) => this.#queryRows(lastQuery, order, start).at(0)));
+      yield;
+    }
+    return rows;
+  }
+
+  /** Returns the newest retained event of a topic. One that has expired still replaces the earlier ones. */
+  #findNewestRetained(topic: number, upTo: number): Row | undefined {
+    const findLast = (order: Order, start: string | number) => {
+      const { retained } = PAGE_QUERIES[order].plain;
+      return this.database.allArrays<StoredRow>(retained, start, upTo, 0, null, 1, topic).map(this.#toRow).at(0);
+    };
+    const row = findLast("beforeKey", MAX_KEY);
+    return row && this.#correctSkew(row, findLast);
+  }
+
+  /** Returns the newest event of a topic, given its last one by date. That may have been dated in the future. */
+  #correctSkew(row: Row, findLast: (order: Order, start: string | number) => Row | undefined): Row {
+    const sql = "SELECT future FROM topics WHERE id = ? AND skewed >= ?";
+    const { future } = this.database.get<{ future: string }>(sql, row.topicId, row.seq) ?? {};
+    if (future === undefined) return row;
+    const lastArrived = findLast("beforeSeq", MAX_SEQ) ?? row;
+    return lastArrived.key > future ? lastArrived : findLast("beforeKey", future) ?? lastArrived;
+  }
+
+  /** Returns the first stored event of each topic in an order by date, by the id of the topic. */
+  *#findEnds(
+    topics: ReadonlySet<number>,
+    order: "afterKey" | "beforeKey",
+    start: string,
+    { upTo, expiredBy }: EndQuery,
+  ): Generator<undefined, Map<number, Row>> {
+    const { direction, plain: statements } = PAGE_QUERIES[order];
+    const readFirst = (sql: string, list: Iterable<number>) =>
+      this.database.allArrays<StoredRow>(sql, start, upTo, MAX_SEQ, expiredBy ?? null, 1, formatList(list))
+        .map(this.#toRow).at(0);
+    const ends = new Map<number, Row>();
+    const pending = new Set(topics);
+    for (const found of this.#search(pending, order, start, upTo)) {
+      for (const { topic, seqs } of found) {
+        const row = readFirst(statements.listed, direction === "ASC" ? seqs : seqs.reverse());
+        if (row !== undefined && pending.delete(topic)) ends.set(topic, row);
+        yield;
+      }
+      yield;
+    }
+    for (const topic of this.#hasLateEvents ? topics : []) {
+      const [late, other] = [readFirst(statements.late, [topic]), ends.get(topic)];
+      if (late && (!other || isKeyAfter(late.key, other.key) === (direction === "DESC"))) ends.set(topic, late);
+      yield;
+    }
+    return ends;
   }
 
   /** Counts the stored events by topic. */
   summary(): BusSummary {
-    const sql = "SELECT key FROM log INDEXED BY tombstones WHERE removed > 0 ORDER BY seq DESC LIMIT 1";
-    const removed = this.database.get<{ key: string }>(sql);
-    return { topics: this.#listTopics(), pruned: removed && this.#parseKeyTime(removed.key) };
-  }
-
-  #listTopics(): TopicCount[] {
-    return this.database.all<{ name: string; events: number; bytes: number; first: string; last: string }>(
-      `SELECT name, topics.events + ifnull(recent.events, 0) AS events, topics.bytes + ifnull(recent.bytes, 0) AS bytes,
-         ${FIRST_KEY} AS first, ${selectNewestKey("all", "(SELECT last FROM state)")} AS last
-       FROM topics LEFT JOIN ${RECENT_COUNTS} AS recent ON recent.topic = id
-       WHERE (topics.events > 0 OR recent.events > 0) AND first NOT NULL`,
-    ).map(({ name, events, bytes, first, last }) => {
-      return {
-        topic: decodeTopic(name),
-        events,
-        bytes,
-        first: this.#parseKeyTime(first),
-        last: this.#parseKeyTime(last),
-      };
+    return this.database.withSnapshot(() => {
+      const counts = runToEnd(this.countByTopic());
+      const [ids, query] = [new Set(counts.keys()), { upTo: MAX_SEQ }];
+      const firstRows = runToEnd(this.#findEnds(ids, "afterKey", "", query));
+      const topics = runToEnd(this.#findNewest(ids, query)).map(({ topicId, topic = "", id }): TopicCount => {
+        const { events = 0, bytes = 0 } = counts.get(topicId) ?? {};
+        const first = this.ids.parseTime(firstRows.get(topicId)?.id ?? id);
+        return { topic, events, bytes, first, last: this.ids.parseTime(id) };
+      });
+      const sql = "SELECT key FROM log INDEXED BY tombstones WHERE removed > 0 ORDER BY seq DESC LIMIT 1";
+      const removed = this.database.get<{ key: string }>(sql);
+      return { topics, pruned: removed && this.ids.parseTime(this.ids.toId(removed.key)) };
     });
   }
 
-  /**
-   * Returns the id and the counts of each topic that has stored events, in pages. Exact counts need a snapshot.
-   *
-   * @param above leaves out the topics that exceed neither of these counts
-   */
-  *countTopics(limit: number, above: Counts = { events: 0, bytes: Infinity }): Generator<TopicCounts[]> {
-    const recentRows = this.database.allArrays<[number, number, number]>(`SELECT * FROM ${RECENT_COUNTS}`);
-    const recent = new Map(recentRows.map((row) => [row[0], row]));
-    // If most topics are left out, one list for each page costs less than a search for each topic.
-    const isRecent = above.events > 0 ? `+id IN (SELECT topic FROM ${UNCOUNTED_ROWS})` : HAS_UNMERGED_ROWS;
-    for (let after: number | undefined = 0; after !== undefined;) {
-      this.verify();
-      const rows: [id: number, name: string, events: number, bytes: number][] = this.database.allArrays(
-        `SELECT id, name, events, bytes FROM topics
-         WHERE id > ? AND (events > ? OR bytes > ? OR ${isRecent}) ORDER BY id LIMIT ? + 0`,
-        after,
-        above.events,
-        above.bytes,
-        limit,
-      );
-      yield rows.map(([id, name, events, bytes]) => {
-        const [, recentEvents = 0, recentBytes = 0] = recent.get(id) ?? [];
-        return { id, topic: decodeTopic(name), events: events + recentEvents, bytes: bytes + recentBytes };
-      }).filter(({ events, bytes }) => events > above.events || bytes > above.bytes);
-      after = rows[limit - 1]?.[0];
+  /** Returns the counts of each topic that has stored events, by its id. It needs a snapshot. */
+  countByTopic(): Generator<undefined, Map<number, Counts>> {
+    this.verify();
+    return this.#summaries.countByTopic();
+  }
+
+  /** Returns the name of a topic. */
+  findTopicName(id: number): string {
+    return decodeTopic(this.database.get<{ name: string }>("SELECT name FROM topics WHERE id = ?", id)?.name ?? "");
+  }
+
+  /** Whether so many topics have no event that {@linkcode findUnusedTopics} should not wait. */
+  get hasTooManyEmptyTopics(): boolean {
+    const count = this.#queryNumber("SELECT count(*) AS number FROM topics") ?? 0;
+    return count > MAX_EMPTY_TOPICS && count > 1.1 * MAX_EMPTY_TOPICS + this.readTotals().events;
+  }
+
+  /** Returns the ids of the topics without a row, and of the oldest ones with only a tombstone. It needs a snapshot. */
+  *findUnusedTopics(): Generator<undefined, number[]> {
+    const counts = yield* this.countByTopic();
+    const empty: [id: number, tombstone: number][] = [];
+    const sql = `SELECT id, ifnull((SELECT max(seq) FROM log WHERE topic = id AND removed > 0), 0) FROM topics
+      WHERE id > ? ORDER BY id LIMIT ${ROWS_PER_PAGE}`;
+    for (let after: number | undefined = 0; after !== undefined; yield) {
+      const rows: typeof empty = this.database.allArrays(sql, after);
+      empty.push(...rows.filter(([id]) => !counts.has(id)));
+      after = rows[ROWS_PER_PAGE - 1]?.[0];
     }
+    // The merged tombstone is a gap for all subscribers before it, so it should be as early as possible.
+    return empty.sort((a, b) => a[1] - b[1])
+      .filter(([, tombstone], at) => tombstone === 0 || at < empty.length - MAX_EMPTY_TOPICS).map(([id]) => id);
   }
 
   /** Returns the last sequence number that was assigned, the highest key, and the key of the last row. */
-  readEnd(): { readonly upTo: number; readonly maxKey: string; readonly lastKey?: string | null } {
+  readEnd(): { readonly upTo: number; readonly maxKey: string; readonly lastKey: string | null } {
     this.verify();
-    return this.database.get(
-      "SELECT last AS upTo, (SELECT ifnull(max(key), '') FROM log) AS maxKey, (SELECT key FROM log ORDER BY seq DESC LIMIT 1) AS lastKey FROM state",
-    ) ??
-      { upTo: 0, maxKey: "" };
+    const [[upTo, maxKey, lastKey]] = this.database.allArrays<[number, string, string | null]>(
+      `SELECT ${LAST_SEQ}, (SELECT ifnull(max(key), '') FROM log), (SELECT key FROM log ORDER BY seq DESC LIMIT 1)`,
+    );
+    return { upTo, maxKey, lastKey };
   }
 
   /** Returns the number and the bytes of the stored events. */
   readTotals(): Counts {
     this.verify();
-    return this.database.get(
-      `SELECT total(events) AS events, total(bytes) AS bytes
-       FROM (SELECT events, bytes FROM topics UNION ALL SELECT 1, bytes FROM ${UNCOUNTED_ROWS})`,
-    ) ?? { events: 0, bytes: 0 };
-  }
-
-  /** Whether an event is the newest one of its topic, or the newest retained one. */
-  isLatest({ seq }: Row, scope: Scope = "all"): boolean {
-    return this.database.get(NEWEST_QUERIES[scope].isNewest, seq, findExpiryCutoff(scope)) !== undefined;
+    return this.#summaries.countAll();
   }
 
   /** Whether a retained event still counts: it is the newest one. An empty or expired one must also hide another. */
   isEffectiveRetained(row: Row): boolean {
-    const other = `SELECT 1 FROM log INDEXED BY retained
-      WHERE topic = (SELECT topic FROM log WHERE seq = ?) AND seq != ? AND retained AND removed = 0`;
-    return this.isLatest(row, "retained") &&
-      ((row.bytes > 0 && !hasPassed(row.expires)) || this.database.get(other, row.seq, row.seq) !== undefined);
+    const other = "SELECT 1 FROM log INDEXED BY retained WHERE topic = ? AND seq != ? AND retained AND removed = 0";
+    return this.#findNewestRetained(row.topicId, MAX_SEQ)?.seq === row.seq &&
+      ((row.bytes > 0 && !hasPassed(row.expires)) || this.database.get(other, row.topicId, row.seq) !== undefined);
   }
 
   /** Returns the tombstones of the events that were stored at a number, and have been removed since. */
@@ -616,7 +674,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
   }
 
   readonly #toRow = (row: StoredRow): Row => {
-    const [seq, key, name, bytes, retained, removed, priority, expires, stamp, metadata, payload] = row;
+    const [seq, key, topicId, name, bytes, retained, removed, priority, expires, stamp, metadata, payload] = row;
     const { ids } = this;
     const id = ids.toId(key);
     if (!ids.isId(id) || ids.toKey(id) !== key) throw new CorruptDatabaseError("a row is not that of an event");
@@ -626,6 +684,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
       key,
       id,
       topic,
+      topicId,
       bytes,
       isRetained: retained === 1,
       removed,
@@ -637,12 +696,8 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     };
   };
 
-  #parseKeyTime(key: string): string {
-    return this.ids.parseTime(this.ids.toId(key));
-  }
-
-  #queryNumber(sql: string, value: string): number | undefined {
-    return this.database.get<{ number: number | null }>(sql, value)?.number ?? undefined;
+  #queryNumber(sql: string, ...values: string[]): number | undefined {
+    return this.database.get<{ number: number | null }>(sql, ...values)?.number ?? undefined;
   }
 }
 
@@ -653,59 +708,45 @@ function isKeyAfter(key: string, other: string): boolean {
   return (key.codePointAt(at) ?? -1) > (other.codePointAt(at) ?? -1);
 }
 
-/** Builds the statements of one order. Their parameters are the start, `upTo`, `removedAfter`, `limit` and `topics`. */
-function buildPageQueries(column: "seq" | "key", direction: Direction) {
-  // Without `+ 0`, SQLite would plan by the value of a parameter, and so compile the statement for each call.
-  const [isVisible, limit] = ["(removed = 0 OR removed > ?3 + 0)", "?4 + 0"];
-  const topics = "topic IN (SELECT value FROM json_each(?5))";
-  // The plus keeps SQLite from searching by number where the order is by date.
-  const range = `${column} ${FOLLOWS[direction]} ?1 AND ${column === "seq" ? "" : "+"}seq <= ?2`;
-  const condition = `${range} AND ${isVisible}`;
-  const seqs = column === "seq"
-    ? selectByArrival({ topics, condition: isVisible, direction }, range, limit)
-    : selectByDate({ topics, condition, direction }, `${boundSeqByKey(direction, "?1")} AND +seq <= ?2`, limit);
-  const order = `ORDER BY ${column} ${direction} LIMIT ${limit}`;
-  const build = (columns: string) => ({
-    allTopics: `SELECT ${columns} FROM log WHERE ${condition} ${order}`,
-    someTopics: `SELECT ${columns} FROM log NOT INDEXED WHERE seq IN (${seqs}) ${order}`,
-  });
-  return { plain: build(COLUMNS), withContent: build(COLUMNS_WITH_CONTENT) };
-}
-
-/** Returns the time up to which expired events are not the newest. A retained one still replaces the earlier ones. */
-function findExpiryCutoff(scope: Scope): number | null {
-  return scope === "all" ? Date.now() : null;
-}
-
-/** Builds the statements for the newest rows up to a number in a list of topics, and for whether a number is such. */
-function buildNewestQueries(scope: Scope) {
-  const newestKey = selectNewestKey(scope, "?1", "?3");
-  return {
-    rows: `SELECT ${COLUMNS} FROM log WHERE removed = 0
-      AND key IN (SELECT ${newestKey} FROM topics WHERE id IN (SELECT value FROM json_each(?2)))`,
-    isNewest: `SELECT 1 FROM log AS own CROSS JOIN topics ON id = own.topic
-      WHERE seq = ?1 AND removed = 0 AND key = ${selectNewestKey(scope, "(SELECT last FROM state)", "?2")}`,
-  };
-}
-
 /**
- * Returns the SQL for the key of the newest stored event of a row of `topics`.
- *
- * @param upTo the SQL for the last number that counts
- * @param cutoff the SQL for the result of {@linkcode findExpiryCutoff}
+ * Builds the statements of one order. Their parameters are the start, `upTo`, `removedAfter`, `expiredBy`, `limit`, and
+ * the numbers or the topics to select.
  */
-function selectNewestKey(scope: Scope, upTo: string, cutoff = "NULL"): string {
-  const topics = "topic = topics.id";
-  const stored = `removed = 0 AND +seq <= ${upTo}
-    AND ifnull(expires > ${cutoff}, true)${scope === "all" ? "" : " AND retained"}`;
-  const selectLastKey = (condition: string, range?: string) =>
-    scope === "all"
-      ? selectFirstKey({ topics, condition, direction: "DESC" }, range)
-      : `(SELECT key FROM log INDEXED BY retained WHERE ${topics} AND ${condition} ORDER BY key DESC)`;
-  const lastUnskewed = selectLastKey(`${stored} AND key < future`, boundSeqByKey("DESC", "future"));
-  const lastArrived = selectByArrival({ topics, condition: stored, direction: "DESC" }, "true", "1");
-  const afterSkew = `(SELECT iif(key > future, key, ${lastUnskewed}) FROM log WHERE seq = (${lastArrived}))`;
-  return `(SELECT iif(seq > skewed, key, ${afterSkew}) FROM log WHERE key = ${selectLastKey(stored)} AND removed = 0)`;
+function buildPageQueries(column: "seq" | "key", direction: Direction) {
+  const [follows, precedes, opposite] = direction === "ASC" ? [">", "<=", "DESC"] : ["<", ">=", "ASC"];
+  // Without `+ 0`, SQLite would plan by the value of a parameter, and so compile the statement for each call. The
+  // other plus keeps it from searching by number where the order is by date.
+  const condition = `${column} ${follows} ?1 AND ${column === "seq" ? "" : "+"}seq <= ?2
+    AND (removed = 0 OR removed > ?3 + 0) AND ifnull(expires > ?4, true)`;
+  const page = `${condition} ORDER BY ${column} ${direction} LIMIT ?5 + 0`;
+  const inTopics = "topic IN (SELECT value FROM json_each(?6))";
+  const build = (columns: string) => ({
+    all: `SELECT ${columns} FROM log WHERE ${page}`,
+    listed: `SELECT ${columns} FROM ${selectListedRows("?6")} WHERE ${condition} LIMIT ?5 + 0`,
+    late: `SELECT ${columns} FROM log INDEXED BY late WHERE late AND removed = 0 AND ${inTopics} AND ${page}`,
+    tombstones: `SELECT ${columns} FROM log INDEXED BY tombstones WHERE removed > 0 AND ${inTopics} AND ${page}`,
+    retained:
+      `SELECT ${columns} FROM log INDEXED BY retained WHERE retained AND removed = 0 AND topic = ?6 AND ${page}`,
+  });
+  const findSample = `SELECT seq AS number FROM log INDEXED BY samples WHERE ${IS_SAMPLE} AND key ${precedes} ?
+    ORDER BY key ${opposite} LIMIT 1`;
+  return { column, direction, findSample, plain: build(COLUMNS), withContent: build(COLUMNS_WITH_CONTENT) };
+}
+
+/** Returns the SQL for the rows whose numbers a JSON list has, in the order of that list. */
+function selectListedRows(parameter: string): string {
+  return `(SELECT value FROM json_each(${parameter})) CROSS JOIN log ON seq = value`;
+}
+
+function formatList(numbers: Iterable<number>): string {
+  return JSON.stringify([...numbers]);
+}
+
+function runToEnd<Result>(task: Generator<undefined, Result>): Result {
+  for (;;) {
+    const step = task.next();
+    if (step.done) return step.value;
+  }
 }
 
 /** Returns the columns that the headers of an event determine. */

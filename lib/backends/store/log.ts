@@ -15,7 +15,7 @@ import { isTimeSliceOver, yieldToEventLoop } from "../../platform/async/event_lo
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { isOutOfDescriptors } from "../../platform/runtime/errors.ts";
 import { formatTime, systemClock } from "../../platform/time/clock.ts";
-import { type EventTable, type IdFormat, type Row, ROWS_PER_PAGE, type TableHead } from "./event_table.ts";
+import { type EventTable, type IdFormat, MAX_KEY, type Row, ROWS_PER_PAGE, type TableHead } from "./event_table.ts";
 import {
   dropBelowFloor,
   formatPosition,
@@ -24,9 +24,6 @@ import {
   parsePosition,
   type ReplayRange,
 } from "./position.ts";
-
-/** A text that comes after all keys. */
-const MAX_KEY = "~";
 
 /** The access to a table that the subscriptions of a bus share. */
 export interface TableReader {
@@ -208,13 +205,12 @@ export class TableLog implements Log<Offset> {
 
   /** Returns the newest stored event of each topic, or the newest retained one, in no order. */
   async #findLatest(table: EventTable, upTo: number, scope: "all" | "retained"): Promise<Row[]> {
-    const latest: Row[] = [];
-    for (const rows of table.readLatest({ filters: this.#query.filters, upTo, limit: ROWS_PER_PAGE }, scope)) {
+    const task = table.findLatest(this.#query.filters, upTo, scope);
+    for (let step = task.next();; step = task.next()) {
       // An empty event clears the retained one.
-      for (const row of rows) if (this.#matches(row) && (scope === "all" || row.bytes > 0)) latest.push(row);
+      if (step.done) return step.value.filter((row) => this.#matches(row) && (scope === "all" || row.bytes > 0));
       if (isTimeSliceOver()) await yieldToEventLoop();
     }
-    return latest;
   }
 
   #matches({ topic, expires }: Row): boolean {

@@ -1,12 +1,25 @@
 /**
- * The record of one producer in a database, which writes it once for each group commit.
+ * The progress of producers, by which a store recognizes a retry. It lists each stored event whose result a producer may
+ * still await. The highest number would not do, since an earlier event may have failed.
  *
- * It lists each stored event, since the highest number would not do: an earlier event may have failed.
+ * In a database, the progress rides in the log, so that a commit writes no further table. The table `producers` catches
+ * up now and then, and a process rebuilds the rest from the tail of the log.
  *
  * @module
  */
 import type { ProducerSequence } from "../../core/bus/publish/producer.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
+import type { Sqlite } from "../../platform/sqlite/sqlite.ts";
+
+/** The tables. `producers` covers the log up to `saved_producers.seq`, and `saved` is in milliseconds since 1970. */
+export const PRODUCER_SCHEMA: readonly string[] = [
+  "CREATE TABLE producers (id TEXT NOT NULL UNIQUE, saved INTEGER NOT NULL, progress TEXT NOT NULL) STRICT",
+  "CREATE INDEX producers_by_age ON producers (saved)",
+  "CREATE TABLE saved_producers (id INTEGER PRIMARY KEY, seq INTEGER NOT NULL) STRICT",
+];
+
+/** Consecutive events of one producer, in consecutive rows. The column `producer` of the first row has it as JSON. */
+export type ProducerRun = [id: string, sequence: number, oldest: number, events: number];
 
 /** The stored events whose results a producer may still await. */
 export class ProducerProgress {
@@ -40,6 +53,67 @@ export class ProducerProgress {
   /** Returns the record as one line of JSON. */
   format(): string {
     return JSON.stringify([this.#oldest, ...this.#ids.entries().filter(([sequence]) => sequence >= this.#oldest)]);
+  }
+}
+
+/** The producers of a database. Call its methods in a transaction, and {@linkcode catchUp} first. */
+export class LoggedProducers {
+  readonly #sql: Sqlite;
+  /** The producers that have events after the saved ones. */
+  readonly #recent = new Map<string, ProducerProgress>();
+  /** The state of the database when it last read the log, and the last number there. */
+  #lastRead = { version: -1, rollbacks: 0, saved: 0, seq: 0 };
+
+  constructor(sql: Sqlite) {
+    this.#sql = sql;
+  }
+
+  /** Learns what other processes have added to the log, and forgets what a rollback has undone. */
+  catchUp(): void {
+    const sql = this.#sql;
+    const version = sql.readVersion();
+    if (version === this.#lastRead.version) return;
+    const saved = sql.get<{ seq: number }>("SELECT seq FROM saved_producers")?.seq ?? 0;
+    const isValid = saved === this.#lastRead.saved && sql.rollbacks === this.#lastRead.rollbacks;
+    if (!isValid) this.#recent.clear();
+    let seq = isValid ? this.#lastRead.seq : saved;
+    const runs = sql.allArrays<[seq: number, run: string, ids: string]>(
+      `SELECT seq, producer, (SELECT group_concat(key, ' ' ORDER BY seq) FROM log
+         WHERE seq >= own.seq AND seq < own.seq + (own.producer ->> 3))
+       FROM log AS own WHERE seq > ? AND producer NOT NULL`,
+      seq,
+    );
+    for (const [first, run, ids] of runs) {
+      const [id, sequence, oldest]: ProducerRun = JSON.parse(run);
+      const progress = this.get(id);
+      for (const [at, eventId] of ids.split(" ").entries()) {
+        progress.add({ id, sequence: sequence + at, oldest }, eventId);
+      }
+      seq = first;
+    }
+    this.#lastRead = { version, rollbacks: sql.rollbacks, saved, seq };
+  }
+
+  /** Returns the progress of a producer. The caller must write each event that it adds into the log, too. */
+  get(id: string): ProducerProgress {
+    let progress = this.#recent.get(id);
+    if (progress === undefined) {
+      const row = this.#sql.get<{ progress: string }>("SELECT progress FROM producers WHERE id = ?", id);
+      this.#recent.set(id, progress = new ProducerProgress(row?.progress));
+    }
+    return progress;
+  }
+
+  /** Writes the progress up to the end of the log into the table. Returns the number of producers. */
+  save(end: number): number {
+    const { size } = this.#recent;
+    for (const [id, progress] of this.#recent) {
+      this.#sql.run("INSERT OR REPLACE INTO producers VALUES (?, ?, ?)", id, Date.now(), progress.format());
+    }
+    this.#sql.run("INSERT OR REPLACE INTO saved_producers VALUES (1, ?)", end);
+    this.#recent.clear();
+    this.#lastRead = { ...this.#lastRead, saved: end, seq: end };
+    return size;
   }
 }
 

@@ -142,7 +142,7 @@ async function openServedBus(
     const sqlite = await import("../../backends/sqlite/mod.ts");
     const bus = resources.use(new sqlite.SqliteBus(database, { sync }));
     await bus.serve(onFailure);
-    return addRetention(bus, () => sqlite.startRetention(database, { rules: retention, log }));
+    return addRetention(bus, () => bus.startRetention({ rules: retention, log }));
   }
   const bus = resources.use(
     path === undefined

@@ -8,7 +8,7 @@
  */
 import type { DatabaseSync, SQLInputValue, StatementSync } from "node:sqlite";
 import { sleep } from "../async/timers.ts";
-import { errorMessage, hasCode, isDiskFull } from "../runtime/errors.ts";
+import { errorMessage, hasCode, isDiskFull, tryOrUndefined } from "../runtime/errors.ts";
 
 /** Default time to wait for a lock, in milliseconds. */
 const LOCK_TIMEOUT_MS = 10_000;
@@ -104,9 +104,10 @@ export function provideSqlite(module: typeof sqlite): void {
 export class Sqlite {
   /** Whether {@linkcode transaction} is running, so that a rollback may undo what a query returns. */
   isWriting = false;
+  /** Number of transactions that have failed. */
+  rollbacks = 0;
   readonly #connection: DatabaseSync;
   readonly #statements = new Map<string, StatementSync>();
-  #rollbacks = 0;
 
   /**
    * @param location the path of the file, or `:memory:`
@@ -137,7 +138,7 @@ export class Sqlite {
 
   /** Returns a number that changes with each rollback, and each commit of another connection. Caches depend on it. */
   readVersion(): number {
-    return this.readPragma("data_version") + this.#rollbacks;
+    return this.readPragma("data_version") + this.rollbacks;
   }
 
   /** Whether the database has a write-ahead log. */
@@ -158,6 +159,11 @@ export class Sqlite {
   /** Runs a statement that changes rows, and returns their number. */
   run(sql: string, ...values: SQLInputValue[]): number {
     return Number(this.#prepareCached(sql).run(...values).changes);
+  }
+
+  /** Runs a statement that inserts one row, and returns its rowid. */
+  insert(sql: string, ...values: SQLInputValue[]): number {
+    return Number(this.#prepareCached(sql).run(...values).lastInsertRowid);
   }
 
   /** Returns the first row of a query. */
@@ -190,12 +196,23 @@ export class Sqlite {
       this.run("COMMIT");
       return result;
     } catch (error) {
-      this.#rollbacks++;
+      this.rollbacks++;
       // After some errors, SQLite has rolled back already.
       this.tryExec("ROLLBACK");
       throw error;
     } finally {
       this.isWriting = false;
+    }
+  }
+
+  /** Runs queries that see no commit of another connection between them. It may be called in a transaction. */
+  withSnapshot<Result>(queries: () => Result): Result {
+    this.run("SAVEPOINT snapshot");
+    try {
+      return queries();
+    } finally {
+      // After some errors, SQLite has rolled back already.
+      tryOrUndefined(() => this.run("RELEASE snapshot"));
     }
   }
 

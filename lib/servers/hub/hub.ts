@@ -87,6 +87,7 @@ export class Hub {
   readonly #options: HubOptions;
   readonly #context: HubContext;
   readonly #fanOut: FanOut;
+  readonly #retentionReader: Disposable | undefined;
   readonly #batchCache = new BatchCache();
   readonly #clients = new Map<HubSocket, ClientRequests>();
   /** Clients that have disconnected before the bus has taken all their events. */
@@ -144,6 +145,7 @@ export class Hub {
       backlogBudget,
     };
     this.#fanOut = new FanOut(this.#context);
+    this.#retentionReader = options.retention?.addReader(() => this.#fanOut.position);
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     this.ready = promise;
     this.#started = Promise.race([promise.catch(() => this.#closing.promise), this.#closing.promise]);
@@ -343,6 +345,7 @@ export class Hub {
     await Promise.allSettled(this.#context.leavingWorkers);
     await this.#context.longTasks.close();
     this.#context.scheduler.close();
+    this.#retentionReader?.[Symbol.dispose]();
     await this.#fanOut.close();
   }
 

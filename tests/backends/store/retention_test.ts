@@ -15,7 +15,12 @@ Deno.test("retention is behind, and logs that once, after events take a store ab
     async prune([rule]) {
       const total = await Promise.resolve(totals.shift() ?? 1000);
       states.push(retention.isBehind);
-      return { removed: { ...removed, events: total - 1000 }, rules: [{ rule, total, remaining: 1000 }], scanMs: 0 };
+      return {
+        removed: { ...removed, events: total - 1000 },
+        rules: [{ rule, total, remaining: 1000 }],
+        scanMs: 0,
+        hasUnread: false,
+      };
     },
     // The events do not wait for the keys.
     pruneKeys: (signal) => new Promise((resolve) => signal.addEventListener("abort", () => resolve())),

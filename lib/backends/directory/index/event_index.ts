@@ -160,7 +160,7 @@ export class EventIndex extends EventTable<IndexDatabase> {
     this.#writeSequenced((before) => {
       // Check while the tombstones that this deletes are still there.
       const last = this.#addTombstones(before, [...this.#refreshUncheckedPruned().values()].flat());
-      this.markRemoved(removedNames, last + 1);
+      this.markRemoved(removedNames.flatMap((name) => this.findSeq(name) ?? []), last + 1);
       return last + 1;
     });
   }

@@ -217,11 +217,6 @@ class DirectoryPruning extends Pruner {
       }
       if (this.#sharedIndex?.database.directory === undefined || this.options.dryRun) return;
       reserveDiskSpace(this.#sharedIndex.database.directory);
-      const forgetTopics = (sharedIndex: EventIndex) =>
-        sharedIndex.database.write(() => sharedIndex.mergeEmptyTopics());
-      while (this.#sharedIndex.hasTooManyEmptyTopics && await this.#tryUpdateSharedIndex(forgetTopics)) {
-        await this.reportStep();
-      }
     } catch (error) {
       if (!isCorrupt(error)) throw error;
       this.#discardIndex();
@@ -285,6 +280,12 @@ class DirectoryPruning extends Pruner {
     else if (path !== undefined) removeDatabase(`${path}/${SHARED_INDEX_FILE}`);
     this.#sharedIndex = undefined;
     this.#needsNewIndex = true;
+  }
+
+  protected async deleteTopics(ids: readonly number[], upTo: number, index: EventTable): Promise<void> {
+    if (index !== this.#sharedIndex) return;
+    await this.#tryUpdateSharedIndex((shared) => shared.database.write(() => shared.deleteTopics(ids, upTo)));
+    await this.reportStep();
   }
 
   protected async findUnfinished(index: EventTable, resources: DisposableStack): Promise<(row: Row) => boolean> {

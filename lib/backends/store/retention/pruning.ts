@@ -3,13 +3,16 @@
  *
  * @module
  */
+import type { Position } from "../../../core/bus/position/position.ts";
 import { hasPassed } from "../../../core/event/expiry.ts";
 import { TimeSlice } from "../../../platform/async/event_loop.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { toErrorCode } from "../../../platform/errors/error_code.ts";
 import { formatEpochMs } from "../../../platform/time/clock.ts";
-import type { Counts, EventTable, Row } from "../event_table.ts";
-import { hasLimit, PRUNE_BATCH_SIZE, type PrunePolicy, type Rule, RuleEvents } from "./rules.ts";
+import type { EventTable, Row } from "../event_table.ts";
+import { locatePosition, parsePosition } from "../position.ts";
+import type { Counts } from "../summaries.ts";
+import { hasLimit, PRUNE_BATCH_SIZE, type PrunePolicy, type Quota, type Rule, RuleEvents } from "./rules.ts";
 
 /** Number of keys that one query skips, in about a millisecond. */
 const KEYS_PER_STEP = 16_384;
@@ -66,6 +69,8 @@ export interface RunOptions extends Omit<PruneOptions, keyof PrunePolicy> {
    * Whether to skip the slow steps: to find files and rows without an event, and to free all pages. `@default {false}`
    */
   readonly isQuick?: boolean;
+  /** Returns the positions of the readers that the run must not pass. */
+  listReaders?(): readonly Position[];
 }
 
 /** The counts of one rule in a run. With limits per topic, those of the topic that was furthest above them. */
@@ -84,16 +89,8 @@ export interface PruneRun {
   readonly rules: readonly RuleRun[];
   /** Time spent scanning, in milliseconds. It excludes the removal of events and orphans. */
   readonly scanMs: number;
-}
-
-/** The events of a rule that exceed `keep` or `maxBytes`. */
-interface Excess {
-  /** Number of the events, without those dated in the future. */
-  readonly total: number;
-  /** The key of the last one in excess among these. */
-  readonly lastKey: string;
-  /** The number up to which the events dated in the future are in excess. */
-  readonly lastSeq: number;
+  /** Whether some events beyond the limits stay, since a reader has yet to receive them. */
+  readonly hasUnread: boolean;
 }
 
 /** One run over one bus. */
@@ -101,6 +98,7 @@ export abstract class Pruner implements PruneRun {
   /** The counts so far. */
   readonly removed = { events: 0, bytes: 0, orphans: 0, ahead: 0, unfinished: 0, retained: 0 };
   readonly rules: RuleRun[] = [];
+  hasUnread = false;
   protected readonly options: RunOptions;
   protected readonly timeSlice = new TimeSlice();
   /** Time spent on orphans and on removing, in milliseconds. */
@@ -109,7 +107,7 @@ export abstract class Pruner implements PruneRun {
   protected maxBatchRows: number = PRUNE_BATCH_SIZE;
   #steps = 0;
   /** The expired events that a dry run has counted. A real run has removed them before it applies the limits. */
-  readonly #countedSeqs = new Set<number>();
+  readonly #counted = new Map<number, Row>();
 
   constructor(options: RunOptions) {
     this.options = options;
@@ -121,6 +119,9 @@ export abstract class Pruner implements PruneRun {
    * @param total number of all events that the run will have removed after this rule, if that is known
    */
   protected abstract removeBatch(batch: readonly Row[], table: EventTable, total: number | undefined): Promise<void>;
+
+  /** Calls {@linkcode EventTable.deleteTopics} in a transaction. */
+  protected abstract deleteTopics(ids: readonly number[], upTo: number, table: EventTable): Promise<void>;
 
   /**
    * Returns whether a work group has yet to finish an event.
@@ -140,6 +141,18 @@ export abstract class Pruner implements PruneRun {
     for (const [index, rule] of rules.entries()) {
       if (hasLimit(rule)) await this.#applyRule(table, rule, rules.slice(0, index));
     }
+    if (!this.options.dryRun && (!this.options.isQuick || table.hasTooManyEmptyTopics)) {
+      await this.#removeUnusedTopics(table);
+    }
+  }
+
+  async #removeUnusedTopics(table: EventTable): Promise<void> {
+    using snapshot = new DisposableStack();
+    snapshot.use(table.database.snapshot());
+    const { upTo } = table.readEnd();
+    const ids = await this.#runSteps(table.findUnusedTopics());
+    snapshot.dispose();
+    while (ids.length > 0) await this.deleteTopics(ids.splice(-PRUNE_BATCH_SIZE), upTo, table);
   }
 
   async #removeExpired(table: EventTable): Promise<void> {
@@ -151,7 +164,7 @@ export abstract class Pruner implements PruneRun {
       if (first.length > 0) await this.removeBatch(first, table, undefined);
       const rest = last.filter((row) => !isHiding(row));
       if (rest.length > 0) await this.removeBatch(rest, table, undefined);
-      if (this.options.dryRun) [...first, ...rest].forEach(({ seq }) => this.#countedSeqs.add(seq));
+      if (this.options.dryRun) [...first, ...rest].forEach((row) => this.#counted.set(row.seq, row));
       await this.reportStep();
     }
   }
@@ -165,83 +178,82 @@ export abstract class Pruner implements PruneRun {
   }
 
   /**
-   * Finds the events that exceed `keep` or `maxBytes`.
+   * Finds the events that exceed `keep` or `maxBytes`, and records the last ones in their quotas.
    *
    * If events dated in the future counted as the newest, they would push out all others. So the others count by date,
    * without them. One dated in the future is in excess if it exceeds a limit together with those that arrived later.
    *
    * @param futureKey the key from which on events are dated in the future
    */
-  async #findExcess(
-    table: EventTable,
-    ruleEvents: RuleEvents,
-    futureKey: string,
-  ): Promise<Excess> {
-    const { selection, limits: { keep = Infinity, maxBytes = Infinity } } = ruleEvents;
-    const findLastExcess = async (pages: Iterable<Row[]>, events: number, bytes: number) => {
-      let last: Row | undefined;
-      for (const rows of pages) {
-        for (const row of rows) {
-          if (events <= keep && bytes <= maxBytes) return last;
-          if (this.#countedSeqs.has(row.seq)) continue;
-          last = row;
-          events--;
-          bytes -= row.bytes;
-        }
-        await this.reportStep();
+  *#findExcess(table: EventTable, events: RuleEvents, futureKey: string): Generator<undefined, void> {
+    const { rule: { keep = Infinity, maxBytes = Infinity }, quotas, appliesToAll } = events;
+    for (const row of this.#counted.values()) {
+      const quota = events.findQuota(row);
+      if (quota !== undefined) { for (const counts of [quota.stored, quota.present]) subtractRow(counts, row); }
+    }
+    for (const rows of events.read(futureKey, () => true)) {
+      for (const row of rows) if (!this.#counted.has(row.seq)) subtractRow(events.findQuota(row)?.present, row);
+      yield;
+    }
+    const skewed = [...quotas.values()].filter(({ stored, present }) => present.events < stored.events);
+    yield* this.#markExcess(events, "arrival", new Map(skewed.map((quota) => [quota, { ...quota.stored }])));
+    const shared = appliesToAll && this.#counted.size === 0 ? quotas.get(0) : undefined;
+    if (shared === undefined || shared.present.bytes > maxBytes) {
+      const left = new Map(quotas.values().map((quota) => [quota, { ...quota.present }]));
+      return yield* this.#markExcess(events, "date", left);
+    }
+    // For a mere count, the index of the keys is enough.
+    for (let excess = Math.ceil(shared.present.events - keep); excess > 0; excess -= KEYS_PER_STEP) {
+      shared.lastKey = table.findKeyAfter(shared.lastKey, Math.min(excess, KEYS_PER_STEP)) ?? shared.lastKey;
+      yield;
+    }
+  }
+
+  /** Subtracts the oldest events from the counts of some quotas, until all are within the limits. */
+  *#markExcess(events: RuleEvents, order: "date" | "arrival", left: Map<Quota, Counts>): Generator<undefined, void> {
+    const isOver = (quota: Quota) => events.exceeds(left.get(quota) ?? { events: 0, bytes: 0 });
+    for (const rows of events.read(order === "date" ? "" : 0, isOver)) {
+      for (const row of rows) {
+        const quota = events.findQuota(row);
+        if (quota === undefined || !isOver(quota) || this.#counted.has(row.seq)) continue;
+        subtractRow(left.get(quota), row);
+        if (order === "date") quota.lastKey = row.key;
+        else quota.lastSeq = row.seq;
       }
-      return last;
-    };
-    const subtract = async ({ events, bytes }: Counts, afterKey: string, isSelected: (row: Row) => boolean) => {
-      for (const rows of ruleEvents.readByDate(afterKey)) {
-        for (const row of rows.filter(isSelected)) [events, bytes] = [events - 1, bytes - row.bytes];
-        await this.reportStep();
-      }
-      return { events, bytes };
-    };
-    const counted = this.#countedSeqs;
-    const stored = counted.size === 0 ? selection : await subtract(selection, "", ({ seq }) => counted.has(seq));
-    const { events, bytes } = await subtract(stored, futureKey, ({ seq }) => !counted.has(seq));
-    let lastKey = "";
-    if (selection.areAll && counted.size === 0 && bytes <= maxBytes) {
-      for (let excess = Math.ceil(events - keep); excess > 0; excess -= KEYS_PER_STEP) {
-        lastKey = table.findKeyAfter(lastKey, Math.min(excess, KEYS_PER_STEP)) ?? lastKey;
-        await this.reportStep();
-      }
-    } else lastKey = (await findLastExcess(ruleEvents.readByDate(""), events, bytes))?.key ?? "";
-    const byArrival = events < stored.events
-      ? await findLastExcess(ruleEvents.readByArrival(), stored.events, stored.bytes)
-      : undefined;
-    return { total: events, lastKey, lastSeq: byArrival?.seq ?? 0 };
+      yield;
+    }
   }
 
   /** Yields the events that are beyond a limit, by date, with `undefined` after each page. */
-  *#selectBeyondLimits(
-    table: EventTable,
-    ruleEvents: RuleEvents,
-    excess: Excess,
-    futureKey: string,
-  ): Generator<Row | undefined> {
-    const { olderThanMs } = ruleEvents.limits;
-    const cutoffKey = olderThanMs === undefined
-      ? ""
-      : table.ids.toKeyPrefix(formatEpochMs(Math.max(0, Date.now() - olderThanMs)));
+  *#selectBeyondLimits(table: EventTable, events: RuleEvents, futureKey: string): Generator<Row | undefined> {
+    const { olderThanMs } = events.rule;
+    const isExcess = (row: Row) => row.key <= (events.findQuota(row)?.lastKey ?? "");
+    // The keys up to this one have been read.
+    let readKey = "";
     // An event is too old, whatever its date, if a later one has been stored for too long.
     let lastOldSeq = 0;
-    present: for (const rows of ruleEvents.readByDate("")) {
-      for (const row of rows) {
-        const isExcess = row.key <= excess.lastKey;
-        if (row.key >= futureKey || (!isExcess && row.key >= cutoffKey)) break present;
-        const { ageMs, storedMs } = isExcess ? { ageMs: 0, storedMs: 0 } : readAge(table, row);
-        if (storedMs > (olderThanMs ?? Infinity)) lastOldSeq = Math.max(lastOldSeq, row.seq);
-        // A write far in the future is from a clock that was wrong. Then the date decides.
-        if (isExcess || Math.abs(ageMs) > (olderThanMs ?? Infinity)) yield row;
+    if (olderThanMs !== undefined) {
+      readKey = table.ids.toKeyPrefix(formatEpochMs(Math.max(0, Date.now() - olderThanMs)));
+      if (readKey > futureKey) readKey = futureKey;
+      for (const rows of events.read("")) {
+        for (const row of rows.filter(({ key }) => key < readKey)) {
+          const { ageMs, storedMs } = isExcess(row) ? { ageMs: 0, storedMs: 0 } : readAge(table, row);
+          if (storedMs > olderThanMs) lastOldSeq = Math.max(lastOldSeq, row.seq);
+          // A write far in the future is from a clock that was wrong. Then the date decides.
+          if (isExcess(row) || Math.abs(ageMs) > olderThanMs) yield row;
+        }
+        yield undefined;
+        if (rows.some(({ key }) => key >= readKey)) break;
       }
+    }
+    for (const rows of events.read(readKey, ({ lastKey }) => lastKey > readKey)) {
+      yield* rows.filter(isExcess);
+      readKey = rows.at(-1)?.key ?? readKey;
       yield undefined;
     }
-    for (const rows of ruleEvents.readByDate(futureKey)) {
+    for (const rows of events.read(futureKey)) {
       for (const row of rows) {
-        const isExcess = row.seq <= Math.max(excess.lastSeq, lastOldSeq);
+        const isExcess = row.seq <= Math.max(events.findQuota(row)?.lastSeq ?? 0, lastOldSeq);
         if (isExcess || (olderThanMs !== undefined && readAge(table, row).ageMs > olderThanMs)) yield row;
         else this.removed.ahead++;
       }
@@ -254,57 +266,75 @@ export abstract class Pruner implements PruneRun {
     // The totals and the rows must agree. Otherwise the events that another prune removes meanwhile would count twice.
     using snapshot = new DisposableStack();
     snapshot.use(table.database.snapshot());
-    const groups = await RuleEvents.count(table, rule, earlierRules, () => this.reportStep());
+    const events = new RuleEvents(table, rule, earlierRules);
     // No skew is allowed here: a clock that is seconds ahead would push out the new events of a busy bus.
     const futureKey = table.ids.toKeyPrefix(formatEpochMs(Date.now() + 1));
-    const excesses: Excess[] = [];
-    for (const group of groups) {
-      excesses.push(await this.#findExcess(table, group, futureKey));
-      await this.reportStep();
-    }
+    await this.#runSteps(events.count());
+    await this.#runSteps(this.#findExcess(table, events, futureKey));
     snapshot.dispose();
 
+    const quotas = [...events.quotas.values()];
     const isTotalKnown = rule.olderThanMs === undefined && rule.maxBytes === undefined &&
-      groups.every(({ selection }, at) => selection.events === excesses[at].total);
+      quotas.every(({ stored, present }) => stored.events === present.events);
     const expectedRemovals = isTotalKnown
-      ? excesses.reduce((sum, { total }) => sum + total - (rule.keep ?? 0), this.removed.events)
+      ? quotas.reduce((sum, { present }) => sum + present.events - (rule.keep ?? 0), this.removed.events)
       : undefined;
     const batch: Row[] = [];
     const flush = () => batch.length > 0 ? this.removeBatch(batch.splice(0), table, expectedRemovals) : undefined;
     using resources = new DisposableStack();
     let isUnfinished: ((row: Row) => boolean) | undefined;
-    let run: RuleRun = { rule, total: 0, remaining: 0 };
-    for (const [at, group] of groups.entries()) {
-      const { total } = excesses[at];
-      let remaining = total;
-      for (const row of this.#selectBeyondLimits(table, group, excesses[at], futureKey)) {
-        if (batch.length === this.maxBatchRows) await flush();
-        if (row === undefined) {
-          await this.reportStep();
+    let latest: Set<number> | undefined;
+    const lastReadSeq = this.#findLastReadSeq(table);
+    for (const row of this.#selectBeyondLimits(table, events, futureKey)) {
+      if (batch.length >= this.maxBatchRows) await flush();
+      if (row === undefined) {
+        await this.reportStep();
+        continue;
+      }
+      if (this.#counted.has(row.seq)) continue;
+      if (row.isRetained) {
+        // An event that clears a topic can be removed only after the earlier ones.
+        if (row.bytes === 0 || hasPassed(row.expires)) await flush();
+        if (table.isEffectiveRetained(row)) {
+          this.removed.retained++;
           continue;
         }
-        if (this.#countedSeqs.has(row.seq)) continue;
-        if (row.isRetained) {
-          // An event that clears a topic can be removed only after the earlier ones.
-          if (row.bytes === 0 || hasPassed(row.expires)) await flush();
-          if (table.isEffectiveRetained(row)) {
-            this.removed.retained++;
-            continue;
-          }
-        }
-        if (rule.keepLatest && table.isLatest(row)) continue;
-        isUnfinished ??= this.options.force ? () => false : await this.findUnfinished(table, resources);
-        if (isUnfinished(row)) this.removed.unfinished++;
-        else {
-          batch.push(row);
-          if (remaining > 0) remaining--;
-        }
       }
-      if (group.limits === rule && total - remaining >= run.total - run.remaining) run = { rule, total, remaining };
-      await this.yieldIfExpired();
+      if (rule.keepLatest) {
+        latest ??= new Set(
+          (await this.#runSteps(table.findLatest(rule.filters, table.head().seq))).map(({ seq }) => seq),
+        );
+        if (latest.has(row.seq)) continue;
+      }
+      isUnfinished ??= this.options.force ? () => false : await this.findUnfinished(table, resources);
+      if (isUnfinished(row)) this.removed.unfinished++;
+      else if (row.seq > lastReadSeq) this.hasUnread = true;
+      else {
+        batch.push(row);
+        const quota = events.findQuota(row);
+        if (quota !== undefined && quota.removed < quota.present.events) quota.removed++;
+      }
     }
     await flush();
-    this.rules.push(run);
+    const furthest = quotas.reduce<Quota | undefined>((a, b) => a && a.removed > b.removed ? a : b, undefined);
+    const total = furthest?.present.events ?? 0;
+    this.rules.push({ rule, total, remaining: total - (furthest?.removed ?? 0) });
+  }
+
+  /** Returns the last number that each reader has received. A reader with an index of its own does not count. */
+  #findLastReadSeq(table: EventTable): number {
+    const offsets = this.options.listReaders?.().map((text) => locatePosition(table, parsePosition(text, table.ids)));
+    return Math.min(...offsets?.map((offset) => offset?.seq ?? Infinity) ?? []);
+  }
+
+  /** Runs a task in time slices. */
+  async #runSteps<Result>(task: Generator<undefined, Result>): Promise<Result> {
+    for (;;) {
+      const step = task.next();
+      if (step.done) return step.value;
+      const pause = this.reportStep();
+      if (pause !== undefined) await pause;
+    }
   }
 
   /** Reports one more step, and yields if the time slice is over. */
@@ -325,4 +355,10 @@ export abstract class Pruner implements PruneRun {
 function readAge(table: EventTable, { id }: Row): { readonly ageMs: number; readonly storedMs: number } {
   const { written = -Infinity, arrived = Infinity } = table.readTimes(id);
   return { ageMs: Date.now() - written, storedMs: Date.now() - arrived };
+}
+
+function subtractRow(counts: Counts | undefined, { bytes }: Row): void {
+  if (counts === undefined) return;
+  counts.events--;
+  counts.bytes -= bytes;
 }

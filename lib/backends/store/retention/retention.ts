@@ -6,6 +6,7 @@
  *
  * @module
  */
+import type { Position } from "../../../core/bus/position/position.ts";
 import { sleep } from "../../../platform/async/timers.ts";
 import { errorMessage } from "../../../platform/runtime/errors.ts";
 import type { PruneRun, RunOptions } from "./pruning.ts";
@@ -73,6 +74,14 @@ export interface RetentionOptions extends PrunePolicy {
 export interface Retention extends AsyncDisposable {
   /** Whether, in the last minute, events have arrived faster than they were removed, or a removal has failed. */
   readonly isBehind: boolean;
+  /**
+   * Keeps the events that a reader has yet to receive, whatever the limits. A hub that has this object as its option
+   * `retention` adds itself. Add no reader that can stall.
+   *
+   * @param getPosition returns the position of its subscription to all events
+   * @returns an object whose disposal removes the reader
+   */
+  addReader(getPosition: () => Position | undefined): Disposable;
   /** Stops removing events. */
   close(): Promise<void>;
 }
@@ -95,6 +104,7 @@ export class RetentionLoop implements Retention {
   readonly #target: RetentionTarget;
   readonly #rules: readonly Rule[];
   readonly #log: (message: string) => void;
+  readonly #readers = new Set<() => Position | undefined>();
   readonly #stop = new AbortController();
   /** Resolves after the last run; it does not reject. */
   readonly #running: Promise<void>;
@@ -120,6 +130,11 @@ export class RetentionLoop implements Retention {
 
   get isBehind(): boolean {
     return performance.now() < this.#behindAt + BEHIND_REPORT_MS;
+  }
+
+  addReader(getPosition: () => Position | undefined): Disposable {
+    this.#readers.add(getPosition);
+    return { [Symbol.dispose]: () => void this.#readers.delete(getPosition) };
   }
 
   async close(): Promise<void> {
@@ -186,16 +201,18 @@ export class RetentionLoop implements Retention {
   async #prune(removesOrphans: boolean): Promise<number> {
     this.#versionAtLastRun = this.#target.readVersion();
     const [last, startedAt] = [this.#lastRun, performance.now()];
-    const { removed, rules, scanMs } = await this.#target.prune(this.#rules, {
+    const { removed, rules, scanMs, hasUnread } = await this.#target.prune(this.#rules, {
       isQuick: !removesOrphans,
       signal: this.#stop.signal,
+      listReaders: () => [...this.#readers].flatMap((getPosition) => getPosition() ?? []),
       onProgress: ({ phase }) => {
         if (phase === "removing" && !removesOrphans && performance.now() > startedAt + BEHIND_RUN_MS) {
           this.#reportBehind();
         }
       },
     });
-    this.#lastRun = { removed, rules, scanMs, startedAt };
+    this.#lastRun = { removed, rules, scanMs, hasUnread, startedAt };
+    if (hasUnread) this.#versionAtLastRun = undefined;
     this.#setWarning("events", removed.unfinished > 0 ? `${this.#target.name}: ${UNFINISHED_WARNING}` : undefined);
     // The rate of new events is not known yet.
     if (last === undefined) return removed.events;

@@ -7,7 +7,8 @@
  * @module
  */
 import { compileFilters, filterCovers, toFilterList } from "../../../core/filter/filter.ts";
-import type { Counts, EventTable, Row, RowQuery } from "../event_table.ts";
+import type { EventTable, Row, RowQuery } from "../event_table.ts";
+import type { Counts } from "../summaries.ts";
 
 /** Limits of a bus. An event over any of them is removed, unless it is the retained one of its topic. */
 export interface PruneLimits {
@@ -50,11 +51,8 @@ export interface Rule extends Omit<PruneLimits, "keepPerTopic" | "maxBytesPerTop
 /** Number of events that are read from the table and removed at once. */
 export const PRUNE_BATCH_SIZE = 256;
 
-/** Each page of rows takes a search in each topic of a rule. Larger pages bound the searches for each row to this. */
-const MAX_SEARCHES_PER_ROW = 16;
-
-/** Number of topics that are counted at once, in a few milliseconds. */
-const TOPICS_PER_PAGE = 2048;
+/** Each page of rows takes some time for each topic of a rule. Larger pages bound the topics for each row to this. */
+const MAX_TOPICS_PER_ROW = 16;
 
 /** Whether a rule can remove events. */
 export function hasLimit({ olderThanMs, keep, maxBytes, keepPerTopic, maxBytesPerTopic }: PruneLimits): boolean {
@@ -90,109 +88,107 @@ export function listRules(policy: PrunePolicy): Rule[] {
   return rules;
 }
 
-type TableEnd = ReturnType<EventTable["readEnd"]>;
-
-/** The topics of a {@linkcode RuleEvents}, and their counts. */
-interface Selection extends Counts {
-  readonly applies: (topic: string) => boolean;
-  /** The ids of the topics; `undefined` if it is faster to read the rows of all topics. */
-  readonly topicIds?: readonly number[];
-  /** Whether they are all topics of the table. */
-  readonly areAll?: boolean;
-  /** Number of rows that will probably be read. */
-  readonly expectedRows?: number;
+/** Events that share `keep` and `maxBytes`: those of a rule, or those of one topic. */
+export interface Quota {
+  /** Its stored events when the run began. */
+  readonly stored: Counts;
+  /** The same without those dated in the future. */
+  readonly present: Counts;
+  /** The key of the last one of these that exceeds a limit. */
+  lastKey: string;
+  /** The number up to which the events dated in the future exceed a limit. */
+  lastSeq: number;
+  /** Number of its events that the run has removed. */
+  removed: number;
 }
 
-/** Events that share the limits of a rule, as a table had them at one moment. */
+/** The stored events of a rule, as a table had them at one moment. */
 export class RuleEvents {
-  readonly limits: PruneLimits;
-  readonly selection: Selection;
+  /** The quota of the rule, under the key 0. With limits per topic, that of each topic above them, by its id. */
+  readonly quotas = new Map<number, Quota>();
+  readonly rule: Rule;
+  /** Whether it applies to all topics. */
+  readonly appliesToAll: boolean;
+  readonly #earlierFilters: readonly string[];
   readonly #table: EventTable;
-  readonly #end: TableEnd;
+  readonly #end: ReturnType<EventTable["readEnd"]>;
+  /** The ids of its topics; `undefined` for all. */
+  #topics: Set<number> | undefined;
 
-  private constructor(table: EventTable, end: TableEnd, limits: PruneLimits, selection: Selection) {
+  /** @param earlierRules the rules before it. Make the object in a snapshot, and call {@linkcode count} there. */
+  constructor(table: EventTable, rule: Rule, earlierRules: readonly Rule[]) {
+    this.rule = rule;
     this.#table = table;
-    this.#end = end;
-    this.limits = limits;
-    this.selection = selection;
+    this.#end = table.readEnd();
+    this.#earlierFilters = earlierRules.flatMap(({ filters }) => filters);
+    this.appliesToAll = earlierRules.length === 0 && rule.filters.includes(">");
+  }
+
+  /** Finds its topics and quotas, in short steps. */
+  *count(): Generator<undefined, void> {
+    const { appliesToAll, rule: { filters, olderThanMs, isPerTopic } } = this;
+    const addQuota = (key: number, stored: Counts) =>
+      this.quotas.set(key, { stored, present: { ...stored }, lastKey: "", lastSeq: 0, removed: 0 });
+    if (appliesToAll && !isPerTopic) return void addQuota(0, this.#table.readTotals());
+    const matches = compileFilters(filters);
+    const matchesEarlierRule = compileFilters(this.#earlierFilters);
+    const topics = this.#topics = new Set<number>();
+    const total = { events: 0, bytes: 0 };
+    for (const [id, counts] of yield* this.#table.countByTopic()) {
+      if (isPerTopic && olderThanMs === undefined && !this.exceeds(counts)) continue;
+      if (!appliesToAll) {
+        const name = this.#table.findTopicName(id);
+        yield;
+        if (!matches(name) || matchesEarlierRule(name)) continue;
+      }
+      topics.add(id);
+      if (isPerTopic && this.exceeds(counts)) addQuota(id, counts);
+      total.events += counts.events;
+      total.bytes += counts.bytes;
+    }
+    if (!isPerTopic) addQuota(0, total);
+  }
+
+  /** Whether some events exceed `keep` or `maxBytes`. */
+  exceeds({ events, bytes }: Counts): boolean {
+    return events > (this.rule.keep ?? Infinity) || bytes > (this.rule.maxBytes ?? Infinity);
+  }
+
+  /** Returns the quota that an event counts against; `undefined` if it has none, or belongs to another rule. */
+  findQuota({ topicId }: Row): Quota | undefined {
+    return this.#topics?.has(topicId) === false ? undefined : this.quotas.get(this.rule.isPerTopic ? topicId : 0);
   }
 
   /**
-   * Counts the events of a rule. Call it in a snapshot of the table.
+   * Yields events in pages.
    *
-   * @param earlier the rules before it
-   * @param afterBatch is awaited after each batch of topics
-   * @returns one group. With limits per topic, one for each topic above them, and one for the age of the other topics
+   * @param after a key to read by date, or a number to read in order of arrival
+   * @param isNeeded is asked before each page whether to read on in a quota. Without it, all events are read
    */
-  static async count(
-    table: EventTable,
-    rule: Rule,
-    earlier: readonly Rule[],
-    afterBatch: () => unknown,
-  ): Promise<RuleEvents[]> {
-    const { filters, olderThanMs, keep = Infinity, maxBytes = Infinity, isPerTopic } = rule;
-    const matches = compileFilters(filters);
-    const matchesEarlierRule = compileFilters(earlier.flatMap(({ filters }) => filters));
-    const end = table.readEnd();
-    const fullTopics = new Map<string, RuleEvents>();
-    const applies = (topic: string) => matches(topic) && !matchesEarlierRule(topic) && !fullTopics.has(topic);
-    if (isPerTopic) {
-      for (const topics of table.countTopics(TOPICS_PER_PAGE, { events: keep, bytes: maxBytes })) {
-        for (const { id, topic, events, bytes } of topics.filter(({ topic }) => applies(topic))) {
-          const expectedRows = 1 + Math.ceil(Math.max(events - keep, events * (1 - maxBytes / (bytes || 1))));
-          const isThisTopic = (other: string) => other === topic;
-          const selection = { events, bytes, applies: isThisTopic, topicIds: [id], expectedRows };
-          fullTopics.set(topic, new RuleEvents(table, end, rule, selection));
-        }
-        await afterBatch();
-      }
-      if (olderThanMs === undefined) return [...fullTopics.values()];
+  *read(after: string | number, isNeeded?: (quota: Quota) => boolean): Generator<Row[]> {
+    if (typeof after === "string" && after > this.#end.maxKey) return;
+    const needed = new Map(this.quotas);
+    // It is faster to read the rows of all topics for as long as many of them are needed.
+    for (let isSparse = false;;) {
+      for (const [key, quota] of needed) if (isNeeded?.(quota) === false) needed.delete(key);
+      const topics = isNeeded && this.rule.isPerTopic ? new Set(needed.keys()) : this.#topics;
+      if (topics?.size === 0 || (isNeeded && needed.size === 0)) return;
+      const limit = Math.max(PRUNE_BATCH_SIZE, Math.ceil((topics?.size ?? 0) / MAX_TOPICS_PER_ROW));
+      const query: RowQuery = {
+        filters: [">"],
+        topics: isSparse ? topics : undefined,
+        upTo: this.#end.upTo,
+        removedAfter: Number.MAX_SAFE_INTEGER,
+        limit,
+      };
+      const rows: Row[] = typeof after === "string"
+        ? this.#table.readAfterKey(after, query)
+        : this.#table.readAfterSeq(after, query);
+      const selected = rows.filter(({ topicId }) => topics?.has(topicId) ?? true);
+      yield selected;
+      if (rows.length < limit) return;
+      after = rows[limit - 1][typeof after === "string" ? "key" : "seq"];
+      isSparse ||= selected.length < limit / 4;
     }
-    const totals = table.readTotals();
-    let selection: Selection = { ...totals, applies, areAll: true };
-    if (earlier.length > 0 || !filters.includes(">") || fullTopics.size > 0) {
-      const ids: number[] = [];
-      let [events, bytes] = [0, 0];
-      for (const topics of table.countTopics(TOPICS_PER_PAGE)) {
-        for (const counts of topics.filter(({ topic }) => applies(topic))) {
-          ids.push(counts.id);
-          events += counts.events;
-          bytes += counts.bytes;
-        }
-        await afterBatch();
-      }
-      selection = { events, bytes, applies, topicIds: ids.length <= totals.events - events ? ids : undefined };
-    }
-    return [...fullTopics.values(), new RuleEvents(table, end, isPerTopic ? { olderThanMs } : rule, selection)];
-  }
-
-  /** Returns the events after a key, by date and in pages. */
-  readByDate(key: string): Iterable<Row[]> {
-    if (key > this.#end.maxKey) return [];
-    return this.#readPages((last, query) => {
-      const after = last?.key ?? key;
-      return after === "" && query.topics?.length === 1
-        ? this.#table.readOldest(query.topics[0], query)
-        : this.#table.readAfterKey(after, query);
-    });
-  }
-
-  /** Returns the events in order of arrival, in pages. */
-  readByArrival(): Generator<Row[]> {
-    return this.#readPages((last, query) => this.#table.readAfterSeq(last?.seq ?? 0, query));
-  }
-
-  *#readPages(read: (last: Row | undefined, query: RowQuery) => Row[]): Generator<Row[]> {
-    const { topicIds: topics, applies, expectedRows = Infinity } = this.selection;
-    const maxLimit = Math.max(PRUNE_BATCH_SIZE, Math.ceil((topics?.length ?? 0) / MAX_SEARCHES_PER_ROW));
-    const query = { filters: [">"], topics, upTo: this.#end.upTo, removedAfter: Number.MAX_SAFE_INTEGER };
-    let limit = Math.min(expectedRows, maxLimit);
-    let last: Row | undefined;
-    do {
-      const rows = read(last, { ...query, limit });
-      yield rows.filter(({ topic }) => topic !== undefined && applies(topic));
-      last = rows[limit - 1];
-      limit = Math.min(2 * limit, maxLimit);
-    } while (last !== undefined);
   }
 }

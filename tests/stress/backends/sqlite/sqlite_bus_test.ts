@@ -1,6 +1,5 @@
 /** The size of a database and its log under many large events. */
 import assert from "node:assert/strict";
-import { startRetention } from "../../../../lib/backends/sqlite/mod.ts";
 import { publishMany, readTexts, runSql, testOnDatabase as test } from "../../../backends/sqlite/database.ts";
 import { until } from "../../../support/deadline.ts";
 import { take } from "../../../support/reading.ts";
@@ -26,7 +25,7 @@ test("the log shrinks again once another program has ended its transaction", asy
 
 test("retention shrinks the files", async (bus, path) => {
   await publishMany(bus, 2000, 10_000);
-  await using _ = startRetention(path, { keep: 10 });
+  await using _ = bus.startRetention({ keep: 10 });
   const files = ["", "-wal", "-run/reserve"];
   await until("small files", () => files.reduce((sum, ending) => sum + Deno.statSync(path + ending).size, 0) < 2 * MIB);
   assert.equal((await readTexts(bus)).length, 10);

@@ -1,0 +1,301 @@
+/**
+ * Finds and counts the stored events of a topic, without an index by topic. In such an index each topic has its own
+ * pages, so a commit would write a page for each event.
+ *
+ * The log is divided into chunks of sequence numbers. The commit that fills a chunk writes its summary: its topics,
+ * their counts, and the places of their events. A query reads the summaries, and scans the tail of the log after them.
+ * A removal corrects the summaries of its events, so the counts are exact.
+ *
+ * @module
+ */
+import { CorruptDatabaseError, type Sqlite } from "../../platform/sqlite/sqlite.ts";
+
+/** Sequence numbers in a chunk. With fewer, a query reads more summaries; with more, it scans a longer tail. */
+const CHUNK_SIZE = 4096;
+
+/** Maximum number of topics that a scan of the tail compares in SQL. */
+const MAX_COMPARED_TOPICS = 1000;
+
+/**
+ * The summaries of the chunks with stored events. A chunk begins `after` a number, and its topics have ids from `low`
+ * to `high`. The blobs are the arrays of a {@linkcode Summary}.
+ */
+export const SUMMARY_SCHEMA = "CREATE TABLE summaries (after INTEGER PRIMARY KEY, events INTEGER NOT NULL, " +
+  "bytes INTEGER NOT NULL, low INTEGER NOT NULL, high INTEGER NOT NULL, lists BLOB NOT NULL, counts BLOB NOT NULL, " +
+  "sizes BLOB NOT NULL, places BLOB NOT NULL) STRICT";
+
+/** The number after which the tail begins. */
+const SUMMARIZED = "ifnull((SELECT summarized FROM state), 0)";
+
+/**
+ * The SQL for the list that a row of `log` is in. A late event is one whose key is not the highest when it arrives.
+ * Each topic has a list for those, with the negative of its id. So its other list is in the order of dates, too.
+ */
+const LIST_ID = "iif(late, -topic, topic)";
+
+const SCAN_LOG =
+  `SELECT json_array(json_group_array(seq), json_group_array(${LIST_ID}), json_group_array(bytes)) AS json
+  FROM log WHERE seq > ? AND seq <= ? AND removed = 0`;
+
+const FIND_SUMMARY = {
+  ASC: "SELECT after, lists FROM summaries WHERE after >= ? AND after < ? AND low <= ? AND high >= ? ORDER BY after",
+  DESC: "SELECT after, lists FROM summaries WHERE after >= ? AND after < ? AND low <= ? AND high >= ? ORDER BY 1 DESC",
+};
+
+/** An order of sequence numbers or of keys. */
+export type Direction = "ASC" | "DESC";
+
+/** A number of events, and the bytes of their payloads. */
+export interface Counts {
+  events: number;
+  bytes: number;
+}
+
+/** The stored events of a range of numbers, as lists. The arrays have the byte order of the machine. */
+interface Summary {
+  /** The number before the range. */
+  readonly after: number;
+  /** The id of each list: {@linkcode LIST_ID}. */
+  readonly lists: Float64Array;
+  /** The events of each list, and their bytes. */
+  readonly counts: Uint16Array;
+  readonly sizes: Float64Array;
+  /** The numbers of the events minus `after`: list by list, and rising within each. */
+  readonly places: Uint16Array;
+}
+
+/** The events to find. */
+export interface Search {
+  /** The ids of their topics. The caller may delete some between two chunks. */
+  readonly topics: ReadonlySet<number>;
+  readonly withLate: boolean;
+  /** The range of their numbers. */
+  readonly after: number;
+  readonly upTo: number;
+  readonly direction: Direction;
+}
+
+/** The events of one list in one chunk. */
+export interface FoundEvents {
+  readonly topic: number;
+  /** Their numbers, rising. */
+  readonly seqs: number[];
+}
+
+/** The summaries of one log. */
+export class Summaries {
+  readonly #sql: Sqlite;
+
+  constructor(sql: Sqlite) {
+    this.#sql = sql;
+  }
+
+  // Changes. Call them in a transaction.
+
+  /** Summarizes the chunks that are full, given the last number of the log. */
+  extend(last: number): void {
+    const [tail, end] = [this.#findTail(), last - last % CHUNK_SIZE];
+    if (end <= tail) return;
+    for (let after = tail; after < end; after += CHUNK_SIZE) this.#write(this.#summarize(after, after + CHUNK_SIZE));
+    this.#sql.run("INSERT INTO state VALUES (1, 0, ?1) ON CONFLICT DO UPDATE SET summarized = ?1", end);
+  }
+
+  /** Subtracts events that are being removed, given the bytes of each by its number. */
+  remove(removed: ReadonlyMap<number, number>): void {
+    for (const after of new Set(removed.keys().map(findChunkStart))) {
+      const summary = this.#read(after);
+      if (summary === undefined) continue;
+      const { lists, counts, sizes, places } = summary;
+      // The arrays are compacted in place.
+      let [listCount, placeCount] = [0, 0];
+      for (let list = 0, place = 0; list < lists.length; list++) {
+        const firstPlace = placeCount;
+        for (const end = place + counts[list]; place < end; place++) {
+          const bytes = removed.get(after + places[place]);
+          if (bytes === undefined) places[placeCount++] = places[place];
+          else sizes[list] -= bytes;
+        }
+        if (placeCount === firstPlace) continue;
+        lists[listCount] = lists[list];
+        sizes[listCount] = sizes[list];
+        counts[listCount++] = placeCount - firstPlace;
+      }
+      this.#write({
+        after,
+        lists: lists.subarray(0, listCount),
+        counts: counts.subarray(0, listCount),
+        sizes: sizes.subarray(0, listCount),
+        places: places.subarray(0, placeCount),
+      });
+    }
+  }
+
+  #write({ after, lists, counts, sizes, places }: Summary): void {
+    if (places.length === 0) return void this.#sql.run("DELETE FROM summaries WHERE after = ?", after);
+    const { low, high } = findTopicRange(lists);
+    const bytes = sizes.reduce((sum, size) => sum + size, 0);
+    const blobs = [lists, counts, sizes, places].map((array) =>
+      new Uint8Array(array.buffer, array.byteOffset, array.byteLength)
+    );
+    const insert = "INSERT OR REPLACE INTO summaries VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)";
+    this.#sql.run(insert, after, places.length, bytes, low, high, ...blobs);
+  }
+
+  // Queries.
+
+  /** Yields the events of a search, a chunk at a time. It yields an empty list for each chunk that it skips. */
+  *find({ topics, withLate, after, upTo, direction }: Search): Generator<FoundEvents[]> {
+    const isWanted = (list: number) => (withLate || list > 0) && topics.has(Math.abs(list));
+    const select = ({ after: start, lists, counts, places }: Summary) => {
+      const found: FoundEvents[] = [];
+      for (let list = 0, place = 0; list < lists.length; place += counts[list++]) {
+        if (!isWanted(lists[list])) continue;
+        const seqs: number[] = [];
+        for (let at = place; at < place + counts[list]; at++) {
+          const seq = start + places[at];
+          if (seq > after && seq <= upTo) seqs.push(seq);
+        }
+        if (seqs.length > 0) found.push({ topic: Math.abs(lists[list]), seqs });
+      }
+      return found;
+    };
+    const tail = this.#findTail();
+    const scanTail = () => select(this.#summarize(Math.max(tail, after), upTo, topics));
+    if (direction === "DESC" && upTo > tail && topics.size > 0) yield scanTail();
+    const { low, high } = findTopicRange(topics);
+    for (let [first, end] = [findChunkStart(after + 1), Math.min(tail, upTo)]; first < end && topics.size > 0;) {
+      const row = this.#sql.get<{ after: number; lists: Uint8Array }>(FIND_SUMMARY[direction], first, end, high, low);
+      if (row === undefined) break;
+      if (direction === "ASC") first = row.after + CHUNK_SIZE;
+      else end = row.after;
+      const summary = toFloats(row.lists).some(isWanted) ? this.#read(row.after) : undefined;
+      yield summary === undefined ? [] : select(summary);
+    }
+    if (direction === "ASC" && upTo > tail && topics.size > 0) yield scanTail();
+  }
+
+  /** Returns the counts of all stored events. */
+  countAll(): Counts {
+    return this.#sql.get(
+      `SELECT total(events) AS events, total(bytes) AS bytes FROM (SELECT events, bytes FROM summaries
+       UNION ALL SELECT 1, bytes FROM log WHERE seq > ${SUMMARIZED} AND removed = 0)`,
+    ) ?? { events: 0, bytes: 0 };
+  }
+
+  /** Returns the counts of each topic with stored events, by its id. Yields after each chunk. It needs a snapshot. */
+  *countByTopic(): Generator<undefined, Map<number, Counts>> {
+    const totals = new Map<number, Counts>();
+    for (const { lists, counts, sizes } of this.#readAll()) {
+      for (let list = 0; list < lists.length; list++) {
+        const topic = Math.abs(lists[list]);
+        let total = totals.get(topic);
+        if (total === undefined) totals.set(topic, total = { events: 0, bytes: 0 });
+        total.events += counts[list];
+        total.bytes += sizes[list];
+      }
+      yield;
+    }
+    return totals;
+  }
+
+  /** Whether the summaries agree with the log. It needs a snapshot. */
+  isConsistent(): boolean {
+    const describe = ({ lists, counts, sizes, places }: Summary) => {
+      let place = 0;
+      return Array.from(lists, (id, at) => `${id} ${sizes[at]} ${places.subarray(place, place += counts[at])}`)
+        .sort().join();
+    };
+    const { events } = this.#sql.get<Counts>("SELECT count(*) AS events FROM log WHERE removed = 0") ?? {};
+    return events === this.countAll().events &&
+      this.#readAll().every((summary) =>
+        describe(summary) === describe(this.#summarize(summary.after, summary.after + CHUNK_SIZE))
+      );
+  }
+
+  /** Yields the stored summaries, and one for the tail. */
+  *#readAll(): Generator<Summary> {
+    for (const [after] of this.#sql.allArrays<[number]>("SELECT after FROM summaries")) {
+      const summary = this.#read(after);
+      if (summary !== undefined) yield summary;
+    }
+    yield this.#summarize(this.#findTail(), Number.MAX_SAFE_INTEGER);
+  }
+
+  #findTail(): number {
+    return this.#sql.get<{ seq: number }>(`SELECT ${SUMMARIZED} AS seq`)?.seq ?? 0;
+  }
+
+  #read(after: number): Summary | undefined {
+    const select = "SELECT lists, counts, sizes, places FROM summaries WHERE after = ?";
+    const [blobs] = this.#sql.allArrays<Uint8Array[]>(select, after);
+    if (blobs === undefined) return undefined;
+    const [lists, counts, sizes, places] = blobs;
+    if (lists.length !== sizes.length || lists.length !== 4 * counts.length) {
+      throw new CorruptDatabaseError("a summary of its events is invalid");
+    }
+    return {
+      after,
+      lists: toFloats(lists),
+      counts: toShorts(counts),
+      sizes: toFloats(sizes),
+      places: toShorts(places),
+    };
+  }
+
+  /**
+   * Builds a summary from the rows of the log.
+   *
+   * @param topics The summary may leave out all others.
+   */
+  #summarize(after: number, upTo: number, topics?: ReadonlySet<number>): Summary {
+    // One text takes a fifth of the time of as many rows.
+    const row = topics === undefined || topics.size > MAX_COMPARED_TOPICS
+      ? this.#sql.get<{ json: string }>(SCAN_LOG, after, upTo)
+      : this.#sql.get<{ json: string }>(
+        `${SCAN_LOG} AND topic IN (SELECT value FROM json_each(?))`,
+        after,
+        upTo,
+        `[${[...topics]}]`,
+      );
+    const [seqs, listIds, bytes]: number[][] = JSON.parse(row?.json ?? "[[],[],[]]");
+    const rowsByList = Map.groupBy(seqs.keys(), (row) => listIds[row]);
+    const summary = {
+      after,
+      lists: new Float64Array(rowsByList.keys()),
+      counts: new Uint16Array(rowsByList.size),
+      sizes: new Float64Array(rowsByList.size),
+      places: new Uint16Array(seqs.length),
+    };
+    let [list, place] = [0, 0];
+    for (const rows of rowsByList.values()) {
+      for (const row of rows) {
+        summary.places[place++] = seqs[row] - after;
+        summary.sizes[list] += bytes[row];
+      }
+      summary.counts[list++] = rows.length;
+    }
+    return summary;
+  }
+}
+
+/** Returns the number before the chunk of an event. */
+function findChunkStart(seq: number): number {
+  return seq - 1 - (seq - 1) % CHUNK_SIZE;
+}
+
+function findTopicRange(lists: Iterable<number>): { low: number; high: number } {
+  let [low, high] = [Number.MAX_SAFE_INTEGER, 0];
+  for (const list of lists) {
+    low = Math.min(low, Math.abs(list));
+    high = Math.max(high, Math.abs(list));
+  }
+  return { low, high };
+}
+
+function toFloats({ buffer, byteOffset, length }: Uint8Array): Float64Array {
+  return new Float64Array(buffer, byteOffset, length >> 3);
+}
+
+function toShorts({ buffer, byteOffset, length }: Uint8Array): Uint16Array {
+  return new Uint16Array(buffer, byteOffset, length >> 1);
+}
