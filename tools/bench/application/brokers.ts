@@ -2,6 +2,8 @@
 import { AckPolicy, jetstream } from "@nats-io/jetstream";
 import { connect } from "@nats-io/transport-node";
 import { createClient } from "@redis/client";
+import { HubBus } from "../../../lib/backends/hub/hub_bus.ts";
+import type { Jobs } from "../../../lib/core/work/work.ts";
 import { Spoke, work } from "../../../lib/spoke/mod.ts";
 import { OLLIE } from "../../../tests/support/ollie.ts";
 import { createToken } from "../durable.ts";
@@ -12,13 +14,32 @@ import { type Broker, JOBS_AT_A_TIME, KEPT_EVENTS, type Message, SHARDS, WORKER_
 
 const GROUP = "workers";
 
+/** Options of a hub and its clients. */
+export interface HubOptions {
+  /** The rule of `--retention`. @default {"keep=50000"} */
+  readonly retention?: string;
+  /** The class of all clients. @default {"Spoke"} */
+  readonly client?: "Spoke" | "HubBus";
+}
+
 /** Starts a hub with its files in a directory. */
-export async function startHubBroker(directory: string): Promise<Broker> {
-  const stack = new AsyncDisposableStack();
+export async function startHubBroker(directory: string, options: HubOptions = {}): Promise<Broker> {
+  const { retention = `keep=${KEPT_EVENTS}`, client = "Spoke" } = options;
   const { tokens, token } = await createToken(directory);
-  const options = ["--listen", "127.0.0.1:0", "--tokens", tokens, "--retention", `keep=${KEPT_EVENTS}`];
-  const command = [...OLLIE, "hub", ...options, `sqlite:${directory}/bus.db`];
-  const { pid, port } = stack.use(await Server.start(command, "stderr", {}, "any core"));
+  const flags = ["--listen", "127.0.0.1:0", "--tokens", tokens, "--retention", retention];
+  const server = await Server.start(
+    [...OLLIE, "hub", ...flags, `sqlite:${directory}/bus.db`],
+    "stderr",
+    {},
+    "any core",
+  );
+  return (client === "Spoke" ? connectSpokes : connectHubBuses)(server, token);
+}
+
+/** Returns a hub as a broker whose clients are `Spoke`s. The broker owns the server. */
+export function connectSpokes(server: Server, token: string): Broker {
+  const stack = new AsyncDisposableStack();
+  const { pid, port } = stack.use(server);
   const open = () => stack.use(new Spoke(`ws://127.0.0.1:${port}/`, { token }));
   return {
     pid,
@@ -32,19 +53,46 @@ export async function startHubBroker(directory: string): Promise<Broker> {
       spoke.addEventListener<Message>(`app.${shard}.*`, ({ detail }) => onMessage(detail));
       await spoke.ready;
     },
-    async connectWorker(onAcknowledged) {
-      const jobs = work(open(), GROUP, `app.${WORKER_SHARD}.*`);
-      await jobs.ready;
-      const handleJobs = async () => {
-        for await (const job of jobs) {
-          await job.ack();
-          onAcknowledged(JSON.parse(job.text()));
-        }
-      };
-      for (let i = 0; i < JOBS_AT_A_TIME; i++) handleJobs();
-    },
+    connectWorker: (onAcknowledged) => handleJobs(work(open(), GROUP, `app.${WORKER_SHARD}.*`), onAcknowledged),
     [Symbol.asyncDispose]: () => stack.disposeAsync(),
   };
+}
+
+/** Returns a hub as a broker whose clients are `HubBus`es. The broker owns the server. */
+export function connectHubBuses(server: Server, token: string): Broker {
+  const stack = new AsyncDisposableStack();
+  const { pid, port } = stack.use(server);
+  const open = () => stack.use(new HubBus(`ws://127.0.0.1:${port}/`, { token }));
+  return {
+    pid,
+    async connectPublisher() {
+      const bus = open();
+      await bus.ping();
+      return (shard, topic, message) => bus.publishJson(`app.${shard}.${topic}`, message);
+    },
+    async connectSubscriber(shard, onMessage) {
+      const events = open().subscribe(`app.${shard}.*`);
+      await events.ready;
+      const readEvents = async () => {
+        for await (const event of events) onMessage(JSON.parse(event.text()));
+      };
+      readEvents();
+    },
+    connectWorker: (onAcknowledged) => handleJobs(open().work(GROUP, `app.${WORKER_SHARD}.*`), onAcknowledged),
+    [Symbol.asyncDispose]: () => stack.disposeAsync(),
+  };
+}
+
+/** Acknowledges jobs in the background. Resolves once the worker has joined its group. */
+async function handleJobs(jobs: Jobs, onAcknowledged: (message: Message) => void): Promise<void> {
+  await jobs.ready;
+  const acknowledgeJobs = async () => {
+    for await (const job of jobs) {
+      await job.ack();
+      onAcknowledged(JSON.parse(job.text()));
+    }
+  };
+  for (let i = 0; i < JOBS_AT_A_TIME; i++) acknowledgeJobs();
 }
 
 /** The reply of Redis to a blocking read of one stream, for which its client has no type. */

@@ -1,30 +1,46 @@
 /** A hub on SQLite as an application uses it, against Redis and JetStream with the same workload. */
 import { execute, median, quantile, type Row, runInterleaved, type Unit } from "../measure.ts";
 import { NATS_SERVER, requirePrograms } from "../peers.ts";
-import { readPeakMemoryMb } from "../process.ts";
-import { startHubBroker, startJetStreamBroker, startRedisBroker } from "./brokers.ts";
+import { type HubOptions, startHubBroker, startJetStreamBroker, startRedisBroker } from "./brokers.ts";
 import { type Broker, createMessage, type Figures, Workload } from "./workload.ts";
 
-const ROUNDS = 3;
+const ROUNDS = 5;
 
-/** The results of a broker in one round, at each load. */
-interface Round {
-  readonly full: Figures;
-  readonly at1000: Figures;
-  readonly at5000: Figures;
-  readonly peakMemoryMb: number;
-}
+/** The loads of a round, in their order. */
+const LOADS = {
+  at1000: (workload: Workload) => workload.runAtRate(1000, 4),
+  at5000: (workload: Workload) => workload.runAtRate(5000, 2),
+  full: (workload: Workload) => workload.runAtFullLoad(3),
+};
 
-const MEASURES: readonly [label: string, Unit, (round: Round) => number][] = [
-  ["events at full load", "/s", ({ full }) => full.rate],
-  ["CPU for an event at full load", "µs", ({ full }) => full.cpuUsPerEvent],
-  ["CPU at 1,000 a second", "% of a core", ({ at1000 }) => at1000.cpuPercent],
-  ["written for an event at full load", "bytes", ({ full }) => full.bytesPerEvent],
-  ["written for an event at 1,000 a second", "bytes", ({ at1000 }) => at1000.bytesPerEvent],
-  ["latency at 1,000 a second, 99th percentile", "ms", ({ at1000 }) => quantile(at1000.latenciesMs, 0.99)],
-  ["latency at 5,000 a second, median", "ms", ({ at5000 }) => median(at5000.latenciesMs)],
-  ["peak memory", "MB", ({ peakMemoryMb }) => peakMemoryMb],
+/** A figure of one load. */
+type Measure = readonly [label: string, Unit, keyof typeof LOADS, (figures: Figures) => number];
+
+const RATE: Measure = ["events at full load", "/s", "full", ({ rate }) => rate];
+const TAIL_LATENCY: Measure = [
+  "latency at 1,000 a second, 99th percentile",
+  "ms",
+  "at1000",
+  ({ latenciesMs }) => quantile(latenciesMs, 0.99),
 ];
+
+const MEASURES: readonly Measure[] = [
+  RATE,
+  ["CPU for an event at full load", "µs", "full", ({ cpuUsPerEvent }) => cpuUsPerEvent],
+  ["CPU at 1,000 a second", "% of a core", "at1000", ({ cpuPercent }) => cpuPercent],
+  ["written for an event at full load", "bytes", "full", ({ bytesPerEvent }) => bytesPerEvent],
+  ["written for an event at 1,000 a second", "bytes", "at1000", ({ bytesPerEvent }) => bytesPerEvent],
+  ["latency at 1,000 a second, median", "ms", "at1000", ({ latenciesMs }) => median(latenciesMs)],
+  TAIL_LATENCY,
+  ["latency at 5,000 a second, median", "ms", "at5000", ({ latenciesMs }) => median(latenciesMs)],
+  ["peak memory", "MB", "full", ({ peakMemoryMb }) => peakMemoryMb],
+];
+
+/** Rules that keep as many events as `keep` does. The age is so short that events expire during each load. */
+const RETENTION_RULES = ["keep-per-topic=50", "older-than=2s", "max-bytes=15M"];
+
+/** Returns the median of a measure over the rounds that have run. */
+type Results = (measure: Measure) => number;
 
 const PAYLOAD_SIZES = [["100 bytes", 100], ["2 KB", 2000], ["100 KB", 100_000]] as const;
 const SINGLE_PUBLISHER_MS = 1000;
@@ -37,32 +53,42 @@ export async function benchApplication(scratch: string): Promise<Row[]> {
 
 async function compareWorkloads(scratch: string): Promise<Row[]> {
   await using stack = new AsyncDisposableStack();
-  const contenders = [];
-  const starters = { Ollie: startHubBroker, Redis: startRedisBroker, JetStream: startJetStreamBroker };
-  for (const [name, start] of Object.entries(starters)) {
-    const broker = stack.use(await start(Deno.makeTempDirSync({ dir: scratch })));
-    const workload = await Workload.connect(broker);
+  const turns: (() => Promise<void>)[] = [];
+  const addContender = async (start: (directory: string) => Promise<Broker>, measures = MEASURES): Promise<Results> => {
+    const workload = await Workload.connect(stack.use(await start(Deno.makeTempDirSync({ dir: scratch }))));
     await workload.fill();
-    contenders.push({ name, pid: broker.pid, workload, rounds: new Array<Round>() });
-  }
-  for (let round = 0; round < ROUNDS; round++) {
-    for (const { pid, workload, rounds } of contenders) {
+    const loads = Object.entries(LOADS).filter(([name]) => measures.some(([, , load]) => load === name));
+    const runs: { name: string; figures: Figures }[] = [];
+    turns.push(async () => {
       // The writes of the last broker would slow the syncs of this one.
       await execute(["sync", "-f", scratch]);
-      rounds.push({
-        at1000: await workload.runAtRate(1000, 4),
-        at5000: await workload.runAtRate(5000, 2),
-        full: await workload.runAtFullLoad(5),
-        peakMemoryMb: readPeakMemoryMb(pid),
-      });
-    }
+      for (const [name, run] of loads) runs.push({ name, figures: await run(workload) });
+    });
+    return ([, , load, select]) =>
+      median(runs.filter(({ name }) => name === load).map(({ figures }) => select(figures)));
+  };
+  const hub = await addContender(startHubBroker);
+  const peers = { Redis: await addContender(startRedisBroker), JetStream: await addContender(startJetStreamBroker) };
+  const variants: [suffix: string, Measure[], HubOptions][] = [[", from `HubBus`es", [RATE], { client: "HubBus" }]];
+  for (const retention of RETENTION_RULES) {
+    variants.push([`, with \`${retention}\``, [RATE, TAIL_LATENCY], { retention }]);
   }
-  const [ours, ...peers] = contenders;
-  return peers.flatMap(({ name, rounds }) =>
-    MEASURES.map(([label, unit, select]): Row => {
-      return { label, unit, value: median(ours.rounds.map(select)), baseline: [name, median(rounds.map(select))] };
-    })
-  );
+  const comparisons = [{ suffix: "", measures: MEASURES, ours: hub }];
+  for (const [suffix, measures, options] of variants) {
+    comparisons.push({ suffix, measures, ours: await addContender((path) => startHubBroker(path, options), measures) });
+  }
+  for (let round = 0; round < ROUNDS; round++) {
+    for (const takeTurn of turns) await takeTurn();
+  }
+  const compare = (peer: keyof typeof peers, { suffix, measures, ours }: typeof comparisons[number]) =>
+    measures.map((measure): Row => {
+      const [label, unit] = measure;
+      return { label: label + suffix, unit, value: ours(measure), baseline: [peer, peers[peer](measure)] };
+    });
+  return [
+    ...comparisons.flatMap((comparison) => compare("Redis", comparison)),
+    ...compare("JetStream", comparisons[0]),
+  ];
 }
 
 async function compareSinglePublishers(scratch: string): Promise<Row[]> {

@@ -1,7 +1,7 @@
 /** The workload of an application: publishers, subscribers and a worker, all in this process, on any broker. */
 import { within } from "../../../tests/support/deadline.ts";
 import { sleep } from "../interrupt.ts";
-import { readCpuMs, readWrittenBytes } from "../process.ts";
+import { readCpuMs, readPeakMemoryMb, readWrittenBytes } from "../process.ts";
 
 /** A shard is the topics of one subscriber. */
 export const SHARDS = 50;
@@ -44,6 +44,8 @@ export interface Figures {
   readonly cpuPercent: number;
   readonly bytesPerEvent: number;
   readonly latenciesMs: readonly number[];
+  /** The peak since the start of the server. */
+  readonly peakMemoryMb: number;
 }
 
 /** Returns a message whose JSON has this many bytes. */
@@ -144,6 +146,7 @@ export class Workload {
       cpuPercent: cpuMs / elapsedMs * 100,
       bytesPerEvent: bytes / events,
       latenciesMs: this.#latenciesMs,
+      peakMemoryMb: readPeakMemoryMb(this.#pid),
     };
   }
 }
