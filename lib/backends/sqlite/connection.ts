@@ -15,6 +15,7 @@ import { hasCode, tryOrUndefined, warn } from "../../platform/runtime/errors.ts"
 import { DurableSqlite } from "../../platform/sqlite/durable_sqlite.ts";
 import { type Change, type ChangeOptions, CommitQueue } from "../../platform/sqlite/group_commit.ts";
 import { isCorrupt, isFailedSync, isOutOfSpaceError, retryWhileLocked, Sqlite } from "../../platform/sqlite/sqlite.ts";
+import type { Row } from "../store/event_table.ts";
 import type { GroupDatabase } from "../store/work/group_host.ts";
 import { JobStore } from "../store/work/job_store.ts";
 import { type AppendedEvents, Appender } from "./appender.ts";
@@ -240,16 +241,16 @@ export class Connection implements GroupDatabase, AsyncDisposable {
     return this.#queue.run(() => change(this.table), { kind: "remove" });
   }
 
-  /** Removes events by their numbers. Returns the bytes of each one that was still stored. */
-  removeEvents(seqs: readonly number[]): Promise<number[]> {
+  /** Removes events. Returns the bytes of each one that was still stored. */
+  removeEvents(rows: readonly Row[]): Promise<number[]> {
     return this.remove((table) => {
       const { seq } = table.head();
       this.#appender.saveProducers(seq);
       table.allocateSeqs(() => seq + 1);
-      const ids = "SELECT log.key FROM json_each(?) CROSS JOIN log ON seq = value";
+      const remove = "DELETE FROM keys WHERE id IN (SELECT value FROM json_each(?)) AND +window = 'days'";
       const hasKeys = this.sql.get("SELECT 1 FROM keys WHERE window = 'days'") !== undefined;
-      if (hasKeys) this.sql.run(`DELETE FROM keys WHERE id IN (${ids}) AND +window = 'days'`, JSON.stringify(seqs));
-      return table.markRemoved(seqs, seq + 1);
+      if (hasKeys) this.sql.run(remove, JSON.stringify(rows.map(({ id }) => id)));
+      return table.markRemoved(rows, seq + 1);
     });
   }
 
@@ -286,7 +287,7 @@ export class Connection implements GroupDatabase, AsyncDisposable {
     if (isCheckDue) this.#warnOfLongWal(this.checkFiles().walBytes);
     const { publish, work, remove } = Object.groupBy(changes, ({ kind }) => kind);
     const movesEnd = (publish ?? remove) !== undefined;
-    const sync = changes.some(({ sync }) => sync) || (movesEnd && !this.table.hasEpoch);
+    const sync = (movesEnd && !this.table.hasEpoch) || changes.some(({ sync }) => sync);
     const appended = sql.commit(() => {
       const appended = publish && this.#appender.appendAll(() => publish.forEach(({ apply }) => apply()));
       const changesBefore = movesEnd ? undefined : sql.countChanges();

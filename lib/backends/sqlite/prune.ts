@@ -136,7 +136,7 @@ class DatabasePruning extends Pruner {
     };
     const isLarge = slice.reduce((sum, { bytes }) => sum + bytes, 0) > MAX_REMOVED_BYTES;
     if (isLarge && slice.length > 1) return await removeHalves();
-    const remove = () => this.#commit(() => this.#connection.removeEvents(slice.map(({ seq }) => seq)));
+    const remove = () => this.#commit(() => this.#connection.removeEvents(slice));
     try {
       for (const bytes of this.options.dryRun ? slice.map(({ bytes }) => bytes) : await remove()) {
         this.removed.events++;

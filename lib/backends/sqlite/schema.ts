@@ -32,6 +32,7 @@ export const DATABASE_SCHEMA: readonly string[] = [
   // It must be the first table: `stamp.ts` finds it by its page.
   "CREATE TABLE stamp (id INTEGER PRIMARY KEY, json TEXT NOT NULL) STRICT",
   ...LOG_SCHEMA,
+  "CREATE INDEX by_key ON log (key)",
   ...JOB_SCHEMA,
   "CREATE TABLE identity (id TEXT NOT NULL) STRICT",
   // The idempotency keys. `id` and `time` are the result of the first call.

@@ -32,7 +32,7 @@ import { type Counts, type Direction, Summaries, SUMMARY_SCHEMA } from "./summar
 const IS_SAMPLE = "NOT late AND seq % 31 = 0";
 
 /**
- * The tables. An ordinary event writes only `log` and `by_key`, at their ends.
+ * The tables. Each store adds the index `by_key`. An ordinary event writes only that and `log`, at their ends.
  *
  * - `state.last` is the last number that was assigned without a row. `summaries.ts` explains `summarized` and `late`.
  * - `log.removed` is 0 for a stored event. The topic 0 stands for all topics.
@@ -46,7 +46,6 @@ export const LOG_SCHEMA: readonly string[] = [
   "CREATE TABLE log (seq INTEGER PRIMARY KEY, key TEXT NOT NULL, topic INTEGER NOT NULL, bytes INTEGER NOT NULL, " +
   "retained INTEGER NOT NULL DEFAULT 0, removed INTEGER NOT NULL DEFAULT 0, late INTEGER NOT NULL DEFAULT 0, " +
   "priority INTEGER DEFAULT 0, expires INTEGER, stamp INTEGER, producer TEXT, metadata TEXT, payload BLOB) STRICT",
-  "CREATE UNIQUE INDEX by_key ON log (key, removed)",
   `CREATE INDEX samples ON log (key) WHERE ${IS_SAMPLE}`,
   "CREATE INDEX late ON log (topic, key) WHERE late AND removed = 0",
   "CREATE INDEX retained ON log (topic, key) WHERE retained AND removed = 0",
@@ -80,18 +79,17 @@ export const ROWS_PER_PAGE = 256;
 /** Maximum bytes of a payload that comes with its page, and of its metadata. Each subscription may hold a page. */
 export const MAX_INLINE_BYTES = 512;
 
-/** Rows in one INSERT statement. Batching halves the time per row. */
+/** Rows in one INSERT statement, if they have only the usual values. That takes a third of the time for each row. */
 const ROWS_PER_INSERT = 10;
-const VALUES_PER_ROW = 12;
-const ROW_VALUES = "(?, ?, ?, ?, ?, 0, ?, ?, ?, ?, ?, ?, ?)";
-const INSERT_ONE = `INSERT OR FAIL INTO log VALUES ${ROW_VALUES}`;
-const INSERT_MANY = INSERT_ONE + `, ${ROW_VALUES}`.repeat(ROWS_PER_INSERT - 1);
+const USUAL_COLUMNS = ["seq", "key", "topic", "bytes", "producer", "metadata", "payload"];
+const INSERT_USUAL = buildInsert(USUAL_COLUMNS, 1);
+const INSERT_MANY = buildInsert(USUAL_COLUMNS, ROWS_PER_INSERT);
+const INSERT_ANY = buildInsert([...USUAL_COLUMNS, "retained", "late", "priority", "expires", "stamp"], 1);
 
 const COLUMNS =
   "seq, key, topic, (SELECT name FROM topics WHERE topics.id = topic), bytes, retained, removed, priority, expires";
 const IS_INLINE = `max(bytes, ifnull(octet_length(metadata), 0)) <= ${MAX_INLINE_BYTES}`;
-const COLUMNS_WITH_CONTENT = `${COLUMNS}, stamp, iif(${IS_INLINE}, metadata, NULL) AS metadata,
-  iif(${IS_INLINE}, payload, NULL) AS payload`;
+const COLUMNS_WITH_CONTENT = `${COLUMNS}, stamp, iif(${IS_INLINE}, metadata, NULL), iif(${IS_INLINE}, payload, NULL)`;
 const FIND_BY_KEY = `SELECT ${COLUMNS_WITH_CONTENT} FROM log WHERE key = ? AND removed = 0`;
 
 /** The statements that read a page, by order. */
@@ -199,6 +197,24 @@ export interface RowQuery {
   readonly withContent?: boolean;
 }
 
+/** The end of a table, in detail. */
+interface TableEnd {
+  /** The last sequence number that was assigned. */
+  readonly upTo: number;
+  /** The highest key, and that of the last row. */
+  readonly maxKey: string;
+  readonly lastKey: string | null;
+}
+
+/** The values that each commit needs. They hold until a rollback, or a commit of another connection. */
+interface WriteCache {
+  readonly version: number;
+  /** The ids of the topics that were written lately. */
+  readonly topicIds: Map<string, number>;
+  /** The end after the last insert, unless another change has followed. */
+  end?: TableEnd;
+}
+
 type EndQuery = Pick<RowQuery, "upTo" | "expiredBy">;
 
 /** The events of one bus. Its methods throw the errors of SQLite, and never wait for a lock. */
@@ -208,8 +224,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
   /** The epoch that the first change through this object begins. */
   readonly #epoch = (crypto.getRandomValues(new BigUint64Array(1))[0] >> 16n).toString(36);
   readonly #summaries: Summaries;
-  /** The ids of the topics that were written lately. They hold for one result of `readVersion`. */
-  #topicIds = { version: -1, byName: new Map<string, number>() };
+  #writeCache: WriteCache | undefined;
   #hasEpoch = false;
   #lastSeq = 0;
 
@@ -267,38 +282,47 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
 
   /** Allocates sequence numbers. `change` receives the last number, and returns the new last one. */
   allocateSeqs(change: (last: number) => number): void {
-    const before = this.#queryNumber(`SELECT ${LAST_SEQ} AS number`) ?? 0;
+    const before = this.readEnd().upTo;
     const last = change(before);
     if (last === before) return;
     if (!this.#hasEpoch) this.database.run("INSERT OR IGNORE INTO epochs VALUES (?, ?)", before + 1, this.#epoch);
-    this.database.run(
-      `INSERT INTO state SELECT 1, ?1, 0 WHERE ?1 > ifnull((SELECT max(seq) FROM log), 0)
-       ON CONFLICT DO UPDATE SET last = ?1`,
-      last,
-    );
-    this.#summaries.extend(last);
+    if (last > this.readEnd().upTo) {
+      this.database.run("INSERT INTO state VALUES (1, ?1, 0) ON CONFLICT DO UPDATE SET last = ?1", last);
+      this.#getWriteCache().end = undefined;
+    }
+    this.#summaries.extend(before, last);
   }
 
   /** Adds events with new numbers, in their order. */
   insert(rows: readonly NewRow[]): void {
-    if (rows.length === 0) return;
-    let { maxKey } = this.readEnd();
+    const last = rows.at(-1);
+    if (last === undefined) return;
+    let { upTo, maxKey } = this.readEnd();
     const topics = this.#internTopics(rows);
-    const values: SQLInputValue[] = [];
+    const pending: SQLInputValue[] = [];
+    const insertPending = () => {
+      if (pending.length === ROWS_PER_INSERT * USUAL_COLUMNS.length) {
+        this.database.run(INSERT_MANY, ...pending.splice(0));
+      }
+      while (pending.length > 0) this.database.run(INSERT_USUAL, ...pending.splice(0, USUAL_COLUMNS.length));
+    };
     for (const [at, row] of rows.entries()) {
-      const { seq, key, bytes, isRetained, priority, expires = null, stamp = null, producer = null } = row;
+      const { seq, key, isRetained, priority, expires = null, stamp = null } = row;
       const isLate = !isKeyAfter(key, maxKey);
       if (!isLate) maxKey = key;
-      values.push(seq, key, topics[at], bytes, Number(isRetained), Number(isLate), priority, expires, stamp, producer);
-      values.push(row.metadata ?? null, row.payload ?? null);
-      if (values.length === VALUES_PER_ROW * ROWS_PER_INSERT) this.database.run(INSERT_MANY, ...values.splice(0));
+      const values = [seq, key, topics[at], row.bytes, row.producer ?? null, row.metadata ?? null, row.payload ?? null];
+      if (isRetained || isLate || priority !== 0 || (expires ?? stamp) !== null) {
+        insertPending();
+        this.database.run(INSERT_ANY, ...values, Number(isRetained), Number(isLate), priority, expires, stamp);
+      } else if (pending.push(...values) === ROWS_PER_INSERT * USUAL_COLUMNS.length) insertPending();
     }
-    while (values.length > 0) this.database.run(INSERT_ONE, ...values.splice(0, VALUES_PER_ROW));
+    insertPending();
+    this.#getWriteCache().end = { upTo: Math.max(upTo, last.seq), maxKey, lastKey: last.key };
     const future = this.findFutureKey();
     if (maxKey <= future) return;
     const newest = runToEnd(this.#findEnds(new Set(topics), "afterKey", future, { upTo: MAX_SEQ }));
     const sql = "UPDATE topics SET skewed = ?, future = ? WHERE id IN (SELECT value FROM json_each(?))";
-    this.database.run(sql, rows[rows.length - 1].seq, future, formatList(newest.keys()));
+    this.database.run(sql, last.seq, future, formatList(newest.keys()));
   }
 
   /**
@@ -306,20 +330,24 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
    *
    * @param removalSeq a new number
    */
-  markRemoved(seqs: readonly number[], removalSeq: number): number[] {
-    const rows = this.database.allArrays<[seq: number, topic: number, bytes: number, expires: number | null]>(
-      `SELECT seq, topic, bytes, expires FROM ${selectListedRows("?")} WHERE removed = 0`,
-      formatList(new Float64Array(new Set(seqs)).sort()),
+  markRemoved(candidates: readonly Row[], removalSeq: number): number[] {
+    this.#getWriteCache().end = undefined;
+    const [[json]] = this.database.allArrays<[string]>(
+      `SELECT json_group_array(seq) FROM ${selectListedRows("?")} WHERE removed = 0`,
+      JSON.stringify(candidates.map(({ seq }) => seq)),
     );
-    this.#summaries.remove(new Map(rows.map(([seq, , bytes]) => [seq, bytes])));
-    const lastSeqs = new Map(rows.filter(([, , , expires]) => !hasPassed(expires)).map(([seq, topic]) => [topic, seq]));
+    const stored = new Set<number>(JSON.parse(json));
+    const rows = candidates.filter(({ seq }) => stored.delete(seq)).sort((a, b) => a.seq - b.seq);
+    this.#summaries.remove(rows);
+    const lastSeqs = new Map<number, number>();
+    for (const { seq, topicId, expires } of rows) if (!hasPassed(expires)) lastSeqs.set(topicId, seq);
     const last = formatList(lastSeqs.values());
     this.database.run(
       `DELETE FROM log WHERE seq IN (SELECT value FROM json_each(?) UNION ALL
          SELECT older.seq FROM json_each(?) CROSS JOIN log AS own ON own.seq = value
          CROSS JOIN log AS older INDEXED BY tombstones ON older.topic = own.topic AND older.seq < own.seq
          WHERE older.removed > 0)`,
-      formatList(rows.filter(([seq, topic]) => seq !== lastSeqs.get(topic)).map(([seq]) => seq)),
+      formatList(rows.filter(({ seq, topicId }) => seq !== lastSeqs.get(topicId)).map(({ seq }) => seq)),
       last,
     );
     this.database.run(
@@ -328,7 +356,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
       removalSeq,
       last,
     );
-    return rows.map(([, , bytes]) => bytes);
+    return rows.map(({ bytes }) => bytes);
   }
 
   /**
@@ -339,6 +367,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
   protected addTombstone(seq: number, key: string, topic: string | undefined): void {
     const [id] = topic === undefined ? [0] : this.#internTopics([{ topic }]);
     this.database.run("DELETE FROM log INDEXED BY tombstones WHERE topic = ? AND removed > 0", id);
+    this.#getWriteCache().end = undefined;
     // Any row may count as late.
     const insert = "INSERT INTO log (seq, key, topic, bytes, removed, late) VALUES (?1, ?2, ?3, 0, ?1, true)";
     this.database.run(insert, seq, key, id);
@@ -356,23 +385,26 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     this.database.run(`UPDATE log SET topic = 0 WHERE removed > 0 AND topic IN (${unused})`, formatList(ids), upTo);
     const merged = "FROM log INDEXED BY tombstones WHERE topic = 0 AND removed > 0";
     this.database.run(`DELETE ${merged} AND seq < (SELECT max(seq) ${merged})`);
-    this.#topicIds.byName.clear();
+    this.#writeCache = undefined;
+  }
+
+  #getWriteCache(): WriteCache {
+    const version = this.database.readVersion();
+    if (this.#writeCache?.version !== version) this.#writeCache = { version, topicIds: new Map() };
+    return this.#writeCache;
   }
 
   /** Returns the ids of the topics of some events, and adds the new ones. */
   #internTopics(events: readonly { readonly topic: string }[]): number[] {
-    const version = this.database.readVersion();
-    if (version !== this.#topicIds.version || this.#topicIds.byName.size > MAX_CACHED_TOPICS) {
-      this.#topicIds = { version, byName: new Map() };
-    }
-    const { byName } = this.#topicIds;
+    const { topicIds } = this.#getWriteCache();
+    if (topicIds.size > MAX_CACHED_TOPICS) topicIds.clear();
     return events.map(({ topic }) => {
-      let id = byName.get(topic);
+      let id = topicIds.get(topic);
       if (id !== undefined) return id;
       const name = encodeTopic(topic);
       id = this.#queryNumber("SELECT id AS number FROM topics WHERE name = ?", name) ??
         this.database.insert("INSERT INTO topics (name) VALUES (?)", name);
-      byName.set(copyString(topic), id);
+      topicIds.set(copyString(topic), id);
       return id;
     });
   }
@@ -386,8 +418,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
 
   /** Returns a stored event, with its content if that is small. */
   find(id: string): Row | undefined {
-    const [row] = this.database.allArrays<StoredRow>(FIND_BY_KEY, this.ids.toKey(id));
-    return row && this.#toRow(row);
+    return this.#readRows(FIND_BY_KEY, this.ids.toKey(id)).at(0);
   }
 
   /** Returns the number of an event, also of a tombstone. */
@@ -446,7 +477,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     const sql = `SELECT ${COLUMNS} FROM log INDEXED BY expiring
       WHERE expires <= ? AND (expires, seq) > (?, ?) ORDER BY expires, seq LIMIT ? + 0`;
     const values = [now, after?.expires ?? Number.MIN_SAFE_INTEGER, after?.seq ?? 0, limit];
-    return this.database.allArrays<StoredRow>(sql, ...values).map(this.#toRow);
+    return this.#readRows(sql, ...values);
   }
 
   /** Returns the rows before a key, the newest first. */
@@ -459,11 +490,11 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     const { column, direction, [query.withContent ? "withContent" : "plain"]: statements } = PAGE_QUERIES[order];
     const { upTo, removedAfter, expiredBy = null, limit } = query;
     const read = (sql: string, ...values: (string | number)[]) =>
-      this.database.allArrays<StoredRow>(sql, start, upTo, removedAfter, expiredBy, ...values);
+      this.#readRows(sql, start, upTo, removedAfter, expiredBy, ...values);
     const topics = query.topics ?? this.#findTopics(query.filters);
-    if (topics === undefined) return read(statements.all, limit).map(this.#toRow);
+    if (topics === undefined) return read(statements.all, limit);
     return this.database.withSnapshot(() => {
-      const rows: StoredRow[] = [];
+      const rows: Row[] = [];
       for (const found of this.#search(topics, order, start, upTo)) {
         if (found.length === 0) continue;
         const seqs = new Float64Array(found.flatMap(({ seqs }) => seqs)).sort();
@@ -477,9 +508,9 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
         ...removedAfter < MAX_SEQ ? read(statements.tombstones, limit, formatList([0, ...topics])) : [],
       ];
       if (others.length === 0) return rows;
-      const isAfter = (a: StoredRow, b: StoredRow) => column === "seq" ? a[0] > b[0] : isKeyAfter(a[1], b[1]);
+      const isAfter = (a: Row, b: Row) => column === "seq" ? a.seq > b.seq : isKeyAfter(a.key, b.key);
       return [...rows, ...others].sort((a, b) => isAfter(a, b) === (direction === "ASC") ? 1 : -1).slice(0, limit);
-    }).map(this.#toRow);
+    });
   }
 
   /** Searches the summaries for the events after a start, and a few before it. By date, it leaves out the late ones. */
@@ -551,7 +582,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
   #findNewestRetained(topic: number, upTo: number): Row | undefined {
     const findLast = (order: Order, start: string | number) => {
       const { retained } = PAGE_QUERIES[order].plain;
-      return this.database.allArrays<StoredRow>(retained, start, upTo, 0, null, 1, topic).map(this.#toRow).at(0);
+      return this.#readRows(retained, start, upTo, 0, null, 1, topic).at(0);
     };
     const row = findLast("beforeKey", MAX_KEY);
     return row && this.#correctSkew(row, findLast);
@@ -575,8 +606,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
   ): Generator<undefined, Map<number, Row>> {
     const { direction, plain: statements } = PAGE_QUERIES[order];
     const readFirst = (sql: string, list: Iterable<number>) =>
-      this.database.allArrays<StoredRow>(sql, start, upTo, MAX_SEQ, expiredBy ?? null, 1, formatList(list))
-        .map(this.#toRow).at(0);
+      this.#readRows(sql, start, upTo, MAX_SEQ, expiredBy ?? null, 1, formatList(list)).at(0);
     const ends = new Map<number, Row>();
     const pending = new Set(topics);
     for (const found of this.#search(pending, order, start, upTo)) {
@@ -645,8 +675,10 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
       .filter(([, tombstone], at) => tombstone === 0 || at < empty.length - MAX_EMPTY_TOPICS).map(([id]) => id);
   }
 
-  /** Returns the last sequence number that was assigned, the highest key, and the key of the last row. */
-  readEnd(): { readonly upTo: number; readonly maxKey: string; readonly lastKey: string | null } {
+  /** Returns the end of the table. */
+  readEnd(): TableEnd {
+    const cached = this.database.isWriting ? this.#getWriteCache().end : undefined;
+    if (cached !== undefined) return cached;
     this.verify();
     const [[upTo, maxKey, lastKey]] = this.database.allArrays<[number, string, string | null]>(
       `SELECT ${LAST_SEQ}, (SELECT ifnull(max(key), '') FROM log), (SELECT key FROM log ORDER BY seq DESC LIMIT 1)`,
@@ -670,10 +702,14 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
   /** Returns the tombstones of the events that were stored at a number, and have been removed since. */
   findRemovedSince(seq: number): Row[] {
     const sql = `SELECT ${COLUMNS} FROM log INDEXED BY tombstones WHERE removed > 0 AND removed > ? AND +seq <= ?`;
-    return this.database.allArrays<StoredRow>(sql, seq, seq).map(this.#toRow);
+    return this.#readRows(sql, seq, seq);
   }
 
-  readonly #toRow = (row: StoredRow): Row => {
+  #readRows(sql: string, ...values: SQLInputValue[]): Row[] {
+    return this.database.allArrays<StoredRow>(sql, ...values).map((row) => this.#toRow(row));
+  }
+
+  #toRow(row: StoredRow): Row {
     const [seq, key, topicId, name, bytes, retained, removed, priority, expires, stamp, metadata, payload] = row;
     const { ids } = this;
     const id = ids.toId(key);
@@ -694,7 +730,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
       metadata,
       payload,
     };
-  };
+  }
 
   #queryNumber(sql: string, ...values: string[]): number | undefined {
     return this.database.get<{ number: number | null }>(sql, ...values)?.number ?? undefined;
@@ -731,6 +767,10 @@ function buildPageQueries(column: "seq" | "key", direction: Direction) {
   const findSample = `SELECT seq AS number FROM log INDEXED BY samples WHERE ${IS_SAMPLE} AND key ${precedes} ?
     ORDER BY key ${opposite} LIMIT 1`;
   return { column, direction, findSample, plain: build(COLUMNS), withContent: build(COLUMNS_WITH_CONTENT) };
+}
+
+function buildInsert(columns: readonly string[], rows: number): string {
+  return `INSERT OR FAIL INTO log (${columns}) VALUES ${Array(rows).fill(`(${columns.map(() => "?")})`)}`;
 }
 
 /** Returns the SQL for the rows whose numbers a JSON list has, in the order of that list. */

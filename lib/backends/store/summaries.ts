@@ -92,27 +92,31 @@ export class Summaries {
 
   // Changes. Call them in a transaction.
 
-  /** Summarizes the chunks that are full, given the last number of the log. */
-  extend(last: number): void {
-    const [tail, end] = [this.#findTail(), last - last % CHUNK_SIZE];
-    if (end <= tail) return;
-    for (let after = tail; after < end; after += CHUNK_SIZE) this.#write(this.#summarize(after, after + CHUNK_SIZE));
+  /** Summarizes the chunks that a transaction has filled, which has moved the last number from `before` to `last`. */
+  extend(before: number, last: number): void {
+    const end = last - last % CHUNK_SIZE;
+    if (end <= before) return;
+    for (let after = this.#findTail(); after < end; after += CHUNK_SIZE) {
+      this.#write(this.#summarize(after, after + CHUNK_SIZE));
+    }
     this.#sql.run("INSERT INTO state VALUES (1, 0, ?1) ON CONFLICT DO UPDATE SET summarized = ?1", end);
   }
 
-  /** Subtracts events that are being removed, given the bytes of each by its number. */
-  remove(removed: ReadonlyMap<number, number>): void {
-    for (const after of new Set(removed.keys().map(findChunkStart))) {
+  /** Subtracts events that are being removed. */
+  remove(events: readonly { readonly seq: number; readonly bytes: number }[]): void {
+    for (const [after, removed] of Map.groupBy(events, ({ seq }) => findChunkStart(seq))) {
       const summary = this.#read(after);
       if (summary === undefined) continue;
       const { lists, counts, sizes, places } = summary;
+      const bytesByPlace = new Float64Array(CHUNK_SIZE + 1).fill(-1);
+      for (const { seq, bytes } of removed) bytesByPlace[seq - after] = bytes;
       // The arrays are compacted in place.
       let [listCount, placeCount] = [0, 0];
       for (let list = 0, place = 0; list < lists.length; list++) {
         const firstPlace = placeCount;
         for (const end = place + counts[list]; place < end; place++) {
-          const bytes = removed.get(after + places[place]);
-          if (bytes === undefined) places[placeCount++] = places[place];
+          const bytes = bytesByPlace[places[place]];
+          if (bytes < 0) places[placeCount++] = places[place];
           else sizes[list] -= bytes;
         }
         if (placeCount === firstPlace) continue;

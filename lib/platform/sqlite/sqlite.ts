@@ -102,10 +102,10 @@ export function provideSqlite(module: typeof sqlite): void {
 
 /** An open database. Each statement is prepared once. No method waits for a lock: see {@linkcode isLocked}. */
 export class Sqlite {
-  /** Whether {@linkcode transaction} is running, so that a rollback may undo what a query returns. */
-  isWriting = false;
   /** Number of transactions that have failed. */
   rollbacks = 0;
+  /** The version at which the running transaction has begun. */
+  #transactionVersion: number | undefined;
   readonly #connection: DatabaseSync;
   readonly #statements = new Map<string, StatementSync>();
 
@@ -138,7 +138,12 @@ export class Sqlite {
 
   /** Returns a number that changes with each rollback, and each commit of another connection. Caches depend on it. */
   readVersion(): number {
-    return this.readPragma("data_version") + this.rollbacks;
+    return this.#transactionVersion ?? this.readPragma("data_version") + this.rollbacks;
+  }
+
+  /** Whether {@linkcode transaction} is running, so that a rollback may undo what a query returns. */
+  get isWriting(): boolean {
+    return this.#transactionVersion !== undefined;
   }
 
   /** Whether the database has a write-ahead log. */
@@ -190,8 +195,8 @@ export class Sqlite {
   /** Runs a transaction that writes. If anything throws, nothing has changed. */
   transaction<Result>(change: () => Result): Result {
     this.run("BEGIN IMMEDIATE");
-    this.isWriting = true;
     try {
+      this.#transactionVersion = this.readVersion();
       const result = change();
       this.run("COMMIT");
       return result;
@@ -201,7 +206,7 @@ export class Sqlite {
       this.tryExec("ROLLBACK");
       throw error;
     } finally {
-      this.isWriting = false;
+      this.#transactionVersion = undefined;
     }
   }
 

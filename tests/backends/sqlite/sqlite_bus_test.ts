@@ -65,7 +65,7 @@ test("prune removes the old epochs of publishers whose events are gone", async (
   using other = runSql(
     path,
     `WITH RECURSIVE n(i) AS (VALUES (2) UNION ALL SELECT i + 1 FROM n WHERE i < 102000)
-    INSERT INTO epochs SELECT i, 'e' || i FROM n; INSERT OR REPLACE INTO state VALUES (1, 102000, 0)`,
+    INSERT INTO epochs SELECT i, 'e' || i FROM n; INSERT OR REPLACE INTO state VALUES (1, 102399, 0)`,
   );
   await bus.publish("a", "2");
   await prune(path, { keep: 10 });

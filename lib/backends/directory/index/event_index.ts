@@ -37,6 +37,7 @@ import { type PrunedName, readPrunedNames } from "./last_pruned.ts";
 /** The tables. `pruned` has the names from `DIR/pruned` that have been checked. */
 export const INDEX_SCHEMA: readonly string[] = [
   ...LOG_SCHEMA,
+  "CREATE UNIQUE INDEX by_key ON log (key, removed)",
   "CREATE TABLE freshness (id INTEGER PRIMARY KEY, stamp TEXT NOT NULL, complete INTEGER NOT NULL) STRICT",
   "CREATE TABLE pruned (name TEXT PRIMARY KEY) STRICT, WITHOUT ROWID",
 ];
@@ -160,7 +161,7 @@ export class EventIndex extends EventTable<IndexDatabase> {
     this.#writeSequenced((before) => {
       // Check while the tombstones that this deletes are still there.
       const last = this.#addTombstones(before, [...this.#refreshUncheckedPruned().values()].flat());
-      this.markRemoved(removedNames.flatMap((name) => this.findSeq(name) ?? []), last + 1);
+      this.markRemoved(removedNames.flatMap((name) => this.find(name) ?? []), last + 1);
       return last + 1;
     });
   }
