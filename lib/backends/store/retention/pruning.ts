@@ -15,7 +15,7 @@ import type { Counts } from "../summaries.ts";
 import { hasLimit, PRUNE_BATCH_SIZE, type PrunePolicy, type Quota, type Rule, RuleEvents } from "./rules.ts";
 
 /** Number of keys that one query skips, in about a millisecond. */
-const KEYS_PER_STEP = 16_384;
+const KEYS_PER_STEP = 2048;
 
 /** Limits and options of `prune`. */
 export interface PruneOptions extends PrunePolicy {
