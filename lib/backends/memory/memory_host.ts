@@ -22,9 +22,10 @@ import {
   type GroupHost,
   type GroupListener,
   type ProcessLock,
+  type Search,
   toGroupError,
 } from "../store/work/group_host.ts";
-import { JOB_SCHEMA, JobStore, type JobStoreHost } from "../store/work/job_store.ts";
+import { JOB_SCHEMA } from "../store/work/job_store.ts";
 
 /** Maximum number of groups. They stay when their workers have left, and clients of a server can create them. */
 const MAX_GROUPS = 1000;
@@ -33,7 +34,7 @@ const MAX_GROUPS = 1000;
 const PAGE_SIZE = 256;
 
 /** The host of one bus's groups. */
-export class MemoryHost implements GroupHost, JobStoreHost {
+export class MemoryHost implements GroupHost {
   readonly name = "mem:";
   readonly publish: GroupHost["publish"];
   readonly #backlog: Backlog;
@@ -41,7 +42,6 @@ export class MemoryHost implements GroupHost, JobStoreHost {
   readonly #groupsByFilter = new FilterTree<GroupEvents>();
   readonly #locks = new Set<string>();
   #database: GroupDatabase | undefined;
-  #hasHadUrgentEvent = false;
 
   /** @param backlog the events that the bus keeps */
   constructor(backlog: Backlog, publish: GroupHost["publish"]) {
@@ -52,7 +52,6 @@ export class MemoryHost implements GroupHost, JobStoreHost {
   /** Gives an event to the groups of its topic. */
   deliver(event: QueuedEvent<BusEvent>): void {
     if (this.#groups.size === 0) return;
-    this.#hasHadUrgentEvent ||= readPriority(event.content.headers) > 0;
     for (const group of this.#groupsByFilter.match(event.content.topic)) group.add(event);
   }
 
@@ -68,9 +67,8 @@ export class MemoryHost implements GroupHost, JobStoreHost {
     if (this.#database === undefined) {
       const sql = new Sqlite(":memory:");
       sql.exec(JOB_SCHEMA.join(";"));
-      const store = new JobStore(sql, this);
-      const queue = new CommitQueue((changes) => sql.transaction(() => store.applyAll(changes)));
-      this.#database = { sql, changeJobs: (change) => queue.run(() => change(store), { kind: "work" }) };
+      const queue = new CommitQueue((changes) => sql.transaction(() => changes.forEach(({ apply }) => apply())));
+      this.#database = { sql, isLowOnSpace: false, changeJobs: (change) => queue.run(change, { kind: "work" }) };
     }
     return this.#database;
   }
@@ -117,16 +115,13 @@ export class MemoryHost implements GroupHost, JobStoreHost {
     for (const filter of filters) this.#groupsByFilter.add(filter, events);
   }
 
-  readNextPage({ name, position }: GroupCursor, limit = PAGE_SIZE): EventPage | undefined {
-    return this.#groups.get(name)?.readAfter(Number(position), limit);
+  readNextPage({ name, position }: GroupCursor, search?: Search): EventPage | undefined {
+    return this.#groups.get(name)?.readAfter(Math.max(Number(position), Number(search?.after ?? 0)), search);
   }
 
-  mayHaveUrgentEvents(): boolean {
-    return this.#hasHadUrgentEvent;
-  }
-
-  hasUrgentEvents({ name, position }: GroupCursor): boolean {
-    return (this.#groups.get(name)?.lastUrgentSequence ?? 0) > Number(position);
+  /** A group drops an event together with its job. */
+  selectRepeatable(): string[] {
+    return [];
   }
 
   findBacklogEvent({ name }: GroupCursor, id: string): BacklogEvent | undefined {
@@ -136,14 +131,6 @@ export class MemoryHost implements GroupHost, JobStoreHost {
 
   follow({ name }: GroupCursor, listener: GroupListener, signal: AbortSignal): void {
     this.#groups.get(name)?.follow(listener, signal);
-  }
-
-  isLowOnSpace(): boolean {
-    return false;
-  }
-
-  isStored(): boolean {
-    return false;
   }
 
   read(group: string, id: string): BusEvent | undefined {
@@ -174,14 +161,14 @@ export class MemoryHost implements GroupHost, JobStoreHost {
 class GroupEvents implements BudgetedQueue {
   readonly filters: readonly string[];
   bufferedBytes = 0;
-  /** The last event with a positive priority. */
-  lastUrgentSequence = 0;
   readonly #backlog: Backlog;
   readonly #isSelected: (topic: string) => boolean;
   readonly #deleteJobs: () => void;
   readonly #byId = new Map<string, { readonly sequence: number; readonly queued: QueuedEvent<BusEvent> }>();
   readonly #bySequence = new Map<number, BusEvent>();
   #lastSequence = 0;
+  /** The last event with a positive priority. */
+  #lastUrgentSequence = 0;
   #listener: GroupListener | undefined;
   /** The error of an eviction, kept until a worker can receive it. */
   #unreportedLoss: SlowConsumerError | undefined;
@@ -199,20 +186,25 @@ class GroupEvents implements BudgetedQueue {
     if (!this.#isSelected(event.topic)) return;
     this.#byId.set(event.id, { sequence: ++this.#lastSequence, queued });
     this.#bySequence.set(this.#lastSequence, event);
-    if (readPriority(event.headers) > 0) this.lastUrgentSequence = this.#lastSequence;
+    if (readPriority(event.headers) > 0) this.#lastUrgentSequence = this.#lastSequence;
     this.bufferedBytes += queued.bytes;
     this.#backlog.add(queued);
     this.#listener?.onEvents();
   }
 
-  readAfter(position: number, limit: number): EventPage | undefined {
-    if (position >= this.#lastSequence) return undefined;
-    const sequences = Array.from(
-      { length: Math.min(limit, this.#lastSequence - position) },
-      (_, at) => position + 1 + at,
-    );
-    const events = sequences.flatMap((sequence) => this.#bySequence.get(sequence) ?? []).map(toBacklogEvent);
-    return { events, removed: [], position: `${position + sequences.length}`, isLast: sequences.length < limit };
+  readAfter(
+    position: number,
+    { floor = -Infinity, topic, suffix = topic }: Partial<Search> = {},
+  ): EventPage | undefined {
+    if (position >= (floor >= 0 ? this.#lastUrgentSequence : this.#lastSequence)) return undefined;
+    const events: BacklogEvent[] = [];
+    while (position < this.#lastSequence && events.length < PAGE_SIZE) {
+      const event = this.#bySequence.get(++position);
+      if (event?.topic.endsWith(suffix ?? "") && readPriority(event.headers) > floor) {
+        events.push(toBacklogEvent(event));
+      }
+    }
+    return { events, removed: [], position: `${position}`, isLast: position === this.#lastSequence };
   }
 
   read(id: string): BusEvent | undefined {

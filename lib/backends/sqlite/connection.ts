@@ -17,7 +17,7 @@ import { type Change, type ChangeOptions, CommitQueue } from "../../platform/sql
 import { isCorrupt, isFailedSync, isOutOfSpaceError, retryWhileLocked, Sqlite } from "../../platform/sqlite/sqlite.ts";
 import type { Row } from "../store/event_table.ts";
 import type { GroupDatabase } from "../store/work/group_host.ts";
-import { JobStore } from "../store/work/job_store.ts";
+import { releaseForgotten } from "../store/work/unfinished_events.ts";
 import { type AppendedEvents, Appender } from "./appender.ts";
 import { CommitSignal } from "./commit_signal.ts";
 import { checkSchema, lstatIfExists, prepareFiles, prepareRunDirectory } from "./files.ts";
@@ -95,7 +95,6 @@ export class Connection implements GroupDatabase, AsyncDisposable {
   onCommit: ((appended: AppendedEvents | undefined) => void) | undefined;
   readonly #queue = new CommitQueue<ChangeKind>((changes) => this.#commit(changes));
   readonly #appender: Appender;
-  readonly #jobs: JobStore;
   /** The reason if this process may only read. */
   readonly #writeAccess: WriteAccess | Error;
   readonly #file: Deno.FileInfo;
@@ -143,11 +142,6 @@ export class Connection implements GroupDatabase, AsyncDisposable {
     if (!(access instanceof Error)) this.#joinWriters(access, recovers);
     const table = this.table = new DatabaseTable(this.sql);
     this.#appender = new Appender(table);
-    this.#jobs = new JobStore(this.sql, {
-      isLowOnSpace: () => this.isLowOnSpace,
-      isStored: (id) => table.has(id),
-      read: (_group, id) => table.load(table.find(id)),
-    });
     // A program may exit without closing its bus.
     const release = () => this.#release();
     globalThis.addEventListener("unload", release);
@@ -232,8 +226,8 @@ export class Connection implements GroupDatabase, AsyncDisposable {
   }
 
   /** Changes work groups. The change sees the events of its transaction. */
-  changeJobs<Result>(change: (jobs: JobStore) => Result, sync: boolean): Promise<Result> {
-    return this.#queue.run(() => change(this.#jobs), { kind: "work", sync });
+  changeJobs<Result>(change: () => Result, sync: boolean): Promise<Result> {
+    return this.#queue.run(change, { kind: "work", sync });
   }
 
   /** Removes rows. That makes room, so it may use all of the reserve on a full disk. */
@@ -249,7 +243,9 @@ export class Connection implements GroupDatabase, AsyncDisposable {
       table.allocateSeqs(() => seq + 1);
       const remove = "DELETE FROM keys WHERE id IN (SELECT value FROM json_each(?)) AND +window = 'days'";
       const hasKeys = this.sql.get("SELECT 1 FROM keys WHERE window = 'days'") !== undefined;
-      if (hasKeys) this.sql.run(remove, JSON.stringify(rows.map(({ id }) => id)));
+      const ids = rows.map(({ id }) => id);
+      if (hasKeys) this.sql.run(remove, JSON.stringify(ids));
+      releaseForgotten(this.sql, ids);
       return table.markRemoved(rows, seq + 1);
     });
   }
@@ -291,7 +287,7 @@ export class Connection implements GroupDatabase, AsyncDisposable {
     const appended = sql.commit(() => {
       const appended = publish && this.#appender.appendAll(() => publish.forEach(({ apply }) => apply()));
       const changesBefore = movesEnd ? undefined : sql.countChanges();
-      if (work !== undefined) this.#jobs.applyAll(work);
+      work?.forEach(({ apply }) => apply());
       remove?.forEach(({ apply }) => apply());
       // An idle worker must not write.
       if (!movesEnd && sql.countChanges() === changesBefore) return undefined;

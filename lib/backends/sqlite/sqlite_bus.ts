@@ -25,7 +25,7 @@ import type { Timer } from "../../platform/time/clock.ts";
 import { TableLog } from "../store/log.ts";
 import { type Offset, parsePosition } from "../store/position.ts";
 import { type Retention, RetentionLoop, type RetentionOptions } from "../store/retention/retention.ts";
-import type { GroupHost } from "../store/work/group_host.ts";
+import type { GroupCursor, GroupHost } from "../store/work/group_host.ts";
 import { StoredGroups } from "../store/work/groups.ts";
 import { TableHost } from "../store/work/table_host.ts";
 import { Workers } from "../store/work/workers.ts";
@@ -331,6 +331,13 @@ class DatabaseHost extends TableHost implements GroupHost {
 
   update(): Promise<void> {
     return Promise.resolve();
+  }
+
+  selectRepeatable({ position }: GroupCursor, ids: readonly string[]): string[] {
+    return this.queryTable((table) => {
+      const located = this.locate(table, position);
+      return ids.filter((id) => !located.hasPassed(id) && table.has(id));
+    }) ?? [];
   }
 
   read(_group: string, id: string): BusEvent | undefined {

@@ -461,6 +461,19 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     return this.#queryNumber(sql, formatList(topics));
   }
 
+  /** Returns the first number in a range whose priority is above a floor. Below 0, it reads each row before that. */
+  findFirstSeqAbove(floor: number, after: number, upTo: number): number | undefined {
+    const rows = floor < 0 ? "log WHERE" : "log INDEXED BY urgent WHERE priority > 0 AND";
+    const sql = `SELECT seq FROM ${rows} priority > ? + 0 AND seq > ? AND seq <= ? ORDER BY seq LIMIT 1`;
+    return this.database.get<Pick<Row, "seq">>(sql, floor, after, upTo)?.seq;
+  }
+
+  /** Returns the ids of the topics that have an ending. */
+  findTopicsBySuffix(suffix: string): Set<number> {
+    const sql = "SELECT id FROM topics WHERE substr(name, -length(?1)) = ?1";
+    return new Set(this.database.allArrays<[number]>(sql, encodeTopic(suffix)).flat());
+  }
+
   /** Returns the rows before a number, the last to arrive first. */
   readBeforeSeq(seq: number, query: RowQuery): Row[] {
     return this.#queryRows(query, "beforeSeq", seq);

@@ -106,6 +106,8 @@ export class Sqlite {
   rollbacks = 0;
   /** The version at which the running transaction has begun. */
   #transactionVersion: number | undefined;
+  /** Number of the transactions that have begun. It identifies the current one. */
+  transactionCount = 0;
   readonly #connection: DatabaseSync;
   readonly #statements = new Map<string, StatementSync>();
 
@@ -195,6 +197,7 @@ export class Sqlite {
   /** Runs a transaction that writes. If anything throws, nothing has changed. */
   transaction<Result>(change: () => Result): Result {
     this.run("BEGIN IMMEDIATE");
+    this.transactionCount++;
     try {
       this.#transactionVersion = this.readVersion();
       const result = change();

@@ -26,7 +26,7 @@ import {
   type RunOptions,
 } from "../../store/retention/pruning.ts";
 import { listRules, type Rule } from "../../store/retention/rules.ts";
-import { compileUnfinished } from "../../store/work/unfinished_events.ts";
+import { compileUnfinished, releaseForgotten } from "../../store/work/unfinished_events.ts";
 import {
   INDEX_LOCK_TIMEOUT_MS,
   INDEX_LOCKED_MESSAGE,
@@ -131,6 +131,7 @@ export async function pruneOnce(
       }
     }
     await pruning.removeEvents(rules, indexCache);
+    await pruning.releaseForgotten();
   } catch (error) {
     pruning.fail(busPath, isLocked(error) ? INDEX_LOCKED_MESSAGE : errorReason(error, busPath), error);
   }
@@ -166,6 +167,8 @@ class DirectoryPruning extends Pruner {
   readonly #subdirectories = new Map<Subdirectory, Deno.FileInfo>();
   /** The removals that run on other threads. One that fails leaves an orphan in `tmp/`. */
   readonly #freeing: Promise<void>[] = [];
+  /** The events that a quick run has removed. */
+  readonly #removedIds: string[] = [];
 
   constructor(busPath: string, options: RunOptions) {
     super(options);
@@ -299,6 +302,32 @@ class DirectoryPruning extends Pruner {
   }
 
   /**
+   * Deletes what the work groups remember of removed events. A full run checks all their rows, as it does for sidecar
+   * files. So it makes up for a failure here, and for files that were removed by hand.
+   */
+  async releaseForgotten(): Promise<void> {
+    const { isQuick, dryRun } = this.options;
+    if (dryRun || (isQuick && this.#removedIds.length === 0)) return;
+    try {
+      using groups = await DirectoryGroupDatabase.open(this.#busPath);
+      if (groups.sql.get("SELECT 1 FROM forgotten") === undefined) return;
+      const select = `SELECT DISTINCT id FROM forgotten WHERE id > ? ORDER BY id LIMIT ${this.maxBatchRows}`;
+      const readPage = (last = "") =>
+        isQuick ? this.#removedIds.splice(0) : groups.sql.allArrays<[string]>(select, last).flat();
+      for (let page = readPage(); page.length > 0; page = readPage(page.at(-1))) {
+        const ids = isQuick ? page : page.filter((id) => statEvent(this.#busPath, id) === undefined);
+        await this.reportStep();
+        if (ids.length === 0) continue;
+        // A power cut must not bring back an event without its rows.
+        await this.timeSlice.awaitUntimed(syncPath(`${this.#busPath}/events`));
+        await this.timeSlice.awaitUntimed(groups.changeJobs(() => releaseForgotten(groups.sql, ids), false));
+      }
+    } catch {
+      // The bus has no groups, this user may not write them, or the disk is full.
+    }
+  }
+
+  /**
    * Indexes some events, removes their files, and writes their tombstones. On a full disk, it does so with fewer at a
    * time.
    */
@@ -329,6 +358,7 @@ class DirectoryPruning extends Pruner {
         onProgress?.({ phase: "removing", done: this.removed.events, total });
         if (!this.#remove("events", name)) continue;
         removed.push(name);
+        if (this.options.isQuick) this.#removedIds.push(name);
         this.removed.events++;
         this.removed.bytes += bytes;
         if (removed.length % REMOVALS_PER_TURN === 0) await this.timeSlice.yieldIfExpired();

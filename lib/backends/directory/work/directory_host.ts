@@ -17,16 +17,13 @@ import type { BusEvent, EventHead } from "../../../core/event/event.ts";
 import { SingleFlight } from "../../../platform/async/single_flight.ts";
 import { ignoreNotFound } from "../../../platform/files/paths.ts";
 import { errorReason } from "../../../platform/runtime/errors.ts";
-import { CommitQueue } from "../../../platform/sqlite/group_commit.ts";
 import { isCorrupt } from "../../../platform/sqlite/sqlite.ts";
 import type { GroupCursor, GroupDatabase, GroupHost, GroupListener } from "../../store/work/group_host.ts";
-import { JobStore } from "../../store/work/job_store.ts";
 import { TableHost } from "../../store/work/table_host.ts";
-import { EventFiles } from "../event_files.ts";
 import type { DirectoryFollower } from "../follower.ts";
 import type { EventIndex } from "../index/event_index.ts";
 import { checkSubdirectory, ensureSubdirectory } from "../layout.ts";
-import { FILE_NAME_ID_FORMAT, isEventName, parseName } from "../name.ts";
+import { FILE_NAME_ID_FORMAT, parseName } from "../name.ts";
 import { DirectoryGroupDatabase } from "./group_database.ts";
 
 const WORK_SUBDIRECTORIES = ["work", "work/workers"] as const;
@@ -48,42 +45,12 @@ export interface GroupBus extends Pick<GroupHost, "publish"> {
   subscribe(filters: readonly string[], options: SubscribeOptions): Subscription;
 }
 
-/** The database of the groups, with the queue of its changes. */
-interface GroupConnection extends GroupDatabase {
-  readonly isRemoved: boolean;
-  close(): Promise<void>;
-}
-
-async function connect(busPath: string, create: boolean): Promise<GroupConnection> {
-  const database = await DirectoryGroupDatabase.open(busPath, create);
-  const files = new EventFiles(busPath);
-  const store = new JobStore(database.sql, {
-    isLowOnSpace: () => database.isLowOnSpace,
-    isStored: (id) => isEventName(id) && ignoreNotFound(() => Deno.lstatSync(`${busPath}/events/${id}`)) !== undefined,
-    read(_group, id) {
-      const event = files.read(id);
-      return typeof event === "string" ? undefined : event;
-    },
-  });
-  const queue = new CommitQueue((changes) =>
-    database.write(() => store.applyAll(changes), changes.some(({ sync }) => sync))
-  );
-  return {
-    sql: database.sql,
-    get isRemoved() {
-      return database.isRemoved;
-    },
-    changeJobs: (change, sync) => queue.run(() => change(store), { kind: "work", sync }),
-    close: () => Promise.resolve(database[Symbol.dispose]()),
-  };
-}
-
 /** The host of one directory's groups. */
 export class DirectoryHost extends TableHost implements GroupHost {
   readonly name: string;
   readonly publish: GroupHost["publish"];
   readonly #bus: GroupBus;
-  protected database: GroupConnection | undefined;
+  protected database: DirectoryGroupDatabase | undefined;
   /** The index that the last update has filled. */
   #updatedIndex: EventIndex | undefined;
   /** Opens and closes the database one call at a time. */
@@ -112,23 +79,23 @@ export class DirectoryHost extends TableHost implements GroupHost {
 
   #open(create: boolean): Promise<GroupDatabase> {
     return this.#openCloseQueue.runExclusive(async () => {
-      if (this.database?.isRemoved) await this.#close();
+      if (this.database?.isRemoved) this.#close();
       if (create) {
         for (const subdirectory of ["events", ...WORK_SUBDIRECTORIES] as const) {
           ensureSubdirectory(this.name, subdirectory);
         }
       }
-      return this.database ??= await connect(this.name, create);
+      return this.database ??= await DirectoryGroupDatabase.open(this.name, create);
     });
   }
 
   /** Closes the database. The next use opens it again. */
   close(): Promise<void> {
-    return this.#openCloseQueue.runExclusive(() => this.#close());
+    return this.#openCloseQueue.runExclusive(() => Promise.resolve(this.#close()));
   }
 
-  async #close(): Promise<void> {
-    await this.database?.close();
+  #close(): void {
+    this.database?.[Symbol.dispose]();
     this.database = undefined;
   }
 
@@ -171,6 +138,11 @@ export class DirectoryHost extends TableHost implements GroupHost {
   protected findHead(id: string): EventHead | undefined {
     const name = parseName(id);
     return name && ignoreNotFound(() => Deno.lstatSync(`${this.name}/events/${id}`)) && { id, ...name };
+  }
+
+  /** Any stored event may come again, since the index may be replaced. */
+  selectRepeatable(_group: GroupCursor, ids: readonly string[]): string[] {
+    return ids.filter((id) => this.findHead(id) !== undefined);
   }
 
   read(_group: string, id: string): BusEvent | undefined {

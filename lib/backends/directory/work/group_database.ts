@@ -11,7 +11,9 @@ import { ignoreNotFound } from "../../../platform/files/paths.ts";
 import { isSameInode, openRegularFile } from "../../../platform/files/regular_file.ts";
 import { createLockFile, inheritPermissions, writeFileAtomically } from "../../../platform/files/writer.ts";
 import { DurableSqlite } from "../../../platform/sqlite/durable_sqlite.ts";
+import { CommitQueue } from "../../../platform/sqlite/group_commit.ts";
 import { isOutOfSpaceError, retryWhileLocked, Sqlite } from "../../../platform/sqlite/sqlite.ts";
+import type { GroupDatabase } from "../../store/work/group_host.ts";
 import { WriteRetrier } from "../../store/work/job_client.ts";
 import { JOB_SCHEMA } from "../../store/work/job_store.ts";
 import { checkConnection, checkDatabaseFiles, claimDatabase, resolveDatabasePath } from "../database_file.ts";
@@ -36,11 +38,17 @@ const LOCK_WARNING_DELAY_MS = 5000;
 const MAX_WAL_BYTES = 1024 * 1024;
 
 /** The database of one directory. */
-export class DirectoryGroupDatabase implements Disposable {
+export class DirectoryGroupDatabase implements GroupDatabase, Disposable {
   readonly sql: DurableSqlite;
   readonly #path: string;
   readonly #file: Deno.FileInfo;
   readonly #reserve: DiskReserve;
+  readonly #queue = new CommitQueue(async (changes) => {
+    const sync = changes.some(({ sync }) => sync);
+    await this.#runWithReserve(() => this.sql.commit(() => changes.forEach(({ apply }) => apply()), sync));
+    this.sql.recycleWal();
+    this.#reserve.fill();
+  });
   #isClosed = false;
 
   private constructor(busPath: string, path: string, file: Deno.FileInfo) {
@@ -123,16 +131,8 @@ export class DirectoryGroupDatabase implements Disposable {
     return this.#reserve.isLow;
   }
 
-  /**
-   * Runs a transaction. It fails if the database stays locked, or the disk is full and the reserve is used up.
-   *
-   * @param change It may be called several times.
-   */
-  async write<Result>(change: () => Result, sync: boolean): Promise<Result> {
-    const result = await this.#runWithReserve(() => this.sql.commit(change, sync));
-    this.sql.recycleWal();
-    this.#reserve.fill();
-    return result;
+  changeJobs<Result>(change: () => Result, sync: boolean): Promise<Result> {
+    return this.#queue.run(change, { kind: "work", sync });
   }
 
   /** Repeats a step on a full disk, with more of the reserve each time. */

@@ -8,14 +8,15 @@ import { BusError } from "../../../platform/errors/bus_error.ts";
 import { toErrorCode } from "../../../platform/errors/error_code.ts";
 import { errorReason } from "../../../platform/runtime/errors.ts";
 import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
-import type { JobStore } from "./job_store.ts";
 
 /** The database of the groups. */
 export interface GroupDatabase {
-  /** For queries. */
+  /** For queries, and for changes while their transaction runs. */
   readonly sql: Sqlite;
+  /** Whether the space reserved for the groups on a full disk is nearly used up. They then discard their history. */
+  readonly isLowOnSpace: boolean;
   /** Runs a change in the next transaction. It fails if the database stays locked, or the disk is full. */
-  changeJobs<Result>(change: (jobs: JobStore) => Result, sync: boolean): Promise<Result>;
+  changeJobs<Result>(change: () => Result, sync: boolean): Promise<Result>;
 }
 
 /** A group's filters, and its position in the log of its bus. */
@@ -45,6 +46,18 @@ export interface EventPage {
   readonly position: string;
   /** Whether no event followed when it was read. */
   readonly isLast: boolean;
+}
+
+/** A look ahead in the backlog of a group. Its page may also have other events than those that it asks for. */
+export interface Search {
+  /** The position of its last page. It begins there, or at the group's position if that is later. */
+  readonly after: string | undefined;
+  /** Asks for the events with a higher priority. */
+  readonly floor?: number;
+  /** Asks for the events of one topic. */
+  readonly topic?: string;
+  /** Asks for the events whose topics have this ending. */
+  readonly suffix?: string;
 }
 
 /** Receives notifications for the workers of one group. */
@@ -80,11 +93,11 @@ export interface GroupHost {
   /** Returns the first position of a new group. */
   createStartPosition(group: Omit<GroupCursor, "position">, from: "start" | "now"): string;
   /** Returns the next events of a group; `undefined` if there are none. */
-  readNextPage(group: GroupCursor, limit?: number): EventPage | undefined;
-  /** Whether any event may have a positive priority. It saves most claims from reading their group. */
-  mayHaveUrgentEvents(): boolean;
-  /** Whether an event with a positive priority may come after the position of a group. */
-  hasUrgentEvents(group: GroupCursor): boolean;
+  readNextPage(group: GroupCursor, search?: Search): EventPage | undefined;
+  /** Returns the events that a later page of a group may have, among those whose jobs it forgets. */
+  selectRepeatable(group: GroupCursor, ids: readonly string[]): string[];
+  /** Is called when a group no longer needs an event. Without an id, the group has been deleted. */
+  release?(group: string, id?: string): void;
   /** Returns an event, if it is stored and comes after the position of a group. */
   findBacklogEvent(group: GroupCursor, id: string): BacklogEvent | undefined;
   /** Notifies a listener of a group's new events until the signal is aborted. */

@@ -3,7 +3,8 @@
  * indexes, and an index can be removed. So the position has an offset in each table that was used lately.
  *
  * In a table that knows none of them, the group begins anew. It skips the events that it has made jobs of, since it
- * remembers these for as long as they are stored.
+ * remembers these for as long as they are stored. A database changes the position and the events together, so there
+ * the position is always exact.
  *
  * @module
  */
@@ -32,9 +33,11 @@ export class GroupPosition {
     return since === undefined || head.seq === 0 ? "-" : new GroupPosition(table, since).formatWithOffset(head);
   }
 
-  constructor(table: EventTable, text: string) {
+  /** @param isExact whether the position is stored in the database of the table */
+  constructor(table: EventTable, text: string, isExact = false) {
     const [since, ...offsets] = text.split(" ");
     const ownOffset = offsets.find((text) => {
+      if (isExact) return true;
       const offset = parsePosition(text, table.ids);
       // If the table has lost rows, they may be those of events before the group began.
       return locatePosition(table, offset) === offset;

@@ -24,6 +24,7 @@ import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event
 import { waitAtMost } from "../../../platform/async/timers.ts";
 import { tryOrUndefined } from "../../../platform/runtime/errors.ts";
 import { formatEpochMs } from "../../../platform/time/clock.ts";
+import { selectNewEvents } from "./backlog.ts";
 import { type BacklogEvent, type GroupHost, toGroupError } from "./group_host.ts";
 import { JobClient } from "./job_client.ts";
 import {
@@ -32,7 +33,6 @@ import {
   type JobRow,
   listGroups,
   type OperatorAction,
-  selectNewEvents,
   type StoredState,
   toJobStatus,
   toPublicState,

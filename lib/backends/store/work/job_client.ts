@@ -11,15 +11,12 @@ import { warn } from "../../../platform/runtime/errors.ts";
 import { isLocked, isOutOfSpaceError, type Sqlite } from "../../../platform/sqlite/sqlite.ts";
 import { MAX_SKEW_MS } from "../../../platform/time/clock.ts";
 import type { GroupDatabase, GroupHost } from "./group_host.ts";
-import { type Backlog, findGroup, type Group, type JobStore, toQueueRank } from "./job_store.ts";
+import { findGroup, type Group, JobStore } from "./job_store.ts";
 
 /** Time between two attempts of a transaction on a full disk, in milliseconds. */
 const RETRY_DELAY_MS = 500;
 
 const clients = new WeakMap<GroupDatabase, JobClient>();
-
-/** Number of events that become jobs at once in a search for higher priorities. It must outrun publishers. */
-const SEARCH_PAGE_SIZE = 4096;
 
 /** The groups of one bus. */
 export class JobClient {
@@ -28,6 +25,7 @@ export class JobClient {
   readonly #retrier: WriteRetrier;
   readonly #host: GroupHost;
   readonly #database: GroupDatabase;
+  readonly #store: JobStore;
   readonly #announcing = new SingleFlight();
 
   /** Returns the client that the workers and the operators of this process share. */
@@ -41,14 +39,13 @@ export class JobClient {
     this.#host = host;
     this.#database = database;
     this.sql = database.sql;
+    this.#store = new JobStore(database, host);
     this.#retrier = new WriteRetrier(host.name);
   }
 
   /** Runs a change in the next transaction. It waits while the database is locked or the disk is full. */
   change<Result>(change: (jobs: JobStore) => Result, sync = true): Promise<Result> {
-    // The end of a job must be stored before an event announces it.
-    sync ||= this.sql.get("SELECT 1 FROM groups WHERE definition ->> '$.settings.announce'") !== undefined;
-    return this.#retrier.write(() => this.#database.changeJobs(change, sync));
+    return this.#retrier.write(() => this.#database.changeJobs(() => this.#store.apply(change), sync));
   }
 
   /** Runs queries that see no change of another process. Node 22 would not parse a `using` declaration. */
@@ -71,23 +68,6 @@ export class JobClient {
     const group = this.findGroup(name);
     if (group === undefined) throw createMissingGroupError(name);
     return group;
-  }
-
-  /** Reads the next events of a group, unless it has enough waiting jobs for a claim and no event outranks them. */
-  readBacklog(name: string, demand: number): Backlog | undefined {
-    const sql = "SELECT at FROM jobs WHERE name = ? AND state = 'waiting' ORDER BY at LIMIT 1 OFFSET ? - 1";
-    const lastNeeded = this.sql.get<{ at: number }>(sql, name, demand);
-    const hasEnough = lastNeeded !== undefined && lastNeeded.at <= toQueueRank(0);
-    if (hasEnough && !this.#host.mayHaveUrgentEvents()) return undefined;
-    const group = this.findGroup(name);
-    if (group === undefined) return undefined;
-    const isUrgent = this.#host.hasUrgentEvents(group);
-    if (hasEnough && !isUrgent) return undefined;
-    const isSearching = isUrgent || lastNeeded !== undefined;
-    const page = this.#host.readNextPage(group, isSearching ? SEARCH_PAGE_SIZE : undefined);
-    if (!isUrgent || page === undefined) return { after: group.position, page };
-    const isBeyond = !page.isLast && this.#host.hasUrgentEvents({ ...group, position: page.position });
-    return { after: group.position, page, lastUrgent: isBeyond ? "beyond" : "within" };
   }
 
   /** Whether only a new event could give a claim anything to do. */
@@ -132,11 +112,9 @@ export class JobClient {
   }
 
   async #flushOutbox(): Promise<void> {
-    for (;;) {
-      const events = this.sql.all<{ id: string; topic: string; payload: string }>(
-        "SELECT * FROM outbox ORDER BY rowid LIMIT 100",
-      );
-      if (events.length === 0) return;
+    while (this.sql.get("SELECT 1 FROM outbox") !== undefined) {
+      // The end of a job must be synced before an event announces it.
+      const events = await this.change((store) => store.takeAnnouncements());
       for (const { id, topic, payload } of events) await this.#host.publish(topic, payload, { deduplicationId: id });
       await this.change((store) => store.removeAnnouncements(events.map(({ id }) => id)));
     }

@@ -3,8 +3,7 @@
  *
  * The bus is the queue. When no job of a group is waiting, a worker makes jobs of the next page of events, and moves
  * the group's position in the same transaction. So no process leads the others, and any of them may be killed at any
- * time. Events also become jobs while one of them may outrank the waiting jobs. They do so in their order, which
- * the lanes need.
+ * time.
  *
  * ```
  * event → (blocked →) waiting → running → done ─────────────────→ forgotten
@@ -17,9 +16,8 @@
  */
 import type { EventHead } from "../../../core/event/event.ts";
 import { MAX_PRIORITY } from "../../../core/event/priority.ts";
-import { decodeTopic, encodeTopic } from "../../../core/event/topic.ts";
-import { topicToTypeAndId } from "../../../core/event/type_and_id.ts";
-import { compileSelector, createAnnouncement } from "../../../core/work/announcements.ts";
+import { decodeTopic } from "../../../core/event/topic.ts";
+import { createAnnouncement } from "../../../core/work/announcements.ts";
 import {
   checkGroupFilters,
   checkGroupOrder,
@@ -56,7 +54,8 @@ import {
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
 import { formatEpochMs, MAX_SKEW_MS } from "../../../platform/time/clock.ts";
-import type { BacklogEvent, EventPage, GroupCursor, GroupHost } from "./group_host.ts";
+import { Backlog, toQueueRank } from "./backlog.ts";
+import type { BacklogEvent, GroupCursor, GroupDatabase, GroupHost } from "./group_host.ts";
 
 const GROUP_COLUMN = "name TEXT NOT NULL REFERENCES groups ON DELETE CASCADE";
 
@@ -89,12 +88,18 @@ export const JOB_SCHEMA: readonly string[] = [
   `CREATE TABLE attempts (job INTEGER REFERENCES jobs ON DELETE CASCADE, number INTEGER, worker TEXT NOT NULL,
     started INTEGER NOT NULL, ended INTEGER, status TEXT NOT NULL, reason TEXT NOT NULL,
     text TEXT NOT NULL DEFAULT '', skipped INTEGER NOT NULL DEFAULT 0, PRIMARY KEY (job, number)) STRICT, WITHOUT ROWID`,
-  // The stored events whose jobs have left the history. A group that loses its position does not handle them again.
-  `CREATE TABLE forgotten (${GROUP_COLUMN}, id TEXT, PRIMARY KEY (name, id)) STRICT, WITHOUT ROWID`,
+  // The stored events whose jobs have left the history, and that the group may meet again. Prune deletes the rows.
+  `CREATE TABLE forgotten (id TEXT, ${GROUP_COLUMN}, PRIMARY KEY (id, name)) STRICT, WITHOUT ROWID`,
+  // A search has found all events up to `position` whose priority is above `floor`. `backlog.ts` explains both tables.
+  `CREATE TABLE searches (${GROUP_COLUMN}, floor INTEGER, position TEXT NOT NULL, PRIMARY KEY (name, floor))
+    STRICT, WITHOUT ROWID`,
+  // The events of a lane are jobs up to `position`. After it, a search has found `priority`.
+  `CREATE TABLE lanes (${GROUP_COLUMN}, lane TEXT NOT NULL, priority INTEGER, position TEXT, UNIQUE (name, lane)) STRICT`,
   // The last attempts of a group with a rate.
   `CREATE TABLE starts (${GROUP_COLUMN}, number INTEGER, at INTEGER NOT NULL, PRIMARY KEY (name, number)) STRICT, WITHOUT ROWID`,
   // The ends of jobs that have yet to be published.
-  "CREATE TABLE outbox (id TEXT NOT NULL UNIQUE, topic TEXT NOT NULL, payload TEXT NOT NULL) STRICT",
+  `CREATE TABLE outbox (id TEXT NOT NULL UNIQUE, topic TEXT NOT NULL, payload TEXT NOT NULL,
+    attempts INTEGER NOT NULL) STRICT`,
 ];
 
 const JOB_MEMBERS = "number name id time topic state lane at worker attempts failures reason bytes expires priority"
@@ -112,8 +117,11 @@ const MAX_STORED_ATTEMPTS = 25;
 const MAX_PREFETCH_JOBS = 128;
 const MAX_PREFETCH_BYTES = 256 * 1024;
 
-/** Number of forgotten events that one sweep step checks against the bus. */
-const SWEEP_BATCH_SIZE = 16;
+/** Number of finished jobs that a group forgets at once on a full disk. */
+const FULL_DISK_TRIM_SIZE = 16;
+
+/** Maximum steps of a search in one claim. Each takes a few milliseconds at most, and blocks the event loop. */
+const MAX_SEARCH_STEPS = 8;
 
 /** Number of expired leases or jobs that one command ends. */
 const EXPIRY_BATCH_SIZE = 256;
@@ -183,10 +191,14 @@ type TakeResult = { readonly type: "job"; readonly job: JobRow } | NoJob;
 interface Candidates {
   waiting: JobQueue;
   readonly dueRetries: JobQueue;
-  /** Adds waiting jobs. Returns whether there may be any. */
-  enqueue(group: Group): boolean;
-  /** The group's position once all its events are jobs, if the claim has brought the last of them. */
-  readonly endPosition: string | undefined;
+  /** Reads the waiting jobs again, after events have become jobs. */
+  reload(): void;
+  /** Whether the claim has read a page of the backlog, and if so, whether that was the last. */
+  page?: "more" | "last";
+  /** The lowest floor for which the claim has completed a search. */
+  searchedFloor: number;
+  searchSteps: number;
+  missedId?: string;
 }
 
 /** Jobs in order, which are read only when they are needed. */
@@ -221,16 +233,6 @@ export interface JoinRequest {
   readonly process: string;
 }
 
-/** The next events of a group. A claim brings them along, since only the event loop has the index of a directory. */
-export interface Backlog {
-  /** The group's position when they were read. */
-  readonly after: string;
-  /** `undefined` if there were none. */
-  readonly page: EventPage | undefined;
-  /** Where the last event with a positive priority is, relative to the page. */
-  readonly lastUrgent?: "within" | "beyond";
-}
-
 /** The jobs that a worker wants. */
 export interface Demand {
   readonly worker: number;
@@ -246,6 +248,8 @@ export interface Claim {
   noJob?: NoJob;
   /** The last event that was removed before it could become a job. */
   missedId?: string;
+  /** Whether it has read the log to its end. */
+  isAtEnd?: boolean;
 }
 
 /** An action of an operator on a job. */
@@ -260,20 +264,21 @@ export interface JobSelection {
   readonly isDeadOnly: boolean;
 }
 
-/** The bus, as a transaction sees it. */
-export interface JobStoreHost extends Pick<GroupHost, "read"> {
-  /** Whether the space reserved for the groups on a full disk is nearly used up. They then discard their history. */
-  isLowOnSpace(): boolean;
-  /** Whether an event is still stored. */
-  isStored(id: string): boolean;
-  /** Is called when a group no longer needs an event. Without an id, the group has been deleted. */
-  release?(group: string, id?: string): void;
+/** An event that announces the end of a job. */
+export interface Announcement {
+  readonly id: string;
+  readonly topic: string;
+  readonly payload: string;
 }
 
-/** The groups of one bus. Call its methods within {@linkcode JobStore.applyAll}. */
+/** The groups of one bus. Call its methods within {@linkcode JobStore.apply}. */
 export class JobStore {
-  readonly #host: JobStoreHost;
+  readonly #host: GroupHost;
+  readonly #database: GroupDatabase;
   readonly #sql: Sqlite;
+  readonly #backlog: Backlog;
+  /** The number of the current transaction. */
+  #transaction = 0;
   /** The groups as the current transaction has read them. */
   readonly #groupCache = new Map<string, Group>();
   /** The time of the current transaction. */
@@ -282,19 +287,22 @@ export class JobStore {
   readonly #groupsPreferringRetry = new Set<string>();
   /** The number of jobs that have ended in each group since its history was trimmed. */
   readonly #endedSinceTrim = new Map<string, number>();
-  /** The last row of `forgotten` that the sweep has checked. */
-  #sweepCursor = { name: "", id: "" };
 
-  constructor(sql: Sqlite, host: JobStoreHost) {
-    this.#sql = sql;
+  constructor(database: GroupDatabase, host: GroupHost) {
     this.#host = host;
+    this.#database = database;
+    this.#sql = database.sql;
+    this.#backlog = new Backlog(database.sql, host);
   }
 
-  /** Applies the changes of a transaction, which the caller has begun. */
-  applyAll(changes: readonly { apply(): void }[]): void {
-    this.#groupCache.clear();
-    this.#now = Date.now();
-    for (const { apply } of changes) apply();
+  /** Applies a change in the transaction that the caller has begun. */
+  apply<Result>(change: (store: JobStore) => Result): Result {
+    if (this.#transaction !== this.#sql.transactionCount) {
+      this.#transaction = this.#sql.transactionCount;
+      this.#groupCache.clear();
+      this.#now = Date.now();
+    }
+    return change(this);
   }
 
   // Groups.
@@ -310,7 +318,7 @@ export class JobStore {
   }
 
   /** @throws {BusError} If there is no such group. */
-  #getGroup(name: string): Group {
+  getGroup(name: string): Group {
     const group = this.#findGroup(name);
     if (group === undefined) throw createMissingGroupError(name);
     return group;
@@ -331,22 +339,22 @@ export class JobStore {
     if (Math.abs(rollbackMs) > MAX_SKEW_MS) this.#sql.run("UPDATE groups SET clock = ? WHERE name = ?", now, name);
   }
 
-  #setGroupColumn(name: string, column: "position" | "paused" | "definition", value: string | number): void {
+  #setGroupColumn(name: string, column: "paused" | "definition", value: string | number): void {
     this.#sql.run(`UPDATE groups SET ${column} = ? WHERE name = ?`, value, name);
     this.#groupCache.delete(name);
   }
 
   /** Pauses or resumes a group. */
   setPaused(name: string, paused: boolean): void {
-    this.#setGroupColumn(this.#getGroup(name).name, "paused", Number(paused));
+    this.#setGroupColumn(this.getGroup(name).name, "paused", Number(paused));
   }
 
   /** Deletes a group with its jobs, unless it has workers. */
   deleteGroup(name: string): void {
-    const workers = countWorkers(this.#sql, this.#getGroup(name).name);
+    const workers = countWorkers(this.#sql, this.getGroup(name).name);
     if (workers > 0) throw createGroupInUseError(name, workers);
     this.#sql.run("DELETE FROM groups WHERE name = ?", name);
-    this.#groupCache.delete(name);
+    for (const cache of [this.#groupCache, this.#groupsPreferringRetry, this.#endedSinceTrim]) cache.delete(name);
     this.#host.release?.(name);
   }
 
@@ -381,7 +389,7 @@ export class JobStore {
   #createGroup(name: string, filters: readonly string[], order: WorkOrder, position: string): Group {
     const definition = formatFiniteJson({ filters, order, settings: {} });
     this.#sql.run("INSERT INTO groups VALUES (?, ?, ?, 0, 0, ?)", name, definition, position, this.#now);
-    return this.#getGroup(name);
+    return this.getGroup(name);
   }
 
   /** Removes a worker. Its jobs wait until it has had the time to stop them. */
@@ -428,7 +436,7 @@ export class JobStore {
   /** Performs an action on a job under a lease. */
   settle(name: string, lease: JobLease, action: LeaseAction): SettleResult {
     // Reading the group corrects the expiry first, if the clock has been set back.
-    this.#getGroup(name);
+    this.getGroup(name);
     const job = this.#sql.get<JobRow & { options: string; duration: number }>(
       `SELECT jobs.*, options, duration FROM jobs JOIN leases USING (worker) JOIN workers ON workers.number = worker
        WHERE jobs.name = ? AND id = ? AND secret = ? AND leases.expires > ?`,
@@ -452,97 +460,49 @@ export class JobStore {
     return job.state === "cancelling" && !isAnswer(action) ? "cancelled" : "ok";
   }
 
-  // Events become jobs.
-
-  /** Makes jobs of the next events. Returns whether there were any, or may be some that the claim has not brought. */
-  #enqueueNextPage(group: Group, backlog: Backlog | undefined, claim: Claim): boolean {
-    if (backlog?.after !== group.position) return true;
-    const { page } = backlog;
-    if (page === undefined) return false;
-    this.#addJobs(group, page.events);
-    this.#expireJobs(group.name, page.events.length);
-    this.#setGroupColumn(group.name, "position", page.position);
-    claim.missedId = selectNewEvents(this.#sql, group, page.removed).at(-1)?.id;
-    return true;
-  }
-
-  #addJobs(group: Group, events: readonly BacklogEvent[]): void {
-    const lanes = new Set<string>();
-    const rows = selectNewEvents(this.#sql, group, events).map((event) => {
-      const { id, time, topic: decoded, bytes, expires, priority = 0 } = event;
-      const topic = encodeTopic(decoded);
-      const { state, lane } = this.#chooseQueueState(group, topic, lanes);
-      if (lane !== null) lanes.add(lane);
-      return [id, time, topic, state, lane, bytes, expires, priority, toQueueRank(priority)];
-    });
-    this.#sql.run(
-      `INSERT INTO jobs (name, id, time, topic, state, lane, bytes, expires, priority, at)
-       SELECT ?, value ->> 0, value ->> 1, value ->> 2, value ->> 3, value ->> 4, value ->> 5, value ->> 6,
-         value ->> 7, value ->> 8 FROM json_each(?)`,
-      group.name,
-      JSON.stringify(rows),
-    );
-  }
-
-  /** Returns the state and the lane with which a job enters the queue. */
-  #chooseQueueState(
-    { name, order }: Group,
-    topic: string,
-    busyLanes?: ReadonlySet<string>,
-  ): Pick<JobRow, "state" | "lane"> {
-    if (order === "none") return { state: "waiting", lane: null };
-    const parts = order === "id" ? topicToTypeAndId(topic) : undefined;
-    // No encoded topic has a slash, so an id never shares the lane of a topic.
-    const lane = parts?.id ? `/${topic.slice(parts.type.length)}` : topic;
-    const isBusy = busyLanes?.has(lane) ||
-      this.#sql.get("SELECT 1 FROM jobs WHERE name = ? AND lane = ?", name, lane) !== undefined;
-    return { state: isBusy ? "blocked" : "waiting", lane };
-  }
-
   // Attempts.
 
   /** Begins attempts of the next jobs of a group. Workers prefetch in turn, once all other demand is met. */
-  claim(name: string, demands: readonly Demand[], backlog: Backlog | undefined): Claim {
+  claim(name: string, demands: readonly Demand[]): Claim {
     if (this.#expireJobs(name, EXPIRY_BATCH_SIZE) === EXPIRY_BATCH_SIZE) {
       return { jobs: [], noJob: { type: "wait", until: this.#now } };
-    }
-    const claim: Claim = { jobs: [] };
-    // On a full disk, the jobs of a long backlog would take the space that the running ones need.
-    if (backlog?.lastUrgent !== undefined && !this.#host.isLowOnSpace()) {
-      const group = this.#getGroup(name);
-      this.#enqueueNextPage(group, backlog, claim);
-      if (backlog.lastUrgent === "beyond" || backlog.after !== group.position) {
-        return { ...claim, noJob: { type: "wait", until: this.#now } };
-      }
     }
     const pageSize = Math.min(MAX_PREFETCH_JOBS, demands.reduce((sum, { jobs, prefetch }) => sum + jobs + prefetch, 0));
     const queueWaiting = () => new JobQueue(this.#takeJobs(LIST_FIRST_JOBS, [name, "waiting"], pageSize));
     const candidates: Candidates = {
       waiting: queueWaiting(),
       dueRetries: new JobQueue(this.#takeDueRetries(name, pageSize)),
-      endPosition: backlog?.page?.isLast ? backlog.page.position : undefined,
-      enqueue: (group) => {
-        if (backlog?.after === group.position && backlog.page !== undefined) candidates.waiting = queueWaiting();
-        return this.#enqueueNextPage(group, backlog, claim);
+      reload: () => {
+        this.#expireJobs(name, EXPIRY_BATCH_SIZE);
+        candidates.waiting = queueWaiting();
       },
+      searchedFloor: Infinity,
+      searchSteps: 0,
     };
+    const jobs: JobRow[] = [];
+    const finish = (noJob?: NoJob) => ({
+      jobs,
+      noJob,
+      missedId: candidates.missedId,
+      isAtEnd: candidates.page === "last",
+    });
     const turns = demands.map((demand) => ({ ...demand, bytes: 0 }));
     for (const turn of turns) {
       for (let count = 0; count < turn.jobs; count++) {
         const next = this.#claimNextJob(name, turn.worker, candidates);
-        if (next.type !== "job") return { ...claim, noJob: next };
-        claim.jobs.push(next.job);
+        if (next.type !== "job") return finish(next);
+        jobs.push(next.job);
         turn.bytes += next.job.bytes ?? Infinity;
       }
-      if (turn.prefetch > 0 && turn.bytes < MAX_PREFETCH_BYTES && claim.jobs.length < MAX_PREFETCH_JOBS) {
+      if (turn.prefetch > 0 && turn.bytes < MAX_PREFETCH_BYTES && jobs.length < MAX_PREFETCH_JOBS) {
         turns.push({ ...turn, jobs: 1, prefetch: turn.prefetch - 1 });
       }
     }
-    return claim;
+    return finish();
   }
 
   #claimNextJob(name: string, worker: number, candidates: Candidates): TakeResult {
-    const group = this.#getGroup(name);
+    const group = this.getGroup(name);
     const { limit, rate } = group.settings;
     const countRunningSql = "SELECT count(*) AS number FROM jobs WHERE name = ? AND state IN ('running', 'cancelling')";
     if (group.paused || (limit && (this.#queryNumber(countRunningSql, name) ?? 0) >= limit)) {
@@ -577,20 +537,37 @@ export class JobStore {
   #chooseNextJob(group: Group, candidates: Candidates): TakeResult {
     const prefersRetry = this.#groupsPreferringRetry.delete(group.name);
     if (!prefersRetry) this.#groupsPreferringRetry.add(group.name);
-    const job = findBestJob(candidates, prefersRetry);
-    // The events that have yet to become jobs may have the priority 0.
-    if (job !== undefined && (job.state === "waiting" || prefersRetry ? job.priority >= 0 : job.priority > 0)) {
-      return { type: "job", job };
-    }
+    const { isLowOnSpace } = this.#database;
     // On a full disk, more jobs that cannot begin would take the space that the others need.
-    const mayEnqueue = !this.#host.isLowOnSpace() ||
-      (candidates.waiting.first ?? this.#findFirstJob(group, "blocked")) === undefined;
-    const hasEnqueued = mayEnqueue && candidates.enqueue(group);
-    const best = findBestJob(candidates, prefersRetry);
-    const mayHaveEvents = hasEnqueued && this.#getGroup(group.name).position !== candidates.endPosition;
-    if (best !== undefined && (best.priority >= 0 || !mayHaveEvents)) return { type: "job", job: best };
-    const until = hasEnqueued ? this.#now : this.#findFirstJob(group, "retrying")?.at;
-    return until === undefined && mayEnqueue ? { type: "empty" } : { type: "wait", until: until ?? Infinity };
+    const mayAdvance = candidates.waiting.first === undefined &&
+      !(isLowOnSpace && this.#findFirstJob(group, "blocked") !== undefined);
+    if (mayAdvance && candidates.page === undefined) this.#advance(group, candidates);
+    for (;;) {
+      const job = findBestJob(candidates, prefersRetry);
+      // In the turn of new jobs, an event with the priority of a retry comes first. The next page may not have it.
+      const yields = job?.state === "retrying" && !prefersRetry &&
+        (job.priority > 0 || candidates.waiting.first !== undefined);
+      const floor = (job?.priority ?? 0) - Number(yields);
+      if (!isLowOnSpace && candidates.page !== "last" && floor < candidates.searchedFloor) {
+        if (candidates.searchSteps++ >= MAX_SEARCH_STEPS) return { type: "wait", until: this.#now };
+        if (this.#backlog.search(this.getGroup(group.name), floor)) candidates.reload();
+        else candidates.searchedFloor = floor;
+      } else if (job !== undefined) return { type: "job", job };
+      else {
+        const until = candidates.page === "more" ? this.#now : this.#findFirstJob(group, "retrying")?.at;
+        return until === undefined && mayAdvance ? { type: "empty" } : { type: "wait", until: until ?? Infinity };
+      }
+    }
+  }
+
+  /** Makes jobs of the next page of a group's backlog. */
+  #advance(group: Group, candidates: Candidates): void {
+    const page = this.#backlog.advance(group);
+    candidates.page = page === undefined || page.isLast ? "last" : "more";
+    if (page === undefined) return;
+    this.#groupCache.set(group.name, { ...group, position: page.position });
+    candidates.missedId = page.removed.at(-1)?.id;
+    candidates.reload();
   }
 
   #findFirstJob({ name }: Group, state: StoredState): JobRow | undefined {
@@ -617,7 +594,7 @@ export class JobStore {
 
   /** Adds output to an attempt, as {@linkcode claim} has returned it. */
   log(claimed: JobRow, output: JobOutput, options: StoredWorkerOptions): void {
-    if (this.#host.isLowOnSpace() || this.#readOwnedState(claimed) === undefined) return;
+    if (this.#database.isLowOnSpace || this.#readOwnedState(claimed) === undefined) return;
     const { number, attempts } = claimed;
     const before = this.#sql.get<JobOutput>("SELECT * FROM attempts WHERE job = ? AND number = ?", number, attempts);
     const { text, skipped } = joinOutput(before ?? NO_OUTPUT, output);
@@ -664,7 +641,7 @@ export class JobStore {
     const delayMs = computeNextAttemptDelay(outcome, ended.failures, options);
     if (delayMs === undefined) return this.#endJob(ended, "dead", graceMs);
     // Reading the group corrects the other due times first, if the clock has been set back.
-    this.#getGroup(job.name);
+    this.getGroup(job.name);
     const remainingTtlMs = (job.expires ?? Infinity) - this.#now;
     const at = this.#computeDeadline(Math.max(Math.min(delayMs || 0, remainingTtlMs), graceMs));
     this.#updateJob({ ...ended, state: "retrying", at });
@@ -689,10 +666,10 @@ export class JobStore {
     const ended = { ...job, state, lane: null, at: this.#now };
     this.#updateJob(ended);
     this.#unblockLane(job, graceMs);
-    if (this.#getGroup(name).settings.announce) {
+    if (this.getGroup(name).settings.announce) {
       const event = createAnnouncement(name, toJobStatus(ended), () => this.#host.read(name, id));
       if (event !== undefined) {
-        this.#sql.run("INSERT INTO outbox VALUES (?, ?, ?)", crypto.randomUUID(), event.topic, event.payload);
+        this.#sql.run("INSERT INTO outbox VALUES (?, ?, ?, 0)", crypto.randomUUID(), event.topic, event.payload);
       }
     }
     if (state === "done") this.#host.release?.(name, id);
@@ -739,7 +716,7 @@ export class JobStore {
 
   /** Applies an action to jobs. Returns the number of those to which it applies. */
   applyAction(name: string, action: OperatorAction, { ids, backlog, isDeadOnly }: JobSelection): number {
-    this.#addJobs(this.#getGroup(name), backlog);
+    this.#backlog.addJobs(this.getGroup(name), backlog);
     return ids.filter((id) => {
       const job = this.#sql.get<JobRow>("SELECT * FROM jobs WHERE name = ? AND id = ?", name, id);
       if (job === undefined || (isDeadOnly && job.state !== "dead")) return false;
@@ -753,7 +730,7 @@ export class JobStore {
     const isEnded = job.state === "dead" || job.state === "cancelled";
     if (!isEnded && job.state !== "retrying") return false;
     const queueState = isEnded
-      ? this.#chooseQueueState(this.#getGroup(job.name), job.topic)
+      ? this.#backlog.chooseQueueState(this.getGroup(job.name), decodeTopic(job.topic))
       : { state: "waiting" as const };
     this.#updateJob({ ...job, ...queueState, at: toQueueRank(job.priority), failures: 0, reason: "" });
     return true;
@@ -778,7 +755,7 @@ export class JobStore {
   // History.
 
   #getHistoryLimit(name: string): number {
-    return this.#host.isLowOnSpace() ? 0 : this.#findGroup(name)?.settings.history ?? DEFAULT_JOB_HISTORY;
+    return this.#database.isLowOnSpace ? 0 : this.#findGroup(name)?.settings.history ?? DEFAULT_JOB_HISTORY;
   }
 
   /** Forgets the oldest finished jobs of a group. Older dead jobs stay, but without their attempts. */
@@ -788,7 +765,7 @@ export class JobStore {
     const olderJobsSql = `SELECT number FROM jobs WHERE name = ? AND state = ? || ''
       ORDER BY at DESC, number DESC LIMIT ? + 0 OFFSET ? + 0`;
     // A step takes a bounded time and disk space, also when the history has just been shortened.
-    const batchSize = this.#host.isLowOnSpace() ? SWEEP_BATCH_SIZE : 1000 + Math.ceil(historyLimit / 10);
+    const batchSize = this.#database.isLowOnSpace ? FULL_DISK_TRIM_SIZE : 1000 + Math.ceil(historyLimit / 10);
     for (const state of ["done", "cancelled"]) {
       this.#purgeJobs(name, olderJobsSql, name, state, batchSize, historyLimit);
     }
@@ -797,36 +774,24 @@ export class JobStore {
 
   /** Forgets the jobs of a group whose numbers a query selects. */
   #purgeJobs(name: string, query: string, ...values: (string | number)[]): void {
-    const numbers = this.#sql.get<{ list: string }>(
-      `SELECT json_group_array(number) AS list FROM (${query})`,
-      ...values,
-    )?.list ?? "[]";
-    if (numbers === "[]") return;
-    const jobs = "FROM jobs WHERE number IN (SELECT value FROM json_each(?))";
-    this.#sql.run(
-      `UPDATE groups SET done = done + (SELECT total(state = 'done') ${jobs}) WHERE name = ?`,
-      numbers,
-      name,
-    );
-    this.#sql.run(`INSERT OR IGNORE INTO forgotten SELECT name, id ${jobs}`, numbers);
-    const purged = this.#sql.all<{ id: string }>(`DELETE ${jobs} RETURNING id`, numbers);
-    for (const { id } of purged) this.#host.release?.(name, id);
-    this.#sweepForgotten(purged.length);
+    const sql = `DELETE FROM jobs WHERE number IN (${query}) RETURNING id, state`;
+    const purged = this.#sql.allArrays<[id: string, state: StoredState]>(sql, ...values);
+    if (purged.length === 0) return;
+    const done = purged.filter(([, state]) => state === "done").length;
+    this.#sql.run("UPDATE groups SET done = done + ? WHERE name = ?", done, name);
+    const ids = purged.map(([id]) => id);
+    const remembered = JSON.stringify(this.#host.selectRepeatable(this.getGroup(name), ids));
+    this.#sql.run("INSERT OR IGNORE INTO forgotten SELECT value, ? FROM json_each(?)", name, remembered);
+    for (const id of ids) this.#host.release?.(name, id);
   }
 
-  /**
-   * Sweeps the next rows of `forgotten`, and deletes those whose events the bus has removed: up to two for each new
-   * one.
-   */
-  #sweepForgotten(added: number): void {
-    const sql = `SELECT * FROM forgotten WHERE (name, id) > (?, ?) ORDER BY name, id LIMIT ${SWEEP_BATCH_SIZE}`;
-    for (let scanned = 0; scanned < 2 * added; scanned += SWEEP_BATCH_SIZE) {
-      const rows = this.#sql.all<{ name: string; id: string }>(sql, this.#sweepCursor.name, this.#sweepCursor.id);
-      this.#sweepCursor = rows[SWEEP_BATCH_SIZE - 1] ?? { name: "", id: "" };
-      const removed = rows.filter(({ id }) => !this.#host.isStored(id));
-      for (const { name, id } of removed) this.#sql.run("DELETE FROM forgotten WHERE name = ? AND id = ?", name, id);
-      if (removed.length === 0) return;
-    }
+  // Announcements.
+
+  /** Returns the next ends of jobs to publish. It always writes, so a sync of its transaction makes these ends durable. */
+  takeAnnouncements(): Announcement[] {
+    const first = "FROM outbox ORDER BY rowid LIMIT 100";
+    this.#sql.run(`UPDATE outbox SET attempts = attempts + 1 WHERE rowid IN (SELECT rowid ${first})`);
+    return this.#sql.all(`SELECT * ${first}`);
   }
 
   /** Removes the ends of jobs from the outbox, once they are published. */
@@ -853,48 +818,6 @@ export function findGroup(sql: Sqlite, name: string): Group | undefined {
 /** Counts the workers of a group, in all processes. */
 export function countWorkers(sql: Sqlite, name: string): number {
   return sql.get<{ count: number }>("SELECT count(*) AS count FROM workers WHERE name = ?", name)?.count ?? 0;
-}
-
-/**
- * Returns the events that match a group and have never been its jobs.
- *
- * @param upTo jobs with higher numbers do not count
- */
-export function selectNewEvents(
-  sql: Sqlite,
-  group: GroupCursor,
-  events: readonly BacklogEvent[],
-  upTo = Number.MAX_SAFE_INTEGER,
-): BacklogEvent[] {
-  const isSelected = compileSelector(group);
-  const selected = events.filter(({ topic }) => isSelected(topic));
-  return sql.all<{ key: number }>(
-    `SELECT key FROM json_each(?)
-       WHERE NOT EXISTS (SELECT 1 FROM jobs WHERE name = ? AND id = value AND +number <= ?)
-         AND NOT EXISTS (SELECT 1 FROM forgotten WHERE name = ? AND id = value)`,
-    JSON.stringify(selected.map(({ id }) => id)),
-    group.name,
-    upTo,
-    group.name,
-  ).map(({ key }) => selected[key]);
-}
-
-/** Returns the events of all jobs that are neither done nor cancelled. */
-export function listUnfinishedIds(sql: Sqlite): Set<string> {
-  const rows = sql.all<{ id: string }>("SELECT id FROM jobs WHERE state NOT IN ('done', 'cancelled')");
-  return new Set(rows.map(({ id }) => id));
-}
-
-/** Whether a group has had a job for an event, and needs the event no more. */
-export function hasFinished(sql: Sqlite, name: string, id: string): boolean {
-  const query = `SELECT 1 FROM jobs WHERE name = ? AND id = ? AND state IN ('done', 'cancelled')
-    UNION ALL SELECT 1 FROM forgotten WHERE name = ? AND id = ?`;
-  return sql.get(query, name, id, name, id) !== undefined;
-}
-
-/** Returns the column `at` of a waiting job. So the index `by_state` has the highest priority first. */
-export function toQueueRank(priority: number): number {
-  return 0 - priority;
 }
 
 function findBestJob({ waiting, dueRetries }: Candidates, prefersRetry: boolean): JobRow | undefined {

@@ -16,13 +16,17 @@ import { getParentDirectory, ignoreNotFound } from "../../../platform/files/path
 import { openRegularFile } from "../../../platform/files/regular_file.ts";
 import { createFile, createLockFile, inheritPermissions } from "../../../platform/files/writer.ts";
 import { isDiskFull } from "../../../platform/runtime/errors.ts";
+import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
 import { formatTime, systemClock } from "../../../platform/time/clock.ts";
 import { type EventTable, type IdFormat, ROWS_PER_PAGE } from "../event_table.ts";
-import type { BacklogEvent, EventPage, GroupCursor, GroupListener, ProcessLock } from "./group_host.ts";
+import type { BacklogEvent, EventPage, GroupCursor, GroupListener, ProcessLock, Search } from "./group_host.ts";
 import { GroupPosition } from "./group_position.ts";
 
 /** Age at which the file of a lock is touched, in milliseconds. Programs that clean `/tmp` remove old files. */
 const LOCK_TOUCH_INTERVAL_MS = 3_600_000;
+
+/** Number of rows that a search passes in one step, in a few milliseconds. A group skips as many without a match. */
+const ROWS_PER_SKIP = 16_384;
 
 /** A host whose events are in a table. */
 export abstract class TableHost {
@@ -34,7 +38,7 @@ export abstract class TableHost {
   }
 
   /** The open database of the groups. */
-  protected abstract readonly database: { readonly isRemoved: boolean } | undefined;
+  protected abstract readonly database: { readonly sql: Sqlite; readonly isRemoved: boolean } | undefined;
   /** Queries the table. Returns `undefined` if there is none at the moment. */
   protected abstract queryTable<Result>(query: (table: EventTable) => Result): Result | undefined;
   /** Returns a stored event. */
@@ -51,50 +55,55 @@ export abstract class TableHost {
     return this.queryTable((table) => GroupPosition.formatInitial(table, since)) ?? since ?? "-";
   }
 
-  readNextPage({ filters, position: text }: GroupCursor, limit = ROWS_PER_PAGE): EventPage | undefined {
+  protected locate(table: EventTable, position: string): GroupPosition {
+    return new GroupPosition(table, position, table.database === this.database?.sql);
+  }
+
+  readNextPage(group: GroupCursor, search?: Search): EventPage | undefined {
     return this.queryTable((table) => {
-      const position = new GroupPosition(table, text);
-      const { seq, selection } = position.offset;
+      const { floor } = search ?? {};
+      // Most searches end with this one query.
+      const lastWanted = floor !== undefined && floor >= 0 ? table.findLastUrgentSeq([">"]) : Infinity;
+      if (lastWanted === undefined) return undefined;
+      const position = this.locate(table, group.position);
+      const cursor = search === undefined ? position : this.locate(table, search.after ?? "-");
+      const { selection } = position.offset;
+      let seq = Math.max(position.offset.seq, cursor.offset.seq);
       const head = table.head();
-      if (seq >= head.seq) return undefined;
+      if (seq >= Math.min(head.seq, lastWanted)) return undefined;
+      const createEnd = (seq: number) => ({
+        position: cursor.formatWithOffset({ ...head, seq, selection: search ? undefined : selection }),
+        isLast: seq === head.seq,
+      });
+      if (floor !== undefined) {
+        if (floor >= 0 && (table.findLastUrgentSeq(group.filters) ?? 0) <= seq) return undefined;
+        const upTo = Math.min(head.seq, seq + ROWS_PER_SKIP);
+        const next = table.findFirstSeqAbove(floor, seq, upTo);
+        if (next === undefined) return { events: [], removed: [], ...createEnd(upTo) };
+        seq = next - 1;
+      }
       const rows = table.readAfterSeq(seq, {
-        filters,
+        filters: search?.topic ? [search.topic] : group.filters,
+        topics: search?.suffix ? table.findTopicsBySuffix(search.suffix) : undefined,
         upTo: head.seq,
         removedAfter: selection?.upTo ?? 0,
-        limit,
+        limit: ROWS_PER_PAGE,
       });
-      if (rows.length === 0) return undefined;
+      // An idle group writes nothing, until each read would pass many events of other topics.
+      if (rows.length === 0 && floor === undefined && head.seq - seq < ROWS_PER_SKIP) return undefined;
       const page = { events: new Array<BacklogEvent>(), removed: new Array<BacklogEvent>() };
       for (const { id, seq, removed, bytes, priority, expires, topic = this.#ids.parseTopic?.(id) ?? "" } of rows) {
         if (position.excludes(id, seq) || hasPassed(expires)) continue;
         const time = this.#ids.parseTime(id);
         page[removed > 0 ? "removed" : "events"].push({ id, time, topic, bytes, priority, expires });
       }
-      return {
-        ...page,
-        isLast: rows.length < limit,
-        position: position.formatWithOffset({ ...head, seq: rows[limit - 1]?.seq ?? head.seq, selection }),
-      };
+      return { ...page, ...createEnd(rows[ROWS_PER_PAGE - 1]?.seq ?? head.seq) };
     });
-  }
-
-  mayHaveUrgentEvents(): boolean {
-    return this.queryTable((table) => table.findLastUrgentSeq([">"])) !== undefined;
-  }
-
-  hasUrgentEvents({ filters, position }: GroupCursor): boolean {
-    return this.queryTable((table) => {
-      // The first search is the cheaper one, and usually finds nothing ahead.
-      const last = table.findLastUrgentSeq([">"]);
-      if (last === undefined) return false;
-      const { seq } = new GroupPosition(table, position).offset;
-      return last > seq && (table.findLastUrgentSeq(filters) ?? 0) > seq;
-    }) ?? false;
   }
 
   findBacklogEvent({ position }: GroupCursor, id: string): BacklogEvent | undefined {
     const event = this.findHead(id);
-    if (!event || this.queryTable((table) => new GroupPosition(table, position).hasPassed(id))) return undefined;
+    if (!event || this.queryTable((table) => this.locate(table, position).hasPassed(id))) return undefined;
     const { priority, expires } = this.queryTable((table) => table.find(id)) ?? {};
     return { ...event, priority, expires };
   }

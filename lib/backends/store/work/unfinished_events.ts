@@ -1,6 +1,6 @@
 /**
- * The events that work groups have not finished, so that prune keeps them: events that have yet to become jobs, jobs
- * that have not ended, and dead jobs, which an operator may retry.
+ * Work groups and prune. Prune keeps the events that a group has not finished: events that have yet to become jobs,
+ * jobs that have not ended, and dead jobs, which an operator may retry.
  *
  * @module
  */
@@ -8,26 +8,34 @@ import { compileSelector } from "../../../core/work/announcements.ts";
 import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
 import type { EventTable, Row } from "../event_table.ts";
 import { GroupPosition } from "./group_position.ts";
-import { hasFinished, listGroups, listUnfinishedIds } from "./job_store.ts";
+import { listGroups } from "./job_store.ts";
+
+/** Returns `NULL` if an event has never been a job of a group, or the group's position alone shows that it has. */
+const IS_FINISHED = `SELECT coalesce((SELECT state IN ('done', 'cancelled') FROM jobs WHERE name = ?1 AND id = ?2),
+  (SELECT true FROM forgotten WHERE name = ?1 AND id = ?2))`;
 
 /**
- * Returns whether an event is unfinished, as the groups are now.
+ * Returns whether an event is unfinished. An event costs one lookup for each group that selects it.
  *
  * @param sql the database of the groups, which must stay open
  * @param table the events of their bus
  */
-export function compileUnfinished(sql: Sqlite, table: EventTable): (row: Row) => boolean {
+export function compileUnfinished(sql: Sqlite, table: EventTable): (row: Pick<Row, "id" | "topic">) => boolean {
   // Read the positions first. An event that becomes a job meanwhile is after them.
   const groups = listGroups(sql).map((group) => {
-    return {
-      group: group.name,
-      isSelected: compileSelector(group),
-      position: new GroupPosition(table, group.position),
-    };
+    const position = new GroupPosition(table, group.position, sql === table.database);
+    return { name: group.name, isSelected: compileSelector(group), position };
   });
-  const unfinished = listUnfinishedIds(sql);
   return ({ id, topic = "" }) =>
-    unfinished.has(id) || groups.some(({ group, isSelected, position }) => {
-      return isSelected(topic) && !position.hasPassed(id) && !hasFinished(sql, group, id);
+    groups.some(({ name, isSelected, position }) => {
+      if (!isSelected(topic)) return false;
+      const [[isFinished]] = sql.allArrays<[number | null]>(IS_FINISHED, name, id);
+      return isFinished === null ? !position.hasPassed(id) : !isFinished;
     });
+}
+
+/** Deletes what the groups remember of removed events. Call it in a transaction of their database. */
+export function releaseForgotten(sql: Sqlite, ids: readonly string[]): void {
+  if (sql.get("SELECT 1 FROM forgotten") === undefined) return;
+  sql.run("DELETE FROM forgotten WHERE id IN (SELECT value FROM json_each(?))", JSON.stringify(ids));
 }

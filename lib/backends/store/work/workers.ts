@@ -32,6 +32,10 @@ interface LocalGroup {
   readonly ended: AbortController;
   /** Notified when a worker may get a job. */
   readonly wakeup: Wakeup;
+  /** Whether events may have come since a claim last read the log to its end. */
+  mayHaveEvents: boolean;
+  /** Whether the group had a rate at its last claim, or a worker has joined since. */
+  mayHaveRate: boolean;
   /** The loop that takes their jobs. The first worker that has joined starts it. */
   dispatching?: Promise<void>;
 }
@@ -87,7 +91,14 @@ export class Workers {
    */
   work(name: string, filters: readonly string[] | undefined, options: WorkOptions): Jobs {
     const group = this.#groups.get(name) ??
-      { name, workers: new Set(), ended: new AbortController(), wakeup: new Wakeup() };
+      {
+        name,
+        workers: new Set(),
+        ended: new AbortController(),
+        wakeup: new Wakeup(),
+        mayHaveEvents: true,
+        mayHaveRate: true,
+      };
     this.#groups.set(name, group);
     const jobs = new WorkerJobs({
       join: () => this.#join(worker, filters, options),
@@ -118,7 +129,7 @@ export class Workers {
       worker.member = await client.change((store) => store.join(group.name, request), worker.syncs);
       if (!group.ended.signal.aborted) group.dispatching ??= this.#followGroup(group, client);
       await this.#host.update();
-      worker.isReady = true;
+      worker.isReady = group.mayHaveEvents = group.mayHaveRate = true;
       group.wakeup.notify();
     } catch (error) {
       this.#throwGroupError(error);
@@ -137,12 +148,12 @@ export class Workers {
 
   /** Follows the events of a group, and dispatches its jobs. */
   #followGroup(group: LocalGroup, client: JobClient): Promise<void> {
-    const failWorkers = (error: unknown) => this.#fail(group.workers, error);
-    this.#host.follow(
-      client.getGroup(group.name),
-      { onEvents: () => group.wakeup.notify(), onError: failWorkers },
-      group.ended.signal,
-    );
+    const onEvents = () => {
+      group.mayHaveEvents = true;
+      group.wakeup.notify();
+    };
+    const onError = (error: unknown) => this.#fail(group.workers, error);
+    this.#host.follow(client.getGroup(group.name), { onEvents, onError }, group.ended.signal);
     return this.#dispatchJobs(group, client);
   }
 
@@ -254,6 +265,7 @@ export class Workers {
         }
       } catch (error) {
         this.#fail(group.workers, error);
+        group.mayHaveEvents = true;
         waitMs = POLL_INTERVAL_MS;
       }
       if (waitMs > 0) await group.wakeup.wait(waitMs);
@@ -261,15 +273,13 @@ export class Workers {
   }
 
   /** Claims the jobs that the workers want, grouped by worker. `noJob` is the reason if there are too few. */
-  async #claimJobs(
-    { name, workers }: LocalGroup,
-    client: JobClient,
-  ): Promise<{ claimed: ClaimedJob[]; noJob?: NoJob }> {
+  async #claimJobs(group: LocalGroup, client: JobClient): Promise<{ claimed: ClaimedJob[]; noJob?: NoJob }> {
+    const { name, workers } = group;
     // A claim would take the write lock from the publishers, even if it found nothing.
-    const backlog = client.isDrained(name) ? client.readBacklog(name, 1) : undefined;
-    if (backlog !== undefined && backlog.page === undefined) return { claimed: [] };
+    if (!group.mayHaveEvents && client.isDrained(name)) return { claimed: [] };
     const takers: Omit<ClaimedJob, "row">[] = [];
-    const sync = workers.values().some(({ syncs }) => syncs);
+    // A power cut that undoes a claim repeats the job, as it would anyway. Only a grace period and a rate need the record.
+    const sync = workers.values().some(({ syncs, member }) => syncs && (group.mayHaveRate || member?.options.graceMs));
     // Count the demand as late as possible, so that one transaction serves all of it.
     const { jobs, noJob, missedId } = await client.change((store) => {
       takers.length = 0;
@@ -280,8 +290,10 @@ export class Workers {
       const demands = takers.map(({ worker: { jobs }, member }) => (
         { worker: member.number, jobs: jobs.demand, prefetch: Math.max(0, jobs.countSpareCapacity?.() ?? 0) }
       ));
-      const total = demands.reduce((sum, { jobs, prefetch }) => sum + jobs + prefetch, 0);
-      return store.claim(name, demands, backlog ?? client.readBacklog(name, total));
+      const claim = store.claim(name, demands);
+      if (claim.isAtEnd) group.mayHaveEvents = false;
+      group.mayHaveRate = Boolean(store.getGroup(name).settings.rate);
+      return claim;
     }, sync);
     if (missedId !== undefined) {
       warn({ message: `${this.#host.name}: events up to ${missedId} were removed before the group ${name} took them` });
@@ -331,7 +343,7 @@ export class Workers {
       signal: running.stop.signal,
       answer,
       extend: () => Promise.resolve(),
-      log: (output) => client.change((store) => store.log(row, output, member.options), sync),
+      log: (output) => client.change((store) => store.log(row, output, member.options), false),
     });
     if (jobs.demand > 0) jobs.deliver(job);
     else jobs.addPrefetched(job);

@@ -1,0 +1,153 @@
+/**
+ * The backlog of a work group: the events in the log after its position. They become jobs one page at a time.
+ *
+ * Before a job begins, a search looks ahead for events with a higher priority, and makes jobs of these alone. Each
+ * search remembers how far it has come, so it reads no part of the log twice.
+ *
+ * The events of a lane must become jobs in their order. So in a group with lanes, a search only marks the lane of such
+ * an event. The lane is then read ahead, a page whenever it has no job left.
+ *
+ * @module
+ */
+import { decodeTopic, encodeTopic } from "../../../core/event/topic.ts";
+import { topicToTypeAndId } from "../../../core/event/type_and_id.ts";
+import { compileSelector } from "../../../core/work/announcements.ts";
+import type { WorkOrder } from "../../../core/work/work.ts";
+import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
+import type { BacklogEvent, EventPage, GroupCursor, GroupHost } from "./group_host.ts";
+
+/** Begins the lane of an id. No encoded topic has a slash, so an id never shares the lane of a topic. */
+const ID_LANE_PREFIX = "/";
+
+/** A group, with its rule for lanes. */
+interface OrderedGroup extends GroupCursor {
+  readonly order: WorkOrder;
+}
+
+/** The backlogs of the groups of one bus. Call its methods in a transaction. */
+export class Backlog {
+  readonly #sql: Sqlite;
+  readonly #host: GroupHost;
+
+  constructor(sql: Sqlite, host: GroupHost) {
+    this.#sql = sql;
+    this.#host = host;
+  }
+
+  /** Makes jobs of the next page, and moves the position. `removed` has only the events that the group has missed. */
+  advance(group: OrderedGroup): EventPage | undefined {
+    const { name } = group;
+    const page = this.#host.readNextPage(group);
+    if (page === undefined) return undefined;
+    this.addJobs(group, page.events);
+    this.#sql.run("UPDATE groups SET position = ? WHERE name = ?", page.position, name);
+    // After a search, a removed event may be that of a finished job.
+    const hasSearched = this.#sql.get("SELECT 1 FROM searches WHERE name = ?", name) !== undefined;
+    if (hasSearched && page.isLast) {
+      for (const table of ["searches", "lanes"]) this.#sql.run(`DELETE FROM ${table} WHERE name = ?`, name);
+    }
+    return { ...page, removed: hasSearched ? [] : selectNewEvents(this.#sql, group, page.removed) };
+  }
+
+  /** Takes one step of the search for priorities above a floor. Returns `false` if the search was complete. */
+  search(group: OrderedGroup, floor: number): boolean {
+    if (group.order !== "none" && this.#readLaneAhead(group, floor)) return true;
+    const { name, order } = group;
+    const findCursor = () => {
+      const sql = "SELECT position FROM searches WHERE name = ? AND floor = ?";
+      return this.#sql.get<{ position: string }>(sql, name, floor)?.position;
+    };
+    const page = this.#host.readNextPage(group, { after: findCursor(), floor });
+    if (page === undefined) return false;
+    this.#sql.run("INSERT OR REPLACE INTO searches VALUES (?, ?, ?)", name, floor, page.position);
+    const found = page.events.filter(({ priority = 0 }) => priority > floor);
+    if (order === "none") this.addJobs(group, found);
+    else {
+      const sql = `INSERT INTO lanes VALUES (?1, ?2, ?3, NULL)
+        ON CONFLICT DO UPDATE SET priority = max(ifnull(priority, ?3), ?3)`;
+      for (const { topic, priority = 0 } of selectNewEvents(this.#sql, group, found)) {
+        this.#sql.run(sql, name, toLane(order, topic), priority);
+      }
+    }
+    return found.length > 0 || !page.isLast;
+  }
+
+  /** Makes jobs of the next events of one marked lane that has no job. Returns whether there was such a lane. */
+  #readLaneAhead(group: OrderedGroup, floor: number): boolean {
+    const { name, order } = group;
+    const { lane, position } = this.#sql.get<{ lane: string; position: string | null }>(
+      `SELECT lane, position FROM lanes WHERE name = ?1 AND priority > ?2
+         AND NOT EXISTS (SELECT 1 FROM jobs WHERE name = ?1 AND lane = lanes.lane) ORDER BY priority DESC, rowid`,
+      name,
+      floor,
+    ) ?? {};
+    if (lane === undefined) return false;
+    const isId = lane.startsWith(ID_LANE_PREFIX);
+    const topics = isId ? { suffix: decodeTopic(lane.slice(ID_LANE_PREFIX.length)) } : { topic: decodeTopic(lane) };
+    const page = this.#host.readNextPage(group, { after: position ?? undefined, ...topics });
+    this.addJobs(group, page?.events.filter(({ topic }) => toLane(order, topic) === lane) ?? []);
+    const isLast = page?.isLast ?? true;
+    // A long lane keeps its position for its next mark.
+    if (isLast && position === null) this.#sql.run("DELETE FROM lanes WHERE name = ? AND lane = ?", name, lane);
+    else {
+      const sql = "UPDATE lanes SET position = ?, priority = iif(?, NULL, priority) WHERE name = ? AND lane = ?";
+      this.#sql.run(sql, page?.position ?? position ?? null, Number(isLast), name, lane);
+    }
+    return true;
+  }
+
+  /** Makes jobs of the events that match a group and have never been its jobs. */
+  addJobs(group: OrderedGroup, events: readonly BacklogEvent[]): void {
+    const sql = `INSERT INTO jobs (name, id, time, topic, state, lane, bytes, expires, priority, at)
+      VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`;
+    for (const event of selectNewEvents(this.#sql, group, events)) {
+      const { id, time, topic, bytes = null, expires = null, priority = 0 } = event;
+      const { state, lane } = this.chooseQueueState(group, topic);
+      const rank = toQueueRank(priority);
+      this.#sql.run(sql, group.name, id, time, encodeTopic(topic), state, lane, bytes, expires, priority, rank);
+    }
+  }
+
+  /** Returns the state and the lane with which the job of a topic enters the queue. */
+  chooseQueueState({ name, order }: OrderedGroup, topic: string) {
+    const lane = toLane(order, topic);
+    const isBusy = lane !== null && this.#sql.get("SELECT 1 FROM jobs WHERE name = ? AND lane = ?", name, lane);
+    return { state: isBusy ? "blocked" : "waiting", lane } as const;
+  }
+}
+
+function toLane(order: WorkOrder, decodedTopic: string): string | null {
+  if (order === "none") return null;
+  const topic = encodeTopic(decodedTopic);
+  const parts = order === "id" ? topicToTypeAndId(topic) : undefined;
+  return parts?.id ? ID_LANE_PREFIX + topic.slice(parts.type.length) : topic;
+}
+
+/** Returns the column `at` of a waiting job. So the index `by_state` has the highest priority first. */
+export function toQueueRank(priority: number): number {
+  return 0 - priority;
+}
+
+/**
+ * Returns the events that match a group and have never been its jobs.
+ *
+ * @param upTo jobs with higher numbers do not count
+ */
+export function selectNewEvents<Event extends BacklogEvent>(
+  sql: Sqlite,
+  group: GroupCursor,
+  events: readonly Event[],
+  upTo = Number.MAX_SAFE_INTEGER,
+): Event[] {
+  if (events.length === 0) return [];
+  const isSelected = compileSelector(group);
+  const selected = events.filter(({ topic }) => isSelected(topic));
+  return sql.allArrays<[index: number]>(
+    `SELECT key FROM json_each(?1)
+       WHERE NOT EXISTS (SELECT 1 FROM jobs WHERE name = ?2 AND id = value AND +number <= ?3)
+         AND NOT EXISTS (SELECT 1 FROM forgotten WHERE name = ?2 AND id = value)`,
+    JSON.stringify(selected.map(({ id }) => id)),
+    group.name,
+    upTo,
+  ).map(([index]) => selected[index]);
+}
