@@ -16,7 +16,7 @@ import { Server } from "./server.ts";
 const JOBS = 5000;
 const COMMANDS = 1500;
 const LATENCY_SAMPLES = 500;
-const ROUNDS = 3;
+const ROUNDS = 5;
 
 /** Runs all benchmarks of work groups. */
 export async function benchWork(scratch: string): Promise<Row[]> {

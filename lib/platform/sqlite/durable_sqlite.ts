@@ -133,9 +133,13 @@ export class DurableSqlite extends Sqlite {
 
   #configure(sync: boolean): void {
     if (sync === this.#sync) return;
-    // On macOS, only `fullfsync` empties the drive's cache. An automatic checkpoint would hide its I/O errors.
-    this.exec(`PRAGMA synchronous = ${sync ? "FULL" : "NORMAL"}; PRAGMA fullfsync = ON;
-      PRAGMA wal_autocheckpoint = 0; PRAGMA journal_size_limit = ${2 * this.#options.maxWalBytes}`);
+    // Set the others only once: each change of `fullfsync` makes SQLite compile all statements again.
+    if (this.#sync === undefined) {
+      // On macOS, only `fullfsync` empties the drive's cache. An automatic checkpoint would hide its I/O errors.
+      this.exec(`PRAGMA fullfsync = ON; PRAGMA wal_autocheckpoint = 0;
+        PRAGMA journal_size_limit = ${2 * this.#options.maxWalBytes}`);
+    }
+    this.exec(`PRAGMA synchronous = ${sync ? "FULL" : "NORMAL"}`);
     this.#sync = sync;
   }
 

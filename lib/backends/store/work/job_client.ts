@@ -72,8 +72,11 @@ export class JobClient {
 
   /** Whether only a new event could give a claim anything to do. */
   isDrained(name: string): boolean {
-    const sql = `SELECT 1 FROM groups WHERE name = ? AND clock <= ? AND NOT EXISTS (
-      SELECT 1 FROM jobs WHERE name = groups.name AND state IN ('waiting', 'retrying', 'blocked'))`;
+    // For a list of three states, SQLite would build a temporary table.
+    const sql = `SELECT 1 FROM groups WHERE name = ?1 AND clock <= ?2
+      AND NOT EXISTS (SELECT 1 FROM jobs WHERE name = ?1 AND state = 'waiting')
+      AND NOT EXISTS (SELECT 1 FROM jobs WHERE name = ?1 AND state = 'retrying')
+      AND NOT EXISTS (SELECT 1 FROM jobs WHERE name = ?1 AND state = 'blocked')`;
     return this.sql.get(sql, name, Date.now() + MAX_SKEW_MS) !== undefined;
   }
 

@@ -464,7 +464,7 @@ export class JobStore {
 
   /** Begins attempts of the next jobs of a group. Workers prefetch in turn, once all other demand is met. */
   claim(name: string, demands: readonly Demand[]): Claim {
-    if (this.#expireJobs(name, EXPIRY_BATCH_SIZE) === EXPIRY_BATCH_SIZE) {
+    if (this.#expireJobs(name) === EXPIRY_BATCH_SIZE) {
       return { jobs: [], noJob: { type: "wait", until: this.#now } };
     }
     const pageSize = Math.min(MAX_PREFETCH_JOBS, demands.reduce((sum, { jobs, prefetch }) => sum + jobs + prefetch, 0));
@@ -473,7 +473,7 @@ export class JobStore {
       waiting: queueWaiting(),
       dueRetries: new JobQueue(this.#takeDueRetries(name, pageSize)),
       reload: () => {
-        this.#expireJobs(name, EXPIRY_BATCH_SIZE);
+        this.#expireJobs(name);
         candidates.waiting = queueWaiting();
       },
       searchedFloor: Infinity,
@@ -694,18 +694,13 @@ export class JobStore {
   }
 
   /** Ends some jobs whose events have expired, and returns their number. A job with attempts stays in the history. */
-  #expireJobs(name: string, limit: number): number {
+  #expireJobs(name: string): number {
     // Until `at`, a lost attempt may still run, so the lane must stay blocked.
     const expired = `SELECT * FROM jobs INDEXED BY expiring_jobs
-      WHERE name = ?1 AND expires <= ?2 AND at <= ?2 AND ${MAY_EXPIRE} LIMIT ?3 + 0`;
+      WHERE name = ?1 AND expires <= ?2 AND at <= ?2 AND ${MAY_EXPIRE} LIMIT ${EXPIRY_BATCH_SIZE}`;
+    const jobs = this.#sql.all<JobRow>(expired, name, this.#now);
     // Blocked jobs come first, since the end of another job would change their state.
-    const jobs = this.#sql.all<JobRow>(
-      `SELECT * FROM (${expired}) ORDER BY state != 'blocked'`,
-      name,
-      this.#now,
-      limit,
-    );
-    for (const job of jobs) {
+    for (const job of jobs.sort((a, b) => Number(b.state === "blocked") - Number(a.state === "blocked"))) {
       if (job.attempts === 0) this.#drop(job);
       else this.#endJob({ ...job, reason: "the event has expired" }, "cancelled");
     }
