@@ -184,8 +184,18 @@ export class StoredGroups implements WorkGroups {
       "SELECT * FROM attempts WHERE job = ? ORDER BY number",
       row.number,
     );
-    if (row.workerName !== null && attempts.at(-1)?.number !== row.attempts) {
-      attempts.push({ ...EMPTY_RUNNING_ATTEMPT, number: row.attempts, worker: row.workerName, started: row.at });
+    const worker = row.workerName ?? row.finisher;
+    if (typeof worker === "string") {
+      const last = attempts.at(-1)?.number === row.attempts ? attempts.pop() : undefined;
+      const end = row.state === "done" ? { status: "done", ended: row.at } as const : {};
+      attempts.push({
+        ...EMPTY_RUNNING_ATTEMPT,
+        number: row.attempts,
+        worker,
+        started: row.started ?? row.at,
+        ...last,
+        ...end,
+      });
     }
     return { ...toListedStatus(row), attempts: attempts.map(toAttempt) };
   }

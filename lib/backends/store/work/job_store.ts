@@ -75,16 +75,18 @@ export const JOB_SCHEMA: readonly string[] = [
   // `at` is when a retrying job is due, and since when another one has had its state. For a waiting or blocked
   // job, it is the result of `toQueueRank`.
   // In a group that keeps the order, `lane` is the topic or the id of a job that has not ended.
+  // A done job has the start of its last attempt, and the name of that worker. So most jobs write no attempt.
   `CREATE TABLE jobs (number INTEGER PRIMARY KEY AUTOINCREMENT, ${GROUP_COLUMN}, id TEXT NOT NULL, time TEXT NOT NULL,
     topic TEXT NOT NULL, state TEXT NOT NULL, lane TEXT, at INTEGER NOT NULL DEFAULT 0, worker INTEGER,
     attempts INTEGER NOT NULL DEFAULT 0, failures INTEGER NOT NULL DEFAULT 0, reason TEXT NOT NULL DEFAULT '',
-    bytes INTEGER, expires INTEGER, priority INTEGER NOT NULL DEFAULT 0, UNIQUE (name, id)) STRICT`,
+    bytes INTEGER, expires INTEGER, priority INTEGER NOT NULL DEFAULT 0, started INTEGER, finisher TEXT,
+    UNIQUE (name, id)) STRICT`,
   "CREATE INDEX by_state ON jobs (name, state, at)",
   // Compare `state` with `? || ''`. For a bare parameter, this index makes SQLite compile the statement for each call.
   "CREATE INDEX retries ON jobs (name, priority, at) WHERE state = 'retrying'",
   "CREATE INDEX by_lane ON jobs (name, lane) WHERE lane NOT NULL",
   `CREATE INDEX expiring_jobs ON jobs (name, expires) WHERE ${MAY_EXPIRE}`,
-  // A running attempt has a row only once it has output.
+  // An attempt that is running or done has a row only if it has output. That row stays `running`.
   `CREATE TABLE attempts (job INTEGER REFERENCES jobs ON DELETE CASCADE, number INTEGER, worker TEXT NOT NULL,
     started INTEGER NOT NULL, ended INTEGER, status TEXT NOT NULL, reason TEXT NOT NULL,
     text TEXT NOT NULL DEFAULT '', skipped INTEGER NOT NULL DEFAULT 0, PRIMARY KEY (job, number)) STRICT, WITHOUT ROWID`,
@@ -176,6 +178,8 @@ export interface JobRow extends EventHead {
   /** When its event expires. */
   readonly expires: number | null;
   readonly priority: number;
+  readonly started?: number | null;
+  readonly finisher?: string | null;
 }
 
 /** Why a worker gets no job: the group is empty until an event arrives, or its jobs must wait. */
@@ -628,8 +632,7 @@ export class JobStore {
   #endAttempt(job: JobRow, outcome: JobOutcome, options: StoredWorkerOptions, graceMs = 0): void {
     const reason = outcome.type === "done" ? "" : replaceNuls(outcome.reason ?? "");
     if (outcome.type === "done") {
-      this.#recordAttempt(job, "done", reason, options);
-      return this.#endJob({ ...job, reason }, "done");
+      return this.#endJob({ ...job, reason, started: job.at, finisher: options.worker ?? "" }, "done");
     }
     if (job.state === "cancelling") {
       this.#recordAttempt(job, "cancelled", reason, options);
@@ -656,9 +659,10 @@ export class JobStore {
     this.#sql.run(sql, job.number, job.attempts, worker, job.at, this.#now, status, line);
   }
 
-  #updateJob({ number, state, lane, at, failures, reason }: JobRow): void {
-    const sql = "UPDATE jobs SET state = ?, lane = ?, at = ?, worker = NULL, failures = ?, reason = ? WHERE number = ?";
-    this.#sql.run(sql, state, lane, at, failures, reason, number);
+  #updateJob({ number, state, lane, at, failures, reason, started = null, finisher = null }: JobRow): void {
+    const sql = `UPDATE jobs SET state = ?, lane = ?, at = ?, worker = NULL, failures = ?, reason = ?, started = ?,
+      finisher = ? WHERE number = ?`;
+    this.#sql.run(sql, state, lane, at, failures, reason, started, finisher, number);
   }
 
   #endJob(job: JobRow, state: "done" | "dead" | "cancelled", graceMs = 0): void {

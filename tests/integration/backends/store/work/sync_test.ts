@@ -22,3 +22,8 @@ Deno.test("the end of each job is synced to the disk, unless the worker has --no
   const [synced, plain] = [await countSyncs(), await countSyncs("--no-sync")];
   assert(synced >= JOBS && plain < JOBS, `${synced} and ${plain} calls`);
 });
+
+Deno.test("the start of a job is synced only in a group with a rate", async () => {
+  const [plain, limited] = [await countSyncs(), await countSyncs("--rate", "1000/s")];
+  assert(plain < 2 * JOBS && limited >= 2 * JOBS, `${plain} and ${limited} calls`);
+});
