@@ -13,7 +13,7 @@ import { isIdentity } from "../../core/bus/identity.ts";
 import { normalizePublishOptions } from "../../core/bus/publish/options.ts";
 import { resolveRecurrence } from "../../core/bus/publish/recurrence.ts";
 import { LogSubscription } from "../../core/bus/subscription/log_subscription.ts";
-import type { BusEvent, EventHead } from "../../core/event/event.ts";
+import type { BusEvent } from "../../core/event/event.ts";
 import { validatePayload } from "../../core/event/payload.ts";
 import { checkTopic } from "../../core/event/topic.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../core/work/work.ts";
@@ -346,11 +346,6 @@ class DatabaseHost extends TableHost implements GroupHost {
 
   protected queryTable<Result>(query: (table: DatabaseTable) => Result): Result | undefined {
     return this.database && query(this.database.table);
-  }
-
-  protected findHead(id: string): EventHead | undefined {
-    const topic = this.queryTable((table) => table.find(id))?.topic;
-    return topic === undefined ? undefined : { id, time: DATABASE_ID_FORMAT.parseTime(id), topic };
   }
 
   protected checkLockDirectory(): string {

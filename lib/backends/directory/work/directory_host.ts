@@ -13,17 +13,16 @@
  * @module
  */
 import type { SubscribeOptions, Subscription } from "../../../core/bus/bus.ts";
-import type { BusEvent, EventHead } from "../../../core/event/event.ts";
+import type { BusEvent } from "../../../core/event/event.ts";
 import { SingleFlight } from "../../../platform/async/single_flight.ts";
-import { ignoreNotFound } from "../../../platform/files/paths.ts";
 import { errorReason } from "../../../platform/runtime/errors.ts";
 import { isCorrupt } from "../../../platform/sqlite/sqlite.ts";
 import type { GroupCursor, GroupDatabase, GroupHost, GroupListener } from "../../store/work/group_host.ts";
 import { TableHost } from "../../store/work/table_host.ts";
 import type { DirectoryFollower } from "../follower.ts";
 import type { EventIndex } from "../index/event_index.ts";
-import { checkSubdirectory, ensureSubdirectory } from "../layout.ts";
-import { FILE_NAME_ID_FORMAT, parseName } from "../name.ts";
+import { checkSubdirectory, ensureSubdirectory, statEvent } from "../layout.ts";
+import { FILE_NAME_ID_FORMAT, isEventName } from "../name.ts";
 import { DirectoryGroupDatabase } from "./group_database.ts";
 
 const WORK_SUBDIRECTORIES = ["work", "work/workers"] as const;
@@ -49,6 +48,7 @@ export interface GroupBus extends Pick<GroupHost, "publish"> {
 export class DirectoryHost extends TableHost implements GroupHost {
   readonly name: string;
   readonly publish: GroupHost["publish"];
+  protected readonly subscribe: GroupBus["subscribe"];
   readonly #bus: GroupBus;
   protected database: DirectoryGroupDatabase | undefined;
   /** The index that the last update has filled. */
@@ -61,6 +61,7 @@ export class DirectoryHost extends TableHost implements GroupHost {
     this.#bus = bus;
     this.name = bus.path;
     this.publish = bus.publish;
+    this.subscribe = bus.subscribe;
   }
 
   // The database.
@@ -131,18 +132,9 @@ export class DirectoryHost extends TableHost implements GroupHost {
     signal.addEventListener("abort", () => clearInterval(timer));
   }
 
-  protected subscribe(filters: readonly string[], options: SubscribeOptions): Subscription {
-    return this.#bus.subscribe(filters, options);
-  }
-
-  protected findHead(id: string): EventHead | undefined {
-    const name = parseName(id);
-    return name && ignoreNotFound(() => Deno.lstatSync(`${this.name}/events/${id}`)) && { id, ...name };
-  }
-
   /** Any stored event may come again, since the index may be replaced. */
   selectRepeatable(_group: GroupCursor, ids: readonly string[]): string[] {
-    return ids.filter((id) => this.findHead(id) !== undefined);
+    return ids.filter((id) => isEventName(id) && statEvent(this.name, id) !== undefined);
   }
 
   read(_group: string, id: string): BusEvent | undefined {

@@ -7,7 +7,7 @@
  */
 import { hasPassed } from "../../../core/event/expiry.ts";
 import { createMissingGroupError } from "../../../core/work/errors.ts";
-import { isAnswer, type JobLease, type LeaseAction, type SettleResult } from "../../../core/work/job.ts";
+import { isAnswer, type JobLease, type LeaseAction, NO_OUTPUT, type SettleResult } from "../../../core/work/job.ts";
 import { toLeaseStatus } from "../../../core/work/outcomes.ts";
 import {
   type Attempt,
@@ -29,6 +29,7 @@ import { type BacklogEvent, type GroupHost, toGroupError } from "./group_host.ts
 import { JobClient } from "./job_client.ts";
 import {
   countWorkers,
+  findGroup,
   type Group,
   type JobRow,
   listGroups,
@@ -71,9 +72,6 @@ type AttemptRow = Pick<Attempt, "number" | "worker" | "status" | "skipped"> & {
   readonly text: string;
 };
 
-/** A running attempt without output. */
-const EMPTY_RUNNING_ATTEMPT = { ended: null, status: "running", reason: "", text: "", skipped: 0 } as const;
-
 /** The groups of one bus. */
 export class StoredGroups implements WorkGroups {
   readonly #host: GroupHost;
@@ -93,14 +91,14 @@ export class StoredGroups implements WorkGroups {
       for (const { name } of listGroups(client.sql)) {
         // A bus can have thousands of groups, and an operator may delete one meanwhile.
         if (isTimeSliceOver()) await yieldToEventLoop();
-        if (client.findGroup(name) !== undefined) statuses.push(await this.#readStatus(client, name));
+        if (findGroup(client.sql, name) !== undefined) statuses.push(await this.#readStatus(client, name));
       }
       return statuses;
     }) ?? [];
   }
 
   async #readStatus(client: JobClient, name: string): Promise<GroupStatus> {
-    const { group, newest, workers, counts } = client.withSnapshot(() => countJobs(client, name));
+    const { group, newest, workers, counts } = client.sql.withSnapshot(() => countJobs(client, name));
     const jobs = { waiting: 0, running: 0, retrying: 0, dead: 0 };
     let { done } = group;
     let oldest: string | undefined;
@@ -142,7 +140,7 @@ export class StoredGroups implements WorkGroups {
   }
 
   workers(name: string): Promise<readonly WorkerStatus[]> {
-    return this.#withGroup(name, (client) => Promise.resolve(client.withSnapshot(() => listWorkers(client, name))));
+    return this.#withGroup(name, (client) => Promise.resolve(client.sql.withSnapshot(() => listWorkers(client, name))));
   }
 
   jobs(name: string, states: readonly JobState[] = OPEN_JOB_STATES): Promise<readonly JobStatus[]> {
@@ -167,7 +165,7 @@ export class StoredGroups implements WorkGroups {
   job(name: string, id: string): Promise<JobDetails | undefined> {
     return this.#withGroup(name, async (client) => {
       if (findJob(client, name, id) === undefined) await this.#host.update();
-      const job = client.withSnapshot(() => this.#readDetails(client, name, id));
+      const job = client.sql.withSnapshot(() => this.#readDetails(client, name, id));
       // An operator needs the attempts of a job most if its event is unreadable.
       const headers = job && tryOrUndefined(() => this.#host.read(name, id))?.headers;
       return headers ? { ...job, headers } : job;
@@ -186,16 +184,10 @@ export class StoredGroups implements WorkGroups {
     );
     const worker = row.workerName ?? row.finisher;
     if (typeof worker === "string") {
-      const last = attempts.at(-1)?.number === row.attempts ? attempts.pop() : undefined;
-      const end = row.state === "done" ? { status: "done", ended: row.at } as const : {};
-      attempts.push({
-        ...EMPTY_RUNNING_ATTEMPT,
-        number: row.attempts,
-        worker,
-        started: row.started ?? row.at,
-        ...last,
-        ...end,
-      });
+      const { text, skipped } = attempts.at(-1)?.number === row.attempts && attempts.pop() || NO_OUTPUT;
+      const [status, ended] = row.state === "done" ? ["done", row.at] as const : ["running", null] as const;
+      const started = row.started ?? row.at;
+      attempts.push({ number: row.attempts, worker, started, ended, status, reason: "", text, skipped });
     }
     return { ...toListedStatus(row), attempts: attempts.map(toAttempt) };
   }

@@ -48,24 +48,9 @@ export class JobClient {
     return this.#retrier.write(() => this.#database.changeJobs(() => this.#store.apply(change), sync));
   }
 
-  /** Runs queries that see no change of another process. Node 22 would not parse a `using` declaration. */
-  withSnapshot<Result>(queries: () => Result): Result {
-    const snapshot = this.sql.snapshot();
-    try {
-      return queries();
-    } finally {
-      snapshot[Symbol.dispose]();
-    }
-  }
-
-  /** Returns a group; `undefined` if there is none. */
-  findGroup(name: string): Group | undefined {
-    return findGroup(this.sql, name);
-  }
-
   /** @throws {BusError} If there is no such group. */
   getGroup(name: string): Group {
-    const group = this.findGroup(name);
+    const group = findGroup(this.sql, name);
     if (group === undefined) throw createMissingGroupError(name);
     return group;
   }

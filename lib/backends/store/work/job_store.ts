@@ -182,45 +182,18 @@ export interface JobRow extends EventHead {
   readonly finisher?: string | null;
 }
 
-/** Why a worker gets no job: the group is empty until an event arrives, or its jobs must wait. */
-export type NoJob =
-  | { readonly type: "empty" }
-  /** `until` is in milliseconds since 1970; it is `Infinity` if only another change of the group ends the wait. */
-  | { readonly type: "wait"; readonly until: number };
-
-/** The result of a worker's request for a job. */
-type TakeResult = { readonly type: "job"; readonly job: JobRow } | NoJob;
-
-/** The jobs from which one claim chooses. It must begin each job that it takes from them. */
-interface Candidates {
-  waiting: JobQueue;
-  readonly dueRetries: JobQueue;
-  /** Reads the waiting jobs again, after events have become jobs. */
-  reload(): void;
+/** The state of one claim. Each list of jobs is in order, and is read when it is needed. */
+interface ClaimState {
+  readonly pageSize: number;
+  waiting?: JobRow[];
+  dueRetries?: JobRow[];
   /** Whether the claim has read a page of the backlog, and if so, whether that was the last. */
   page?: "more" | "last";
   /** The lowest floor for which the claim has completed a search. */
   searchedFloor: number;
   searchSteps: number;
+  /** The last event that was removed before it could become a job. */
   missedId?: string;
-}
-
-/** Jobs in order, which are read only when they are needed. */
-class JobQueue {
-  readonly #jobs: Iterator<JobRow, undefined>;
-  #first: IteratorResult<JobRow, undefined> | undefined;
-
-  constructor(jobs: Iterator<JobRow, undefined>) {
-    this.#jobs = jobs;
-  }
-
-  get first(): JobRow | undefined {
-    return (this.#first ??= this.#jobs.next()).value;
-  }
-
-  dropFirst(): void {
-    this.#first = undefined;
-  }
 }
 
 /** A worker's request to join a group. */
@@ -246,14 +219,10 @@ export interface Demand {
 }
 
 /** The result of a claim. */
-export interface Claim {
+export interface Claim extends Pick<ClaimState, "page" | "missedId"> {
   readonly jobs: JobRow[];
-  /** The reason if there are too few. */
-  noJob?: NoJob;
-  /** The last event that was removed before it could become a job. */
-  missedId?: string;
-  /** Whether it has read the log to its end. */
-  isAtEnd?: boolean;
+  /** If the other jobs must wait, until when. It is `Infinity` if only another change of the group ends the wait. */
+  readonly until?: number;
 }
 
 /** An action of an operator on a job. */
@@ -468,62 +437,43 @@ export class JobStore {
 
   /** Begins attempts of the next jobs of a group. Workers prefetch in turn, once all other demand is met. */
   claim(name: string, demands: readonly Demand[]): Claim {
-    if (this.#expireJobs(name) === EXPIRY_BATCH_SIZE) {
-      return { jobs: [], noJob: { type: "wait", until: this.#now } };
-    }
+    if (this.#expireJobs(name) === EXPIRY_BATCH_SIZE) return { jobs: [], until: this.#now };
     const pageSize = Math.min(MAX_PREFETCH_JOBS, demands.reduce((sum, { jobs, prefetch }) => sum + jobs + prefetch, 0));
-    const queueWaiting = () => new JobQueue(this.#takeJobs(LIST_FIRST_JOBS, [name, "waiting"], pageSize));
-    const candidates: Candidates = {
-      waiting: queueWaiting(),
-      dueRetries: new JobQueue(this.#takeDueRetries(name, pageSize)),
-      reload: () => {
-        this.#expireJobs(name);
-        candidates.waiting = queueWaiting();
-      },
-      searchedFloor: Infinity,
-      searchSteps: 0,
-    };
+    const state: ClaimState = { pageSize, searchedFloor: Infinity, searchSteps: 0 };
     const jobs: JobRow[] = [];
-    const finish = (noJob?: NoJob) => ({
-      jobs,
-      noJob,
-      missedId: candidates.missedId,
-      isAtEnd: candidates.page === "last",
-    });
     const turns = demands.map((demand) => ({ ...demand, bytes: 0 }));
     for (const turn of turns) {
       for (let count = 0; count < turn.jobs; count++) {
-        const next = this.#claimNextJob(name, turn.worker, candidates);
-        if (next.type !== "job") return finish(next);
-        jobs.push(next.job);
-        turn.bytes += next.job.bytes ?? Infinity;
+        const next = this.#claimNextJob(name, turn.worker, state);
+        if (typeof next !== "object") return { ...state, jobs, until: next };
+        jobs.push(next);
+        turn.bytes += next.bytes ?? Infinity;
       }
       if (turn.prefetch > 0 && turn.bytes < MAX_PREFETCH_BYTES && jobs.length < MAX_PREFETCH_JOBS) {
         turns.push({ ...turn, jobs: 1, prefetch: turn.prefetch - 1 });
       }
     }
-    return finish();
+    return { ...state, jobs };
   }
 
-  #claimNextJob(name: string, worker: number, candidates: Candidates): TakeResult {
+  /** Returns the job that it has begun, or {@linkcode Claim.until}. */
+  #claimNextJob(name: string, worker: number, state: ClaimState): JobRow | number | undefined {
     const group = this.getGroup(name);
     const { limit, rate } = group.settings;
     const countRunningSql = "SELECT count(*) AS number FROM jobs WHERE name = ? AND state IN ('running', 'cancelling')";
-    if (group.paused || (limit && (this.#queryNumber(countRunningSql, name) ?? 0) >= limit)) {
-      return { type: "wait", until: Infinity };
-    }
+    if (group.paused || (limit && (this.#queryNumber(countRunningSql, name) ?? 0) >= limit)) return Infinity;
     let lastStartNumber = 0;
     if (rate) {
       lastStartNumber = this.#queryNumber("SELECT max(number) AS number FROM starts WHERE name = ?", name) ?? 0;
       const sql = "SELECT at AS number FROM starts WHERE name = ? AND number = ?";
       const nextAllowedAt = (this.#queryNumber(sql, name, lastStartNumber - rate.jobs + 1) ?? -Infinity) +
         rate.periodMs;
-      if (nextAllowedAt > this.#now) return { type: "wait", until: nextAllowedAt };
+      if (nextAllowedAt > this.#now) return nextAllowedAt;
     }
-    const next = this.#chooseNextJob(group, candidates);
-    if (next.type !== "job") return next;
-    const { job } = next;
-    candidates[job.state === "waiting" ? "waiting" : "dueRetries"].dropFirst();
+    const job = this.#chooseNextJob(group, state);
+    if (typeof job !== "object") return job;
+    const list = job.state === "waiting" ? "waiting" : "dueRetries";
+    state[list] = state[list]?.length === 1 ? undefined : state[list]?.slice(1);
     if (rate) {
       this.#sql.run("INSERT INTO starts VALUES (?, ?, ?)", name, lastStartNumber + 1, this.#now);
       this.#sql.run("DELETE FROM starts WHERE name = ? AND number <= ?", name, lastStartNumber + 1 - rate.jobs);
@@ -534,66 +484,58 @@ export class JobStore {
     if (attempts > MAX_STORED_ATTEMPTS) {
       this.#sql.run("DELETE FROM attempts WHERE job = ? AND number <= ?", job.number, attempts - MAX_STORED_ATTEMPTS);
     }
-    return { type: "job", job: { ...job, state: "running", at: this.#now, worker, attempts } };
+    return { ...job, state: "running", at: this.#now, worker, attempts };
   }
 
   /** Chooses the next job. Within a priority, new jobs and retries alternate, so that neither starves the others. */
-  #chooseNextJob(group: Group, candidates: Candidates): TakeResult {
-    const prefersRetry = this.#groupsPreferringRetry.delete(group.name);
-    if (!prefersRetry) this.#groupsPreferringRetry.add(group.name);
+  #chooseNextJob({ name }: Group, state: ClaimState): JobRow | number | undefined {
+    const prefersRetry = this.#groupsPreferringRetry.delete(name);
+    if (!prefersRetry) this.#groupsPreferringRetry.add(name);
     const { isLowOnSpace } = this.#database;
-    // On a full disk, more jobs that cannot begin would take the space that the others need.
-    const mayAdvance = candidates.waiting.first === undefined &&
-      !(isLowOnSpace && this.#findFirstJob(group, "blocked") !== undefined);
-    if (mayAdvance && candidates.page === undefined) this.#advance(group, candidates);
+    const [retry] = state.dueRetries ??= this.#listDueRetries(name, state.pageSize);
     for (;;) {
-      const job = findBestJob(candidates, prefersRetry);
+      const [waiting] = state.waiting ??= this.#listJobs(LIST_FIRST_JOBS, name, "waiting", state.pageSize);
+      const [preferred, other] = prefersRetry ? [retry, waiting] : [waiting, retry];
+      const job = other !== undefined && other.priority > (preferred?.priority ?? -Infinity) ? other : preferred;
       // In the turn of new jobs, an event with the priority of a retry comes first. The next page may not have it.
-      const yields = job?.state === "retrying" && !prefersRetry &&
-        (job.priority > 0 || candidates.waiting.first !== undefined);
+      const yields = job?.state === "retrying" && !prefersRetry && (job.priority > 0 || waiting !== undefined);
       const floor = (job?.priority ?? 0) - Number(yields);
-      if (!isLowOnSpace && candidates.page !== "last" && floor < candidates.searchedFloor) {
-        if (candidates.searchSteps++ >= MAX_SEARCH_STEPS) return { type: "wait", until: this.#now };
-        if (this.#backlog.search(this.getGroup(group.name), floor)) candidates.reload();
-        else candidates.searchedFloor = floor;
-      } else if (job !== undefined) return { type: "job", job };
-      else {
-        const until = candidates.page === "more" ? this.#now : this.#findFirstJob(group, "retrying")?.at;
-        return until === undefined && mayAdvance ? { type: "empty" } : { type: "wait", until: until ?? Infinity };
+      // On a full disk, more jobs that cannot begin would take the space that the others need.
+      const mayAdvance = !waiting && !(isLowOnSpace && this.#listJobs(LIST_FIRST_JOBS, name, "blocked", 1).length > 0);
+      if (mayAdvance && state.page === undefined) {
+        const page = this.#backlog.advance(this.getGroup(name));
+        state.page = page === undefined || page.isLast ? "last" : "more";
+        state.missedId = page?.removed.at(-1)?.id;
+        if (page === undefined) continue;
+        this.#groupCache.set(name, { ...this.getGroup(name), position: page.position });
+      } else if (isLowOnSpace || state.page === "last" || floor >= state.searchedFloor) {
+        if (job !== undefined || state.page === "more") return job ?? this.#now;
+        return this.#listJobs(LIST_FIRST_JOBS, name, "retrying", 1).at(0)?.at ?? (mayAdvance ? undefined : Infinity);
+      } else if (state.searchSteps++ >= MAX_SEARCH_STEPS) {
+        return this.#now;
+      } else if (!this.#backlog.search(this.getGroup(name), floor)) {
+        state.searchedFloor = floor;
+        continue;
       }
+      // Events have become jobs.
+      this.#expireJobs(name);
+      state.waiting = undefined;
     }
-  }
-
-  /** Makes jobs of the next page of a group's backlog. */
-  #advance(group: Group, candidates: Candidates): void {
-    const page = this.#backlog.advance(group);
-    candidates.page = page === undefined || page.isLast ? "last" : "more";
-    if (page === undefined) return;
-    this.#groupCache.set(group.name, { ...group, position: page.position });
-    candidates.missedId = page.removed.at(-1)?.id;
-    candidates.reload();
-  }
-
-  #findFirstJob({ name }: Group, state: StoredState): JobRow | undefined {
-    return this.#takeJobs(LIST_FIRST_JOBS, [name, state], 1).next().value;
   }
 
   /** Visits one priority after the other, since a single query would read all retries that are not due. */
-  *#takeDueRetries(name: string, pageSize: number): Generator<JobRow, undefined> {
+  #listDueRetries(name: string, limit: number): JobRow[] {
     let priority: number | undefined = MAX_PRIORITY + 1;
     while ((priority = this.#queryNumber(FIND_RETRY_PRIORITY, name, priority)) !== undefined) {
-      yield* this.#takeJobs(LIST_DUE_RETRIES, [name, priority, this.#now], pageSize);
+      const jobs = this.#listJobs(LIST_DUE_RETRIES, name, priority, this.#now, limit);
+      if (jobs.length > 0) return jobs;
     }
+    return [];
   }
 
-  /** Yields the jobs of a query, in order. Each must have left its state before the next one is taken. */
-  *#takeJobs(query: string, values: (string | number)[], pageSize: number): Generator<JobRow, undefined> {
-    for (;;) {
-      // An object from SQLite is slow to make and to copy.
-      const rows = this.#sql.all<{ json: string }>(query, ...values, pageSize);
-      for (const { json } of rows) yield JSON.parse(json);
-      if (rows.length < pageSize) return;
-    }
+  #listJobs(query: string, ...values: (string | number)[]): JobRow[] {
+    // An object from SQLite is slow to make and to copy.
+    return this.#sql.all<{ json: string }>(query, ...values).map(({ json }) => JSON.parse(json));
   }
 
   /** Adds output to an attempt, as {@linkcode claim} has returned it. */
@@ -817,11 +759,6 @@ export function findGroup(sql: Sqlite, name: string): Group | undefined {
 /** Counts the workers of a group, in all processes. */
 export function countWorkers(sql: Sqlite, name: string): number {
   return sql.get<{ count: number }>("SELECT count(*) AS count FROM workers WHERE name = ?", name)?.count ?? 0;
-}
-
-function findBestJob({ waiting, dueRetries }: Candidates, prefersRetry: boolean): JobRow | undefined {
-  const [preferred, other] = prefersRetry ? [dueRetries.first, waiting.first] : [waiting.first, dueRetries.first];
-  return other !== undefined && other.priority > (preferred?.priority ?? -Infinity) ? other : preferred;
 }
 
 function toMember({ number, options }: WorkerRow): GroupMember {

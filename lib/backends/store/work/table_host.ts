@@ -10,7 +10,6 @@
  * @module
  */
 import type { SubscribeOptions, Subscription } from "../../../core/bus/bus.ts";
-import type { EventHead } from "../../../core/event/event.ts";
 import { hasPassed } from "../../../core/event/expiry.ts";
 import { getParentDirectory, ignoreNotFound } from "../../../platform/files/paths.ts";
 import { openRegularFile } from "../../../platform/files/regular_file.ts";
@@ -18,7 +17,7 @@ import { createFile, createLockFile, inheritPermissions } from "../../../platfor
 import { isDiskFull } from "../../../platform/runtime/errors.ts";
 import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
 import { formatTime, systemClock } from "../../../platform/time/clock.ts";
-import { type EventTable, type IdFormat, ROWS_PER_PAGE } from "../event_table.ts";
+import { type EventTable, type IdFormat, type Row, ROWS_PER_PAGE } from "../event_table.ts";
 import type { BacklogEvent, EventPage, GroupCursor, GroupListener, ProcessLock, Search } from "./group_host.ts";
 import { GroupPosition } from "./group_position.ts";
 
@@ -41,8 +40,6 @@ export abstract class TableHost {
   protected abstract readonly database: { readonly sql: Sqlite; readonly isRemoved: boolean } | undefined;
   /** Queries the table. Returns `undefined` if there is none at the moment. */
   protected abstract queryTable<Result>(query: (table: EventTable) => Result): Result | undefined;
-  /** Returns a stored event. */
-  protected abstract findHead(id: string): EventHead | undefined;
   /** Subscribes to events whose payloads are not needed. */
   protected abstract subscribe(filters: readonly string[], options: SubscribeOptions): Subscription;
   /** Returns the directory that has `workers/`. Checks that neither is a link. */
@@ -91,21 +88,22 @@ export abstract class TableHost {
       });
       // An idle group writes nothing, until each read would pass many events of other topics.
       if (rows.length === 0 && floor === undefined && head.seq - seq < ROWS_PER_SKIP) return undefined;
-      const page = { events: new Array<BacklogEvent>(), removed: new Array<BacklogEvent>() };
-      for (const { id, seq, removed, bytes, priority, expires, topic = this.#ids.parseTopic?.(id) ?? "" } of rows) {
-        if (position.excludes(id, seq) || hasPassed(expires)) continue;
-        const time = this.#ids.parseTime(id);
-        page[removed > 0 ? "removed" : "events"].push({ id, time, topic, bytes, priority, expires });
-      }
-      return { ...page, ...createEnd(rows[ROWS_PER_PAGE - 1]?.seq ?? head.seq) };
+      const selected = rows.filter(({ id, seq, expires }) => !position.excludes(id, seq) && !hasPassed(expires));
+      const events = selected.filter(({ removed }) => removed === 0).map(this.#toBacklogEvent, this);
+      const removed = selected.filter(({ removed }) => removed > 0).map(this.#toBacklogEvent, this);
+      return { events, removed, ...createEnd(rows[ROWS_PER_PAGE - 1]?.seq ?? head.seq) };
     });
   }
 
   findBacklogEvent({ position }: GroupCursor, id: string): BacklogEvent | undefined {
-    const event = this.findHead(id);
-    if (!event || this.queryTable((table) => this.locate(table, position).hasPassed(id))) return undefined;
-    const { priority, expires } = this.queryTable((table) => table.find(id)) ?? {};
-    return { ...event, priority, expires };
+    return this.queryTable((table) => {
+      const row = this.#ids.isId(id) ? table.find(id) : undefined;
+      return row && !this.locate(table, position).hasPassed(id) ? this.#toBacklogEvent(row) : undefined;
+    });
+  }
+
+  #toBacklogEvent({ id, topic = this.#ids.parseTopic?.(id) ?? "", bytes, priority, expires }: Row): BacklogEvent {
+    return { id, time: this.#ids.parseTime(id), topic, bytes, priority, expires };
   }
 
   follow({ filters }: GroupCursor, { onEvents, onError }: GroupListener, signal: AbortSignal): void {

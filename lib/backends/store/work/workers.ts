@@ -16,7 +16,7 @@ import { errorMessage, isOutOfDescriptors, warn } from "../../../platform/runtim
 import { isLocked } from "../../../platform/sqlite/sqlite.ts";
 import { type GroupHost, type ProcessLock, toGroupError } from "./group_host.ts";
 import { JobClient } from "./job_client.ts";
-import type { GroupMember, JobRow, JoinRequest, NoJob } from "./job_store.ts";
+import { findGroup, type GroupMember, type JobRow, type JoinRequest } from "./job_store.ts";
 
 /** Time between two polls for the changes of other processes, in milliseconds. New events are reported at once. */
 const POLL_INTERVAL_MS = 100;
@@ -120,7 +120,7 @@ export class Workers {
     const { group } = worker;
     try {
       const { client, lock } = await (this.#resources ??= this.#acquireResources());
-      if (client.findGroup(group.name) === undefined) await this.#host.update();
+      if (findGroup(client.sql, group.name) === undefined) await this.#host.update();
       const position = this.#host.createStartPosition(
         { name: group.name, filters: filters ?? [">"] },
         options.from ?? "start",
@@ -256,12 +256,12 @@ export class Workers {
       let waitMs = Infinity;
       try {
         if (group.workers.values().some(({ isReady, jobs }) => isReady && jobs.demand > 0)) {
-          const { claimed, noJob } = await this.#claimJobs(group, client);
+          const { claimed, until } = await this.#claimJobs(group, client);
           // A thousand workers may wait, and it takes 5 ms to read 10 MiB.
           if (claimed.length > 0 && isTimeSliceOver()) await yieldToEventLoop();
           const deliver = () => this.#deliverSlice(claimed, client);
-          while (!(claimed.length > 1 ? client.withSnapshot(deliver) : deliver())) await yieldToEventLoop();
-          if (noJob?.type === "wait") waitMs = Math.min(noJob.until - Date.now(), POLL_INTERVAL_MS);
+          while (!(claimed.length > 1 ? client.sql.withSnapshot(deliver) : deliver())) await yieldToEventLoop();
+          if (until !== undefined) waitMs = Math.min(until - Date.now(), POLL_INTERVAL_MS);
         }
       } catch (error) {
         this.#fail(group.workers, error);
@@ -272,8 +272,8 @@ export class Workers {
     }
   }
 
-  /** Claims the jobs that the workers want, grouped by worker. `noJob` is the reason if there are too few. */
-  async #claimJobs(group: LocalGroup, client: JobClient): Promise<{ claimed: ClaimedJob[]; noJob?: NoJob }> {
+  /** Claims the jobs that the workers want, grouped by worker. `until` is the end of the others' wait. */
+  async #claimJobs(group: LocalGroup, client: JobClient): Promise<{ claimed: ClaimedJob[]; until?: number }> {
     const { name, workers } = group;
     // A claim would take the write lock from the publishers, even if it found nothing.
     if (!group.mayHaveEvents && client.isDrained(name)) return { claimed: [] };
@@ -281,7 +281,7 @@ export class Workers {
     // A power cut that undoes a claim repeats the job, as it would anyway. Only a grace period and a rate need the record.
     const sync = workers.values().some(({ syncs, member }) => syncs && (group.mayHaveRate || member?.options.graceMs));
     // Count the demand as late as possible, so that one transaction serves all of it.
-    const { jobs, noJob, missedId } = await client.change((store) => {
+    const { jobs, until, missedId } = await client.change((store) => {
       takers.length = 0;
       for (const worker of workers) {
         const { member, jobs, isReady } = worker;
@@ -291,7 +291,7 @@ export class Workers {
         { worker: member.number, jobs: jobs.demand, prefetch: Math.max(0, jobs.countSpareCapacity?.() ?? 0) }
       ));
       const claim = store.claim(name, demands);
-      if (claim.isAtEnd) group.mayHaveEvents = false;
+      if (claim.page === "last") group.mayHaveEvents = false;
       group.mayHaveRate = Boolean(store.getGroup(name).settings.rate);
       return claim;
     }, sync);
@@ -300,7 +300,7 @@ export class Workers {
     }
     const rows = Map.groupBy(jobs, ({ worker }) => worker);
     const claimed = takers.flatMap((taker) => rows.get(taker.member.number)?.map((row) => ({ ...taker, row })) ?? []);
-    return { claimed, noJob };
+    return { claimed, until };
   }
 
   /** Delivers and removes the jobs of one time slice. Returns whether none is left. */
