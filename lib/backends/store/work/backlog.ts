@@ -20,9 +20,7 @@ import type { BacklogEvent, EventPage, GroupCursor, GroupHost } from "./group_ho
 const ID_LANE_PREFIX = "/";
 
 /** A group, with its rule for lanes. */
-interface OrderedGroup extends GroupCursor {
-  readonly order: WorkOrder;
-}
+type OrderedGroup = GroupCursor & { readonly order: WorkOrder };
 
 /** The backlogs of the groups of one bus. Call its methods in a transaction. */
 export class Backlog {
@@ -53,11 +51,9 @@ export class Backlog {
   search(group: OrderedGroup, floor: number): boolean {
     if (group.order !== "none" && this.#readLaneAhead(group, floor)) return true;
     const { name, order } = group;
-    const findCursor = () => {
-      const sql = "SELECT position FROM searches WHERE name = ? AND floor = ?";
-      return this.#sql.get<{ position: string }>(sql, name, floor)?.position;
-    };
-    const page = this.#host.readNextPage(group, { after: findCursor(), floor });
+    const select = "SELECT position FROM searches WHERE name = ? AND floor = ?";
+    const after = this.#sql.get<{ position: string }>(select, name, floor)?.position;
+    const page = this.#host.readNextPage(group, { after, floor });
     if (page === undefined) return false;
     this.#sql.run("INSERT OR REPLACE INTO searches VALUES (?, ?, ?)", name, floor, page.position);
     const found = page.events.filter(({ priority = 0 }) => priority > floor);

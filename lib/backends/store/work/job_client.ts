@@ -1,5 +1,5 @@
 /**
- * The work groups of a bus, as the event loop uses them. It queries their tables directly, and queues each change of the
+ * The work groups of a bus, between transactions. It queries their tables directly, and queues each change of the
  * {@linkcode JobStore} for the next commit.
  *
  * @module

@@ -178,6 +178,7 @@ export interface JobRow extends EventHead {
   /** When its event expires. */
   readonly expires: number | null;
   readonly priority: number;
+  /** The start and the worker of the last attempt, once the job is done. */
   readonly started?: number | null;
   readonly finisher?: string | null;
 }
@@ -235,13 +236,6 @@ export interface JobSelection {
   readonly backlog: readonly BacklogEvent[];
   /** Whether to skip a job that is not dead. Another operator may have retried it meanwhile. */
   readonly isDeadOnly: boolean;
-}
-
-/** An event that announces the end of a job. */
-export interface Announcement {
-  readonly id: string;
-  readonly topic: string;
-  readonly payload: string;
 }
 
 /** The groups of one bus. Call its methods within {@linkcode JobStore.apply}. */
@@ -728,8 +722,8 @@ export class JobStore {
 
   // Announcements.
 
-  /** Returns the next ends of jobs to publish. It always writes, so a sync of its transaction makes these ends durable. */
-  takeAnnouncements(): Announcement[] {
+  /** Returns the next ends of jobs to publish. It writes, so that its transaction syncs all earlier ones. */
+  takeAnnouncements(): { id: string; topic: string; payload: string }[] {
     const first = "FROM outbox ORDER BY rowid LIMIT 100";
     this.#sql.run(`UPDATE outbox SET attempts = attempts + 1 WHERE rowid IN (SELECT rowid ${first})`);
     return this.#sql.all(`SELECT * ${first}`);

@@ -10,7 +10,7 @@ import type { EventTable, Row } from "../event_table.ts";
 import { GroupPosition } from "./group_position.ts";
 import { listGroups } from "./job_store.ts";
 
-/** Returns `NULL` if an event has never been a job of a group, or the group's position alone shows that it has. */
+/** Whether a group has finished an event; `NULL` if only the group's position shows that. */
 const IS_FINISHED = `SELECT coalesce((SELECT state IN ('done', 'cancelled') FROM jobs WHERE name = ?1 AND id = ?2),
   (SELECT true FROM forgotten WHERE name = ?1 AND id = ?2))`;
 

@@ -33,9 +33,9 @@ interface LocalGroup {
   /** Notified when a worker may get a job. */
   readonly wakeup: Wakeup;
   /** Whether events may have come since a claim last read the log to its end. */
-  mayHaveEvents: boolean;
+  mayHaveEvents?: boolean;
   /** Whether the group had a rate at its last claim, or a worker has joined since. */
-  mayHaveRate: boolean;
+  mayHaveRate?: boolean;
   /** The loop that takes their jobs. The first worker that has joined starts it. */
   dispatching?: Promise<void>;
 }
@@ -91,14 +91,7 @@ export class Workers {
    */
   work(name: string, filters: readonly string[] | undefined, options: WorkOptions): Jobs {
     const group = this.#groups.get(name) ??
-      {
-        name,
-        workers: new Set(),
-        ended: new AbortController(),
-        wakeup: new Wakeup(),
-        mayHaveEvents: true,
-        mayHaveRate: true,
-      };
+      { name, workers: new Set(), ended: new AbortController(), wakeup: new Wakeup() };
     this.#groups.set(name, group);
     const jobs = new WorkerJobs({
       join: () => this.#join(worker, filters, options),
@@ -278,7 +271,7 @@ export class Workers {
     // A claim would take the write lock from the publishers, even if it found nothing.
     if (!group.mayHaveEvents && client.isDrained(name)) return { claimed: [] };
     const takers: Omit<ClaimedJob, "row">[] = [];
-    // A power cut that undoes a claim repeats the job, as it would anyway. Only a grace period and a rate need the record.
+    // A power cut repeats a running job anyway. Only a grace period and a rate depend on the record of its start.
     const sync = workers.values().some(({ syncs, member }) => syncs && (group.mayHaveRate || member?.options.graceMs));
     // Count the demand as late as possible, so that one transaction serves all of it.
     const { jobs, until, missedId } = await client.change((store) => {
