@@ -96,7 +96,8 @@ export const JOB_SCHEMA: readonly string[] = [
   `CREATE TABLE searches (${GROUP_COLUMN}, floor INTEGER, position TEXT NOT NULL, PRIMARY KEY (name, floor))
     STRICT, WITHOUT ROWID`,
   // The events of a lane are jobs up to `position`. After it, a search has found `priority`.
-  `CREATE TABLE lanes (${GROUP_COLUMN}, lane TEXT NOT NULL, priority INTEGER, position TEXT, UNIQUE (name, lane)) STRICT`,
+  `CREATE TABLE lanes (${GROUP_COLUMN}, lane TEXT NOT NULL, priority INTEGER, position TEXT,
+    UNIQUE (name, lane)) STRICT`,
   // The last attempts of a group with a rate.
   `CREATE TABLE starts (${GROUP_COLUMN}, number INTEGER, at INTEGER NOT NULL, PRIMARY KEY (name, number)) STRICT, WITHOUT ROWID`,
   // The ends of jobs that have yet to be published.
