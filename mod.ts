@@ -46,9 +46,12 @@ export type { BusOptions } from "./lib/backends/registry.ts";
 export { type Link, link, type LinkEnd, type LinkOptions } from "./lib/core/link/link.ts";
 export { MemoryBus, type MemoryBusOptions } from "./lib/backends/memory/memory_bus.ts";
 export type {
+  BatchEvent,
+  BatchOptions,
   Bus,
   Published,
   PublishOptions,
+  PublishResult,
   RequestOptions,
   SubscribeOptions,
   Subscription,

@@ -26,7 +26,7 @@ import { type ClientMessageType, type ClientPayload, formatClientMessage } from 
 import { BATCH_PROTOCOL } from "../../protocols/hub/subprotocols.ts";
 import type { CloseInfo } from "./connect_error.ts";
 import { denoNetwork } from "./deno_network.ts";
-import { type Incoming, parseIncoming } from "./incoming.ts";
+import { type Incoming, parseIncoming, toIncoming } from "./incoming.ts";
 import { PortSocket } from "./port_socket.ts";
 import type { ClientSocket, Transport } from "./transport.ts";
 import { parseFoundingEvent } from "./without_extensions.ts";
@@ -264,7 +264,7 @@ export class ClientConnection {
     clearTimeout(this.#timer);
     this.#lastReceivedAt = performance.now();
     this.#scheduleHeartbeat(this.#timeouts.idleMs);
-    if (!(this.#socket instanceof PortSocket)) this.send("__accept", { fragments: true });
+    if (!(this.#socket instanceof PortSocket)) this.send("__accept", { fragments: true, receipts: true });
     this.#handlers.onOpen();
   }
 
@@ -294,6 +294,10 @@ export class ClientConnection {
       return this.#handlers.onMessage({ type: "__error", payload: { code: "unreadable", reason }, text: "" });
     }
     if (message.type === "unknown") return;
+    if (message.type === "__published_batch") {
+      for (const receipt of message.payload.receipts) this.#dispatch(toIncoming("__published", receipt, ""));
+      return;
+    }
     this.hasAnswered ||= message.type !== "__error";
     const { ref } = message.type === "event" ? message.envelope : toRecord(message.payload);
     if (ref === undefined) this.#handlers.onMessage(message);

@@ -10,6 +10,7 @@ import type { DelayedEvents } from "../../core/bus/delayed.ts";
 import { checkCapabilities } from "../../core/bus/publish/options.ts";
 import { BusEvent, createFallbackId } from "../../core/event/event.ts";
 import { normalizeHeaders } from "../../core/event/headers.ts";
+import { MAX_PAYLOAD_BYTES } from "../../core/event/limits.ts";
 import { enforcePayloadLimit, validatePayload } from "../../core/event/payload.ts";
 import { addPriorityHeader } from "../../core/event/priority.ts";
 import { checkTopic } from "../../core/event/topic.ts";
@@ -177,7 +178,10 @@ export class HubBus extends AbstractBus {
     checkTopic(topic);
     // The server refuses the options that its own bus cannot honour.
     checkCapabilities(topic, options, PROTOCOL_CAPABILITIES);
-    const content = validatePayload(topic, payload);
+    // A character takes three bytes at most, so a short text need not be encoded to check its length.
+    const isValidText = typeof payload === "string" && 3 * payload.length <= MAX_PAYLOAD_BYTES &&
+      payload.isWellFormed();
+    const content = isValidText ? payload : validatePayload(topic, payload);
     const headers = normalizeHeaders(topic, addPriorityHeader(topic, options));
     const envelope = formatEnvelope({ topic, payload: content, headers });
     return this.#connectPublisher().events.publish(topic, envelope, { ...options, series });

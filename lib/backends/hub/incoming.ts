@@ -8,7 +8,7 @@ import type { Position } from "../../core/bus/position/position.ts";
 import type { EventParts } from "../../core/event/event.ts";
 import { isHeaders } from "../../core/event/headers.ts";
 import { typeAndIdToTopic } from "../../core/event/type_and_id.ts";
-import { ExactJson } from "../../platform/encoding/json.ts";
+import { extractRawMember, keepJsonText } from "../../platform/encoding/json.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import {
@@ -52,7 +52,12 @@ export type Incoming = ReceivedEvent | (HubMessage & { readonly text: string }) 
 export function parseIncoming(text: string): Incoming | undefined {
   const envelope = toReceivedEnvelope(tryOrUndefined(() => JSON.parse(text)));
   if (envelope === undefined || !isControl(envelope)) return toReceivedEvent(envelope, text);
-  const message = parseHubMessage(envelope.type, envelope.payload);
+  return toIncoming(envelope.type, envelope.payload, text);
+}
+
+/** Checks the payload of a control message. */
+export function toIncoming(type: string, payload: unknown, text: string): Incoming {
+  const message = parseHubMessage(type, payload);
   return message === undefined ? { type: "unknown" } : Object.assign(message, { text });
 }
 
@@ -110,17 +115,15 @@ export function toEventParts(hub: string, event: ReceivedEvent, path?: MemberPat
   try {
     return { id, time, originalTime, topic: event.topic, payload: decodeExactPayload(event, path), via, headers };
   } catch (error) {
-    if (!(error instanceof EnvelopeError || error instanceof SyntaxError)) throw error;
+    if (!(error instanceof EnvelopeError)) throw error;
     throw new BusError("failed", `${hub}: ${error.message}, so it is not a hub`, { cause: error });
   }
 }
 
 /** Returns the bytes of a payload. `JSON.parse` may have changed its numbers, so it reads those from the text. */
 export function decodeExactPayload({ envelope, text }: ReceivedEvent, path: MemberPath = ["payload"]): Uint8Array {
-  const { payload, payload_base64 } = envelope;
-  const isExact = payload_base64 !== undefined || payload === null || typeof payload === "string";
-  const decoded = decodeEnvelopePayload(
-    isExact ? envelope : { ...envelope, payload: new ExactJson(text).getExactMember(payload, ...path) },
-  );
+  const { payload, payload_base64, headers } = envelope;
+  const readText = () => path.reduce((outer, name) => extractRawMember(outer, name) ?? "", text);
+  const decoded = decodeEnvelopePayload({ payload: keepJsonText(payload, readText), payload_base64, headers });
   return typeof decoded === "string" ? utf8.encode(decoded) : decoded;
 }

@@ -12,7 +12,7 @@
  * @module
  */
 import type { Published } from "../../core/bus/bus.ts";
-import type { QueueOptions } from "../../core/bus/publish/in_order.ts";
+import type { QueueOptions } from "../../core/bus/publish/batch.ts";
 import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
 import type { ErrorCode } from "../../platform/errors/error_code.ts";
 import { PUBLISH_TIMEOUT_MS } from "../../platform/network/response_timeout.ts";

@@ -9,7 +9,7 @@
  * @module
  */
 import type { Published, PublishOptions } from "../../core/bus/bus.ts";
-import type { QueueOptions } from "../../core/bus/publish/in_order.ts";
+import type { QueueOptions } from "../../core/bus/publish/batch.ts";
 import type { LogQuery } from "../../core/bus/subscription/log.ts";
 import type { Page } from "../../core/bus/subscription/page.ts";
 import { BusEvent } from "../../core/event/event.ts";

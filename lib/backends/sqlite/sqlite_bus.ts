@@ -5,11 +5,21 @@
  * @module
  */
 import { AbstractBus } from "../../core/bus/abstract_bus.ts";
-import type { Bus, Published, PublishOptions, SubscribeOptions, Subscription } from "../../core/bus/bus.ts";
+import type {
+  BatchEvent,
+  BatchOptions,
+  Bus,
+  Published,
+  PublishOptions,
+  PublishResult,
+  SubscribeOptions,
+  Subscription,
+} from "../../core/bus/bus.ts";
 import { type Capabilities, FILE_CAPABILITIES } from "../../core/bus/capabilities.ts";
 import type { BusSummary, EventCatalog } from "../../core/bus/catalog.ts";
 import type { DelayedEvents } from "../../core/bus/delayed.ts";
 import { isIdentity } from "../../core/bus/identity.ts";
+import { createSkippedError } from "../../core/bus/publish/batch.ts";
 import { normalizePublishOptions } from "../../core/bus/publish/options.ts";
 import { resolveRecurrence } from "../../core/bus/publish/recurrence.ts";
 import { LogSubscription } from "../../core/bus/subscription/log_subscription.ts";
@@ -18,7 +28,7 @@ import { validatePayload } from "../../core/event/payload.ts";
 import { checkTopic } from "../../core/event/topic.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../core/work/work.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
-import { warn } from "../../platform/runtime/errors.ts";
+import { toError, warn } from "../../platform/runtime/errors.ts";
 import { catchRefusal, ROW_OVERHEAD_BYTES } from "../../platform/sqlite/group_commit.ts";
 import { CorruptDatabaseError, isCorrupt } from "../../platform/sqlite/sqlite.ts";
 import type { Timer } from "../../platform/time/clock.ts";
@@ -146,6 +156,31 @@ export class SqliteBus extends AbstractBus {
     return this.#store([{ event, options }]).then(([result]) =>
       result instanceof BusError ? Promise.reject(result) : result
     );
+  }
+
+  /** Publishes events in one transaction. A recurring event is stored apart, so it makes each a batch of its own. */
+  override async publishBatch(events: readonly BatchEvent[], batchOptions?: BatchOptions): Promise<PublishResult[]> {
+    if (events.some(({ options }) => (options?.cron ?? options?.timeZone) !== undefined)) {
+      return await super.publishBatch(events, batchOptions);
+    }
+    const batch: { event: NewEvent; options: PublishOptions }[] = [];
+    const refusals = new Map<number, Error>();
+    for (const [index, { topic, payload, options: rawOptions = {} }] of events.entries()) {
+      try {
+        if (batchOptions?.stopOnFailure && refusals.size > 0) throw createSkippedError(topic);
+        checkTopic(topic);
+        const bytes = validatePayload(topic, payload);
+        const options = normalizePublishOptions(topic, rawOptions);
+        batch.push({ event: { topic, payload: bytes, headers: options.headers, via: options.via }, options });
+      } catch (error) {
+        refusals.set(index, toError(error));
+      }
+    }
+    const results: PublishResult[] = batch.length === 0
+      ? []
+      : await this.#store(batch).catch((error) => batch.map(() => toError(error)));
+    for (const [index, refusal] of refusals) results.splice(index, 0, refusal);
+    return results;
   }
 
   /** Stores checked events in one transaction. Returns the result or the refusal of each. */

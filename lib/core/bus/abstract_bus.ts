@@ -10,15 +10,19 @@ import { toFilterList } from "../filter/filter.ts";
 import { NO_WORK_GROUPS } from "../work/errors.ts";
 import { checkGroupName, checkGroupSettings, type Jobs, type WorkOptions } from "../work/work.ts";
 import type {
+  BatchEvent,
+  BatchOptions,
   Bus,
   Published,
   PublishOptions,
+  PublishResult,
   RequestOptions,
   Selection,
   SubscribeOptions,
   Subscription,
 } from "./bus.ts";
 import { type Capabilities, NO_CAPABILITIES } from "./capabilities.ts";
+import { publishEach } from "./publish/batch.ts";
 import { request } from "./request.ts";
 import { DurableSubscription } from "./subscription/durable.ts";
 import { findPeriodConflict } from "./subscription/period.ts";
@@ -94,6 +98,11 @@ export abstract class AbstractBus implements Bus {
   /** Resolves at once. A bus that depends on a server or on files overrides it. */
   ping(): Promise<void> {
     return Promise.resolve();
+  }
+
+  /** Calls `publish` for each event. A bus that stores a batch faster than that overrides it. */
+  publishBatch(events: readonly BatchEvent[], options?: BatchOptions): Promise<PublishResult[]> {
+    return publishEach(this, events, options);
   }
 
   async publishJson(topic: string, value: unknown, options?: PublishOptions): Promise<Published> {

@@ -4,11 +4,10 @@
  * @module
  */
 import { encodeBase64 } from "../../platform/encoding/base64.ts";
-import { tryDecodeUtf8 } from "../../platform/encoding/bytes.ts";
 import { fitsParserLimits, replaceLoneSurrogates } from "../../platform/encoding/json.ts";
 import type { BusEvent, EventHeaders } from "./event.ts";
-import { isJsonMediaType, jsonToPayload, readPayload } from "./readable_payload.ts";
-import { markText } from "./text_mark.ts";
+import { isJsonMediaType, jsonToPayload, readPayload, readText } from "./readable_payload.ts";
+import { type EventContent, markText } from "./text_mark.ts";
 
 const DEL = 0x7f;
 /**
@@ -88,17 +87,17 @@ function toUnicodeEscape(character: string): string {
  *
  * @param event its payload, and the headers that may declare its type
  * @param encoding selects other members
- * @param isLossless whether the reader restores each byte of JSON other than a string, given its text and its value
+ * @param isLossless whether the reader restores each byte of JSON other than a string, given its text
  * `@default for the reader of encodeEventJson`
  * @returns the members, without braces around them
  */
 export function formatPayloadMembers(
-  { payload, headers }: Pick<BusEvent, "payload" | "headers">,
+  { payload, headers }: EventContent,
   encoding: PayloadEncoding = "auto",
-  isLossless: (text: string, value: unknown) => boolean = isLosslessAsJsonLine,
+  isLossless: (text: string) => boolean = isLosslessAsJsonLine,
 ): string {
   if (encoding !== "auto") {
-    const text = encoding === "text" ? tryDecodeUtf8(payload) : undefined;
+    const text = encoding === "text" ? readText(payload) : undefined;
     return text === undefined ? formatBase64Member(payload) : `"payload_text":${JSON.stringify(text)}`;
   }
   const readable = readPayload(payload, headers);
@@ -116,7 +115,7 @@ export function formatPayloadMembers(
   const member = `"payload":${toSingleLineJson(wellFormed)}`;
   const isRestorable = typeof value === "string"
     ? jsonToPayload(value, markText(value, headers)) === text
-    : isLossless(text, value);
+    : isLossless(text);
   return wellFormed === text && isRestorable ? member : `${member},${formatBase64Member(payload)}`;
 }
 
@@ -137,8 +136,8 @@ export function toSingleLineJson(json: string): string {
 }
 
 /** Formats a payload as the member that holds each of its bytes. */
-function formatBase64Member(payload: Uint8Array): string {
-  return `"payload_base64":"${encodeBase64(payload)}"`;
+function formatBase64Member(payload: Uint8Array | string): string {
+  return `"payload_base64":"${encodeBase64(typeof payload === "string" ? utf8.encode(payload) : payload)}"`;
 }
 
 /**

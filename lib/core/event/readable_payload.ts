@@ -27,13 +27,18 @@ export function isJsonMediaType(type: string): boolean {
   return /^[^/;]+\/(?:[^;]+\+)?json\s*(?:;|$)/i.test(type);
 }
 
+/** Returns a payload as text; `undefined` if it is not UTF-8. */
+export function readText(payload: Uint8Array | string): string | undefined {
+  return typeof payload === "string" ? payload : tryDecodeUtf8(payload);
+}
+
 /**
  * Reads a payload as text, and as JSON unless its event declares another type.
  *
  * @returns `undefined` if the payload is not UTF-8, or looks like JSON that is too complex
  */
-export function readPayload(payload: Uint8Array, headers?: TypeHeader): ReadablePayload | undefined {
-  const text = tryDecodeUtf8(payload);
+export function readPayload(payload: Uint8Array | string, headers?: TypeHeader): ReadablePayload | undefined {
+  const text = readText(payload);
   if (text === undefined) return undefined;
   const type = headers?.["content-type"];
   if (type && !isJsonMediaType(type)) return { text, json: undefined };

@@ -4,9 +4,8 @@
  *
  * @module
  */
-import { tryDecodeUtf8 } from "../../platform/encoding/bytes.ts";
 import type { EventHeaders } from "./event.ts";
-import { looksLikeJson } from "./readable_payload.ts";
+import { looksLikeJson, readText } from "./readable_payload.ts";
 
 /** The `content-type` that marks a text. It is the one that `fetch` sends with a string. */
 export const TEXT_MARK = "text/plain;charset=UTF-8";
@@ -38,6 +37,6 @@ export function removeTextMark(headers: EventHeaders | undefined): EventHeaders 
 export function adaptTextMark(content: EventContent, capabilities: { readonly headers: boolean }): EventContent {
   const { payload, headers } = content;
   if (capabilities.headers || headers?.["content-type"] !== TEXT_MARK) return content;
-  const text = typeof payload === "string" ? payload : tryDecodeUtf8(payload);
+  const text = readText(payload);
   return { payload: needsTextMark(text) ? JSON.stringify(text) : payload, headers: removeTextMark(headers) };
 }

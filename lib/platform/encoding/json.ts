@@ -43,7 +43,7 @@ declare global {
  * Where the platform lacks `JSON.rawJSON`, numbers are doubles.
  *
  * This makes an object for each number that JavaScript would change, which takes 0.3 s for 1 MB of them. To write a
- * value again, {@linkcode ExactJson} is faster.
+ * value again, {@linkcode keepJsonText} is faster.
  *
  * @param text the JSON
  * @throws {SyntaxError} If the text is not JSON, or is too complex.
@@ -73,10 +73,7 @@ export function parsePlainJson(text: string): unknown {
   return JSON.parse(text);
 }
 
-/**
- * A JSON value as text, since JavaScript would write one of its numbers in another way. {@linkcode stringifyJson}
- * writes it.
- */
+/** A JSON value as text, which keeps each digit of its numbers. {@linkcode stringifyJson} writes it. */
 export class JsonText {
   /** The text, without white space. */
   readonly text: string;
@@ -137,46 +134,15 @@ export function isPortableJson(json: string): boolean {
   return fitsParserLimits(json) && replaceLoneSurrogates(json) === json;
 }
 
-/** A parsed JSON text, whose parts can be written again with their numbers as they were. */
-export class ExactJson {
-  /** The value, with its numbers rounded to doubles. */
-  readonly value: unknown;
-  readonly #text: string;
-  /** The texts of its members; `null` if JavaScript writes all numbers as they are. */
-  #rawMembers: ReadonlyMap<string, string> | null | undefined;
-
-  /**
-   * @param text the JSON of an object
-   * @throws {SyntaxError} If the text is not JSON, or is too complex.
-   */
-  constructor(text: string) {
-    this.#text = text;
-    this.value = parsePlainJson(text);
-  }
-
-  /**
-   * Returns a part of the value so that {@linkcode stringifyJson} writes it exactly.
-   *
-   * @param part the part, as {@linkcode value} has it
-   * @param name the name of the member that leads to it
-   * @param nestedNames the names of further members, if it is not a member of the value itself
-   * @returns the part; a {@linkcode JsonText} if the text has numbers that JavaScript would write in another way, and
-   * the part may have them
-   */
-  getExactMember(part: unknown, name: string, ...nestedNames: readonly string[]): unknown {
-    const mayChange = typeof part === "number" || (typeof part === "object" && part !== null);
-    if (!mayChange) return part;
-    // Search the text once. It can have a hundred thousand parts.
-    if (this.#rawMembers === undefined) {
-      this.#rawMembers = canRoundTripNumbers(this.#text) ? null : extractRawMembers(this.#text);
-    }
-    if (this.#rawMembers === null) return part;
-    const text = nestedNames.reduce(
-      (outer, name) => extractRawMembers(outer).get(name) ?? "",
-      this.#rawMembers.get(name) ?? "",
-    );
-    return new JsonText(minifyJson(text));
-  }
+/**
+ * Returns a part of parsed JSON so that {@linkcode stringifyJson} writes it with the characters that it had.
+ *
+ * @param readText returns the JSON of the part
+ * @returns a {@linkcode JsonText} for a number, an array or an object; otherwise the part itself
+ */
+export function keepJsonText(part: unknown, readText: () => string | undefined): unknown {
+  const mayChange = typeof part === "number" || (typeof part === "object" && part !== null);
+  return mayChange ? new JsonText(minifyJson(readText() ?? "")) : part;
 }
 
 /**
@@ -230,14 +196,12 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
 /**
- * Returns the values of all members as they are written.
+ * Visits each member with its value as it is written, without white space around it.
  *
  * @param text the JSON of an object, which has been parsed
- * @returns the texts by name, without white space around them
  */
-function extractRawMembers(text: string): ReadonlyMap<string, string> {
-  const texts = new Map<string, string>();
-  let key = "";
+export function visitRawMembers(text: string, visit: (name: string, json: string) => void): void {
+  let name = "";
   /** Where the value of the current member begins; `undefined` before its colon. */
   let start: number | undefined;
   let depth = 0;
@@ -245,7 +209,7 @@ function extractRawMembers(text: string): ReadonlyMap<string, string> {
     const code = text.charCodeAt(index);
     if (code === QUOTE) {
       const end = findStringEnd(text, index);
-      if (start === undefined) key = text.slice(index, end + 1);
+      if (start === undefined) name = text.slice(index + 1, end);
       index = end;
     } else if (isOpeningBracket(code)) {
       depth++;
@@ -254,12 +218,10 @@ function extractRawMembers(text: string): ReadonlyMap<string, string> {
     } else if (code === COLON) {
       start = index + 1;
     } else if (start !== undefined && (code === COMMA || isClosingBracket(code))) {
-      // As in JSON.parse, the last of several members with one name counts.
-      texts.set(JSON.parse(key), text.slice(start, index).trim());
+      visit(name.includes("\\") ? JSON.parse(`"${name}"`) : name, text.slice(start, index).trim());
       start = undefined;
     }
   }
-  return texts;
 }
 
 /**
@@ -269,7 +231,10 @@ function extractRawMembers(text: string): ReadonlyMap<string, string> {
  * @returns the text of the value, without white space around it; `undefined` if there is no such member
  */
 export function extractRawMember(text: string, name: string): string | undefined {
-  return extractRawMembers(text).get(name);
+  let found: string | undefined;
+  // As in JSON.parse, the last of several members with one name counts.
+  visitRawMembers(text, (other, json) => found = other === name ? json : found);
+  return found;
 }
 
 /**
@@ -277,7 +242,8 @@ export function extractRawMember(text: string, name: string): string | undefined
  *
  * @param text the JSON text, which has been parsed
  */
-export function minifyJson(text: string): string {
+function minifyJson(text: string): string {
+  if (isMinifiedJson(text)) return text;
   const bytes = encoder.encode(text);
   let size = 0;
   for (let index = 0; index < bytes.length; index++) {
@@ -290,7 +256,17 @@ export function minifyJson(text: string): string {
     }
     bytes[size++] = bytes[index];
   }
-  return size === bytes.length ? text : decoder.decode(bytes.subarray(0, size));
+  return decoder.decode(bytes.subarray(0, size));
+}
+
+/** Whether a JSON text has no white space outside of its strings. */
+export function isMinifiedJson(text: string): boolean {
+  for (let index = 0; index < text.length; index++) {
+    const code = text.charCodeAt(index);
+    if (code === QUOTE) index = findStringEnd(text, index);
+    else if (code <= SPACE) return false;
+  }
+  return true;
 }
 
 // Finds out whether JavaScript changes the numbers of JSON: it has no number 12345678901234567890, and writes 1.0 as 1.
@@ -310,7 +286,7 @@ const SAFE_DIGITS = 15;
  *
  * @param text the JSON text
  */
-export function canRoundTripNumbers(text: string): boolean {
+function canRoundTripNumbers(text: string): boolean {
   return everyNumber(text, (literal) => String(Number(literal)) === literal);
 }
 
@@ -354,7 +330,7 @@ function isOpeningBracket(code: number): boolean {
 }
 
 /** Whether a character outside of strings ends an array or an object. */
-export function isClosingBracket(code: number): boolean {
+function isClosingBracket(code: number): boolean {
   return code === 93 || code === 125;
 }
 

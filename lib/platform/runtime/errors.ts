@@ -14,6 +14,11 @@ export function errorMessage(thrown: unknown): string {
   return thrown instanceof Error ? thrown.message : String(thrown);
 }
 
+/** Returns a thrown value as an `Error`. */
+export function toError(thrown: unknown): Error {
+  return thrown instanceof Error ? thrown : new Error(String(thrown));
+}
+
 /** Returns the result of an action whose failure needs no reason, or `undefined` if it throws. */
 export function tryOrUndefined<Result>(action: () => Result): Result | undefined {
   try {

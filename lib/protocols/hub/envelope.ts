@@ -15,7 +15,7 @@
 import { isVia, MAX_HOPS } from "../../core/bus/identity.ts";
 import { isDeduplicationId, MAX_DEDUPLICATION_CHARACTERS } from "../../core/bus/publish/options.ts";
 import { isProducerSequence, PRODUCER_RULE, type ProducerSequence } from "../../core/bus/publish/producer.ts";
-import type { BusEvent, EventHeaders } from "../../core/event/event.ts";
+import type { EventHeaders } from "../../core/event/event.ts";
 import { isHeaders, MAX_HEADER_CHARACTERS } from "../../core/event/headers.ts";
 import { formatHeadersMember, formatPayloadMembers, type PayloadEncoding } from "../../core/event/json.ts";
 import { jsonToPayload } from "../../core/event/readable_payload.ts";
@@ -24,12 +24,13 @@ import { RESERVED_PREFIX, sanitizeTopic } from "../../core/event/topic.ts";
 import { topicToTypeAndId } from "../../core/event/type_and_id.ts";
 import { parseBase64 } from "../../platform/encoding/base64.ts";
 import {
-  canRoundTripNumbers,
-  ExactJson,
+  extractRawMember,
+  isMinifiedJson,
   isPortableJson,
   JsonText,
-  minifyJson,
+  keepJsonText,
   parseJson,
+  parsePlainJson,
   stringifyJson,
 } from "../../platform/encoding/json.ts";
 import type { ErrorCode } from "../../platform/errors/error_code.ts";
@@ -43,8 +44,8 @@ export interface Envelope {
   /** Id that the event concerns, such as that of a user; empty if there is none. */
   readonly id: string;
   /**
-   * Any JSON value. It is a `JsonText` if JavaScript would write its numbers in another way. In control messages, that
-   * is so only for a `__ping`, since the answer repeats its payload.
+   * Any JSON value. A number, an array or an object is a `JsonText`. In control messages, that is so only for a
+   * `__ping`, since the answer repeats its payload.
    */
   readonly payload: unknown;
   /** The bytes of the payload in base64, where the JSON value does not determine them. */
@@ -116,8 +117,7 @@ export class EnvelopeError extends Error {
  * ```
  */
 export function parseEnvelope(text: string): Envelope {
-  const json = parseFrameJson(text);
-  const { value: decoded } = json;
+  const decoded = parseFrameJson(text);
   if (typeof decoded !== "object" || decoded === null || Array.isArray(decoded)) {
     throw new EnvelopeError('this is not an envelope; an envelope is {"type": ..., "id": ..., "payload": ...}');
   }
@@ -144,7 +144,9 @@ export function parseEnvelope(text: string): Envelope {
     throw new EnvelopeError('"due" takes a time, or a length of time such as "10m"');
   }
   const isInterpretedByHub = type.startsWith(RESERVED_PREFIX) && type !== "__ping";
-  const payload = isInterpretedByHub ? members.payload : json.getExactMember(members.payload, "payload");
+  const payload = isInterpretedByHub
+    ? members.payload
+    : keepJsonText(members.payload, () => extractRawMember(text, "payload"));
   // Most envelopes have no further members, and spreading them all costs a tenth of the time.
   const envelope: { -readonly [Member in keyof Envelope]: Envelope[Member] } = { type, id, payload: payload ?? null };
   if (payload_base64 !== undefined) envelope.payload_base64 = payload_base64;
@@ -162,14 +164,16 @@ export function parseEnvelope(text: string): Envelope {
   if (members.age_ms !== undefined) envelope.age_ms = requireMilliseconds("age_ms", members.age_ms);
   if (follows === null || typeof follows === "number") envelope.follows = follows;
   else if (follows !== undefined) throw new EnvelopeError('"follows" takes a number or null');
-  if (ref !== undefined) envelope.ref = parseRef(json.getExactMember(ref, "ref"));
+  if (ref !== undefined) {
+    envelope.ref = Number.isSafeInteger(ref) ? ref : parseRef(keepJsonText(ref, () => extractRawMember(text, "ref")));
+  }
   if (isInterpretedByHub && members.id === "" && Object.keys(members).length === 3) envelope.isFounding = true;
   return envelope;
 }
 
-function parseFrameJson(text: string): ExactJson {
+function parseFrameJson(text: string): unknown {
   try {
-    return new ExactJson(text);
+    return parsePlainJson(text);
   } catch (error) {
     throw new EnvelopeError(`this is not JSON that can be read: ${errorMessage(error)}`);
   }
@@ -196,7 +200,6 @@ function requireMilliseconds(member: string, value: unknown): number {
 }
 
 function parseRef(ref: unknown): unknown {
-  if (typeof ref === "number") return ref;
   const text = stringifyJson(ref);
   if (text.length > MAX_REF_CHARACTERS) throw new EnvelopeError(`"ref" has more than ${MAX_REF_CHARACTERS} characters`);
   if (!isPortableJson(text)) {
@@ -234,7 +237,7 @@ export function decodeEnvelopeContent(envelope: Envelope): EventContent {
  *
  * @throws {EnvelopeError} If its `payload_base64` is not base64.
  */
-export function decodeEnvelopePayload({ payload, payload_base64, headers }: Envelope): Uint8Array | string {
+export function decodeEnvelopePayload({ payload, payload_base64, headers }: Partial<Envelope>): Uint8Array | string {
   if (payload_base64 === undefined) return jsonToPayload(payload, headers);
   const bytes = parseBase64(payload_base64);
   if (bytes === undefined) throw new EnvelopeError('"payload_base64" is not base64');
@@ -244,18 +247,24 @@ export function decodeEnvelopePayload({ payload, payload_base64, headers }: Enve
 /**
  * Formats the envelope of an event. Its payload is the JSON value of the bytes, else a string. Where
  * {@linkcode decodeEnvelopeContent} would not return the same bytes, `payload_base64` has them as well. That is so for
- * bytes that are not UTF-8, and for JSON that the hub would write in another way, such as with other white space.
+ * bytes that are not UTF-8, and for JSON with white space, which the hub removes.
  *
  * @param encoding It applies to the payload. `@default {"auto"}`
  * @returns the text of a frame
  */
 export function formatEnvelope(
-  event: Pick<BusEvent, "topic" | "payload" | "headers">,
+  event: EventContent & { readonly topic: string },
   encoding?: PayloadEncoding,
 ): string {
   const { topic, headers } = event;
-  const parts = JSON.stringify(topicToTypeAndId(sanitizeTopic(topic))).slice(0, -1);
-  return `${parts},${formatPayloadMembers(event, encoding, survivesRoundTrip)}${formatHeadersMember(headers)}}`;
+  const payload = formatPayloadMembers(event, encoding, isMinifiedJson);
+  return `${formatEnvelopeStart(sanitizeTopic(topic))},${payload}${formatHeadersMember(headers)}}`;
+}
+
+/** Formats the opening brace of an envelope, and its members `type` and `id`. */
+export function formatEnvelopeStart(topic: string): string {
+  const { type, id } = topicToTypeAndId(topic);
+  return `{"type":${JSON.stringify(type)},"id":${JSON.stringify(id)}`;
 }
 
 /**
@@ -266,12 +275,6 @@ export function formatEnvelope(
  */
 export function appendMembers(envelope: string, members: string): string {
   return members === "{}" ? envelope : `${envelope.slice(0, -1)},${members.slice(1)}`;
-}
-
-/** Whether {@linkcode decodeEnvelopePayload} returns a JSON payload unchanged. */
-function survivesRoundTrip(text: string, value: unknown): boolean {
-  // JavaScript may write a number of `value` in another way.
-  return jsonToPayload(value) === text || (!canRoundTripNumbers(text) && minifyJson(text) === text);
 }
 
 /** Maximum number of texts that a hub searches for at once. */

@@ -11,6 +11,7 @@ import { toSingleLineJson } from "../../core/event/json.ts";
 import { readPayload } from "../../core/event/readable_payload.ts";
 import { sanitizeTopic } from "../../core/event/topic.ts";
 import { topicToTypeAndId } from "../../core/event/type_and_id.ts";
+import { formatEnvelopeStart } from "./envelope.ts";
 import { formatClientMessage, formatHubMessage } from "./message.ts";
 
 /**
@@ -55,5 +56,5 @@ export function formatFoundingEnvelope(
  * @param json its payload, on one line
  */
 export function formatJsonEnvelope(topic: string, json: string): string {
-  return `${JSON.stringify(topicToTypeAndId(topic)).slice(0, -1)},"payload":${json}}`;
+  return `${formatEnvelopeStart(topic)},"payload":${json}}`;
 }

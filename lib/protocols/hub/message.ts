@@ -19,7 +19,7 @@ const JOB_ACTION = { job: "text", jobs: "number?" } as const;
 /** The messages of a client, with the kind of each member of their payloads. A `?` marks an optional member. */
 const CLIENT_MESSAGES = {
   // The connection. The payload of a `__ping` is any value.
-  __accept: { fragments: "boolean" },
+  __accept: { fragments: "boolean?", receipts: "boolean?" },
   __authenticate: { token: "text", name: "text?" },
   __identify: {},
   __inbox: {},
@@ -73,6 +73,7 @@ const HUB_MESSAGES = {
 
   // Events.
   __published: { ref: "any", at: "text", time: "text" },
+  __published_batch: { receipts: "list" },
 
   // Subscriptions.
   __position: { ref: "any", position: "text?", end: "text?" },

@@ -6,7 +6,7 @@
  *
  * @module
  */
-import type { Bus, Published, PublishOptions } from "../../core/bus/bus.ts";
+import type { Bus, PublishOptions, PublishResult } from "../../core/bus/bus.ts";
 import { type AuthoredEvent, isScheduled, listWithAuthors } from "../../core/bus/delayed.ts";
 import { deriveRecurringId, resolveRecurrence } from "../../core/bus/publish/recurrence.ts";
 import type { EventHeaders } from "../../core/event/event.ts";
@@ -15,6 +15,7 @@ import { Semaphore } from "../../platform/async/semaphore.ts";
 import { measureUtf8 } from "../../platform/encoding/bytes.ts";
 import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
 import { throttleLog } from "../../platform/network/accept.ts";
+import { toError } from "../../platform/runtime/errors.ts";
 import type { Access } from "./access.ts";
 
 /** The limits of one name. Each is a positive number; `Infinity` lifts it. */
@@ -286,16 +287,18 @@ export class ClientLimiter {
   }
 
   /**
-   * Calls `publish` for an event. If that is a schedule of a limited name, it first counts the name's pending ones.
+   * Calls `publish` for a batch. A schedule must be alone in its batch. For that of a limited name, it first counts the
+   * name's pending ones. The schedule fails with `overloaded` if they are too many, and with `unsupported` if the bus
+   * cannot count them.
    *
-   * @throws {BusError} With `overloaded`, if they are too many. With `unsupported`, if the bus cannot count them.
+   * @param event the first event of the batch
    */
   limitSchedules(
     access: Access | undefined,
     bus: Bus,
     event: ClientEvent,
-    publish: () => Promise<Published>,
-  ): Promise<Published> {
+    publish: () => Promise<PublishResult[]>,
+  ): Promise<PublishResult[]> {
     const usage = isScheduled(event.options) ? this.#findUsage(access) : undefined;
     if (usage === undefined) return publish();
     const requestedAt = performance.now();
@@ -303,10 +306,10 @@ export class ClientLimiter {
     return (usage.scheduleMutex ??= new Semaphore(1)).run(async () => {
       const payload = toPayloadBytes(event.topic, event.payload);
       await this.#checkSchedules(usage, bus, { ...event, payload }, requestedAt);
-      const published = await publish();
-      usage.schedules?.set(published.id, payload.length);
-      return published;
-    }).finally(() => usage.scheduling--);
+      const [result] = await publish();
+      if (!(result instanceof Error)) usage.schedules?.set(result.id, payload.length);
+      return [result];
+    }).catch((error) => [toError(error)]).finally(() => usage.scheduling--);
   }
 
   async #checkSchedules(

@@ -5,11 +5,12 @@
  *
  * @module
  */
-import type { Bus, Published, Publisher, PublishOptions } from "../../core/bus/bus.ts";
+import type { BatchEvent, BatchOptions, Bus, PublishResult } from "../../core/bus/bus.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
+import type { ErrorCode } from "../../platform/errors/error_code.ts";
 import { formatPublicError } from "../../platform/errors/public_error.ts";
 import { PUBLISH_TIMEOUT_MS } from "../../platform/network/response_timeout.ts";
-import { errorMessage } from "../../platform/runtime/errors.ts";
+import { errorMessage, toError } from "../../platform/runtime/errors.ts";
 import type { Timer } from "../../platform/time/clock.ts";
 import type { HubOptions } from "./options.ts";
 
@@ -18,12 +19,12 @@ const TICK_INTERVAL_MS = 1000;
 
 const PING_TIMEOUT_TICKS = 5;
 
-/** An event that the bus has yet to acknowledge. */
-interface PendingPublish {
-  readonly topic: string;
+/** A batch that the bus has yet to acknowledge. */
+interface PendingBatch {
+  readonly events: readonly BatchEvent[];
   /** The last tick at which its publisher still waits. */
   readonly deadline: number;
-  readonly reject: (error: BusError) => void;
+  readonly resolve: (results: PublishResult[]) => void;
 }
 
 /** The state of one hub's bus. */
@@ -34,8 +35,8 @@ export class BusMonitor {
   /** The error of each check that fails now. */
   readonly #failures = new Map<"ping" | "subscription", unknown>();
   /** In the order of their deadlines. */
-  readonly #inFlight = new Set<PendingPublish>();
-  /** Number of events that have timed out, and that the bus still tries to store. */
+  readonly #inFlight = new Set<PendingBatch>();
+  /** Number of batches that have timed out, and that the bus still tries to store. */
   #timedOutCount = 0;
   readonly #firstPing = Promise.withResolvers<void>();
   #ticks = 0;
@@ -86,30 +87,21 @@ export class BusMonitor {
   }
 
   /**
-   * Publishes an event. It waits through a short outage, such as a failover.
-   *
-   * @param submit replaces the `publish` of the bus
-   * @throws {BusError} If the time is up; at once, if an earlier event has timed out and the outage lasts.
+   * Publishes a batch. It waits through a short outage, such as a failover. The events fail when the time is up; at
+   * once, if an earlier batch has timed out and the outage lasts.
    */
-  publish(
-    topic: string,
-    payload: Uint8Array,
-    options?: PublishOptions,
-    submit?: Publisher["publish"],
-  ): Promise<Published> {
-    return new Promise((resolve, reject) => {
+  publishBatch(events: readonly BatchEvent[], options?: BatchOptions): Promise<PublishResult[]> {
+    return new Promise((resolve) => {
       if (this.#timedOutCount > 0 && this.#failures.size > 0) {
-        throw new BusError(
-          "unavailable",
-          `cannot publish ${JSON.stringify(topic)}: ` +
-            "the hub cannot reach its bus, so the event is not stored; retry later",
-        );
+        const reason = "the hub cannot reach its bus, so the event is not stored; retry later";
+        return resolve(createErrors(events, "unavailable", reason));
       }
-      const publishing = submit?.(topic, payload, options) ?? this.#bus.publish(topic, payload, options);
-      const event = { topic, deadline: this.#ticks + Math.ceil(this.#publishTimeoutMs / TICK_INTERVAL_MS), reject };
-      this.#inFlight.add(event);
-      publishing.then(resolve, reject).then(() => {
-        if (!this.#inFlight.delete(event)) this.#timedOutCount--;
+      const batch = { events, deadline: this.#ticks + Math.ceil(this.#publishTimeoutMs / TICK_INTERVAL_MS), resolve };
+      this.#inFlight.add(batch);
+      // A faulty bus must not end the process with an unhandled rejection.
+      this.#bus.publishBatch(events, options).catch((error) => events.map(() => toError(error))).then((results) => {
+        if (!this.#inFlight.delete(batch)) this.#timedOutCount--;
+        resolve(results);
       });
     });
   }
@@ -128,18 +120,13 @@ export class BusMonitor {
       this.recordFailure("ping", new BusError("unavailable", "the bus does not answer"));
       this.#firstPing.resolve();
     }
-    for (const event of this.#inFlight) {
-      if (event.deadline >= this.#ticks) break;
-      this.#inFlight.delete(event);
+    for (const batch of this.#inFlight) {
+      if (batch.deadline >= this.#ticks) break;
+      this.#inFlight.delete(batch);
       this.#timedOutCount++;
-      event.reject(
-        new BusError(
-          "unknown-outcome",
-          `cannot publish ${JSON.stringify(event.topic)}: the bus has not answered for ` +
-            `${this.#publishTimeoutMs / 1000} s, so the event may or may not be stored; ` +
-            "a retry can repeat it, unless it has a deduplication id",
-        ),
-      );
+      const reason = `the bus has not answered for ${this.#publishTimeoutMs / 1000} s, ` +
+        "so the event may or may not be stored; a retry can repeat it, unless it has a deduplication id";
+      batch.resolve(createErrors(batch.events, "unknown-outcome", reason));
     }
   }
 
@@ -153,4 +140,8 @@ export class BusMonitor {
     }
     this.#pingDeadline = undefined;
   }
+}
+
+function createErrors(events: readonly BatchEvent[], code: ErrorCode, reason: string): BusError[] {
+  return events.map(({ topic }) => new BusError(code, `cannot publish ${JSON.stringify(topic)}: ${reason}`));
 }

@@ -22,9 +22,12 @@
  *
  * @module
  */
-import type { Bus, Published, PublishOptions } from "../../core/bus/bus.ts";
+import type { BatchEvent, BatchOptions, Bus, Published, PublishOptions, PublishResult } from "../../core/bus/bus.ts";
 import type { Position } from "../../core/bus/position/position.ts";
+import { unwrapResult } from "../../core/bus/publish/batch.ts";
+import { EVENT_OVERHEAD_BYTES } from "../../core/bus/subscription/subscription.ts";
 import type { GapError, UnreadableEventError } from "../../core/event/errors.ts";
+import { validatePayload } from "../../core/event/payload.ts";
 import { SlicedTaskRunner } from "../../platform/async/event_loop.ts";
 import { computeBackoffMs, waitAtMost } from "../../platform/async/timers.ts";
 import { measureUtf8 } from "../../platform/encoding/bytes.ts";
@@ -286,8 +289,15 @@ export class Hub {
    * @throws {TypeError} If the payload is neither a string nor a `Uint8Array`.
    * @throws {BusError} If the payload is longer than 10 MiB, or the bus did not take the event in time.
    */
-  publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
-    return this.#fanOut.publish(topic, payload, options);
+  async publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
+    const [result] = await this.publishBatch([{ topic, payload: validatePayload(topic, payload), options }]);
+    return unwrapResult(result);
+  }
+
+  /** Publishes events as {@linkcode Bus.publishBatch} does, and waits as {@linkcode Hub.publish} does. */
+  publishBatch(events: readonly BatchEvent[], options?: BatchOptions): Promise<PublishResult[]> {
+    const bytes = events.reduce((sum, { payload }) => sum + measureMessage(payload) + EVENT_OVERHEAD_BYTES, 0);
+    return this.#fanOut.publishBatch(events, bytes, options);
   }
 
   /** The connections, as `GET /connections` lists them. */

@@ -4,6 +4,7 @@
  * @module
  */
 import type { Bus, Published } from "../../core/bus/bus.ts";
+import { unwrapResult } from "../../core/bus/publish/batch.ts";
 import { markText } from "../../core/event/text_mark.ts";
 import { compileFilters, toFilterList } from "../../core/filter/filter.ts";
 import { Semaphore } from "../../platform/async/semaphore.ts";
@@ -214,7 +215,8 @@ export class NtfyServer {
   async #publish({ topic, payload, headers, due }: NtfyEvent, access: Access | undefined): Promise<Published> {
     const { bus, limiter } = this.#options;
     const event = { topic, payload, options: { headers, due } };
-    const publish = () => limiter.limitSchedules(access, bus, event, () => bus.publish(topic, payload, event.options));
+    const publish = async () =>
+      unwrapResult((await limiter.limitSchedules(access, bus, event, () => bus.publishBatch([event])))[0]);
     const sequenceId = headers?.[SEQUENCE_HEADER];
     if (sequenceId === undefined || headers?.[REMOVAL_HEADER] === "message_clear") return await publish();
     if (due !== undefined) await checkCanReadScheduled(bus, "replace scheduled messages by their sequence id");

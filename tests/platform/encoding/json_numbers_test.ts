@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { ExactJson, JsonText, parseExactJson, parseJson, stringifyJson } from "../../../lib/platform/encoding/json.ts";
+import { JsonText, parseExactJson, parseJson, stringifyJson } from "../../../lib/platform/encoding/json.ts";
 
 const number = fc.oneof(
   fc.double({ noNaN: true, noDefaultInfinity: true }).map((it) => JSON.stringify(it)),
@@ -61,24 +61,6 @@ Deno.test("property: exact JSON is written as it is, without white space", () =>
     }),
     { numRuns: 1000 },
   );
-});
-
-Deno.test("a text is searched for long numbers only once, however many of its parts are written", () => {
-  const names = Array.from({ length: 1000 }, (_, i) => `a${i}`);
-  const text = JSON.stringify(Object.fromEntries(names.map((name, i) => [name, i])));
-  const json = new ExactJson(text);
-  const { charCodeAt } = String.prototype;
-  let looks = 0;
-  String.prototype.charCodeAt = function (at) {
-    looks++;
-    return charCodeAt.call(this, at);
-  };
-  try {
-    for (const [i, name] of names.entries()) json.getExactMember(i, name);
-  } finally {
-    String.prototype.charCodeAt = charCodeAt;
-  }
-  assert(looks < 10 * text.length, `${looks} looks at ${text.length} characters`);
 });
 
 Deno.test("parsed JSON has plain numbers if JavaScript writes them with the same digits", () => {

@@ -5,7 +5,7 @@
  * @module
  */
 import type { Published } from "../../../core/bus/bus.ts";
-import type { QueueOptions } from "../../../core/bus/publish/in_order.ts";
+import type { QueueOptions } from "../../../core/bus/publish/batch.ts";
 import { DEDUPLICATION_WINDOW_SECONDS } from "../../../core/bus/publish/options.ts";
 import { Queue } from "../../../platform/async/queue.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";

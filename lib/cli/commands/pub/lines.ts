@@ -4,7 +4,7 @@
  * @module
  */
 import type { Bus, Published, Publisher } from "../../../core/bus/bus.ts";
-import { publishInOrder, type SeriesEvent } from "../../../core/bus/publish/in_order.ts";
+import { publishInOrder, type SeriesEvent } from "../../../core/bus/publish/batch.ts";
 import { EventLineError, parseEventLine } from "../../../core/bus/publish/json_line.ts";
 import { adaptTextMark } from "../../../core/event/text_mark.ts";
 import { TopicError } from "../../../core/event/topic.ts";

@@ -7,17 +7,15 @@
  * @module
  */
 import type {
-  Published,
-  Publisher,
-  PublishOptions,
+  BatchEvent,
+  BatchOptions,
+  PublishResult,
   Selection,
   SubscribeOptions,
   Subscription,
 } from "../../../core/bus/bus.ts";
 import type { Position } from "../../../core/bus/position/position.ts";
-import { EVENT_OVERHEAD_BYTES } from "../../../core/bus/subscription/subscription.ts";
 import type { BusEvent } from "../../../core/event/event.ts";
-import { validatePayload } from "../../../core/event/payload.ts";
 import { isTimeSliceOver, LARGE_MESSAGE_BYTES, queueMacrotask } from "../../../platform/async/event_loop.ts";
 import type { Timer } from "../../../platform/time/clock.ts";
 import type { HubContext } from "../context.ts";
@@ -29,7 +27,7 @@ import { SubscriptionIndex } from "./subscription_index.ts";
 
 /**
  * Maximum bytes that were published through the hub and that it has yet to read from the bus. Each event counts as its
- * payload and {@linkcode EVENT_OVERHEAD_BYTES}.
+ * payload and `EVENT_OVERHEAD_BYTES`.
  */
 const MAX_LAG_BYTES = 4 * 1024 * 1024;
 
@@ -248,7 +246,7 @@ export class FanOut {
   // To the bus.
 
   /**
-   * A promise that publishers must await before they check again; `undefined` if they may publish. The last event may
+   * A promise that publishers must await before they check again; `undefined` if they may publish. The last batch may
    * exceed the limits.
    */
   get backpressure(): Promise<void> | undefined {
@@ -260,38 +258,24 @@ export class FanOut {
   }
 
   /**
-   * Publishes an event, as {@linkcode Hub.publish} does. Without {@linkcode backpressure}, the bus has the event when
-   * the call returns its promise.
+   * Publishes a batch. Without {@linkcode backpressure}, the bus has the events when the call returns its promise.
    *
-   * @param submit replaces the `publish` of the bus
+   * @param bytes the size of the events, each with `EVENT_OVERHEAD_BYTES`
    */
-  async publish(
-    topic: string,
-    payload: Uint8Array | string,
-    options?: PublishOptions,
-    submit?: Publisher["publish"],
-  ): Promise<Published> {
-    const content = validatePayload(topic, payload);
-    const bytes = content.length + EVENT_OVERHEAD_BYTES;
+  async publishBatch(events: readonly BatchEvent[], bytes: number, options?: BatchOptions): Promise<PublishResult[]> {
     for (let backpressure; (backpressure = this.backpressure) !== undefined;) await backpressure;
     this.#lagBytes += bytes;
     this.#inFlightBytes += bytes;
-    try {
-      const published = await this.#context.monitor.publish(topic, content, options, submit);
-      this.#context.counters.published++;
-      return published;
-    } catch (error) {
-      this.#lagBytes = Math.max(0, this.#lagBytes - bytes);
-      throw error;
-    } finally {
-      this.#inFlightBytes -= bytes;
-      // Wake the publishers only once there is capacity for many events.
-      if (this.#inFlightBytes <= MAX_IN_FLIGHT_BYTES / 2) this.#wakePublishers();
-      // All other publishers may wait for the hub, which can catch up without a further event.
-      if (this.#inFlightBytes === 0 && this.#lagBytes >= MAX_LAG_BYTES) {
-        this.catchUp().then(() => this.resetLag());
-      }
-    }
+    const results = await this.#context.monitor.publishBatch(events, options);
+    const publishedCount = results.filter((result) => !(result instanceof Error)).length;
+    this.#context.counters.published += publishedCount;
+    if (publishedCount === 0) this.#lagBytes = Math.max(0, this.#lagBytes - bytes);
+    this.#inFlightBytes -= bytes;
+    // Wake the publishers only once there is capacity for many events.
+    if (this.#inFlightBytes <= MAX_IN_FLIGHT_BYTES / 2) this.#wakePublishers();
+    // All other publishers may wait for the hub, which can catch up without a further event.
+    if (this.#inFlightBytes === 0 && this.#lagBytes >= MAX_LAG_BYTES) this.catchUp().then(() => this.resetLag());
+    return results;
   }
 
   /** Lets all publishers finish, however far the hub is behind. It may have lost its bus, and never catch up. */

@@ -13,7 +13,13 @@ import { encodeTerminalSafeJson, toSingleLineJson } from "../../../core/event/js
 import { isJsonMediaType, readPayload } from "../../../core/event/readable_payload.ts";
 import { sanitizeTopic } from "../../../core/event/topic.ts";
 import { parseBase64 } from "../../../platform/encoding/base64.ts";
-import { ExactJson, isPortableJson, stringifyJson } from "../../../platform/encoding/json.ts";
+import {
+  isPortableJson,
+  keepJsonText,
+  parsePlainJson,
+  stringifyJson,
+  visitRawMembers,
+} from "../../../platform/encoding/json.ts";
 import { decodePercentEscapes } from "../../../platform/network/address.ts";
 import { HttpError } from "../../../platform/network/http_error.ts";
 import { errorMessage, tryOrUndefined } from "../../../platform/runtime/errors.ts";
@@ -56,12 +62,14 @@ export function parseCloudEvent(body: Uint8Array): CloudEventParts {
     const name = getDotPath(issue);
     throw invalidCloudEventError(`"${name}" must be ${name === "specversion" ? '"1.0"' : "a text"}`);
   }
+  const texts = new Map<string, string>();
+  visitRawMembers(json.text, (name, text) => texts.set(name, text));
   const headers: Record<string, string> = {};
   let characters = 0;
   // Not `Object.entries`, since the list of a million members would take longer than to parse them.
   for (const name in members) {
     if (DATA_MEMBERS.includes(name)) continue;
-    const value = json.getExactMember(members[name], name);
+    const value = keepJsonText(members[name], () => texts.get(name));
     const text = value === null ? "" : formatAttribute(name, value);
     characters += name.length + text.length;
     // The bus would refuse such headers, but the hub would first encode them. For a megabyte, that could take a second.
@@ -75,7 +83,7 @@ export function parseCloudEvent(body: Uint8Array): CloudEventParts {
   const hasContentType = datacontenttype !== undefined && datacontenttype !== null;
   const type = hasContentType ? formatAttribute("datacontenttype", datacontenttype) : undefined;
   const payload = data_base64 === undefined
-    ? serializeData(json.getExactMember(data, "data"), type)
+    ? serializeData(keepJsonText(data, () => texts.get("data")), type)
     : parseBase64(data_base64);
   if (payload === undefined) throw invalidCloudEventError('"data_base64" is not base64');
   // Data without a type is JSON in this format, but not on the bus. So the event needs a header with the type.
@@ -87,11 +95,11 @@ function invalidCloudEventError(reason: string): HttpError {
   return new HttpError(400, `this is not a CloudEvent: ${reason}`);
 }
 
-function parseJsonBody(body: Uint8Array): ExactJson {
+function parseJsonBody(body: Uint8Array): { readonly value: unknown; readonly text: string } {
   const text = tryOrUndefined(() => strictUtf8.decode(body));
   if (text === undefined) throw invalidCloudEventError("it is not UTF-8");
   try {
-    return new ExactJson(text);
+    return { value: parsePlainJson(text), text };
   } catch (error) {
     throw invalidCloudEventError(`it is not JSON: ${errorMessage(error)}`);
   }

@@ -6,7 +6,9 @@
  *
  * @module
  */
-import type { Published } from "../../../core/bus/bus.ts";
+import type { Published, PublishResult } from "../../../core/bus/bus.ts";
+import { isScheduled } from "../../../core/bus/delayed.ts";
+import { MAX_BATCH_SIZE } from "../../../core/bus/publish/batch.ts";
 import { loadCronSchedule } from "../../../core/bus/publish/cron_schedule.ts";
 import { EventLineError, extractLineContent } from "../../../core/bus/publish/json_line.ts";
 import { resolveRecurrence } from "../../../core/bus/publish/recurrence.ts";
@@ -36,15 +38,17 @@ import { BATCH_LINE, BATCH_SIZE_FACTOR, MAX_BATCH_EVENTS, NDJSON_TYPES } from ".
 import * as v from "../api/valibot.ts";
 import type { PublishInput, PublishRequest, ReadPublishOptions } from "./publish.ts";
 
-/** Number of events that go to the bus at once, and so share a commit. */
-const GROUP_EVENTS = 256;
+/** Maximum bytes of a payload that shares a batch. A full batch then has a mebibyte at most. */
+const MAX_SHARED_BYTES = 4096;
 
 /** Options of {@linkcode publishBatch}. The limits are those of one event. */
 export interface BatchOptions extends ReadPublishOptions {
   /** Counts bytes as waiting for the bus while `publish` runs. Rejects if too many wait. */
   readonly withReservation: (bytes: number, publish: () => Promise<Response>) => Promise<Response>;
-  /** Publishes an event. Synchronous calls keep their order. */
-  readonly publish: (event: PublishRequest) => Promise<Published>;
+  /** Returns an event as the bus gets it. Throws if the client may not publish it. */
+  readonly prepare: (event: PublishRequest) => PublishRequest;
+  /** Publishes events, or one schedule. */
+  readonly publish: (events: readonly PublishRequest[]) => Promise<PublishResult[]>;
   /** Receives internal errors. */
   readonly log: (message: string) => void;
 }
@@ -94,16 +98,19 @@ async function publishLines(
   let worstFailure: HttpError | undefined;
   let answers = "";
   const toFailure = (error: Error) => toHttpError(error, options.log);
-  for (let start = 0; start < lines.length; start += GROUP_EVENTS) {
+  for (let start = 0; start < lines.length; start += MAX_BATCH_SIZE) {
     const group: (PublishRequest | HttpError)[] = [];
-    for (const line of lines.slice(start, start + GROUP_EVENTS)) {
+    for (const line of lines.slice(start, start + MAX_BATCH_SIZE)) {
       if (isTimeSliceOver()) await yieldToEventLoop();
       const deduplication_id = key && `${key} line ${start + group.length + 1}`;
       group.push(await readLine(line, { ...defaults, deduplication_id }, options).catch(toFailure));
     }
-    // No await between these calls: an event could overtake those that wait under backpressure.
-    const results = group.map((event) => event instanceof HttpError ? event : options.publish(event).catch(toFailure));
-    for (const result of await Promise.all(results)) {
+    // No await between these calls: a batch could overtake those that wait under backpressure.
+    const batches = splitIntoBatches(group.filter((event): event is PublishRequest => !(event instanceof HttpError)));
+    const results = (await Promise.all(batches.map(options.publish))).flat().values();
+    for (const event of group) {
+      const outcome = event instanceof HttpError ? event : results.next().value!;
+      const result = outcome instanceof Error ? toFailure(outcome) : outcome;
       if (result instanceof HttpError && result.status > (worstFailure?.status ?? 0)) worstFailure = result;
       answers += formatAnswer(result);
     }
@@ -113,6 +120,13 @@ async function publishLines(
   if (worstFailure !== undefined) response.headers.set(ERROR_CODE_HEADER, worstFailure.code);
   for (const [name, value] of Object.entries(worstFailure?.headers ?? {})) response.headers.set(name, value);
   return response;
+}
+
+/** A schedule and a large event are each alone in their batch, since the limits apply to whole batches. */
+function splitIntoBatches(events: readonly PublishRequest[]): (readonly PublishRequest[])[] {
+  const isAlone = ({ payload, options }: PublishRequest) => isScheduled(options) || payload.length > MAX_SHARED_BYTES;
+  if (events.some(isAlone)) return events.map((event) => [event]);
+  return events.length === 0 ? [] : [events];
 }
 
 async function readBatchBody(request: Request, access: Access | undefined, limits: BodyLimits): Promise<Uint8Array> {
@@ -157,7 +171,8 @@ async function readLine(line: string, defaults: LineDefaults, options: BatchOpti
     if (payload.length > options.maxBytes) throw createTooLargeError(options.maxBytes);
     const recurrence = resolveRecurrence(topic, { cron, timeZone: tz, due });
     if (recurrence !== undefined) await loadCronSchedule(topic, recurrence);
-    return { topic, payload, options: { headers, deduplicationId, ...recurrence, due, ttlMs: ttl }, access };
+    const publishOptions = { headers, deduplicationId, ...recurrence, due, ttlMs: ttl };
+    return options.prepare({ topic, payload, options: publishOptions, access });
   } catch (error) {
     if (!(error instanceof EventLineError || error instanceof SyntaxError)) throw error;
     throw new HttpError(400, `cannot read the line: ${error.message}`);

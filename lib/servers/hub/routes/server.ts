@@ -4,7 +4,8 @@
  *
  * @module
  */
-import type { Bus, Published } from "../../../core/bus/bus.ts";
+import type { Bus, PublishResult } from "../../../core/bus/bus.ts";
+import { unwrapResult } from "../../../core/bus/publish/batch.ts";
 import { adaptTextMark } from "../../../core/event/text_mark.ts";
 import { REPLY_PREFIX } from "../../../core/event/topic.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
@@ -281,7 +282,8 @@ export class HubServer {
     const reading = readPublishRequest(request, parseInput, this.#createReadOptions(request));
     const event = await this.#reportRefusal(request, reading);
     this.#access.limiter.admitEvents(event.access, 1, measureEvent(event.payload, event.options.headers));
-    const { id, time } = await this.#withReservation(event.payload.length, () => this.#publishEvent(event));
+    const publish = () => this.#publishEvents([this.#prepareEvent(event)]);
+    const { id, time } = unwrapResult((await this.#withReservation(event.payload.length, publish))[0]);
     return createJsonResponse<typeof RECEIPT>({ id, time }, 201);
   }
 
@@ -289,7 +291,8 @@ export class HubServer {
     const response = publishBatch(request, parseInput, {
       ...this.#createReadOptions(request),
       withReservation: (bytes, publish) => this.#withReservation(bytes, publish),
-      publish: (event) => this.#publishEvent(event),
+      prepare: (event) => this.#prepareEvent(event),
+      publish: (events) => this.#publishEvents(events),
       log: (message) => this.#options.log?.(message),
     });
     return this.#reportRefusal(request, response);
@@ -300,13 +303,17 @@ export class HubServer {
     return { capabilities: this.#bus.capabilities, ...this.#limits, getCurrentAccess };
   }
 
-  async #publishEvent({ topic, payload, options, access }: PublishRequest): Promise<Published> {
+  /** Adds the name of the client to its event. */
+  #prepareEvent({ topic, payload, options, access }: PublishRequest): PublishRequest {
     const deduplicationId = scopeDeduplicationId(access, options.deduplicationId);
     const content = adaptTextMark({ payload, headers: options.headers }, this.#bus.capabilities);
     const headers = setPublisherHeader(content.headers, access, this.#bus);
-    const event = { topic, payload: content.payload, options: { ...options, headers, deduplicationId } };
-    const publish = () => this.hub.publish(topic, event.payload, event.options);
-    return await this.#access.limiter.limitSchedules(access, this.#bus, event, publish);
+    return { topic, payload: content.payload, options: { ...options, headers, deduplicationId }, access };
+  }
+
+  #publishEvents(events: readonly PublishRequest[]): Promise<PublishResult[]> {
+    const [first] = events;
+    return this.#access.limiter.limitSchedules(first.access, this.#bus, first, () => this.hub.publishBatch(events));
   }
 
   async #withReservation<Result>(bytes: number, publish: () => Promise<Result>): Promise<Result> {

@@ -1,12 +1,15 @@
 /**
- * Publishes the events of one client in the order in which it sent them.
+ * Publishes the events of one client in the order in which it sent them. The events of a frame are one batch, unless
+ * the client's rate divides them.
  *
- * It publishes an event before the bus has answered the last one. So a bus in another process takes many events in one
+ * It publishes a batch before the bus has answered the last one. So a bus in another process takes many events in one
  * round trip, and returns them together. The hub then sends them together, which costs less for each socket.
  *
  * @module
  */
+import type { PublishResult } from "../../../core/bus/bus.ts";
 import { isScheduled } from "../../../core/bus/delayed.ts";
+import { createSkippedError, MAX_BATCH_SIZE } from "../../../core/bus/publish/batch.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
 import { Queue } from "../../../platform/async/queue.ts";
 import { sleep } from "../../../platform/async/timers.ts";
@@ -14,15 +17,16 @@ import { RefusedEventError } from "../../../platform/errors/bus_error.ts";
 import { toErrorCode } from "../../../platform/errors/error_code.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
 import { scopeDeduplicationId } from "../../auth/access.ts";
-import { checkMaySchedule } from "../../auth/client_access.ts";
 import { type ClientEvent, measureEvent } from "../../auth/limiter.ts";
 import type { HubContext } from "../context.ts";
 import type { FanOut } from "../delivery/fan_out.ts";
-import { EventChain } from "./chain.ts";
 import type { ClientSession } from "./session.ts";
 
 /** Beyond so many bytes, the transport `ws` reads no further event from the client. */
 const HIGH_WATER_BYTES = 1024 * 1024;
+
+/** A batch takes no further event beyond so many bytes, so that the events of other clients come in between. */
+const MAX_BATCH_BYTES = 64 * 1024;
 
 /** An event of a client. */
 export interface QueuedEvent extends ClientEvent {
@@ -39,14 +43,14 @@ export class ClientPublisher {
   readonly #session: ClientSession;
   readonly #fanOut: FanOut;
   readonly #context: HubContext;
-  readonly #chain: EventChain;
   readonly #queue = new Queue<QueuedEvent>();
   #bytes = 0;
-  /** Number of events that the bus has not answered. */
-  #inFlightCount = 0;
-  /** Resolves when the bus has answered all its events. It exists only while a caller waits for it. */
-  #allSettled: PromiseWithResolvers<void> | undefined;
-  #draining: Promise<void> | undefined;
+  /** The batches that the bus has not answered. */
+  readonly #inFlight = new Set<Promise<unknown>>();
+  /** Resolves with the `ref` that an event may follow; `undefined` if the last chained event has failed. */
+  #chainEnd: Promise<unknown> | undefined;
+  #isDraining = false;
+  #drained: Promise<void> | undefined;
   /** Exists once the client has had to wait for its rate. Aborting it ends that for good. */
   #throttle: AbortController | undefined;
   #producerId: string | undefined;
@@ -62,7 +66,6 @@ export class ClientPublisher {
     this.#session = session;
     this.#fanOut = fanOut;
     this.#context = context;
-    this.#chain = new EventChain(context.bus);
   }
 
   /** Bytes of events that the bus has not answered. */
@@ -72,13 +75,13 @@ export class ClientPublisher {
 
   /** Resolves when the bus has taken the client's events; `undefined` while the client may send more. */
   get backpressure(): Promise<void> | undefined {
-    return this.#bytes > HIGH_WATER_BYTES ? this.#draining : undefined;
+    return this.#bytes > HIGH_WATER_BYTES && this.#isDraining ? this.#drained : undefined;
   }
 
   /** Resolves when the bus has stored or refused every event that the client has sent so far. */
   async waitUntilSettled(): Promise<void> {
-    await this.#draining;
-    if (this.#inFlightCount > 0) await this.#waitForInFlight();
+    await this.#drained;
+    await Promise.all(this.#inFlight);
   }
 
   /** Drops the events that the bus has yet to accept. */
@@ -110,105 +113,123 @@ export class ClientPublisher {
     this.#hasOtherProducers ||= scopedId !== this.#producerId;
   }
 
-  /** Publishes an event as soon as the client's limits allow it, and the bus has capacity. */
-  publish(event: QueuedEvent): void {
+  /** Queues an event for the next {@linkcode flush}. */
+  add(event: QueuedEvent): void {
+    this.#queue.push(event);
     this.#bytes += event.bytes;
     this.#context.messageQuota.add(event.bytes);
-    if (this.#draining !== undefined) return this.#enqueue(event);
-    const delayMs = this.#reserveEvent(event);
-    if (delayMs === 0 && this.#fanOut.backpressure === undefined && !this.#mustCountSchedules(event)) {
-      this.#publishNow(event);
-    } else {
-      this.#enqueue(event);
-      this.#draining = this.#drainQueue(delayMs);
-    }
+  }
+
+  /** Publishes the queued events as soon as the client's limits allow it, and the bus has capacity. */
+  flush(): void {
+    if (!this.#isDraining && this.#queue.size > 0) this.#drained = this.#drainQueue();
   }
 
   get #isRestricted(): boolean {
     return this.#session.access?.mayDoEverything === false;
   }
 
-  #enqueue(event: QueuedEvent): void {
-    // A short text may be a slice that keeps its whole batch in memory, so a queue that can last has copies.
-    const mustCopy = this.#isRestricted && typeof event.payload === "string";
-    this.#queue.push(mustCopy ? { ...event, payload: JSON.parse(JSON.stringify(event.payload)) } : event);
-  }
-
+  /** Counts the next event towards the client's rate. Returns how long it must wait, in milliseconds. */
   #reserveEvent({ payload, options }: QueuedEvent): number {
+    if (!this.#isRestricted) return 0;
     return this.#context.limiter.reserveEvent(this.#session.access, measureEvent(payload, options.headers));
   }
 
-  /** Counting takes time, in which no later event may overtake this one. */
-  #mustCountSchedules({ options }: QueuedEvent): boolean {
-    return isScheduled(options) && this.#isRestricted;
-  }
-
-  /** @param delayMs is the result of the first event's reservation */
-  async #drainQueue(delayMs: number): Promise<void> {
+  async #drainQueue(): Promise<void> {
     const { throttledProducers } = this.#context;
     const supersede = () => {
       if (this.#hasOtherProducers) return;
       this.dropThrottled();
       this.#session.close(1013, "the client has another connection with this producer");
     };
-    while (this.#queue.size > 0) {
+    this.#isDraining = true;
+    for (let first, delayMs; (first = this.#queue.first) !== undefined;) {
+      delayMs ??= this.#reserveEvent(first);
       if (delayMs > 0) {
         if (this.#producerId !== undefined) throttledProducers.set(this.#producerId, supersede);
         await sleep(delayMs, (this.#throttle ??= new AbortController()).signal);
       }
+      // Meanwhile, the next events of the chain gather into one batch.
+      const isChainBroken = typeof first.follows === "number" && first.follows !== await this.#chainEnd;
       for (let backpressure; (backpressure = this.#fanOut.backpressure) !== undefined;) await backpressure;
-      const next = this.#queue.shift();
-      if (next === undefined) break;
-      const answered = this.#publishNow(next);
-      if (this.#mustCountSchedules(next)) await answered;
+      // The events may have been dropped meanwhile.
+      if (this.#queue.shift() !== first) break;
+      const batch = [first];
+      let { bytes } = first;
+      delayMs = undefined;
+      for (let next; (next = this.#queue.first) !== undefined && this.#canJoin(batch, bytes, next);) {
+        if ((delayMs = this.#reserveEvent(next)) > 0) break;
+        delayMs = undefined;
+        this.#queue.shift();
+        batch.push(next);
+        bytes += next.bytes;
+      }
+      const answered = this.#publishBatch(batch, bytes, isChainBroken);
+      this.#inFlight.add(answered);
+      answered.then(() => this.#inFlight.delete(answered));
+      if (first.follows !== undefined) this.#chainEnd = answered;
+      // Counting schedules takes time, in which no later event may overtake this one.
+      if (isScheduled(first.options) && this.#isRestricted) await answered;
       // Yield for fairness: other clients may have waited on the same backpressure.
-      await (isTimeSliceOver() ? yieldToEventLoop() : undefined);
-      if (this.#queue.first !== undefined) delayMs = this.#reserveEvent(this.#queue.first);
+      if (this.#queue.size > 0) await (isTimeSliceOver() ? yieldToEventLoop() : undefined);
     }
     if (this.#producerId !== undefined && throttledProducers.get(this.#producerId) === supersede) {
       throttledProducers.delete(this.#producerId);
     }
-    this.#draining = undefined;
+    this.#isDraining = false;
   }
 
-  /** An event can wait for hours, in which the token may lose its topic. */
-  #recheckAccess({ topic, options }: QueuedEvent): void {
+  /** Whether an event may join a batch. That has the events of one chain, or unchained ones, or one schedule. */
+  #canJoin(batch: readonly QueuedEvent[], bytes: number, next: QueuedEvent): boolean {
+    const last = batch[batch.length - 1];
+    if (batch.length === MAX_BATCH_SIZE || bytes + next.bytes > MAX_BATCH_BYTES) return false;
+    if (isScheduled(last.options) || isScheduled(next.options) || this.#findRefusal(last) || this.#findRefusal(next)) {
+      return false;
+    }
+    return last.follows === undefined
+      ? next.follows === undefined
+      : next.follows !== undefined && next.follows === last.ref;
+  }
+
+  /** A throttled event can wait for hours, in which the token may lose its topic. */
+  #findRefusal({ topic, options }: QueuedEvent): Error | undefined {
     const { access } = this.#session;
-    checkMaySchedule(access, topic, options);
-    if (access?.mayPublish(topic) !== false) return;
-    throw new RefusedEventError(`${access.name} may not publish ${JSON.stringify(topic)} any more`, {
+    if (this.#throttle === undefined || access === undefined) return undefined;
+    if (access.mayPublish(topic) && (!isScheduled(options) || access.maySchedule(topic))) return undefined;
+    const verb = isScheduled(options) ? "schedule" : "publish";
+    return new RefusedEventError(`${access.name} may not ${verb} ${JSON.stringify(topic)} any more`, {
       code: "forbidden",
     });
   }
 
-  #waitForInFlight(): Promise<void> {
-    this.#allSettled ??= Promise.withResolvers();
-    return this.#allSettled.promise;
+  /** Publishes and answers a batch. Returns the `ref` of its last event, unless an event has failed. */
+  async #publishBatch(batch: readonly QueuedEvent[], bytes: number, isChainBroken: boolean): Promise<unknown> {
+    const results = isChainBroken
+      ? batch.map(({ topic }) => createSkippedError(topic))
+      : await this.#submit(batch, bytes);
+    this.#bytes -= bytes;
+    const receipts = [];
+    let lastRef = batch[batch.length - 1].ref;
+    for (const [index, result] of results.entries()) {
+      const { topic, ref } = batch[index];
+      if (result instanceof Error) {
+        lastRef = undefined;
+        // A client rejects the rest of a series at its first error, so the earlier answers must come first.
+        this.#session.sendReceipts(receipts.splice(0));
+        // Do not count this error against the client: the bus has failed, or does not store such an event.
+        const isRefused = result instanceof RefusedEventError;
+        this.#session.sendError(toErrorCode(result), formatPublicError(result), topic, ref, isRefused);
+      } else if (ref !== undefined) receipts.push({ ref, at: result.id, time: result.time });
+    }
+    this.#session.sendReceipts(receipts);
+    return lastRef;
   }
 
-  async #publishNow(event: QueuedEvent): Promise<void> {
-    const { topic, payload, options, ref, follows, bytes } = event;
-    const submit = follows === undefined ? undefined : this.#chain.publish.bind(this.#chain, ref, follows);
-    this.#inFlightCount++;
-    try {
-      if (this.#throttle !== undefined) this.#recheckAccess(event);
-      const { limiter, bus } = this.#context;
-      const publish = () => this.#fanOut.publish(topic, payload, options, submit);
-      const { id, time } = await limiter.limitSchedules(this.#session.access, bus, event, publish);
-      if (ref !== undefined) this.#session.sendControl("__published", { ref, at: id, time });
-    } catch (error) {
-      // Do not count this error against the client: the bus has failed, or does not store such an event.
-      this.#session.sendError(
-        toErrorCode(error),
-        formatPublicError(error),
-        topic,
-        ref,
-        error instanceof RefusedEventError,
-      );
-    }
-    this.#bytes -= bytes;
-    if (--this.#inFlightCount > 0) return;
-    this.#allSettled?.resolve();
-    this.#allSettled = undefined;
+  #submit(batch: readonly QueuedEvent[], bytes: number): Promise<PublishResult[]> | PublishResult[] {
+    const [first] = batch;
+    const refusal = this.#findRefusal(first);
+    if (refusal !== undefined) return [refusal];
+    const publish = () => this.#fanOut.publishBatch(batch, bytes, { stopOnFailure: first.follows !== undefined });
+    return this.#context.limiter.limitSchedules(this.#session.access, this.#context.bus, first, publish);
   }
 }

@@ -25,6 +25,7 @@ import {
 } from "../../../platform/async/event_loop.ts";
 import { Queue } from "../../../platform/async/queue.ts";
 import { measureUtf8 } from "../../../platform/encoding/bytes.ts";
+import { copyString } from "../../../platform/encoding/copy_string.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { toErrorCode } from "../../../platform/errors/error_code.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
@@ -252,6 +253,11 @@ export class ClientRequests implements FilterOwner {
    * @param data text, or its bytes
    */
   receive(data: unknown, bytes: number): void {
+    this.#receiveFrame(data, bytes);
+    this.#publisher.flush();
+  }
+
+  #receiveFrame(data: unknown, bytes: number): void {
     if (typeof data !== "string") return this.#receiveMessage(data, bytes);
     if (this.#assembler.isFragment(data)) return this.#receiveFragment(data, bytes);
     const messages = splitBatch(data);
@@ -302,8 +308,10 @@ export class ClientRequests implements FilterOwner {
     if (task !== undefined) await finishSlicedTask(task, isOpen);
     await this.#subscriptions.starting;
     for (let first; (first = this.#inboundQueue.first) !== undefined;) {
-      if (first.bytes > LARGE_MESSAGE_BYTES) await yieldForLongStep();
-      else if (isTimeSliceOver()) await yieldToEventLoop();
+      if (first.bytes > LARGE_MESSAGE_BYTES || isTimeSliceOver()) {
+        this.#publisher.flush();
+        await (first.bytes > LARGE_MESSAGE_BYTES ? yieldForLongStep() : yieldToEventLoop());
+      }
       // The messages may have been dropped meanwhile.
       if (this.#inboundQueue.first !== first) break;
       this.#inboundQueue.shift();
@@ -312,6 +320,7 @@ export class ClientRequests implements FilterOwner {
       if (nextTask !== undefined && !runTimeSlice(nextTask)) await finishSlicedTask(nextTask, isOpen);
       await this.#subscriptions.starting;
     }
+    this.#publisher.flush();
     this.#processing = undefined;
   }
 
@@ -353,7 +362,8 @@ export class ClientRequests implements FilterOwner {
 
   *#handleControl(envelope: Envelope): SlicedTask {
     const { type, payload, ref } = envelope;
-    // Distribute pending events first, so that the request affects only later events.
+    // Publish and distribute pending events first, so that the request affects only later events.
+    this.#publisher.flush();
     this.#context.scheduler.distribute();
     try {
       if (!isClientMessageType(type)) {
@@ -390,8 +400,7 @@ export class ClientRequests implements FilterOwner {
         case "__inbox":
           return this.session.sendControl(type, { ref, prefix: this.session.access?.inbox ?? REPLY_PREFIX });
         case "__accept":
-          if (readMembers<typeof type>(payload).fragments === true) this.session.useFragments();
-          return;
+          return this.session.accept(readMembers<typeof type>(payload));
         default:
           return this.#jobs.handleAction(type, payload, ref);
       }
@@ -460,9 +469,10 @@ export class ClientRequests implements FilterOwner {
     const agedHeaders = addTtlHeader(content.headers, subtractAge(readTtlMs(content.headers)));
     const headers = setPublisherHeader(agedHeaders, this.session.access, this.#context.bus);
     if (envelope.producer !== undefined) this.#publisher.claimProducer(envelope.producer.id);
-    this.#publisher.publish({
+    this.#publisher.add({
       topic,
-      payload: content.payload,
+      // A slice would keep its whole frame in memory.
+      payload: typeof content.payload === "string" ? copyString(content.payload) : content.payload,
       options: { via, headers, time: originalTime, deduplicationId, producer, due, cron, timeZone: tz, ttlMs },
       follows: envelope.follows,
       ref,

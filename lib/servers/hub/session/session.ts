@@ -98,6 +98,8 @@ export class ClientSession implements HubConnection {
   /** When requests were refused, in milliseconds, the oldest first. */
   readonly #refusalTimes: number[] = [];
   #isOpen = true;
+  /** Whether the client accepts one answer for several events. */
+  #joinsReceipts = false;
   /** Whether the client has closed the session, and not the hub. */
   isClosedByClient = false;
 
@@ -309,9 +311,10 @@ export class ClientSession implements HubConnection {
     this.#adapter.close(code, reason);
   }
 
-  /** Sends long messages in fragments from now on. */
-  useFragments(): void {
-    this.#adapter.usesFragments = true;
+  /** Uses the forms of messages that the client has accepted, from now on. */
+  accept({ fragments, receipts }: { readonly fragments?: unknown; readonly receipts?: unknown }): void {
+    this.#adapter.usesFragments ||= fragments === true;
+    this.#joinsReceipts ||= receipts === true;
   }
 
   // Control messages.
@@ -325,6 +328,14 @@ export class ClientSession implements HubConnection {
   sendFrame(frame: Frame): void {
     this.#context.scheduler.distribute();
     this.#send(frame);
+  }
+
+  /** Acknowledges published events. The publisher waits for them, so they leave before the deliveries of the events. */
+  sendReceipts(receipts: readonly HubPayload<"__published">[]): void {
+    if (this.#joinsReceipts && receipts.length > 1) this.sendControl("__published_batch", { receipts });
+    else for (const receipt of receipts) this.sendControl("__published", receipt);
+    // A subscriber may get its own events next, which then share the write.
+    if (this.liveFilters.size === 0) this.#queue.flush();
   }
 
   /** Reports an error. `refused` means that the same request would fail again. */

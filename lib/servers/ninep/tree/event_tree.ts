@@ -17,7 +17,7 @@
  *
  * @module
  */
-import type { Bus, Published } from "../../../core/bus/bus.ts";
+import type { BatchEvent, Bus, PublishResult } from "../../../core/bus/bus.ts";
 import { listCapabilities } from "../../../core/bus/capabilities.ts";
 import type { Position } from "../../../core/bus/position/position.ts";
 import type { EventLine } from "../../../core/bus/publish/json_line.ts";
@@ -25,7 +25,7 @@ import type { BusEvent } from "../../../core/event/event.ts";
 import { encodeEventBase64Json, encodeEventJson } from "../../../core/event/json.ts";
 import { MAX_PAYLOAD_BYTES } from "../../../core/event/limits.ts";
 import { formatEventText } from "../../../core/event/text.ts";
-import { concatBytes } from "../../../platform/encoding/bytes.ts";
+import { concatBytes, measureUtf8 } from "../../../platform/encoding/bytes.ts";
 import { RefusedEventError } from "../../../platform/errors/bus_error.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
 import { MemoryBudget } from "../../../platform/runtime/memory_budget.ts";
@@ -187,32 +187,20 @@ export class EventTree {
   }
 
   /** Returns the bus as a publisher whose events `topics/` shows at once. */
-  #wrapPublisher(): Pick<Bus, "publish" | "enqueue"> {
-    type Enqueue = NonNullable<Bus["enqueue"]>;
-    const wrap = (publish: Enqueue): Enqueue => (topic, payload, options, series) => {
-      const bytes = typeof payload === "string" ? utf8.encode(payload).length : payload.length;
-      const refuse = (error: unknown): never => {
-        const isTooLong = error instanceof RefusedEventError && bytes > MAX_PAYLOAD_BYTES;
-        throw isTooLong
-          ? new NinepError(`${REFUSED_PREFIX}${formatPublicError(error)}`, Errno.EFBIG, { cause: error })
-          : error;
-      };
-      const record = (published: Published) => {
-        // The result may be that of an earlier event with another topic and payload, or of one that is published later.
-        const isThisEvent = (options?.deduplicationId ?? options?.due ?? options?.cron) === undefined;
-        if (isThisEvent) this.#latest.recordPublished({ ...published, topic, bytes });
-        return published;
-      };
-      try {
-        return publish(topic, payload, options, series).then(record, refuse);
-      } catch (error) {
-        return refuse(error);
+  #wrapPublisher(): Pick<Bus, "publishBatch"> {
+    const record = ({ topic, payload, options }: BatchEvent, result: PublishResult): PublishResult => {
+      const bytes = typeof payload === "string" ? measureUtf8(payload) : payload.length;
+      if (result instanceof RefusedEventError && bytes > MAX_PAYLOAD_BYTES) {
+        return new NinepError(`${REFUSED_PREFIX}${formatPublicError(result)}`, Errno.EFBIG, { cause: result });
       }
+      // The result may be that of an earlier event with another topic and payload, or of one that is published later.
+      const isThisEvent = (options?.deduplicationId ?? options?.due ?? options?.cron) === undefined;
+      if (isThisEvent && !(result instanceof Error)) this.#latest.recordPublished({ ...result, topic, bytes });
+      return result;
     };
-    const bus = this.#bus;
     return {
-      publish: wrap((topic, payload, options) => bus.publish(topic, payload, options)),
-      enqueue: bus.enqueue && wrap(bus.enqueue.bind(bus)),
+      publishBatch: async (events, options) =>
+        (await this.#bus.publishBatch(events, options)).map((result, index) => record(events[index], result)),
     };
   }
 

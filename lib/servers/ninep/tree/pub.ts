@@ -5,7 +5,7 @@
  */
 import type { Bus, Published } from "../../../core/bus/bus.ts";
 import type { Capabilities } from "../../../core/bus/capabilities.ts";
-import { publishInOrder } from "../../../core/bus/publish/in_order.ts";
+import { publishInOrder } from "../../../core/bus/publish/batch.ts";
 import { type EventLine, EventLineError, parseEventLine } from "../../../core/bus/publish/json_line.ts";
 import { adaptTextMark } from "../../../core/event/text_mark.ts";
 import { checkTopic } from "../../../core/event/topic.ts";
@@ -52,7 +52,7 @@ function splitLines(first: Uint8Array, others: Uint8Array): Iterable<Uint8Array>
 
 /** The publisher of one fid. */
 export class LinePublisher implements OpenFile {
-  readonly #bus: Pick<Bus, "publish" | "enqueue">;
+  readonly #bus: Pick<Bus, "publishBatch">;
   readonly #parse: (line: Uint8Array) => EventLine;
   readonly #counters: Counters;
   readonly #reads: RecordReads | undefined;
@@ -69,7 +69,7 @@ export class LinePublisher implements OpenFile {
    * @param memory limits the bytes of all lines without a newline
    */
   constructor(
-    bus: Pick<Bus, "publish" | "enqueue">,
+    bus: Pick<Bus, "publishBatch">,
     parse: (line: Uint8Array) => EventLine,
     mode: OpenMode,
     counters: Counters,

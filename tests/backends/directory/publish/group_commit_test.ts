@@ -1,7 +1,7 @@
 /** Events that are published at the same time. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
-import { publishInOrder } from "../../../../lib/core/bus/publish/in_order.ts";
+import { publishInOrder } from "../../../../lib/core/bus/publish/batch.ts";
 import { yieldToEventLoop } from "../../../../lib/platform/async/event_loop.ts";
 import { take } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { jetstreamManager } from "../../../../lib/backends/nats/library.ts";
 import { NatsBus } from "../../../../lib/backends/nats/mod.ts";
-import { publishInOrder } from "../../../../lib/core/bus/publish/in_order.ts";
+import { publishInOrder } from "../../../../lib/core/bus/publish/batch.ts";
 import { sleep } from "../../../../lib/platform/async/timers.ts";
 import { NatsServer } from "./nats_server.ts";
 

@@ -77,10 +77,10 @@ Deno.test("a hub refuses further large events while many wait for the bus, but t
   const { hub } = handler;
   const held = Promise.withResolvers<void>();
   let waiting = 0;
-  hub.publish = async (topic, payload) => {
+  hub.publishBatch = async ([{ topic, payload }]) => {
     waiting++;
     await held.promise;
-    return await bus.publish(topic, payload.length.toString());
+    return [await bus.publish(topic, payload.length.toString())];
   };
   const post = async (body: Uint8Array<ArrayBuffer>) => {
     const request = new Request("http://localhost/pub/n", { method: "POST", body });

@@ -1,7 +1,7 @@
 /** The order and the speed in which a hub publishes the events of one client. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
-import { publishInOrder } from "../../../../lib/core/bus/publish/in_order.ts";
+import { publishInOrder } from "../../../../lib/core/bus/publish/batch.ts";
 import { yieldToEventLoop } from "../../../../lib/platform/async/event_loop.ts";
 import { Hub, HubBus, serveHub } from "../../../../lib/servers/hub/mod.ts";
 import { MemoryBus, type Published, type PublishOptions, type Subscription } from "../../../../mod.ts";
