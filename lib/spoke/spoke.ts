@@ -30,7 +30,6 @@ import {
 } from "../core/event/typed_events.ts";
 import type { BusError } from "../platform/errors/bus_error.ts";
 import type { Port } from "../platform/network/port.ts";
-import { appendMembers } from "../protocols/hub/envelope.ts";
 import { formatJsonEnvelope } from "../protocols/hub/founding.ts";
 import { type SpokeEvent, type SpokeListener, type SpokeStatus, toSpokeEvent } from "./event.ts";
 import { fetchHistoryPage, type SpokeHistoryOptions, type SpokeHistoryPage } from "./history.ts";
@@ -570,7 +569,7 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
   #publish(name: string | TypeAndId, payload: unknown, options: SpokePublishOptions): Promise<Published> {
     const { topic, json } = parsePublishArguments(name, [payload]);
     const headers = normalizeHeaders(topic, addPriorityHeader(topic, options));
-    const envelope = appendMembers(formatJsonEnvelope(topic, json), JSON.stringify({ headers }));
+    const envelope = formatJsonEnvelope(topic, json, headers);
     return this.#client.events.publish(topic, envelope, options);
   }
 

@@ -26,7 +26,7 @@ import { type ClientMessageType, type ClientPayload, formatClientMessage } from 
 import { BATCH_PROTOCOL } from "../../protocols/hub/subprotocols.ts";
 import type { CloseInfo } from "./connect_error.ts";
 import { denoNetwork } from "./deno_network.ts";
-import { type Incoming, parseIncoming, toIncoming } from "./incoming.ts";
+import { type Incoming, parseIncoming } from "./incoming.ts";
 import { PortSocket } from "./port_socket.ts";
 import type { ClientSocket, Transport } from "./transport.ts";
 import { parseFoundingEvent } from "./without_extensions.ts";
@@ -127,6 +127,10 @@ export class ClientConnection {
     return this.#state === "founding" || this.#state === "extended";
   }
 
+  get #isClosed(): boolean {
+    return this.#state === "closed";
+  }
+
   /** Aborted when it closes. */
   get signal(): AbortSignal {
     return this.#endController.signal;
@@ -168,12 +172,13 @@ export class ClientConnection {
    * Sends an event or a control message with a new `ref`, and returns that.
    *
    * @param onReply receives each message with this `ref`, in its place among all others, until {@linkcode endRequest}
+   * @param members further members of the envelope, each after a comma
    */
-  request(envelope: string, onReply: (reply: Reply) => void): number {
+  request(envelope: string, onReply: (reply: Reply) => void, members = ""): number {
     const ref = ++this.#lastRef;
     this.#replyHandlers.set(ref, onReply);
     // The `ref` comes last. There a hub finds it even in an envelope that is too large to parse.
-    this.sendEnvelope(`${envelope.slice(0, -1)},"ref":${ref}}`);
+    this.sendEnvelope(`${envelope.slice(0, -1)}${members},"ref":${ref}}`);
     return ref;
   }
 
@@ -280,9 +285,10 @@ export class ClientConnection {
     // On a slow link, the hub's own ping waits behind its events. It would take this client for dead.
     if (this.#lastReceivedAt - this.#lastSentAt > this.#timeouts.idleMs) this.send("__ping", null);
     const text = this.#assembler.isFragment(data) ? this.#assembler.add(data, data.length)?.text : data;
-    for (const line of text?.split("\n") ?? []) {
-      // A line may have closed the connection. After a reconnect, the hub sends the remaining lines again.
-      if (!this.signal.aborted) this.#dispatch(parseIncoming(line));
+    // A line may have closed the connection. After a reconnect, the hub sends the remaining lines again.
+    for (let start = 0, end = 0; text !== undefined && end >= 0 && !this.#isClosed; start = end + 1) {
+      end = text.indexOf("\n", start);
+      this.#dispatch(parseIncoming(text.slice(start, end < 0 ? undefined : end)));
     }
   }
 
@@ -294,11 +300,13 @@ export class ClientConnection {
       return this.#handlers.onMessage({ type: "__error", payload: { code: "unreadable", reason }, text: "" });
     }
     if (message.type === "unknown") return;
+    this.hasAnswered ||= message.type !== "__error";
     if (message.type === "__published_batch") {
-      for (const receipt of message.payload.receipts) this.#dispatch(toIncoming("__published", receipt, ""));
+      for (const [ref, at, time] of message.payload.receipts) {
+        this.#replyHandlers.get(ref)?.({ type: "__published", payload: { ref, at, time }, text: message.text });
+      }
       return;
     }
-    this.hasAnswered ||= message.type !== "__error";
     const { ref } = message.type === "event" ? message.envelope : toRecord(message.payload);
     if (ref === undefined) this.#handlers.onMessage(message);
     else this.#replyHandlers.get(ref)?.(message);

@@ -52,12 +52,7 @@ export type Incoming = ReceivedEvent | (HubMessage & { readonly text: string }) 
 export function parseIncoming(text: string): Incoming | undefined {
   const envelope = toReceivedEnvelope(tryOrUndefined(() => JSON.parse(text)));
   if (envelope === undefined || !isControl(envelope)) return toReceivedEvent(envelope, text);
-  return toIncoming(envelope.type, envelope.payload, text);
-}
-
-/** Checks the payload of a control message. */
-export function toIncoming(type: string, payload: unknown, text: string): Incoming {
-  const message = parseHubMessage(type, payload);
+  const message = parseHubMessage(envelope.type, envelope.payload);
   return message === undefined ? { type: "unknown" } : Object.assign(message, { text });
 }
 

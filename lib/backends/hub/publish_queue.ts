@@ -93,9 +93,8 @@ export class PublishQueue {
    */
   publish(topic: string, event: string, options: QueuedEventOptions = {}): Promise<Published> {
     if (this.#closedError !== undefined) throw this.#closedError;
-    const envelope = Object.keys(options).length === 0
-      ? event
-      : appendMembers(event, this.#formatOptions(topic, options));
+    const hasOptions = Object.keys(options).some((name) => name !== "headers" && name !== "series");
+    const envelope = hasOptions ? appendMembers(event, this.#formatOptions(topic, options)) : event;
     const bytes = measureUtf8(envelope);
     if (bytes > this.#maxBytes) {
       const reason = `it has ${bytes} bytes, and the queue holds ${this.#maxBytes}; raise maxQueueBytes`;
@@ -185,41 +184,35 @@ export class PublishQueue {
     const connection = this.#connection;
     for (let event; connection?.isOpen && (event = this.#unsent.first) !== undefined; this.#unsent.shift()) {
       if (!this.#events.has(event)) continue;
-      if (!this.#maySend(event)) return;
+      // The number of the first event that the hub has not answered.
+      const oldest = (this.#inFlight.values().next().value ?? event).sequence;
+      if (event.sequence >= oldest + PRODUCER_WINDOW || !this.#maySend(event)) return;
       this.#inFlight.add(event);
       this.#inFlightBytes += event.bytes;
       event.wasSent = true;
       if (connection.lacksExtensions) this.#sendWithoutExtensions(connection, event);
-      else this.#send(connection, event);
+      else this.#send(connection, event, oldest);
     }
   }
 
-  /** The number of the first event that the hub has not answered. */
-  get #oldestSequence(): number {
-    return this.#inFlight.values().next().value?.sequence ?? Infinity;
-  }
-
-  #maySend({ bytes, series, sequence }: PendingEvent): boolean {
-    if (sequence >= this.#oldestSequence + PRODUCER_WINDOW) return false;
+  #maySend({ bytes, series }: PendingEvent): boolean {
     if (this.#inFlight.size > 0 && this.#inFlightBytes + bytes > MAX_IN_FLIGHT_BYTES) return false;
     if (series === undefined || series === this.#lastOfSeries?.series) return true;
     // Another series has come in between, so the hub could not stop this event if its predecessor failed.
     return ![...this.#inFlight].some((other) => other.series === series);
   }
 
-  #send(connection: ClientConnection, event: PendingEvent): void {
-    const members: { -readonly [Name in keyof Envelope]?: Envelope[Name] } = {};
-    if (event.queuedAt) members.age_ms = Math.max(0, Date.now() - event.queuedAt);
+  #send(connection: ClientConnection, event: PendingEvent, oldest: number): void {
+    let members = event.queuedAt ? `,"age_ms":${Math.max(0, Date.now() - event.queuedAt)}` : "";
     if (event.isNumbered) {
-      members.producer = { id: this.#producerId, sequence: event.sequence, oldest: this.#oldestSequence };
+      members += `,"producer":{"id":"${this.#producerId}","sequence":${event.sequence},"oldest":${oldest}}`;
     }
     if (event.series !== undefined) {
       const last = this.#lastOfSeries;
-      members.follows = last?.series === event.series && this.#inFlight.has(last) ? last.ref : null;
+      members += `,"follows":${last?.series === event.series && this.#inFlight.has(last) ? last.ref : null}`;
       this.#lastOfSeries = event;
     }
-    const envelope = appendMembers(event.envelope, JSON.stringify(members));
-    event.ref = connection.request(envelope, (reply) => this.#handleReply(event, reply));
+    event.ref = connection.request(event.envelope, (reply) => this.#handleReply(event, reply), members);
   }
 
   #sendWithoutExtensions(connection: ClientConnection, event: PendingEvent): void {

@@ -13,7 +13,8 @@
 import type { Position } from "../../core/bus/position/position.ts";
 import { GapError, UnreadableEventError } from "../../core/event/errors.ts";
 import { sanitizeTopic } from "../../core/event/topic.ts";
-import { FilterTree, isLiteral, MAX_FILTER_CHARACTERS } from "../../core/filter/filter.ts";
+import { isLiteral, MAX_FILTER_CHARACTERS } from "../../core/filter/filter.ts";
+import { SubscriptionIndex } from "../../core/filter/subscription_index.ts";
 import { sleep } from "../../platform/async/timers.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { formatEpochMs } from "../../platform/time/clock.ts";
@@ -34,7 +35,7 @@ export class ClientSubscriptions {
   readonly #hubName: string;
   readonly #onGap: (reason: string) => void;
   readonly #all = new Set<ClientSubscription>();
-  readonly #byFilter = new FilterTree<ClientSubscription>();
+  readonly #byFilter = new SubscriptionIndex<ClientSubscription>();
   /** The subscriptions to request. One that is neither here nor on a stream is paused. */
   readonly #unsent = new Set<ClientSubscription>();
   readonly #liveStream: Stream = { subscriptions: new Set() };

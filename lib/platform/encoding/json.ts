@@ -199,8 +199,12 @@ const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
  * Visits each member with its value as it is written, without white space around it.
  *
  * @param text the JSON of an object, which has been parsed
+ * @param visit also gets the index after the member. It returns `true` to skip all further members
  */
-export function visitRawMembers(text: string, visit: (name: string, json: string) => void): void {
+export function visitRawMembers(
+  text: string,
+  visit: (name: string, json: string, end: number) => boolean | void,
+): void {
   let name = "";
   /** Where the value of the current member begins; `undefined` before its colon. */
   let start: number | undefined;
@@ -218,7 +222,7 @@ export function visitRawMembers(text: string, visit: (name: string, json: string
     } else if (code === COLON) {
       start = index + 1;
     } else if (start !== undefined && (code === COMMA || isClosingBracket(code))) {
-      visit(name.includes("\\") ? JSON.parse(`"${name}"`) : name, text.slice(start, index).trim());
+      if (visit(name.includes("\\") ? JSON.parse(`"${name}"`) : name, text.slice(start, index).trim(), index)) return;
       start = undefined;
     }
   }
@@ -232,8 +236,12 @@ export function visitRawMembers(text: string, visit: (name: string, json: string
  */
 export function extractRawMember(text: string, name: string): string | undefined {
   let found: string | undefined;
-  // As in JSON.parse, the last of several members with one name counts.
-  visitRawMembers(text, (other, json) => found = other === name ? json : found);
+  visitRawMembers(text, (other, json, end) => {
+    if (other !== name) return false;
+    found = json;
+    // As in JSON.parse, the last of several members with one name counts. A search is faster than a visit.
+    return !text.includes(name, end) && !text.includes("\\", end);
+  });
   return found;
 }
 

@@ -7,7 +7,6 @@
  *
  * @module
  */
-import { concatBytes } from "../encoding/bytes.ts";
 import { type DenoConnection, type DenoRuntime, getDenoRuntime } from "../runtime/deno.ts";
 import { type Duplex, getNodeProcess } from "../runtime/node.ts";
 import { canDial, dial, writeAll } from "./dial.ts";
@@ -81,17 +80,19 @@ function openWithWs(
 /** `NodeStream` imports `node:stream`, and limits its reads for a server with thousands of connections. */
 function toDuplex(connection: DenoConnection): Duplex {
   const { Duplex } = getNodeProcess().getBuiltinModule("node:stream");
+  // Its short buffers come from a pool. An array of its own for each read would take longer than the read.
+  const { Buffer } = getNodeProcess().getBuiltinModule("node:buffer");
   const buffer = new Uint8Array(READ_BYTES);
   return new Duplex({
     read() {
       connection.read(buffer).then(
-        (count) => this.push(count === null ? null : buffer.slice(0, count)),
+        (count) => this.push(count === null ? null : Buffer.from(buffer.subarray(0, count))),
         (error) => this.destroy(error),
       );
     },
     // Only a read reports a broken connection. It may first return the server's close frame, with the reason.
     writev(chunks, done) {
-      writeAll(connection, concatBytes(chunks.map(({ chunk }) => chunk))).then(() => done(), () => done());
+      writeAll(connection, Buffer.concat(chunks.map(({ chunk }) => chunk))).then(() => done(), () => done());
     },
     final(done) {
       connection.closeWrite().then(() => done(), () => done());

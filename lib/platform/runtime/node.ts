@@ -19,9 +19,15 @@ interface DuplexOptions {
   final(done: Callback): void;
 }
 
+interface BufferConstructor {
+  from(bytes: Uint8Array): Uint8Array;
+  concat(parts: readonly Uint8Array[]): Uint8Array;
+}
+
 interface NodeProcess {
   env: object;
   getBuiltinModule(name: "node:stream"): { Duplex: new (options: DuplexOptions) => Duplex };
+  getBuiltinModule(name: "node:buffer"): { Buffer: BufferConstructor };
 }
 
 /** Returns the global `process`. A browser has none. */

@@ -6,8 +6,8 @@
  *
  * @module
  */
-import type { BusEvent } from "../../core/event/event.ts";
-import { toSingleLineJson } from "../../core/event/json.ts";
+import type { BusEvent, EventHeaders } from "../../core/event/event.ts";
+import { formatHeadersMember, toSingleLineJson } from "../../core/event/json.ts";
 import { readPayload } from "../../core/event/readable_payload.ts";
 import { sanitizeTopic } from "../../core/event/topic.ts";
 import { topicToTypeAndId } from "../../core/event/type_and_id.ts";
@@ -51,10 +51,10 @@ export function formatFoundingEnvelope(
 }
 
 /**
- * Does the same for a payload that is JSON already.
+ * Formats an envelope whose payload is JSON already. With headers, it is not one of the founding protocol.
  *
  * @param json its payload, on one line
  */
-export function formatJsonEnvelope(topic: string, json: string): string {
-  return `${formatEnvelopeStart(topic)},"payload":${json}}`;
+export function formatJsonEnvelope(topic: string, json: string, headers?: EventHeaders): string {
+  return `${formatEnvelopeStart(topic)},"payload":${json}${formatHeadersMember(headers)}}`;
 }

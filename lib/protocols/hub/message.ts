@@ -73,7 +73,7 @@ const HUB_MESSAGES = {
 
   // Events.
   __published: { ref: "any", at: "text", time: "text" },
-  __published_batch: { receipts: "list" },
+  __published_batch: { receipts: "receipts" },
 
   // Subscriptions.
   __position: { ref: "any", position: "text?", end: "text?" },
@@ -123,6 +123,9 @@ export const ANSWERS = {
   __log: "__answered",
 } as const;
 
+/** The members of a `__published`, as a list. */
+export type Receipt = readonly [ref: unknown, at: string, time: string];
+
 /** The values of each kind of member. */
 interface Kinds {
   any: unknown;
@@ -133,6 +136,7 @@ interface Kinds {
   list: readonly unknown[];
   members: readonly { readonly id: string; readonly name: string }[];
   number: number;
+  receipts: readonly Receipt[];
   text: string;
   textOrNull: string | null;
   texts: readonly string[];
@@ -148,6 +152,7 @@ const KIND_CHECKS: Readonly<Record<string, (value: unknown) => boolean>> = {
   list: Array.isArray,
   members: (value) => Array.isArray(value) && value.map(toRecord).every(({ id, name }) => isText(id) && isText(name)),
   number: (value) => typeof value === "number",
+  receipts: (value) => Array.isArray(value) && value.every((one) => isText(one?.[1]) && isText(one[2])),
   text: isText,
   textOrNull: (value) => value === null || isText(value),
   texts: (value) => Array.isArray(value) && value.every(isText),

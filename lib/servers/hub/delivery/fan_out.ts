@@ -16,6 +16,7 @@ import type {
 } from "../../../core/bus/bus.ts";
 import type { Position } from "../../../core/bus/position/position.ts";
 import type { BusEvent } from "../../../core/event/event.ts";
+import { SubscriptionIndex } from "../../../core/filter/subscription_index.ts";
 import { isTimeSliceOver, LARGE_MESSAGE_BYTES, queueMacrotask } from "../../../platform/async/event_loop.ts";
 import type { Timer } from "../../../platform/time/clock.ts";
 import type { HubContext } from "../context.ts";
@@ -23,7 +24,6 @@ import { invokeCallback } from "../invoke_callback.ts";
 import type { ClientSession } from "../session/session.ts";
 import { DeliveryGroup } from "./frames.ts";
 import { RecentEvents } from "./recent_events.ts";
-import { SubscriptionIndex } from "./subscription_index.ts";
 
 /**
  * Maximum bytes that were published through the hub and that it has yet to read from the bus. Each event counts as its
@@ -46,12 +46,15 @@ const CATCH_UP_POLL_INTERVAL_MS = 100;
 /** Maximum bytes of the recent events, counted likewise. A replay that joins queues them all at once. */
 const MAX_RECENT_BYTES = 256 * 1024;
 
+/** Maximum number of topics and their receivers that the index caches. */
+const MAX_CACHED_RECEIVERS = 100_000;
+
 /** The events of a bus, for the sessions of a hub. */
 export class FanOut {
   /** The events that the hub has received last, by which a replay joins the live events. */
   readonly recent: RecentEvents;
   readonly #context: HubContext;
-  #index = new SubscriptionIndex<ClientSession>();
+  #index = new SubscriptionIndex<ClientSession>(MAX_CACHED_RECEIVERS);
   #subscription: Subscription | undefined;
   /** The same, if the hub reads only what its clients want. */
   #selection: Selection | undefined;
@@ -135,7 +138,7 @@ export class FanOut {
   async start(options: SubscribeOptions): Promise<Subscription> {
     const { bus } = this.#context;
     // A closed session may cancel the filters of the last selection only later. That must not affect the new selection.
-    this.#index = new SubscriptionIndex();
+    this.#index = new SubscriptionIndex(MAX_CACHED_RECEIVERS);
     this.#selection = bus.capabilities.select ? bus.select(options) : undefined;
     const subscription = this.#subscription = this.#selection ?? bus.subscribe(">", { ...options, resumable: true });
     await subscription.ready;

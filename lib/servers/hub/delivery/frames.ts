@@ -112,8 +112,8 @@ class EncodedEvent {
     if (type ? type !== TEXT_MARK : payload[0] !== QUOTE) return undefined;
     const value = this.event.value();
     if (!needsTextMark(value)) return undefined;
-    const envelope = formatJsonEnvelope(sanitizeTopic(topic), JSON.stringify(value));
-    return createFrame(appendMembers(envelope, JSON.stringify({ headers: removeTextMark(headers) })), this.#time);
+    const envelope = formatJsonEnvelope(sanitizeTopic(topic), JSON.stringify(value), removeTextMark(headers));
+    return createFrame(envelope, this.#time);
   }
 }
 

@@ -76,7 +76,7 @@ export class Scheduler {
   /** When the newest buffered event came, and the first. */
   #newestEventAt = 0;
   #firstEventAt = 0;
-  /** When the current flush began; 0 if there is none. */
+  /** When the current flush began; 0 if there is none, or it is not measured. */
   #flushStartedAt = 0;
   /** How many events the last flush had, and how long it took, in milliseconds. */
   #lastFlushEvents = 0;
@@ -227,7 +227,8 @@ export class Scheduler {
       this.#lastFlushEvents = this.#hasSharedEvent ? this.#bufferedEvents : 0;
       this.#hasSharedEvent = false;
       this.#bufferedEvents = this.#bufferedAtLastTick = 0;
-      this.#flushStartedAt = performance.now();
+      // Only a wait for further events needs the duration of this flush, which takes one more tick to measure.
+      this.#flushStartedAt = this.#lastFlushEvents > 1 ? performance.now() : 0;
     }
     for (let sent = 0; this.#flushedCount < this.#flushing.length && sent < writes; this.#flushedCount++) {
       const queue = this.#flushing[this.#flushedCount];

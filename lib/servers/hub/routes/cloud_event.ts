@@ -63,7 +63,7 @@ export function parseCloudEvent(body: Uint8Array): CloudEventParts {
     throw invalidCloudEventError(`"${name}" must be ${name === "specversion" ? '"1.0"' : "a text"}`);
   }
   const texts = new Map<string, string>();
-  visitRawMembers(json.text, (name, text) => texts.set(name, text));
+  visitRawMembers(json.text, (name, text) => void texts.set(name, text));
   const headers: Record<string, string> = {};
   let characters = 0;
   // Not `Object.entries`, since the list of a million members would take longer than to parse them.

@@ -16,6 +16,7 @@ import { sleep } from "../../../platform/async/timers.ts";
 import { RefusedEventError } from "../../../platform/errors/bus_error.ts";
 import { toErrorCode } from "../../../platform/errors/error_code.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
+import type { Receipt } from "../../../protocols/hub/message.ts";
 import { scopeDeduplicationId } from "../../auth/access.ts";
 import { type ClientEvent, measureEvent } from "../../auth/limiter.ts";
 import type { HubContext } from "../context.ts";
@@ -208,7 +209,7 @@ export class ClientPublisher {
       ? batch.map(({ topic }) => createSkippedError(topic))
       : await this.#submit(batch, bytes);
     this.#bytes -= bytes;
-    const receipts = [];
+    const receipts: Receipt[] = [];
     let lastRef = batch[batch.length - 1].ref;
     for (const [index, result] of results.entries()) {
       const { topic, ref } = batch[index];
@@ -219,7 +220,7 @@ export class ClientPublisher {
         // Do not count this error against the client: the bus has failed, or does not store such an event.
         const isRefused = result instanceof RefusedEventError;
         this.#session.sendError(toErrorCode(result), formatPublicError(result), topic, ref, isRefused);
-      } else if (ref !== undefined) receipts.push({ ref, at: result.id, time: result.time });
+      } else if (ref !== undefined) receipts.push([ref, result.id, result.time]);
     }
     this.#session.sendReceipts(receipts);
     return lastRef;

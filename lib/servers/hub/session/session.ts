@@ -16,6 +16,7 @@ import {
   formatHubMessageWithJson,
   type HubMessageType,
   type HubPayload,
+  type Receipt,
 } from "../../../protocols/hub/message.ts";
 import type { SubscribeRequest } from "../../../protocols/hub/subscribe_request.ts";
 import type { Access } from "../../auth/access.ts";
@@ -331,9 +332,9 @@ export class ClientSession implements HubConnection {
   }
 
   /** Acknowledges published events. The publisher waits for them, so they leave before the deliveries of the events. */
-  sendReceipts(receipts: readonly HubPayload<"__published">[]): void {
+  sendReceipts(receipts: readonly Receipt[]): void {
     if (this.#joinsReceipts && receipts.length > 1) this.sendControl("__published_batch", { receipts });
-    else for (const receipt of receipts) this.sendControl("__published", receipt);
+    else for (const [ref, at, time] of receipts) this.sendControl("__published", { ref, at, time });
     // A subscriber may get its own events next, which then share the write.
     if (this.liveFilters.size === 0) this.#queue.flush();
   }

@@ -3,10 +3,7 @@
  *
  * @module
  */
-import { FilterTree, isLiteral } from "../../../core/filter/filter.ts";
-
-/** Maximum number of subscribers in all cached results together. */
-const MAX_CACHED_SUBSCRIBERS = 100_000;
+import { FilterTree, isLiteral } from "./filter.ts";
 
 /**
  * Subscribers by filter.
@@ -17,7 +14,13 @@ export class SubscriptionIndex<Subscriber> {
   readonly #exact = new Map<string, Set<Subscriber>>();
   readonly #patterns = new FilterTree<Subscriber>();
   readonly #matchCache = new Map<string, readonly Subscriber[]>();
+  readonly #maxCacheSize: number;
   #cacheSize = 0;
+
+  /** @param maxCacheSize maximum number of topics and subscribers in all cached results together */
+  constructor(maxCacheSize = 2000) {
+    this.#maxCacheSize = maxCacheSize;
+  }
 
   /**
    * Subscribes.
@@ -62,7 +65,7 @@ export class SubscriptionIndex<Subscriber> {
     const found = [...subscribers];
     // A topic without subscribers takes memory, too.
     this.#cacheSize += found.length + 1;
-    if (this.#cacheSize > MAX_CACHED_SUBSCRIBERS) this.#clearCache();
+    if (this.#cacheSize > this.#maxCacheSize) this.#clearCache();
     else this.#matchCache.set(topic, found);
     return found;
   }
