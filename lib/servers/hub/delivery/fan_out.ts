@@ -37,6 +37,9 @@ const MAX_LAG_BYTES = 4 * 1024 * 1024;
  */
 const MAX_IN_FLIGHT_BYTES = 1024 * 1024;
 
+/** Bytes in flight, counted likewise, beyond which encoding the events takes much longer than a yield. */
+const MANY_EVENTS_BYTES = 4096;
+
 /**
  * Time between two checks whether a subscription has caught up, in milliseconds. It can do so without a further event,
  * and does not report that.
@@ -154,12 +157,15 @@ export class FanOut {
   async run(subscription: Subscription): Promise<never> {
     for (;;) {
       const next = this.#pendingRead = subscription.next();
-      if (subscription.caughtUp) this.#reportCaughtUp();
+      const { caughtUp } = subscription;
+      if (caughtUp) this.#reportCaughtUp();
       const { value, done } = await next;
       this.#pendingRead = undefined;
       if (done) throw new Error("the bus has closed");
+      // A socket sends only after a yield. With their answers, publishers can go on while the hub encodes the events.
+      const answersComeFirst = caughtUp && this.#inFlightBytes > MANY_EVENTS_BYTES;
       // The hub may have parsed the same large event in this time slice.
-      if (value.payload.length > LARGE_MESSAGE_BYTES && isTimeSliceOver()) {
+      if (answersComeFirst || (value.payload.length > LARGE_MESSAGE_BYTES && isTimeSliceOver())) {
         await this.#context.scheduler.yieldTimeSlice();
       }
       this.recent.add(value, subscription.position);
