@@ -43,6 +43,9 @@ export interface Dialect {
 /** The type of a CONNECT, in the upper half of its first byte. */
 export const CONNECT = 1;
 
+/** The type of a PUBLISH, likewise. */
+export const PUBLISH = 3;
+
 /** The types that only a server sends. The library would take 0.1 s for the codes in a megabyte of SUBACK. */
 const SERVER_TYPES: Readonly<Record<number, string>> = { 2: "CONNACK", 9: "SUBACK", 11: "UNSUBACK", 13: "PINGRESP" };
 

@@ -150,6 +150,7 @@ export class MqttConnection implements FilterOwner, SessionOwner {
   #stop(): void {
     this.#isClosing = true;
     this.#throttleController?.abort();
+    this.#handlers?.publisher.flush();
     this.#handlers?.outbox.end();
   }
 
@@ -347,7 +348,10 @@ export class MqttConnection implements FilterOwner, SessionOwner {
 
   async #throttle(access: Access | undefined, bytes: number): Promise<boolean> {
     const delayMs = this.#host.limiter.reserveEvent(access, bytes);
-    if (delayMs > 0) await sleep(delayMs, (this.#throttleController ??= new AbortController()).signal);
+    if (delayMs > 0) {
+      this.#handlers?.publisher.flush();
+      await sleep(delayMs, (this.#throttleController ??= new AbortController()).signal);
+    }
     return !this.#isClosing;
   }
 

@@ -15,6 +15,7 @@ import {
   type Mqtt,
   parsePacket,
   parsePacketSize,
+  PUBLISH,
 } from "../../protocols/mqtt/codec.ts";
 import { MqttError, Reason } from "../../protocols/mqtt/reason.ts";
 
@@ -70,6 +71,14 @@ export class PacketStream {
   /** When the current write began, on the clock of `performance.now()`; `Infinity` if there is none. */
   get writingSince(): number {
     return this.#writingSince;
+  }
+
+  /** Whether the next packet is a short PUBLISH that has arrived completely. */
+  get hasNextPublish(): boolean {
+    const { bytes } = this.#input;
+    // Three bytes hold each length below 16 KiB, and cannot be a malformed one.
+    const size = bytes[0] >> 4 === PUBLISH ? parsePacketSize(bytes.subarray(0, 3)) : undefined;
+    return size !== undefined && bytes.length >= size.headerBytes + size.remainingLength;
   }
 
   /**

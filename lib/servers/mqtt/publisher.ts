@@ -3,7 +3,8 @@
  *
  * @module
  */
-import type { Published } from "../../core/bus/bus.ts";
+import type { BatchEvent, Published, PublishResult } from "../../core/bus/bus.ts";
+import { MAX_BATCH_SIZE, unwrapResult } from "../../core/bus/publish/batch.ts";
 import { EVENT_OVERHEAD_BYTES } from "../../core/bus/subscription/subscription.ts";
 import { checkTopic } from "../../core/event/topic.ts";
 import { errorMessage } from "../../platform/runtime/errors.ts";
@@ -53,23 +54,18 @@ interface PublishContext {
 }
 
 /**
- * Publishes a message.
+ * Returns the event of a message.
  *
  * @throws {MqttError} If the client may not publish it.
  * @throws {TopicError} If a bus cannot have the topic.
- * @throws {BusError} If the bus does not take it.
  */
-async function publish(
-  message: Message,
-  { host, id, session }: PublishContext,
-  access: Access | undefined,
-): Promise<Published> {
+function toEvent(message: Message, { host, id, session }: PublishContext, access: Access | undefined): BatchEvent {
   const { bus, capabilities } = host;
   const flags = capabilities.hasHeaders ? flagsToHeaders(message, session.hasUsedNoLocal ? id : undefined) : {};
   const headers = setPublisherHeader({ ...propertiesToHeaders(message), ...flags }, access, bus);
   // A copy, since the payload would keep its whole packet in memory.
   const payload = typeof message.payload === "string" ? message.payload : new Uint8Array(message.payload);
-  return await bus.publish(authorizeTopic(message, access), payload, { headers });
+  return { topic: authorizeTopic(message, access), payload, options: { headers } };
 }
 
 /**
@@ -90,7 +86,8 @@ export function createWill(
     async publish() {
       try {
         const { access } = await getCurrentAccess();
-        await publish(will, { host: { bus, capabilities, report }, id, session }, access);
+        const { topic, payload, options } = toEvent(will, { host: { bus, capabilities, report }, id, session }, access);
+        await bus.publish(topic, payload, options);
       } catch (error) {
         report(`cannot publish the will of ${JSON.stringify(id)}: ${errorMessage(error)}`);
       }
@@ -107,6 +104,9 @@ export class ClientPublisher {
   /** Resolves when the messages so far have been answered. */
   #acknowledged = Promise.resolve();
   #publishingBytes = 0;
+  /** The messages of the current read, which go to the bus together. */
+  readonly #batch: BatchEvent[] = [];
+  #results = Promise.withResolvers<PublishResult[]>();
 
   /** @param sendsReasonStrings whether the answer to a refused message may have a text */
   constructor(client: ConnectedClient, sendsReasonStrings = true) {
@@ -119,7 +119,7 @@ export class ClientPublisher {
    */
   async receive(packet: Mqtt.IPublishPacket): Promise<void> {
     if (!await this.#client.throttle(packet.length ?? 0)) return;
-    const { session, access, fail } = this.#client;
+    const { session, packets, fail } = this.#client;
     const { messageId: id = 0, qos } = packet;
     const topic = this.#resolveTopicAlias(packet);
     // The client may have sent the message over an earlier connection, and the bus may still refuse it.
@@ -127,7 +127,7 @@ export class ClientPublisher {
     if (qos === 2 && earlier === undefined && session.awaitingPubrel.size >= RECEIVE_MAXIMUM) {
       throw new MqttError(Reason.receiveMaximumExceeded, `the client has not released ${RECEIVE_MAXIMUM} messages`);
     }
-    const publishing = earlier ?? publish({ ...packet, topic }, this.#client, access);
+    const publishing = earlier ?? this.#addToBatch({ ...packet, topic });
     if (qos === 2) session.awaitingPubrel.set(id, publishing);
     // `#acknowledge` handles a failure later. Until then, the unhandled rejection would end the process.
     publishing.catch(() => {});
@@ -137,7 +137,21 @@ export class ClientPublisher {
       await this.#acknowledge(id, qos, publishing).catch(fail);
       this.#publishingBytes -= bytes;
     });
-    if (this.#publishingBytes > MAX_PUBLISHING_BYTES) await this.#acknowledged;
+    const isFull = this.#publishingBytes > MAX_PUBLISHING_BYTES;
+    if (isFull || this.#batch.length === MAX_BATCH_SIZE || !packets.hasNextPublish) this.flush();
+    if (isFull) await this.#acknowledged;
+  }
+
+  async #addToBatch(message: Message): Promise<Published> {
+    const index = this.#batch.push(toEvent(message, this.#client, this.#client.access)) - 1;
+    return unwrapResult((await this.#results.promise)[index]);
+  }
+
+  /** Publishes the messages that wait for the next one. Call it before the connection pauses or closes. */
+  flush(): void {
+    if (this.#batch.length === 0) return;
+    this.#results.resolve(this.#client.host.bus.publishBatch(this.#batch.splice(0)));
+    this.#results = Promise.withResolvers();
   }
 
   /** Handles a PUBREL: the client will not send this message with quality of service 2 again. */
