@@ -70,6 +70,18 @@ export function testEvents(backend: Backend): void {
     assert.deepEqual(await takeTexts(events, payloads.length), payloads);
   });
 
+  testOn(backend, "a batch has a result for each event, and stops at a failure only on request", async (bus) => {
+    await using events = bus.subscribe("n");
+    await events.ready;
+    const batch = ["n", "n..", "n"].map((topic, i) => ({ topic, payload: `${i}` }));
+    const results = [...await bus.publishBatch(batch, { stopOnFailure: true }), ...await bus.publishBatch(batch)];
+    const received = await take(events, 3);
+    assert.deepEqual(decodePayloads(received), ["0", "0", "2"]);
+    const [first, second, third] = received.map(({ id }) => id);
+    const outcomes = results.map((result) => result instanceof Error ? result.name : result.id);
+    assert.deepEqual(outcomes, [first, "TopicError", "BusError", second, "TopicError", third]);
+  });
+
   testOn(backend, "a request returns its answer", async (bus) => {
     await using requests = bus.subscribe("double");
     await requests.ready;

@@ -246,3 +246,15 @@ Deno.test("a server without a certificate refuses a new one", async () => {
     message: "cannot use the new certificate: the server was started without one",
   });
 });
+
+Deno.test("the messages of one read are one batch, also before a malformed packet", async () => {
+  await using bus = new MemoryBus();
+  const batch = Promise.withResolvers<number>();
+  const publishBatch = bus.publishBatch.bind(bus);
+  bus.publishBatch = (events) => (batch.resolve(events.length), publishBatch(events));
+  await using served = await serveMqtt(bus, { port: 0 });
+  const message = mqtt.generate({ cmd: "publish", topic: "a", payload: "x", qos: 0, dup: false, retain: false });
+  using connection = await open(served.url, Uint8Array.of(...CONNECT, ...message, ...message, 0x30, 1, 0));
+  await ending(connection);
+  assert.equal(await within(batch.promise, "the batch"), 2);
+});

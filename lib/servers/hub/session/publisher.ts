@@ -223,6 +223,8 @@ export class ClientPublisher {
       } else if (ref !== undefined) receipts.push([ref, result.id, result.time]);
     }
     this.#session.sendReceipts(receipts);
+    // The answers to all batches of one commit share a write.
+    if (this.#bytes === 0) this.#session.flushAnswers();
     return lastRef;
   }
 

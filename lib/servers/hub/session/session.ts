@@ -331,11 +331,14 @@ export class ClientSession implements HubConnection {
     this.#send(frame);
   }
 
-  /** Acknowledges published events. The publisher waits for them, so they leave before the deliveries of the events. */
+  /** Acknowledges published events. */
   sendReceipts(receipts: readonly Receipt[]): void {
     if (this.#joinsReceipts && receipts.length > 1) this.sendControl("__published_batch", { receipts });
     else for (const [ref, at, time] of receipts) this.sendControl("__published", { ref, at, time });
-    // A subscriber may get its own events next, which then share the write.
+  }
+
+  /** Sends the queued answers ahead of the deliveries of their events, unless those may share this client's write. */
+  flushAnswers(): void {
     if (this.liveFilters.size === 0) this.#queue.flush();
   }
 

@@ -1,7 +1,11 @@
 /** Frames in which a client sends several messages. */
 import assert from "node:assert/strict";
+import { Access, ClientLimiter, Hub } from "../../../../lib/servers/hub/mod.ts";
 import { Spoke } from "../../../../lib/spoke/mod.ts";
+import { type BatchEvent, MemoryBus } from "../../../../mod.ts";
+import { take } from "../../../support/reading.ts";
 import { LocalHub } from "../local_hub.ts";
+import { ManualSocket } from "../manual_socket.ts";
 import { OPCODE, RawWebSocket, type SentFrame } from "../raw_websocket.ts";
 import { ScriptedHub } from "../scripted_hub.ts";
 
@@ -23,6 +27,37 @@ Deno.test("a hub checks each message of a batch by itself", async () => {
   await client.send(createBatch(...events));
   const answers = (await client.take(4)).map(({ type, payload }) => `${payload.ref} ${payload.code ?? type}`);
   assert.deepEqual(answers.sort(), ["0 __published", "1 refused", "2 invalid", "3 __published"]);
+});
+
+/** A bus that records the size of each batch. */
+class CountingBus extends MemoryBus {
+  readonly sizes: number[] = [];
+
+  override publishBatch(events: readonly BatchEvent[]): ReturnType<MemoryBus["publishBatch"]> {
+    this.sizes.push(events.length);
+    return super.publishBatch(events);
+  }
+}
+
+Deno.test("a hub publishes a frame as one batch with one answer, as far as the client's rate allows", async () => {
+  await using bus = new CountingBus();
+  await using events = bus.subscribe(">");
+  // The burst is two and a half events, so the fourth one must wait.
+  const hub = new Hub(bus, { limiter: new ClientLimiter({ events: 0.5 }) });
+  await hub.ready;
+  const socket = new ManualSocket();
+  hub.addConnection(socket, { access: new Access({ name: "ann", publish: ["n"] }) });
+  const headers = { "published-by": "bob" };
+  const messages = ["n", "n", "secret", "n", "n"].map((type, ref) => ({ type, payload: ref, headers, ref }));
+  hub.receive(socket, createBatch({ type: "__accept", payload: { receipts: true } }, ...messages).payload);
+  await socket.handed(2);
+  const published = await take(events, 3);
+  assert.deepEqual(bus.sizes, [3]);
+  assert.deepEqual(published.map(({ headers }) => headers), Array(3).fill({ "published-by": "ann" }));
+  const [refusal, answer] = socket.frames.map((frame) => JSON.parse(frame).payload);
+  assert.deepEqual([refusal.ref, refusal.code], [2, "forbidden"]);
+  assert.deepEqual(answer.receipts, published.map((event) => [event.json(), event.id, event.time]));
+  await hub.close();
 });
 
 Deno.test("a hub refuses a batch that has too many messages or characters", async () => {
