@@ -4,12 +4,12 @@
  *
  * @module
  */
-import { splitName } from "./format.ts";
-import { copyString } from "../platform/encoding/copy_string.ts";
+import { copyString } from "../platform/encoding/bytes.ts";
 import { isInFuture } from "../platform/time/clock.ts";
 import { formatPayloadPreview } from "./events/payload.ts";
 import type { PageEvent } from "./events/ring.ts";
 import type { Search } from "./events/search.ts";
+import { splitName } from "./format.ts";
 
 /** Number of seconds over which a rate is taken. */
 const RATE_WINDOW_SECONDS = 10;

@@ -10,7 +10,7 @@
 import { HubClient } from "../backends/hub/hub_client.ts";
 import type { ReceivedEvent } from "../backends/hub/incoming.ts";
 import { ClientPresence, type PresenceWatcher } from "../backends/hub/presence.ts";
-import type { ClientSubscription } from "../backends/hub/subscription.ts";
+import type { ClientSubscription } from "../backends/hub/subscriptions.ts";
 import { toTransport } from "../backends/hub/transport.ts";
 import type { Position, StartPosition } from "../core/bus/position/position.ts";
 import { parsePeriod } from "../core/bus/subscription/period.ts";

@@ -9,7 +9,7 @@
 import { BufferedSubscription } from "../backends/hub/buffered_subscription.ts";
 import { HubClient } from "../backends/hub/hub_client.ts";
 import { ClientPresence } from "../backends/hub/presence.ts";
-import type { ClientSubscription } from "../backends/hub/subscription.ts";
+import type { ClientSubscription } from "../backends/hub/subscriptions.ts";
 import type { TokenProvider } from "../backends/hub/token_source.ts";
 import { createSocketTransport, toTransport, type Transport } from "../backends/hub/transport.ts";
 import type { Published, PublishOptions, RequestOptions } from "../core/bus/bus.ts";
@@ -30,7 +30,7 @@ import {
 } from "../core/event/typed_events.ts";
 import type { BusError } from "../platform/errors/bus_error.ts";
 import type { Port } from "../platform/network/port.ts";
-import { formatJsonEnvelope } from "../protocols/hub/founding.ts";
+import { formatJsonEnvelope } from "../protocols/hub/envelope.ts";
 import { type SpokeEvent, type SpokeListener, type SpokeStatus, toSpokeEvent } from "./event.ts";
 import { fetchHistoryPage, type SpokeHistoryOptions, type SpokeHistoryPage } from "./history.ts";
 import { type SpokePresence, type SpokePresenceOptions, TopicPresence } from "./presence.ts";

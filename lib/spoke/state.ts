@@ -5,7 +5,7 @@
  */
 import type { HubClient } from "../backends/hub/hub_client.ts";
 import type { ReceivedEvent } from "../backends/hub/incoming.ts";
-import type { ClientSubscription } from "../backends/hub/subscription.ts";
+import type { ClientSubscription } from "../backends/hub/subscriptions.ts";
 import { isNewer } from "../core/event/event.ts";
 import { BusError } from "../platform/errors/bus_error.ts";
 import { type SpokeEvent, type SpokeListener, type SpokeStatus, toSpokeEvent } from "./event.ts";

@@ -7,7 +7,7 @@
  * @module
  */
 import { waitAtMost } from "../../platform/async/timers.ts";
-import { copyString } from "../../platform/encoding/copy_string.ts";
+import { copyString } from "../../platform/encoding/bytes.ts";
 import { watchDirectory } from "../../platform/files/watch_directory.ts";
 import { createDirectory, createFile, inheritPermissions, PRIVATE_FILE } from "../../platform/files/writer.ts";
 import { parseName } from "./name.ts";

@@ -13,7 +13,7 @@ import type { EventKey } from "../../core/event/event.ts";
 import { BusError, SlowConsumerError } from "../../platform/errors/bus_error.ts";
 import type { HubClient } from "./hub_client.ts";
 import type { ReceivedEvent } from "./incoming.ts";
-import type { ClientSubscription, Subscriber } from "./subscription.ts";
+import type { ClientSubscription, Subscriber } from "./subscriptions.ts";
 
 /** Bytes of unread events at which a subscription pauses. */
 const HIGH_WATER_BYTES = 4 * 1024 * 1024;

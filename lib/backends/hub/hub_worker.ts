@@ -11,7 +11,7 @@ import { LEAVE_TIMEOUT_MS, WorkerJobs } from "../../core/work/worker_jobs.ts";
 import { waitAtMost } from "../../platform/async/timers.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import type { Timer } from "../../platform/time/clock.ts";
-import { splitText } from "../../protocols/hub/fragments.ts";
+import { splitText } from "../../protocols/hub/framing.ts";
 import { formatClientMessage, type HubPayload } from "../../protocols/hub/message.ts";
 import type { ClientConnection } from "./connection.ts";
 import { type ClientObserver, DEFAULT_TIMING, HubClient } from "./hub_client.ts";

@@ -23,7 +23,7 @@ import { readPriority } from "../../core/event/priority.ts";
 import { isRetained } from "../../core/event/retained.ts";
 import { decodeTopic, encodeTopic } from "../../core/event/topic.ts";
 import { isLiteral } from "../../core/filter/filter.ts";
-import { copyString } from "../../platform/encoding/copy_string.ts";
+import { copyString } from "../../platform/encoding/bytes.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
 import { CorruptDatabaseError, type Sqlite } from "../../platform/sqlite/sqlite.ts";
 import { type Counts, type Direction, Summaries, SUMMARY_SCHEMA } from "./summaries.ts";

@@ -6,8 +6,14 @@
 import { encodeBase64 } from "../../platform/encoding/base64.ts";
 import { fitsParserLimits, replaceLoneSurrogates } from "../../platform/encoding/json.ts";
 import type { BusEvent, EventHeaders } from "./event.ts";
-import { isJsonMediaType, jsonToPayload, readPayload, readText } from "./readable_payload.ts";
-import { type EventContent, markText } from "./text_mark.ts";
+import {
+  type EventContent,
+  isJsonMediaType,
+  jsonToPayload,
+  markText,
+  readPayload,
+  readText,
+} from "./readable_payload.ts";
 
 const DEL = 0x7f;
 /**

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { copyString } from "../../platform/encoding/copy_string.ts";
+import { copyString } from "../../platform/encoding/bytes.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import type { Timer } from "../../platform/time/clock.ts";
 import { BusEvent, type EventParts } from "../event/event.ts";

@@ -1,5 +1,5 @@
 /**
- * Joins byte strings, decodes them, and writes them completely.
+ * Measures, decodes, joins, copies and writes byte strings and texts.
  *
  * @module
  */
@@ -65,4 +65,9 @@ export function writeAllSync(writer: { writeSync(bytes: Uint8Array): number }, c
   for (let bytesWritten = 0; bytesWritten < bytes.length;) {
     bytesWritten += writer.writeSync(bytes.subarray(bytesWritten));
   }
+}
+
+/** Copies a long-lived string. V8 stores a substring as a slice of its parent string, which keeps the parent alive. */
+export function copyString(text: string): string {
+  return ` ${text}`.slice(1);
 }

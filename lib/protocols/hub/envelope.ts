@@ -18,8 +18,7 @@ import { isProducerSequence, PRODUCER_RULE, type ProducerSequence } from "../../
 import type { EventHeaders } from "../../core/event/event.ts";
 import { isHeaders, MAX_HEADER_CHARACTERS } from "../../core/event/headers.ts";
 import { formatHeadersMember, formatPayloadMembers, type PayloadEncoding } from "../../core/event/json.ts";
-import { jsonToPayload } from "../../core/event/readable_payload.ts";
-import { type EventContent, markText } from "../../core/event/text_mark.ts";
+import { type EventContent, jsonToPayload, markText } from "../../core/event/readable_payload.ts";
 import { RESERVED_PREFIX, sanitizeTopic } from "../../core/event/topic.ts";
 import { topicToTypeAndId } from "../../core/event/type_and_id.ts";
 import { parseBase64 } from "../../platform/encoding/base64.ts";
@@ -261,8 +260,17 @@ export function formatEnvelope(
   return `${formatEnvelopeStart(sanitizeTopic(topic))},${payload}${formatHeadersMember(headers)}}`;
 }
 
+/**
+ * Formats an envelope whose payload is JSON already.
+ *
+ * @param json its payload, on one line
+ */
+export function formatJsonEnvelope(topic: string, json: string, headers?: EventHeaders): string {
+  return `${formatEnvelopeStart(topic)},"payload":${json}${formatHeadersMember(headers)}}`;
+}
+
 /** Formats the opening brace of an envelope, and its members `type` and `id`. */
-export function formatEnvelopeStart(topic: string): string {
+function formatEnvelopeStart(topic: string): string {
   const { type, id } = topicToTypeAndId(topic);
   return `{"type":${JSON.stringify(type)},"id":${JSON.stringify(id)}`;
 }

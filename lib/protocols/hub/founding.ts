@@ -6,12 +6,12 @@
  *
  * @module
  */
-import type { BusEvent, EventHeaders } from "../../core/event/event.ts";
-import { formatHeadersMember, toSingleLineJson } from "../../core/event/json.ts";
+import type { BusEvent } from "../../core/event/event.ts";
+import { toSingleLineJson } from "../../core/event/json.ts";
 import { readPayload } from "../../core/event/readable_payload.ts";
 import { sanitizeTopic } from "../../core/event/topic.ts";
 import { topicToTypeAndId } from "../../core/event/type_and_id.ts";
-import { formatEnvelopeStart } from "./envelope.ts";
+import { formatJsonEnvelope } from "./envelope.ts";
 import { formatClientMessage, formatHubMessage } from "./message.ts";
 
 /**
@@ -48,13 +48,4 @@ export function formatFoundingEnvelope(
   if (decoded === undefined) return undefined;
   const json = decoded.json === undefined ? JSON.stringify(decoded.text) : toSingleLineJson(decoded.text);
   return formatJsonEnvelope(sanitizeTopic(topic), json);
-}
-
-/**
- * Formats an envelope whose payload is JSON already. With headers, it is not one of the founding protocol.
- *
- * @param json its payload, on one line
- */
-export function formatJsonEnvelope(topic: string, json: string, headers?: EventHeaders): string {
-  return `${formatEnvelopeStart(topic)},"payload":${json}${formatHeadersMember(headers)}}`;
 }

@@ -7,8 +7,7 @@
  */
 import { Buffer } from "node:buffer";
 import type { EventHeaders } from "../../core/event/event.ts";
-import { readPayload } from "../../core/event/readable_payload.ts";
-import { TEXT_MARK } from "../../core/event/text_mark.ts";
+import { readPayload, TEXT_MARK } from "../../core/event/readable_payload.ts";
 import { LARGE_MESSAGE_BYTES, yieldForLongStep } from "../../platform/async/event_loop.ts";
 import { tryDecodeUtf8 } from "../../platform/encoding/bytes.ts";
 import { HttpError } from "../../platform/network/http_error.ts";

@@ -45,11 +45,10 @@ import { FanOut } from "./delivery/fan_out.ts";
 import { BatchCache, FrameCache } from "./delivery/frames.ts";
 import { Scheduler } from "./delivery/scheduler.ts";
 import { BacklogBudget } from "./delivery/send_queue.ts";
-import { invokeCallback } from "./invoke_callback.ts";
 import type { AddConnectionOptions, HubConnection, HubOptions } from "./options.ts";
 import { Presence } from "./presence.ts";
 import { ClientRequests } from "./session/requests.ts";
-import { ClientSession } from "./session/session.ts";
+import { ClientSession, invokeCallback } from "./session/session.ts";
 import { HubCounters, type HubStats } from "./stats.ts";
 import { type HubSocket, SocketAdapter } from "./transports/socket.ts";
 

@@ -9,8 +9,7 @@
  */
 import type { Bus, Published } from "../../core/bus/bus.ts";
 import type { BusEvent } from "../../core/event/event.ts";
-import { jsonToPayload } from "../../core/event/readable_payload.ts";
-import { markText } from "../../core/event/text_mark.ts";
+import { jsonToPayload, markText } from "../../core/event/readable_payload.ts";
 import { topicToTypeAndId } from "../../core/event/type_and_id.ts";
 import {
   type AnyEvents,

@@ -1,6 +1,6 @@
 /** The core of the clients, with its callbacks recorded. Only it has timeouts that a test can shorten. */
 import { HubClient, type HubClientOptions } from "../../../lib/backends/hub/hub_client.ts";
-import type { ClientSubscription, Subscriber } from "../../../lib/backends/hub/subscription.ts";
+import type { ClientSubscription, Subscriber } from "../../../lib/backends/hub/subscriptions.ts";
 import { toTransport, type Transport } from "../../../lib/backends/hub/transport.ts";
 import { within } from "../../support/deadline.ts";
 

@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { Queue } from "../../../lib/platform/async/queue.ts";
-import { splitBatch } from "../../../lib/protocols/hub/batches.ts";
+import { splitBatch } from "../../../lib/protocols/hub/framing.ts";
 import { toRecord } from "../../../lib/protocols/hub/envelope.ts";
 import { BATCH_PROTOCOL } from "../../../lib/protocols/hub/subprotocols.ts";
 import { within } from "../../support/deadline.ts";

@@ -6,7 +6,7 @@
 import type { Bus, Published, Publisher } from "../../../core/bus/bus.ts";
 import { publishInOrder, type SeriesEvent } from "../../../core/bus/publish/batch.ts";
 import { EventLineError, parseEventLine } from "../../../core/bus/publish/json_line.ts";
-import { adaptTextMark } from "../../../core/event/text_mark.ts";
+import { adaptTextMark } from "../../../core/event/readable_payload.ts";
 import { TopicError } from "../../../core/event/topic.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { toErrorCode } from "../../../platform/errors/error_code.ts";

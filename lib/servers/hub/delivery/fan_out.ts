@@ -15,15 +15,15 @@ import type {
   Subscription,
 } from "../../../core/bus/bus.ts";
 import type { Position } from "../../../core/bus/position/position.ts";
+import { estimateQueuedBytes } from "../../../core/bus/subscription/subscription.ts";
 import type { BusEvent } from "../../../core/event/event.ts";
+import { isExpired } from "../../../core/event/expiry.ts";
 import { SubscriptionIndex } from "../../../core/filter/subscription_index.ts";
 import { isTimeSliceOver, LARGE_MESSAGE_BYTES, queueMacrotask } from "../../../platform/async/event_loop.ts";
 import type { Timer } from "../../../platform/time/clock.ts";
 import type { HubContext } from "../context.ts";
-import { invokeCallback } from "../invoke_callback.ts";
-import type { ClientSession } from "../session/session.ts";
+import { type ClientSession, invokeCallback } from "../session/session.ts";
 import { DeliveryGroup } from "./frames.ts";
-import { RecentEvents } from "./recent_events.ts";
 
 /**
  * Maximum bytes that were published through the hub and that it has yet to read from the bus. Each event counts as its
@@ -303,5 +303,76 @@ export class FanOut {
   #wakePublishers(): void {
     this.#backpressure?.resolve();
     this.#backpressure = undefined;
+  }
+}
+
+/** One of the {@linkcode RecentEvents}. */
+export interface RecentEvent {
+  readonly event: BusEvent;
+  /** The position after it. */
+  readonly position: Position;
+  /** Number of events that the ring had received before it. */
+  readonly index: number;
+}
+
+/**
+ * A ring of the events that the hub has received last, without a gap between them. While events keep coming, a replay
+ * is always a little behind the hub. The ring has the events in between, so that the replay can still hand over to the
+ * live events. It compares positions only for equality, so it works on any bus.
+ */
+export class RecentEvents {
+  /** The position after the last event; `undefined` if the bus keeps no events. */
+  head: Position | undefined;
+  /** Number of events that have been added. */
+  count = 0;
+  readonly #maxBytes: number;
+  /** Each event by the position before it, so that the events form a chain from `#tail` to `head`. */
+  readonly #events = new Map<Position | undefined, RecentEvent>();
+  #tail: Position | undefined;
+  #bytes = 0;
+
+  /** @param maxBytes maximum memory of the events */
+  constructor(maxBytes: number) {
+    this.#maxBytes = maxBytes;
+  }
+
+  /** Drops all events, and continues at a position. */
+  reset(position: Position | undefined): void {
+    if (this.#events.size > 0) this.#events.clear();
+    this.#bytes = 0;
+    this.head = this.#tail = position;
+  }
+
+  /** Adds an event with the position after it, and drops the oldest events beyond the limit. */
+  add(event: BusEvent, position: Position | undefined): void {
+    // A log can move backwards, as after a failover. The chain must not become a cycle.
+    if (position === undefined || position === this.head || this.#events.has(position)) return this.reset(position);
+    this.#events.set(this.head, { event, position, index: this.count++ });
+    this.head = position;
+    this.#bytes += estimateQueuedBytes(event);
+    for (let oldest; this.#bytes > this.#maxBytes && (oldest = this.#events.get(this.#tail)) !== undefined;) {
+      this.#events.delete(this.#tail);
+      this.#tail = oldest.position;
+      this.#bytes -= estimateQueuedBytes(oldest.event);
+    }
+  }
+
+  /**
+   * Lists the events after a position, without the expired ones.
+   *
+   * @param position It may come from any subscription to the same bus.
+   * @param firstIndex index of the oldest event that may be among them
+   * @returns `undefined` if the position is before these events, or ahead of them
+   */
+  listAfter(position: Position | undefined, firstIndex: number): RecentEvent[] | undefined {
+    if (position === undefined || firstIndex > this.count) return undefined;
+    const events = [];
+    while (position !== this.head) {
+      const next = this.#events.get(position);
+      if (next === undefined || next.index < firstIndex) return undefined;
+      if (!isExpired(next.event)) events.push(next);
+      position = next.position;
+    }
+    return events;
   }
 }

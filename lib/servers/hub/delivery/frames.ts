@@ -5,12 +5,11 @@
  */
 import type { Position } from "../../../core/bus/position/position.ts";
 import type { BusEvent } from "../../../core/event/event.ts";
-import { needsTextMark, removeTextMark, TEXT_MARK } from "../../../core/event/text_mark.ts";
+import { needsTextMark, removeTextMark, TEXT_MARK } from "../../../core/event/readable_payload.ts";
 import { sanitizeTopic } from "../../../core/event/topic.ts";
 import { measureUtf8 } from "../../../platform/encoding/bytes.ts";
 import { QUOTE, stringifyJson } from "../../../platform/encoding/json.ts";
-import { appendMembers, formatEnvelope } from "../../../protocols/hub/envelope.ts";
-import { formatJsonEnvelope } from "../../../protocols/hub/founding.ts";
+import { appendMembers, formatEnvelope, formatJsonEnvelope } from "../../../protocols/hub/envelope.ts";
 
 /**
  * A text with its length.

@@ -12,11 +12,10 @@ import { resolveRecurrence } from "../../../core/bus/publish/recurrence.ts";
 import type { EventHeaders } from "../../../core/event/event.ts";
 import { normalizeHeaders } from "../../../core/event/headers.ts";
 import { addPriorityHeader } from "../../../core/event/priority.ts";
-import { markText, TEXT_MARK } from "../../../core/event/text_mark.ts";
+import { markText, TEXT_MARK } from "../../../core/event/readable_payload.ts";
 import { checkTopic, TopicError } from "../../../core/event/topic.ts";
 import { tryDecodeUtf8 } from "../../../platform/encoding/bytes.ts";
 import { HttpError } from "../../../platform/network/http_error.ts";
-import "../../../platform/time/register_croner.ts";
 import { readHeaderToken, readUrlToken } from "../../../protocols/credentials.ts";
 import type { Access } from "../../auth/access.ts";
 import { checkMayPublish, checkMaySchedule } from "../../auth/client_access.ts";
@@ -27,6 +26,7 @@ import { CLOUD_EVENT_TYPE, type PUBLISH } from "../api/events.ts";
 import type { Input } from "../api/operation.ts";
 import { type CloudEventParts, decodeAttribute, parseCloudEvent } from "./cloud_event.ts";
 import { extractWebhookHeaders, hasWebhookHeader } from "./webhook_headers.ts";
+import "../../../platform/time/register_croner.ts";
 
 /** An event that is to be published. */
 export interface PublishRequest extends ClientEvent {

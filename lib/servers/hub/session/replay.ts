@@ -24,8 +24,7 @@ import type { Timer } from "../../../platform/time/clock.ts";
 import type { SubscribeRequest } from "../../../protocols/hub/subscribe_request.ts";
 import { type ResumableSubscription, subscribeResumably } from "../../shared/resumable_subscription.ts";
 import type { HubContext } from "../context.ts";
-import type { FanOut } from "../delivery/fan_out.ts";
-import type { RecentEvent } from "../delivery/recent_events.ts";
+import type { FanOut, RecentEvent } from "../delivery/fan_out.ts";
 import { ReplaySearch } from "./search.ts";
 import type { ClientSession } from "./session.ts";
 

@@ -9,7 +9,7 @@ import { listCapabilities } from "../../../core/bus/capabilities.ts";
 import { selectStripe } from "../../../core/bus/publish/producer.ts";
 import { EVENT_OVERHEAD_BYTES } from "../../../core/bus/subscription/subscription.ts";
 import { addTtlHeader, readTtlMs } from "../../../core/event/expiry.ts";
-import { adaptTextMark } from "../../../core/event/text_mark.ts";
+import { adaptTextMark } from "../../../core/event/readable_payload.ts";
 import { checkTopic, REPLY_PREFIX, TopicError } from "../../../core/event/topic.ts";
 import { typeAndIdToTopic } from "../../../core/event/type_and_id.ts";
 import { FilterError } from "../../../core/filter/filter.ts";
@@ -24,14 +24,12 @@ import {
   yieldToEventLoop,
 } from "../../../platform/async/event_loop.ts";
 import { Queue } from "../../../platform/async/queue.ts";
-import { measureUtf8 } from "../../../platform/encoding/bytes.ts";
-import { copyString } from "../../../platform/encoding/copy_string.ts";
+import { copyString, measureUtf8 } from "../../../platform/encoding/bytes.ts";
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { toErrorCode } from "../../../platform/errors/error_code.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
 import { errorStack } from "../../../platform/runtime/errors.ts";
 import { normalizeTime } from "../../../platform/time/parse.ts";
-import { describeInvalidBatch, splitBatch } from "../../../protocols/hub/batches.ts";
 import {
   decodeEnvelopeContent,
   type Envelope,
@@ -40,7 +38,7 @@ import {
   parseEnvelope,
 } from "../../../protocols/hub/envelope.ts";
 import { EXTENSIONS_AGREEMENT, EXTENSIONS_OFFER } from "../../../protocols/hub/founding.ts";
-import { MessageAssembler } from "../../../protocols/hub/fragments.ts";
+import { describeInvalidBatch, MessageAssembler, splitBatch } from "../../../protocols/hub/framing.ts";
 import { isClientMessageType, listClientMessageTypes, readMembers } from "../../../protocols/hub/message.ts";
 import { parsePresenceTopic } from "../../../protocols/hub/presence.ts";
 import { CLOSE_UNAUTHORIZED } from "../../../protocols/hub/subprotocols.ts";

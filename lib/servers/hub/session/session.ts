@@ -9,6 +9,7 @@ import type { BusEvent } from "../../../core/event/event.ts";
 import type { Job } from "../../../core/work/job.ts";
 import type { ErrorCode } from "../../../platform/errors/error_code.ts";
 import { formatPublicError } from "../../../platform/errors/public_error.ts";
+import { errorStack } from "../../../platform/runtime/errors.ts";
 import { formatEpochMs } from "../../../platform/time/clock.ts";
 import { EnvelopeError } from "../../../protocols/hub/envelope.ts";
 import {
@@ -32,8 +33,7 @@ import {
   type MetadataLevel,
 } from "../delivery/frames.ts";
 import { SendQueue } from "../delivery/send_queue.ts";
-import { invokeCallback } from "../invoke_callback.ts";
-import type { HubConnection } from "../options.ts";
+import type { HubConnection, HubOptions } from "../options.ts";
 import type { HubSocket, SocketAdapter } from "../transports/socket.ts";
 import type { SentEvents } from "./sent_events.ts";
 
@@ -402,5 +402,19 @@ export class ClientSession implements HubConnection {
    */
   sendSubscribed({ topic, ref, until }: SubscribeRequest, position?: Position): void {
     this.sendControl("__subscribed", { topic, ref, position, until: typeof until === "object" ? until.before : until });
+  }
+}
+
+/**
+ * Runs an action that may call the caller's code. Logs its errors; other connections are unaffected.
+ *
+ * @returns `undefined` if the action threw
+ */
+export function invokeCallback<Result>(options: HubOptions, callback: () => Result): Result | undefined {
+  try {
+    return callback();
+  } catch (error) {
+    options.log?.(`internal error: ${errorStack(error)}`);
+    return undefined;
   }
 }

@@ -6,7 +6,7 @@
  */
 import { closePort, listenToPort, type Port } from "../../../platform/network/port.ts";
 import { MAX_SOCKET_BYTES } from "../../../platform/runtime/memory_budget.ts";
-import { splitMessage } from "../../../protocols/hub/fragments.ts";
+import { splitMessage } from "../../../protocols/hub/framing.ts";
 import { formatHubMessage } from "../../../protocols/hub/message.ts";
 
 /** A message to send. Other sockets may get the same object. */
