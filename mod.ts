@@ -46,16 +46,14 @@ export type { BusOptions } from "./lib/backends/registry.ts";
 export { type Link, link, type LinkEnd, type LinkOptions } from "./lib/core/link/link.ts";
 export { MemoryBus, type MemoryBusOptions } from "./lib/backends/memory/memory_bus.ts";
 export type {
-  BatchEvent,
-  BatchOptions,
   Bus,
   Published,
   PublishOptions,
-  PublishResult,
   RequestOptions,
   SubscribeOptions,
   Subscription,
 } from "./lib/core/bus/bus.ts";
+export type { BatchEvent, BatchOptions, PublishResult } from "./lib/core/bus/publish/batch.ts";
 export type { Capabilities } from "./lib/core/bus/capabilities.ts";
 export type { DelayedEvent } from "./lib/core/bus/delayed.ts";
 export type { CursorStore } from "./lib/core/bus/position/cursor_store.ts";

@@ -5,7 +5,6 @@
  */
 import { DatabaseSync } from "node:sqlite";
 import type { Publisher } from "../../core/bus/bus.ts";
-import { publishEach } from "../../core/bus/publish/batch.ts";
 import { normalizePublishOptions } from "../../core/bus/publish/options.ts";
 import { validatePayload } from "../../core/event/payload.ts";
 import { provideSqlite } from "../../platform/sqlite/sqlite.ts";
@@ -23,9 +22,6 @@ export function createSinglePublisher(path: string, sync: boolean): Publisher {
       await using connection = await Connection.open(path, "bus").catch(fail("open"));
       return await connection.append((appender) => appender.publish(event, options), { sync, isAlone: true })
         .catch(fail("publish to"));
-    },
-    publishBatch(events, options) {
-      return publishEach(this, events, options);
     },
     close: () => Promise.resolve(),
     [Symbol.asyncDispose]: () => Promise.resolve(),

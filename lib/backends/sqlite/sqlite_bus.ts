@@ -5,21 +5,18 @@
  * @module
  */
 import { AbstractBus } from "../../core/bus/abstract_bus.ts";
-import type {
-  BatchEvent,
-  BatchOptions,
-  Bus,
-  Published,
-  PublishOptions,
-  PublishResult,
-  SubscribeOptions,
-  Subscription,
-} from "../../core/bus/bus.ts";
+import type { Bus, Published, PublishOptions, SubscribeOptions, Subscription } from "../../core/bus/bus.ts";
 import { type Capabilities, FILE_CAPABILITIES } from "../../core/bus/capabilities.ts";
 import type { BusSummary, EventCatalog } from "../../core/bus/catalog.ts";
 import type { DelayedEvents } from "../../core/bus/delayed.ts";
 import { isIdentity } from "../../core/bus/identity.ts";
-import { createSkippedError } from "../../core/bus/publish/batch.ts";
+import {
+  type BatchEvent,
+  type BatchOptions,
+  createSkippedError,
+  type PublishResult,
+  unwrapResult,
+} from "../../core/bus/publish/batch.ts";
 import { normalizePublishOptions } from "../../core/bus/publish/options.ts";
 import { resolveRecurrence } from "../../core/bus/publish/recurrence.ts";
 import { LogSubscription } from "../../core/bus/subscription/log_subscription.ts";
@@ -135,50 +132,35 @@ export class SqliteBus extends AbstractBus {
    * @throws {RefusedEventError} If the payload is longer than 10 MiB, or the headers or the time are not valid.
    * @throws {BusError} If the disk is full, or another process holds the lock for 10 seconds.
    */
-  override publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
-    try {
-      return this.enqueue(topic, payload, options);
-    } catch (error) {
-      return Promise.reject(error);
-    }
+  override async publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
+    return await this.enqueue(topic, payload, options);
   }
 
   /** Publishes one event of a series that must stop at its first error. It throws at once if it refuses the event. */
   enqueue(topic: string, payload: Uint8Array | string, rawOptions: PublishOptions = {}): Promise<Published> {
-    checkTopic(topic);
-    const bytes = validatePayload(topic, payload);
+    const { event: checked, options } = checkEvent({ topic, payload, options: rawOptions });
     const recurrence = resolveRecurrence(topic, rawOptions);
-    const options = normalizePublishOptions(topic, rawOptions);
-    const { headers, via } = options;
     // The caller may change its bytes before they are written.
-    const event = { topic, payload: bytes === payload ? new Uint8Array(bytes) : bytes, headers, via };
+    const event = checked.payload === payload ? { ...checked, payload: new Uint8Array(payload) } : checked;
     if (recurrence !== undefined) return this.#track(this.#delayed.addRecurring(event, { ...options, ...recurrence }));
-    return this.#store([{ event, options }]).then(([result]) =>
-      result instanceof BusError ? Promise.reject(result) : result
-    );
+    return this.#store([{ event, options }]).then(([result]) => unwrapResult(result));
   }
 
   /** Publishes events in one transaction. A recurring event is stored apart, so it makes each a batch of its own. */
   override async publishBatch(events: readonly BatchEvent[], batchOptions?: BatchOptions): Promise<PublishResult[]> {
-    if (events.some(({ options }) => (options?.cron ?? options?.timeZone) !== undefined)) {
-      return await super.publishBatch(events, batchOptions);
-    }
-    const batch: { event: NewEvent; options: PublishOptions }[] = [];
+    const recurs = events.some(({ options }) => (options?.cron ?? options?.timeZone) !== undefined);
+    if (recurs) return await super.publishBatch(events, batchOptions);
+    const batch: ReturnType<typeof checkEvent>[] = [];
     const refusals = new Map<number, Error>();
-    for (const [index, { topic, payload, options: rawOptions = {} }] of events.entries()) {
+    for (const [index, event] of events.entries()) {
       try {
-        if (batchOptions?.stopOnFailure && refusals.size > 0) throw createSkippedError(topic);
-        checkTopic(topic);
-        const bytes = validatePayload(topic, payload);
-        const options = normalizePublishOptions(topic, rawOptions);
-        batch.push({ event: { topic, payload: bytes, headers: options.headers, via: options.via }, options });
+        if (batchOptions?.stopOnFailure && refusals.size > 0) throw createSkippedError(event.topic);
+        batch.push(checkEvent(event));
       } catch (error) {
         refusals.set(index, toError(error));
       }
     }
-    const results: PublishResult[] = batch.length === 0
-      ? []
-      : await this.#store(batch).catch((error) => batch.map(() => toError(error)));
+    const results: PublishResult[] = await this.#store(batch).catch((error) => batch.map(() => toError(error)));
     for (const [index, refusal] of refusals) results.splice(index, 0, refusal);
     return results;
   }
@@ -337,6 +319,14 @@ export class SqliteBus extends AbstractBus {
     this.#connection = this.#reader = undefined;
     await (await connection?.catch(() => undefined))?.[Symbol.asyncDispose]();
   }
+}
+
+/** Checks an event, and returns it as the store takes it. */
+function checkEvent({ topic, payload, options: raw = {} }: BatchEvent): { event: NewEvent; options: PublishOptions } {
+  checkTopic(topic);
+  const bytes = validatePayload(topic, payload);
+  const options = normalizePublishOptions(topic, raw);
+  return { event: { topic, payload: bytes, headers: options.headers, via: options.via }, options };
 }
 
 /** A database as the host of work groups. Their tables are in the same file as the events. */

@@ -10,19 +10,16 @@ import { toFilterList } from "../filter/filter.ts";
 import { NO_WORK_GROUPS } from "../work/errors.ts";
 import { checkGroupName, checkGroupSettings, type Jobs, type WorkOptions } from "../work/work.ts";
 import type {
-  BatchEvent,
-  BatchOptions,
   Bus,
   Published,
   PublishOptions,
-  PublishResult,
   RequestOptions,
   Selection,
   SubscribeOptions,
   Subscription,
 } from "./bus.ts";
 import { type Capabilities, NO_CAPABILITIES } from "./capabilities.ts";
-import { publishEach } from "./publish/batch.ts";
+import { type BatchEvent, type BatchOptions, publishEach, type PublishResult } from "./publish/batch.ts";
 import { request } from "./request.ts";
 import { DurableSubscription } from "./subscription/durable.ts";
 import { findPeriodConflict } from "./subscription/period.ts";

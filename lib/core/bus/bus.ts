@@ -11,6 +11,7 @@ import type { BusSummary, EventCatalog } from "./catalog.ts";
 import type { DelayedEvents } from "./delayed.ts";
 import type { CursorStore } from "./position/cursor_store.ts";
 import type { Position, StartPosition } from "./position/position.ts";
+import type { BatchEvent, BatchOptions, PublishResult } from "./publish/batch.ts";
 import type { ProducerSequence } from "./publish/producer.ts";
 
 /** Where events are published. */
@@ -29,14 +30,6 @@ export interface Publisher extends AsyncDisposable {
    * says that it may be stored.
    */
   publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published>;
-
-  /**
-   * Publishes events in order, as {@linkcode Publisher.publish} does. A database stores them in one commit. A batch is
-   * not atomic: some of its events may fail, and events of other publishers may come between them.
-   *
-   * @returns the result of each event, or the error with which `publish` would reject. The promise never rejects
-   */
-  publishBatch(events: readonly BatchEvent[], options?: BatchOptions): Promise<PublishResult[]>;
 
   /**
    * Publishes one event, for a caller that has several in flight and must stop at its first error. It throws at once,
@@ -73,6 +66,14 @@ export interface Bus extends Publisher {
    * has each feature that the server may have.
    */
   readonly capabilities: Capabilities;
+
+  /**
+   * Publishes events in order, as {@linkcode Publisher.publish} does. A database stores them in one commit. A batch is
+   * not atomic: some of its events may fail, and events of other publishers may come between them.
+   *
+   * @returns the result of each event, or the error with which `publish` would reject. The promise never rejects
+   */
+  publishBatch(events: readonly BatchEvent[], options?: BatchOptions): Promise<PublishResult[]>;
 
   /**
    * Publishes a value as JSON. {@linkcode BusEvent.json} reads it.
@@ -230,29 +231,6 @@ export interface Published {
   /** The event's {@linkcode BusEvent.time}. */
   readonly time: string;
 }
-
-/** An event of a batch: the arguments of {@linkcode Publisher.publish}. */
-export interface BatchEvent {
-  /** Segments joined by `.`. */
-  readonly topic: string;
-  /** At most 10 MiB; a string is written as UTF-8. Bytes must not change until the batch has its results. */
-  readonly payload: Uint8Array | string;
-  /** Options of this event alone. */
-  readonly options?: PublishOptions;
-}
-
-/** Options of {@linkcode Publisher.publishBatch}. */
-export interface BatchOptions {
-  /**
-   * Whether the events after a failed one fail, too.
-   *
-   * @default {false}
-   */
-  readonly stopOnFailure?: boolean;
-}
-
-/** The outcome of one event of a batch. */
-export type PublishResult = Published | Error;
 
 /** Options of a request. */
 export interface RequestOptions extends Pick<PublishOptions, "headers"> {

@@ -192,9 +192,6 @@ const COMMA = 44;
 const COLON = 58;
 const BACKSLASH = 92;
 
-const encoder = new TextEncoder();
-const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
-
 /**
  * Visits each member with its value as it is written, without white space around it.
  *
@@ -251,30 +248,25 @@ export function extractRawMember(text: string, name: string): string | undefined
  * @param text the JSON text, which has been parsed
  */
 function minifyJson(text: string): string {
-  if (isMinifiedJson(text)) return text;
-  const bytes = encoder.encode(text);
-  let size = 0;
-  for (let index = 0; index < bytes.length; index++) {
-    if (bytes[index] <= SPACE) continue;
-    if (bytes[index] === QUOTE) {
-      do {
-        if (bytes[index] === BACKSLASH) bytes[size++] = bytes[index++];
-        bytes[size++] = bytes[index++];
-      } while (bytes[index] !== QUOTE);
-    }
-    bytes[size++] = bytes[index];
-  }
-  return decoder.decode(bytes.subarray(0, size));
+  let minified = "";
+  let start = 0;
+  for (let space; (space = findSpace(text, start)) >= 0; start = space + 1) minified += text.slice(start, space);
+  return minified + text.slice(start);
 }
 
 /** Whether a JSON text has no white space outside of its strings. */
 export function isMinifiedJson(text: string): boolean {
-  for (let index = 0; index < text.length; index++) {
+  return findSpace(text, 0) < 0;
+}
+
+/** Returns the index of the next white space outside of strings; -1 if there is none. `start` is outside, too. */
+function findSpace(text: string, start: number): number {
+  for (let index = start; index < text.length; index++) {
     const code = text.charCodeAt(index);
     if (code === QUOTE) index = findStringEnd(text, index);
-    else if (code <= SPACE) return false;
+    else if (code <= SPACE) return index;
   }
-  return true;
+  return -1;
 }
 
 // Finds out whether JavaScript changes the numbers of JSON: it has no number 12345678901234567890, and writes 1.0 as 1.

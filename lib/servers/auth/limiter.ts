@@ -6,8 +6,9 @@
  *
  * @module
  */
-import type { Bus, PublishOptions, PublishResult } from "../../core/bus/bus.ts";
+import type { Bus, PublishOptions } from "../../core/bus/bus.ts";
 import { type AuthoredEvent, isScheduled, listWithAuthors } from "../../core/bus/delayed.ts";
+import type { BatchEvent, PublishResult } from "../../core/bus/publish/batch.ts";
 import { deriveRecurringId, resolveRecurrence } from "../../core/bus/publish/recurrence.ts";
 import type { EventHeaders } from "../../core/event/event.ts";
 import { toPayloadBytes } from "../../core/event/payload.ts";
@@ -63,11 +64,7 @@ export interface ClientLimiterOptions extends ClientLimits {
 }
 
 /** An event that a client asks to publish. */
-export interface ClientEvent {
-  /** Its valid topic. */
-  readonly topic: string;
-  /** Its decoded payload. */
-  readonly payload: Uint8Array | string;
+export interface ClientEvent extends BatchEvent {
   /** The options as the bus gets them. */
   readonly options: PublishOptions;
 }

@@ -5,7 +5,8 @@
  *
  * @module
  */
-import type { BatchEvent, BatchOptions, Bus, PublishResult } from "../../core/bus/bus.ts";
+import type { Bus } from "../../core/bus/bus.ts";
+import type { BatchEvent, BatchOptions, PublishResult } from "../../core/bus/publish/batch.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import type { ErrorCode } from "../../platform/errors/error_code.ts";
 import { formatPublicError } from "../../platform/errors/public_error.ts";

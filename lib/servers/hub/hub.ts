@@ -22,9 +22,9 @@
  *
  * @module
  */
-import type { BatchEvent, BatchOptions, Bus, Published, PublishOptions, PublishResult } from "../../core/bus/bus.ts";
+import type { Bus, Published, PublishOptions } from "../../core/bus/bus.ts";
 import type { Position } from "../../core/bus/position/position.ts";
-import { unwrapResult } from "../../core/bus/publish/batch.ts";
+import { type BatchEvent, type BatchOptions, type PublishResult, unwrapResult } from "../../core/bus/publish/batch.ts";
 import { EVENT_OVERHEAD_BYTES } from "../../core/bus/subscription/subscription.ts";
 import type { GapError, UnreadableEventError } from "../../core/event/errors.ts";
 import { validatePayload } from "../../core/event/payload.ts";

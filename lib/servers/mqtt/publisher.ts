@@ -3,8 +3,8 @@
  *
  * @module
  */
-import type { BatchEvent, Published, PublishResult } from "../../core/bus/bus.ts";
-import { MAX_BATCH_SIZE, unwrapResult } from "../../core/bus/publish/batch.ts";
+import type { Published } from "../../core/bus/bus.ts";
+import { type BatchEvent, MAX_BATCH_SIZE, type PublishResult, unwrapResult } from "../../core/bus/publish/batch.ts";
 import { EVENT_OVERHEAD_BYTES } from "../../core/bus/subscription/subscription.ts";
 import { checkTopic } from "../../core/event/topic.ts";
 import { errorMessage } from "../../platform/runtime/errors.ts";

@@ -3,15 +3,7 @@
  *
  * @module
  */
-import type {
-  BatchEvent,
-  BatchOptions,
-  Published,
-  Publisher,
-  PublishOptions,
-  PublishResult,
-} from "../../../core/bus/bus.ts";
-import { publishEach } from "../../../core/bus/publish/batch.ts";
+import type { Published, Publisher, PublishOptions } from "../../../core/bus/bus.ts";
 import type { EventParts } from "../../../core/event/event.ts";
 import { toPayloadBytes } from "../../../core/event/payload.ts";
 import { checkTopic } from "../../../core/event/topic.ts";
@@ -67,10 +59,6 @@ export class DirectoryPublisher implements Publisher {
    */
   async publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
     return await this.#track(this.startPublish(topic, payload, options));
-  }
-
-  publishBatch(events: readonly BatchEvent[], options?: BatchOptions): Promise<PublishResult[]> {
-    return publishEach(this, events, options);
   }
 
   enqueue(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {

@@ -4,7 +4,7 @@
  * @module
  */
 import type { Bus, Published, Publisher } from "../../../core/bus/bus.ts";
-import { publishInOrder, type SeriesEvent } from "../../../core/bus/publish/batch.ts";
+import { publishEach, publishInOrder, type SeriesEvent } from "../../../core/bus/publish/batch.ts";
 import { EventLineError, parseEventLine } from "../../../core/bus/publish/json_line.ts";
 import { adaptTextMark } from "../../../core/event/readable_payload.ts";
 import { TopicError } from "../../../core/event/topic.ts";
@@ -24,10 +24,11 @@ const utf8 = new TextDecoder("utf-8", { fatal: true });
  * published.
  */
 export async function publishLines(
-  publisher: Publisher,
+  publisher: Publisher & Partial<Pick<Bus, "publishBatch">>,
   parse: (line: Uint8Array) => SeriesEvent,
   report: (published: Published, payload: Uint8Array | string) => Promise<void>,
 ): Promise<void> {
+  const publishBatch = publisher.publishBatch?.bind(publisher) ?? publishEach.bind(undefined, publisher);
   let lineNumber = 1;
   for await (const lines of readInputLineBatches()) {
     const payloads: (Uint8Array | string)[] = [];
@@ -38,7 +39,7 @@ export async function publishLines(
     });
     const firstLineNumber = lineNumber;
     try {
-      for await (const published of publishInOrder(publisher, events)) {
+      for await (const published of publishInOrder({ publishBatch }, events)) {
         await report(published, payloads[lineNumber++ - firstLineNumber]);
       }
     } catch (error) {

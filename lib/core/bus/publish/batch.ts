@@ -1,14 +1,37 @@
 /**
- * Batches of events: their default implementation, and a series of any length, such as the lines of a file.
+ * Batches of events: their types, their default implementation, and a series of any length, such as the lines of a file.
  *
  * @module
  */
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { toError } from "../../../platform/runtime/errors.ts";
-import type { BatchEvent, BatchOptions, Published, Publisher, PublishOptions, PublishResult } from "../bus.ts";
+import type { Bus, Published, Publisher, PublishOptions } from "../bus.ts";
 
 /** Maximum number of events that a server or a command puts into one batch. */
 export const MAX_BATCH_SIZE = 256;
+
+/** An event of a batch: the arguments of {@linkcode Publisher.publish}. */
+export interface BatchEvent {
+  /** Segments joined by `.`. */
+  readonly topic: string;
+  /** At most 10 MiB; a string is written as UTF-8. Bytes must not change until the batch has its results. */
+  readonly payload: Uint8Array | string;
+  /** Options of this event alone. */
+  readonly options?: PublishOptions;
+}
+
+/** Options of {@linkcode Bus.publishBatch}. */
+export interface BatchOptions {
+  /**
+   * Whether the events after a failed one fail, too.
+   *
+   * @default {false}
+   */
+  readonly stopOnFailure?: boolean;
+}
+
+/** The outcome of one event of a batch. */
+export type PublishResult = Published | Error;
 
 /** The options of an event, and how it was submitted. */
 export interface QueueOptions extends PublishOptions {
@@ -22,7 +45,7 @@ export interface SeriesEvent extends PublishOptions {
   readonly payload: Uint8Array | string;
 }
 
-/** Implements {@linkcode Publisher.publishBatch} for a backend whose writer collects single events by itself. */
+/** Implements {@linkcode Bus.publishBatch} for a backend whose writer collects single events by itself. */
 export async function publishEach(
   publisher: Pick<Publisher, "publish" | "enqueue">,
   events: readonly BatchEvent[],
@@ -70,7 +93,7 @@ export function unwrapResult(result: PublishResult): Published {
  * @param events may throw, which counts as an error of the next event
  */
 export async function* publishInOrder(
-  publisher: Pick<Publisher, "publishBatch">,
+  publisher: Pick<Bus, "publishBatch">,
   events: Iterable<SeriesEvent>,
 ): AsyncGenerator<Published> {
   const batch: BatchEvent[] = [];

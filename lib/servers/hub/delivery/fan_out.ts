@@ -6,15 +6,9 @@
  *
  * @module
  */
-import type {
-  BatchEvent,
-  BatchOptions,
-  PublishResult,
-  Selection,
-  SubscribeOptions,
-  Subscription,
-} from "../../../core/bus/bus.ts";
+import type { Selection, SubscribeOptions, Subscription } from "../../../core/bus/bus.ts";
 import type { Position } from "../../../core/bus/position/position.ts";
+import type { BatchEvent, BatchOptions, PublishResult } from "../../../core/bus/publish/batch.ts";
 import { estimateQueuedBytes } from "../../../core/bus/subscription/subscription.ts";
 import type { BusEvent } from "../../../core/event/event.ts";
 import { isExpired } from "../../../core/event/expiry.ts";

@@ -6,9 +6,9 @@
  *
  * @module
  */
-import type { Published, PublishResult } from "../../../core/bus/bus.ts";
+import type { Published } from "../../../core/bus/bus.ts";
 import { isScheduled } from "../../../core/bus/delayed.ts";
-import { MAX_BATCH_SIZE } from "../../../core/bus/publish/batch.ts";
+import { MAX_BATCH_SIZE, type PublishResult } from "../../../core/bus/publish/batch.ts";
 import { loadCronSchedule } from "../../../core/bus/publish/cron_schedule.ts";
 import { EventLineError, extractLineContent } from "../../../core/bus/publish/json_line.ts";
 import { resolveRecurrence } from "../../../core/bus/publish/recurrence.ts";
@@ -35,8 +35,8 @@ import {
   toEventHeaders,
 } from "../../http/event_message.ts";
 import { BATCH_LINE, BATCH_SIZE_FACTOR, MAX_BATCH_EVENTS, NDJSON_TYPES } from "../api/events.ts";
-import * as v from "../api/valibot.ts";
 import type { PublishInput, PublishRequest, ReadPublishOptions } from "./publish.ts";
+import * as v from "../api/valibot.ts";
 
 /** Maximum bytes of a payload that shares a batch. A full batch then has a mebibyte at most. */
 const MAX_SHARED_BYTES = 4096;

@@ -4,8 +4,8 @@
  *
  * @module
  */
-import type { Bus, PublishResult } from "../../../core/bus/bus.ts";
-import { unwrapResult } from "../../../core/bus/publish/batch.ts";
+import type { Bus } from "../../../core/bus/bus.ts";
+import { type PublishResult, unwrapResult } from "../../../core/bus/publish/batch.ts";
 import { adaptTextMark } from "../../../core/event/readable_payload.ts";
 import { REPLY_PREFIX } from "../../../core/event/topic.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";

@@ -7,9 +7,8 @@
  *
  * @module
  */
-import type { PublishResult } from "../../../core/bus/bus.ts";
 import { isScheduled } from "../../../core/bus/delayed.ts";
-import { createSkippedError, MAX_BATCH_SIZE } from "../../../core/bus/publish/batch.ts";
+import { createSkippedError, MAX_BATCH_SIZE, type PublishResult } from "../../../core/bus/publish/batch.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
 import { Queue } from "../../../platform/async/queue.ts";
 import { sleep } from "../../../platform/async/timers.ts";

@@ -17,9 +17,10 @@
  *
  * @module
  */
-import type { BatchEvent, Bus, PublishResult } from "../../../core/bus/bus.ts";
+import type { Bus } from "../../../core/bus/bus.ts";
 import { listCapabilities } from "../../../core/bus/capabilities.ts";
 import type { Position } from "../../../core/bus/position/position.ts";
+import type { BatchEvent, PublishResult } from "../../../core/bus/publish/batch.ts";
 import type { EventLine } from "../../../core/bus/publish/json_line.ts";
 import type { BusEvent } from "../../../core/event/event.ts";
 import { encodeEventBase64Json, encodeEventJson } from "../../../core/event/json.ts";
