@@ -9,7 +9,7 @@ export type { ErrorCode } from "../platform/errors/error_code.ts";
 export { reply, RequestError } from "../core/bus/request.ts";
 export type { NodeWorker, Port, WebPort } from "../platform/network/port.ts";
 export { TopicError } from "../core/event/topic.ts";
-export type { TypeAndId } from "../core/event/type_and_id.ts";
+export type { TypeAndId } from "../core/event/topic.ts";
 export type {
   AnyEvents,
   DeclaredName,

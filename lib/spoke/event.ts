@@ -6,7 +6,7 @@
 import type { ReceivedEnvelope, ReceivedEvent } from "../backends/hub/incoming.ts";
 import { PUBLISHED_BY } from "../core/event/headers.ts";
 import { readPayload } from "../core/event/readable_payload.ts";
-import { topicToTypeAndId, type TypeAndId } from "../core/event/type_and_id.ts";
+import { topicToTypeAndId, type TypeAndId } from "../core/event/topic.ts";
 import { decodeBase64 } from "../platform/encoding/base64.ts";
 import type { BusError } from "../platform/errors/bus_error.ts";
 import { tryOrUndefined } from "../platform/runtime/errors.ts";

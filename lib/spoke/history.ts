@@ -5,7 +5,7 @@
  */
 import type { HubClient } from "../backends/hub/hub_client.ts";
 import { toReceivedEnvelope, toReceivedEvent } from "../backends/hub/incoming.ts";
-import type { TypeAndId } from "../core/event/type_and_id.ts";
+import type { TypeAndId } from "../core/event/topic.ts";
 import { eventNameToFilter } from "../core/event/typed_events.ts";
 import { BusError } from "../platform/errors/bus_error.ts";
 import { type SpokeEvent, toSpokeEvent } from "./event.ts";

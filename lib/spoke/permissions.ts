@@ -3,8 +3,7 @@
  *
  * @module
  */
-import { checkTopic, TopicError } from "../core/event/topic.ts";
-import { type TypeAndId, typeAndIdToTopic } from "../core/event/type_and_id.ts";
+import { checkTopic, TopicError, type TypeAndId, typeAndIdToTopic } from "../core/event/topic.ts";
 import { checkFilter, FilterError } from "../core/filter/filter.ts";
 import { checkGroupName } from "../core/work/work.ts";
 

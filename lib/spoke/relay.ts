@@ -15,7 +15,7 @@ import { toTransport } from "../backends/hub/transport.ts";
 import type { Position, StartPosition } from "../core/bus/position/position.ts";
 import { parsePeriod } from "../core/bus/subscription/period.ts";
 import { GapError, type UnreadableEventError } from "../core/event/errors.ts";
-import { typeAndIdToTopic } from "../core/event/type_and_id.ts";
+import { typeAndIdToTopic } from "../core/event/topic.ts";
 import { toFilterList } from "../core/filter/filter.ts";
 import { BusError, RefusedEventError } from "../platform/errors/bus_error.ts";
 import { toErrorCode } from "../platform/errors/error_code.ts";

@@ -16,8 +16,7 @@ import type { Published, PublishOptions, RequestOptions } from "../core/bus/bus.
 import { request } from "../core/bus/request.ts";
 import { normalizeHeaders } from "../core/event/headers.ts";
 import { addPriorityHeader } from "../core/event/priority.ts";
-import { RESERVED_PREFIX } from "../core/event/topic.ts";
-import type { TypeAndId } from "../core/event/type_and_id.ts";
+import { RESERVED_PREFIX, type TypeAndId } from "../core/event/topic.ts";
 import {
   type AnyEvents,
   type DeclaredName,

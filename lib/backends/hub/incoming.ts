@@ -7,7 +7,7 @@ import { isVia } from "../../core/bus/identity.ts";
 import type { Position } from "../../core/bus/position/position.ts";
 import type { EventParts } from "../../core/event/event.ts";
 import { isHeaders } from "../../core/event/headers.ts";
-import { typeAndIdToTopic } from "../../core/event/type_and_id.ts";
+import { typeAndIdToTopic } from "../../core/event/topic.ts";
 import { extractRawMember, keepJsonText } from "../../platform/encoding/json.ts";
 import { BusError } from "../../platform/errors/bus_error.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";

@@ -5,7 +5,7 @@
  * @module
  */
 import { removeTextMark } from "../../core/event/readable_payload.ts";
-import { eventNameToTopic, topicToTypeAndId, typeAndIdToTopic } from "../../core/event/type_and_id.ts";
+import { eventNameToTopic, topicToTypeAndId, typeAndIdToTopic } from "../../core/event/topic.ts";
 import { isLiteral } from "../../core/filter/filter.ts";
 import { BusError, RefusedEventError } from "../../platform/errors/bus_error.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";

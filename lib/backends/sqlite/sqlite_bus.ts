@@ -10,13 +10,8 @@ import { type Capabilities, FILE_CAPABILITIES } from "../../core/bus/capabilitie
 import type { BusSummary, EventCatalog } from "../../core/bus/catalog.ts";
 import type { DelayedEvents } from "../../core/bus/delayed.ts";
 import { isIdentity } from "../../core/bus/identity.ts";
-import {
-  type BatchEvent,
-  type BatchOptions,
-  createSkippedError,
-  type PublishResult,
-  unwrapResult,
-} from "../../core/bus/publish/batch.ts";
+import type { BatchEvent, BatchOptions, PublishResult } from "../../core/bus/publish/batch.ts";
+import { createSkippedError, unwrapResult } from "../../core/bus/publish/batch.ts";
 import { normalizePublishOptions } from "../../core/bus/publish/options.ts";
 import { resolveRecurrence } from "../../core/bus/publish/recurrence.ts";
 import { LogSubscription } from "../../core/bus/subscription/log_subscription.ts";
@@ -24,7 +19,7 @@ import type { BusEvent } from "../../core/event/event.ts";
 import { validatePayload } from "../../core/event/payload.ts";
 import { checkTopic } from "../../core/event/topic.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../core/work/work.ts";
-import { BusError } from "../../platform/errors/bus_error.ts";
+import type { BusError } from "../../platform/errors/bus_error.ts";
 import { toError, warn } from "../../platform/runtime/errors.ts";
 import { catchRefusal, ROW_OVERHEAD_BYTES } from "../../platform/sqlite/group_commit.ts";
 import { CorruptDatabaseError, isCorrupt } from "../../platform/sqlite/sqlite.ts";

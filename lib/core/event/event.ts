@@ -4,7 +4,7 @@
  * @module
  */
 import { isInFuture } from "../../platform/time/clock.ts";
-import { readPayload } from "./readable_payload.ts";
+import { type EventContent, type EventHeaders, readPayload } from "./readable_payload.ts";
 
 /** The parts of an event. */
 export interface EventParts {
@@ -29,8 +29,7 @@ export interface EventParts {
   readonly headers?: EventHeaders;
 }
 
-/** Headers of an event: text by names in lower case, such as `{ "content-type": "image/png" }`. */
-export type EventHeaders = Readonly<Record<string, string>>;
+export type { EventContent, EventHeaders };
 
 const utf8 = new TextDecoder();
 

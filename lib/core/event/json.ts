@@ -5,15 +5,8 @@
  */
 import { encodeBase64 } from "../../platform/encoding/base64.ts";
 import { fitsParserLimits, replaceLoneSurrogates } from "../../platform/encoding/json.ts";
-import type { BusEvent, EventHeaders } from "./event.ts";
-import {
-  type EventContent,
-  isJsonMediaType,
-  jsonToPayload,
-  markText,
-  readPayload,
-  readText,
-} from "./readable_payload.ts";
+import type { BusEvent, EventContent, EventHeaders } from "./event.ts";
+import { isJsonMediaType, jsonToPayload, markText, readPayload, readText } from "./readable_payload.ts";
 
 const DEL = 0x7f;
 /**

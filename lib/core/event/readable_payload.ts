@@ -7,10 +7,16 @@
 import { tryDecodeUtf8 } from "../../platform/encoding/bytes.ts";
 import { isTooComplex, JsonText, MAX_VALUE_DEPTH } from "../../platform/encoding/json.ts";
 import { tryOrUndefined } from "../../platform/runtime/errors.ts";
-import type { EventHeaders } from "./event.ts";
 
-/** The header of an event that decides how its payload is read. */
-type TypeHeader = { readonly "content-type"?: string };
+/** Headers of an event: text by names in lower case, such as `{ "content-type": "image/png" }`. */
+export type EventHeaders = Readonly<Record<string, string>>;
+
+/** The payload and the headers of an event that is to be published. */
+export interface EventContent {
+  /** A string is written as UTF-8. */
+  readonly payload: Uint8Array | string;
+  readonly headers?: EventHeaders;
+}
 
 /** A payload that is text. */
 export interface ReadablePayload {
@@ -38,7 +44,7 @@ export function readText(payload: Uint8Array | string): string | undefined {
  *
  * @returns `undefined` if the payload is not UTF-8, or looks like JSON that is too complex
  */
-export function readPayload(payload: Uint8Array | string, headers?: TypeHeader): ReadablePayload | undefined {
+export function readPayload(payload: Uint8Array | string, headers?: EventHeaders): ReadablePayload | undefined {
   const text = readText(payload);
   if (text === undefined) return undefined;
   const type = headers?.["content-type"];
@@ -53,7 +59,7 @@ export function readPayload(payload: Uint8Array | string, headers?: TypeHeader):
  *
  * @param value a JSON value, or a {@linkcode JsonText}
  */
-export function jsonToPayload(value: unknown, headers?: TypeHeader): string {
+export function jsonToPayload(value: unknown, headers?: EventHeaders): string {
   if (value instanceof JsonText) return value.text;
   if (typeof value !== "string") return JSON.stringify(value);
   const type = headers?.["content-type"];
@@ -76,12 +82,6 @@ function tryParseJson(text: string): { readonly value: unknown } | undefined {
 
 /** The `content-type` that marks a text. It is the one that `fetch` sends with a string. */
 export const TEXT_MARK = "text/plain;charset=UTF-8";
-
-/** The payload and the headers of an event that is to be published. */
-export interface EventContent {
-  readonly payload: Uint8Array | string;
-  readonly headers?: EventHeaders;
-}
 
 /** Returns the headers to publish a value with. Only a string that looks like JSON and has no type adds the mark. */
 export function markText(value: unknown, headers?: EventHeaders): EventHeaders | undefined {

@@ -5,8 +5,7 @@
  * @module
  */
 import { checkFilter, isLiteral } from "../filter/filter.ts";
-import { checkTopic } from "./topic.ts";
-import { eventNameToTopic, topicToTypeAndId, type TypeAndId, typeAndIdToTopic } from "./type_and_id.ts";
+import { checkTopic, eventNameToTopic, topicToTypeAndId, type TypeAndId, typeAndIdToTopic } from "./topic.ts";
 
 /** The arguments of `publish` after the type. */
 export type EventArguments = [] | [payload: unknown] | [id: string | number, payload: unknown];

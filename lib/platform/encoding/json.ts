@@ -247,7 +247,7 @@ export function extractRawMember(text: string, name: string): string | undefined
  *
  * @param text the JSON text, which has been parsed
  */
-function minifyJson(text: string): string {
+export function minifyJson(text: string): string {
   let minified = "";
   let start = 0;
   for (let space; (space = findSpace(text, start)) >= 0; start = space + 1) minified += text.slice(start, space);

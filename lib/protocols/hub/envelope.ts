@@ -5,7 +5,7 @@
  * { "type": "message.sent", "id": "conv-123", "payload": { "text": "hello" } }
  * ```
  *
- * `lib/core/event/type_and_id.ts` converts between an event's topic and its `type` and `id`.
+ * `lib/core/event/topic.ts` converts between an event's topic and its `type` and `id`.
  *
  * A payload is a JSON value. {@linkcode decodeEnvelopeContent} makes bytes of it and {@linkcode formatEnvelope} reads
  * them, so that every JSON value and every byte string passes every interface unchanged.
@@ -15,12 +15,11 @@
 import { isVia, MAX_HOPS } from "../../core/bus/identity.ts";
 import { isDeduplicationId, MAX_DEDUPLICATION_CHARACTERS } from "../../core/bus/publish/options.ts";
 import { isProducerSequence, PRODUCER_RULE, type ProducerSequence } from "../../core/bus/publish/producer.ts";
-import type { EventHeaders } from "../../core/event/event.ts";
+import type { EventContent, EventHeaders } from "../../core/event/event.ts";
 import { isHeaders, MAX_HEADER_CHARACTERS } from "../../core/event/headers.ts";
 import { formatHeadersMember, formatPayloadMembers, type PayloadEncoding } from "../../core/event/json.ts";
-import { type EventContent, jsonToPayload, markText } from "../../core/event/readable_payload.ts";
-import { RESERVED_PREFIX, sanitizeTopic } from "../../core/event/topic.ts";
-import { topicToTypeAndId } from "../../core/event/type_and_id.ts";
+import { jsonToPayload, markText } from "../../core/event/readable_payload.ts";
+import { RESERVED_PREFIX, sanitizeTopic, topicToTypeAndId } from "../../core/event/topic.ts";
 import { parseBase64 } from "../../platform/encoding/base64.ts";
 import {
   extractRawMember,

@@ -9,8 +9,7 @@
 import type { BusEvent } from "../../core/event/event.ts";
 import { toSingleLineJson } from "../../core/event/json.ts";
 import { readPayload } from "../../core/event/readable_payload.ts";
-import { sanitizeTopic } from "../../core/event/topic.ts";
-import { topicToTypeAndId } from "../../core/event/type_and_id.ts";
+import { sanitizeTopic, topicToTypeAndId } from "../../core/event/topic.ts";
 import { formatJsonEnvelope } from "./envelope.ts";
 import { formatClientMessage, formatHubMessage } from "./message.ts";
 

@@ -6,7 +6,7 @@
 import type { SubscribeOptions } from "../../core/bus/bus.ts";
 import type { Position } from "../../core/bus/position/position.ts";
 import { parsePeriod } from "../../core/bus/subscription/period.ts";
-import { eventNameToTopic, typeAndIdToTopic } from "../../core/event/type_and_id.ts";
+import { eventNameToTopic, typeAndIdToTopic } from "../../core/event/topic.ts";
 import { checkFilter, FilterError, isLiteral } from "../../core/filter/filter.ts";
 import type { SlicedTask } from "../../platform/async/event_loop.ts";
 import { type Envelope, EnvelopeError, MAX_SEARCH_TERM_LENGTH, MAX_SEARCH_TERMS } from "./envelope.ts";

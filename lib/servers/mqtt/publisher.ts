@@ -12,8 +12,7 @@ import type { Mqtt } from "../../protocols/mqtt/codec.ts";
 import { flagsToHeaders, type Message, propertiesToHeaders } from "../../protocols/mqtt/message.ts";
 import { MqttError, Reason, toMqttError } from "../../protocols/mqtt/reason.ts";
 import { checkLength, toBusTopic } from "../../protocols/mqtt/topic.ts";
-import type { Access } from "../auth/access.ts";
-import { setPublisherHeader } from "../auth/publisher_header.ts";
+import { type Access, setPublisherHeader } from "../auth/access.ts";
 import type { ClientHost, ConnectedClient } from "./connected_client.ts";
 import type { Session, Will } from "./sessions.ts";
 

@@ -13,7 +13,7 @@ import { formatPortableJson } from "../../platform/encoding/json.ts";
 import { throttleLog } from "../../platform/network/accept.ts";
 import { HttpError } from "../../platform/network/http_error.ts";
 import { MemoryBudget } from "../../platform/runtime/memory_budget.ts";
-import type { Access, TokenVerifier } from "../auth/access.ts";
+import { type Access, setPublisherHeader, type TokenVerifier } from "../auth/access.ts";
 import {
   checkMayPublish,
   checkMaySchedule,
@@ -23,7 +23,6 @@ import {
 } from "../auth/client_access.ts";
 import { type ClientLimiter, measureEvent } from "../auth/limiter.ts";
 import type { OriginPolicy } from "../auth/origin_policy.ts";
-import { setPublisherHeader } from "../auth/publisher_header.ts";
 import { ActiveResponses } from "../http/active_responses.ts";
 import { type App, createApp, createSizedResponse } from "../http/app.ts";
 import { readBody } from "../http/event_message.ts";

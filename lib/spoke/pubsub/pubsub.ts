@@ -10,7 +10,7 @@
 import type { Bus, Published } from "../../core/bus/bus.ts";
 import type { BusEvent } from "../../core/event/event.ts";
 import { jsonToPayload, markText } from "../../core/event/readable_payload.ts";
-import { topicToTypeAndId } from "../../core/event/type_and_id.ts";
+import { topicToTypeAndId } from "../../core/event/topic.ts";
 import {
   type AnyEvents,
   type EventArguments,

@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { checkTopic } from "../../../lib/core/event/topic.ts";
-import { eventNameToTopic, topicToTypeAndId, typeAndIdToTopic } from "../../../lib/core/event/type_and_id.ts";
+import { checkTopic, eventNameToTopic, topicToTypeAndId, typeAndIdToTopic } from "../../../lib/core/event/topic.ts";
 import { isLiteral } from "../../../lib/core/filter/filter.ts";
 
 const PIECES = ["a", "é", ".", ":", "*", ">", "%", "2E", "%2E", "%2A", "%25", "%20", "%2e", "%61"];

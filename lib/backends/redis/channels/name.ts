@@ -14,7 +14,7 @@
  *
  * @module
  */
-import { topicToTypeAndId, typeAndIdToTopic } from "../../../core/event/type_and_id.ts";
+import { topicToTypeAndId, typeAndIdToTopic } from "../../../core/event/topic.ts";
 import { isLiteral } from "../../../core/filter/filter.ts";
 
 /** Returns the channel of a topic. */

@@ -9,10 +9,10 @@ import { extractRawMember, parsePlainJson } from "../../../platform/encoding/jso
 import { errorMessage } from "../../../platform/runtime/errors.ts";
 import { parseDuration } from "../../../platform/time/duration.ts";
 import { normalizeTime, parseDue } from "../../../platform/time/parse.ts";
-import type { EventHeaders } from "../../event/event.ts";
+import type { EventContent, EventHeaders } from "../../event/event.ts";
 import { isHeaders } from "../../event/headers.ts";
 import { addPriorityHeader, isPriority, PRIORITY_RANGE } from "../../event/priority.ts";
-import { type EventContent, jsonToPayload, markText } from "../../event/readable_payload.ts";
+import { jsonToPayload, markText } from "../../event/readable_payload.ts";
 import type { PublishOptions } from "../bus.ts";
 import { isVia, MAX_HOPS } from "../identity.ts";
 import { isDeduplicationId, MAX_DEDUPLICATION_CHARACTERS } from "./options.ts";

@@ -13,13 +13,7 @@ import { encodeTerminalSafeJson, toSingleLineJson } from "../../../core/event/js
 import { isJsonMediaType, readPayload } from "../../../core/event/readable_payload.ts";
 import { sanitizeTopic } from "../../../core/event/topic.ts";
 import { parseBase64 } from "../../../platform/encoding/base64.ts";
-import {
-  isPortableJson,
-  keepJsonText,
-  parsePlainJson,
-  stringifyJson,
-  visitRawMembers,
-} from "../../../platform/encoding/json.ts";
+import { isPortableJson, minifyJson, parsePlainJson, visitRawMembers } from "../../../platform/encoding/json.ts";
 import { decodePercentEscapes } from "../../../platform/network/address.ts";
 import { HttpError } from "../../../platform/network/http_error.ts";
 import { errorMessage, tryOrUndefined } from "../../../platform/runtime/errors.ts";
@@ -69,8 +63,8 @@ export function parseCloudEvent(body: Uint8Array): CloudEventParts {
   // Not `Object.entries`, since the list of a million members would take longer than to parse them.
   for (const name in members) {
     if (DATA_MEMBERS.includes(name)) continue;
-    const value = keepJsonText(members[name], () => texts.get(name));
-    const text = value === null ? "" : formatAttribute(name, value);
+    const value = members[name];
+    const text = value === null ? "" : formatAttribute(name, value, texts.get(name));
     characters += name.length + text.length;
     // The bus would refuse such headers, but the hub would first encode them. For a megabyte, that could take a second.
     if (characters > MAX_HEADER_CHARACTERS) {
@@ -82,9 +76,7 @@ export function parseCloudEvent(body: Uint8Array): CloudEventParts {
   }
   const hasContentType = datacontenttype !== undefined && datacontenttype !== null;
   const type = hasContentType ? formatAttribute("datacontenttype", datacontenttype) : undefined;
-  const payload = data_base64 === undefined
-    ? serializeData(keepJsonText(data, () => texts.get("data")), type)
-    : parseBase64(data_base64);
+  const payload = data_base64 === undefined ? serializeData(data, texts.get("data"), type) : parseBase64(data_base64);
   if (payload === undefined) throw invalidCloudEventError('"data_base64" is not base64');
   // Data without a type is JSON in this format, but not on the bus. So the event needs a header with the type.
   const contentType = type ?? (data === undefined ? undefined : "application/json");
@@ -105,19 +97,20 @@ function parseJsonBody(body: Uint8Array): { readonly value: unknown; readonly te
   }
 }
 
-function formatAttribute(name: string, value: unknown): string {
+/** @param json the value as it is written, with each digit of a number */
+function formatAttribute(name: string, value: unknown, json = JSON.stringify(value)): string {
   if (!/^[a-z0-9]+$/.test(name)) {
     throw invalidCloudEventError(`the name ${JSON.stringify(name)} must have only letters in lower case and digits`);
   }
-  const text = typeof value === "string" ? value : stringifyJson(value);
+  const text = typeof value === "string" ? value : json;
   if (!text.isWellFormed()) throw invalidCloudEventError(`${JSON.stringify(name)} holds half of a surrogate pair`);
   if (typeof value === "string" || /^(?:true|false|-?\d+)$/.test(text)) return text;
   throw invalidCloudEventError(`${JSON.stringify(name)} must be a text, a whole number, true or false`);
 }
 
-function serializeData(data: unknown, type = "application/json"): string {
-  if (data === undefined) return "";
-  if (isJsonMediaType(type)) return stringifyJson(data);
+function serializeData(data: unknown, json: string | undefined, type = "application/json"): string {
+  if (json === undefined) return "";
+  if (isJsonMediaType(type)) return minifyJson(json);
   if (typeof data !== "string") {
     throw invalidCloudEventError(`"data" must be a text, since "datacontenttype" is not JSON`);
   }

@@ -109,6 +109,7 @@ async function publishLines(
     const batches = splitIntoBatches(group.filter((event): event is PublishRequest => !(event instanceof HttpError)));
     const results = (await Promise.all(batches.map(options.publish))).flat().values();
     for (const event of group) {
+      // The batches have a result for each event that is not an error.
       const outcome = event instanceof HttpError ? event : results.next().value!;
       const result = outcome instanceof Error ? toFailure(outcome) : outcome;
       if (result instanceof HttpError && result.status > (worstFailure?.status ?? 0)) worstFailure = result;
@@ -122,11 +123,10 @@ async function publishLines(
   return response;
 }
 
-/** A schedule and a large event are each alone in their batch, since the limits apply to whole batches. */
+/** With a schedule or a large event among them, each event is a batch, since limits apply to whole batches. */
 function splitIntoBatches(events: readonly PublishRequest[]): (readonly PublishRequest[])[] {
   const isAlone = ({ payload, options }: PublishRequest) => isScheduled(options) || payload.length > MAX_SHARED_BYTES;
-  if (events.some(isAlone)) return events.map((event) => [event]);
-  return events.length === 0 ? [] : [events];
+  return events.length > 1 && !events.some(isAlone) ? [events] : events.map((event) => [event]);
 }
 
 async function readBatchBody(request: Request, access: Access | undefined, limits: BodyLimits): Promise<Uint8Array> {

@@ -25,7 +25,7 @@ import {
   TOKEN_PROTOCOL_PREFIX,
 } from "../../../protocols/credentials.ts";
 import { BATCH_PROTOCOL, PLAIN_PROTOCOL } from "../../../protocols/hub/subprotocols.ts";
-import { type Access, scopeDeduplicationId, type TokenVerifier } from "../../auth/access.ts";
+import { type Access, scopeDeduplicationId, setPublisherHeader, type TokenVerifier } from "../../auth/access.ts";
 import {
   checkMayListConnections,
   checkMayReadMetrics,
@@ -34,7 +34,6 @@ import {
 } from "../../auth/client_access.ts";
 import { ClientLimiter, measureEvent } from "../../auth/limiter.ts";
 import type { OriginPolicy } from "../../auth/origin_policy.ts";
-import { setPublisherHeader } from "../../auth/publisher_header.ts";
 import { ActiveResponses } from "../../http/active_responses.ts";
 import { type App, createApp, createUncachedResponse } from "../../http/app.ts";
 import type { BodyLimits } from "../../http/event_message.ts";

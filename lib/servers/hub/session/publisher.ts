@@ -8,7 +8,7 @@
  * @module
  */
 import { isScheduled } from "../../../core/bus/delayed.ts";
-import { createSkippedError, MAX_BATCH_SIZE, type PublishResult } from "../../../core/bus/publish/batch.ts";
+import { createSkippedError, MAX_BATCH_SIZE } from "../../../core/bus/publish/batch.ts";
 import { isTimeSliceOver, yieldToEventLoop } from "../../../platform/async/event_loop.ts";
 import { Queue } from "../../../platform/async/queue.ts";
 import { sleep } from "../../../platform/async/timers.ts";
@@ -153,11 +153,12 @@ export class ClientPublisher {
       const isChainBroken = typeof first.follows === "number" && first.follows !== await this.#chainEnd;
       for (let backpressure; (backpressure = this.#fanOut.backpressure) !== undefined;) await backpressure;
       // The events may have been dropped meanwhile.
-      if (this.#queue.shift() !== first) break;
+      if (this.#queue.first !== first) break;
+      this.#queue.shift();
       const batch = [first];
       let { bytes } = first;
       delayMs = undefined;
-      for (let next; (next = this.#queue.first) !== undefined && this.#canJoin(batch, bytes, next);) {
+      for (let next; !isChainBroken && (next = this.#queue.first) && this.#canJoin(batch, bytes, next);) {
         if ((delayMs = this.#reserveEvent(next)) > 0) break;
         delayMs = undefined;
         this.#queue.shift();
@@ -183,12 +184,8 @@ export class ClientPublisher {
   #canJoin(batch: readonly QueuedEvent[], bytes: number, next: QueuedEvent): boolean {
     const last = batch[batch.length - 1];
     if (batch.length === MAX_BATCH_SIZE || bytes + next.bytes > MAX_BATCH_BYTES) return false;
-    if (isScheduled(last.options) || isScheduled(next.options) || this.#findRefusal(last) || this.#findRefusal(next)) {
-      return false;
-    }
-    return last.follows === undefined
-      ? next.follows === undefined
-      : next.follows !== undefined && next.follows === last.ref;
+    if ([last, next].some((event) => isScheduled(event.options) || this.#findRefusal(event))) return false;
+    return last.follows === undefined ? next.follows === undefined : next.follows === (last.ref ?? NaN);
   }
 
   /** A throttled event can wait for hours, in which the token may lose its topic. */
@@ -196,17 +193,17 @@ export class ClientPublisher {
     const { access } = this.#session;
     if (this.#throttle === undefined || access === undefined) return undefined;
     if (access.mayPublish(topic) && (!isScheduled(options) || access.maySchedule(topic))) return undefined;
-    const verb = isScheduled(options) ? "schedule" : "publish";
-    return new RefusedEventError(`${access.name} may not ${verb} ${JSON.stringify(topic)} any more`, {
-      code: "forbidden",
-    });
+    const action = `${isScheduled(options) ? "schedule" : "publish"} ${JSON.stringify(topic)}`;
+    return new RefusedEventError(`${access.name} may not ${action} any more`, { code: "forbidden" });
   }
 
   /** Publishes and answers a batch. Returns the `ref` of its last event, unless an event has failed. */
   async #publishBatch(batch: readonly QueuedEvent[], bytes: number, isChainBroken: boolean): Promise<unknown> {
-    const results = isChainBroken
-      ? batch.map(({ topic }) => createSkippedError(topic))
-      : await this.#submit(batch, bytes);
+    const [first] = batch;
+    const { limiter, bus } = this.#context;
+    const publish = () => this.#fanOut.publishBatch(batch, bytes, { stopOnFailure: first.follows !== undefined });
+    const refusal = isChainBroken ? createSkippedError(first.topic) : this.#findRefusal(first);
+    const results = refusal ? [refusal] : await limiter.limitSchedules(this.#session.access, bus, first, publish);
     this.#bytes -= bytes;
     const receipts: Receipt[] = [];
     let lastRef = batch[batch.length - 1].ref;
@@ -225,13 +222,5 @@ export class ClientPublisher {
     // The answers to all batches of one commit share a write.
     if (this.#bytes === 0) this.#session.flushAnswers();
     return lastRef;
-  }
-
-  #submit(batch: readonly QueuedEvent[], bytes: number): Promise<PublishResult[]> | PublishResult[] {
-    const [first] = batch;
-    const refusal = this.#findRefusal(first);
-    if (refusal !== undefined) return [refusal];
-    const publish = () => this.#fanOut.publishBatch(batch, bytes, { stopOnFailure: first.follows !== undefined });
-    return this.#context.limiter.limitSchedules(this.#session.access, this.#context.bus, first, publish);
   }
 }

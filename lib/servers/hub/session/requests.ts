@@ -10,8 +10,7 @@ import { selectStripe } from "../../../core/bus/publish/producer.ts";
 import { EVENT_OVERHEAD_BYTES } from "../../../core/bus/subscription/subscription.ts";
 import { addTtlHeader, readTtlMs } from "../../../core/event/expiry.ts";
 import { adaptTextMark } from "../../../core/event/readable_payload.ts";
-import { checkTopic, REPLY_PREFIX, TopicError } from "../../../core/event/topic.ts";
-import { typeAndIdToTopic } from "../../../core/event/type_and_id.ts";
+import { checkTopic, REPLY_PREFIX, TopicError, typeAndIdToTopic } from "../../../core/event/topic.ts";
 import { FilterError } from "../../../core/filter/filter.ts";
 import {
   finishSlicedTask,
@@ -43,10 +42,9 @@ import { isClientMessageType, listClientMessageTypes, readMembers } from "../../
 import { parsePresenceTopic } from "../../../protocols/hub/presence.ts";
 import { CLOSE_UNAUTHORIZED } from "../../../protocols/hub/subprotocols.ts";
 import { hasFoundingForm, parseSubscribe, parseTopic } from "../../../protocols/hub/subscribe_request.ts";
-import { type Access, scopeDeduplicationId } from "../../auth/access.ts";
+import { type Access, scopeDeduplicationId, setPublisherHeader } from "../../auth/access.ts";
 import { checkMaySchedule } from "../../auth/client_access.ts";
 import type { LimitedUser } from "../../auth/limiter.ts";
-import { setPublisherHeader } from "../../auth/publisher_header.ts";
 import { type ConnectionStatus, truncateFilterList } from "../../shared/connection_status.ts";
 import { FILTER_QUOTA_REASON, type FilterOwner } from "../../shared/filter_quota.ts";
 import type { HubContext } from "../context.ts";

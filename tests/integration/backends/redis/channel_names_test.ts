@@ -2,10 +2,9 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { createRedisEventTarget } from "@graphql-yoga/redis-event-target";
-import fc from "fast-check";
 import { Redis } from "ioredis";
 import { RedisBus } from "../../../../lib/backends/redis/mod.ts";
-import { typeAndIdToTopic } from "../../../../lib/core/event/type_and_id.ts";
+import { typeAndIdToTopic } from "../../../../lib/core/event/topic.ts";
 import { isPortableJson } from "../../../../lib/platform/encoding/json.ts";
 import { serveHub } from "../../../../lib/servers/hub/mod.ts";
 import { IDS } from "../../../servers/hub/application_ids.ts";
@@ -14,6 +13,7 @@ import { RawWebSocket } from "../../../servers/hub/raw_websocket.ts";
 import { until, within } from "../../../support/deadline.ts";
 import { REJECT_ON_LOSS, take } from "../../../support/reading.ts";
 import { TestRedis } from "./redis_server.ts";
+import fc from "fast-check";
 
 /** Starts Redis with Yoga's event target, and a hub on its channels with one client. */
 async function start() {
