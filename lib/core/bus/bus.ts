@@ -11,7 +11,6 @@ import type { BusSummary, EventCatalog } from "./catalog.ts";
 import type { DelayedEvents } from "./delayed.ts";
 import type { CursorStore } from "./position/cursor_store.ts";
 import type { Position, StartPosition } from "./position/position.ts";
-import type { BatchEvent, BatchOptions, PublishResult } from "./publish/batch.ts";
 import type { ProducerSequence } from "./publish/producer.ts";
 
 /** Where events are published. */
@@ -231,6 +230,29 @@ export interface Published {
   /** The event's {@linkcode BusEvent.time}. */
   readonly time: string;
 }
+
+/** An event of a batch: the arguments of {@linkcode Publisher.publish}. */
+export interface BatchEvent {
+  /** Segments joined by `.`. */
+  readonly topic: string;
+  /** At most 10 MiB; a string is written as UTF-8. Bytes must not change until the batch has its results. */
+  readonly payload: Uint8Array | string;
+  /** Options of this event alone. */
+  readonly options?: PublishOptions;
+}
+
+/** Options of {@linkcode Bus.publishBatch}. */
+export interface BatchOptions {
+  /**
+   * Whether the events after a failed one fail, too.
+   *
+   * @default {false}
+   */
+  readonly stopOnFailure?: boolean;
+}
+
+/** The outcome of one event of a batch. */
+export type PublishResult = Published | Error;
 
 /** Options of a request. */
 export interface RequestOptions extends Pick<PublishOptions, "headers"> {

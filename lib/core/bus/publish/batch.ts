@@ -1,37 +1,16 @@
 /**
- * Batches of events: their types, their default implementation, and a series of any length, such as the lines of a file.
+ * Batches of events: their default implementation, and a series of any length, such as the lines of a file.
  *
  * @module
  */
 import { BusError } from "../../../platform/errors/bus_error.ts";
 import { toError } from "../../../platform/runtime/errors.ts";
-import type { Bus, Published, Publisher, PublishOptions } from "../bus.ts";
+import type { BatchEvent, BatchOptions, Bus, Published, Publisher, PublishOptions, PublishResult } from "../bus.ts";
+
+export type { BatchEvent, BatchOptions, PublishResult };
 
 /** Maximum number of events that a server or a command puts into one batch. */
 export const MAX_BATCH_SIZE = 256;
-
-/** An event of a batch: the arguments of {@linkcode Publisher.publish}. */
-export interface BatchEvent {
-  /** Segments joined by `.`. */
-  readonly topic: string;
-  /** At most 10 MiB; a string is written as UTF-8. Bytes must not change until the batch has its results. */
-  readonly payload: Uint8Array | string;
-  /** Options of this event alone. */
-  readonly options?: PublishOptions;
-}
-
-/** Options of {@linkcode Bus.publishBatch}. */
-export interface BatchOptions {
-  /**
-   * Whether the events after a failed one fail, too.
-   *
-   * @default {false}
-   */
-  readonly stopOnFailure?: boolean;
-}
-
-/** The outcome of one event of a batch. */
-export type PublishResult = Published | Error;
 
 /** The options of an event, and how it was submitted. */
 export interface QueueOptions extends PublishOptions {
