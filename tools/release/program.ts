@@ -41,7 +41,7 @@ export const UNSTABLE_FLAGS = ["--unstable-net", "--unstable-no-legacy-abort", "
  * Makes V8 collect garbage sooner. By default, its young generation takes 64 MB, and the old one grows to four times
  * the live objects. A busy server keeps all of that. For so small a generation, helper threads only cost time.
  * Events that wait for a commit survive a collection. With pretenuring, V8 would then allocate all further ones in the
- * old generation, which took 60 MB more.
+ * old generation, where they stay until a full collection.
  */
 const HEAP_FLAGS =
   "--v8-flags=--max-semi-space-size=4,--heap-growing-percent=50,--no-parallel-scavenge,--no-allocation-site-pretenuring";
