@@ -9,8 +9,7 @@
  *
  * @module
  */
-import { decodeTopic, encodeTopic } from "../../../core/event/topic.ts";
-import { topicToTypeAndId } from "../../../core/event/topic.ts";
+import { decodeTopic, encodeTopic, topicToTypeAndId } from "../../../core/event/topic.ts";
 import { compileSelector } from "../../../core/work/announcements.ts";
 import type { WorkOrder } from "../../../core/work/work.ts";
 import type { Sqlite } from "../../../platform/sqlite/sqlite.ts";
