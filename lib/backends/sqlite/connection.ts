@@ -12,7 +12,7 @@ import { writeAllSync } from "../../platform/encoding/bytes.ts";
 import type { ErrorCode } from "../../platform/errors/error_code.ts";
 import { isSameInode, openRegularFile } from "../../platform/files/regular_file.ts";
 import { hasCode, tryOrUndefined, warn } from "../../platform/runtime/errors.ts";
-import { DurableSqlite } from "../../platform/sqlite/durable_sqlite.ts";
+import { DurableSqlite, MAX_KEPT_WAL_BYTES } from "../../platform/sqlite/durable_sqlite.ts";
 import { type Change, type ChangeOptions, CommitQueue } from "../../platform/sqlite/group_commit.ts";
 import { isCorrupt, isFailedSync, isOutOfSpaceError, retryWhileLocked, Sqlite } from "../../platform/sqlite/sqlite.ts";
 import type { Row } from "../store/event_table.ts";
@@ -25,7 +25,7 @@ import { DatabaseTable, PAGE_BYTES } from "./schema.ts";
 import { identifyFiles, type Inodes, StampChecker, verifyIfUnused, writeStamp } from "./stamp.ts";
 
 /** Size of the WAL in bytes at which it is recycled. Its checkpoint blocks the event loop for some milliseconds. */
-export const MAX_WAL_BYTES = 8 * 1024 * 1024;
+const MAX_WAL_BYTES = 4 * 1024 * 1024;
 
 /**
  * The kinds of changes, with the reserved bytes that each must leave for those listed after it. Prune can only remove
@@ -302,7 +302,7 @@ export class Connection implements GroupDatabase, AsyncDisposable {
     }, sync);
     if (publish !== undefined) this.commitSignal.send();
     if (movesEnd) this.onCommit?.(appended);
-    if (sql.recycleWal(() => this.checkFiles())) {
+    if (isCheckDue && sql.recycleWal(() => this.checkFiles())) {
       this.#lastCheck = undefined;
       tryOrUndefined(() => this.#stamps?.acceptCheckpoint());
     }
@@ -316,7 +316,7 @@ export class Connection implements GroupDatabase, AsyncDisposable {
   }
 
   #warnOfLongWal(walBytes: number): void {
-    const isOversized = walBytes > 8 * MAX_WAL_BYTES;
+    const isOversized = walBytes > 4 * MAX_KEPT_WAL_BYTES;
     if (isOversized && !this.#isWalOversized) {
       warn({ message: `${this.path}-wal grows: another program keeps a transaction open; end it, or let it finish` });
     }
@@ -328,7 +328,7 @@ export class Connection implements GroupDatabase, AsyncDisposable {
     const growth = Math.max(0, sql.readPragma("page_count") * PAGE_BYTES - Deno.lstatSync(this.path).size);
     const neededBytes = growth + HEADROOM_BYTES[kind];
     // Publishers refill the reserve, but not while this transaction holds the lock.
-    resizeReserve(reserve, neededBytes, isFull ? neededBytes : neededBytes + MAX_WAL_BYTES);
+    resizeReserve(reserve, neededBytes, isFull ? neededBytes : neededBytes + 2 * MAX_WAL_BYTES);
   }
 
   /** Tries to return the space of the WAL to the file system, and the part of the reserve that a kind may use. */

@@ -18,8 +18,8 @@ import { DatabaseTable } from "./schema.ts";
 /** Maximum bytes that one transaction removes. SQLite reads each page that it frees. */
 const MAX_REMOVED_BYTES = 8 * 1024 * 1024;
 
-/** Maximum number of events that one transaction removes. */
-const MAX_BATCH_ROWS = 4096;
+/** Bounds of the events that one step handles, and about how many it handles in a millisecond. */
+const STEP_ROWS = { min: 128, max: 4096, perMs: 128 } as const;
 
 /** Number of pages that one transaction frees, and the number that fits into the reserve of a full disk. */
 const VACUUM_PAGES = 256;
@@ -29,14 +29,11 @@ const FULL_DISK_VACUUM_PAGES = 32;
 const FREE_PAGE_RATIO = 0.25;
 const MIN_FREE_PAGES = 2048;
 
-/**
- * A server removes events in short steps between its commits. Under load, the steps grow with the work of the
- * publishers between them, by this factor, so that it removes events faster than they come.
- */
-const CATCH_UP_FACTOR = 3;
+/** Pause after a step, in milliseconds: for the lock alone, and for a server to deliver the events that have waited. */
+const PAUSE_MS = { short: 1, long: 4 } as const;
 
-/** Bounds of the time for which a run searches without a pause, in milliseconds. */
-const TIME_SLICE_MS = { min: 1, max: 50 } as const;
+/** Rows of a server's step for each event that has arrived since the last one. A removal takes up to three steps. */
+const ROWS_PER_NEW_EVENT = 6;
 
 /** Number of the newest epochs that stay, also without events. Each `ollie pub` begins one, of about 40 bytes. */
 const MIN_RETAINED_EPOCHS = 100_000;
@@ -65,7 +62,7 @@ export async function prune(path: string, options: PruneOptions): Promise<Pruned
   await using connection = await Connection.open(path, "maintenance").catch((error) => {
     throw toBusError(`prune ${name}`, error);
   });
-  return (await pruneOnce(name, connection, rules, options)).removed;
+  return (await new DatabasePruning(connection, options, false).run(name, rules)).removed;
 }
 
 /**
@@ -79,38 +76,37 @@ export function createRetentionTarget(name: string, connect: () => Promise<Conne
     name,
     exists: () => true,
     readVersion: () => connection?.readOnlySql.readVersion(),
-    prune: async (rules, options) => pruneOnce(name, connection = await connect(), rules, options),
+    prune: async (rules, options) => new DatabasePruning(connection = await connect(), options, true).run(name, rules),
     close() {},
   };
 }
 
-async function pruneOnce(
-  name: string,
-  connection: Connection,
-  rules: readonly Rule[],
-  options: RunOptions,
-): Promise<PruneRun> {
-  const pruning = new DatabasePruning(connection, options);
-  await pruning.run(rules).catch((error) => pruning.fail(name, describeError(error), error));
-  return pruning;
-}
-
 /** One run over one database. */
 class DatabasePruning extends Pruner {
-  protected override maxBatchRows = this.options.isQuick ? PRUNE_BATCH_SIZE : MAX_BATCH_ROWS;
   readonly #connection: Connection;
-  /** When the time slice ends, on the clock of `performance.now()`. */
-  #timeSliceEnd = 0;
-  /** The end of the table after the last removal. */
+  readonly #isServed: boolean;
+  /** When the step ends, on the clock of `performance.now()`. */
+  #stepEnd = 0;
+  #pauseMs: number = PAUSE_MS.short;
+  /** The last sequence number when the step began, and one more for each removal since. */
   #lastSeq: number;
 
-  constructor(connection: Connection, options: RunOptions) {
+  /** @param isServed whether publishers share the connection */
+  constructor(connection: Connection, options: RunOptions, isServed: boolean) {
     super(options);
     this.#connection = connection;
+    this.#isServed = isServed;
+    this.maxBatchRows = isServed ? STEP_ROWS.min : STEP_ROWS.max;
     this.#lastSeq = connection.table.head().seq;
   }
 
-  async run(rules: readonly Rule[]): Promise<void> {
+  /** @param name names the bus in an error */
+  async run(name: string, rules: readonly Rule[]): Promise<PruneRun> {
+    await this.#prune(rules).catch((error) => this.fail(name, describeError(error), error));
+    return this;
+  }
+
+  async #prune(rules: readonly Rule[]): Promise<void> {
     const table = new DatabaseTable(this.#connection.readOnlySql);
     await this.applyRules(table, rules);
     if (this.options.dryRun) return;
@@ -142,12 +138,7 @@ class DatabasePruning extends Pruner {
         this.removed.events++;
         this.removed.bytes += bytes;
       }
-      const { seq } = table.head();
-      const added = seq - this.#lastSeq;
-      this.#lastSeq = seq;
-      if (this.options.isQuick) {
-        this.maxBatchRows = Math.min(MAX_BATCH_ROWS, Math.max(PRUNE_BATCH_SIZE, CATCH_UP_FACTOR * added));
-      }
+      this.#lastSeq++;
       this.options.onProgress?.({ phase: "removing", done: this.removed.events, total });
     } catch (error) {
       if (!isOutOfSpaceError(error) || slice.length === 1) throw error;
@@ -195,13 +186,19 @@ class DatabasePruning extends Pruner {
     await this.timeSlice.awaitUntimed(this.#connection.reclaimSpace("publish"));
   }
 
-  /** Sleeps, so that the publishers of other processes can take the lock, too. */
+  /** Pauses after a step. A server's steps are short, unless its bus is idle, or so busy that they would fall behind. */
   protected override yieldIfExpired(): Promise<void> | undefined {
-    const startedAt = performance.now();
-    if (startedAt < this.#timeSliceEnd) return undefined;
-    return this.timeSlice.awaitUntimed(sleep(1)).then(() => {
-      const [now, { min, max }] = [performance.now(), TIME_SLICE_MS];
-      this.#timeSliceEnd = now + Math.max(min, Math.min(max, CATCH_UP_FACTOR * (now - startedAt - 2 * min)));
+    if (performance.now() < this.#stepEnd) return undefined;
+    return this.timeSlice.awaitUntimed(sleep(this.#pauseMs)).then(() => {
+      if (this.#isServed) {
+        const { seq } = this.#connection.table.head();
+        const added = seq - this.#lastSeq;
+        const rows = added > 0 ? ROWS_PER_NEW_EVENT * added : 2 * this.maxBatchRows;
+        this.maxBatchRows = Math.max(STEP_ROWS.min, Math.min(STEP_ROWS.max, rows));
+        this.#pauseMs = added > 0 ? PAUSE_MS.long : PAUSE_MS.short;
+        this.#lastSeq = seq;
+      }
+      this.#stepEnd = performance.now() + this.maxBatchRows / STEP_ROWS.perMs;
     });
   }
 

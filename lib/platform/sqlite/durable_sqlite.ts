@@ -19,8 +19,14 @@ import { isIoError, Sqlite } from "./sqlite.ts";
 export const WAL_HEADER = { bytes: 32, pageSize: 8, salt: 16, checksum: 24 } as const;
 export const FRAME_HEADER = { bytes: 24, pageCount: 4, salt: 8, checksum: 16 } as const;
 
+/** Size in bytes to which a WAL is truncated when it is recycled. Only a long transaction makes it larger. */
+export const MAX_KEPT_WAL_BYTES = 16 * 1024 * 1024;
+
 /** Factor by which a WAL grows before the next checkpoint, if a transaction of another connection has prevented one. */
 const CHECKPOINT_BACKOFF = 1.25;
+
+/** Time after which the failure marker is opened again by its name, in milliseconds. */
+const MARKER_REOPEN_MS = 100;
 
 /** Options of a {@linkcode DurableSqlite}. */
 export interface DurableSqliteOptions {
@@ -40,7 +46,7 @@ export class DurableSqlite extends Sqlite {
   #hasFailed = false;
   #isClosed = false;
   /** The marker and the WAL stay open, since each commit reads them and Deno takes long to resolve a path. */
-  #marker: Deno.FsFile | undefined;
+  #marker: { readonly file: Deno.FsFile; readonly expiresAt: number } | undefined;
   #wal: Deno.FsFile | undefined;
   /** The salt of the last WAL that was full, and the size at which it is full again. */
   #fullWal: { readonly salt: number; readonly bytes: number } | undefined;
@@ -107,17 +113,22 @@ export class DurableSqlite extends Sqlite {
   override close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    this.#marker?.close();
+    this.#marker?.file.close();
     this.#wal?.close();
     super.close();
   }
 
   get #isMarked(): boolean {
-    const opened = this.#marker?.statSync();
-    if (opened?.nlink === 1) return opened.size > 0;
+    const marker = this.#marker;
+    if (marker && performance.now() < marker.expiresAt) return marker.file.seekSync(0, Deno.SeekMode.End) > 0;
+    marker?.file.close();
+    this.#marker = undefined;
     const info = ignoreNotFound(() => Deno.lstatSync(this.#options.getFailureMarker()));
-    this.#marker?.close();
-    this.#marker = info && tryOrUndefined(() => openRegularFile(this.#options.getFailureMarker()));
+    // A process that fails replaces a marker which has a second name.
+    const file = info?.nlink === 1
+      ? tryOrUndefined(() => openRegularFile(this.#options.getFailureMarker()))
+      : undefined;
+    this.#marker = file && { file, expiresAt: performance.now() + MARKER_REOPEN_MS };
     return Boolean(info?.size);
   }
 
@@ -137,7 +148,7 @@ export class DurableSqlite extends Sqlite {
     if (this.#sync === undefined) {
       // On macOS, only `fullfsync` empties the drive's cache. An automatic checkpoint would hide its I/O errors.
       this.exec(`PRAGMA fullfsync = ON; PRAGMA wal_autocheckpoint = 0;
-        PRAGMA journal_size_limit = ${2 * this.#options.maxWalBytes}`);
+        PRAGMA journal_size_limit = ${MAX_KEPT_WAL_BYTES}`);
     }
     this.exec(`PRAGMA synchronous = ${sync ? "FULL" : "NORMAL"}`);
     this.#sync = sync;

@@ -3,9 +3,10 @@
  *
  * @module
  */
-import { Connection, MAX_WAL_BYTES } from "../../../backends/sqlite/connection.ts";
+import { Connection } from "../../../backends/sqlite/connection.ts";
 import { describeError, lstatIfExists } from "../../../backends/sqlite/files.ts";
 import { SCHEMA_VERSION } from "../../../backends/sqlite/schema.ts";
+import { MAX_KEPT_WAL_BYTES } from "../../../platform/sqlite/durable_sqlite.ts";
 import { CorruptDatabaseError } from "../../../platform/sqlite/sqlite.ts";
 import { checkTemporaryDirectory } from "./directory_checks.ts";
 import { type Finding, note, ok, problem } from "./finding.ts";
@@ -30,7 +31,7 @@ export async function checkDatabase(path: string): Promise<Finding[]> {
       lockError === undefined
         ? ok("publish", "you can publish")
         : toFinding(writeError ? note : problem, "publish", lockError),
-      walBytes <= 4 * MAX_WAL_BYTES
+      walBytes <= 2 * MAX_KEPT_WAL_BYTES
         ? ok("log", `its write-ahead log has ${walBytes} bytes`)
         : note("log", `its write-ahead log has ${walBytes} bytes`, "end the program that keeps a transaction open"),
       checkTemporaryDirectory(path),

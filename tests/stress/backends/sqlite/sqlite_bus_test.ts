@@ -55,8 +55,8 @@ test("a lone event writes about two pages, and the log is recycled without being
   };
   await publishEach(100);
   const sizes = await publishEach(3000);
-  const pages = sizes.slice(1, 501).map((size, at) => Math.round((size - sizes[at]) / 4096));
-  assert.equal(pages.sort((a, b) => a - b)[125], 2);
+  const pages = sizes.slice(1, 201).map((size, at) => Math.round((size - sizes[at]) / 4096));
+  assert.equal(pages.sort((a, b) => a - b)[50], 2);
   assert.deepEqual(sizes, sizes.toSorted((a, b) => a - b));
   assert.ok(sizes[2999] < 9 * MIB);
 });
