@@ -7,6 +7,7 @@
  *
  * @module
  */
+import { SingleFlight } from "../../platform/async/single_flight.ts";
 import { sleep } from "../../platform/async/timers.ts";
 import { writeAllSync } from "../../platform/encoding/bytes.ts";
 import type { ErrorCode } from "../../platform/errors/error_code.ts";
@@ -89,6 +90,8 @@ export class Connection implements GroupDatabase, AsyncDisposable {
   readonly sql: Sqlite;
   /** A second connection, for long snapshots. It closes last and can only read, so SQLite leaves the side files. */
   readonly readOnlySql: Sqlite;
+  /** The tasks that take such snapshots. A connection can hold only one at a time. */
+  readonly snapshotTasks = new SingleFlight();
   readonly table: DatabaseTable;
   readonly commitSignal: CommitSignal;
   /** Is called after each commit that has moved the end of the log, with the events if it has added any. */

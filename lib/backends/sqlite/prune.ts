@@ -76,7 +76,10 @@ export function createRetentionTarget(name: string, connect: () => Promise<Conne
     name,
     exists: () => true,
     readVersion: () => connection?.readOnlySql.readVersion(),
-    prune: async (rules, options) => new DatabasePruning(connection = await connect(), options, true).run(name, rules),
+    async prune(rules, options) {
+      const opened = connection = await connect();
+      return opened.snapshotTasks.runExclusive(() => new DatabasePruning(opened, options, true).run(name, rules));
+    },
     close() {},
   };
 }

@@ -42,6 +42,8 @@ import { DATABASE_ID_FORMAT, type DatabaseTable } from "./schema.ts";
 /** Time between two checks of a served database, in milliseconds. */
 const CHECK_INTERVAL_MS = 500;
 
+type CheckedEvent = { readonly event: NewEvent; readonly options: PublishOptions };
+
 /** Options of a {@linkcode SqliteBus}. */
 export interface SqliteBusOptions {
   /** The default of the option `sync`, of each event and each worker. `@default {true}` */
@@ -133,10 +135,8 @@ export class SqliteBus extends AbstractBus {
 
   /** Publishes one event of a series that must stop at its first error. It throws at once if it refuses the event. */
   enqueue(topic: string, payload: Uint8Array | string, rawOptions: PublishOptions = {}): Promise<Published> {
-    const { event: checked, options } = checkEvent({ topic, payload, options: rawOptions });
+    const { event, options } = checkEvent({ topic, payload, options: rawOptions });
     const recurrence = resolveRecurrence(topic, rawOptions);
-    // The caller may change its bytes before they are written.
-    const event = checked.payload === payload ? { ...checked, payload: new Uint8Array(payload) } : checked;
     if (recurrence !== undefined) return this.#track(this.#delayed.addRecurring(event, { ...options, ...recurrence }));
     return this.#store([{ event, options }]).then(([result]) => unwrapResult(result));
   }
@@ -145,7 +145,7 @@ export class SqliteBus extends AbstractBus {
   override async publishBatch(events: readonly BatchEvent[], batchOptions?: BatchOptions): Promise<PublishResult[]> {
     const recurs = events.some(({ options }) => (options?.cron ?? options?.timeZone) !== undefined);
     if (recurs) return await super.publishBatch(events, batchOptions);
-    const batch: ReturnType<typeof checkEvent>[] = [];
+    const batch: CheckedEvent[] = [];
     const refusals = new Map<number, Error>();
     for (const [index, event] of events.entries()) {
       try {
@@ -155,21 +155,24 @@ export class SqliteBus extends AbstractBus {
         refusals.set(index, toError(error));
       }
     }
-    const results: PublishResult[] = await this.#store(batch).catch((error) => batch.map(() => toError(error)));
+    const results = await this.#store(batch, batchOptions).catch((error) => batch.map(() => toError(error)));
     for (const [index, refusal] of refusals) results.splice(index, 0, refusal);
     return results;
   }
 
   /** Stores checked events in one transaction. Returns the result or the refusal of each. */
-  async #store(batch: readonly { event: NewEvent; options: PublishOptions }[]): Promise<(Published | BusError)[]> {
+  async #store(batch: readonly CheckedEvent[], { stopOnFailure }: BatchOptions = {}): Promise<PublishResult[]> {
     const sync = batch.some(({ options }) => options.sync ?? this.#sync);
     const bytes = batch.reduce((sum, { event }) => sum + event.payload.length + ROW_OVERHEAD_BYTES, 0);
     try {
       const connection = await this.#connect();
-      const results = await connection.append(
-        (appender) => batch.map(({ event, options }) => catchRefusal(() => appender.publish(event, options))),
-        { sync, bytes },
-      );
+      const results = await connection.append((appender) => {
+        let previous: PublishResult | undefined;
+        return batch.map(({ event, options }) => {
+          if (stopOnFailure && previous instanceof Error) return createSkippedError(event.topic);
+          return previous = catchRefusal(() => appender.publish(event, options));
+        });
+      }, { sync, bytes });
       if (batch.some(({ options }) => options.due !== undefined)) this.#delayed.wake();
       return results;
     } catch (error) {
@@ -317,9 +320,11 @@ export class SqliteBus extends AbstractBus {
 }
 
 /** Checks an event, and returns it as the store takes it. */
-function checkEvent({ topic, payload, options: raw = {} }: BatchEvent): { event: NewEvent; options: PublishOptions } {
+function checkEvent({ topic, payload, options: raw = {} }: BatchEvent): CheckedEvent {
   checkTopic(topic);
-  const bytes = validatePayload(topic, payload);
+  const checked = validatePayload(topic, payload);
+  // The caller may change its bytes before they are written, or before a subscriber of this process has read them.
+  const bytes = checked === payload ? new Uint8Array(checked) : checked;
   const options = normalizePublishOptions(topic, raw);
   return { event: { topic, payload: bytes, headers: options.headers, via: options.via }, options };
 }

@@ -90,6 +90,7 @@ const COLUMNS =
   "seq, key, topic, (SELECT name FROM topics WHERE topics.id = topic), bytes, retained, removed, priority, expires";
 const IS_INLINE = `max(bytes, ifnull(octet_length(metadata), 0)) <= ${MAX_INLINE_BYTES}`;
 const COLUMNS_WITH_CONTENT = `${COLUMNS}, stamp, iif(${IS_INLINE}, metadata, NULL), iif(${IS_INLINE}, payload, NULL)`;
+const FIND_HIGHEST_KEY = "SELECT max(seq) AS number FROM log WHERE key = (SELECT max(key) FROM log)";
 const FIND_BY_KEY = `SELECT ${COLUMNS_WITH_CONTENT} FROM log WHERE key = ? AND removed = 0`;
 
 /** The statements that read a page, by order. */
@@ -530,6 +531,8 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
   #search(topics: ReadonlySet<number>, order: Order, start: string | number, upTo: number) {
     const { column, direction, findSample } = PAGE_QUERIES[order];
     const bound = typeof start === "number" ? start : this.#queryNumber(findSample, start);
+    // All rows after the highest key are late. If that key is dated in the future, they may be millions.
+    if (column === "key") upTo = Math.min(upTo, this.#queryNumber(FIND_HIGHEST_KEY) ?? 0);
     const range = direction === "ASC" ? { after: bound ?? 0, upTo } : { after: 0, upTo: Math.min(upTo, bound ?? upTo) };
     return this.#summaries.find({ topics, withLate: column === "seq", direction, ...range });
   }

@@ -1,6 +1,9 @@
 /** What a database promises beyond the conformance suite. */
 import assert from "node:assert/strict";
+import { mock } from "node:test";
 import { prune, type SqliteBus } from "../../../lib/backends/sqlite/mod.ts";
+import { Sqlite } from "../../../lib/platform/sqlite/sqlite.ts";
+import { until } from "../../support/deadline.ts";
 import { take, takeJob, takeTexts } from "../../support/reading.ts";
 import { readTexts, runSql, testOnDatabase as test, waitForFileCheck } from "./database.ts";
 
@@ -173,4 +176,42 @@ test("a failed change of a job does not fail the events that share its transacti
     while (!isSettled) await bus.publish("b", "");
   };
   await Promise.all([publish(), assert.rejects(log(0), /too large/).finally(() => isSettled = true)]);
+});
+
+test("a publisher may change its bytes once its batch has results", async (bus) => {
+  await bus.publish("other", "");
+  await using events = bus.subscribe("a");
+  await events.ready;
+  const payload = new TextEncoder().encode("one");
+  await bus.publishBatch([{ topic: "a", payload }]);
+  payload.fill(0);
+  assert.deepEqual(await takeTexts(events, 1), ["one"]);
+});
+
+test("a batch stops on request at an event that its producer no longer awaits", async (bus) => {
+  const batch = [2, 1, 3].map((sequence) => (
+    { topic: "a", payload: `${sequence}`, options: { producer: { id: "p", sequence, oldest: sequence } } }
+  ));
+  const results = await bus.publishBatch(batch, { stopOnFailure: true });
+  assert.deepEqual(results.map((result) => result instanceof Error), [false, true, true]);
+  assert.deepEqual(await readTexts(bus), ["2"]);
+});
+
+test("two retentions of one bus do not disturb each other", async (bus) => {
+  await bus.publishBatch(Array.from({ length: 20 }, (_, at) => ({ topic: "ab"[at % 2], payload: "" })));
+  const messages: string[] = [];
+  for (const filter of "ab") bus.startRetention({ filter, keep: 1, log: (message) => messages.push(message) });
+  await until("the first runs", async () => messages.length > 0 || (await readTexts(bus)).length === 2);
+  assert.deepEqual(messages, []);
+});
+
+test("after an event dated in the future, the queries of a commit do not grow with the log", async (bus) => {
+  const countQueries = async () => {
+    await bus.publishBatch(Array(4096).fill({ topic: "a", payload: "" }));
+    const get = mock.method(Sqlite.prototype, "get");
+    await bus.publish("a", "").finally(() => get.mock.restore());
+    return get.mock.calls.filter(({ arguments: [sql] }) => sql.includes("FROM summaries")).length;
+  };
+  await bus.publish("future", "", { time: "2999-01-01T00:00:00Z" });
+  assert.equal(await countQueries(), await countQueries());
 });
