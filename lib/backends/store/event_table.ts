@@ -43,6 +43,7 @@ export const LOG_SCHEMA: readonly string[] = [
   "CREATE TABLE state (id INTEGER PRIMARY KEY, last INTEGER NOT NULL, summarized INTEGER NOT NULL) STRICT",
   "CREATE TABLE epochs (first INTEGER PRIMARY KEY, id TEXT NOT NULL UNIQUE) STRICT",
   "CREATE TABLE topics (id INTEGER PRIMARY KEY, name TEXT NOT NULL UNIQUE, skewed INTEGER, future TEXT) STRICT",
+  `CREATE INDEX topics_by_id ON topics (${selectIdEnd("name")}) WHERE instr(name, ':')`,
   "CREATE TABLE log (seq INTEGER PRIMARY KEY, key TEXT NOT NULL, topic INTEGER NOT NULL, bytes INTEGER NOT NULL, " +
   "retained INTEGER NOT NULL DEFAULT 0, removed INTEGER NOT NULL DEFAULT 0, late INTEGER NOT NULL DEFAULT 0, " +
   "priority INTEGER DEFAULT 0, expires INTEGER, stamp INTEGER, producer TEXT, metadata TEXT, payload BLOB) STRICT",
@@ -469,9 +470,10 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     return this.database.get<Pick<Row, "seq">>(sql, floor, after, upTo)?.seq;
   }
 
-  /** Returns the ids of the topics that have an ending. */
+  /** Returns the ids of the topics that have an ending, which begins with a colon. */
   findTopicsBySuffix(suffix: string): Set<number> {
-    const sql = "SELECT id FROM topics WHERE substr(name, -length(?1)) = ?1";
+    const sql = `SELECT id FROM topics INDEXED BY topics_by_id
+      WHERE instr(name, ':') AND ${selectIdEnd("name")} = ${selectIdEnd("?1")} AND substr(name, -length(?1)) = ?1`;
     return new Set(this.database.allArrays<[number]>(sql, encodeTopic(suffix)).flat());
   }
 
@@ -792,6 +794,11 @@ function buildInsert(columns: readonly string[], rows: number): string {
 /** Returns the SQL for the rows whose numbers a JSON list has, in the order of that list. */
 function selectListedRows(parameter: string): string {
   return `(SELECT value FROM json_each(${parameter})) CROSS JOIN log ON seq = value`;
+}
+
+/** Returns the SQL for the end of a topic, from its last colon on. Topics with the same id have the same end. */
+function selectIdEnd(topic: string): string {
+  return `substr(${topic}, length(rtrim(${topic}, replace(${topic}, ':', ''))))`;
 }
 
 function formatList(numbers: Iterable<number>): string {
