@@ -20,7 +20,7 @@
  * | --- | --- | --- |
  * | `@ollie/ollie` | {@linkcode openBus}, {@linkcode link}, {@linkcode MemoryBus}, events, jobs and errors | anywhere |
  * | `@ollie/ollie/directory` | `DirectoryBus`, `prune` and `startRetention`: a directory as a bus | Deno |
- * | `@ollie/ollie/sqlite` | `SqliteBus`, `prune` and `startRetention`: a SQLite file as a bus | Deno |
+ * | `@ollie/ollie/sqlite` | `SqliteBus` and `prune`: a SQLite file as a bus | Deno |
  * | `@ollie/ollie/hub` | `serveHub`, `Tokens`, `Hub` and `HubBus`: WebSocket and HTTP | Deno; the last two anywhere |
  * | `@ollie/ollie/ninep` | `serveNinep` and `NinepBus`: a bus as files, over 9P | Deno |
  * | `@ollie/ollie/mqtt` | `serveMqtt`: a bus for MQTT clients | Deno |

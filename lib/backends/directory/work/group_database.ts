@@ -117,7 +117,7 @@ export class DirectoryGroupDatabase implements GroupDatabase, Disposable {
     }
     // Another user may have added a trigger or a view that never ends.
     if (sql.readSchema() !== JOB_SCHEMA.toSorted().join()) {
-      throw new Error("their database has other tables than Ollie writes");
+      throw new Error("their database has other tables than Ollie writes; remove work/, and with it all groups");
     }
   }
 
